@@ -16,6 +16,8 @@ function report(error: unknown): ExitCode {
   if (error instanceof CommandFailure) {
     say(`pgkeeper: ${maskConninfo(error.message)}`);
     for (const hint of error.hints) say(`  ${maskConninfo(hint)}`);
+    // `pgkeeper run` starts `join` with a channel for this.
+    if (error.failureCode !== null && process.connected) process.send?.(error.failureCode);
     return error.exitCode;
   }
   const { PGKEEPER_DEBUG: debug } = process.env;

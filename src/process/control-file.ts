@@ -1,6 +1,8 @@
 /** Reads the fields of global/pg_control that show how a server stopped. They are the same in 14 to 18. */
 import { join } from 'node:path';
+import { messageOf } from '../text/error-text.js';
 import { bytesAt } from './bytes-at.js';
+import { crc32c } from './crc32c.js';
 
 /** enum DBState of catalog/pg_control.h, in its order. */
 const states = [
@@ -40,6 +42,44 @@ export function readControlFile(dataDirectory: string): ControlFile {
     timeline: bytes.readUInt32LE(48),
     minRecovery: end === 0n ? null : { end, timeline: bytes.readUInt32LE(144) },
   };
+}
+
+export interface Identity {
+  /** Null if pg_control is missing, or if it has a `fault`. */
+  readonly systemIdentifier: string | null;
+  /** Why pg_control cannot be trusted. Such data are neither absent nor those of another cluster. */
+  readonly fault: string | null;
+}
+
+/** A read may overlap with a running server's write. */
+const reads = 3;
+
+/** Which cluster the data belong to. Never throws. */
+export function identityOf(dataDirectory: string): Identity {
+  const path = join(dataDirectory, 'global', 'pg_control');
+  try {
+    for (let read = 0; read < reads; read++) {
+      const bytes = bytesAt(path, 0, 512);
+      if (hasChecksum(bytes)) return { systemIdentifier: bytes.readBigUInt64LE(0).toString(), fault: null };
+    }
+    return { systemIdentifier: null, fault: `${path} is damaged: its checksum is wrong` };
+  } catch (error) {
+    const isMissing = (error as NodeJS.ErrnoException).code === 'ENOENT';
+    return {
+      systemIdentifier: null,
+      fault: isMissing ? null : `${path} cannot be read: ${messageOf(error)}`,
+    };
+  }
+}
+
+/** The checksum follows the fields, whose length depends on the version. */
+function hasChecksum(bytes: Buffer): boolean {
+  let sum = ~0;
+  for (let at = 4; at < bytes.length; at += 4) {
+    sum = crc32c(sum, bytes.subarray(at - 4, at));
+    if (at >= 148 && ~sum === bytes.readInt32LE(at)) return true;
+  }
+  return false;
 }
 
 export function isCleanEnd(state: ControlFile['state']): boolean {

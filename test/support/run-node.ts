@@ -18,6 +18,8 @@ export class RunNode {
   readonly server: SetupHost;
   /** The output of all its runs, and where that of the last one begins. */
   log = '';
+  /** The program of its next start. */
+  program = program;
   #begin = 0;
   readonly #place: Place;
   readonly #shared: Record<string, string>;
@@ -54,7 +56,7 @@ export class RunNode {
       'exec',
       this.#place.namespace,
       process.execPath,
-      program,
+      this.program,
       'run',
       ...settings,
       ...flags,

@@ -54,7 +54,7 @@ export class KeptWal {
         `${host}:${port} cannot keep the WAL that the new standby will need: ${failureText(classifyFailure(error))}`,
         [
           'The copy needs a temporary slot there, besides that of pg_basebackup (max_replication_slots).',
-          'With --no-slot it needs none; the standby then depends on wal_keep_size or an archive.',
+          'Drop a slot that is not needed. pgkeeper clone --no-slot needs none, and depends on wal_keep_size or an archive.',
         ],
       );
     }

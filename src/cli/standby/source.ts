@@ -4,6 +4,7 @@ import type pg from 'pg';
 import { keywordOf, withKeywords } from '../../core/formats/conninfo.js';
 import { queryWithDeadline, targetOf, withClient } from '../../postgres/client/connect.js';
 import { classifyFailure } from '../../postgres/client/failure.js';
+import { lastValue } from '../../process/configuration-file.js';
 import { sizeOf } from '../../process/copy/copy-source.js';
 import { standbyLimits } from '../../process/standby-limits.js';
 import { oneLine } from '../../text/one-line.js';
@@ -63,8 +64,11 @@ export function primaryConninfo(conninfo: string, upstream: string, name: string
   });
 }
 
+/** Without a usable pg_control, as in half a copy, data that are configured as a node count as one. */
 export function isOldNode({ systemIdentifier }: CloneSource, target: CloneTarget): boolean {
-  return target.systemIdentifier === systemIdentifier;
+  return target.systemIdentifier === null
+    ? !target.isEmpty && lastValue(target.entries, 'pg_keeper.node_name') !== undefined
+    : target.systemIdentifier === systemIdentifier;
 }
 
 /**

@@ -41,6 +41,8 @@ export interface CopyPlan extends Plan {
   readonly binDirectory: string;
   /** clone_command, or '' for pg_basebackup. */
   readonly command: string;
+  /** Default: the old data are set aside, if that is possible. */
+  readonly keepOld?: boolean;
   /** Makes further changes to the complete copy, before it is moved into place. */
   readonly configure?: (folder: string) => void;
 }
@@ -73,7 +75,7 @@ export async function copyStandby(
       ...(plan.rateLimit === null ? {} : { rateLimit: plan.rateLimit }),
       ...(plan.slot === null ? {} : { slot: plan.slot }),
       keepConfiguration: keepsConfiguration(source, target),
-      keepOld: true,
+      keepOld: plan.keepOld ?? true,
       signal: breakOff.signal,
       onProgress: (progress) => display.show(progress),
       finish: (folder) => {

@@ -6,7 +6,7 @@
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { type FileEntry, lastValue, readConfigurationFile } from '../../process/configuration-file.js';
-import { readControlFile } from '../../process/control-file.js';
+import { type Identity, identityOf } from '../../process/control-file.js';
 import { canReplace, contentsOf } from '../../process/copy/replacement.js';
 import { lackOfRoom } from '../../process/copy/room.js';
 import { copyFolderOf, finishSwap, readUnfinished } from '../../process/copy/unfinished-data.js';
@@ -21,15 +21,13 @@ import { refused } from '../terminal/exit-codes.js';
 import { say } from '../terminal/output.js';
 import type { Refusals } from '../terminal/refusals.js';
 
-export interface CloneTarget {
+export interface CloneTarget extends Identity {
   readonly dataDirectory: string;
   /** The path of a postgresql.conf outside the data directory, as on Debian. Null if it is inside. */
   readonly configFile: string | null;
   /** The entries of the existing configuration, if any. */
   readonly entries: readonly FileEntry[];
   readonly isEmpty: boolean;
-  /** Null if the directory holds no PostgreSQL data. */
-  readonly systemIdentifier: string | null;
 }
 
 const debianFolder = '/etc/postgresql';
@@ -47,7 +45,7 @@ export function cloneTarget(given: string): CloneTarget {
     configFile,
     entries: [...outside, ...(typeof inside === 'string' ? [] : inside.contents.entries)],
     isEmpty,
-    systemIdentifier: identifierOf(dataDirectory),
+    ...identityOf(dataDirectory),
   };
 }
 
@@ -75,14 +73,6 @@ function debianFolders(): readonly string[] {
   const list = (folder: string) =>
     existsSync(folder) ? readdirSync(folder).map((one) => join(folder, one)) : [];
   return list(debianFolder).flatMap((version) => (statSync(version).isDirectory() ? list(version) : []));
-}
-
-function identifierOf(dataDirectory: string): string | null {
-  try {
-    return readControlFile(dataDirectory).systemIdentifier;
-  } catch {
-    return null;
-  }
 }
 
 export interface Permission {
@@ -123,11 +113,11 @@ export async function claimTarget(
     notes.push(
       `${dataDirectory} holds half of a ${unfinished.what} from ${unfinished.source}, begun ${unfinished.since}: it is replaced`,
     );
-  else if (!isEmpty) refuseOldData(dataDirectory, permission, found);
+  else if (!isEmpty) refuseOldData(target, permission, found);
   return notes;
 }
 
-function refuseOldData(dataDirectory: string, permission: Permission, found: Refusals): void {
+function refuseOldData({ dataDirectory, fault }: CloneTarget, permission: Permission, found: Refusals): void {
   // A typo in -D must not wipe a home directory.
   if (!existsSync(join(dataDirectory, 'PG_VERSION')))
     return found.add(
@@ -138,7 +128,7 @@ function refuseOldData(dataDirectory: string, permission: Permission, found: Ref
     );
   if (permission.force !== true)
     found.add(
-      refused(`${dataDirectory} is not empty`, [
+      refused(`${dataDirectory} is not empty${fault === null ? '' : `, and ${fault}`}`, [
         '--force replaces what is there. It is kept beside the new data until you remove it, or --remove-old is given.',
       ]),
     );

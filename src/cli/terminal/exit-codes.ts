@@ -13,17 +13,31 @@ export const exitCodes = {
 
 export type ExitCode = (typeof exitCodes)[keyof typeof exitCodes];
 
+/** The causes on which a caller acts. Sentences may change, so nothing is decided by them. */
+export type FailureCode =
+  /** The standby's WAL has left the master's history, or the master has removed the WAL that it needs next. */
+  | 'own-data-cannot-stream'
+  /** The node that asks for a copy is the master in the registry, until a failover replaces it. */
+  | 'still-master';
+
 /** Ends a command with a message for the operator, not with a stack trace. */
 export class CommandFailure extends Error {
   override readonly name = 'CommandFailure';
   readonly exitCode: ExitCode;
   /** Lines printed below the message, which say what to do. */
   readonly hints: readonly string[];
+  readonly failureCode: FailureCode | null;
 
-  constructor(exitCode: ExitCode, message: string, hints: readonly string[] = []) {
+  constructor(
+    exitCode: ExitCode,
+    message: string,
+    hints: readonly string[] = [],
+    failureCode: FailureCode | null = null,
+  ) {
     super(message);
     this.exitCode = exitCode;
     this.hints = hints;
+    this.failureCode = failureCode;
   }
 }
 

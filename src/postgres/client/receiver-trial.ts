@@ -10,7 +10,7 @@ import { formatLsn, type Lsn, parseLsn } from '../../core/formats/lsn.js';
 import { parseHistory } from '../../core/formats/timeline-history.js';
 import { discardClient, openClient, queryWithDeadline } from './connect.js';
 import { resolveKeywords, targetIn } from './connection-parameters.js';
-import { ConninfoError, classifyFailure } from './failure.js';
+import { ConninfoError, classifyFailure, sqlStateOf } from './failure.js';
 
 export interface Receiver {
   readonly conninfo: string;
@@ -85,6 +85,14 @@ export async function tryReceiver(receiver: Receiver, options: TrialOptions = {}
       ? unfit
       : `${place}: ${classifyFailure(error).message}`;
   }
+}
+
+/** True only if the server at `conninfo` answers that it has removed the WAL that the receiver asks for. */
+export function isWalRemoved(conninfo: string, receiver: Receiver): Promise<boolean> {
+  return ask(conninfo, { ...receiver, slot: '' }).then(
+    () => false,
+    (error: unknown) => sqlStateOf(error) === '58P01',
+  );
 }
 
 const filesInHome: Readonly<Record<string, string>> = {

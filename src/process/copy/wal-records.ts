@@ -5,6 +5,7 @@
 import { open } from 'node:fs/promises';
 import type { Lsn } from '../../core/formats/lsn.js';
 import { pageFlags, pageHeader, recordHeader } from '../../postgres/voting/wal-page.js';
+import { crc32c } from '../crc32c.js';
 import { lastPage, pageBytes, type Segment } from './wal-files.js';
 
 export interface WalContents {
@@ -146,16 +147,4 @@ class RecordReader {
       await file.close();
     }
   }
-}
-
-const crcTable = Int32Array.from({ length: 256 }, (_, byte) => {
-  let value = byte;
-  for (let bit = 0; bit < 8; bit++) value = (value >>> 1) ^ (value & 1 ? 0x82f6_3b78 : 0);
-  return value;
-});
-
-function crc32c(before: number, bytes: Buffer): number {
-  let sum = before;
-  for (const byte of bytes) sum = (sum >>> 8) ^ (crcTable[(sum ^ byte) & 0xff] ?? 0);
-  return sum;
 }

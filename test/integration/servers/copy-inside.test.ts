@@ -126,10 +126,25 @@ describe('a copy in place', { concurrency: false, skip: why ?? false }, () => {
     const again = await pgkeeper(clone);
     assert.equal(again.code, 0, again.err);
     assert.match(again.err, /holds half of a copy from/);
+    assert.match(readFileSync(join(target.dataDirectory, 'postgresql.conf'), 'utf8'), /work_mem = '7MB'/);
     assert.deepEqual(
       readdirSync(target.dataDirectory).filter((name) => /^old-file$|pgkeeper-copy|unfinished/.test(name)),
       [],
     );
+    await assertCopyWorks();
+  });
+
+  test('data with a damaged pg_control do not count as foreign, and keep their configuration', async () => {
+    const path = join(target.dataDirectory, 'global', 'pg_control');
+    writeFileSync(path, readFileSync(path).fill(7, 0, 4));
+    for (const command of [clone, ['rejoin', '-D', target.dataDirectory, '--from', source.conninfo()]]) {
+      const refused = await pgkeeper(command);
+      assert.equal(refused.code, 4, refused.err);
+      assert.match(refused.err, /pg_control is damaged/);
+    }
+    const result = await pgkeeper([...clone, '--force', '--remove-old']);
+    assert.equal(result.code, 0, result.err);
+    assert.match(readFileSync(join(target.dataDirectory, 'postgresql.conf'), 'utf8'), /work_mem = '7MB'/);
     await assertCopyWorks();
   });
 

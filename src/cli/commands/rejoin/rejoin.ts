@@ -3,7 +3,7 @@
  * fenced, to replay its WAL and show its history. Then it is rewound or copied, and follows the master.
  */
 
-import { existsSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { followConninfo } from '../../../core/detection/following.js';
 import { ballotOf, ballotText } from '../../../core/history/ballot.js';
@@ -16,7 +16,7 @@ import { tellingOf } from '../../../core/own-server/rejoin.js';
 import { targetOf } from '../../../postgres/client/connect.js';
 import { typedConninfo } from '../../../postgres/client/connection-parameters.js';
 import { tell } from '../../../postgres/voting/registry-writes.js';
-import { readControlFile } from '../../../process/control-file.js';
+import { identityOf } from '../../../process/control-file.js';
 import { readUnfinished } from '../../../process/copy/unfinished-data.js';
 import { conninfoOfServer, readDataDirectory } from '../../../process/data-directory.js';
 import { whyUnsafeForRoot } from '../../../process/files/foreign-links.js';
@@ -208,9 +208,10 @@ function refuseForeign(dataDirectory: string, { observation, major }: Past): voi
   const own = readFileSync(join(dataDirectory, 'PG_VERSION'), 'utf8').trim();
   if (own !== String(major))
     throw refused(`the source runs PostgreSQL ${major}, but the local data directory is of version ${own}`);
-  if (!existsSync(join(dataDirectory, 'global', 'pg_control'))) return;
-  const { systemIdentifier } = readControlFile(dataDirectory);
-  if (systemIdentifier !== observation.systemIdentifier)
+  const { systemIdentifier, fault } = identityOf(dataDirectory);
+  if (fault !== null && readUnfinished(dataDirectory) === null)
+    throw refused(fault, ['To replace the local data by a copy: pgkeeper clone --force']);
+  if (systemIdentifier !== null && systemIdentifier !== observation.systemIdentifier)
     throw refused(
       `another cluster: the data here have system identifier ${systemIdentifier}, the source ${observation.systemIdentifier}`,
       ['To replace the local data anyway: pgkeeper clone --force'],

@@ -25,7 +25,13 @@ import {
   programsFor,
   refuseFullDisk,
 } from '../../standby/target.js';
-import { refused, wrongUsage } from '../../terminal/exit-codes.js';
+import {
+  CommandFailure,
+  exitCodes,
+  type FailureCode,
+  refused,
+  wrongUsage,
+} from '../../terminal/exit-codes.js';
 import { Refusals } from '../../terminal/refusals.js';
 import {
   accepts,
@@ -143,11 +149,10 @@ async function decide(
   const known = registered === undefined ? null : targetOf(registered.conninfo);
   const host = options.host ?? known?.calledHost ?? origin.ownAddress ?? '';
   const port = portOf(request.port, target, copies) ?? known?.port ?? 5432;
-  if (
-    registered !== undefined &&
-    (known?.calledHost !== host || known.port !== port || (copies && registered.is_master))
-  )
+  if (registered !== undefined && (known?.calledHost !== host || known.port !== port))
     throw nameInUse(options.name, registered.conninfo);
+  if (copies && registered?.is_master === true)
+    throw nameInUse(options.name, registered.conninfo, 'still-master');
   const address = await addressOfHost(host);
   if (options.forwarded !== true && !(await isOwnAddress(address)))
     throw registered === undefined ? notHere(host) : nameInUse(options.name, registered.conninfo);
@@ -272,11 +277,16 @@ function listenAddressesOf(addresses: readonly string[], target: CloneTarget, co
   return [...new Set([...present.split(','), ...addresses])].filter(Boolean).join(',');
 }
 
-function nameInUse(name: string, conninfo: string): Error {
+function nameInUse(name: string, conninfo: string, code: FailureCode | null = null): Error {
   const { host, port } = targetOf(conninfo);
-  return refused(`the name ${name} belongs to the node at ${host}:${port}`, [
-    'Give this node another name with --name. pgkeeper del-node or del-replica removes one that is gone.',
-  ]);
+  const hint =
+    'Give this node another name with --name. pgkeeper del-node or del-replica removes one that is gone.';
+  return new CommandFailure(
+    exitCodes.refused,
+    `the name ${name} belongs to the node at ${host}:${port}`,
+    [hint],
+    code,
+  );
 }
 
 function notHere(host: string): Error {

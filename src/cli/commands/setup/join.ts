@@ -4,6 +4,7 @@ import { withKeywords } from '../../../core/formats/conninfo.js';
 import { holdNames } from '../../../core/model/types.js';
 import { targetOf } from '../../../postgres/client/connect.js';
 import { KeptSession } from '../../../postgres/client/kept-session.js';
+import { canReplace } from '../../../process/copy/replacement.js';
 import { claimDataDirectory, releaseDataDirectory } from '../../../process/single-worker.js';
 import { localCause } from '../../cluster/why-not-streaming.js';
 import type { Session } from '../../connection/session.js';
@@ -19,6 +20,7 @@ import { CommandFailure, type ExitCode, exitCodes, refused } from '../../termina
 import { formatBytes, printJson, say } from '../../terminal/output.js';
 import { whileItGetsOn } from '../../terminal/patience.js';
 import { configure } from './join-configuration.js';
+import { blameOwnData, forgetJoining, isUnusedCopy, markJoining } from './join-own-data.js';
 import { type PreparedJoin, prepareJoin } from './join-preparation.js';
 import { replicaSteps } from './join-replica.js';
 import { type JoinOptions, onPresentMaster, withPassword } from './join-source.js';
@@ -81,7 +83,7 @@ function serverSteps(ready: PreparedJoin, options: JoinOptions, outcome: Outcome
   const steps: Step[] = [];
   if (ready.replacesUnused)
     steps.push({
-      text: `stop the unused server in ${dataDirectory}; its data will be moved aside`,
+      text: `stop the unused server in ${dataDirectory}; its data will be ${canReplace(dataDirectory) ? 'moved aside' : 'removed'}`,
       run: async () => void (await stopServer(server)),
     });
   if (passfile !== null && password !== undefined)
@@ -122,13 +124,22 @@ async function copy(ready: PreparedJoin, options: JoinOptions, outcome: Outcome)
   const plan = { checkpoint: 'fast', slot: null, rateLimit: null, tablespaces: [], settings: {} } as const;
   const { name } = options;
   // The old configuration of a replaced node is not kept: the plan was made for the master's.
-  const place = { ...target, systemIdentifier: null };
+  const place = { ...target, systemIdentifier: '' };
+  const keepOld = ready.isRegistered || !(await isUnusedCopy(dataDirectory, name, origin.conninfo));
+  if (!keepOld)
+    say(
+      `${dataDirectory} holds the copy of an earlier attempt, and ${ready.source.master.name} has all of it: it is not kept`,
+    );
   const request = {
     ...plan,
     name,
     binDirectory: server.binDirectory,
     command: cloneCommandOf(options, target, origin),
-    configure: (folder: string) => configure(ready, name, folder),
+    keepOld,
+    configure: (folder: string) => {
+      configure(ready, name, folder);
+      if (ready.replica === null) markJoining(folder, name);
+    },
   };
   const { old } = await copyStandby(origin, place, request, new CopyDisplay());
   if (old !== null) say(`the old data is in ${old}; remove it when you do not need it any more`);
@@ -141,12 +152,19 @@ function registrySteps(ready: PreparedJoin, options: JoinOptions, outcome: Outco
   if (ready.replica !== null) return replicaSteps(ready, name, ready.replica);
   const { host, port } = targetOf(conninfo);
   const isMaster = source.master.name === name;
+  const withCause = (error: unknown): Promise<never> =>
+    blameOwnData(error, server.dataDirectory, withPassword(conninfo, source.password), ready.origin.conninfo);
   return [
-    ...(isMaster ? [] : [{ text: 'wait until it streams', run: () => untilItStreams(ready, name) }]),
+    ...(isMaster
+      ? []
+      : [{ text: 'wait until it streams', run: () => untilItStreams(ready, name).catch(withCause) }]),
     ...workerSteps(server),
     {
       text: `register ${name} at ${host}:${port}`,
-      run: () => onPresentMaster(source, (session) => register(session, name, conninfo)),
+      run: async () => {
+        await onPresentMaster(source, (session) => register(session, name, conninfo)).catch(withCause);
+        forgetJoining(server.dataDirectory);
+      },
     },
     {
       text: 'wait for its vote',

@@ -5,7 +5,8 @@
  */
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { endOrphans } from '../../../process/copy/unfinished-data.js';
+import { forgetAside } from '../../../process/copy/kept-files.js';
+import { clearUnfinished, endOrphans } from '../../../process/copy/unfinished-data.js';
 import { flush, moveEntry, removeEntry } from '../../../process/files/durable.js';
 import { endAllProcesses } from '../../../process/processes.js';
 import { describeFailure, runProgram } from '../../../process/run-command.js';
@@ -68,6 +69,9 @@ export async function createServer(
   const result = await runProgram(join(binDirectory, 'initdb'), args, options);
   if (!result.ok) throw new Error(describeFailure('initdb', result, initdbBoundMs));
   await configure(folder);
+  // An earlier node in this place may have left these beside the directory. A worker would replace the new data.
+  clearUnfinished(dataDirectory);
+  forgetAside(dataDirectory);
   moveIntoPlace(folder, dataDirectory);
 }
 

@@ -28,6 +28,7 @@ export async function runSteps(steps: readonly Step[]): Promise<void> {
         failure?.exitCode ?? exitCodes.failed,
         `step ${i + 1} failed: ${messageOf(error)}`,
         [...(failure?.hints ?? []), 'Fix the cause and run the same command again. It continues from here.'],
+        failure?.failureCode,
       );
     }
   }

@@ -56,6 +56,7 @@ const workerFiles = [
   'hba.json',
   'stopped',
   'starting',
+  'joining',
 ].map((one) => `pgkeeper.${one}`);
 
 export async function runUninstall(options: UninstallOptions): Promise<ExitCode> {

@@ -6,8 +6,9 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { withLivenessOnly } from '../../../../http/liveness-only.js';
 import { lineStyleOf } from '../../../../log-lines.js';
 import { createLogger } from '../../../../logging.js';
+import { identityOf } from '../../../../process/control-file.js';
 import { settleDataDirectory } from '../../../../process/copy/kept-files.js';
-import { finishSwap } from '../../../../process/copy/unfinished-data.js';
+import { finishSwap, setAsideData } from '../../../../process/copy/unfinished-data.js';
 import { reloadBySignal } from '../../../../process/reload.js';
 import { claimRun, workerRuns } from '../../../../process/single-worker.js';
 import { type ExitCode, exitCodes, refused } from '../../../terminal/exit-codes.js';
@@ -58,6 +59,8 @@ export async function runNode(flags: RunFlags): Promise<ExitCode> {
   // A server that ran before this process is not stopped for a mistake in its options.
   let ownsServer = !isRunning(dataDirectory);
   try {
+    for (const old of setAsideData(dataDirectory))
+      logger.warn(`${old} holds data that a copy has replaced; remove it when you do not need it any more`);
     for (let master: Peer | null = null; !run.stop.aborted; ) {
       const files = await withLivenessOnly(listener, 'this node is starting', () => bringUp(run, master));
       ownsServer = true;
@@ -102,23 +105,25 @@ async function bringUp(run: Run, removedBy: Peer | null): Promise<NodeFiles> {
 
 async function refuseWrongData(options: RunOptions): Promise<void> {
   volume.programsForData(options);
+  volume.refuseDamagedData(options);
   volume.refuseOtherAddress(options);
   const answers = await askPeers(othersOf(options), options);
   volume.refuseOtherCluster(options, answers);
   volume.refuseWrongPassword(options, answers);
 }
 
-/** The node was removed, or its join was interrupted. Its data are copied again only if they cannot stream. */
+/** The node was removed, or its join was interrupted. Its data are copied again only if they can never stream. */
 async function joinAgain(run: Run, master: Peer): Promise<void> {
   const { options, logger, stop } = run;
   logger.info(`${options.name} is not registered: joining again`);
-  let why = await joinAt(run, master, false);
-  if (why !== null && /does not stream/.test(why)) {
+  let failure = await joinAt(run, master, false);
+  if (failure?.code === 'own-data-cannot-stream') {
+    logger.warn(`replacing the data by a copy: ${failure.why}`);
     await stopServer(options.dataDirectory, options.stopTimeoutMs);
-    why = await joinAt(run, master, true);
+    failure = await joinAt(run, master, true);
   }
-  if (why === null) return;
-  logger.warn(`could not join yet: ${why}`);
+  if (failure === null) return;
+  logger.warn(`could not join yet: ${failure.why}`);
   await delay(watchMs, null, { signal: stop });
 }
 
@@ -150,7 +155,7 @@ async function untilMasterAnswers(options: RunOptions, ended: AbortSignal): Prom
     if (ended.aborted) break;
     volume.refuseOtherCluster(options, answers);
     volume.refuseWrongPassword(options, answers);
-    const identifier = volume.identifierOf(options.dataDirectory);
+    const identifier = identityOf(options.dataDirectory).systemIdentifier;
     const master = runningIn(answers).find((one) => one.isMaster && one.identifier === identifier);
     if (master === undefined) continue;
     return master.names.includes(options.name) ? null : master.peer;

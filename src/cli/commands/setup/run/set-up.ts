@@ -1,14 +1,12 @@
 /** Gives a node of `pgkeeper run` its data: it creates the cluster, or joins it. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, readdirSync } from 'node:fs';
-import { basename, dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
+import type { Readable } from 'node:stream';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Logger } from '../../../../logging.js';
-import { removeEntry } from '../../../../process/files/durable.js';
 import { releaseDataDirectory } from '../../../../process/single-worker.js';
-import { CommandFailure, exitCodes, refused } from '../../../terminal/exit-codes.js';
+import { CommandFailure, exitCodes, type FailureCode, refused } from '../../../terminal/exit-codes.js';
 import { initSteps } from '../init.js';
 import { type InitOptions, prepareInit, programsOf } from '../init-preparation.js';
 import { ownerFor } from '../owner.js';
@@ -55,8 +53,8 @@ export async function createOrJoin(run: Run, hasSeenData: boolean): Promise<void
       }
       stop.throwIfAborted();
       if (step.kind === 'create') return await create(run);
-      const why = step.kind === 'join' ? await joinAt(run, step.master, false) : step.why;
-      if (why === null) return;
+      const why = (step.kind === 'join' ? await joinAt(run, step.master, false) : step)?.why;
+      if (why === undefined) return;
       // A standby needs its worker, whatever else the join lacks. It is completed later.
       if (step.kind === 'join' && contentsOf(options) === 'node') return logger.warn(why);
       if (why !== last.why) logger[step.kind === 'join' ? 'warn' : 'info'](`waiting: ${why}`);
@@ -113,6 +111,11 @@ export async function create({ options, logger, stop }: Run): Promise<void> {
   releaseDataDirectory(dataDirectory);
 }
 
+export interface JoinFailure {
+  readonly code: FailureCode | null;
+  readonly why: string;
+}
+
 /**
  * Runs `pgkeeper join`. Returns null on success, or else the reason for another attempt. With `replaces`, the data of
  * a removed node give way to a copy.
@@ -121,7 +124,7 @@ export async function joinAt(
   { options, stop }: Run,
   master: Peer,
   replaces: boolean,
-): Promise<string | null> {
+): Promise<JoinFailure | null> {
   const { dataDirectory, name, self, passwordFile, binDirectory } = options;
   const args = [
     ...[
@@ -140,14 +143,17 @@ export async function joinAt(
     ...(replaces ? ['--force'] : []),
   ];
   stop.throwIfAborted();
-  const before = replacedData(dataDirectory);
   const child = spawn(process.execPath, [process.argv[1] ?? '', ...args], {
-    stdio: ['ignore', 'ignore', 'pipe'],
+    stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
+  });
+  let code = null as FailureCode | null;
+  child.on('message', (sent: FailureCode) => {
+    code = sent;
   });
   const interrupt = (): boolean => child.kill('SIGTERM');
   stop.addEventListener('abort', interrupt);
   const failure: string[] = [];
-  createInterface({ input: child.stderr }).on('line', (line) => {
+  createInterface({ input: child.stderr as Readable }).on('line', (line) => {
     if (failure.length > 0 || line.startsWith('pgkeeper: '))
       failure.push(line.replace(/^pgkeeper: /, '').trim());
     else if (
@@ -155,22 +161,11 @@ export async function joinAt(
     )
       process.stdout.write(`${line}\n`);
   });
-  const [code] = (await once(child, 'close')) as [number | null];
+  const [exitCode] = (await once(child, 'close')) as [number | null];
   stop.removeEventListener('abort', interrupt);
-  // The volume keeps the data that were replaced last. They may have commits that a restored cluster lacks.
-  if (replacedData(dataDirectory).some((old) => !before.includes(old)))
-    for (const old of before) removeEntry(old);
   stop.throwIfAborted();
   const why = failure.filter((line) => !line.startsWith('Fix the cause')).join(' ');
-  if (code === exitCodes.usage) throw new CommandFailure(code, why);
-  if (/belongs to the node at/.test(why) && why.includes(peerText(self)))
-    return `${name} is still the master in the registry`;
-  return code === 0 ? null : why || 'join was interrupted';
-}
-
-function replacedData(dataDirectory: string): readonly string[] {
-  const parent = dirname(dataDirectory);
-  return (existsSync(parent) ? readdirSync(parent) : [])
-    .filter((name) => name.startsWith(`${basename(dataDirectory)}.old-`))
-    .map((name) => join(parent, name));
+  if (exitCode === exitCodes.usage) throw new CommandFailure(exitCode, why);
+  if (code === 'still-master') return { code, why: `${name} is still the master in the registry` };
+  return exitCode === 0 ? null : { code, why: why || 'join was interrupted' };
 }

@@ -1,9 +1,8 @@
 /** What the data directory of `pgkeeper run` holds, and whether it is this node's. */
-import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { targetOf } from '../../../../postgres/client/connect.js';
 import { lastValue } from '../../../../process/configuration-file.js';
-import { readControlFile } from '../../../../process/control-file.js';
+import { identityOf } from '../../../../process/control-file.js';
 import { readUnfinished } from '../../../../process/copy/unfinished-data.js';
 import { readDataDirectory } from '../../../../process/data-directory.js';
 import { removeEntry, replaceFile } from '../../../../process/files/durable.js';
@@ -82,10 +81,13 @@ export function programsForData({ dataDirectory, binDirectory }: RunOptions): st
   ]);
 }
 
-export function identifierOf(dataDirectory: string): string | null {
-  return existsSync(join(dataDirectory, 'global', 'pg_control'))
-    ? readControlFile(dataDirectory).systemIdentifier
-    : null;
+/** A rewind, a copy and an upgrade leave pg_control in any state. The worker completes them. */
+export function refuseDamagedData({ dataDirectory }: RunOptions): void {
+  const { fault } = identityOf(dataDirectory);
+  if (fault !== null && readUnfinished(dataDirectory) === null && readJournal(dataDirectory) === null)
+    throw refused(fault, [
+      `If that cannot be repaired and another node has the data, move ${dataDirectory} away. This node then copies the master.`,
+    ]);
 }
 
 /** One peer proves nothing, because the wrong volume or password may be its own. */
@@ -95,7 +97,7 @@ const isMajority = (some: readonly PeerAnswer[], { peers }: RunOptions): boolean
 export function refuseOtherCluster(options: RunOptions, answers: readonly PeerAnswer[]): void {
   const { dataDirectory } = options;
   // During a major upgrade, the nodes have different system identifiers.
-  const identifier = readJournal(dataDirectory) === null ? identifierOf(dataDirectory) : null;
+  const identifier = readJournal(dataDirectory) === null ? identityOf(dataDirectory).systemIdentifier : null;
   const others = runningIn(answers).filter((one) => one.identifier !== identifier);
   const [other] = others;
   if (identifier === null || other === undefined || !isMajority(others, options)) return;
