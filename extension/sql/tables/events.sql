@@ -23,6 +23,8 @@ create index events_faults on pgkeeper.events (node, epoch, id)
   where code in ('server-crashed', 'server-stopped', 'server-frozen', 'server-found-fenced', 'server-unusable',
     'server-back', 'server-retired');
 
+create index events_upgrades on pgkeeper.events (id) where code = 'upgraded';
+
 comment on table pgkeeper.events is 'History of the cluster: one row per decision.';
 comment on column pgkeeper.events.id is 'Insertion order.';
 comment on column pgkeeper.events.at is 'Time of the event, by the clock of the node that reported it.';
@@ -33,4 +35,5 @@ comment on column pgkeeper.events.sentence is 'Description of the event.';
 comment on column pgkeeper.events.details is 'The values behind the description.';
 comment on index pgkeeper.events_history is 'Serves the view pgkeeper.history.';
 comment on index pgkeeper.events_faults is 'Serves the view pgkeeper.history.';
+comment on index pgkeeper.events_upgrades is 'Serves the view pgkeeper.history.';
 comment on sequence pgkeeper.events_id_seq is 'Generates events.id.';

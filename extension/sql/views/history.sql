@@ -1,11 +1,12 @@
--- One row for each change of master, derived from pgkeeper.events. Unknown values are NULL.
+-- One row for each change of master and each major upgrade, derived from pgkeeper.events. Unknown values are NULL.
 --
 -- A change is a master-ready event of a node that was not master before. The other columns come from the
 -- events that the same node reported since the previous epoch began. So `downtime` is measured on one clock,
 -- and ids give the order. Only `reason` also uses an event of the old master, and ignores its time. That event
 -- arrives late or never, so the way in which the new master lost its session must be enough in most cases.
 --
--- Every subquery on events must be served by the index events_history or events_faults, which list their codes.
+-- Every subquery on events must be served by events_history, events_faults or events_upgrades, which list
+-- their codes.
 
 create view pgkeeper.history as
   select ready.at,
@@ -113,7 +114,23 @@ create view pgkeeper.history as
         and e.id > lost.id and e.id < coalesce(suspicion.id, start.id) and e.details ->> 'voter' = old.name))
     offset 0) outage on true
   where ready.code = 'master-ready' and coalesce(old.name <> ready.node, start.id is not null)
-  order by ready.epoch;
+  union all
+  -- A major upgrade keeps the master. Its downtime lasts from the stop of the old server until the next lease.
+  select coalesce(ready.at, u.at), coalesce(ready.epoch, u.epoch), u.node, u.node, 'upgrade',
+         case when stop.at <= ready.at then ready.at - stop.at end,
+         1, null, u.id, coalesce(ready.id, u.id)
+  from pgkeeper.events u
+  left join lateral (
+    select e.id, e.at, e.epoch from pgkeeper.events e
+    where e.code in ('master-ready', 'lease-kept') and e.node = u.node and e.epoch = u.epoch and e.id > u.id
+    order by e.id limit 1) ready on true
+  -- Workers before 0.5.0 do not report the stop.
+  left join lateral (
+    select (u.details ->> 'stoppedAt')::timestamptz as at
+    where u.details ->> 'stoppedAt' ~ '^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9:.]{12}Z$'
+    offset 0) stop on true
+  where u.code = 'upgraded'
+  order by epoch, last_event;
 
 comment on view pgkeeper.history is
-  'One row for each change of master: when, from, to, why, and how long there was no master.';
+  'One row for each change of master and each major upgrade: when, from, to, why, and how long there was no master.';

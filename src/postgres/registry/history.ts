@@ -12,6 +12,7 @@ const changeReasons = {
   'silent-worker': 'silent worker',
   switchover: 'switchover',
   'operator-failover': 'manual failover',
+  upgrade: 'major upgrade',
 } as const;
 
 export type ChangeReason = keyof typeof changeReasons;
@@ -74,7 +75,7 @@ const mostSteps = 40;
 const changesSql = `select ${isoTimeSql('at')} as at, epoch::float8 as epoch, old_master as "from", new_master as "to", reason,
     round(extract(epoch from downtime) * 1000)::float8 as "downtimeMs", timeline, lsn::text,
     first_event::text as "firstEvent", last_event::text as "lastEvent"
-  from pgkeeper.history h order by h.epoch desc limit $1`;
+  from pgkeeper.history h order by h.epoch desc, h.last_event desc limit $1`;
 
 /** The old master's events that belong to a change with that reason. */
 const oldMasterCodes: Readonly<Partial<Record<ChangeReason, readonly string[]>>> = {

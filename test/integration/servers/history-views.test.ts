@@ -89,6 +89,17 @@ describe('the history of masters', { concurrency: false }, () => {
     );
   });
 
+  test('a major upgrade has a row, which lasts from the stop until the lease', async () => {
+    const upgraded: Event = [208, 3, 'n2', 'upgraded', { stoppedAt: '2026-01-31T14:03:20.000Z' }];
+    await store(first, cut, crashed, ...elected, upgraded, [210, 3, 'n2', 'lease-kept']);
+    await store([300, 3, 'n2', 'upgraded']);
+    assert.deepEqual(await summary(), [
+      ['n1', 'n2', 'crash', 500],
+      ['n2', 'n2', 'upgrade', 10_000],
+      ['n2', 'n2', 'upgrade', null],
+    ]);
+  });
+
   const timedOut: Event = [98, 1, 'n2', 'node-lost', { voter: 'n1', failure: 'timeout' }];
   const suspected: Event = [
     99,
