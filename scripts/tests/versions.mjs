@@ -54,6 +54,7 @@ const filesWithNewest = [
   'parallel/major-upgrade',
   'parallel/run',
   'parallel/upgrade-by-copies',
+  'parallel/upgrade-fallbacks',
   'servers/libpq',
 ];
 

@@ -90,6 +90,10 @@ export class SetupHost {
     return this.#worker?.exitCode === null && this.#worker.signalCode === null;
   }
 
+  get workerPid(): number | undefined {
+    return this.#worker?.pid;
+  }
+
   get workerLog(): string {
     return textOf(join(this.#folder, `${this.name}.log`));
   }

@@ -65,7 +65,9 @@ export async function replacePlan(client: pg.Client, id: string, plan: UpgradePl
   await ask(client, 'update pgkeeper.upgrade set plan = $2 where id = $1', [id, JSON.stringify(plan)]);
 }
 
-export type UpgradeEventCode = 'upgraded' | 'upgrade-aborted' | 'upgrade-statistics-failed';
+type NoticeCode = 'upgrade-warning' | 'upgrade-step-failed';
+
+export type UpgradeEventCode = 'upgraded' | 'upgrade-aborted' | 'upgrade-statistics-failed' | NoticeCode;
 
 export interface UpgradeEvent {
   readonly code: UpgradeEventCode;
@@ -84,6 +86,20 @@ export async function recordEvent(
     select epoch, $2, $3, $4, $5 from pgkeeper.cluster_state
     where not exists (select from pgkeeper.events where code = $3 and details ->> 'upgrade' = $1)`;
   await ask(client, sql, [id, node, code, sentence, JSON.stringify({ ...details, upgrade: id })]);
+}
+
+/** Writes each text once for one node and upgrade. */
+export async function recordNotice(
+  client: pg.Client,
+  id: string,
+  node: string,
+  code: NoticeCode,
+  text: string,
+): Promise<void> {
+  const sql = `insert into pgkeeper.events (epoch, node, code, sentence, details)
+    select epoch, $2, $3, $4, $5 from pgkeeper.cluster_state
+    where not exists (select from pgkeeper.events where code = $3 and sentence = $4 and details ->> 'upgrade' = $1)`;
+  await ask(client, sql, [id, node, code, `on ${node}: ${text}`, JSON.stringify({ node, upgrade: id })]);
 }
 
 export function readUpgradeEvents(client: pg.Client, id: string): Promise<readonly UpgradeEvent[]> {

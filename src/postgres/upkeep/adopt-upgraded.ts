@@ -15,6 +15,8 @@ export interface Adoption {
   readonly linked: readonly string[];
   /** The slots that keep the WAL for the standbys until they stream. */
   readonly slots: readonly string[];
+  /** When the old server began to stop. pgkeeper.history derives the downtime from it. */
+  readonly stoppedAt?: string | undefined;
 }
 
 export interface Quorum {
@@ -63,24 +65,27 @@ const slotsSql = `select pg_create_physical_replication_slot(name, true) from un
 
 /** `client` is a superuser's. A second call changes nothing that matters. */
 export async function adoptUpgraded(client: pg.Client, adoption: Adoption): Promise<Adopted> {
-  const { id, plan, master, fromMajor, toMajor, linked } = adoption;
+  const { id, plan, master, fromMajor, toMajor, linked, stoppedAt } = adoption;
   await ask(client, slotsSql, [adoption.slots]);
   await ask(client, 'begin isolation level read committed; set local session_replication_role = origin');
   const [before] = (await ask(client, quorumSql)) as [Quorum & Adopted];
   const { voters, syncMembers, syncNeeded } = quorumAfterUpgrade(before, master, linked);
   await ask(client, identitySql, [JSON.stringify(voters), syncMembers, syncNeeded]);
+  // Before version 17, only this keeps the users' event triggers from firing on a grant.
+  await ask(client, 'set local session_replication_role = replica');
   for (const { name } of await ask<{ name: string }>(client, workerRolesSql))
     for (const grant of grantsAfter(fromMajor, toMajor))
       await ask(
         client,
         grant.replaceAll('%1$s', () => pg.escapeIdentifier(name)),
       );
+  await ask(client, 'set local session_replication_role = origin');
   await storeChanges(client, plan.changes);
   await ask(client, 'update pgkeeper.upgrade set pending = $2 where id = $1', [id, stepsOf(plan)]);
   await recordEvent(client, id, master, {
     code: 'upgraded',
     sentence: `the cluster was upgraded from PostgreSQL ${fromMajor} to ${toMajor}`,
-    details: { from: fromMajor, to: toMajor, linked },
+    details: { from: fromMajor, to: toMajor, linked, stoppedAt },
   });
   await ask(client, 'commit');
   // The archiver gets a segment, which shows whether the archive works.

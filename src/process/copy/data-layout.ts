@@ -6,6 +6,9 @@ const folders = `base global pg_commit_ts pg_dynshmem pg_logical pg_multixact pg
 /** The folders at the top of a data directory. */
 export const postgresFolders: readonly string[] = folders.split(/\s+/);
 
+/** pgkeeper's folder for both clusters of a major upgrade. */
+export const upgradeFolder = 'pgkeeper-upgrade';
+
 /** Entries of pg_wal. */
 export const walNames =
   /^([0-9A-F]{24}(\.partial|\.[0-9A-F]{8}\.backup)?|[0-9A-F]{8}\.history|xlogtemp\.\d+|archive_status|summaries)$/;

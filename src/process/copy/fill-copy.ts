@@ -7,6 +7,7 @@
 import { existsSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { messageOf } from '../../text/error-text.js';
+import { warningsIn } from '../program-warnings.js';
 import { describeFailure, runProgram } from '../run-command.js';
 import { type ProgramAccess, withProgramAccess } from '../secrets.js';
 import { copyThroughFunctions } from './backup-functions.js';
@@ -58,19 +59,24 @@ async function fillFromSource(options: FillOptions, folder: string): Promise<str
 async function baseBackup(options: FillOptions, folder: string, access: ProgramAccess): Promise<void> {
   const { signal } = options;
   const program = join(options.binDirectory, 'pg_basebackup');
+  let messages = '';
   const result = await runProgram(program, argumentsOf(options, folder, access.conninfo), {
     deadlineMs: null,
     asOwnerOf: folder,
     environment: { ...access.environment, LC_ALL: 'C' },
     ...(signal === undefined ? {} : { signal }),
     readsAll: true,
-    onOutput: (text) => reportProgress(text, options.onProgress),
+    onOutput: (text) => {
+      reportProgress(text, options.onProgress);
+      messages += text.replace(progressPattern, '').replace(/^\s+$/, '');
+    },
   });
   if (signal?.aborted === true) throw new Error('the copy was interrupted');
   if (!result.ok) {
     const shown = { ...result, output: withoutProgress(result.output) };
     throw new Error(describeFailure('pg_basebackup', shown, null));
   }
+  for (const text of warningsIn(messages)) options.onWarning?.(text);
 }
 
 function argumentsOf(options: FillOptions, folder: string, source: string): readonly string[] {

@@ -33,6 +33,8 @@ export interface FillOptions {
   /** An empty folder for the WAL; pg_wal becomes a link to it. */
   readonly walDirectory?: string;
   readonly onProgress?: (progress: CopyProgress) => void;
+  /** Gets each warning of a pg_basebackup that has succeeded. */
+  readonly onWarning?: (text: string) => void;
   readonly signal?: AbortSignal;
   /** The copy is aborted when the source has not answered for this long. */
   readonly silentMs?: number;

@@ -2,21 +2,12 @@
  * Handles the folders outside the data directory that hold parts of a server: tablespaces, and WAL if pg_wal
  * is a symlink. Other servers may share these folders, so only this server's files are touched.
  */
-import {
-  existsSync,
-  lstatSync,
-  readdirSync,
-  readFileSync,
-  readlinkSync,
-  realpathSync,
-  rmdirSync,
-  statSync,
-} from 'node:fs';
-import { rm } from 'node:fs/promises';
+import { existsSync, lstatSync, readdirSync, readlinkSync, realpathSync, rmdirSync, statSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
+import { removeEntryAsync } from '../files/durable-async.js';
 import { runningDataDirectories } from '../processes.js';
 import { textOf } from '../text-of.js';
-import { walNames } from './data-layout.js';
+import { upgradeFolder, walNames } from './data-layout.js';
 
 /** The source's tablespaces: oid -> path. */
 export type Tablespaces = ReadonlyMap<string, string>;
@@ -113,12 +104,17 @@ export function ownParts(dataDirectory: string): readonly string[] {
   const wal = walPlaceOf(dataDirectory);
   const ofWal = wal === null ? [] : partsIn(wal, walNames);
   if (!existsSync(version)) return ofWal;
-  const names = new RegExp(`^PG_${readFileSync(version, 'utf8').trim()}_\\d+$`);
-  const ofSpaces = tablespacesOf(dataDirectory).flatMap((space) => {
-    const parts = partsIn(space, names);
-    // Two prereleases of one major version may share the folder. Then it is unknown which entry is ours.
-    return parts.length === 1 ? parts : [];
-  });
+  // During a major upgrade, the old version's cluster waits in the work folder.
+  const majors = new Set(
+    [version, join(dataDirectory, upgradeFolder, 'old', 'PG_VERSION')].map((file) => Number(textOf(file))),
+  );
+  const ofSpaces = tablespacesOf(dataDirectory).flatMap((space) =>
+    [...majors].flatMap((major) => {
+      const parts = partsIn(space, new RegExp(`^PG_${major}_\\d+$`));
+      // Two prereleases of one major version may share the folder. Then it is unknown which entry is ours.
+      return parts.length === 1 ? parts : [];
+    }),
+  );
   return [...ofSpaces, ...ofWal];
 }
 
@@ -126,7 +122,12 @@ export function ownParts(dataDirectory: string): readonly string[] {
  * Throws if a folder that the copy needs holds foreign files. If the copy found them later, the old data
  * would have been removed for nothing.
  */
-export function refuseShared(dataDirectory: string, source: Tablespaces, mappings: readonly string[]): void {
+export function refuseShared(
+  dataDirectory: string,
+  source: Tablespaces,
+  mappings: readonly string[],
+  isTrial = false,
+): void {
   const own = new Set(ownParts(dataDirectory));
   refuseUsedByOthers(dataDirectory, own);
   const wal = walPlaceOf(dataDirectory);
@@ -134,7 +135,7 @@ export function refuseShared(dataDirectory: string, source: Tablespaces, mapping
     if (!existsSync(place)) continue;
     const folder = realpathSync(place);
     const others = readdirSync(folder).filter(
-      (name) => !own.has(join(folder, name)) && isInTheWay(folder, name),
+      (name) => !own.has(join(folder, name)) && isInTheWay(folder, name, isTrial),
     );
     if (others.length > 0)
       throw new Error(
@@ -167,8 +168,9 @@ function partsInUse(dataDirectory: string): readonly string[] {
 }
 
 /** Removes an empty lost+found, as found on a mount point, because pg_basebackup needs an empty folder. */
-function isInTheWay(folder: string, name: string): boolean {
+function isInTheWay(folder: string, name: string, isTrial: boolean): boolean {
   if (name !== 'lost+found') return true;
+  if (isTrial) return false;
   try {
     rmdirSync(join(folder, name));
     return false;
@@ -179,5 +181,5 @@ function isInTheWay(folder: string, name: string): boolean {
 
 /** Leaves the folders themselves, and all foreign files in them. */
 export async function removeOwnParts(dataDirectory: string): Promise<void> {
-  for (const part of ownParts(dataDirectory)) await rm(part, { recursive: true, force: true });
+  for (const part of ownParts(dataDirectory)) await removeEntryAsync(part);
 }

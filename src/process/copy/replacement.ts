@@ -30,6 +30,10 @@ export interface Replacement extends FillOptions {
   readonly dataDirectory: string;
   /** May the old data be removed before the copy is complete? Default: yes. */
   readonly mayEmpty?: boolean;
+  /** The old data are of an earlier major version, so they may go to make room. */
+  readonly isOutdated?: boolean;
+  /** No copy follows, so even an empty lost+found stays. */
+  readonly isTrial?: boolean;
 }
 
 export interface ReplacementPlan {
@@ -51,10 +55,10 @@ export async function planReplacement(request: Replacement): Promise<Replacement
   if (canReplace(dataDirectory)) {
     const lack = lackOfRoom(dataDirectory, source.bytes);
     if (lack === null) return { where: 'beside', tablespaces: given };
-    if (!isWorthless) throw new Error(lack);
+    if (!isWorthless && request.isOutdated !== true) throw new Error(lack);
   }
   const tablespaces = mappingsFor(dataDirectory, source.tablespaces, given);
-  refuseShared(dataDirectory, source.tablespaces, tablespaces);
+  refuseShared(dataDirectory, source.tablespaces, tablespaces, request.isTrial);
   await tryStreaming(request);
   if (isWorthless || contentsOf(dataDirectory).length === 0) return { where: 'emptied', tablespaces };
   await refuseLockedFolders(dataDirectory);

@@ -1,7 +1,7 @@
 /** The changes of durable.ts, made in a thread. The event loop goes on while the disk hangs. */
 import { constants } from 'node:fs';
-import { type FileHandle, lstat, open, rename, rm, stat } from 'node:fs/promises';
-import { dirname } from 'node:path';
+import { type FileHandle, lstat, open, readdir, rename, rm, stat, unlink } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
 import { type Access, fileBehind, hasCode, mayKeepOwner, temporaryFor } from './access.js';
 
 /** Like replaceFile, but it fails on a full disk. */
@@ -61,8 +61,23 @@ export async function extendFileAsync(path: string, text: string): Promise<void>
 export async function removeEntryAsync(path: string): Promise<void> {
   const isThere = await lstat(path).then(Boolean, (error: unknown) => !hasCode(error, 'ENOENT'));
   if (!isThere) return;
-  await rm(path, { recursive: true, force: true });
+  await removeInBatches(path);
   await flushAsync(dirname(path));
+}
+
+const batchSize = 16;
+
+/** A recursive `rm` starts on all files of a folder at once. That fills the memory, and the thread pool that logins need. */
+async function removeInBatches(path: string): Promise<void> {
+  const isFolder = (await lstat(path).catch(() => null))?.isDirectory() === true;
+  const entries = isFolder ? await readdir(path, { withFileTypes: true }).catch(() => []) : [];
+  for (const { name } of entries.filter((entry) => entry.isDirectory()))
+    await removeInBatches(join(path, name));
+  const files = entries.filter((entry) => !entry.isDirectory());
+  // The last call reports what could not be removed.
+  for (let i = 0; i < files.length; i += batchSize)
+    await Promise.allSettled(files.slice(i, i + batchSize).map(({ name }) => unlink(join(path, name))));
+  await rm(path, { recursive: true, force: true });
 }
 
 export async function moveEntryAsync(from: string, to: string): Promise<void> {

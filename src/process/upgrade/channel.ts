@@ -12,15 +12,20 @@ import { pipeline } from 'node:stream/promises';
 import { keywordOf } from '../../core/formats/conninfo.js';
 import { targetOf } from '../../postgres/client/connect.js';
 import { refuseClient } from '../../postgres/client/refuse-client.js';
+import type { Length } from './cluster-files.js';
 import type { Listening } from './journal.js';
-import type { Manifest, Shutdown } from './links.js';
+import type { MastersFiles, Shutdown } from './links.js';
+import type { Manifest } from './manifest.js';
 
 export interface MasterState {
   /** `linking`: pg_upgrade has ended, and the standbys are to prepare. */
   readonly stage: 'upgrading' | 'linking' | 'committed' | 'aborting';
   /** What the master does now, for people. */
   readonly step: string;
+  /** Null while it is unknown, and if no standby may link its files. */
   readonly shutdown: Shutdown | null;
+  /** Why no standby may link its files. */
+  readonly whyCopied?: string;
   /** The prepared servers, each with the reason for its copy, or with null if it has linked its files. */
   readonly prepared: Readonly<Record<string, string | null>>;
 }
@@ -31,12 +36,14 @@ export interface Message {
   readonly prepared?: { readonly whyCopied: string | null };
   /** Asks the master to go back, for this reason. */
   readonly abort?: string;
+  /** The relations that are shorter on the standby. */
+  readonly lengths?: readonly Length[];
 }
 
 export interface Routes {
   readonly onMessage: (message: Message) => MasterState;
   /** Null unless the standbys are to prepare. */
-  readonly files: () => { readonly manifest: Manifest; readonly contents: AsyncIterable<Buffer> } | null;
+  readonly files: () => MastersFiles | null;
 }
 
 /** A certificate cannot stand in for the key, because no other cipher is offered. */
@@ -94,6 +101,8 @@ async function route(routes: Routes, question: IncomingMessage, answer: ServerRe
   const files = routes.files();
   if (files === null) answer.writeHead(409).end();
   else if (question.url === '/manifest') answer.end(JSON.stringify(files.manifest));
+  else if (question.url === '/used')
+    answer.end(JSON.stringify(await files.firstUsedBeyond(message.lengths ?? [])));
   else await pipeline(files.contents, answer);
 }
 
@@ -132,11 +141,17 @@ export function tellMaster(address: ChannelAddress, message: Message): Promise<M
     .catch(() => null);
 }
 
-export async function fetchManifest(address: ChannelAddress): Promise<Manifest> {
-  return (await json(await post(address, '/manifest', {}, silentPeerMs))) as Manifest;
+export async function fetchFiles(address: ChannelAddress): Promise<MastersFiles> {
+  const fetch = async (path: string, message: Message): Promise<unknown> =>
+    json(await post(address, path, message, silentPeerMs));
+  return {
+    manifest: (await fetch('/manifest', {})) as Manifest,
+    contents: fetchContents(address),
+    firstUsedBeyond: async (lengths) => (await fetch('/used', { lengths })) as string | null,
+  };
 }
 
 /** The request is sent when the first chunk is asked for. */
-export async function* fetchContents(address: ChannelAddress): AsyncGenerator<Buffer> {
+async function* fetchContents(address: ChannelAddress): AsyncGenerator<Buffer> {
   yield* await post(address, '/contents', {}, silentPeerMs);
 }

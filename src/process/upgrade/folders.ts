@@ -5,18 +5,21 @@
  * `global` leaves first and arrives last, so no server starts on a directory that is half moved. Every function
  * can be repeated after a crash.
  */
-import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
-import { copyFile, rename, rm, symlink } from 'node:fs/promises';
-import { join } from 'node:path';
-import { postgresFolders, walNames } from '../copy/data-layout.js';
+import { existsSync, readdirSync, statSync } from 'node:fs';
+import { chmod, copyFile, rename, rm, symlink } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { readControlFile } from '../control-file.js';
+import { postgresFolders, upgradeFolder, walNames } from '../copy/data-layout.js';
 import { makeFolder } from '../copy/kept-files.js';
 import { tablespacesOf } from '../copy/outside-places.js';
 import { giveToOwner } from '../copy/side-folder.js';
 import { moveEntry, removeEntry, replaceFile } from '../files/durable.js';
-import { flushAsync, removeEntryAsync } from '../files/durable-async.js';
+import { flushAsync } from '../files/durable-async.js';
+import { describeFailure, runProgram } from '../run-command.js';
+import type { Upgrade } from './journal.js';
 
 /** Holds both clusters while no server runs in the data directory. */
-export const workFolderOf = (dataDirectory: string): string => join(dataDirectory, 'pgkeeper-upgrade');
+export const workFolderOf = (dataDirectory: string): string => join(dataDirectory, upgradeFolder);
 
 /** These hold nothing of value. Base backups and pg_rewind skip names with this prefix. */
 export const spareFolderOf = (dataDirectory: string): string => join(dataDirectory, 'pgsql_tmp_upgrade');
@@ -60,18 +63,35 @@ export function tablespaceFolders(cluster: string, major: number): readonly stri
   );
 }
 
+/** Another process does this, because a worker's logins would queue behind the removal of so many files. */
+export async function removeTree(path: string): Promise<void> {
+  if (!existsSync(path)) return;
+  const result = await runProgram('rm', ['-rf', '--', path], { deadlineMs: null, readsAll: true });
+  if (!result.ok) throw new Error(describeFailure(`could not remove ${path}`, result, null));
+  await flushAsync(dirname(path));
+}
+
 export async function removeTablespaceFolders(cluster: string, major: number): Promise<void> {
-  for (const folder of tablespaceFolders(cluster, major)) await removeEntryAsync(folder);
+  for (const folder of tablespaceFolders(cluster, major)) await removeTree(folder);
 }
 
 /** Undoes setOldAside and pg_upgrade. The new server must not have run since pg_upgrade ended. */
-export async function putOldBack(dataDirectory: string, newMajor: number): Promise<void> {
+export async function putOldBack(dataDirectory: string, { toMajor, oldIdentifier }: Upgrade): Promise<void> {
   const old = oldIn(workFolderOf(dataDirectory));
   const control = join(old, 'global', 'pg_control');
   if (existsSync(`${control}.old`)) moveEntry(`${control}.old`, control);
-  for (const cluster of [old, dataDirectory]) await removeTablespaceFolders(cluster, newMajor);
+  if (![old, dataDirectory].some((cluster) => holdsCluster(cluster, oldIdentifier)))
+    throw new Error(`the old cluster is neither in ${old} nor in ${dataDirectory}`);
+  for (const cluster of [old, dataDirectory]) await removeTablespaceFolders(cluster, toMajor);
   moveFolders(old, dataDirectory, movedFolders.toReversed());
-  await discardWorkFolder(dataDirectory);
+  await discardWorkFolder(dataDirectory, oldIdentifier);
+}
+
+export function holdsCluster(folder: string, systemIdentifier: string): boolean {
+  return (
+    existsSync(join(folder, 'global', 'pg_control')) &&
+    readControlFile(folder).systemIdentifier === systemIdentifier
+  );
 }
 
 /** Whether the new cluster still waits in the work folder. */
@@ -80,21 +100,26 @@ export function isNewAside(dataDirectory: string): boolean {
 }
 
 /** The server can start with the new version when this returns. */
-export async function moveNewIn(dataDirectory: string, major: number): Promise<void> {
+export async function moveNewIn(dataDirectory: string, { toMajor, newIdentifier }: Upgrade): Promise<void> {
   const fresh = newIn(workFolderOf(dataDirectory));
+  if (!holdsCluster(fresh, newIdentifier)) throw new Error(`${fresh} does not hold the new cluster`);
   await replaceWal(dataDirectory, join(fresh, 'pg_wal'));
-  writeVersion(dataDirectory, major);
+  writeVersion(dataDirectory, toMajor);
   moveFolders(fresh, dataDirectory, movedFolders.toReversed());
 }
 
 /** The old WAL has to go: it has later timelines, and the names of its segments can repeat. */
 async function replaceWal(dataDirectory: string, source: string): Promise<void> {
   const wal = join(dataDirectory, 'pg_wal');
+  const names = readdirSync(source, { recursive: true, encoding: 'utf8' }).sort();
+  if (!names.some((name) => /^[0-9A-F]{24}$/.test(name))) throw new Error(`${source} holds no WAL`);
   await removeWal(dataDirectory);
-  for (const name of readdirSync(source, { recursive: true, encoding: 'utf8' }).sort()) {
+  for (const name of names) {
     const [from, to] = [join(source, name), join(wal, name)];
-    if (statSync(from).isDirectory()) makeFolder(to);
+    const stats = statSync(from);
+    if (stats.isDirectory()) makeFolder(to);
     else await copyFile(from, to);
+    await chmod(to, stats.mode);
     await giveToOwner(dataDirectory, to);
     await flushAsync(to);
   }
@@ -110,18 +135,24 @@ async function removeWal(dataDirectory: string): Promise<void> {
     await rename(join(wal, name), join(aside, name)).catch(() => rm(join(wal, name), { recursive: true }));
 }
 
-/** For a standby that is copied. The links in pg_tblspc tell the copy where this host has its tablespaces. */
-export async function makeRoomForCopy(dataDirectory: string, from: number, to: number): Promise<void> {
+/**
+ * For a standby that is copied. The links in pg_tblspc tell the copy where this host has its tablespaces. The old
+ * data stay, and the copy decides when to remove them.
+ */
+export function prepareForCopy(dataDirectory: string, major: number): void {
   moveFolders(oldIn(workFolderOf(dataDirectory)), dataDirectory, ['pg_tblspc']);
-  await removeTablespaceFolders(dataDirectory, from);
-  if (readFileSync(join(dataDirectory, 'PG_VERSION'), 'utf8').trim() !== String(to))
-    writeVersion(dataDirectory, to);
+  writeVersion(dataDirectory, major);
 }
 
-/** Renames the work folder, so that no backup takes it. The worker removes it when the server runs again. */
-export async function discardWorkFolder(dataDirectory: string): Promise<void> {
+/**
+ * Renames the work folder, so that no backup takes it. The worker removes it when the server runs again.
+ * `systemIdentifier` names the cluster that must be in the data directory by now.
+ */
+export async function discardWorkFolder(dataDirectory: string, systemIdentifier: string): Promise<void> {
   const work = workFolderOf(dataDirectory);
   if (!existsSync(work)) return;
-  await removeEntryAsync(spareFolderOf(dataDirectory));
+  if (!holdsCluster(dataDirectory, systemIdentifier))
+    throw new Error(`${dataDirectory} does not hold the cluster ${systemIdentifier}, so ${work} is kept`);
+  await removeTree(spareFolderOf(dataDirectory));
   moveEntry(work, spareFolderOf(dataDirectory));
 }

@@ -31,6 +31,8 @@ export interface HostReport extends Findings {
   /** The version of the new programs. */
   readonly version?: string;
   readonly archive?: Archive;
+  /** As master, this worker proves that the linked files are unchanged. A worker of 0.4.0 does not. */
+  readonly provesLinks?: boolean;
   /** The settings that read backups or WAL of the old version, with their values. */
   readonly readers?: Readonly<Record<string, string>>;
 }

@@ -79,6 +79,10 @@ export interface Journal {
   readonly whyCopied?: string | null;
   /** What postgresql.auto.conf said of the archive before archiving was suspended there. */
   readonly archiveSettings?: Readonly<Record<string, string>>;
+  /** Master: when the old server began to stop, in ISO 8601. */
+  readonly stoppedAt?: string;
+  /** What the operator must learn of this host. The worker stores it as events when the new cluster runs. */
+  readonly warnings?: readonly string[];
   /** Why the upgrade was aborted. */
   readonly reason?: string;
 }

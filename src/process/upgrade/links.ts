@@ -2,11 +2,18 @@
  * Upgrades a standby without a copy of its data. pg_upgrade --link writes new catalogs, and gives the files of
  * every table and index new names. A standby that stopped at the master's shutdown checkpoint has the same tables.
  * So it fetches the new files, and links its own tables under the new names.
- *
- * The files are read after pg_upgrade has ended and before the new server starts, so they are consistent.
  */
-import { createReadStream, statSync } from 'node:fs';
-import { link, mkdir, open, readdir, readlink, stat, symlink } from 'node:fs/promises';
+import {
+  chmodSync,
+  closeSync,
+  fchmodSync,
+  fchownSync,
+  linkSync,
+  openSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
+import { mkdir, readlink, symlink } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { formatLsn, type Lsn } from '../../core/formats/lsn.js';
 import { readControlFile } from '../control-file.js';
@@ -14,7 +21,16 @@ import { postgresFolders } from '../copy/data-layout.js';
 import { flushTree } from '../copy/flush-tree.js';
 import { isLink, tablespacesOf } from '../copy/outside-places.js';
 import { giveToOwner } from '../copy/side-folder.js';
-import { runProgram } from '../run-command.js';
+import { describeFailure, runProgram } from '../run-command.js';
+import {
+  firstUsedBeyond,
+  forEachInSlices,
+  isMainFork,
+  type Length,
+  relationFilesIn,
+  relationOf,
+} from './cluster-files.js';
+import type { Manifest } from './manifest.js';
 
 /** How the old master stopped. */
 export interface Shutdown {
@@ -24,29 +40,14 @@ export interface Shutdown {
   readonly hasChecksums: boolean;
 }
 
-/** All paths are relative to a cluster. Those in a tablespace lead through pg_tblspc. */
-export interface Manifest {
-  /** Parents come first. */
-  readonly folders: readonly string[];
-  /** The files that pg_upgrade has written, with their sizes. */
-  readonly files: readonly (readonly [path: string, bytes: number])[];
-  /** The old and the new path of each relation, without fork and segment. */
-  readonly relations: readonly (readonly [from: string, to: string])[];
-}
-
 export function shutdownOf(cluster: string, hasChecksums: boolean): Shutdown {
   const { systemIdentifier, timeline, checkpoint } = readControlFile(cluster);
   return { systemIdentifier, timeline, checkpoint: formatLsn(checkpoint as Lsn), hasChecksums };
 }
 
 /** Null if the stopped standby has exactly the tables that the master had at its shutdown. */
-export function whyNotLinkable(
-  cluster: string,
-  hasChecksums: boolean | null,
-  master: Shutdown,
-): string | null {
-  if (readControlFile(cluster).state !== 'shut-down-in-recovery' || hasChecksums === null)
-    return 'it was not shut down cleanly';
+export function whyNotLinkable(cluster: string, hasChecksums: boolean, master: Shutdown): string | null {
+  if (readControlFile(cluster).state !== 'shut-down-in-recovery') return 'it was not shut down cleanly';
   const standby = shutdownOf(cluster, hasChecksums);
   if (standby.hasChecksums !== master.hasChecksums) return "its data checksums differ from the master's";
   const isSame = (['systemIdentifier', 'timeline', 'checkpoint'] as const).every(
@@ -57,99 +58,56 @@ export function whyNotLinkable(
     : `its last restartpoint is at ${standby.checkpoint}, and the master stopped at ${master.checkpoint}`;
 }
 
-interface Entry {
-  readonly path: string;
-  readonly bytes: number;
-  /** Device and inode. Null for a folder. */
-  readonly file: string | null;
-}
-
-/** A standby has slots and statistics of its own. */
-const emptyOnStandby = ['pg_replslot', 'pg_stat', 'pg_stat_tmp'];
-
-async function listCluster(cluster: string, major: number): Promise<readonly Entry[]> {
-  const entries: Entry[] = [];
-  const list = async (folder: string): Promise<void> => {
-    entries.push({ path: folder, bytes: 0, file: null });
-    if (emptyOnStandby.includes(folder)) return;
-    // A tablespace also has the folders of other versions.
-    const isOurs = (name: string): boolean =>
-      dirname(folder) !== 'pg_tblspc' || name.startsWith(`PG_${major}_`);
-    const paths = (await readdir(join(cluster, folder))).filter(isOurs).map((name) => join(folder, name));
-    const found = await Promise.all(paths.map((path) => stat(join(cluster, path), { bigint: true })));
-    for (const [i, stats] of found.entries()) {
-      const path = paths[i] ?? '';
-      if (stats.isDirectory()) await list(path);
-      else entries.push({ path, bytes: Number(stats.size), file: `${stats.dev}:${stats.ino}` });
-    }
-  };
-  for (const folder of postgresFolders) await list(folder);
-  return entries;
-}
-
-const forkAndSegment = /(_fsm|_vm|_init)?(\.\d+)?$/;
-const relationOf = (path: string): string => path.replace(forkAndSegment, '');
-
 export interface Clusters {
   readonly old: string;
   readonly fresh: string;
   readonly fromMajor: number;
-  readonly toMajor: number;
 }
 
-/** Finds the links by their inodes, so it needs to know nothing of how pg_upgrade maps names. */
-export async function describeUpgrade({ old, fresh, fromMajor, toMajor }: Clusters): Promise<Manifest> {
-  const [before, after] = await Promise.all([listOld(old, fromMajor), listCluster(fresh, toMajor)]);
-  const oldPaths = new Map(before.map(({ file, path }) => [file, path]));
-  const relations = new Map<string, string>();
-  const files: [string, number][] = [];
-  for (const { path, file, bytes } of after.filter((entry) => entry.file !== null)) {
-    const from = oldPaths.get(file);
-    if (from === undefined) files.push([path, bytes]);
-    else relations.set(relationOf(from), relationOf(path));
-  }
-  // A map that the schema's restore has made does not describe the linked table.
-  const linked = new Set(relations.values());
-  return {
-    folders: after.filter(({ file }) => file === null).map(({ path }) => path),
-    files: files.filter(([path]) => !linked.has(relationOf(path)) || path.endsWith('_init')),
-    relations: [...relations],
-  };
+/** The new cluster on the master's host. */
+export interface MastersFiles {
+  readonly manifest: Manifest;
+  readonly contents: AsyncIterable<Buffer>;
+  readonly firstUsedBeyond: (lengths: readonly Length[]) => Promise<string | null>;
 }
 
-async function listOld(old: string, major: number): Promise<readonly Entry[]> {
-  return (await listCluster(old, major)).filter(
-    ({ path, file }) => file !== null && /^(base|pg_tblspc)\//.test(path),
-  );
-}
-
-/** The contents of the manifest's files, one after the other. */
-export async function* contentsOf(fresh: string, { files }: Manifest): AsyncGenerator<Buffer> {
-  for (const [path, bytes] of files)
-    if (bytes > 0) yield* createReadStream(join(fresh, path), { end: bytes - 1, highWaterMark: 2 ** 20 });
-}
+const clusterPath = new RegExp(`^(${postgresFolders.join('|')})(/(?!\\.\\.(/|$))[^/]+)*$`);
 
 /** Builds the new cluster of a standby, and flushes it. The old cluster is not changed. */
-export async function linkStandby(
-  clusters: Clusters,
-  manifest: Manifest,
-  contents: AsyncIterable<Buffer>,
-): Promise<void> {
-  const { fresh } = clusters;
-  const paths = [...manifest.folders, ...manifest.files.map(([path]) => path), ...manifest.relations.flat()];
-  const odd = paths.find(
-    (path) => path.split('/').includes('..') || !postgresFolders.includes(path.split('/')[0] ?? ''),
-  );
-  if (odd !== undefined) throw new Error(`the master's list has the path ${odd}`);
-  await makeFolders(clusters, manifest.folders);
-  await linkRelations(clusters, manifest);
-  await writeFiles(clusters, manifest, contents);
-  const synced = await runProgram('sync', ['-f', fresh, ...tablespacesOf(fresh)], { deadlineMs: null });
-  if (!synced.ok) await flushTree(fresh);
+export async function linkStandby(clusters: Clusters, master: MastersFiles): Promise<void> {
+  const { folders, files, relations, lengths } = master.manifest;
+  if (lengths === undefined)
+    throw new Error(
+      "the master's worker is of release 0.4.0, which does not prove that its files are unchanged",
+    );
+  await forEachInSlices([...folders, ...files.map(([path]) => path), ...relations.flat()], (path) => {
+    if (!clusterPath.test(path)) throw new Error(`the master's list has the path ${path}`);
+  });
+  await makeFolders(clusters, folders);
+  const { shorter, longer } = await linkRelations(clusters, relations, lengths);
+  const lacking = shorter.length === 0 ? null : await master.firstUsedBeyond(shorter);
+  const differing = lacking ?? (await firstUsedBeyond(clusters.fresh, longer));
+  if (differing !== null) {
+    const [from] = relations.find(([, to]) => to === differing) ?? [];
+    throw new Error(
+      `its file ${from} has ${lacking === null ? 'more' : 'fewer'} pages with data than the master's`,
+    );
+  }
+  await writeFiles(clusters, master);
+  await flushCluster(clusters.fresh);
 }
 
-/** The mode of the data directory says whether the server's group may read. */
-const modeOf = ({ old }: Clusters): number => statSync(join(old, 'global')).mode & 0o750;
+async function flushCluster(cluster: string): Promise<void> {
+  const options = { deadlineMs: null, readsAll: true, environment: { LC_ALL: 'C' } };
+  const result = await runProgram('sync', ['-f', cluster, ...tablespacesOf(cluster)], options);
+  if (result.ok) return;
+  // The kernel reports a failed write only once, so a second flush would hide it.
+  if (/error syncing/.test(result.output)) throw new Error(describeFailure('sync', result, null));
+  await flushTree(cluster);
+}
+
+/** The mode of the data directory says whether the server's group may read. The worker's umask must not cut it. */
+const modeOf = ({ old }: Clusters): number => statSync(join(old, 'global')).mode & 0o2750;
 
 async function makeFolders(clusters: Clusters, folders: readonly string[]): Promise<void> {
   const { old, fresh } = clusters;
@@ -158,7 +116,10 @@ async function makeFolders(clusters: Clusters, folders: readonly string[]): Prom
     // This host may have the tablespace in another place than the master.
     if (dirname(folder) === 'pg_tblspc' && isLink(join(old, folder)))
       await symlink(await readlink(join(old, folder)), path);
-    else await mkdir(path, { mode: modeOf(clusters) });
+    else {
+      await mkdir(path, { mode: 0o700 });
+      chmodSync(path, modeOf(clusters));
+    }
     await giveToOwner(old, path);
   }
 }
@@ -166,31 +127,48 @@ async function makeFolders(clusters: Clusters, folders: readonly string[]): Prom
 /**
  * Links the forks and segments that this standby has. Its free space map and visibility map may differ from the
  * master's, and they fit its own pages. An unlogged relation has only its init fork, which comes from the master.
+ *
+ * Returns the relations that are shorter or longer than the master's, each with the lesser length.
  */
-async function linkRelations({ old, fresh, fromMajor }: Clusters, { relations }: Manifest): Promise<void> {
+async function linkRelations(
+  { old, fresh, fromMajor }: Clusters,
+  relations: Manifest['relations'],
+  lengths: readonly number[],
+): Promise<Record<'shorter' | 'longer', readonly Length[]>> {
   const present = new Map<string, string[]>();
-  for (const { path } of await listOld(old, fromMajor))
-    present.set(relationOf(path), [...(present.get(relationOf(path)) ?? []), path]);
-  for (const [from, to] of relations) {
-    const paths = present.get(from) ?? [];
-    if (paths.includes(`${from}_init`)) continue;
-    if (!paths.includes(from)) throw new Error(`it lacks the file ${from}`);
-    await Promise.all(paths.map((path) => link(join(old, path), join(fresh, to + path.slice(from.length)))));
-  }
+  await forEachInSlices(relationFilesIn(old, fromMajor), (path) => {
+    const relation = relationOf(path);
+    present.set(relation, (present.get(relation) ?? []).concat(path.slice(relation.length)));
+  });
+  const [shorter, longer]: [Length[], Length[]] = [[], []];
+  await forEachInSlices(relations.entries(), ([i, [from, to]]) => {
+    const endings = present.get(from) ?? [];
+    if (endings.includes('_init')) return;
+    const segments = endings.filter(isMainFork);
+    let bytes = 0;
+    for (let segment = 0; segment < Math.max(1, segments.length); segment++) {
+      const ending = segment === 0 ? '' : `.${segment}`;
+      if (!segments.includes(ending)) throw new Error(`it lacks the file ${from}${ending}`);
+      bytes += statSync(`${old}/${from}${ending}`).size;
+    }
+    const masters = lengths[i] ?? 0;
+    if (bytes < masters) shorter.push([to, bytes]);
+    if (bytes > masters) longer.push([to, masters]);
+    for (const ending of endings) linkSync(`${old}/${from}${ending}`, `${fresh}/${to}${ending}`);
+  });
+  return { shorter, longer };
 }
 
-async function writeFiles(
-  clusters: Clusters,
-  { files }: Manifest,
-  contents: AsyncIterable<Buffer>,
-): Promise<void> {
+async function writeFiles(clusters: Clusters, { manifest, contents }: MastersFiles): Promise<void> {
   const chunks = contents[Symbol.asyncIterator]();
   const mode = modeOf(clusters) & 0o640;
+  const owner = process.getuid?.() === 0 ? statSync(clusters.old) : null;
   let rest: Buffer = Buffer.alloc(0);
-  for (const [name, bytes] of files) {
-    const path = join(clusters.fresh, name);
-    const file = await open(path, 'wx', mode);
+  for (const [name, bytes] of manifest.files) {
+    const file = openSync(`${clusters.fresh}/${name}`, 'wx', mode);
     try {
+      if (owner !== null) fchownSync(file, owner.uid, owner.gid);
+      fchmodSync(file, mode);
       for (let left = bytes; left > 0; ) {
         if (rest.length === 0) {
           const next = await chunks.next();
@@ -198,12 +176,11 @@ async function writeFiles(
           rest = next.value;
         }
         const part = rest.subarray(0, left);
-        await file.writeFile(part);
+        writeFileSync(file, part);
         [left, rest] = [left - part.length, rest.subarray(part.length)];
       }
     } finally {
-      await file.close();
+      closeSync(file);
     }
-    await giveToOwner(clusters.old, path);
   }
 }

@@ -19,12 +19,13 @@ import { replaceFile } from '../files/durable.js';
 import { removeEntryAsync } from '../files/durable-async.js';
 import { preloadSetting, withoutGate } from '../gate-library.js';
 import { endAllProcesses, serverProcesses } from '../processes.js';
+import { warningsIn } from '../program-warnings.js';
 import { bytesOfText } from '../raw-text.js';
 import { type CommandOptions, type CommandResult, describeFailure, runProgram } from '../run-command.js';
 import { standbyLimits } from '../standby-limits.js';
 import { commandLineSettings, serverEnvironment } from '../start-configuration.js';
 import { textOf } from '../text-of.js';
-import { newIn, oldIn } from './folders.js';
+import { newIn, oldIn, removeTree } from './folders.js';
 
 export interface Workplace {
   readonly dataDirectory: string;
@@ -34,6 +35,8 @@ export interface Workplace {
   readonly superuser: string;
   /** More variables for the programs. */
   readonly environment?: Readonly<Record<string, string>>;
+  /** Gets each warning of initdb and of the new cluster's server. */
+  readonly onWarning?: (text: string) => void;
 }
 
 /** What pg_upgrade demands to be equal in both clusters. */
@@ -84,6 +87,12 @@ const neededSettings: ReadonlySet<string> = new Set([
     output_plugin_libraries dynamic_shared_memory_type`.split(/\s+/),
 ]);
 
+const majorOf = (cluster: string): number => Number(textOf(join(cluster, 'PG_VERSION')));
+
+/** A login trigger would write to tables. As an option of the session, this overrides roles and databases. */
+export const withoutTriggers = (cluster: string): string =>
+  majorOf(cluster) >= 17 ? '-c event_triggers=off' : '';
+
 /** With `keepsWal`, segments stay marked for the archive, and the real server archives them later. */
 export function configure(dataDirectory: string, cluster: string, keepsWal: boolean): void {
   const real = settingsOfServer(dataDirectory);
@@ -98,6 +107,7 @@ export function configure(dataDirectory: string, cluster: string, keepsWal: bool
     ['max_worker_processes', '0'],
     ['max_logical_replication_workers', '0'],
     ['huge_pages', 'off'],
+    ...(majorOf(cluster) >= 17 ? [['event_triggers', 'off'] as const] : []),
   ]);
   const lines = [...settings].map(([name, value]) => settingLine(name, value));
   replaceFile(join(cluster, 'postgresql.conf'), bytesOfText(`${lines.join('\n')}\n`));
@@ -131,15 +141,21 @@ export async function createNewCluster(place: Workplace, format: ClusterFormat):
   const version = await runAt(place, join(place.newBin, 'initdb'), ['--version'], { readsAll: true });
   const major = Number(/\) (\d+)/.exec(version.output)?.[1]);
   const checksums = format.hasChecksums ? ['--data-checksums'] : major >= 18 ? ['--no-data-checksums'] : [];
-  const result = await runAt(place, join(place.newBin, 'initdb'), [
-    ...['-D', newIn(place.folder), '--no-sync', '--no-instructions', '--auth=trust', '--locale=C'],
-    ...[`--username=${format.superuser}`, `--encoding=${format.encoding}`],
-    ...[`--lc-collate=${format.collate}`, `--lc-ctype=${format.ctype}`],
-    `--wal-segsize=${format.segmentMegabytes}`,
-    ...checksums,
-    ...((statSync(place.dataDirectory).mode & 0o050) === 0 ? [] : ['--allow-group-access']),
-  ]);
+  const result = await runAt(
+    place,
+    join(place.newBin, 'initdb'),
+    [
+      ...['-D', newIn(place.folder), '--no-sync', '--no-instructions', '--auth=trust', '--locale=C'],
+      ...[`--username=${format.superuser}`, `--encoding=${format.encoding}`],
+      ...[`--lc-collate=${format.collate}`, `--lc-ctype=${format.ctype}`],
+      `--wal-segsize=${format.segmentMegabytes}`,
+      ...checksums,
+      ...((statSync(place.dataDirectory).mode & 0o050) === 0 ? [] : ['--allow-group-access']),
+    ],
+    { readsAll: true },
+  );
   if (!result.ok) throw new Error(describeFailure(`initdb of PostgreSQL ${major}`, result, null));
+  for (const text of warningsIn(result.output)) place.onWarning?.(`initdb of PostgreSQL ${major}: ${text}`);
   configure(place.dataDirectory, newIn(place.folder), false);
   return major;
 }
@@ -185,7 +201,9 @@ export function withNewServer<T>(
     await control('start', '-l', log);
     const keywords = { host: sockets, port: String(privatePort), user: place.superuser, dbname: database };
     const conninfo = formatConninfo(
-      new Map(Object.entries({ ...keywords, hostaddr: '', sslmode: 'disable' })),
+      new Map(
+        Object.entries({ ...keywords, hostaddr: '', sslmode: 'disable', options: withoutTriggers(cluster) }),
+      ),
     );
     const result = await withClient(
       conninfo,
@@ -193,6 +211,7 @@ export function withNewServer<T>(
       work,
     );
     await control('stop', '-m', 'fast');
+    for (const text of warningsIn(textOf(log))) place.onWarning?.(`the new server: ${text}`);
     replaceFile(join(cluster, 'postgresql.auto.conf'), '');
     return result;
   });
@@ -246,5 +265,5 @@ function signal(pid: number, name: NodeJS.Signals): void {
 
 export async function removeWorkplace(folder: string): Promise<void> {
   await endProgramsIn(folder);
-  await removeEntryAsync(folder);
+  await removeTree(folder);
 }

@@ -28,6 +28,18 @@ const schema = `create extension amcheck; create extension pg_visibility;
   create materialized view summary as select count(*) from plain;
   select lo_from_bytea(4711, 'a large object')`;
 
+/** pg_upgrade logs in too. The index is large enough for a lost entry to stay lost on a standby. */
+const loginAudit = `create table logins (id uuid primary key default gen_random_uuid());
+  insert into logins select gen_random_uuid() from generate_series(1, 50000);
+  create function note_login() returns event_trigger language plpgsql security definer as $$ begin
+    if session_user <> 'pgkeeper' and not pg_is_in_recovery() and inet_client_addr() is null then
+      insert into public.logins default values;
+    end if;
+  end $$;
+  create event trigger note_login on login execute function note_login();
+  alter event trigger note_login enable always;
+  alter database postgres set event_triggers = on`;
+
 describe('a major upgrade by links', { concurrency: false, skip: whyNoUpgrade }, () => {
   const scene = new UpgradeScene();
   const { n1, hosts } = scene;
@@ -168,6 +180,7 @@ describe('a major upgrade by links', { concurrency: false, skip: whyNoUpgrade },
   scene.step(
     'the upgrade is finished after a kill of the command, and of the workers in each later phase',
     async () => {
+      if (installation.major >= 17) await master.query(loginAudit);
       for (const host of hosts) inodes.set(host, await inodeOf(host));
       await master.query('truncate scratch; insert into scratch values (2)');
       const [first, second] = standbys();
@@ -224,7 +237,10 @@ describe('a major upgrade by links', { concurrency: false, skip: whyNoUpgrade },
     assert.match(readdirSync(archive('new')).join(), /^00000001/);
     assert.deepEqual(readdirSync(archive('old')), oldSegments);
     assert.equal((await scene.witness?.kept())?.length, 1);
-    assert.match((await succeeds(scene.run(master, 'history'))).out, /n1 +n[23] +crash/);
+    assert.match(
+      (await succeeds(scene.run(master, 'history'))).out,
+      /n1 +n[23] +crash.*(n\d) +\1 +major upgrade +\d/s,
+    );
     await succeeds(scene.run(master, 'check'));
   });
 

@@ -20,7 +20,7 @@ describe('a major upgrade by copies', { concurrency: false, skip: whyNoUpgrade }
     string,
   ];
   // As stanza-upgrade does, this gives the new version a place of its own in the archive.
-  const prepare = `mv ${archive} ${archive}.old && mkdir ${archive}`;
+  const prepare = `mv ${archive} ${archive}.old && mkdir ${archive} && echo 'WARN: no backup yet'`;
 
   after(async () => {
     await replica.remove();
@@ -107,6 +107,7 @@ describe('a major upgrade by copies', { concurrency: false, skip: whyNoUpgrade }
   scene.step('a second run prepares the archive, and finishes', async () => {
     const result = JSON.parse((await succeeds(scene.upgrade(n2, '--json', '--keep-archive', prepare))).out);
     assert.deepEqual([result.state, result.linked, result.copied], ['upgraded', [], ['n2', 'n3', 'r1']]);
+    assert.match(result.warnings.join('\n'), /on n1: the command of --keep-archive: WARN: no backup yet/);
     assert.match(readdirSync(archive).join(), /^00000001/);
     assert.deepEqual(
       await scene.majors(),

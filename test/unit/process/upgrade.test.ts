@@ -1,6 +1,6 @@
 /** The parts of a major upgrade that need no server. */
 import assert from 'node:assert/strict';
-import { linkSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { type TestContext, test } from 'node:test';
@@ -10,14 +10,8 @@ import { withClient } from '../../../src/postgres/client/connect.js';
 import { grantsAfter } from '../../../src/postgres/registry/grants.js';
 import { quorumAfterUpgrade } from '../../../src/postgres/upkeep/adopt-upgraded.js';
 import { postgresFolders } from '../../../src/process/copy/data-layout.js';
-import { textOf } from '../../../src/process/text-of.js';
 import { openChannel, tellMaster } from '../../../src/process/upgrade/channel.js';
-import {
-  contentsOf,
-  describeUpgrade,
-  linkStandby,
-  whyNotLinkable,
-} from '../../../src/process/upgrade/links.js';
+import { whyNotLinkable } from '../../../src/process/upgrade/links.js';
 import { explanationOf } from '../../../src/process/upgrade/pg-upgrade.js';
 import { freePort } from '../../../src/testbed/free-port.js';
 
@@ -35,54 +29,6 @@ function cluster(path: string, files: Record<string, string | Buffer>): string {
   }
   return path;
 }
-
-test('a standby links the forks and segments that it has, and takes only new files from the master', async (context) => {
-  const folder = folderFor(context);
-  const at = (name: string, files: Record<string, string>) => cluster(join(folder, name), files);
-  const masters = { 'base/1/100': 'm', 'base/1/100.1': 'm', 'base/1/100_fsm': 'm', 'base/1/200': 'unlogged' };
-  const old = at('old', { ...masters, 'base/1/200_init': 'old' });
-  const fresh = at('new', {
-    'base/5/1259': 'catalog',
-    'base/5/empty': '',
-    'base/5/201_init': 'new',
-    'pg_replslot/s/state': 's',
-  });
-  for (const name of Object.keys(masters))
-    linkSync(join(old, name), join(fresh, name.replace(/1\/(\d)00/, '5/$101')));
-  const majors = { fromMajor: 14, toMajor: 18 };
-  const manifest = await describeUpgrade({ old, fresh, ...majors });
-  const standbys = {
-    'base/1/100': 's',
-    'base/1/100.1': 's1',
-    'base/1/100_vm': 'sv',
-    'base/1/1000': 'other',
-    'base/1/200_init': 'old',
-  };
-  const standby = { old: at('standby', standbys), fresh: join(folder, 'linked'), ...majors };
-  await linkStandby(standby, manifest, contentsOf(fresh, manifest));
-  const found = readdirSync(join(standby.fresh, 'base/5')).map((name) => [
-    name,
-    textOf(join(standby.fresh, 'base/5', name)),
-  ]);
-  assert.deepEqual(Object.fromEntries(found), {
-    101: 's',
-    '101.1': 's1',
-    '101_vm': 'sv',
-    1259: 'catalog',
-    '201_init': 'new',
-    empty: '',
-  });
-  assert.equal(statSync(join(standby.fresh, 'base/5/101')).nlink, 2);
-  assert.deepEqual(readdirSync(join(standby.fresh, 'pg_replslot')), []);
-
-  const lacking = { old: at('lacking', {}), fresh: join(folder, 'lacking-new'), ...majors };
-  await assert.rejects(
-    linkStandby(lacking, manifest, contentsOf(fresh, manifest)),
-    /lacks the file base\/1\/100/,
-  );
-  const outside = { ...manifest, files: [['base/../../x', 1] as const] };
-  await assert.rejects(linkStandby(standby, outside, contentsOf(fresh, manifest)), /has the path base\/\.\./);
-});
 
 test("only a standby that stopped cleanly at the master's checkpoint is linked", (context) => {
   const folder = folderFor(context);

@@ -190,9 +190,9 @@ const otherWrites: Readonly<Record<string, string>> = {
   // These fill a copy, which is flushed as a whole before it counts.
   'src/process/copy/backup-functions.ts': 'chown ftruncate open write',
   'src/process/copy/fill-copy.ts': 'symlink',
-  'src/process/copy/outside-places.ts': 'rm rmdir',
+  'src/process/copy/outside-places.ts': 'rmdir',
   'src/process/copy/restored-backup.ts': 'chmod symlink',
-  'src/process/upgrade/links.ts': 'link mkdir open symlink',
+  'src/process/upgrade/links.ts': 'chmod fchmod fchown link mkdir open symlink writeFile',
   // These change a file in place, copy a large one, or make a link. They flush by themselves.
   'src/cli/commands/setup/saved-registry.ts': 'open rm',
   'src/process/archive/pending-wal.ts': 'copyFile rm rmdir writeFile',
@@ -204,7 +204,7 @@ const otherWrites: Readonly<Record<string, string>> = {
   'src/process/copy/unfinished-data.ts': 'truncate',
   'src/process/copy/unlock-files.ts': 'chmod copyFile lchown rmdir',
   'src/process/upgrade/debian-move.ts': 'symlink',
-  'src/process/upgrade/folders.ts': 'copyFile rename rm symlink',
+  'src/process/upgrade/folders.ts': 'chmod copyFile rename rm symlink',
   'src/settings/cluster/set-file.ts': 'open',
   // These change only an owner or a mode. A flush of that folder follows.
   'src/cli/commands/setup/run/boot.ts': 'chmod',

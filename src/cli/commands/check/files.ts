@@ -63,15 +63,36 @@ export async function fileFindings(node: string, dataDirectory: string): Promise
   try {
     const found = await obstaclesIn(dataDirectory);
     if (found.length === 0) return [about('ok', node, topic, 'no file would break pg_rewind or a copy')];
-    return [...new Set(found.map(([obstacle]) => obstacle))].map((obstacle) => {
-      const [level, text, mend] = obstacles[obstacle];
-      const paths = listOf(found.filter(([other]) => other === obstacle).map(([, path]) => path));
-      return about(level, node, topic, text.split('PATHS').join(paths), mend);
-    });
+    return describe(found).map(([level, text, advice]) => about(level, node, topic, text, advice));
   } catch (error) {
     const text = `the files in ${dataDirectory} could not be examined: ${messageOf(error)}`;
     return [about('warning', node, topic, text, "run pgkeeper check as the server's user")];
   }
+}
+
+/** The obstacles that break pg_basebackup, with this node on that side. */
+const breakingCopy: Readonly<Record<'source' | 'target', readonly Obstacle[]>> = {
+  source: ['unreadable', 'lockedFolder', 'dataLink'],
+  target: ['unreadable', 'lockedFolder', 'dataLink', 'mount', 'besideWal'],
+};
+
+/** Each obstacle with its advice. A target counts as a source too, because it may become the master. */
+export async function obstaclesToCopy(
+  dataDirectory: string,
+  side: 'source' | 'target',
+): Promise<readonly string[]> {
+  const found = (await obstaclesIn(dataDirectory)).filter(([one]) => breakingCopy[side].includes(one));
+  return describe(found).map(([, text, advice]) => `${text}; ${advice}`);
+}
+
+function describe(
+  found: readonly (readonly [Obstacle, string])[],
+): readonly (readonly [Level, string, string])[] {
+  return [...new Set(found.map(([obstacle]) => obstacle))].map((obstacle) => {
+    const [level, text, advice] = obstacles[obstacle];
+    const paths = listOf(found.filter(([other]) => other === obstacle).map(([, path]) => path));
+    return [level, text.split('PATHS').join(paths), advice];
+  });
 }
 
 async function obstaclesIn(dataDirectory: string): Promise<readonly (readonly [Obstacle, string])[]> {

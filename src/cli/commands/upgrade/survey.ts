@@ -70,6 +70,13 @@ export async function survey(
   );
   const findings = joinFindings([
     { warnings: switchedOff },
+    ofMaster?.version === undefined || ofMaster.provesLinks === true || plan.copy
+      ? {}
+      : {
+          warnings: [
+            `the worker of ${master} is of release 0.4.0, so newer standbys are copied; to link them, upgrade pgkeeper there first`,
+          ],
+        },
     { problems: [...upgradeObstacles(cluster, master), ...archiveProblems, ...versionProblems(reports)] },
     { problems: byNodes(reports, 'problems'), warnings: byNodes(reports, 'warnings') },
     aboutCluster(cluster),

@@ -143,10 +143,13 @@ export class Watch {
       const reason = String(aborted?.details['reason'] ?? `${cluster.registry.master} has become master`);
       return lack === null || isReplaced ? { kind: 'aborted', reason, cluster } : waiting(lack, false);
     }
+    const failures = events.filter(({ code }) => code === 'upgrade-step-failed');
+    for (const { sentence } of failures) this.#show(sentence);
     const [copy] = await ask<{ percent: number | null }>(client, copiesSql);
     if (copy !== undefined)
       return waiting(`copying the master: ${10 * Math.floor((copy.percent ?? 0) / 10)} %`, true);
-    if (lack !== null) return waiting(lack, false);
+    const failure = failures.findLast(({ details }) => lack?.split(' ').includes(String(details['node'])));
+    if (lack !== null) return waiting(failure?.sentence ?? lack, false);
     if (row?.id !== id) return { kind: 'upgraded', events, cluster };
     if (row.problem !== null)
       throw new CommandFailure(

@@ -7,7 +7,6 @@ import { dirname, isAbsolute, join } from 'node:path';
 import type pg from 'pg';
 import { queryWithDeadline, withClient } from '../../../postgres/client/connect.js';
 import { ask } from '../../../postgres/registry/cluster-settings.js';
-import { sizeOf } from '../../../process/copy/copy-source.js';
 import { isLink, isMountPoint, tablespacesOf } from '../../../process/copy/outside-places.js';
 import { findSideFolder } from '../../../process/copy/side-folder.js';
 import { type DataDirectory, readDataDirectory } from '../../../process/data-directory.js';
@@ -43,6 +42,7 @@ import { formatBytes } from '../../../text/bytes.js';
 import { maskedMessageOf } from '../../../text/error-text.js';
 import { type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
 import { checkContents } from './check-contents.js';
+import { checkCopy } from './check-copy.js';
 import { checkNewVersion } from './check-new-version.js';
 import { upgradeSession } from './outcome.js';
 import { editedSettings } from './switch-configuration.js';
@@ -69,6 +69,7 @@ export async function runHostCheck(): Promise<ExitCode> {
     ...version,
     readers: Object.fromEntries(readers),
     archive: archiveOf(dataDirectory),
+    provesLinks: true,
   };
   replaceFile(join(dataDirectory, reportName), JSON.stringify(report));
   return exitCodes.done;
@@ -100,12 +101,13 @@ async function checkHost(
     { problems: relocation.problems, warnings: relocation.notes },
     { problems: [...layoutProblems(dataDirectory, target), ...(await settingProblems(directory, input))] },
     space,
+    await checkCopy(client, input),
   ];
   if (space.problems !== undefined) return joinFindings(found);
   const [format] = (await ask(client, formatSql)) as [ClusterFormat];
   const place = { dataDirectory, folder: checkFolderOf(dataDirectory), newBin: plan.newBin, ...format };
   try {
-    await createNewCluster(place, format);
+    await createNewCluster({ ...place, onWarning: (text) => found.push({ warnings: [text] }) }, format);
     const trial = await checkNewVersion(client, place, { ...input, directory, target });
     found.push(
       trial,
@@ -173,20 +175,13 @@ const neededSql = `select 2 * (select count(*) from pg_database) * (select sum(p
     where relnamespace = 'pg_catalog'::regnamespace and relkind = 'r' and relname <> 'pg_largeobject')
   + (select coalesce(sum((pg_stat_file(folder || '/' || name, true)).size), 0)
     from unnest(array['pg_xact', 'pg_multixact/members', 'pg_multixact/offsets']) folder, pg_ls_dir(folder, true, false) name)
-  + 6 * pg_size_bytes(current_setting('wal_segment_size')) as bytes, pg_is_in_recovery() as "isStandby"`;
+  + 6 * pg_size_bytes(current_setting('wal_segment_size')) as bytes`;
 
-async function checkSpace(
-  client: pg.Client,
-  { dataDirectory, plan }: CheckInput,
-): Promise<Partial<Findings>> {
-  const [{ bytes, isStandby }] = (await queryWithDeadline(client, neededSql, [], 60_000)).rows;
+async function checkSpace(client: pg.Client, { dataDirectory }: CheckInput): Promise<Partial<Findings>> {
+  const [{ bytes }] = (await queryWithDeadline(client, neededSql, [], 60_000)).rows;
   const free = (await freeBytes(dataDirectory)) ?? Number.POSITIVE_INFINITY;
   const has = `${dataDirectory} has ${formatBytes(free)} free`;
   if (free < Number(bytes))
     return { problems: [`${has}, and the upgrade needs about ${formatBytes(Number(bytes))}`] };
-  if (!plan.copy || isStandby !== true) return {};
-  const isTight = tablespacesOf(dataDirectory).length > 0 || free < ((await sizeOf(client)) ?? 0);
-  return isTight
-    ? { warnings: ['its old data must be removed before the copy of the new master begins'] }
-    : {};
+  return {};
 }

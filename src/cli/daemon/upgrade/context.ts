@@ -1,5 +1,7 @@
 /** What the steps of a major upgrade need while the worker is out of the cluster. */
 import { join } from 'node:path';
+import { warningsIn } from '../../../process/program-warnings.js';
+import { describeFailure } from '../../../process/run-command.js';
 import { lastBinDirectory } from '../../../process/start-configuration.js';
 import { workFolderOf } from '../../../process/upgrade/folders.js';
 import type { Upgrade } from '../../../process/upgrade/journal.js';
@@ -29,10 +31,13 @@ export function oldBinOf(dataDirectory: string): string {
   return folder;
 }
 
-/** Null if pg_controldata cannot tell. */
-export async function hasChecksums(place: Workplace, cluster: string): Promise<boolean | null> {
+/** Throws if pg_controldata cannot tell, or warns of the control file. */
+export async function hasChecksums(place: Workplace, cluster: string): Promise<boolean> {
   const program = join(oldBinOf(place.dataDirectory), 'pg_controldata');
-  const { output } = await runAt(place, program, ['-D', cluster], { readsAll: true });
-  const version = /^Data page checksum version:\s+(\d+)/m.exec(output)?.[1];
-  return version === undefined ? null : version !== '0';
+  const result = await runAt(place, program, ['-D', cluster], { readsAll: true });
+  const version = /^Data page checksum version:\s+(\d+)/m.exec(result.output)?.[1];
+  const [warning] = warningsIn(result.output);
+  if (warning !== undefined) throw new Error(`pg_controldata: ${warning}`);
+  if (version === undefined) throw new Error(describeFailure('pg_controldata', result, null));
+  return version !== '0';
 }

@@ -12,10 +12,12 @@ import {
   completeStep,
   forgetUpgrade,
   recordEvent,
+  recordNotice,
   storeProblem,
   type UpgradeRow,
 } from '../../../postgres/registry/upgrade.js';
-import { describeFailure, runShell } from '../../../process/run-command.js';
+import { warningsIn } from '../../../process/program-warnings.js';
+import { type CommandResult, describeFailure, runShell } from '../../../process/run-command.js';
 import { serverEnvironment } from '../../../process/start-configuration.js';
 import type { Upgrade } from '../../../process/upgrade/journal.js';
 import { runAt } from '../../../process/upgrade/private-server.js';
@@ -25,6 +27,7 @@ import { upgradeSession } from './outcome.js';
 
 const prepareBoundMs = 600_000;
 const retryMs = 60_000;
+const mostOutput = 2 ** 20;
 /** The workers apply a changed setting within this time. */
 const applyMs = 8000;
 
@@ -43,6 +46,8 @@ export class Finish {
   #analyzes = false;
   #hasTidiedWitnesses = false;
   #retryAt = 0;
+  /** Of the programs that have run, and not stored yet. */
+  readonly #warnings = new Set<string>();
   /** The failures of the archiver that an earlier attempt has reported. */
   #failuresSeen = 0;
 
@@ -55,6 +60,7 @@ export class Finish {
     if (pending === null) return;
     await commitLocally(client);
     if (!this.#hasTidiedWitnesses) await this.#tidyWitnesses(client);
+    await this.#storeWarnings(client);
     if (pending.length === 0) return forgetUpgrade(client, id);
     if (pending.includes('statistics') && !this.#analyzes) void this.#analyze();
     if (pending.includes('prepare-archive')) {
@@ -63,6 +69,28 @@ export class Finish {
       this.#retryAt = failure === null ? 0 : performance.now() + retryMs;
       await (failure === null ? completeStep(client, id, 'prepare-archive') : this.#fail(client, failure));
     } else if (pending.includes('verify-archive')) await this.#verifyArchive(client, problem);
+  }
+
+  async #storeWarnings(client: pg.Client): Promise<void> {
+    const { upgrade, nodeName, warn } = this.#options;
+    for (const text of this.#warnings) {
+      await recordNotice(client, upgrade.id, nodeName, 'upgrade-warning', text);
+      warn(`upgrade: ${text}`);
+      this.#warnings.delete(text);
+    }
+  }
+
+  /** Runs a program, and keeps its warnings if it succeeds. A failure has its own message. */
+  async #watch(
+    name: string,
+    run: (onOutput: (text: string) => void) => Promise<CommandResult>,
+  ): Promise<CommandResult> {
+    let output = '';
+    const result = await run((text) => {
+      if (output.length < mostOutput) output += text;
+    });
+    if (result.ok) for (const text of warningsIn(output)) this.#warnings.add(`${name}: ${text}`);
+    return result;
   }
 
   #fail(client: pg.Client, problem: string): Promise<void> {
@@ -74,7 +102,9 @@ export class Finish {
     const { dataDirectory, signal } = this.#options;
     const environment = { ...serverEnvironment(dataDirectory), PGKEEPER_DATA_DIRECTORY: dataDirectory };
     const options = { deadlineMs: prepareBoundMs, asOwnerOf: dataDirectory, environment, signal };
-    const result = await runShell(command, options);
+    const result = await this.#watch('the command of --keep-archive', (onOutput) =>
+      runShell(command, { ...options, onOutput }),
+    );
     return result.ok
       ? null
       : `nothing is archived until the command of --keep-archive succeeds: ${describeFailure('it failed', result, prepareBoundMs)}`;
@@ -144,18 +174,26 @@ export class Finish {
       { program: 'vacuumdb', args: ['--all', stages, jobs], name: upgrade.database },
       ...databases.map(({ name }) => ({ program: 'psql', args: ['-X', '-c', partitionedSql], name })),
     ];
-    let failure: string | null = 'no superuser can log in';
+    const failures: string[] = [];
     for (const login of logins) {
+      let failure: string | null = null;
       for (const { program, args, name } of runs) {
         const environment = { ...login, PGDATABASE: name, PGOPTIONS: analyzeOptions };
         const place = { dataDirectory, folder: '/', environment };
-        const result = await runAt(place, join(upgrade.plan.newBin, program), ['-w', ...args], { signal });
+        const result = await this.#watch(program, (onOutput) =>
+          runAt(place, join(upgrade.plan.newBin, program), ['-w', ...args], {
+            signal,
+            onOutput,
+            readsAll: true,
+          }),
+        );
         failure = result.ok ? null : describeFailure(program, result, null);
         if (failure !== null) break;
       }
-      if (failure === null) break;
+      if (failure === null) return null;
+      failures.push(failure);
     }
-    return failure;
+    return failures.join('; ') || 'no superuser can log in';
   }
 
   /** A witness keeps one row for each system identifier, and that row has the conninfos. */

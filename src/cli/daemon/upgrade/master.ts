@@ -18,9 +18,17 @@ import { findPostgres } from '../../../process/find-postgres.js';
 import { serverProcesses } from '../../../process/processes.js';
 import { markResuming } from '../../../process/stop-mark.js';
 import { type MasterState, type Message, openChannel } from '../../../process/upgrade/channel.js';
+import { firstUsedBeyond } from '../../../process/upgrade/cluster-files.js';
 import * as folders from '../../../process/upgrade/folders.js';
 import { type Journal, writeJournal } from '../../../process/upgrade/journal.js';
-import { contentsOf, describeUpgrade, type Manifest, shutdownOf } from '../../../process/upgrade/links.js';
+import { shutdownOf } from '../../../process/upgrade/links.js';
+import {
+  contentsOf,
+  describeUpgrade,
+  type Manifest,
+  type Stamps,
+  stampRelations,
+} from '../../../process/upgrade/manifest.js';
 import { runPgUpgrade } from '../../../process/upgrade/pg-upgrade.js';
 import {
   archiveOf,
@@ -28,9 +36,11 @@ import {
   configure,
   endProgramsIn,
   withNewServer,
+  withoutTriggers,
 } from '../../../process/upgrade/private-server.js';
 import { relocate } from '../../../process/upgrade/relocation.js';
 import { maskedMessageOf } from '../../../text/error-text.js';
+import { obstaclesToCopy } from '../../commands/check/files.js';
 import { startAgain } from '../stopped-node.js';
 import { hasChecksums, oldBinOf, startBoundMs, type UpgradeContext, workplaceOf } from './context.js';
 import { stopOldServer } from './stop-old.js';
@@ -85,7 +95,11 @@ export class MasterUpgrade {
       onMessage: (message) => this.#take(message),
       files: () =>
         this.#state.stage === 'linking' && this.#manifest !== null
-          ? { manifest: this.#manifest, contents: contentsOf(fresh, this.#manifest) }
+          ? {
+              manifest: this.#manifest,
+              contents: contentsOf(fresh, this.#manifest),
+              firstUsedBeyond: (lengths) => firstUsedBeyond(fresh, lengths),
+            }
           : null,
     });
   }
@@ -111,10 +125,12 @@ export class MasterUpgrade {
   async #upgrade(journal: Journal): Promise<void> {
     const { dataDirectory, control } = this.#context;
     this.#mayUpgrade = false;
+    const stoppedAt = new Date().toISOString();
     try {
       await control.withoutStarts(() => this.#stopOld(journal));
       await this.#runPgUpgrade(journal);
       await this.#untilPrepared(journal);
+      await this.#refuseHopelessCopy();
       this.#abort.signal.throwIfAborted();
     } catch (error) {
       this.#failure = maskedMessageOf(this.#abort.signal.reason ?? error);
@@ -126,8 +142,30 @@ export class MasterUpgrade {
     );
     const archiveSettings = archiveSettingsInAutoConf(dataDirectory);
     this.#failure = 'the master could not write its journal';
-    await writeJournal(dataDirectory, { ...journal, phase: 'committed', linked, archiveSettings });
+    await writeJournal(dataDirectory, {
+      ...journal,
+      phase: 'committed',
+      linked,
+      archiveSettings,
+      stoppedAt,
+      warnings: [...(journal.warnings ?? []), ...this.#unplannedCopies(journal)],
+    });
     this.#stopListening();
+  }
+
+  /** A standby may have to remove its old data for the copy, and there is no way back after the commit. */
+  async #refuseHopelessCopy(): Promise<void> {
+    const [copied] = Object.entries(this.#state.prepared).find(([, why]) => why !== null) ?? [];
+    if (copied === undefined) return;
+    const [obstacle] = await obstaclesToCopy(this.#context.dataDirectory, 'source');
+    if (obstacle !== undefined) throw new Error(`${copied} must be copied, but on the master ${obstacle}`);
+  }
+
+  #unplannedCopies({ upgrade }: Journal): readonly string[] {
+    const { prepared, whyCopied } = this.#state;
+    return upgrade.members
+      .filter(({ name, isReplica }) => !upgrade.plan.copy && !isReplica && typeof prepared[name] === 'string')
+      .map(({ name }) => `${name} is copied, and not linked: ${whyCopied ?? prepared[name]}`);
   }
 
   async #stopOld(journal: Journal): Promise<void> {
@@ -151,20 +189,33 @@ export class MasterUpgrade {
   async #runPgUpgrade({ upgrade }: Journal): Promise<void> {
     const { dataDirectory } = this.#context;
     const place = workplaceOf(dataDirectory, upgrade);
-    const [old, fresh] = [folders.oldIn(place.folder), folders.newIn(place.folder)];
+    const old = folders.oldIn(place.folder);
+    const stamps = upgrade.plan.copy ? null : await stampRelations(old, upgrade.fromMajor);
     // pg_upgrade starts the old server, which writes later checkpoints that no standby gets.
-    const checksums = await hasChecksums(place, old);
-    this.#show('running pg_upgrade', { shutdown: checksums === null ? null : shutdownOf(old, checksums) });
+    this.#show('running pg_upgrade', { shutdown: shutdownOf(old, await hasChecksums(place, old)) });
     for (const { name } of upgrade.members) this.#heardAt.set(name, performance.now());
     configure(dataDirectory, old, true);
-    const failure = await runPgUpgrade(place, {
-      oldBin: oldBinOf(dataDirectory),
-      oldData: old,
-      signal: this.#abort.signal,
-      onStep: (step) => this.#show(`pg_upgrade: ${step}`),
-    });
+    const failure = await runPgUpgrade(
+      { ...place, environment: { PGOPTIONS: withoutTriggers(old) } },
+      {
+        oldBin: oldBinOf(dataDirectory),
+        oldData: old,
+        signal: this.#abort.signal,
+        onStep: (step) => this.#show(`pg_upgrade: ${step}`),
+      },
+    );
     if (failure !== null) throw new Error(`pg_upgrade failed: ${failure}`);
-    if (!upgrade.plan.copy) this.#manifest = await describeUpgrade({ ...upgrade, old, fresh });
+    if (stamps !== null) await this.#describe(stamps, folders.newIn(place.folder), upgrade.toMajor);
+  }
+
+  async #describe(stamps: Stamps, fresh: string, major: number): Promise<void> {
+    this.#show('checking that the linked files are unchanged');
+    const found = await describeUpgrade(stamps, fresh, major);
+    if (found.kind === 'unchanged') this.#manifest = found.manifest;
+    else {
+      const whyCopied = `something has written to the master's file ${found.path} while pg_upgrade ran`;
+      this.#state = { ...this.#state, shutdown: null, whyCopied };
+    }
   }
 
   async #untilPrepared({ upgrade }: Journal): Promise<void> {
@@ -194,7 +245,7 @@ export class MasterUpgrade {
     logger.warn(`the upgrade is aborted: ${this.#failure}`);
     this.#show(`going back to PostgreSQL ${upgrade.fromMajor}`, { stage: 'aborting' });
     await endProgramsIn(folders.workFolderOf(dataDirectory));
-    await folders.putOldBack(dataDirectory, upgrade.toMajor);
+    await folders.putOldBack(dataDirectory, upgrade);
     this.#stopListening();
     markResuming(dataDirectory, endsPause);
     await startAgain({ ...this.#context, nodeName: settings().nodeName });
@@ -203,21 +254,24 @@ export class MasterUpgrade {
 
   async #adopt(journal: Journal): Promise<void> {
     const { dataDirectory, settings } = this.#context;
-    const { upgrade, linked = [] } = journal;
+    const { upgrade, linked = [], stoppedAt } = journal;
+    const warnings = [...(journal.warnings ?? [])];
     this.#show('registering the nodes in the new cluster', { stage: 'committed' });
     await this.#listen(journal).catch(() => undefined);
     const place = workplaceOf(dataDirectory, upgrade);
     await endProgramsIn(place.folder);
     configure(dataDirectory, folders.newIn(place.folder), true);
     const slots = settings().manageSlots ? linked.map(slotNameOf) : [];
-    const adopted = await withNewServer(place, upgrade.database, (client) =>
-      adoptUpgraded(client, { ...upgrade, linked, slots }),
+    const adopted = await withNewServer(
+      { ...place, onWarning: (text) => warnings.push(text) },
+      upgrade.database,
+      (client) => adoptUpgraded(client, { ...upgrade, linked, slots, stoppedAt }),
     );
     const isComplete = upgrade.members.every(
       ({ name, isReplica }) => isReplica || name === upgrade.master || linked.includes(name),
     );
     const standbyNames = isComplete ? (journal.standbyNames ?? null) : this.#namesFor(adopted);
-    await writeJournal(dataDirectory, { ...journal, phase: 'adopted', standbyNames });
+    await writeJournal(dataDirectory, { ...journal, phase: 'adopted', standbyNames, warnings });
   }
 
   /** The server enforces the registry's synchronous set from its first commit on. */
@@ -241,9 +295,9 @@ export class MasterUpgrade {
       if (keptInBoot(dataDirectory) === 'earlier') rememberBoot(dataDirectory);
       markResuming(dataDirectory, journal.endsPause === true);
       this.#stopListening();
-      await folders.moveNewIn(dataDirectory, journal.upgrade.toMajor);
+      await folders.moveNewIn(dataDirectory, journal.upgrade);
     }
-    await folders.discardWorkFolder(dataDirectory);
+    await folders.discardWorkFolder(dataDirectory, journal.upgrade.newIdentifier);
     await writeJournal(dataDirectory, { ...journal, phase: 'swapped' });
   }
 

@@ -36,6 +36,8 @@ export function whileUpgrading(context: UpgradeContext, isFresh: boolean): Promi
           await (due.upgrade.master === nodeName ? master : standby).step(due);
         } catch (error) {
           logger.warn(`a step of the upgrade failed, and is tried again: ${maskedMessageOf(error)}`);
+          if (due.upgrade.master !== nodeName)
+            await standby.report(due, maskedMessageOf(error)).catch(() => undefined);
           await delay(retryMs);
         }
       }

@@ -13,6 +13,7 @@ import {
   forgetUpgrade,
   readUpgrade,
   recordEvent,
+  recordNotice,
 } from '../../../postgres/registry/upgrade.js';
 import type { RestartRequest } from '../../../postgres/reports/restart-request.js';
 import { removeEntryAsync, replaceFileAsync } from '../../../process/files/durable-async.js';
@@ -28,6 +29,7 @@ import {
   journalOfNode,
   parseJournal,
   removeJournal,
+  type Upgrade,
   writeJournal,
 } from '../../../process/upgrade/journal.js';
 import { removeWorkplace } from '../../../process/upgrade/private-server.js';
@@ -72,6 +74,9 @@ export class UpgradeService {
   #linkingSince: number | null = null;
   #hasCheckpointed = false;
   #hasChannel = false;
+  /** The removal of the old version's files. */
+  #removal: { readonly id: string; readonly ended: Promise<void> } | null = null;
+  #hasStoredWarningsOf = '';
 
   constructor(options: UpgradeServiceOptions) {
     this.#options = options;
@@ -228,8 +233,6 @@ export class UpgradeService {
   async #followJournal(): Promise<void> {
     const { logger } = this.#options;
     let journal = this.#journal();
-    if (journal?.phase === 'finishing') await removeTablespaceFolders(this.#data, journal.upgrade.fromMajor);
-    await removeWorkplace(spareFolderOf(this.#data));
     while (journal !== null && this.#waitingJobs === 0 && !this.#stopped.signal.aborted) {
       const before: Journal = journal;
       journal = await this.#step(before).catch((error: unknown) => {
@@ -239,6 +242,7 @@ export class UpgradeService {
       if (journal !== null)
         await delay(journal.phase === 'following' ? pollMs : finishPollMs, null, { ref: false });
     }
+    if (journal === null) await removeWorkplace(spareFolderOf(this.#data));
   }
 
   async #step(journal: Journal): Promise<Journal | null> {
@@ -303,6 +307,37 @@ export class UpgradeService {
     await withClient(this.#options.settings().ownConninfo, upgradeSession, checkpoint).catch(() => undefined);
   }
 
+  async #storeWarnings({ node, upgrade: { id }, warnings = [] }: Journal): Promise<void> {
+    if (this.#hasStoredWarningsOf === id || warnings.length === 0) return;
+    await this.#onMaster(async (client) => {
+      await commitLocally(client);
+      for (const text of warnings) await recordNotice(client, id, node, 'upgrade-warning', text);
+    });
+    this.#hasStoredWarningsOf = id;
+  }
+
+  /** The old files go only when the local server runs the new cluster, and has its registry. */
+  async #beginRemoval(client: pg.Client, { id, newIdentifier, fromMajor }: Upgrade): Promise<void> {
+    if (this.#removal?.id === id) return;
+    const sql = `select from pgkeeper.cluster_state c, pg_control_system() s
+      where c.system_identifier = $1 and s.system_identifier::text = $1`;
+    if ((await ask(client, sql, [newIdentifier])).length === 0) return;
+    const { settings, logger } = this.#options;
+    const remove = async (): Promise<void> => {
+      logger.info(`upgrade: removing the files of PostgreSQL ${fromMajor}`);
+      await removeTablespaceFolders(this.#data, fromMajor);
+      await removeWorkplace(spareFolderOf(this.#data));
+    };
+    const ended = remove().catch(async (error: unknown) => {
+      const text = `files of PostgreSQL ${fromMajor} are left: ${maskedMessageOf(error)}`;
+      logger.warn(`upgrade: ${text}`);
+      await this.#onMaster((master) =>
+        recordNotice(master, id, settings().nodeName, 'upgrade-warning', text),
+      ).catch(() => undefined);
+    });
+    this.#removal = { id, ended };
+  }
+
   #isFinished(journal: Journal): Promise<boolean> {
     const { settings, logger } = this.#options;
     const { ownConninfo, nodeName } = settings();
@@ -311,10 +346,15 @@ export class UpgradeService {
       // A delayed replica has an old row.
       const found = await (this.#isMaster() ? readUpgrade(client) : this.#onMaster(readUpgrade));
       const row = found?.id === upgrade.id ? found : null;
+      const isServing = !this.#isMaster() || this.#options.holdsLease();
+      if (isServing) await this.#storeWarnings(journal);
+      if (isServing || row === null) await this.#beginRemoval(client, upgrade);
       if (row?.pending?.includes('prepare-archive') !== true && (await resumeArchiving(this.#data, journal)))
         await reloadServer(client);
-      if (row === null) logger.info(`the upgrade to PostgreSQL ${upgrade.toMajor} is finished`);
-      else if (this.#isMaster() && this.#options.holdsLease()) {
+      if (row === null) {
+        await this.#removal?.ended;
+        logger.info(`the upgrade to PostgreSQL ${upgrade.toMajor} is finished`);
+      } else if (this.#isMaster() && isServing) {
         const warn = (message: string): void => logger.warn(message);
         const { signal } = this.#stopped;
         this.#finish ??= new Finish({

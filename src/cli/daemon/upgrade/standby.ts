@@ -6,22 +6,17 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { followConninfo } from '../../../core/detection/following.js';
-import { placeOf } from '../../../core/formats/conninfo.js';
 import { ballotText } from '../../../core/history/ballot.js';
 import type { Voter } from '../../../core/model/types.js';
 import { withClient } from '../../../postgres/client/connect.js';
 import { ask } from '../../../postgres/registry/cluster-settings.js';
+import { commitLocally, recordNotice } from '../../../postgres/registry/upgrade.js';
+import { readControlFile } from '../../../process/control-file.js';
 import { copyFrom } from '../../../process/copy/base-copy.js';
-import { markUnfinished } from '../../../process/copy/unfinished-data.js';
-import { removeEntryAsync } from '../../../process/files/durable-async.js';
+import { segmentStart } from '../../../process/copy/wal-files.js';
 import { findPostgres } from '../../../process/find-postgres.js';
 import { serverProcesses } from '../../../process/processes.js';
-import {
-  type ChannelAddress,
-  fetchContents,
-  fetchManifest,
-  tellMaster,
-} from '../../../process/upgrade/channel.js';
+import { type ChannelAddress, fetchFiles, tellMaster } from '../../../process/upgrade/channel.js';
 import * as folders from '../../../process/upgrade/folders.js';
 import {
   isAbortedLocally,
@@ -41,8 +36,12 @@ import { archiveSettingsInAutoConf, switchConfiguration } from './switch-configu
 
 const pollMs = 100;
 const heartbeatMs = 1000;
-/** A linked standby that has not streamed the new registry by then lacks WAL, and is copied. */
+/** A standby that has not streamed the new registry by then is copied, if its source no longer has the WAL. */
 const streamBoundMs = 60_000;
+const reportEveryMs = 60_000;
+
+const oldestWalSql = `select min(substr(name, 9)) as oldest, pg_size_bytes(current_setting('wal_segment_size'))::int as bytes
+  from pg_ls_dir('pg_wal', true, false) name where name ~ '^[0-9A-F]{24}$'`;
 
 export function channelOf({ upgrade }: Journal): ChannelAddress {
   return { conninfo: masterOf(upgrade).source, key: upgrade.key };
@@ -50,6 +49,8 @@ export function channelOf({ upgrade }: Journal): ChannelAddress {
 
 export class StandbyUpgrade {
   readonly #context: UpgradeContext;
+  readonly #warnings: string[] = [];
+  #reportAt = 0;
 
   constructor(context: UpgradeContext) {
     this.#context = context;
@@ -61,6 +62,19 @@ export class StandbyUpgrade {
     if (journal.phase === 'prepared') return this.#awaitOutcome(journal);
     if (journal.phase === 'restoring') return this.#restore(journal);
     return journal.phase === 'committed' ? this.#swap(journal) : this.#start(journal);
+  }
+
+  /** The command cannot reach a worker whose server is down, so the failure goes into the new master's events. */
+  async report(journal: Journal, reason: string): Promise<void> {
+    if (performance.now() < this.#reportAt) return;
+    const outcome = await outcomeOf(journal);
+    if (outcome.kind !== 'committed') return;
+    await withClient(outcome.source.conninfo, upgradeSession, async (client) => {
+      await commitLocally(client);
+      const text = `a step of the upgrade failed, and is tried again: ${reason}`;
+      await recordNotice(client, journal.upgrade.id, journal.node, 'upgrade-step-failed', text);
+    });
+    this.#reportAt = performance.now() + reportEveryMs;
   }
 
   async #prepare(journal: Journal): Promise<void> {
@@ -110,18 +124,19 @@ export class StandbyUpgrade {
     if (upgrade.plan.copy) return '--copy was given';
     const channel = channelOf(journal);
     const state = await tellMaster(channel, { node });
+    if (state?.whyCopied !== undefined) return state.whyCopied;
     if (state?.stage !== 'linking' || state.shutdown === null)
       return 'it was away when the files were linked';
     const why = whyNotLinkable(old, await hasChecksums(place, old), state.shutdown);
-    if (why === null)
-      await linkStandby({ ...upgrade, old, fresh }, await fetchManifest(channel), fetchContents(channel));
-    return why;
+    if (why !== null) return why;
+    await linkStandby({ ...upgrade, old, fresh }, await fetchFiles(channel));
+    return folders.holdsCluster(fresh, upgrade.newIdentifier) ? null : 'the master has sent another cluster';
   }
 
   async #removeLinks({ upgrade }: Journal): Promise<void> {
     const work = folders.workFolderOf(this.#context.dataDirectory);
     await folders.removeTablespaceFolders(folders.oldIn(work), upgrade.toMajor);
-    await removeEntryAsync(folders.newIn(work));
+    await folders.removeTree(folders.newIn(work));
   }
 
   async #awaitOutcome(journal: Journal): Promise<void> {
@@ -150,29 +165,22 @@ export class StandbyUpgrade {
     const { dataDirectory } = this.#context;
     const { upgrade } = journal;
     if (journal.whyCopied !== null) {
-      this.#markCopy(masterOf(upgrade));
       await this.#removeLinks(journal);
       await switchConfiguration(dataDirectory, upgrade);
-      await folders.makeRoomForCopy(dataDirectory, upgrade.fromMajor, upgrade.toMajor);
+      folders.prepareForCopy(dataDirectory, upgrade.toMajor);
     } else {
       if (folders.isNewAside(dataDirectory)) {
         await switchConfiguration(dataDirectory, upgrade);
-        await folders.moveNewIn(dataDirectory, upgrade.toMajor);
+        await folders.moveNewIn(dataDirectory, upgrade);
       }
-      await folders.discardWorkFolder(dataDirectory);
+      await folders.discardWorkFolder(dataDirectory, upgrade.newIdentifier);
     }
     await writeJournal(dataDirectory, { ...journal, phase: 'swapped' });
   }
 
-  /** The marker keeps every start away, and lets the copy remove the old data if it needs their room. */
-  #markCopy({ source }: Member): void {
-    const since = new Date().toISOString();
-    markUnfinished(this.#context.dataDirectory, { what: 'copy', source: placeOf(source), since });
-  }
-
   /** The worker may take part only when the local registry is the new cluster's. */
   async #start(journal: Journal): Promise<void> {
-    const { dataDirectory, control, logger, reloadSettings } = this.#context;
+    const { dataDirectory, reloadSettings } = this.#context;
     await relocate(dataDirectory, findPostgres(journal.upgrade.plan.newBin));
     await reloadSettings();
     let followed = { name: '', since: 0 };
@@ -182,18 +190,53 @@ export class StandbyUpgrade {
       else if (outcome.source.name !== followed.name || serverProcesses(dataDirectory).length === 0) {
         await this.#follow(journal, outcome.source);
         followed = { name: outcome.source.name, since: performance.now() };
-      } else if (journal.whyCopied === null && performance.now() > followed.since + streamBoundMs) {
-        logger.warn(`upgrade: this server has not streamed from ${followed.name}, so it is copied`);
-        await control.stop('immediate', stopBoundMs);
-        this.#markCopy(outcome.source);
-        await folders.removeTablespaceFolders(dataDirectory, journal.upgrade.fromMajor);
+      } else if (performance.now() > followed.since + streamBoundMs) {
+        await this.#copyIfWalIsGone(journal, outcome.source);
+        followed.name = '';
       }
     }
-    await writeJournal(dataDirectory, { ...journal, phase: 'finishing' });
+    await writeJournal(dataDirectory, { ...journal, phase: 'finishing', warnings: this.#warnings });
   }
 
-  async #follow({ node, upgrade }: Journal, { name, source }: Member): Promise<void> {
+  /** A copy repairs nothing else that keeps a standby from streaming. */
+  async #copyIfWalIsGone(journal: Journal, from: Member): Promise<void> {
+    const { dataDirectory, control } = this.#context;
+    const [{ oldest, bytes }] = (await withClient(from.conninfo, upgradeSession, (client) =>
+      ask(client, oldestWalSql),
+    )) as [{ oldest: string; bytes: number }];
+    if (segmentStart(oldest.padStart(24, '0'), bytes) <= readControlFile(dataDirectory).checkpoint)
+      throw new Error(`the new server has not streamed from ${from.name}; its log has the reason`);
+    this.#warn(`it is copied, because ${from.name} no longer has the WAL that it needs`);
+    await control.stop('immediate', stopBoundMs);
+    // The new cluster has its own links to these tables.
+    await folders.removeTablespaceFolders(dataDirectory, journal.upgrade.fromMajor);
+    await this.#copy(journal, from);
+  }
+
+  #warn(text: string): void {
+    this.#context.logger.warn(`upgrade: ${text}`);
+    this.#warnings.push(text);
+  }
+
+  /** clone_command is not used, because it would restore a backup of the old version. */
+  async #copy({ upgrade }: Journal, { name, source }: Member): Promise<void> {
     const { dataDirectory, control, logger } = this.#context;
+    logger.info(`upgrade: copying ${name}`);
+    const { old, trouble } = await copyFrom({
+      source,
+      dataDirectory,
+      binDirectory: upgrade.plan.newBin,
+      nodes: control.nodes(),
+      isOutdated: true,
+      onWarning: (text) => this.#warn(`pg_basebackup: ${text}`),
+    });
+    if (trouble !== undefined) this.#warn(`remove the old data in ${old}; the worker could not: ${trouble}`);
+    await folders.discardWorkFolder(dataDirectory, upgrade.newIdentifier);
+  }
+
+  async #follow(journal: Journal, from: Member): Promise<void> {
+    const { dataDirectory, control, logger } = this.#context;
+    const [{ node, upgrade, whyCopied }, { name, source }] = [journal, from];
     const server = (named: string): Voter => ({
       ...upgrade,
       name: named,
@@ -202,12 +245,8 @@ export class StandbyUpgrade {
       seqno: 0,
     });
     await control.stop('fast', stopBoundMs);
-    if (control.unfinished() !== null) {
-      logger.info(`upgrade: copying ${name}`);
-      // clone_command would restore a backup of the old version.
-      await copyFrom({ source, dataDirectory, binDirectory: upgrade.plan.newBin, nodes: control.nodes() });
-      await folders.discardWorkFolder(dataDirectory);
-    }
+    const awaitsCopy = whyCopied !== null && !folders.holdsCluster(dataDirectory, upgrade.newIdentifier);
+    if (awaitsCopy || control.unfinished() !== null) await this.#copy(journal, from);
     logger.info(`upgrade: starting PostgreSQL ${upgrade.toMajor} as a standby of ${name}`);
     const ballot = ballotText(upgrade.epoch);
     control.markStandbyOf(followConninfo(server(node), control.followed(), server(name), ballot), '');
@@ -225,7 +264,7 @@ export class StandbyUpgrade {
 
   async #restore(journal: Journal): Promise<void> {
     const { dataDirectory } = this.#context;
-    await folders.putOldBack(dataDirectory, journal.upgrade.toMajor);
+    await folders.putOldBack(dataDirectory, journal.upgrade);
     await startAgain({ ...this.#context, nodeName: journal.node });
     await writeJournal(dataDirectory, { ...journal, phase: 'aborted' });
   }

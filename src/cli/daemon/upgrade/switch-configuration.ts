@@ -5,7 +5,7 @@ import { ballotText } from '../../../core/history/ballot.js';
 import { changeConfiguration, settingLine } from '../../../process/configuration-change.js';
 import { lastValue, parseLine, readConfigurationFile } from '../../../process/configuration-file.js';
 import { type DataDirectory, readDataDirectory } from '../../../process/data-directory.js';
-import { removeEntry, replaceFile, rewriteFile } from '../../../process/files/durable.js';
+import { removeEntry, rewriteFile } from '../../../process/files/durable.js';
 import { extendFileAsync } from '../../../process/files/durable-async.js';
 import { readUsersFile } from '../../../process/files/user-rights.js';
 import { textOf } from '../../../process/text-of.js';
@@ -52,7 +52,7 @@ export async function switchConfiguration(dataDirectory: string, upgrade: Upgrad
   const directory = directoryOf(dataDirectory);
   const options = join(dataDirectory, 'postmaster.opts');
   const program = join(plan.newBin, 'postgres');
-  replaceFile(
+  rewriteFile(
     options,
     textOf(options).replace(/^.*?\/postgres(?= "|$)/m, () => program),
   );
