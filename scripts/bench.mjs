@@ -5,8 +5,11 @@ import { build, compile, condaServer, installDependencies, root, withServer } fr
 
 installDependencies();
 const given = await withServer(process.argv.slice(2));
-// The case "upgrade" goes from the measured version to the newest.
-if (!given.some((one) => /^--(only|help)\b/.test(one)) || given.some((one) => /\bupgrade\b/.test(one))) {
+// The cases "upgrade" and "tables" go from the measured version to the newest.
+if (
+  !given.some((one) => /^--(only|help)\b/.test(one)) ||
+  given.some((one) => /\b(upgrade|tables)\b/.test(one))
+) {
   if (given.includes('--bin')) process.env.PGKEEPER_TEST_BIN = given[given.indexOf('--bin') + 1];
   process.env.PGKEEPER_TEST_NEWEST_BIN ??= condaServer(18) ?? '';
 }

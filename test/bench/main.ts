@@ -19,7 +19,7 @@ import { measureRandomFaults } from './random-faults.js';
 import { measureRoleChecks } from './role-checks.js';
 import { measureSecondFaults } from './second-faults.js';
 import { Site } from './site.js';
-import { measureUpgrade } from './upgrade.js';
+import { measureManyTables, measureUpgrade } from './upgrade.js';
 
 /** By the name that --only takes. */
 const cases = {
@@ -45,6 +45,7 @@ const cases = {
   commits: { runs: 1, what: 'commits a second with and without workers' },
   http: { runs: 1, what: 'the latency of GET /primary' },
   upgrade: { runs: 3, what: 'a major upgrade to 18 at two sizes, against pg_upgrade --link alone' },
+  tables: { runs: 1, what: "a major upgrade of many tables: pgkeeper's own time, and the workers' memory" },
   haproxy: { runs: 5, what: 'what HAProxy adds to a crash' },
 } as const;
 type CaseName = keyof typeof cases;
@@ -57,6 +58,7 @@ const usage = `npm run bench [-- options]
   --seed N          the faults of random (default: a new seed, which is printed)
   --idle SECONDS    the length of a run of idle (default 45)
   --http SECONDS    the length of a run of http (default 10)
+  --tables N        the tables of tables (default 10000)
   --bin DIR         PostgreSQL's programs in DIR
   --json FILE       writes every measured value there too
 
@@ -67,7 +69,7 @@ ${Object.entries(cases)
 
 const { values } = readArguments({
   usage,
-  numbers: ['runs', 'freezes', 'switchovers', 'seed', 'idle', 'http'],
+  numbers: ['runs', 'freezes', 'switchovers', 'seed', 'idle', 'http', 'tables'],
   options: {
     runs: { type: 'string' },
     freezes: { type: 'string' },
@@ -75,6 +77,7 @@ const { values } = readArguments({
     seed: { type: 'string' },
     idle: { type: 'string', default: '45' },
     http: { type: 'string', default: '10' },
+    tables: { type: 'string', default: '10000' },
     only: { type: 'string' },
     bin: { type: 'string' },
     json: { type: 'string' },
@@ -84,7 +87,7 @@ const { values } = readArguments({
 const chosen = values.only?.split(',') ?? Object.keys(cases);
 for (const name of chosen)
   if (!Object.hasOwn(cases, name)) wrongUsage(`--only: there is no case "${name}"`, usage);
-for (const name of ['runs', 'freezes', 'switchovers', 'seed'] as const)
+for (const name of ['runs', 'freezes', 'switchovers', 'seed', 'tables'] as const)
   if (values[name]?.includes('.')) wrongUsage(`--${name} takes a whole number, not "${values[name]}"`, usage);
 
 /** 0 for a case that is left out. */
@@ -165,6 +168,11 @@ await run(['idle'], (runs) => measureIdle(site, Number(values.idle), runs));
 await run(['commits'], (runs) => measureCommits(site, runs));
 await run(['http'], roleChecks);
 await run(['upgrade'], measureUpgrade, () => whyNoUpgrade || null);
+await run(
+  ['tables'],
+  (runs) => measureManyTables(Number(values.tables), runs),
+  () => whyNoUpgrade || null,
+);
 await run(['haproxy'], throughHaproxy, () => whyMissing('haproxy'));
 
 const machine = `${cpus().length} x ${cpus()[0]?.model.trim() ?? '?'}, ${Math.round(totalmem() / 2 ** 30)} GiB, PostgreSQL ${installation.version}, Node.js ${process.version}`;
