@@ -16,6 +16,7 @@ import {
   appliesTo,
   copiesData,
   dependsOnVersion,
+  extraMajorOf,
   needsNewest,
   newestMajor,
   otherMajors,
@@ -87,7 +88,14 @@ async function integrationJobs(programs, main) {
     withEnvironment(jobs, { ...environment, PGKEEPER_TEST_UPGRADE_BIN: upgradeBinFor(major) }, `on ${major}`);
   const runsElsewhere = (job) => others.some(({ major }) => appliesTo(job, major));
   const newest = files.some(needsNewest) ? await programs.condaServer(newestMajor) : null;
+  const extra = [];
+  for (const job of values.bin === undefined ? files : []) {
+    const major = extraMajorOf(job) ?? main.major;
+    const server = major === main.major ? null : await programs.condaServer(major);
+    if (server !== null) extra.push(...on(server, [job]));
+  }
   const jobs = [
+    ...extra,
     ...on(
       main,
       files.filter((job) => appliesTo(job, main.major) || !runsElsewhere(job)),

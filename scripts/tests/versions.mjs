@@ -37,6 +37,12 @@ const versionFiles = [
   'servers/vote-sessions',
 ];
 
+/** Besides the main installation, these files always run on this version, because some of their cases need it. */
+const alsoOn = {
+  // The builtin collation provider, and subscriptions that pg_upgrade carries over.
+  'parallel/upgrade-contents': 17,
+};
+
 /** The versions on which a file has something to test, if not on all. */
 const limits = {
   // Failover slots.
@@ -54,6 +60,8 @@ const filesWithNewest = [
   'parallel/major-upgrade',
   'parallel/run',
   'parallel/upgrade-by-copies',
+  'parallel/upgrade-contents',
+  'parallel/upgrade-rehearsal',
   'parallel/upgrade-fallbacks',
   'servers/libpq',
 ];
@@ -68,6 +76,8 @@ const keyOf = ({ name }) => name.replace(/^integration\//, '');
 export const otherMajors = (all) => (all ? [18, 17, 16, 15, 14] : [18, 14]);
 
 export const dependsOnVersion = (job) => versionFiles.includes(keyOf(job));
+
+export const extraMajorOf = (job) => alsoOn[keyOf(job)];
 
 export const appliesTo = (job, major) => limits[keyOf(job)]?.(major) ?? true;
 

@@ -37,6 +37,22 @@ export interface HostReport extends Findings {
   readonly readers?: Readonly<Record<string, string>>;
 }
 
+/** A report and a journal are read through a server, which returns the first megabyte. */
+const mostBytes = 200_000;
+
+/** Cuts the longest messages, if all of them together are too long. */
+export function shortened(messages: readonly string[]): readonly string[] {
+  const ending = ' ... (cut short)';
+  let result = messages;
+  for (let most = mostBytes; Buffer.byteLength(JSON.stringify(result)) > mostBytes; most >>= 1) {
+    // A command that is cut in the middle could do something else.
+    const cut = (text: string): string => text.slice(0, most).replace(/\n.*$/, '\n --') + ending;
+    if (most < 500) return [...shortened(result.slice(0, result.length >> 1)), `more messages${ending}`];
+    result = messages.map((text) => (text.length > most ? cut(text) : text));
+  }
+  return result;
+}
+
 export function joinFindings(all: readonly Partial<Findings>[]): Findings {
   return {
     problems: all.flatMap(({ problems = [] }) => problems),

@@ -109,6 +109,9 @@ export function configure(dataDirectory: string, cluster: string, keepsWal: bool
     ['huge_pages', 'off'],
     ...(majorOf(cluster) >= 17 ? [['event_triggers', 'off'] as const] : []),
   ]);
+  // From version 18 on, the origins of subscriptions have a limit of their own.
+  if (majorOf(cluster) >= 18 && !settings.has('max_active_replication_origins'))
+    settings.set('max_active_replication_origins', real.get('max_replication_slots') ?? '10');
   const lines = [...settings].map(([name, value]) => settingLine(name, value));
   replaceFile(join(cluster, 'postgresql.conf'), bytesOfText(`${lines.join('\n')}\n`));
   replaceFile(join(cluster, 'pg_hba.conf'), 'local all all trust\n');
@@ -178,15 +181,33 @@ export async function withSocketFolder<T>(
   }
 }
 
-/** Starts the new cluster's server, and stops it cleanly when `work` is done. */
+export const privateSession = { applicationName: 'pgkeeper upgrade', connectTimeoutMs: 60_000 } as const;
+
+export interface PrivateServer {
+  readonly cluster: string;
+  readonly bin: string;
+  /** For the command line of postgres. */
+  readonly options?: readonly string[];
+}
+
 export function withNewServer<T>(
   place: Workplace,
   database: string,
-  work: (client: pg.Client) => Promise<T>,
+  work: (client: pg.Client, conninfo: string) => Promise<T>,
 ): Promise<T> {
-  const [cluster, log] = [newIn(place.folder), join(place.folder, 'server.log')];
+  return withPrivateServer(place, { cluster: newIn(place.folder), bin: place.newBin }, database, work);
+}
+
+/** Starts the server, and stops it cleanly when `work` is done. */
+export function withPrivateServer<T>(
+  place: Workplace,
+  { cluster, bin, options = [] }: PrivateServer,
+  database: string,
+  work: (client: pg.Client, conninfo: string) => Promise<T>,
+): Promise<T> {
+  const log = join(place.folder, 'server.log');
   const control = async (...args: readonly string[]): Promise<void> => {
-    const pgCtl = join(place.newBin, 'pg_ctl');
+    const pgCtl = join(bin, 'pg_ctl');
     const result = await runAt(place, pgCtl, [...args, '-D', cluster, '-s', '-w', '-t', '3600']);
     const complaints =
       textOf(log)
@@ -198,18 +219,14 @@ export function withNewServer<T>(
   return withSocketFolder(place, async (sockets) => {
     const address = [`port = ${privatePort}`, settingLine('unix_socket_directories', `"${sockets}"`)];
     replaceFile(join(cluster, 'postgresql.auto.conf'), `${address.join('\n')}\n`);
-    await control('start', '-l', log);
+    await control('start', '-l', log, ...options.flatMap((option) => ['-o', option]));
     const keywords = { host: sockets, port: String(privatePort), user: place.superuser, dbname: database };
     const conninfo = formatConninfo(
       new Map(
         Object.entries({ ...keywords, hostaddr: '', sslmode: 'disable', options: withoutTriggers(cluster) }),
       ),
     );
-    const result = await withClient(
-      conninfo,
-      { applicationName: 'pgkeeper upgrade', connectTimeoutMs: 60_000 },
-      work,
-    );
+    const result = await withClient(conninfo, privateSession, (client) => work(client, conninfo));
     await control('stop', '-m', 'fast');
     for (const text of warningsIn(textOf(log))) place.onWarning?.(`the new server: ${text}`);
     replaceFile(join(cluster, 'postgresql.auto.conf'), '');

@@ -9,6 +9,10 @@ import { localConninfo, readDataDirectory } from '../data-directory.js';
 /** The PG* variables of a login. */
 export type Login = Readonly<Record<string, string>>;
 
+/** How libpq reports that the server has refused a login. */
+export const refusedLogin =
+  /connection to server .* failed: .*(password|authentication failed|pg_hba\.conf|not permitted to log in)/;
+
 const rolesSql = `select rolname as name, rolname = current_user as "isWorkers" from pg_roles
   where oid = 10 or rolname = current_user and rolsuper order by oid`;
 

@@ -118,7 +118,6 @@ test('logical slots are lost before 17, and need their consumer from 17 on', () 
     isStandby: false,
     port: 1,
     slots,
-    subscriptions: [],
     hasCommitTimes: false,
     unarchived: null,
   };

@@ -26,6 +26,7 @@ import { leftSlotFindings } from '../../diagnosis/subjects/frozen-slots.js';
 import { type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
 import { print, printJson } from '../../terminal/output.js';
 import { programVersion } from '../../terminal/version.js';
+import { collationFindings } from './collations.js';
 import { fileFindings } from './files.js';
 import { gateLibraryFindings } from './gate-library.js';
 import { guardFindings } from './guard.js';
@@ -152,6 +153,7 @@ async function withClusterFindings(
     ...(await unitFindings(postmaster, facts.name, settings, cluster.registry)),
     ...ownWorkerFindings(settings, cluster),
     ...(await replicationHostFindings(cluster)),
+    ...(await collationFindings(cluster)),
   ];
   return [...found, ...verdictFindings(diagnosis.forecast, found)];
 }

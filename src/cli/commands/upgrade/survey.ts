@@ -32,7 +32,9 @@ export interface Survey extends Findings {
   readonly to: string | null;
 }
 
-const versionSql = `select split_part(current_setting('server_version'), ' ', 1) as version`;
+const versionSql = `select split_part(current_setting('server_version'), ' ', 1) as version,
+  (select setting from pg_settings where name = 'max_replication_slots' and setting::int > 10
+    and current_setting('server_version_num')::int < 180000 and exists (select from pg_replication_origin)) as origins`;
 
 const checkBoundMs = 3_600_000;
 
@@ -43,7 +45,7 @@ export async function survey(
   options: UpgradeOptions & { readonly newBin: string },
 ): Promise<Survey> {
   const master = cluster.registry.master ?? '';
-  const [facts] = (await ask(client, versionSql)) as [{ version: string }];
+  const [facts] = (await ask(client, versionSql)) as [{ version: string; origins: string | null }];
   const { problems: _unknownYet, ...given } = planArchive([], options);
   const asked: UpgradePlan = { newBin: options.newBin, copy: options.copy === true, ...given };
   await storeUpgrade(client, id, asked);
@@ -63,7 +65,12 @@ export async function survey(
   const absent = (cluster.replicas ?? [])
     .filter((one) => answered(one) === null)
     .map(({ voter }) => voter.name);
-  const plan = { ...asked, ...archive, absent, changes: { ...archive.changes, ...blanks } };
+  // Before version 18, max_replication_slots also sets the number of origins. Each subscription needs one.
+  const origins =
+    facts.origins !== null && Number.parseInt(ofMaster?.version ?? '', 10) >= 18
+      ? { max_active_replication_origins: facts.origins }
+      : {};
+  const plan = { ...asked, ...archive, absent, changes: { ...archive.changes, ...blanks, ...origins } };
   const switchedOff = Object.entries(readers).map(
     ([name, value]) =>
       `${name} is switched off, because it reads backups of the old version; when it finds a new backup, run pgkeeper set ${shellWord(`${name}=${value}`)}`,

@@ -12,6 +12,7 @@ import { sendRequest } from '../../../postgres/reports/restart-request.js';
 import { restartLockClass } from '../../../postgres/voting/operator-lock.js';
 import { conninfoOfServer, readDataDirectory } from '../../../process/data-directory.js';
 import { installationIn } from '../../../process/find-postgres.js';
+import { shortened } from '../../../process/upgrade/host-report.js';
 import type { Upgrade } from '../../../process/upgrade/journal.js';
 import { type ClusterPoll, nodeOf, pollWithReplicas } from '../../cluster/cluster-poll.js';
 import { onMaster } from '../../cluster/on-master.js';
@@ -89,7 +90,11 @@ async function begin(
     const exitCode = showPlan(cluster, found, options);
     if (exitCode === null && options.yes !== true) await confirm('upgrade');
     if (exitCode === null) {
-      await table.replacePlan(client, id, { ...found.plan, isConfirmed: true, warnings: found.warnings });
+      await table.replacePlan(client, id, {
+        ...found.plan,
+        isConfirmed: true,
+        warnings: shortened(found.warnings),
+      });
       return await handToWorker(session, cluster, id);
     }
     await table.forgetUpgrade(client, id);
@@ -218,7 +223,9 @@ function report(
   const linked = (ending.events[0]?.details['linked'] ?? []) as readonly string[];
   const copied = members.map(({ name }) => name).filter((name) => name !== former && !linked.includes(name));
   const failures = ending.events.filter(({ code }) => code !== 'upgraded').map(({ sentence }) => sentence);
-  const warnings = [...(plan.warnings ?? []), ...failures];
+  const ofCheck = plan.warnings ?? [];
+  const isNew = (warning: string): boolean => !ofCheck.some((known) => known.endsWith(warning));
+  const warnings = [...ofCheck, ...failures.filter(isNew)];
   if (warnings.length > 0) say('left for you to do, or to know:');
   for (const warning of warnings) say(`warning: ${warning}`);
   if (options.json === true)

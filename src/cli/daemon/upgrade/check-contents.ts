@@ -1,4 +1,4 @@
-/** Tests the cluster's contents for a major upgrade: pg_upgrade's own check, the archive, and what will be lost. */
+/** Tests the cluster's contents for a major upgrade: pg_upgrade's own check, a rehearsal, the archive, and what will be lost. */
 import type pg from 'pg';
 import { isManagedSlot } from '../../../core/formats/slot-names.js';
 import { withClient } from '../../../postgres/client/connect.js';
@@ -6,7 +6,8 @@ import { ask } from '../../../postgres/registry/cluster-settings.js';
 import { type CheckInput, type Findings, joinFindings } from '../../../process/upgrade/host-report.js';
 import { runPgUpgrade } from '../../../process/upgrade/pg-upgrade.js';
 import type { Workplace } from '../../../process/upgrade/private-server.js';
-import { loginsOfSuperusers } from '../../../process/upgrade/superuser-login.js';
+import { rehearse } from '../../../process/upgrade/rehearsal.js';
+import { loginsOfSuperusers, refusedLogin } from '../../../process/upgrade/superuser-login.js';
 import { oldBinOf } from './context.js';
 import { upgradeSession } from './outcome.js';
 
@@ -19,7 +20,6 @@ export interface Contents {
     readonly isLogical: boolean;
     readonly isActive: boolean;
   }[];
-  readonly subscriptions: readonly string[];
   readonly hasCommitTimes: boolean;
   /** The segment on which the archiver is failing, or null. */
   readonly unarchived: string | null;
@@ -29,7 +29,6 @@ const factsSql = `select pg_is_in_recovery() as "isStandby", current_setting('se
   current_setting('port')::int as port, current_setting('track_commit_timestamp')::boolean as "hasCommitTimes",
   (select coalesce(json_agg(json_build_object('name', slot_name, 'isLogical', slot_type = 'logical', 'isActive', active)
     order by slot_name), '[]') from pg_replication_slots where not temporary) as slots,
-  array(select subname::text from pg_subscription order by 1) as subscriptions,
   (select last_failed_wal from pg_stat_archiver where last_failed_time > coalesce(last_archived_time, '-infinity')
     and current_setting('archive_mode') <> 'off') as unarchived`;
 
@@ -42,14 +41,17 @@ export async function checkContents(
   if (facts.isStandby) return { warnings: await lostOnStandby(facts, input.masterConninfo) };
   if (!input.mayRunPgUpgrade) return lossesOf(facts);
   const { dataDirectory } = place;
-  const [{ PGHOST: _host, PGPORT: _port, ...environment } = {}] = await loginsOfSuperusers(
-    client,
-    input.ownConninfo,
-    dataDirectory,
-  );
+  const logins = await loginsOfSuperusers(client, input.ownConninfo, dataDirectory);
+  const [{ PGHOST: _host, PGPORT: _port, ...environment } = {}] = logins;
   const run = { oldBin: oldBinOf(dataDirectory), oldData: dataDirectory, livePort: facts.port };
-  const failure = await runPgUpgrade({ ...place, environment }, run);
-  return joinFindings([lossesOf(facts), failure === null ? {} : findingOf(failure, place.superuser)]);
+  const { failure, warnings } = await runPgUpgrade({ ...place, environment }, run);
+  return joinFindings([
+    lossesOf(facts),
+    failure === null ? {} : findingOf(failure, place.superuser),
+    { warnings },
+    // This comes last, because pg_upgrade's check needs an empty new cluster.
+    await rehearse(client, place, { conninfo: input.ownConninfo, logins }),
+  ]);
 }
 
 /** The workers copy the master's slots to the standbys again. */
@@ -64,15 +66,14 @@ async function lostOnStandby({ slots }: Contents, masterConninfo: string | null)
 
 /** The real run needs no login, because it starts the old server with rules of its own. */
 function findingOf(failure: string, superuser: string): Partial<Findings> {
-  if (!/password|authentication failed|pg_hba\.conf|not permitted to log in/.test(failure))
-    return { problems: [`pg_upgrade --check: ${failure}`] };
+  if (!refusedLogin.test(failure)) return { problems: [`pg_upgrade --check: ${failure}`] };
   const warning =
     `the server's user cannot log in as ${superuser} through the socket. So pg_upgrade makes its checks only when the ` +
     'master is down, and the statistics may not be rebuilt. A peer rule in pg_hba.conf, or a line in its ~/.pgpass, allows both';
   return { warnings: [warning] };
 }
 
-export function lossesOf({ major, slots, subscriptions, hasCommitTimes, unarchived }: Contents): Findings {
+export function lossesOf({ major, slots, hasCommitTimes, unarchived }: Contents): Findings {
   const physical = slots.filter(({ name, isLogical }) => !isLogical && !isManagedSlot(name));
   const logical = slots.filter(({ isLogical }) => isLogical);
   const keepsLogical = major >= 17;
@@ -99,10 +100,6 @@ export function lossesOf({ major, slots, subscriptions, hasCommitTimes, unarchiv
       ...(keepsLogical ? [] : logical).map(
         ({ name }) =>
           `the logical slot "${name}" will be lost, because pg_upgrade keeps slots only from version 17 on; its consumer needs a new slot and a new snapshot, unless clients stay away until the slot exists again`,
-      ),
-      ...(keepsLogical ? [] : subscriptions).map(
-        (name) =>
-          `the subscription "${name}" will be disabled, and loses its position; afterwards enable and refresh it`,
       ),
     ],
   };

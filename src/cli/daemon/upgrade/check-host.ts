@@ -28,6 +28,7 @@ import {
   type HostReport,
   joinFindings,
   reportName,
+  shortened,
 } from '../../../process/upgrade/host-report.js';
 import {
   archiveOf,
@@ -65,7 +66,8 @@ export async function runHostCheck(): Promise<ExitCode> {
   const report: HostReport = {
     id,
     node,
-    ...findings,
+    problems: shortened(findings.problems),
+    warnings: shortened(findings.warnings),
     ...version,
     readers: Object.fromEntries(readers),
     archive: archiveOf(dataDirectory),
@@ -109,10 +111,7 @@ async function checkHost(
   try {
     await createNewCluster({ ...place, onWarning: (text) => found.push({ warnings: [text] }) }, format);
     const trial = await checkNewVersion(client, place, { ...input, directory, target });
-    found.push(
-      trial,
-      await checkContents(client, place, { ...input, mayRunPgUpgrade: trial.problems.length === 0 }),
-    );
+    found.push(trial, await checkContents(client, place, { ...input, mayRunPgUpgrade: trial.isUsable }));
   } catch (error) {
     found.push({ problems: [maskedMessageOf(error)] });
   } finally {

@@ -1,8 +1,6 @@
 /** Tests whether the new version on this host accepts the server's configuration and what its databases use. */
 import { join, resolve } from 'node:path';
 import pg from 'pg';
-import { withKeywords } from '../../../core/formats/conninfo.js';
-import { withClient } from '../../../postgres/client/connect.js';
 import { ask } from '../../../postgres/registry/cluster-settings.js';
 import type { DataDirectory } from '../../../process/data-directory.js';
 import type { PostgresInstallation } from '../../../process/find-postgres.js';
@@ -15,10 +13,14 @@ import {
   type Workplace,
   withNewServer,
 } from '../../../process/upgrade/private-server.js';
+import { loginsOfSuperusers } from '../../../process/upgrade/superuser-login.js';
 import { setFileName } from '../../../settings/cluster/set-file.js';
 import { tryStart } from '../../../settings/cluster/trial-start.js';
 import { messageOf } from '../../../text/error-text.js';
-import { upgradeSession } from './outcome.js';
+import { checkFiles, functionProblems } from './check-files.js';
+import { checkIndexes } from './check-indexes.js';
+import { oldBinOf } from './context.js';
+import { readUses, type Use } from './database-uses.js';
 import { droppedSetting } from './switch-configuration.js';
 
 interface Trial extends CheckInput {
@@ -26,80 +28,60 @@ interface Trial extends CheckInput {
   readonly target: PostgresInstallation;
 }
 
-/** What one database needs from the installation. */
-interface Use {
-  readonly database: string;
-  readonly extensions: readonly { readonly name: string; readonly version: string }[];
-  readonly libraries: readonly string[];
-  /** One example of each, as name=value. */
-  readonly columnOptions: readonly string[];
-  /** The names of the settings that roles, databases and functions set. */
-  readonly settings: readonly string[];
+export interface TrialFindings extends Findings {
+  /** The new server starts and has every extension. Otherwise pg_upgrade would only repeat these problems. */
+  readonly isUsable: boolean;
 }
 
-const useSql = `select current_database() as database,
-  (select coalesce(json_agg(json_build_object('name', extname, 'version', extversion)), '[]') from pg_extension) as extensions,
-  array(select distinct probin from pg_proc where probin is not null and oid >= 16384) as libraries,
-  array(select min(entry) from pg_attribute, unnest(attoptions) entry where attrelid >= 16384
-    group by split_part(entry, '=', 1)) as "columnOptions",
-  array(select distinct lower(split_part(entry, '=', 1)) from (select setconfig from pg_db_role_setting
-    union all select proconfig from pg_proc where oid >= 16384) c (entries), unnest(entries) entry) as settings`;
-
-export async function checkNewVersion(client: pg.Client, place: Workplace, trial: Trial): Promise<Findings> {
+export async function checkNewVersion(
+  client: pg.Client,
+  place: Workplace,
+  trial: Trial,
+): Promise<TrialFindings> {
   const { target, directory } = trial;
   const changes = Object.entries(trial.plan.changes).map(([name, value]) => [name, value ?? ''] as const);
   const values = new Map([...settingsOfServer(directory.path), ...changes]);
   values.delete(droppedSetting);
   if (lacksNamedGate(target.binDirectory, (name) => values.get(name)))
-    return joinFindings([
-      {
-        problems: [
-          `the commit gate is not installed for PostgreSQL ${target.major}; install it, or take pg_keeper out of ${preloadSetting}`,
-        ],
-      },
-    ]);
+    return unusable(
+      `the commit gate is not installed for PostgreSQL ${target.major}; install it, or take pg_keeper out of ${preloadSetting}`,
+    );
   // A delayed replica will get the master's databases, not those of its past.
   const isDelayed = /[1-9]/.test(values.get('recovery_min_apply_delay') ?? '');
   const source = (isDelayed ? trial.masterConninfo : null) ?? trial.ownConninfo;
-  const { uses, unread } = await withClient(source, upgradeSession, (there) => readUses(there, source));
-  const found = await withNewServer(place, 'postgres', async (fresh) => [
-    { problems: await settingProblems(fresh, trial, [...values.keys()], uses) },
-    await checkExtensions(fresh, target, uses),
-    { problems: await optionProblems(fresh, target, uses) },
-  ]).catch((error: unknown): Partial<Findings>[] => [
-    {
-      problems: [
-        `PostgreSQL ${target.major} does not start with this server's libraries and settings: ${messageOf(error)}`,
-      ],
-    },
-  ]);
+  const logins = source === trial.ownConninfo ? await loginsOfSuperusers(client, source, directory.path) : [];
+  const { uses, unread } = await readUses(source, place, logins);
+  const found = await withNewServer(place, 'postgres', async (fresh) => {
+    const basics = joinFindings([
+      { problems: await settingProblems(fresh, trial, [...values.keys()], uses) },
+      await checkExtensions(fresh, target, uses),
+      { problems: await optionProblems(fresh, target, uses) },
+    ]);
+    const isUsable = basics.problems.length === 0;
+    const all = joinFindings([
+      basics,
+      await checkFiles(fresh, { ...trial, oldBin: oldBinOf(directory.path) }, uses),
+      await checkIndexes(fresh, target, uses),
+      { problems: uses.flatMap(({ copiedTables }) => copiedTables) },
+    ]);
+    return { ...all, isUsable };
+  }).catch((error: unknown) =>
+    unusable(
+      `PostgreSQL ${target.major} does not start with this server's libraries and settings: ${messageOf(error)}`,
+    ),
+  );
   const warnings = unread.map(
     (name) =>
-      `the workers' role cannot read the database ${name}, so only pg_upgrade checks it, on the master`,
+      `neither the workers' role nor a superuser can read the database ${name}, so the files that it needs and its indexes are not checked`,
   );
-  const isFit = found.every(({ problems = [] }) => problems.length === 0);
-  const problems = isFit
+  const problems = found.isUsable
     ? [...(await startProblems(place, trial, values)), ...(await hbaProblems(client, place))]
     : [];
-  return joinFindings([...found, { problems, warnings }]);
+  return { ...joinFindings([found, { problems, warnings }]), isUsable: found.isUsable };
 }
 
-async function readUses(
-  client: pg.Client,
-  conninfo: string,
-): Promise<{ readonly uses: readonly Use[]; readonly unread: readonly string[] }> {
-  const [uses, unread]: [Use[], string[]] = [[], []];
-  for (const { name } of await ask<{ name: string }>(
-    client,
-    'select datname as name from pg_database where datallowconn',
-  )) {
-    const read = (there: pg.Client): Promise<Use[]> => ask<Use>(there, useSql);
-    await withClient(withKeywords(conninfo, { dbname: name }), upgradeSession, read).then(
-      (found) => uses.push(...found),
-      () => unread.push(name),
-    );
-  }
-  return { uses, unread };
+function unusable(problem: string): TrialFindings {
+  return { problems: [problem], warnings: [], isUsable: false };
 }
 
 async function settingProblems(
@@ -122,7 +104,7 @@ async function settingProblems(
   const lacks = (name: string): string => `PostgreSQL ${target.major} has no setting ${name}`;
   return [
     ...(await unknown(configured)).map((name) => `${lacks(name)}; ${adviceFor(name)}`),
-    ...(await unknown(uses.flatMap(({ settings }) => settings))).map(
+    ...(await unknown(uses.flatMap(({ settings }) => settings.map(({ name }) => name)))).map(
       (name) => `${lacks(name)}; reset it for the role, database or function that sets it`,
     ),
   ];
@@ -150,13 +132,7 @@ async function checkExtensions(
         );
     }
   if (problems.length > 0) return { problems, warnings };
-  for (const library of new Set(uses.flatMap(({ libraries }) => libraries)))
-    await ask(fresh, `load ${pg.escapeLiteral(library)}`).catch((error: unknown) =>
-      problems.push(
-        `a function needs the library ${library}; install it for PostgreSQL ${major} (${messageOf(error)})`,
-      ),
-    );
-  return { problems, warnings };
+  return { problems: await functionProblems(fresh, major, uses), warnings };
 }
 
 /** A minor release can add an option. pg_upgrade's own check passes, and its restore of the schema then fails. */

@@ -20,6 +20,7 @@ import { markResuming } from '../../../process/stop-mark.js';
 import { type MasterState, type Message, openChannel } from '../../../process/upgrade/channel.js';
 import { firstUsedBeyond } from '../../../process/upgrade/cluster-files.js';
 import * as folders from '../../../process/upgrade/folders.js';
+import { shortened } from '../../../process/upgrade/host-report.js';
 import { type Journal, writeJournal } from '../../../process/upgrade/journal.js';
 import { shutdownOf } from '../../../process/upgrade/links.js';
 import {
@@ -39,6 +40,7 @@ import {
   withoutTriggers,
 } from '../../../process/upgrade/private-server.js';
 import { relocate } from '../../../process/upgrade/relocation.js';
+import { restoreSubscriptions, saveSubscriptions } from '../../../process/upgrade/subscriptions.js';
 import { maskedMessageOf } from '../../../text/error-text.js';
 import { obstaclesToCopy } from '../../commands/check/files.js';
 import { startAgain } from '../stopped-node.js';
@@ -59,6 +61,7 @@ export class MasterUpgrade {
   readonly #heardAt = new Map<string, number>();
   #state: MasterState = { stage: 'upgrading', step: '', shutdown: null, prepared: {} };
   #manifest: Manifest | null = null;
+  #warnings: readonly string[] = [];
   #closeChannel: (() => void) | null = null;
   /** False in a worker that has found the journal at its start, and after the first attempt. */
   #mayUpgrade: boolean;
@@ -148,7 +151,7 @@ export class MasterUpgrade {
       linked,
       archiveSettings,
       stoppedAt,
-      warnings: [...(journal.warnings ?? []), ...this.#unplannedCopies(journal)],
+      warnings: [...(journal.warnings ?? []), ...this.#warnings, ...this.#unplannedCopies(journal)],
     });
     this.#stopListening();
   }
@@ -195,7 +198,8 @@ export class MasterUpgrade {
     this.#show('running pg_upgrade', { shutdown: shutdownOf(old, await hasChecksums(place, old)) });
     for (const { name } of upgrade.members) this.#heardAt.set(name, performance.now());
     configure(dataDirectory, old, true);
-    const failure = await runPgUpgrade(
+    await saveSubscriptions(place, oldBinOf(dataDirectory), upgrade.fromMajor);
+    const { failure, warnings } = await runPgUpgrade(
       { ...place, environment: { PGOPTIONS: withoutTriggers(old) } },
       {
         oldBin: oldBinOf(dataDirectory),
@@ -204,6 +208,8 @@ export class MasterUpgrade {
         onStep: (step) => this.#show(`pg_upgrade: ${step}`),
       },
     );
+    this.#warnings = shortened(warnings);
+    for (const warning of this.#warnings) this.#context.logger.warn(`upgrade: ${warning}`);
     if (failure !== null) throw new Error(`pg_upgrade failed: ${failure}`);
     if (stamps !== null) await this.#describe(stamps, folders.newIn(place.folder), upgrade.toMajor);
   }
@@ -265,7 +271,10 @@ export class MasterUpgrade {
     const adopted = await withNewServer(
       { ...place, onWarning: (text) => warnings.push(text) },
       upgrade.database,
-      (client) => adoptUpgraded(client, { ...upgrade, linked, slots, stoppedAt }),
+      async (client, conninfo) => {
+        warnings.push(...(await restoreSubscriptions(place, conninfo)));
+        return adoptUpgraded(client, { ...upgrade, linked, slots, stoppedAt });
+      },
     );
     const isComplete = upgrade.members.every(
       ({ name, isReplica }) => isReplica || name === upgrade.master || linked.includes(name),

@@ -1,0 +1,86 @@
+/** Finds collations whose library has changed on the master since the indexes were built. */
+import pg from 'pg';
+import { withKeywords } from '../../../core/formats/conninfo.js';
+import { queryWithDeadline, withClient } from '../../../postgres/client/connect.js';
+import { type ClusterPoll, masterOf, nodeOf } from '../../cluster/cluster-poll.js';
+import { searchBoundsMs } from '../../cluster/move-facts.js';
+import {
+  type Collation,
+  collationsSql,
+  refreshCommands,
+  reindexCommands,
+  type TextIndex,
+  textIndexesSql,
+  usesAny,
+  versionChangeText,
+} from '../../cluster/text-indexes.js';
+import { about, type Finding } from '../../diagnosis/finding.js';
+
+type Changed = Collation & { readonly actual: string };
+
+/** A session in a template would block CREATE DATABASE, so only a database with a mismatch gets one there. */
+const databasesSql = (
+  actual: string,
+): string => `select datname as name, not datistemplate as "isOpen", changed from pg_database d,
+  lateral (select json_agg(json_build_object('oid', '100', 'name', null, 'actual', actual, 'version', j ->> 'datcollversion',
+      'locale', coalesce(j ->> 'datlocale', j ->> 'daticulocale', datcollate))) as changed
+    from to_jsonb(d) j, lateral (select ${actual} as actual) a where j ->> 'datcollversion' <> actual) c
+  where datallowconn and datconnlimit <> -2 order by changed is null, datname`;
+
+const changedSql = `select * from (select c.*, pg_collation_actual_version(oid::oid) as actual from (${collationsSql}) c
+  where name is not null and version is not null) c where version <> actual`;
+
+export async function collationFindings(cluster: ClusterPoll): Promise<readonly Finding[]> {
+  const [poll, master] = [masterOf(cluster), nodeOf(cluster, cluster.registry.master)?.voter];
+  if (poll === null || master === undefined) return [];
+  const until = performance.now() + searchBoundsMs.thorough;
+  // Other findings name a server or a database that cannot be read.
+  const read = async <Row>(conninfo: string, sql: string): Promise<readonly Row[] | null> => {
+    const leftMs = until - performance.now();
+    const session = { applicationName: 'pgkeeper', connectTimeoutMs: leftMs };
+    const rowsOf = async (client: pg.Client): Promise<Row[]> =>
+      (await queryWithDeadline(client, sql, [], leftMs)).rows;
+    return leftMs <= 0 ? null : withClient(conninfo, session, rowsOf).catch(() => null);
+  };
+  const actual = poll.serverVersion >= 150_000 ? 'pg_database_collation_actual_version(d.oid)' : 'null::text';
+  type Database = { name: string; isOpen: boolean; changed: readonly Changed[] | null };
+  const findings: Finding[] = [];
+  for (const database of (await read<Database>(master.conninfo, databasesSql(actual))) ?? []) {
+    const there = withKeywords(master.conninfo, { dbname: database.name });
+    const named = database.isOpen ? await read<Changed>(there, changedSql) : null;
+    const changed = [...(database.changed ?? []), ...(named ?? [])];
+    if (changed.length > 0)
+      findings.push(
+        findingOf(master.name, database.name, changed, await read<TextIndex>(there, textIndexesSql)),
+      );
+  }
+  return findings;
+}
+
+function findingOf(
+  node: string,
+  name: string,
+  changed: readonly Changed[],
+  indexes: readonly TextIndex[] | null,
+): Finding {
+  const database = pg.escapeIdentifier(name);
+  const changes = changed.map((one) => versionChangeText(one, one.actual)).join(', and ');
+  const rebuilds =
+    indexes === null
+      ? [`REINDEX DATABASE ${database};`]
+      : reindexCommands(
+          database,
+          indexes.filter((index) => usesAny(index, changed)),
+        );
+  return about(
+    'warning',
+    node,
+    'collations',
+    `the database ${name} has a collation version mismatch, so its indexes on text may miss rows: the library has changed ${changes}`,
+    [
+      `run this as a superuser in the database ${name}:`,
+      ...rebuilds,
+      ...refreshCommands(database, changed),
+    ].join('\n'),
+  );
+}
