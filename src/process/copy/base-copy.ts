@@ -33,6 +33,7 @@ import {
   endOrphanedRewind,
   endOrphans,
   finishSwap,
+  insideCopy,
   markUnfinished,
   newSetAsideName,
   oldFolderOf,
@@ -56,7 +57,6 @@ export interface CopyOutcome {
   readonly trouble?: string;
 }
 
-export const insideCopy = 'pgkeeper-copy';
 /** Kept until a copy inside is complete. The links in pg_tblspc tell a retry which tablespaces to empty. */
 const spared: readonly string[] = ['PG_VERSION', 'pg_tblspc', 'pgkeeper.unfinished'];
 

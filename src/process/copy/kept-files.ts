@@ -17,12 +17,21 @@ import { dirname, join, relative, resolve } from 'node:path';
 import { authenticationFilesHere } from '../authentication-files.js';
 import { readDataDirectory } from '../data-directory.js';
 import { makeFolder as makeFolderAs, moveEntry, removeEntry, replaceFile } from '../files/durable.js';
+import { removeEntryAsync } from '../files/durable-async.js';
 import { readUsersFile } from '../files/user-rights.js';
 import { endAllProcesses } from '../processes.js';
 import { configuredSettings } from '../start-configuration.js';
 import { isServerData } from './data-layout.js';
 import { isLink } from './outside-places.js';
-import { besideOf, endOrphanedRewind, finishSwap, mayLieBeside, readUnfinished } from './unfinished-data.js';
+import {
+  besideOf,
+  endOrphanedRewind,
+  endOrphans,
+  finishSwap,
+  insideCopy,
+  mayLieBeside,
+  readUnfinished,
+} from './unfinished-data.js';
 
 const endBoundMs = 10_000;
 
@@ -203,6 +212,13 @@ export async function settleDataDirectory(dataDirectory: string): Promise<void> 
   if (readUnfinished(dataDirectory) !== null && existsSync(dataDirectory))
     await endAllProcesses(dataDirectory, endBoundMs);
   restoreFromAside(dataDirectory);
+  // The server may start on its old data, and every copy of it would take this folder along.
+  const inside = join(dataDirectory, insideCopy);
+  if (!existsSync(inside)) return;
+  endOrphans(inside);
+  await endAllProcesses(inside, endBoundMs);
+  // The next copy removes what is left.
+  await removeEntryAsync(inside).catch(() => undefined);
 }
 
 /** Restores the files that an earlier run saved. An incomplete set is dropped: the originals were intact. */

@@ -38,6 +38,9 @@ export function copyFolderOf(dataDirectory: string): string {
   return besideOf(dataDirectory, 'pgkeeper-copy');
 }
 
+/** The name of that folder if it must lie inside the data directory. */
+export const insideCopy = 'pgkeeper-copy';
+
 export function oldFolderOf(dataDirectory: string): string {
   return besideOf(dataDirectory, 'pgkeeper-old');
 }

@@ -13,10 +13,16 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, type TestContext, test } from 'node:test';
+import { createServer } from '../../../src/cli/commands/setup/new-server.js';
+import { ownerFor } from '../../../src/cli/commands/setup/owner.js';
+import { identityOf } from '../../../src/process/control-file.js';
 import { type CopyRequest, copyFrom } from '../../../src/process/copy/base-copy.js';
+import { settleDataDirectory } from '../../../src/process/copy/kept-files.js';
 import { planReplacement } from '../../../src/process/copy/replacement.js';
 import {
   finishSwap,
+  insideCopy,
+  markUnfinished,
   oldFolderOf,
   readUnfinished,
   setAsideData,
@@ -26,6 +32,8 @@ import { makeTestFolder } from '../../../src/testbed/cluster.js';
 import { freePort } from '../../../src/testbed/free-port.js';
 import { freshFolder } from '../../../src/testbed/owned-folder.js';
 import { TestServer } from '../../../src/testbed/server.js';
+import { until } from '../../../src/testbed/until.js';
+import { start } from '../../support/command-line.js';
 import { skipLoudly } from '../../support/skip.js';
 
 const installation = findPostgres(process.env['PGKEEPER_TEST_BIN'] ?? null);
@@ -124,6 +132,28 @@ describe('the replacement of a data directory', { concurrency: false }, () => {
     const data = oldData('link');
     await failsUnchanged(data, /clone_command: exit code 1/, { command: { text: 'false', nodeName: 'n2' } });
     await isReplaced(data, { mayEmpty: false });
+  });
+
+  test('a killed copy inside leaves the old data, and the next worker removes the rest', async () => {
+    const data = oldData('link');
+    const names = readdirSync(data);
+    const killed = start([
+      ...['clone', '--from', source.conninfo(), '-D', data, '--name', 'n2', '--bin-directory', binDirectory],
+      ...['--force', '--remove-old', '--rate-limit', '100k'],
+    ]);
+    await until('the copy has begun', () => existsSync(join(data, insideCopy, 'backup_label')));
+    killed.child.kill('SIGKILL');
+    await killed.ended;
+    await settleDataDirectory(data);
+    assert.deepEqual([readdirSync(data), readUnfinished(data)], [names, null]);
+  });
+
+  test('a new server is not taken for the half copy that was in its place', async () => {
+    const data = freshFolder(folder, 'new');
+    markUnfinished(data, { what: 'copy', source: 'n1:5432', since: 'yesterday' });
+    await createServer(ownerFor(data), data, binDirectory, async () => undefined);
+    assert.equal(readUnfinished(data), null);
+    assert.match(identityOf(data).systemIdentifier ?? '', /^\d+$/);
   });
 
   test('pg_basebackup does not run', async () => {

@@ -1,34 +1,45 @@
 /** `pgkeeper join`: finds out whether the data on this host need a new copy, and whether they are worth keeping. */
 import { join } from 'node:path';
 import { formatLsn, parseLsn } from '../../../core/formats/lsn.js';
+import { readsArchive } from '../../../core/formats/restore-command.js';
 import { queryWithDeadline, withClient } from '../../../postgres/client/connect.js';
 import { isWalRemoved, readReceiver } from '../../../postgres/client/receiver-trial.js';
+import { lastValue } from '../../../process/configuration-file.js';
 import { isAncestorOf } from '../../../process/copy/ancestor.js';
 import { hasOtherWal } from '../../../process/copy/other-wal.js';
 import { partingOf, sourceHistory } from '../../../process/copy/timelines.js';
 import { removeEntry, replaceFile } from '../../../process/files/durable.js';
 import { textOf } from '../../../process/text-of.js';
 import { CommandFailure } from '../../terminal/exit-codes.js';
+import type { PreparedJoin } from './join-preparation.js';
+import { withPassword } from './join-source.js';
 
 const boundMs = 10_000;
 
-/** Throws the error again, with a code if the data are proved to be its cause. `own` leads to the local standby. */
-export async function blameOwnData(
-  error: unknown,
-  dataDirectory: string,
-  own: string,
-  master: string,
-): Promise<never> {
-  if (!(error instanceof CommandFailure)) throw error;
-  const why = await whyNeverStreams(dataDirectory, own, master).catch(() => null);
-  if (why === null) throw error;
+/** Adds a code to the error if the data are proved to be its cause. */
+export async function blameOwnData(error: unknown, ready: PreparedJoin): Promise<unknown> {
+  if (!(error instanceof CommandFailure)) return error;
+  const why = await whyNeverStreams(ready);
+  if (why === null) return error;
   const hint =
     'To replace its data by a copy, stop the server, and add --force. The data are then moved aside.';
-  throw new CommandFailure(error.exitCode, `${error.message}: ${why}`, [hint], 'own-data-cannot-stream');
+  return new CommandFailure(error.exitCode, `${error.message}: ${why}`, [hint], 'own-data-cannot-stream');
+}
+
+/** Waiting is useless then. A registered node has a worker that repairs it, and an archive may have the WAL. */
+export async function isHopeless(ready: PreparedJoin): Promise<boolean> {
+  const hasArchive = readsArchive(lastValue(ready.target.entries, 'restore_command') ?? '');
+  return !ready.copies && !ready.isRegistered && !hasArchive && (await whyNeverStreams(ready)) !== null;
 }
 
 /** Null for every cause that a copy would not remove, such as a refused login or a lack of WAL senders. */
-async function whyNeverStreams(dataDirectory: string, own: string, master: string): Promise<string | null> {
+function whyNeverStreams({ server, conninfo, source, origin }: PreparedJoin): Promise<string | null> {
+  return compare(server.dataDirectory, withPassword(conninfo, source.password), origin.conninfo).catch(
+    () => null,
+  );
+}
+
+async function compare(dataDirectory: string, own: string, master: string): Promise<string | null> {
   const session = { applicationName: 'pgkeeper', connectTimeoutMs: boundMs };
   const { receiver, replayed } = await withClient(own, session, async (client) => {
     const { rows } = await queryWithDeadline(

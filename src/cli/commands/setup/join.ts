@@ -20,7 +20,7 @@ import { CommandFailure, type ExitCode, exitCodes, refused } from '../../termina
 import { formatBytes, printJson, say } from '../../terminal/output.js';
 import { whileItGetsOn } from '../../terminal/patience.js';
 import { configure } from './join-configuration.js';
-import { blameOwnData, forgetJoining, isUnusedCopy, markJoining } from './join-own-data.js';
+import { blameOwnData, forgetJoining, isHopeless, isUnusedCopy, markJoining } from './join-own-data.js';
 import { type PreparedJoin, prepareJoin } from './join-preparation.js';
 import { replicaSteps } from './join-replica.js';
 import { type JoinOptions, onPresentMaster, withPassword } from './join-source.js';
@@ -152,8 +152,8 @@ function registrySteps(ready: PreparedJoin, options: JoinOptions, outcome: Outco
   if (ready.replica !== null) return replicaSteps(ready, name, ready.replica);
   const { host, port } = targetOf(conninfo);
   const isMaster = source.master.name === name;
-  const withCause = (error: unknown): Promise<never> =>
-    blameOwnData(error, server.dataDirectory, withPassword(conninfo, source.password), ready.origin.conninfo);
+  const withCause = async (error: unknown): Promise<never> =>
+    Promise.reject(await blameOwnData(error, ready));
   return [
     ...(isMaster
       ? []
@@ -174,15 +174,17 @@ function registrySteps(ready: PreparedJoin, options: JoinOptions, outcome: Outco
   ];
 }
 
-async function untilItStreams(
-  { origin, server, source, conninfo }: PreparedJoin,
-  name: string,
-): Promise<void> {
+async function untilItStreams(ready: PreparedJoin, name: string): Promise<void> {
+  const { origin, server, source, conninfo } = ready;
   const session = new KeptSession('pgkeeper');
   const patience = { progress: () => replayOf(server.dataDirectory), timeoutMs: server.timeoutMs };
-  const stream = await whileItGetsOn(patience, 100, () => streamOn(session, origin.conninfo, name));
+  let polls = 0;
+  const streams = await whileItGetsOn(patience, 100, async () => {
+    if ((await streamOn(session, origin.conninfo, name)) !== null) return true;
+    return ++polls % 20 === 0 && (await isHopeless(ready)) ? false : null;
+  });
   session.end();
-  if (stream === null)
+  if (streams !== true)
     throw new CommandFailure(exitCodes.timeout, `${name} runs, but does not stream`, [
       await localCause(server.dataDirectory, withPassword(conninfo, source.password)),
     ]);
