@@ -68,6 +68,8 @@ export interface OwnServer {
    */
   rejoin(source: string, mode: RejoinMode, follow: string, mayEmpty: boolean): void;
   endWalReceiver(): void;
+  /** Does nothing unless that process is a WAL sender of the local server. */
+  endWalSender(pid: number): void;
   /**
    * Stores the nodes' addresses, for use when the local data cannot be read. `isKept` says whether this
    * server may be fenced after a boot of the host. Null leaves that unchanged.

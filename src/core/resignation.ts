@@ -6,6 +6,7 @@
  * A candidate that finds it on a majority whose votes it holds therefore knows that the promise still stands.
  * The proof depends neither on clocks nor on a worker's silence.
  */
+import { isMarkedAsCopy } from './detection/following.js';
 import { isUndecided, isUnderHold } from './election/election-round.js';
 import { isAskedToPromote } from './history/ranking.js';
 import { votesAnotherByItsName } from './history/same-voter.js';
@@ -17,7 +18,12 @@ import { failoverTimeMs } from './model/types.js';
 export function trackResignation(k: Keeper): void {
   k.isHarmless = isHarmless(k) ?? k.isHarmless;
   k.lastOwnRow = ownLink(k).obs?.registry ?? k.lastOwnRow;
-  k.resigns = k.isHarmless && mayBeWaitedFor(k) && !votesAnotherByItsName(k);
+  k.resigns = k.isHarmless && mayBeWaitedFor(k) && !votesAnotherByItsName(k) && !isCopy(k);
+}
+
+/** A copy can promise nothing about the node whose name it has. */
+function isCopy(k: Keeper): boolean {
+  return isMarkedAsCopy(ownLink(k).obs?.primaryConninfo ?? '');
 }
 
 /**

@@ -277,4 +277,8 @@ export class LocalServer implements OwnServer {
   endWalReceiver(): void {
     this.#control.endWalReceiver().catch(() => undefined);
   }
+
+  endWalSender(pid: number): void {
+    this.#control.endWalSender(pid).catch(() => undefined);
+  }
 }

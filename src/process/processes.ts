@@ -244,8 +244,16 @@ export function endWalReceiver(dataDirectory: string): void {
   endThose(dataDirectory, /^postgres: .*\bwalreceiver\b/);
 }
 
+const walSenderTitle = /^postgres: .*\bwalsender\b/;
+
 export function endWalSenders(dataDirectory: string): void {
-  endThose(dataDirectory, /^postgres: .*\bwalsender\b/);
+  endThose(dataDirectory, walSenderTitle);
+}
+
+/** A signal needs no grant, also if the standby streams as a superuser. */
+export function endWalSender(dataDirectory: string, pid: number): void {
+  const sender = serverProcesses(dataDirectory).find((one) => one.pid === pid);
+  if (sender !== undefined && walSenderTitle.test(sender.title)) kill(pid, 'SIGTERM');
 }
 
 /** Terminates the slot sync worker. The postmaster starts another, with the current primary_conninfo. */

@@ -31,7 +31,13 @@ import { forgetHandover, writeFence, writeStandbySignal } from './fence-files.js
 import { dropMissingGate } from './gate-library.js';
 import { type KnownNode, knownNodes, rememberNodes } from './known-nodes.js';
 import { learnLogFile, logFileForStart } from './log-file.js';
-import { endAllProcesses, endLogicalWalSenders, endWalReceiver, serverProcesses } from './processes.js';
+import {
+  endAllProcesses,
+  endLogicalWalSenders,
+  endWalReceiver,
+  endWalSender,
+  serverProcesses,
+} from './processes.js';
 import { type CommandResult, describeFailure, runnerFor, runProgram, runShell } from './run-command.js';
 import { inspectServer, type ServerCondition } from './server-condition.js';
 import { raiseLimits } from './standby-limits.js';
@@ -140,6 +146,7 @@ export interface ServerControl {
   /** The nodes that `remember` last stored. */
   nodes(): readonly KnownNode[];
   endWalReceiver(): Promise<void>;
+  endWalSender(pid: number): Promise<void>;
 }
 
 export function createServerControl(options: ServerControlOptions): ServerControl {
@@ -517,5 +524,9 @@ class LocalServerControl implements ServerControl {
 
   async endWalReceiver(): Promise<void> {
     endWalReceiver(this.#data);
+  }
+
+  async endWalSender(pid: number): Promise<void> {
+    endWalSender(this.#data, pid);
   }
 }

@@ -44,6 +44,8 @@ export function perform(effect: Effect, ports: Ports, conninfoOf: (voter: string
       return ports.server.rejoin(effect.source, effect.mode, effect.follow, effect.mayEmpty);
     case 'end-wal-receiver':
       return ports.server.endWalReceiver();
+    case 'end-wal-sender':
+      return ports.server.endWalSender(effect.pid);
     case 'run-hook':
       return ports.hooks.run(effect);
   }

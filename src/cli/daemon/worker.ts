@@ -37,7 +37,7 @@ import { howToSee, seesServer, whyUnseen } from '../connection/unseen-server.js'
 import { usableSettings } from '../connection/usable-settings.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
 import { programVersion } from '../terminal/version.js';
-import { refuseWrongPlace } from './duplicate-name.js';
+import { watchForOriginal } from './copied-node.js';
 import { EventHook } from './event-hook.js';
 import { HostWatch } from './host-watch.js';
 import { HttpService } from './http-service.js';
@@ -55,6 +55,7 @@ import { UpgradeService } from './upgrade/service.js';
 import { WorkerUpkeep } from './upkeep.js';
 import { shippedWatchdogMs, watchdogTimeMs } from './watchdog-time.js';
 import { type Host, hostOf, stopSignals } from './worker-host.js';
+import { refuseWrongPlace } from './wrong-place.js';
 
 /** Closing the sessions takes a moment, but a hung server must not keep the worker from exiting. */
 const stopBoundMs = 3000;
@@ -457,6 +458,7 @@ class Daemon {
       this.#diskProbe?.check();
       void this.#hostWatch.start();
       this.#loginWatch.soon();
+      void this.#endIfCopy();
       this.#finishClusterStart();
       this.#upgrades.start();
       const endWatch = this.#service.watch(() => this.#stopping || this.#worker.takesTurns());
@@ -516,6 +518,16 @@ class Daemon {
   async #endUnlessSeen(): Promise<void> {
     if (await seesServer(this.#settings.ownConninfo, this.#settings.dataDirectory ?? '')) return;
     this.#logger.fatal(`${whyUnseen}. ${howToSee}`);
+    this.#end(exitCodes.refused);
+  }
+
+  async #endIfCopy(): Promise<void> {
+    const refusal = await watchForOriginal(this.#settings, {
+      isStopping: () => this.#stopping,
+      isMaster: () => this.#worker.view().leaseLeftMs > 0,
+    });
+    if (refusal === null) return;
+    this.#logger.fatal(`${refusal.message}. ${refusal.hints.join(' ')}`);
     this.#end(exitCodes.refused);
   }
 

@@ -64,7 +64,9 @@ function nodeStatus(cluster: ClusterPoll, node: NodePoll, master: Answered | nul
     is_nextmaster: registered?.is_nextmaster ?? false,
     is_sync: syncSetOf(cluster.registry).members.includes(voter.name),
     sync_state:
-      master?.observation.inRecovery === false ? (master.syncStates?.get(voter.name) ?? null) : null,
+      master?.observation.inRecovery === false && observation?.walReceiver !== null
+        ? (master.syncStates?.get(voter.name) ?? null)
+        : null,
     timeline: isWitness ? null : (observation?.timeline ?? null),
     lsn: observation === null || isWitness ? null : formatLsn(observation.replayed),
     lag_bytes: isWitness ? null : lagOf(node, master),

@@ -91,6 +91,18 @@ export function wasAheadOf(standby: Observation, master: Observation): boolean {
   return followsNobody(standby) && addressOf(standby.primaryConninfo)?.port === aheadMark(master);
 }
 
+/** Marks a standby that was found to be a copy of another node. It is outside the range of `aheadMark`. */
+const copyMark = 9999;
+
+/** The mark lasts until the server is re-pointed. The master does that once the registry has its address. */
+export function conninfoOfCopy(present: string): string {
+  return leadingNowhere(present, { port: String(copyMark) });
+}
+
+export function isMarkedAsCopy(conninfo: string): boolean {
+  return leadsNowhere(conninfo) && addressOf(conninfo)?.port === copyMark;
+}
+
 /** The conninfo of a fenced server: it follows nobody, and keeps its ballot if it has one. */
 export function fencedConninfo(present: string): string {
   if (present.trim() === '') return '';

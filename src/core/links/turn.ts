@@ -64,6 +64,7 @@ const recurring: ReadonlySet<ReasonCode> = new Set<ReasonCode>([
   'nodes-frozen',
   'peer-ahead',
   'newer-master',
+  'slot-freed',
 ]);
 const saidInFull = 3;
 const saidEveryMs = 30_000;

@@ -32,6 +32,8 @@ export type Command =
    */
   | { readonly kind: 'follow'; readonly conninfo: string; readonly slots?: readonly string[] }
   | { readonly kind: 'reset-retry' }
+  /** Wakes a standby that waits for its next attempt to stream. It changes no setting, so it needs no vote. */
+  | { readonly kind: 'reload' }
   | { readonly kind: 'set-names'; readonly names: string | null }
   /** Removes the fence, once the server follows a master or is master again. */
   | { readonly kind: 'clear-fence' }
@@ -189,6 +191,7 @@ export type Effect =
       readonly mayEmpty: boolean;
     }
   | { readonly kind: 'end-wal-receiver' }
+  | { readonly kind: 'end-wal-sender'; readonly pid: number }
   | {
       readonly kind: 'run-hook';
       readonly hook: 'fencing' | 'after' | 'async';

@@ -2,7 +2,7 @@
 
 import type { Lsn } from '../formats/lsn.js';
 import type { RequestState, SyncRow } from './effects.js';
-import type { Observation, Registry, Voter } from './types.js';
+import type { Observation, Registry, ReplicationRow, Voter } from './types.js';
 
 export interface Master {
   readonly kind: 'master';
@@ -55,6 +55,11 @@ export interface Master {
   /** Last time each node was seen streaming from us, and how far it had flushed then. */
   readonly streamingAt: Map<string, number>;
   readonly flushedTo: Map<string, Lsn>;
+  /** The WAL senders that use a node's name or slot, by pid, and when the poll that listed them was sent. */
+  senders: ReadonlyMap<number, Sender>;
+  sendersAt: number;
+  /** The nodes in whose name another server confirms WAL (replication/foreign-senders.ts). */
+  readonly disputed: Set<string>;
   /** The standbys that are far behind, or were until less than T ago (replication/lagging-members.ts). */
   readonly lagging: Map<string, Lagging>;
   /**
@@ -82,6 +87,27 @@ export interface Master {
     readonly nodes: readonly Voter[];
     readonly wish: Wish | WishProblem;
   } | null;
+}
+
+export interface Sender {
+  readonly node: string;
+  /** Its row of pg_stat_replication in the last poll. */
+  entry: ReplicationRow;
+  /** When the first poll that showed it arrived. */
+  readonly listedAt: number;
+  /** It has confirmed more WAL at some time after this one. */
+  confirmedAfter: number;
+  /** A position that it confirmed between the two times, and that the node's server has yet to show. */
+  unchecked: { readonly lsn: Lsn; readonly after: number; readonly before: number } | null;
+  /** The session on the node whose polls the next three fields come from (`Link.attempt`). */
+  checkedIn: number | null;
+  /** When the node's server first showed no WAL receiver. */
+  deniedAt: number | null;
+  /** At its last poll the node had a WAL receiver, and all that this sender had confirmed. */
+  isVerified: boolean;
+  /** It does not lead to the node's WAL receiver. It leads to another server, or its connection is dead. */
+  isForeign: boolean;
+  endedAt: number;
 }
 
 export interface Lagging {

@@ -128,6 +128,10 @@ export const reasons = {
   'standby-behind':
     '{voter} has been at least 16 MB behind for {forMs} ms; it is no synchronous standby while others can take its place',
   'standby-caught-up': '{voter} has caught up, and may be a synchronous standby again',
+  'name-disputed':
+    'another server confirms commits as {voter} (streams from {addresses}); {voter} is no synchronous standby until only its own server streams',
+  'name-restored': 'only its own server streams as {voter} again',
+  'slot-freed': 'ended the stream to {address}: it held the slot {slot}, but did not lead to {voter}',
   'voter-added': '{voter} is a voter now; voters: {voters}, votes needed: {needed}',
   'voter-removed': '{voter} is no longer a voter; voters: {voters}, votes needed: {needed}',
   'node-following': '{voter} follows this node',
@@ -232,6 +236,8 @@ const warnings: ReadonlySet<ReasonCode> = new Set<ReasonCode>([
   'commits-wait',
   'strict-without-sync',
   'standby-behind',
+  'name-disputed',
+  'slot-freed',
   'node-lost',
   'leftover-held',
   'two-nodes',

@@ -253,6 +253,8 @@ export type Role =
       handover?: HandoverStop;
       /** `server-left-alone` has been logged. */
       saidLeft?: boolean;
+      /** Why a slow crash recovery goes on, as last logged. */
+      keptBecause?: string | null;
     }
   | {
       readonly kind: 'rejoining';

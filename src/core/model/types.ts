@@ -114,6 +114,11 @@ export interface ReplicationRow {
   readonly flushLsn: Lsn | null;
   readonly replayLsn: Lsn | null;
   readonly priority: number;
+  readonly pid?: number;
+  /** The client's address and port, as this server sees them; null = a local socket. */
+  readonly address?: string | null;
+  /** The replication slot that the sender holds. */
+  readonly slot?: string | null;
 }
 
 /**
@@ -173,6 +178,8 @@ export interface Observation {
   readonly readsArchive: boolean;
   readonly walReceiver: WalReceiver | null;
   readonly primaryConninfo: string;
+  /** primary_slot_name; '' = none. */
+  readonly slotName?: string;
   /**
    * The highest epoch for which this voter took part in an election; 0 = none. A node keeps it in
    * primary_conninfo, and a witness in its row.

@@ -3,15 +3,14 @@
  * returns, so nothing else would replace it.
  */
 
-import { objectionTo, restriction } from '../history/ranking.js';
-import { neededVotes } from '../lease/lease.js';
 import { isLeftAlone } from '../lease/pause.js';
-import { linkOf, ownLink, votersOf } from '../links/links.js';
+import { ownLink } from '../links/links.js';
 import { note, type Turn } from '../links/turn.js';
 import type { KeeperEvent } from '../model/events.js';
 import type { Arrived, Keeper } from '../model/state.js';
 import { failoverTimeMs, type Registry } from '../model/types.js';
 import { retire } from './own-server.js';
+import { hasSuccessor } from './successor.js';
 
 type Stall = Extract<KeeperEvent, { kind: 'disk-stalled' }>;
 
@@ -58,22 +57,5 @@ function whyNotReplaced(k: Keeper): string | null {
 function isRunningMaster(k: Keeper, registry: Registry): boolean {
   return (
     k.role.kind !== 'rejoining' && registry.master === k.settings.name && ownLink(k).obs?.inRecovery === false
-  );
-}
-
-/**
- * The voters that answer are a majority without this node, have every acknowledged commit, and include a
- * candidate.
- */
-export function hasSuccessor(k: Keeper, registry: Registry): boolean {
-  const others = votersOf(k).flatMap((voter) => {
-    const link = linkOf(k, voter.name);
-    const obs = link?.session === 'open' && link !== ownLink(k) ? link.obs : null;
-    return obs === null ? [] : [{ voter, obs }];
-  });
-  return (
-    others.length >= neededVotes(k) &&
-    restriction(registry, new Set(others.map(({ voter }) => voter.name)), false).satisfied &&
-    others.some(({ voter, obs }) => objectionTo(voter, obs, registry) === null)
   );
 }

@@ -21,6 +21,7 @@ import {
 } from '../switchover/switchover-stop.js';
 import { leaveAlone, whyNotStarted } from './left-alone.js';
 import { enterRejoin, growingPauseMs, restartPolling } from './rejoin.js';
+import { givesUpRecovery } from './slow-recovery.js';
 
 type Down = Extract<Role, { kind: 'down' }>;
 
@@ -114,6 +115,7 @@ export function decideDown(k: Keeper, turn: Turn, role: Down): void {
   if (role.wasMaster && mayWrite && !leftAlone && mustFence(k)) return lapseWhileDown(k, turn);
   switch (role.server) {
     case 'unknown':
+      if (givesUpRecovery(k, turn, role)) return retire(k, turn);
       if (due(k, turn, role.retryAt)) inspectAgain(k, turn, role);
       return;
     case 'stopped-clean':

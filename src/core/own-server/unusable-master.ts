@@ -11,8 +11,8 @@ import type { Fault, FaultKind, Master, Usability } from '../model/master-state.
 import type { Arrived, Keeper } from '../model/state.js';
 import { failoverTimeMs } from '../model/types.js';
 import { problemOf } from '../switchover/switchover-target.js';
-import { hasSuccessor } from './disk-stall.js';
 import { probeDeadlineMs, probeEveryMs, retire } from './own-server.js';
+import { hasSuccessor } from './successor.js';
 
 /**
  * The fault must outlast a standby's first good probe by this time. A cause that all nodes shared may just have

@@ -16,7 +16,7 @@ import { mayHaveMissedBranch } from './archive-readers.js';
 import { isOnEarlierTimeline } from './earlier-timeline.js';
 import { flushedBy, namesStreaming } from './established.js';
 import { alteredNames, reconcileForeignNames } from './foreign-names.js';
-import { keepsUp, trackLagging, withoutLagging } from './lagging-members.js';
+import { keepsUp, withoutLagging } from './lagging-members.js';
 import { canLeave, isVoter } from './membership.js';
 import { keepAbsentMembers, noteStrictMode } from './strict-mode.js';
 import { ingestSyncChange, startSyncChange, walkSyncChange } from './sync-change.js';
@@ -31,6 +31,7 @@ import {
   noWish,
   resolveWish,
   syncRowOf,
+  withoutDisputed,
 } from './sync-plan.js';
 
 /** How often the configuration files are read for a new desired configuration. A hint reads them at once. */
@@ -40,6 +41,7 @@ export function decideSync(k: Keeper, turn: Turn, m: Master, obs: Observation): 
   const local = ownLink(k);
   const { registry } = k;
   if (registry === null || holdAgain(k, turn, m, obs, registry)) return;
+  if (dropDisputedNames(k, turn, m, obs)) return;
   if (m.wishText === null || due(k, turn, m.wishAt + wishEveryMs)) {
     if (m.change === null && send(k, turn, local, { kind: 'read-wish' })) m.wishAt = k.now;
   }
@@ -60,6 +62,7 @@ export function decideSync(k: Keeper, turn: Turn, m: Master, obs: Observation): 
   if (managed && restoreNames(k, turn, m, obs, registry, wish)) return;
   const lost = (name: string) =>
     k.now - (m.streamingAt.get(name) ?? m.since) >= failoverTimeMs(k.settings) ||
+    m.disputed.has(name) ||
     isTakenDown(k, registry, obs, name) ||
     (isReplaced(registry, name) && (canLeave(k, m, name) || !isStillHere(k, obs, name)));
   noteStrictMode(k, turn, m, lost);
@@ -78,7 +81,7 @@ export function decideSync(k: Keeper, turn: Turn, m: Master, obs: Observation): 
     lost,
     registered: (name) => registry.nodes.some((node) => node.name === name),
   });
-  const desired = keepAbsentMembers(k, registry, wish, withoutLagging(m, obs, registry, available));
+  const desired = keepAbsentMembers(k, m, registry, wish, withoutLagging(m, obs, registry, available));
   if (!managed && desired.needed < desired.wished && isSettingUp(k, turn, m, obs, wish)) return;
   if (!managed && desired.wished === 0 && registry.syncWished === 0 && registry.syncWish === desired.wish)
     return;
@@ -87,6 +90,20 @@ export function decideSync(k: Keeper, turn: Turn, m: Master, obs: Observation): 
   if (step === null || !m.filesWork || !due(k, turn, m.changeAfter)) return;
   startSyncChange(k, turn, m, step);
   walkSyncChange(k, turn, m, wish);
+}
+
+/**
+ * Stops counting a disputed name at once, because the cluster state may take long to follow. A change in any
+ * phase but `establish` is under the commit hold, or about to set the names itself. True while that is pending.
+ */
+function dropDisputedNames(k: Keeper, turn: Turn, m: Master, obs: Observation): boolean {
+  if (m.disputed.size === 0 || !isManaged(k.registry) || !m.filesWork) return false;
+  if (m.change !== null && m.change.phase !== 'establish') return false;
+  const names = withoutDisputed(k, obs.names);
+  if (names === obs.names) return false;
+  takeAsWish(k, turn, m, obs);
+  send(k, turn, ownLink(k), { kind: 'set-names', names });
+  return true;
 }
 
 /**
@@ -243,7 +260,6 @@ function noteAsync(k: Keeper, turn: Turn, m: Master, registry: Registry): void {
 export function ingestSync(k: Keeper, turn: Turn, m: Master, arrived: Arrived): void {
   if (arrived.voter !== k.settings.name) return;
   const { answer } = arrived;
-  if (answer.kind === 'observed') trackLagging(k, turn, m, answer.observation);
   if (answer.kind === 'wish') m.filesWork = answer.readable;
   if (answer.kind === 'wish' && (answer.readable || m.wishText === null)) ingestWish(k, turn, m, answer);
   if (arrived.command.kind === 'set-names' && answer.kind !== 'busy' && isManaged(k.registry)) {

@@ -19,14 +19,21 @@ import { failoverTimeMs, isStrict, type Registry } from '../model/types.js';
  * the promise stays true, so a member that returns can replace a master that was lost meanwhile.
  *
  * A member that has answered for T without streaming leaves R as usual. It may need a rewind or a copy, and
- * may not be listed during that.
+ * may not be listed during that. So does one in whose name another server would release the commits.
  */
-export function keepAbsentMembers(k: Keeper, registry: Registry, wish: Wish, desired: SyncRow): SyncRow {
+export function keepAbsentMembers(
+  k: Keeper,
+  m: Master,
+  registry: Registry,
+  wish: Wish,
+  desired: SyncRow,
+): SyncRow {
   const { syncMembers: members, syncNeeded: needed } = registry;
   if (!isStrict(k.settings) || desired.needed > 0 || needed === 0 || needed > wish.needed) return desired;
   const isAway = (name: string) => {
     const link = linkOf(k, name);
     if (link === undefined || !wish.members.includes(name) || isReplaced(registry, name)) return false;
+    if (m.disputed.has(name)) return false;
     return link.session !== 'open' || k.now - link.openedAt < failoverTimeMs(k.settings);
   };
   return members.every(isAway) ? { ...desired, members, needed } : desired;

@@ -113,14 +113,29 @@ export function syncRowOf(registry: Registry): SyncRow {
  */
 export function namesFor(row: SyncRow, method: Wish['method'], k: Keeper): string {
   if (row.needed === 0) return row.wished > 0 && holdsWhenAlone(k) ? holdNames : '';
-  return formatStandbyNames({ method, needed: row.needed, names: row.members });
+  return withoutDisputed(k, formatStandbyNames({ method, needed: row.needed, names: row.members }));
+}
+
+/**
+ * Takes out the names in which another server confirms commits (foreign-senders.ts). C stays a subset of R, so
+ * this need not wait for a change of the cluster state.
+ */
+export function withoutDisputed({ role }: Keeper, names: string): string {
+  if (role.kind !== 'master' || role.disputed.size === 0) return names;
+  const parsed = parseStandbyNames(names);
+  if (parsed.kind !== 'parsed') return names;
+  const isDisputed = (name: string): boolean => [...role.disputed].some((one) => isSameName(one, name));
+  const kept = parsed.value.names.filter((name) => !isDisputed(name));
+  if (kept.length === parsed.value.names.length) return names;
+  return kept.length < parsed.value.needed ? holdNames : formatStandbyNames({ ...parsed.value, names: kept });
 }
 
 /** A cache for namesForRow, which a master calls in every step. */
 const namesOfRow = new WeakMap<Registry, { readonly method: Wish['method']; readonly names: string }>();
 
 export function namesForRow(registry: Registry, method: Wish['method'], k: Keeper): string {
-  if (registry.syncNeeded === 0) return namesFor(syncRowOf(registry), method, k);
+  const isDisputed = k.role.kind === 'master' && k.role.disputed.size > 0;
+  if (registry.syncNeeded === 0 || isDisputed) return namesFor(syncRowOf(registry), method, k);
   const known = namesOfRow.get(registry);
   if (known?.method === method) return known.names;
   const names = namesFor(syncRowOf(registry), method, k);

@@ -42,6 +42,8 @@ import { enterDown, probeOwnServer, retire } from '../own-server/own-server.js';
 import { ingestUsability, replaceIfUnusable } from '../own-server/unusable-master.js';
 import { mayNeverSettle, watchArchiveReaders } from '../replication/archive-readers.js';
 import { mayWitnessesHave, trackEstablished } from '../replication/established.js';
+import { decideSenders, ingestSenders } from '../replication/foreign-senders.js';
+import { trackLagging } from '../replication/lagging-members.js';
 import { decideSync, ingestSync } from '../replication/master-sync.js';
 import { decideMembership, ingestMembership } from '../replication/membership.js';
 import { isStuck } from '../replication/sync-change.js';
@@ -112,6 +114,7 @@ export function decideMaster(k: Keeper, turn: Turn, m: Master): void {
   trackEstablished(k, turn, m, own.obs);
   if (own.obs.registry !== null && mayWitnessesHave(k, m)) writeToWitnesses(k, turn, own.obs.registry);
   if (decideHandover(k, turn, m, own.obs)) return;
+  decideSenders(k, turn, m);
   if (isStuck(k, turn, m)) return giveWay(k, turn, m, own.obs);
   m.holdProven = false;
   decideSync(k, turn, m, own.obs);
@@ -236,8 +239,11 @@ export function ingestMaster(
   ingestHandover(k, turn, m, event, arrived);
   if (arrived === null) return;
   if (arrived.answer.kind === 'proven') m.holdProven = arrived.answer.proven;
-  if (arrived.voter === k.settings.name && arrived.answer.kind === 'observed') {
-    noteStreaming(k, m, arrived.answer.observation);
+  ingestSenders(k, turn, m, arrived);
+  const { obs } = ownLink(k);
+  if (arrived.voter === k.settings.name && arrived.answer.kind === 'observed' && obs !== null) {
+    noteStreaming(k, m, obs);
+    trackLagging(k, turn, m, obs);
   }
   ingestSync(k, turn, m, arrived);
   ingestMembership(m, arrived);

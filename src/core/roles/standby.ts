@@ -1,6 +1,6 @@
 /** The decisions of a standby: which master it follows, and when that master counts as gone. */
 
-import { followsNobody } from '../detection/following.js';
+import { followsNobody, isMarkedAsCopy } from '../detection/following.js';
 import { watchVoters } from '../detection/polling.js';
 import { isMyTurn, isOutOfTurn, yieldsUntil } from '../detection/succession.js';
 import { judgeSuspicion, watchMaster } from '../detection/suspicion.js';
@@ -45,6 +45,8 @@ export function decideStandby(k: Keeper, turn: Turn, role: Standby): void {
   if (obs === null || !seenSince(own, Number.NEGATIVE_INFINITY)) return;
   if (!obs.inRecovery) return startElection(k, turn, 'claim', k.now, k.now);
   if (k.registry === null || voterNamed(k, k.settings.name) === undefined) return;
+  // A copy of a node lacks what that node has confirmed. It neither rejoins nor stands for election (I33).
+  if (isMarkedAsCopy(obs.primaryConninfo)) return;
   // After a start the standby reads its local WAL. Poll often, to learn where that WAL ends before the server
   // that it points at can be copied from another history.
   if (!obs.readToEnd) observe(k, turn, own, readingPollMs);

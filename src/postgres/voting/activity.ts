@@ -4,4 +4,4 @@
  * joins. A newly promoted server plans every statement again, and would have to load those catalogs first.
  */
 export const activitySql = `pg_stat_activity as materialized (select pid, usesysid, application_name, state, state_change, backend_start,
-    backend_type, wait_event_type, wait_event from pg_stat_get_activity(null))`;
+    backend_type, wait_event_type, wait_event, client_addr, client_port from pg_stat_get_activity(null))`;

@@ -47,6 +47,8 @@ export async function runCommand(
     case 'reset-retry':
       await together([alterSystem(session, 'wal_retrieve_retry_interval', null), reload(session)]);
       return done;
+    case 'reload':
+      return reload(session);
     case 'clear-fence':
       return clearFence(session);
     case 'set-names':

@@ -61,7 +61,8 @@ const overruledSql = `case when r.recovering and exists (select from pgkeeper.cl
   else false end`;
 
 /** Replaces the view pg_stat_replication, for the same reason as activitySql. */
-const replicationSql = `pg_stat_replication as materialized (select a.application_name, w.*
+const replicationSql = `pg_stat_replication as materialized (select a.application_name, w.*,
+      host(a.client_addr) || ' port ' || a.client_port as address
     from pg_stat_get_wal_senders() w join pg_stat_activity a using (pid))`;
 
 /** True if a standby has read all its WAL, so that its startup process waits for more. */
@@ -115,7 +116,7 @@ select set_config('application_name', $1, false),
   current_setting('restore_command') <> '' and not starts_with(current_setting('restore_command'), '${onlyForCopies}') as reads_archive,
   current_setting('recovery_min_apply_delay') <> '0' as is_delayed,
   current_setting('pg_keeper.gate_state', true) as gate_state, current_setting('pg_keeper.gate_run', true) as gate_run,
-  current_setting('primary_conninfo') as primary_conninfo,
+  current_setting('primary_conninfo') as primary_conninfo, current_setting('primary_slot_name') as slot_name,
   current_setting('synchronous_standby_names') as names,
   coalesce(current_setting('pg_keeper.fenced', true), '') = 'on' as fenced,
   coalesce(current_setting('pg_keeper.diverged', true), '') = 'on' as diverged,
@@ -126,7 +127,8 @@ select set_config('application_name', $1, false),
     as birth_age_ms,
   current_setting('pg_keeper.priority', true) as priority, ${shownNameSql} as worker_shows,
   (select json_agg(json_build_object('name', application_name, 'state', state, 'sent', sent_lsn::text, 'flush', flush_lsn::text,
-    'replay', replay_lsn::text, 'priority', sync_priority)) from pg_stat_replication) as replication,
+    'replay', replay_lsn::text, 'priority', sync_priority, 'pid', pid, 'address', address,
+    'slot', (select min(slot_name::text) from pg_get_replication_slots() where active_pid = pid))) from pg_stat_replication) as replication,
   ${workersSql("'^pgk \\S+ (.*)$'")} as workers,
   ${stoppingSql} as stopping,
   ${withRegistry ? overruledSql : 'false'} as overruled,
@@ -155,6 +157,7 @@ export interface ObservationRow {
     ageMs: number | null;
   } | null;
   readonly primary_conninfo: string;
+  readonly slot_name: string;
   readonly names: string;
   readonly fenced: boolean;
   readonly diverged: boolean;
@@ -172,6 +175,9 @@ export interface ObservationRow {
         flush: string | null;
         replay: string | null;
         priority: number;
+        pid: number;
+        address: string | null;
+        slot: string | null;
       }[]
     | null;
   readonly workers: readonly WorkerTrace[] | null;
@@ -214,6 +220,9 @@ function replicationOf(rows: ObservationRow['replication']): readonly Replicatio
     flushLsn: row.flush === null ? null : parseLsn(row.flush),
     replayLsn: row.replay === null ? null : parseLsn(row.replay),
     priority: row.priority,
+    pid: row.pid,
+    address: row.address,
+    slot: row.slot,
   }));
 }
 
@@ -246,6 +255,7 @@ export function observationOf(row: ObservationRow): Observation {
             lastMessageAgeMs: receiver.ageMs,
           },
     primaryConninfo: row.primary_conninfo,
+    slotName: row.slot_name,
     ballot: ballotOf(row.primary_conninfo),
     address: '',
     names: row.names,

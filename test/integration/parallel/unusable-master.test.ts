@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe } from 'node:test';
+import { serverProcesses } from '../../../src/process/processes.js';
 import { keeperRole, type TestNode } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import { pgkeeper } from '../../support/command-line.js';
@@ -45,6 +46,39 @@ describe('a master that serves nobody', { concurrency: false }, () => {
     await three.assertNothingLost(await three.untilTakenOver(old, performance.now()));
     return JSON.stringify(decision);
   }
+
+  /** Kills a backend as the OOM killer does, and stops the startup process. Returns that process's pid. */
+  async function stallRecovery({ server }: TestNode): Promise<number> {
+    await server.query('checkpoint');
+    await server.query(
+      'drop table if exists filler; create table filler as select generate_series(1, 400000)',
+    );
+    const victim = await server.connect();
+    victim.on('error', () => undefined);
+    process.kill((await victim.query('select pg_backend_pid() as pid')).rows[0].pid, 'SIGKILL');
+    const find = () => serverProcesses(server.dataDirectory).find(({ title }) => /\bstartup\b/.test(title));
+    const { pid } = await until('the recovery begins', find, 30_000, 1);
+    process.kill(pid, 'SIGSTOP');
+    return pid;
+  }
+
+  step('a crash recovery that outlasts T goes on while no standby can take over', async () => {
+    const [master, wall] = [await settledMaster(), Date.now()];
+    const standbys = three.cluster.nodes.filter((node) => node !== master);
+    for (const { worker } of standbys) await worker.stop();
+    const startup = await stallRecovery(master);
+    const warning = await master.worker.untilDecision('unusable-master-kept', wall);
+    assert.match(JSON.stringify(warning), /is in crash recovery.*no standby could take over/);
+    process.kill(startup, 'SIGCONT');
+    await three.untilWriting();
+    for (const { worker } of standbys) worker.start();
+    assert.equal(await settledMaster(), master);
+  });
+
+  step('otherwise a standby takes over', async () => {
+    const sentence = await replacedAfter(async (master) => void (await stallRecovery(master)));
+    assert.match(sentence, /is in crash recovery/);
+  });
 
   step('a cause that all nodes share gets a warning, and no failover', async () => {
     const [master, wall] = [await settledMaster(), Date.now()];

@@ -68,6 +68,9 @@ export function* runCommand(session: Session, command: Command, context: Backend
       yield null;
       server.reload();
       return done;
+    case 'reload':
+      server.reload();
+      return done;
     case 'clear-fence':
       server.alterSystem({ fenced: false });
       yield null;

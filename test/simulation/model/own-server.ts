@@ -217,6 +217,11 @@ export class OwnServerModel implements OwnServer {
     return upstream.around.network.connected(this.#host, upstream.machine);
   }
 
+  endWalSender(pid: number): void {
+    const { server, world } = this.#host;
+    this.#later(world.random.tail(5, 50), () => server.senders.find((one) => one.pid === pid)?.end());
+  }
+
   endWalReceiver(): void {
     const { server, world } = this.#host;
     this.#later(world.random.tail(5, 50), () => {

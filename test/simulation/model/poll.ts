@@ -102,6 +102,7 @@ function observe(session: Session, registry: Registry | null, ballot: number, ad
       flushLsn: sender.flushed > 0 ? toLsn(sender.flushed) : null,
       replayLsn: null,
       priority: sender.priority,
+      pid: sender.pid,
     })),
     workers: tracesOf(server),
     registry,

@@ -195,6 +195,7 @@ export class WalSender {
   readonly receiver: WalReceiver;
   readonly connection: Connection;
   readonly name: string;
+  readonly pid: number;
   state: 'catchup' | 'streaming' = 'catchup';
   flushed = 0;
   priority = 0;
@@ -211,6 +212,7 @@ export class WalSender {
     this.receiver = receiver;
     this.connection = connection;
     this.name = name;
+    this.pid = ++server.lastPid;
     this.#cascading = server.inRecovery;
     this.#configuration = server.postmasterConfiguration;
     this.setting = syncSetting(namesOf(this.#configuration));

@@ -71,6 +71,7 @@ export class Server extends Execution {
   inRecovery = true;
   readonly recovery: Recovery;
   readonly senders: WalSender[] = [];
+  lastPid = 0;
   readonly sessions = new Set<Session>();
   /** The session that holds the vote, for each database. */
   readonly locks = new Map<string, Session>();
@@ -104,6 +105,8 @@ export class Server extends Execution {
   nodeName: string | null = null;
   /** How long the server reads its local WAL after a start. Null means a random time. */
   readsWalMs: number | null = null;
+  /** The extra time until the server accepts connections after a start. */
+  crashRecoveryMs = 0;
   /** How long the server's processes take to die when they are killed. */
   diesAfterMs = 0;
   /** The version of the cluster state whose pause an operator has ended here, because the master is gone. */
@@ -181,7 +184,7 @@ export class Server extends Execution {
     this.recovery.reset();
     this.gate?.start();
     this.say(`starts as ${this.inRecovery ? 'standby' : 'master'}`);
-    const consistentMs = world.random.tail(400, 4000);
+    const consistentMs = world.random.tail(400, 4000) + this.crashRecoveryMs;
     if (!this.inRecovery) {
       this.recovery.replayed = this.end;
       this.recovery.atEnd = true;

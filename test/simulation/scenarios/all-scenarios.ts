@@ -64,6 +64,7 @@ import { nodesWithoutVote } from './5-joint-configuration/nodes-without-vote.js'
 import { outdatedVoterSets } from './5-joint-configuration/outdated-voter-sets.js';
 import { syncSetChanges } from './5-joint-configuration/sync-set-changes.js';
 import { voterChanges } from './5-joint-configuration/voter-changes.js';
+import { copiedStandbys } from './6-no-lost-commit/copied-standbys.js';
 import { failoverLag } from './6-no-lost-commit/failover-lag.js';
 import { manualPromotions } from './6-no-lost-commit/manual-promotions.js';
 import { newerClusterStates } from './6-no-lost-commit/newer-cluster-states.js';
@@ -84,6 +85,7 @@ import { longCopies } from './liveness/long-copies.js';
 import { missingWal } from './liveness/missing-wal.js';
 import { removedNodes } from './liveness/removed-nodes.js';
 import { secondFaults } from './liveness/second-faults.js';
+import { slowRecovery } from './liveness/slow-recovery.js';
 import { stoppedServers } from './liveness/stopped-servers.js';
 import type { Scenario } from './scenario.js';
 
@@ -164,6 +166,7 @@ export const scenariosByFolder: Readonly<Record<string, readonly Scenario[]>> = 
     ...voterChanges,
   ],
   '6-no-lost-commit': [
+    ...copiedStandbys,
     ...failoverLag,
     ...manualPromotions,
     ...newerClusterStates,
@@ -184,6 +187,7 @@ export const scenariosByFolder: Readonly<Record<string, readonly Scenario[]>> = 
     ...removedNodes,
     ...stoppedServers,
     ...secondFaults,
+    ...slowRecovery,
   ],
 };
 

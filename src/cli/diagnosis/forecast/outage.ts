@@ -67,6 +67,7 @@ export function outageLines(outage: Outage): readonly string[] {
     outage.fast_failover
       ? `if PostgreSQL crashes: detected at once; writes resume within ${seconds(outage.crash_ms)} on a healthy network, usually much sooner`
       : `if PostgreSQL crashes: detected only by the timeout, because ${outage.slow_because}; writes resume within ${seconds(outage.crash_ms)}`,
+    `if only a backend crashes: PostgreSQL recovers in place; with sync on, a standby takes over if that lasts longer than T = ${failover}`,
     `if the host is down, hung or cut off: detected T = ${failover} after the last contact; writes resume within ${seconds(outage.silence_ms)}`,
   ];
   if (outage.fencing_command_ms > 0)

@@ -3,6 +3,7 @@
 import { formatBytes } from '../../../text/bytes.js';
 import type { ClusterPoll, NodePoll } from '../../cluster/cluster-poll.js';
 import { answered, answerOf } from '../../cluster/cluster-poll.js';
+import { senderOf } from '../../cluster/senders.js';
 import type { Answered } from '../../cluster/server-poll.js';
 import type { Finding } from '../finding.js';
 import { condition, nodeFinding } from '../finding.js';
@@ -36,7 +37,7 @@ export function lagOf(node: NodePoll, master: Answered | null): number | null {
   const own = answered(node)?.observation;
   if (own !== undefined && !own.inRecovery) return 0;
   if (master === null) return own === undefined ? null : Number(own.received - own.replayed);
-  const streamed = master.observation.replication.find((row) => row.name === node.voter.name)?.replayLsn;
+  const streamed = senderOf(master.observation, node)?.replayLsn;
   const known = [own?.replayed, streamed].filter((lsn) => lsn !== undefined && lsn !== null);
   if (known.length === 0) return null;
   const furthest = known.sort((a, b) => (a < b ? 1 : -1))[0] ?? 0n;

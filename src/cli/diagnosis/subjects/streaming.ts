@@ -1,16 +1,19 @@
 /** Whether each standby streams from the master, and how stale its data is without one. Pure. */
 
 import { streamsFrom } from '../../../core/detection/suspicion.js';
-import type { Registry } from '../../../core/model/types.js';
+import { hasFlushed, type Registry } from '../../../core/model/types.js';
 import { ageText } from '../../../text/duration.js';
 import type { ClusterPoll } from '../../cluster/cluster-poll.js';
 import { answeringNodes, masterOf } from '../../cluster/cluster-poll.js';
+import { addressesOf, sendersNamed } from '../../cluster/senders.js';
 import type { Answered } from '../../cluster/server-poll.js';
 import type { Advice, Finding } from '../finding.js';
-import { about, condition, findingOf, nodeFinding } from '../finding.js';
+import { condition, findingOf, nodeFinding } from '../finding.js';
 import { replayObstacles } from '../forecast/obstacles.js';
 
 const notStreaming = condition('not-streaming', 'problem', 'streaming');
+const sharedName = condition('shared-name', 'problem', 'application_name');
+const uncheckedStream = condition('unchecked-stream', 'warning', 'streaming');
 const lastContact = condition('last-contact', 'warning', 'streaming', ['status']);
 
 export function streamingFindings(cluster: ClusterPoll): readonly Finding[] {
@@ -21,7 +24,28 @@ export function streamingFindings(cluster: ClusterPoll): readonly Finding[] {
       master === null
         ? [contactFinding(cluster.registry, name, poll)]
         : streamFindings(cluster, master, name, poll),
+    )
+    .concat(master === null ? [] : silentNodeFindings(cluster, master));
+}
+
+/** The master's worker cannot check the stream of a node that does not answer, so commits still count it. */
+function silentNodeFindings({ nodes, registry }: ClusterPoll, master: Answered): readonly Finding[] {
+  return nodes.flatMap(({ voter: { name }, poll }) => {
+    if (poll.kind !== 'silent' || poll.failure.kind !== 'refused') return [];
+    const streams = sendersNamed(master.observation, name).filter((one) =>
+      hasFlushed(one, master.observation.received),
     );
+    if (streams.length === 0) return [];
+    const text = `refuses connections, but ${addressesOf(streams)} streams from ${registry.master} under its name`;
+    return [
+      nodeFinding(
+        uncheckedStream,
+        name,
+        text,
+        `if that is a copy of ${name}, stop it: a failover would lose the commits that only it has confirmed`,
+      ),
+    ];
+  });
 }
 
 function streamFindings(
@@ -31,12 +55,17 @@ function streamFindings(
   poll: Answered,
 ): readonly Finding[] {
   const source = cluster.registry.master;
-  const streams = master.observation.replication.filter((stream) => stream.name === name);
+  const streams = sendersNamed(master.observation, name);
   const [stream] = streams;
   if (streams.length > 1) {
-    const text = `${streams.length} servers stream from ${source} as "${name}"`;
-    const mend = 'give each standby a unique application_name in primary_conninfo';
-    return [about('problem', name, 'application_name', text, mend)];
+    const text = `${streams.length} servers stream from ${source} as "${name}": ${addressesOf(streams)}`;
+    return [findingOf(sharedName, name, text, stopCopy(name))];
+  }
+  if (stream?.flushLsn != null && poll.observation.walReceiver === null) {
+    const text = `does not stream from ${source}, but ${addressesOf(streams)} streams under its name`;
+    return [
+      nodeFinding(notStreaming, name, text, `if that is no old connection of ${name}, ${stopCopy(name)}`),
+    ];
   }
   if (stream?.state === 'streaming') return [];
   const report = (detail: string, mend: string): readonly Finding[] => [
@@ -53,6 +82,10 @@ function streamFindings(
     );
   const { text, mend } = streamingFailure(name, poll);
   return report(text, mend);
+}
+
+function stopCopy(name: string): string {
+  return `stop the server that is not ${name}, or give it another application_name and an empty primary_slot_name`;
 }
 
 /** `text` follows the words "does not stream". It has PostgreSQL's error, and never a guess. */

@@ -1,0 +1,30 @@
+/** Whether the other voters could replace this master. Its worker asks that before it stops its server. */
+
+import { objectionTo, restriction } from '../history/ranking.js';
+import { neededVotes } from '../lease/lease.js';
+import { linkOf, ownLink, votersOf } from '../links/links.js';
+import type { Keeper } from '../model/state.js';
+import type { Observation, Registry, Voter } from '../model/types.js';
+
+export interface PolledVoter {
+  readonly voter: Voter;
+  readonly obs: Observation;
+}
+
+/** The other voters that answer, each with its last poll. */
+export function otherVoters(k: Keeper): readonly PolledVoter[] {
+  return votersOf(k).flatMap((voter) => {
+    const link = linkOf(k, voter.name);
+    const obs = link?.session === 'open' && link !== ownLink(k) ? link.obs : null;
+    return obs === null ? [] : [{ voter, obs }];
+  });
+}
+
+/** True if `others` are a majority without this node, have every acknowledged commit, and include a candidate. */
+export function hasSuccessor(k: Keeper, registry: Registry, others = otherVoters(k)): boolean {
+  return (
+    others.length >= neededVotes(k) &&
+    restriction(registry, new Set(others.map(({ voter }) => voter.name)), false).satisfied &&
+    others.some(({ voter, obs }) => objectionTo(voter, obs, registry) === null)
+  );
+}
