@@ -6,11 +6,13 @@ import { one, type Scenario } from '../scenario.js';
 import type { Stage } from '../stage.js';
 import { writeOften } from '../steps/cluster.js';
 
-/** The copy confirms whatever n1 sends. It is no voter, so what it has counts for no guarantee. */
+/** The copy confirms whatever n1 sends. It is slower than the standbys, which keeps the gap before its discovery harmless. */
 function copyStreamsAs(stage: Stage, name: string): void {
   const master = stage.server('n1');
   const connection = new Connection(master.around.network, stage.server(name).machine, master.machine);
-  const receiver = { message: (_: unknown, lsn: number) => sender.confirm(lsn) } as unknown as WalReceiver;
+  const receiver = {
+    message: (_: unknown, lsn: number) => master.after(200, () => sender.confirm(lsn)),
+  } as unknown as WalReceiver;
   const sender: WalSender = new WalSender(master, receiver, connection, name);
   master.senders.push(sender);
   sender.kick();
