@@ -12,6 +12,7 @@ const versionFiles = [
   'parallel/rejoin',
   'parallel/session-defaults',
   'parallel/switchover',
+  'parallel/wal-room-logical',
   'servers/assumptions',
   'servers/gate',
   'servers/gate-subscription',
@@ -47,6 +48,8 @@ const alsoOn = {
 const limits = {
   // Failover slots.
   'parallel/logical-leftovers': (major) => major >= 17,
+  // Only there do the workers copy logical slots.
+  'parallel/wal-room-logical': (major) => major === 16,
   // The upgrade goes to the newest version.
   'parallel/major-upgrade': (major) => major < newestMajor,
 };

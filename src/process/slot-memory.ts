@@ -5,7 +5,7 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
-import type { UserSlotMemory } from '../core/replication/user-slot-plan.js';
+import type { GivenUpCopy, UserSlotMemory } from '../core/replication/user-slot-plan.js';
 import { replaceFileAsync } from './files/durable-async.js';
 
 const fileName = 'pgkeeper.slots';
@@ -15,11 +15,22 @@ const nothing: UserSlotMemory = { copies: [], foreign: [], asMaster: [] };
 export async function readSlotMemory(dataDirectory: string | null): Promise<UserSlotMemory> {
   if (dataDirectory === null) return nothing;
   try {
-    const { copies, foreign, asMaster } = JSON.parse(await readFile(join(dataDirectory, fileName), 'utf8'));
-    return { copies: copies.map(String), foreign: foreign.map(String), asMaster: asMaster.map(String) };
+    const { copies, foreign, asMaster, givenUp } = JSON.parse(
+      await readFile(join(dataDirectory, fileName), 'utf8'),
+    );
+    return {
+      copies: copies.map(String),
+      foreign: foreign.map(String),
+      asMaster: asMaster.map(String),
+      ...(givenUp === undefined ? {} : { givenUp: givenUp.map(givenUpCopyOf) }),
+    };
   } catch {
     return nothing;
   }
+}
+
+function givenUpCopyOf({ name, at, isLogical }: GivenUpCopy): GivenUpCopy {
+  return { name: String(name), at: String(BigInt(at)), isLogical: isLogical === true };
 }
 
 /** Without a data directory, the memory lasts as long as the worker. */

@@ -12,6 +12,8 @@ export interface LogicalNode {
   readonly name: string;
   readonly poll: LogicalPoll;
   readonly managesSlots: boolean;
+  /** The slots that its worker has given up for room. */
+  readonly givenUp?: readonly string[];
   /** Null before PostgreSQL 17. */
   readonly awaited: AwaitedSetting | null;
 }
@@ -34,7 +36,7 @@ export async function pollLogical(cluster: ClusterPoll): Promise<LogicalCluster 
     const read = async (client: pg.Client) => {
       const poll = await pollLogicalSlots(client, serverPollDeadlineMs);
       const awaited = poll.major < 17 ? null : await readAwaitedSlots(client, serverPollDeadlineMs);
-      return { name, poll, managesSlots, awaited };
+      return { name, poll, managesSlots, givenUp: seen?.walRoom?.givenUp ?? [], awaited };
     };
     const options = { applicationName: 'pgkeeper', connectTimeoutMs: serverPollDeadlineMs };
     return withClient(conninfo, options, read).catch(() => null);

@@ -16,6 +16,8 @@ export interface EquippedNode {
   readonly userSlots: readonly Slot[];
   /** max_slot_wal_keep_size is finite. */
   readonly isBounded: boolean;
+  /** The slots that its worker has given up for room. */
+  readonly givenUp?: readonly string[];
   readonly freeSlots: number;
   readonly segmentBytes: number;
   /** The usable logical slots. */
@@ -51,7 +53,16 @@ export function readEquipment({ name, conninfo }: Voter, poll: Answered): Promis
       poll.serverVersion >= 150_000
         ? await optional<EquippedNode['collations']>(client, collationsSql)
         : null;
-    return { ...own, name, managesSlots, userSlots, isBounded, extensions, collations: collations ?? {} };
+    return {
+      ...own,
+      name,
+      managesSlots,
+      userSlots,
+      isBounded,
+      givenUp: poll.walRoom?.givenUp ?? [],
+      extensions,
+      collations: collations ?? {},
+    };
   });
 }
 

@@ -54,6 +54,8 @@ export interface ServerSlot {
   readonly stranded?: boolean;
   /** Null before PostgreSQL 17. */
   readonly failover?: boolean | null;
+  /** The WAL that it holds on a master while nobody uses it. Otherwise null. */
+  readonly unusedBytes?: number | null;
 }
 
 export interface ServerFacts {
@@ -137,6 +139,8 @@ const settingNames = [
 /** The column `synced` exists from PostgreSQL 17 on. */
 const strandedSlot = `(pg_is_in_recovery() and slot_type = 'logical' and not active and not temporary and (to_jsonb(s) ->> 'synced') is distinct from 'true')`;
 
+const unusedBytes = `case when not active and not pg_is_in_recovery() then pg_current_wal_lsn() - restart_lsn end`;
+
 const factsSql = `
 select current_setting('server_version') as version, current_setting('server_version_num')::int as version_num,
   pg_is_in_recovery() as in_recovery, current_database() as database, current_user as role,
@@ -151,7 +155,8 @@ select current_setting('server_version') as version, current_setting('server_ver
   (select json_build_object('status', w.status, 'host', w.sender_host, 'port', w.sender_port, 'conninfo', w.conninfo)
    from pg_stat_wal_receiver w) as receiver,
   (select json_agg(json_build_object('name', application_name, 'state', state)) from pg_stat_replication) as streaming,
-  (select json_agg(json_build_object('name', slot_name, 'lost', ${lostSlot}, 'invalidation', to_jsonb(s) -> 'invalidation_reason', 'stranded', ${strandedSlot}, 'failover', to_jsonb(s) -> 'failover'))
+  (select json_agg(json_build_object('name', slot_name, 'lost', ${lostSlot}, 'invalidation', to_jsonb(s) -> 'invalidation_reason', 'stranded', ${strandedSlot}, 'failover', to_jsonb(s) -> 'failover',
+     'unusedBytes', ${unusedBytes}))
    from pg_replication_slots s where not temporary) as slots,
   case when pg_is_in_recovery() then pg_is_wal_replay_paused() else false end as replay_paused,
   current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int

@@ -12,6 +12,7 @@ import {
   durabilityNoticeSql,
 } from '../../postgres/reports/durability-notice.js';
 import { type LoginReport, loginReportIn, loginReportSql } from '../../postgres/reports/login-report.js';
+import { roomIn, roomNoticeSql, type WalRoom } from '../../postgres/reports/room-notice.js';
 import { streamingErrorIn, streamingErrorSql } from '../../postgres/reports/streaming-error.js';
 import { observeBy } from '../../postgres/voting/poll.js';
 import {
@@ -83,6 +84,8 @@ export interface Answered {
   readonly streamingError?: string | null;
   /** What the trial logins of this server's worker have found. */
   readonly logins?: LoginReport;
+  /** Null while the worker has nothing to report on the room for WAL, and with one of an older release. */
+  readonly walRoom?: WalRoom | null;
   /** The settings whose new values need a restart of the server. */
   readonly pendingRestart?: readonly string[];
   readonly hasLogicalSlots?: boolean;
@@ -100,6 +103,7 @@ select current_setting('server_version_num')::int as server_version,
    from unnest($1::text[]) as n(name)) as keeper_settings,
   ${shownNameSql} as worker_shows, ${durabilityNoticeSql} as durability_notice,
   ${streamingErrorSql} as streaming_error, ${loginReportSql} as login_report,
+  ${roomNoticeSql} as room_notice,
   array(select name from pg_settings where pending_restart order by name) as pending_restart,
   exists (select from pg_replication_slots where slot_type = 'logical') as has_logical_slots,
   (select json_build_object('failsOn', case when last_failed_time > coalesce(last_archived_time, '-infinity') then last_failed_wal end,
@@ -137,6 +141,7 @@ interface DetailsRow {
   readonly durability_notice: string | null;
   readonly streaming_error: string | null;
   readonly login_report: string | null;
+  readonly room_notice: string | null;
   readonly pending_restart: readonly string[];
   readonly has_logical_slots: boolean;
   readonly archiver: NonNullable<Answered['archiver']> | null;
@@ -230,6 +235,7 @@ async function readDetails(
     durability: durabilityIn(details.durability_notice),
     streamingError: streamingErrorIn(details.streaming_error),
     logins: loginReportIn(details.login_report),
+    walRoom: roomIn(details.room_notice),
     pendingRestart: details.pending_restart,
     hasLogicalSlots: details.has_logical_slots,
     archiver: details.archiver,

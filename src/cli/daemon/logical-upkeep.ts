@@ -65,6 +65,8 @@ export interface LogicalUpkeepOptions {
   readonly mayRun: () => boolean;
   /** The registry of a delayed replica may still list it as a node. */
   readonly isReplica: () => boolean;
+  /** The slots whose copies were given up for room. */
+  readonly givenUp: () => Promise<readonly string[]>;
 }
 
 export class LogicalUpkeep {
@@ -88,6 +90,16 @@ export class LogicalUpkeep {
 
   constructor(options: LogicalUpkeepOptions) {
     this.#options = options;
+  }
+
+  /** The master's slots of which this worker keeps a copy or a draft. */
+  get copied(): readonly string[] {
+    return [...(this.#seen?.copied ?? []), ...this.#copies.keys()];
+  }
+
+  /** Ends the session of that copy, and its draft with it. */
+  endCopy(name: string): void {
+    this.#keepCopies([...this.#copies.keys()].filter((one) => one !== name));
   }
 
   wake(): void {
@@ -210,13 +222,14 @@ export class LogicalUpkeep {
     const onMaster = <T>(work: (client: pg.Client, deadlineMs: number) => Promise<T>) =>
       this.#sessionOnMaster.run(wholeConninfo(node.conninfo), deadlineMs, (there) => work(there, deadlineMs));
     const master = await onMaster(pollLogicalSlots);
+    const givenUp = await this.#options.givenUp();
     if (master.inRecovery) return 'soon';
     if (this.#seen !== null && this.#seen.master !== node.name) await this.#freeSlotSync(client);
     const known = this.#seen?.master === node.name ? this.#seen.copied : [];
     this.#seen = { master: node.name, slots: lastingSlots(master), copied: known };
     // The positions of a master from which this server does not stream may belong to another timeline.
     if (!master.streams.has(settings().nodeName) || !mayRun()) return 'soon';
-    const plan = planLogicalSlots(own, master, { copied: known, asMaster: this.#asMaster });
+    const plan = planLogicalSlots(own, master, { copied: known, asMaster: this.#asMaster, givenUp });
     this.#seen.copied = plan.known;
     this.#keepCopies(plan.copied.map(({ name }) => name));
     if (this.#isNews('clashing', plan.clashing.join(', ')))

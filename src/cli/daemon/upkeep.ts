@@ -1,8 +1,8 @@
 /**
  * The worker's upkeep, every 10 s. It detects configuration reloads, checks the installed objects, deletes
  * old events, reconciles replication slots, locates the server log, and watches the WAL archive for gaps. It
- * logs what changed. It makes no failover decision, and nothing waits for it. The lag sampler and
- * `pgkeeper set` use its session between two runs.
+ * logs what changed. It makes no failover decision, and nothing waits for it. The lag sampler, the
+ * watch on the room for WAL and `pgkeeper set` use its session between two runs.
  */
 import type pg from 'pg';
 import type { Note } from '../../core/model/reasons.js';
@@ -12,7 +12,12 @@ import { KeptSession } from '../../postgres/client/kept-session.js';
 import { type InstalledSchema, judgeSchema } from '../../postgres/registry/schema-version.js';
 import { eventBatch, runUpkeep } from '../../postgres/upkeep/housekeeping.js';
 import { advanceReplicaSlot } from '../../postgres/upkeep/replica-slot.js';
-import { describeAction, reconcileSlots, type SlotReport } from '../../postgres/upkeep/slots.js';
+import {
+  describeAction,
+  reconcileSlots,
+  type SeenSlots,
+  type SlotReport,
+} from '../../postgres/upkeep/slots.js';
 import { rehearseEpoch } from '../../postgres/voting/rehearsal.js';
 import { nameThatShows } from '../../postgres/voting/worker-settings.js';
 import { learnLogFile } from '../../process/log-file.js';
@@ -27,6 +32,7 @@ import { ArchiveUpkeep } from './archive-upkeep.js';
 import { LagSampler } from './lag-sampler.js';
 import { LogicalUpkeep } from './logical-upkeep.js';
 import { RequestPoller } from './request-poller.js';
+import { RoomWatch } from './room-watch.js';
 import { SettingsUpkeep } from './settings-upkeep.js';
 
 /** Test clusters shorten the period, as they shorten T. */
@@ -68,6 +74,7 @@ export class WorkerUpkeep {
   readonly #slotMemory = new SlotMemoryFile(() => this.#options.settings().dataDirectory);
   readonly #archive: ArchiveUpkeep;
   readonly #logical: LogicalUpkeep;
+  readonly #room: RoomWatch;
   /** It has its own timer, and borrows the session on the local server. */
   readonly #lagSampler: LagSampler;
   readonly #requests: RequestPoller;
@@ -88,6 +95,7 @@ export class WorkerUpkeep {
   #lastJob: Promise<void> | null = null;
   /** An upkeep run is under way, or waits for the session. */
   #polling = false;
+  #isReconciling = false;
   #confLoadedAt: string | null = null;
   #schemaSaid = '';
   #failuresSaid = '';
@@ -99,7 +107,22 @@ export class WorkerUpkeep {
     this.#options = options;
     this.#archive = new ArchiveUpkeep({ ...options, sessionOnMaster: this.#sessionOnMaster });
     const isReplica = () => this.#view.state.startsWith('replica:');
-    this.#logical = new LogicalUpkeep({ ...options, isReplica, mayRun: () => isCalm(this.#view) });
+    this.#logical = new LogicalUpkeep({
+      ...options,
+      isReplica,
+      mayRun: () => isCalm(this.#view),
+      givenUp: async () => ((await this.#slotMemory.read()).givenUp ?? []).map(({ name }) => name),
+    });
+    const keepsSlots = () =>
+      isCalm(this.#view) && this.#hadNodes && !isReplica() && performance.now() >= this.#slotsAfter;
+    this.#room = new RoomWatch({
+      ...options,
+      memory: this.#slotMemory,
+      logical: this.#logical,
+      mayRun: keepsSlots,
+      withSession: (work) => this.#run(work, keepsSlots),
+      reconcile: (client) => this.#reconcileBetweenRuns(client),
+    });
     const followsSettings = () => isCalm(this.#view) && this.#view.nodes > 0;
     this.#clusterSettings = new SettingsUpkeep({
       ...options,
@@ -129,6 +152,7 @@ export class WorkerUpkeep {
     this.#requests.start();
     this.#lagSampler.configure();
     this.#clusterSettings.start();
+    this.#room.start();
     this.#tick();
   }
 
@@ -146,6 +170,7 @@ export class WorkerUpkeep {
     this.#lagSampler.stop();
     this.#clusterSettings.stop();
     this.#logical.stop();
+    this.#room.stop();
     this.#archive.interrupt();
     this.#endSessions();
   }
@@ -178,6 +203,7 @@ export class WorkerUpkeep {
     }
     if (!isCalm(view)) this.#archive.interrupt();
     if (!isCalm(view)) this.#logical.interrupt();
+    if (!isCalm(view)) this.#room.interrupt();
     const findsMaster = view.state === 'standby:connected' && before.state !== view.state;
     if (findsMaster || !isCalm(before)) this.#slotsAfter = performance.now() + slotPauseMs;
     if (view.nodes !== before.nodes || isCalm(view) !== isCalm(before)) this.soon();
@@ -188,7 +214,7 @@ export class WorkerUpkeep {
     if (this.#polling) return this.soon();
     const work = async (client: pg.Client) => {
       const settings = this.#options.settings();
-      const { eventRetentionMs, nodeName, manageSlots } = settings;
+      const { eventRetentionMs } = settings;
       const isMaster = this.#view.hasRole && this.#view.state.startsWith('master:');
       const tidies = isMaster && eventRetentionMs > 0 && performance.now() >= this.#retentionAt;
       const found = await runUpkeep(
@@ -208,18 +234,7 @@ export class WorkerUpkeep {
       if (this.#view.state.startsWith('replica:')) return this.#tendReplica(client);
       if (!isMaster) await this.#rehearse();
       if (performance.now() < this.#slotsAfter) return this.soon();
-      const isEverywhere = this.#options.slotIsEverywhere();
-      const isLeftAlone = this.#view.state === 'maintenance';
-      const node = { name: nodeName, manages: manageSlots, isEverywhere, isLeftAlone };
-      const slots = await reconcileSlots(
-        client,
-        this.#sessionOnMaster,
-        node,
-        this.#slotMemory,
-        deadlineMs,
-      ).catch(failed);
-      this.#saySlots(slots);
-      if (slots.usesLogical === true && this.#timer !== null) this.#logical.wake();
+      this.#room.report(await this.#reconcile(client));
       if (isCalm(this.#view)) await this.#maintainArchive(client);
     };
     this.#polling = true;
@@ -228,11 +243,42 @@ export class WorkerUpkeep {
     });
   }
 
+  async #reconcile(client: pg.Client): Promise<SeenSlots | null> {
+    const { nodeName: name, manageSlots: manages } = this.#options.settings();
+    const isEverywhere = this.#options.slotIsEverywhere();
+    const isLeftAlone = this.#view.state === 'maintenance';
+    const node = { name, manages, isEverywhere, isLeftAlone, isShort: this.#room.isShort };
+    const slots = await reconcileSlots(
+      client,
+      this.#sessionOnMaster,
+      node,
+      this.#slotMemory,
+      deadlineMs,
+    ).catch(failed);
+    this.#saySlots(slots);
+    for (const slot of slots.lostUserSlots ?? [])
+      this.#options.note({ code: 'user-slot-lost', details: { slot } });
+    if (slots.usesLogical === true && this.#timer !== null) this.#logical.wake();
+    return slots.seen ?? null;
+  }
+
+  /** The poll of the master's archiver uses the same session on the master. */
+  async #reconcileBetweenRuns(client: pg.Client): Promise<SeenSlots | null> {
+    this.#isReconciling = true;
+    try {
+      await this.#archiverPoll;
+      return await this.#reconcile(client);
+    } finally {
+      this.#isReconciling = false;
+    }
+  }
+
   /** A replica keeps no slots for others, so this drops those that it had as a node. */
   async #tendReplica(client: pg.Client): Promise<void> {
     const { nodeName: name } = this.#options.settings();
     const node = { name, manages: false, isEverywhere: false, isLeftAlone: false };
     const conninfo = this.#options.masterConninfo();
+    this.#room.withdraw();
     const tend = async () => {
       const report = await reconcileSlots(client, this.#sessionOnMaster, node, this.#slotMemory, deadlineMs);
       if (report.usesLogical === true && this.#timer !== null) this.#logical.wake();
@@ -290,7 +336,8 @@ export class WorkerUpkeep {
   }
 
   #pollArchiver(): void {
-    if (this.#polling || this.#archiverPoll !== null || !this.#archive.isPollDue()) return;
+    if (this.#polling || this.#isReconciling || this.#archiverPoll !== null || !this.#archive.isPollDue())
+      return;
     this.#archiverPoll = this.#archive.pollMaster().finally(() => {
       this.#archiverPoll = null;
       if (this.#timer === null || this.#view.masterLeaves) this.#sessionOnMaster.end();

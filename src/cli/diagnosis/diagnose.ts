@@ -31,6 +31,7 @@ import { registryFindings } from './subjects/registry.js';
 import { replicaTroubles } from './subjects/replicas.js';
 import { streamingFindings } from './subjects/streaming.js';
 import { syncFindings } from './subjects/sync.js';
+import { walRoomFindings } from './subjects/wal-room.js';
 import { witnessFindings } from './subjects/witnesses.js';
 import { workerFindings } from './subjects/workers.js';
 
@@ -65,6 +66,7 @@ export function diagnose({
     ...loginFindings(cluster, endDates, Date.now()),
     ...workerFindings(cluster),
     ...diskFindings(cluster),
+    ...walRoomFindings(cluster),
     ...archiveFindings(cluster),
     ...hostFindings(cluster),
     ...gateFindings(cluster),

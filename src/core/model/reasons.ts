@@ -26,6 +26,9 @@ export const reasons = {
   'unusable-master-kept': 'for {forMs} ms now, the local PostgreSQL server {fault}; it stays master: {why}',
   'disk-stalled': 'the disk of {path} has accepted no write for {forMs} ms; {action}',
   'disk-full': 'the disk of {path} is full ({free} free)',
+  'slot-given-up':
+    'gave up the slot {slot}, which held {held} of WAL, because only {free} are left for WAL; {effect}',
+  'wal-room-short': 'only {free} are left for WAL, and the worker can free none: {why}',
   'server-retired':
     'the local PostgreSQL server is fenced and can restart only as a standby; released the votes',
   'server-retire-failed':
@@ -107,6 +110,8 @@ export const reasons = {
   'clone-command-failed': '{detail}; copying the master directly instead',
   'logical-slot-lost':
     'the logical slot {slot} of database {database} did not survive the change of master from {master}; create it again and resynchronize its consumer',
+  'user-slot-lost':
+    'the physical slot {slot} did not survive the change of master, because this node had given up its copy; create it again if its consumer still needs it',
   'logical-slot-left':
     'this standby still has logical slots that master {master} lacks: {slots}; they keep WAL until you drop them',
   'rejoin-failed': 'rejoin failed: {detail}; retrying in {retryMs} ms',
@@ -271,6 +276,9 @@ const warnings: ReadonlySet<ReasonCode> = new Set<ReasonCode>([
   'clone-command-failed',
   'logical-slot-lost',
   'logical-slot-left',
+  'user-slot-lost',
+  'slot-given-up',
+  'wal-room-short',
   'disk-full',
   'disk-stalled',
 ]);

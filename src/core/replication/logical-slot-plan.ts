@@ -49,6 +49,8 @@ export interface SlotMemory {
   readonly copied: readonly string[];
   /** The slots that this server had as master. */
   readonly asMaster: readonly string[];
+  /** The slots whose copies were given up for room (wal-room.ts). */
+  readonly givenUp?: readonly string[];
 }
 
 export function planLogicalSlots(own: LogicalPoll, master: LogicalPoll, memory: SlotMemory): LogicalPlan {
@@ -56,7 +58,7 @@ export function planLogicalSlots(own: LogicalPoll, master: LogicalPoll, memory: 
     return { drops: [], copied: [], actions: [], known: [], clashing: [], left: [], needsSnapshot: false };
   const portable = lastingSlots(master).filter((slot) => whyNeverCopied(slot, master) === null);
   const isAble = missingPrerequisites(own).length === 0;
-  const wanted = own.major === 16 ? portable : [];
+  const wanted = own.major === 16 ? portable.filter(({ name }) => !memory.givenUp?.includes(name)) : [];
   const clashing = wanted.filter((original) => clashes(original, own, memory)).map(({ name }) => name);
   const copied = wanted.filter(({ name }) => !clashing.includes(name));
   const drops = unusedSlots(own).flatMap((slot): Drop[] => {
@@ -106,6 +108,7 @@ function whyDropped(
 ): Drop['why'] | null {
   const original = lastingSlots(master).find(({ name }) => name === slot.name);
   if (original === undefined) return memory.copied.includes(slot.name) ? 'unwanted' : null;
+  if (memory.givenUp?.includes(slot.name)) return 'unwanted';
   if (own.major === 16 && !original.twoPhase) {
     if (clashes(original, own, memory)) return null;
     return slot.invalid || !isSameKind(slot, original) ? 'unusable' : null;

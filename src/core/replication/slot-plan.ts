@@ -8,6 +8,8 @@
  *
  * Each replica has a slot on each node too. It never streams through it, because its source changes. The
  * master's worker advances it, or the replica's worker if it cascades (postgres/upkeep/replica-slot.ts).
+ *
+ * A slot that was given up for room (wal-room.ts) is empty: it exists, and holds no WAL until its node is back.
  */
 import type { Lsn } from '../formats/lsn.js';
 import { isManagedSlot, slotNameOf } from '../formats/slot-names.js';
@@ -38,6 +40,15 @@ export interface SlotPoll {
   readonly isBounded?: boolean;
   /** The flush position of each node that streams from this server, by name. */
   readonly streams: ReadonlyMap<string, Lsn>;
+  /** The other servers that receive this one's WAL: those that catch up, and replicas that cascade. */
+  readonly followers?: readonly string[];
+  /** The servers that are still connected, but no longer answer. */
+  readonly silent?: readonly string[];
+  /** Where a recovery from the last checkpoint would begin, and the position of that checkpoint's record. */
+  readonly redo?: Lsn;
+  readonly checkpoint?: Lsn;
+  /** restart_lsn of the logical slots that hold WAL. */
+  readonly logicalRestarts?: ReadonlyMap<string, Lsn>;
 }
 
 export interface OwnSlotPoll extends SlotPoll {
@@ -45,8 +56,11 @@ export interface OwnSlotPoll extends SlotPoll {
   readonly nodes: readonly string[];
   readonly replicas?: readonly string[];
   readonly master: string | null;
-  /** Where a recovery from the last checkpoint would begin. */
   readonly redo: Lsn;
+  /** The replay position of a standby. */
+  readonly replayed?: Lsn | null;
+  /** A base backup is being taken from this server. */
+  readonly isBeingCopied?: boolean;
   /** primary_slot_name; '' = none. */
   readonly streamsBy: string;
   /** The server streams, and uses that slot. */
@@ -59,8 +73,8 @@ export type SlotAction =
   | {
       readonly kind: 'remake';
       readonly slot: string;
-      /** original: of a copy and its original, only one holds WAL. */
-      readonly since: 'lost' | 'holds-rows' | 'original';
+      /** original: of a copy and its original, only one holds WAL. needed: it was empty. */
+      readonly since: 'lost' | 'holds-rows' | 'original' | 'needed';
       readonly holdsNoWal?: boolean;
     }
   | { readonly kind: 'advance'; readonly slot: string; readonly to: Lsn }
@@ -79,13 +93,15 @@ export interface SlotNode {
   readonly isEverywhere: boolean;
   /** The node is in maintenance, so its source and its primary_slot_name are left to the operator. */
   readonly isLeftAlone: boolean;
+  /** The disk of pg_wal is short of room. */
+  readonly isShort?: boolean;
 }
 
 /** `master` is the poll of the master, on a standby that reaches it. */
 export function planSlots(
   own: OwnSlotPoll,
   master: SlotPoll | null,
-  { name, manages, isEverywhere, isLeftAlone }: SlotNode,
+  { name, manages, isEverywhere, isLeftAlone, isShort = false }: SlotNode,
 ): readonly SlotAction[] {
   const isMember = takesPart(own.nodes, { name, manages });
   const others = isMember ? [...own.nodes.filter((node) => node !== name), ...(own.replicas ?? [])] : [];
@@ -95,7 +111,7 @@ export function planSlots(
     ...own.slots
       .filter((slot) => !wanted.has(slot.name) && !slot.active)
       .map((slot): SlotAction => ({ kind: 'drop', slot: slot.name })),
-    ...others.flatMap((node) => actionsFor(own, writable, node)),
+    ...others.flatMap((node) => actionsFor(own, writable, node, isShort)),
     ...(isLeftAlone ? [] : ownName(own, writable, name, isMember, isEverywhere)),
   ];
 }
@@ -105,7 +121,18 @@ export function takesPart(nodes: readonly string[], node: Pick<SlotNode, 'name' 
   return node.manages && nodes.includes(node.name);
 }
 
-function actionsFor(own: OwnSlotPoll, master: SlotPoll | null, node: string): readonly SlotAction[] {
+/** True if `node` receives the WAL of this master. */
+export function isPresent(master: SlotPoll | null, node: string): boolean {
+  if (master === null || master.silent?.includes(node)) return false;
+  return master.streams.has(node) || master.followers?.includes(node) === true;
+}
+
+function actionsFor(
+  own: OwnSlotPoll,
+  master: SlotPoll | null,
+  node: string,
+  isShort: boolean,
+): readonly SlotAction[] {
   const name = slotNameOf(node);
   const slot = own.slots.find((one) => one.name === name);
   if (slot === undefined) return [{ kind: 'make', slot: name }];
@@ -115,15 +142,30 @@ function actionsFor(own: OwnSlotPoll, master: SlotPoll | null, node: string): re
   // The xmin dates from when this server was master. Nothing would clear it, and feedback passes it to the
   // master.
   if (own.inRecovery && slot.holdsRows) return [{ kind: 'remake', slot: name, since: 'holds-rows' }];
-  if (slot.restart === null) return [];
-  const to = own.inRecovery ? positionOnMaster(own, master, node) : own.streams.get(node);
+  if (slot.restart === null) {
+    // A running copy may be this node's, which then needs the WAL from the end of that copy.
+    const isNeeded = own.inRecovery
+      ? node === own.master || isPresent(master, node)
+      : isPresent(own, node) || (own.isBeingCopied === true && !isShort);
+    return isNeeded ? [{ kind: 'remake', slot: name, since: 'needed' }] : [];
+  }
+  const to = own.inRecovery ? positionOnMaster(own, master, node, isShort) : own.streams.get(node);
   return to !== undefined && to > slot.restart ? [{ kind: 'advance', slot: name, to }] : [];
 }
 
 /** The position from which the node may need WAL. undefined = unknown, so all WAL is kept. */
-function positionOnMaster(own: OwnSlotPoll, master: SlotPoll | null, node: string): Lsn | undefined {
+function positionOnMaster(
+  own: OwnSlotPoll,
+  master: SlotPoll | null,
+  node: string,
+  isShort: boolean,
+): Lsn | undefined {
   // A former master is rewound to the last checkpoint before the fork, and replays from there.
-  if (node === own.master) return own.redo;
+  if (node === own.master) {
+    // The master's checkpoint counts once it is replayed here. This frees its WAL one restartpoint earlier.
+    const isReplayed = master?.checkpoint !== undefined && (own.replayed ?? 0n) > master.checkpoint;
+    return isShort && isReplayed ? master.redo : own.redo;
+  }
   if (master === null) return undefined;
   const slot = master.slots.find((one) => one.name === slotNameOf(node) && !one.lost);
   // If the master keeps no WAL for the node, this server need not either.

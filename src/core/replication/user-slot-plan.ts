@@ -13,6 +13,15 @@ export interface UserSlotMemory {
   readonly foreign: readonly string[];
   /** The slots from this server's time as master. They are never foreign, even if their consumer comes back. */
   readonly asMaster: readonly string[];
+  /** The copies that were given up for room (wal-room.ts). */
+  readonly givenUp?: readonly GivenUpCopy[];
+}
+
+export interface GivenUpCopy {
+  readonly name: string;
+  /** The end of the WAL at that time, as a decimal number. */
+  readonly at: string;
+  readonly isLogical: boolean;
 }
 
 export interface UserSlotPlan {
@@ -46,14 +55,16 @@ export function planUserSlots(
         (slot.active || before.foreign.includes(slot.name)),
     ),
   );
-  // Without a limit, one abandoned slot would fill the disk of every node.
+  const givenUp = (isMember ? (before.givenUp ?? []) : []).filter((copy) => staysGivenUp(copy, own, master));
+  const rest = { foreign, asMaster, ...(givenUp.length === 0 ? {} : { givenUp }) };
+  // Without a limit, one abandoned slot would fill the disk of a standby whose worker is stopped.
   const keepsCopies = isMember && own.isBounded === true;
   if (keepsCopies && (master === null || master.inRecovery))
-    return { actions: [], memory: { copies: namesOf(known), foreign, asMaster } };
+    return { actions: [], memory: { copies: namesOf(known), ...rest } };
   const originals = originalsOf(keepsCopies ? (master?.userSlots ?? []) : [], [
     ...own.nodes,
     ...(own.replicas ?? []),
-  ]).filter(({ name }) => !foreign.includes(name));
+  ]).filter(({ name }) => !foreign.includes(name) && !givenUp.some((copy) => copy.name === name));
   const unwanted = known.filter(({ name }) => !namesOf(originals).includes(name));
   return {
     actions: [
@@ -67,8 +78,16 @@ export function planUserSlots(
         ),
       ),
     ],
-    memory: { copies: namesOf([...originals, ...unwanted]), foreign, asMaster },
+    memory: { copies: namesOf([...originals, ...unwanted]), ...rest },
   };
+}
+
+/** A copy returns when its consumer has caught up, and needs only WAL that a new copy would have. */
+function staysGivenUp({ name, at }: GivenUpCopy, own: OwnSlotPoll, master: SlotPoll | null): boolean {
+  if (master === null || master.inRecovery) return true;
+  const restart =
+    master.userSlots?.find((slot) => slot.name === name)?.restart ?? master.logicalRestarts?.get(name);
+  return restart !== undefined && (restart < BigInt(at) || restart < own.redo);
 }
 
 function namesOf(slots: readonly Slot[]): readonly string[] {

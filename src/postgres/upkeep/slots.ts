@@ -33,6 +33,15 @@ export interface SlotReport {
   readonly failures: readonly string[];
   /** This server or its master has logical slots, or is set up for them. */
   readonly usesLogical?: boolean;
+  readonly seen?: SeenSlots;
+  /** The physical slots of users that this new master lacks, because it had given up their copies. */
+  readonly lostUserSlots?: readonly string[];
+}
+
+/** The polls on which the changes were planned. */
+export interface SeenSlots {
+  readonly own: OwnSlotPoll;
+  readonly master: SlotPoll | null;
 }
 
 export interface SlotMemoryStore {
@@ -40,8 +49,17 @@ export interface SlotMemoryStore {
   write(memory: UserSlotMemory): Promise<void>;
 }
 
+/**
+ * A condition on pg_stat_replication `r`: neither that standby nor its worker answers, as after a power failure.
+ * Its WAL sender stays until wal_sender_timeout.
+ */
+export const isSilentSql = `(r.reply_time < clock_timestamp() - interval '10 s' and not exists (
+  select from pg_stat_activity a where substring(a.application_name from '^pgk [^ ]+ (.*)$') = r.application_name
+    and a.state_change > clock_timestamp() - interval '10 s'))`;
+
 const pollSql = `
-select pg_is_in_recovery() as in_recovery, c.redo_lsn::text as redo,
+select pg_is_in_recovery() as in_recovery, c.redo_lsn::text as redo, c.checkpoint_lsn::text as checkpoint,
+  pg_last_wal_replay_lsn()::text as replayed,
   to_regclass('pgkeeper.node_info') is not null as installed, ${usesLogicalSlotsSql} as uses_logical,
   current_setting('primary_slot_name') as streams_by, current_setting('primary_conninfo') as follows,
   current_setting('max_slot_wal_keep_size') <> '-1' as is_bounded,
@@ -53,12 +71,25 @@ select pg_is_in_recovery() as in_recovery, c.redo_lsn::text as redo,
     from pg_replication_slots s
     where slot_type = 'physical' and not temporary) as slots,
   (select json_agg(json_build_object('name', application_name, 'flush', flush_lsn::text))
-    from pg_stat_replication where state = 'streaming' and sent_lsn >= flush_lsn) as streams
+    from pg_stat_replication where state = 'streaming' and sent_lsn >= flush_lsn) as streams,
+  array(select application_name from pg_stat_replication where state = 'catchup'
+    union select substring(application_name from '^pgk replica:streaming (.*)$') from pg_stat_activity
+      where starts_with(application_name, 'pgk replica:streaming ')) as followers,
+  array(select r.application_name from pg_stat_replication r where ${isSilentSql}) as silent,
+  exists (select from pg_replication_slots where slot_type = 'physical' and temporary) as is_being_copied,
+  (select json_object_agg(slot_name, restart_lsn::text) from pg_replication_slots
+    where slot_type = 'logical' and restart_lsn is not null and not ${lostSlot}) as logical_restarts
 from pg_control_checkpoint() c`;
 
 interface PollRow {
   readonly in_recovery: boolean;
   readonly redo: string;
+  readonly checkpoint: string;
+  readonly replayed: string | null;
+  readonly followers: readonly string[];
+  readonly silent: readonly string[];
+  readonly is_being_copied: boolean;
+  readonly logical_restarts: Readonly<Record<string, string>> | null;
   readonly installed: boolean;
   readonly uses_logical: boolean;
   readonly streams_by: string;
@@ -99,6 +130,8 @@ export async function reconcileSlots(
     replicas: row.installed ? await registeredReplicas(client, deadlineMs) : [],
     master: nodes.find(({ is_master }) => is_master)?.name ?? null,
     redo: parseLsn(row.redo),
+    replayed: row.replayed === null ? null : parseLsn(row.replayed),
+    isBeingCopied: row.is_being_copied,
     streamsBy: row.streams_by,
     receives: row.receives,
   };
@@ -112,7 +145,8 @@ export async function reconcileSlots(
       return null;
     });
   const done: DoneAction[] = [];
-  const copies = planUserSlots(own, poll, takesPart(own.nodes, node), await store.read());
+  const memory = await store.read();
+  const copies = planUserSlots(own, poll, takesPart(own.nodes, node), memory);
   // A copy is noted before it is made, so that a crash leaves none that is unknown.
   await store
     .write(copies.memory)
@@ -132,7 +166,15 @@ export async function reconcileSlots(
       if (code === undefined) break;
     }
   }
-  return { done, failures, usesLogical: own.usesLogical === true || poll?.usesLogical === true };
+  return {
+    done,
+    failures,
+    usesLogical: own.usesLogical === true || poll?.usesLogical === true,
+    seen: { own, master: poll?.inRecovery === false ? poll : null },
+    lostUserSlots: (own.inRecovery ? [] : (memory.givenUp ?? []))
+      .filter(({ name, isLogical }) => !isLogical && !copies.memory.asMaster.includes(name))
+      .map(({ name }) => name),
+  };
 }
 
 /** For a log. */
@@ -141,6 +183,7 @@ export function describeAction(action: DoneAction): string {
     case 'make':
       return `slot ${action.slot}: created`;
     case 'remake':
+      if (action.since === 'needed') return `slot ${action.slot}: keeps WAL again`;
       if (action.since === 'original') return `slot ${action.slot}: recreated, to match the master's slot`;
       return `slot ${action.slot}: recreated, because it ${action.since === 'lost' ? `was lost (${whyInvalidated(action.invalidation)})` : 'kept an xmin from when this server was master'}`;
     case 'drop':
@@ -182,6 +225,13 @@ function slotPollOf(row: PollRow): SlotPoll {
     slots: slots.filter(({ name }) => isManagedSlot(name)),
     userSlots: slots.filter(({ name }) => !isManagedSlot(name)),
     streams: new Map((row.streams ?? []).map(({ name, flush }) => [name, parseLsn(flush)])),
+    followers: row.followers,
+    silent: row.silent,
+    redo: parseLsn(row.redo),
+    checkpoint: parseLsn(row.checkpoint),
+    logicalRestarts: new Map(
+      Object.entries(row.logical_restarts ?? {}).map(([name, at]) => [name, parseLsn(at)]),
+    ),
   };
 }
 

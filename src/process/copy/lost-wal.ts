@@ -12,6 +12,7 @@ import { formatLsn, type Lsn } from '../../core/formats/lsn.js';
 import type { LostWal } from '../../core/model/events.js';
 import { messageOf } from '../../text/error-text.js';
 import { readControlFile } from '../control-file.js';
+import { freeBytes } from '../disk/free-space.js';
 import { replaceFile } from '../files/durable.js';
 import { flushAsync, removeEntryAsync } from '../files/durable-async.js';
 import { makeFolder } from './kept-files.js';
@@ -99,10 +100,12 @@ async function keep(
     await makeRoom(all, limitBytes - Math.min(total, limitBytes));
     const folder = join(all, new Date().toISOString().replaceAll(':', '-'));
     makeFolder(folder);
+    // The rewind and the server need room too.
+    const mostBytes = Math.min(limitBytes, ((await freeBytes(folder)) ?? Number.POSITIVE_INFINITY) / 2);
     let bytes = 0;
     let left = 0;
     for (const { path, name, bytes: size } of segments) {
-      if (bytes + size > limitBytes) left += 1;
+      if (bytes + size > mostBytes) left += 1;
       else {
         await copyInto(folder, path, name);
         bytes += size;
@@ -112,10 +115,8 @@ async function keep(
     for (const path of historyFiles(dataDirectory, timelines)) await copyInto(folder, path, basename(path));
     const note = { dataDirectory, ...facts, segments: segments.length - left, segmentsOverTheLimit: left };
     replaceFile(join(folder, noteName), `${JSON.stringify(note, null, 2)}\n`);
-    return {
-      folder,
-      why: left === 0 ? '' : `${left} of ${segments.length} segments were over lost_wal_limit`,
-    };
+    const bound = mostBytes < limitBytes ? 'half of the free room' : 'lost_wal_limit';
+    return { folder, why: left === 0 ? '' : `${left} of ${segments.length} segments were over ${bound}` };
   } catch (error) {
     return { folder: null, why: messageOf(error) };
   }

@@ -3,6 +3,7 @@
  * from a source that stops answering. Commits that only the old master had are set aside and counted.
  */
 import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
 import {
   existsSync,
   mkdirSync,
@@ -23,6 +24,7 @@ import { until } from '../../../src/testbed/until.js';
 import { pgkeeper } from '../../support/command-line.js';
 import { deposedMaster } from '../../support/deposed-master.js';
 import { FailoverCluster, installation, stepsOn } from '../../support/failover-cluster.js';
+import { whyNoSmallDisks } from '../../support/small-wal-disks.js';
 
 const hasRewind = existsSync(join(installation.binDirectory, 'pg_rewind'));
 
@@ -185,6 +187,27 @@ describe('rejoining as a standby', { concurrency: false }, () => {
       await backInCluster(standby, master.name);
     },
   );
+
+  step('the WAL that is set aside leaves room on its disk', async (context) => {
+    if (whyNoSmallDisks) return context.skip(whyNoSmallDisks);
+    const { old, next } = await deposedMaster(three, async (client) => {
+      for (let i = 0; i < 3; i++)
+        await client.query(`select pg_logical_emit_message(true, 'test', 'x'), pg_switch_wal()`);
+    });
+    const wall = Date.now();
+    mkdirSync(lostWalFolder(old), { recursive: true });
+    execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=40m', 'tmpfs', lostWalFolder(old)]);
+    try {
+      old.worker.start();
+      const { fields } = await old.worker.untilDecision('wal-set-aside', wall, 60_000);
+      const note = JSON.parse(readFileSync(join(String(fields['folder']), 'lost-wal.json'), 'utf8'));
+      assert.equal(note.segments, 1);
+      assert.ok(note.segmentsOverTheLimit >= 2);
+      await backInCluster(old, next.name);
+    } finally {
+      execFileSync('umount', ['-l', lostWalFolder(old)]);
+    }
+  });
 
   step('the worker sets unreplicated commits aside and reports them', async () => {
     const { old, next } = await deposed(4);

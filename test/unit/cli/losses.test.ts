@@ -62,6 +62,7 @@ test('a physical slot without a usable copy is named with the cause, and only a 
   for (const [n2, cause, outlook] of [
     [{}, /no copy there yet/, 'passing'],
     [{ isBounded: false }, /max_slot_wal_keep_size is -1/, 'final'],
+    [{ givenUp: ['barman'] }, /was given up/, 'final'],
     [{ managesSlots: false }, /manage_slots is off/, 'final'],
     [{ freeSlots: 0 }, /no replication slot is free/, 'final'],
     [slotAt(300), /begins after the WAL/, 'final'],

@@ -363,7 +363,7 @@ async function runningPart(
     );
   if (facts.hasSlots && current('max_slot_wal_keep_size') === '-1')
     notes.push(
-      'this server has replication slots, so max_slot_wal_keep_size stays unlimited; a node that is down can fill the disks',
+      'this server has replication slots, so max_slot_wal_keep_size stays unlimited; an unused slot can fill the disk',
     );
   const hasFiles = ['ssl_cert_file', 'ssl_key_file'].every((name) =>
     existsSync(resolve(dataDirectory, current(name))),

@@ -2,6 +2,7 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import { keywordOf } from '../../../core/formats/conninfo.js';
+import { isManagedSlot } from '../../../core/formats/slot-names.js';
 import { rulesWithLostClients } from '../../../settings/hba/lost-clients.js';
 import type { Login } from '../../../settings/hba/matching.js';
 import { ruleText } from '../../../settings/hba/rules.js';
@@ -93,14 +94,24 @@ function uncomparedSlots(facts: MoveFacts, target: string): readonly Loss[] {
     ['logical', node.values['wal_level']?.value === 'logical', node.logicalSlots],
     ['physical', !node.isBounded || !node.managesSlots, node.userSlots.map(({ name }) => name)],
   ] as const;
+  const mend = 'afterwards, create each missing slot again and resynchronize its consumer';
+  const givenUp = (node.givenUp ?? [])
+    .filter((name) => !isManagedSlot(name))
+    .map((name) =>
+      lossOf(lostSlot, target, {
+        text: `the slot "${name}" would be lost, because ${target} has given up its copy for lack of room`,
+        mend,
+      }),
+    );
   return doubts
     .filter(([, isDoubtful]) => isDoubtful)
     .map(([kind, , names]) =>
       lossOf(lostSlot, target, {
         text: `any ${kind} slot that users have made on the last master would be lost${names.length === 0 ? `, because ${target} has none` : `, except for ${someOf(names)}`}`,
-        mend: 'afterwards, create each missing slot again and resynchronize its consumer',
+        mend,
       }),
-    );
+    )
+    .concat(givenUp);
 }
 
 /** The master's client rules whose clients the target would refuse. */

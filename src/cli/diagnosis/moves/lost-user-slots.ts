@@ -53,6 +53,12 @@ function lossAt(target: EquippedNode, original: Slot): Loss | null {
       'let the consumer run and catch up, or drop the slot on the master if nobody needs it',
     );
   }
+  if (target.givenUp?.includes(original.name))
+    return loss(
+      lostSlot,
+      'its copy there was given up, because the disk was short of room',
+      'let the consumer run and catch up, or drop the slot on the master if nobody needs it',
+    );
   if (!target.managesSlots)
     return loss(lostSlot, 'manage_slots is off there', 'pgkeeper set pg_keeper.manage_slots=on');
   if (!target.isBounded)

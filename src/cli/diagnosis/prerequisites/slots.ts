@@ -5,6 +5,8 @@
 
 import { isManagedSlot, slotNameOf } from '../../../core/formats/slot-names.js';
 import { replicasOf } from '../../../core/model/replicas.js';
+import type { WalRoom } from '../../../postgres/reports/room-notice.js';
+import { formatBytes } from '../../../text/bytes.js';
 import { whyInvalidated } from '../../../text/slot-invalidation.js';
 import { answered, type ClusterPoll, settingsOfNode } from '../../cluster/cluster-poll.js';
 import { type ServerFacts, settingOf } from '../../cluster/server-facts.js';
@@ -18,17 +20,21 @@ export function slotFindings(cluster: ClusterPoll, facts: readonly ServerFacts[]
     const poll = answered(node);
     const server = facts.find((one) => one.name === node.voter.name);
     if (poll === null || server === undefined || names.length < 2) return [];
-    const stranded = strandedFindings(
-      server,
-      facts.find(({ inRecovery }) => !inRecovery),
-    );
+    const room = poll.walRoom ?? null;
+    const stranded = [
+      ...strandedFindings(
+        server,
+        facts.find(({ inRecovery }) => !inRecovery),
+      ),
+      ...unusedFindings(server, room, names),
+    ];
     // Invalid settings are reported elsewhere.
     if (settingsOfNode(poll, server.name).settings?.manageSlots === false)
       return [...stranded, ...slotlessFindings(cluster, server)];
     const others = names.filter((name) => name !== server.name);
     const found = [
       ...stranded,
-      ...boundFindings(server),
+      ...boundFindings(server, room),
       ...roomFindings(server, others),
       ...lostFindings(server, others),
     ];
@@ -74,8 +80,60 @@ function slotlessFindings({ registry }: ClusterPoll, server: ServerFacts): reado
   ];
 }
 
-function boundFindings(server: ServerFacts): readonly Finding[] {
-  if (settingOf(server, 'max_slot_wal_keep_size') !== '-1') return [];
+const megabyte = 2 ** 20;
+
+/** max_slot_wal_keep_size in bytes. */
+function limitOf(server: ServerFacts): number {
+  const [, number, unit = 'MB'] = /^(\d+)([MGT]B)?$/.exec(settingOf(server, 'max_slot_wal_keep_size')) ?? [];
+  return number === undefined
+    ? Number.POSITIVE_INFINITY
+    : Number(number) * megabyte * 1024 ** 'MGT'.indexOf(unit.charAt(0));
+}
+
+/** An unused slot is named once it holds 1 GB, or a quarter of what the limit or the disk allows. */
+function unusedFindings(
+  server: ServerFacts,
+  room: WalRoom | null,
+  names: readonly string[],
+): readonly Finding[] {
+  const most = Math.min(limitOf(server), room?.capacityBytes ?? Number.POSITIVE_INFINITY);
+  const much = Math.max(32 * megabyte, Math.min(1024 * megabyte, most / 4));
+  return server.slots.flatMap(({ name, lost, unusedBytes }) => {
+    const node = names.find((one) => slotNameOf(one) === name);
+    if (
+      lost ||
+      unusedBytes == null ||
+      unusedBytes < much ||
+      server.streaming.some((one) => one.name === node)
+    )
+      return [];
+    return about(
+      'warning',
+      server.name,
+      'slots',
+      `the slot "${name}" is unused, and holds ${formatBytes(unusedBytes)} of WAL`,
+      node === undefined
+        ? `start its consumer; or, if nobody needs the slot: SELECT pg_drop_replication_slot('${name}');`
+        : `bring ${node} back, or remove it`,
+    );
+  });
+}
+
+function boundFindings(server: ServerFacts, room: WalRoom | null): readonly Finding[] {
+  const limit = settingOf(server, 'max_slot_wal_keep_size');
+  if (room !== null && limitOf(server) > room.capacityBytes) {
+    const fitting = Math.max(64, Math.min(10_240, Math.floor(room.capacityBytes / 2 / megabyte)));
+    return [
+      about(
+        'warning',
+        server.name,
+        'max_slot_wal_keep_size',
+        `max_slot_wal_keep_size is ${limit}, but the disk of pg_wal has room for ${formatBytes(room.capacityBytes)} of WAL, of which ${formatBytes(room.roomBytes)} are free: a slot of yours, or any slot while the worker is stopped, can fill it`,
+        `enlarge the disk, or set a limit, which invalidates every slot that is further behind: pgkeeper set max_slot_wal_keep_size=${fitting}MB`,
+      ),
+    ];
+  }
+  if (limit !== '-1') return [];
   return [
     about(
       'warning',

@@ -60,6 +60,11 @@ function riskOn(standby: LogicalNode, slot: LogicalSlot, master: LogicalPoll): S
     mend,
     isPassing,
   });
+  if (standby.givenUp?.includes(slot.name))
+    return risk(
+      'its copy there was given up, because the disk was short of room',
+      'let the consumer run and catch up',
+    );
   const missing = missingPrerequisites(standby.poll);
   // The worker sets primary_slot_name within seconds.
   const isLasting = missing.some((name) => name !== 'primary_slot_name' || !standby.managesSlots);

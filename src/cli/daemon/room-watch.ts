@@ -1,0 +1,254 @@
+/**
+ * Keeps the worker's slots from filling the disk of pg_wal. While the room is short, it advances the slots at
+ * once, gives up those that core/replication/wal-room.ts names, and runs the checkpoints that remove their WAL.
+ */
+import { join } from 'node:path';
+import type pg from 'pg';
+import type { Lsn } from '../../core/formats/lsn.js';
+import { slotNameOf } from '../../core/formats/slot-names.js';
+import type { Note } from '../../core/model/reasons.js';
+import { slotHolders } from '../../core/replication/wal-holders.js';
+import {
+  ampleBytes,
+  capacityOf,
+  type ExpendableHolder,
+  isShortOfRoom,
+  planRoom,
+  type WalDisk,
+  worthwhileBytes,
+} from '../../core/replication/wal-room.js';
+import type { Logger } from '../../logging.js';
+import { queryWithDeadline } from '../../postgres/client/connect.js';
+import { KeptSession } from '../../postgres/client/kept-session.js';
+import { roomSession, showRoom, type WalRoom } from '../../postgres/reports/room-notice.js';
+import type { SeenSlots, SlotMemoryStore } from '../../postgres/upkeep/slots.js';
+import { giveUpSlot, pollWal, type WalPoll } from '../../postgres/upkeep/wal-room.js';
+import { freeBytes } from '../../process/disk/free-space.js';
+import { untilTickMs } from '../../process/tick.js';
+import type { Settings } from '../../settings/settings.js';
+import { formatBytes } from '../../text/bytes.js';
+import { messageOf } from '../../text/error-text.js';
+import { obstacleText } from '../../text/wal-obstacle.js';
+import type { LogicalUpkeep } from './logical-upkeep.js';
+
+const tickMs = 1000;
+/** The interval while the room is not ample, unless the worker has found that it can free none. */
+const quickTickMs = 250;
+/** The rate at which the disk fills is measured over this time. */
+const rateWindowMs = 5000;
+const deadlineMs = 3000;
+const checkpointBoundMs = 600_000;
+/** A lack of room that the worker cannot cure is reported again after this time. */
+const remindMs = 3_600_000;
+
+export interface RoomWatchOptions {
+  readonly settings: () => Settings;
+  readonly logger: Logger;
+  readonly note: (note: Note) => void;
+  readonly memory: SlotMemoryStore;
+  readonly logical: Pick<LogicalUpkeep, 'copied' | 'endCopy'>;
+  /** False on a replica, and while an election is near. */
+  readonly mayRun: () => boolean;
+  readonly withSession: (work: (client: pg.Client) => Promise<void>) => Promise<void>;
+  /** Advances the slots. Null if they could not be polled. */
+  readonly reconcile: (client: pg.Client) => Promise<SeenSlots | null>;
+  readonly masterConninfo: () => string | null;
+}
+
+export class RoomWatch {
+  readonly #options: RoomWatchOptions;
+  readonly #notice = new KeptSession(roomSession);
+  readonly #local = new Checkpoints();
+  readonly #onMaster = new Checkpoints();
+  #samples: readonly { readonly at: number; readonly free: number }[] = [];
+  #timer: NodeJS.Timeout | null = null;
+  /** The last poll of the upkeep, until a tick has reported it. */
+  #unreported: SeenSlots | null = null;
+  #isShort = false;
+  #hasObstacle = false;
+  #remindAt = 0;
+  #lastFailure = '';
+
+  constructor(options: RoomWatchOptions) {
+    this.#options = options;
+  }
+
+  get isShort(): boolean {
+    return this.#isShort;
+  }
+
+  start(afterMs: number = tickMs): void {
+    this.#timer = setTimeout(() => void this.#tick(), untilTickMs(afterMs));
+  }
+
+  /** The upkeep calls this after each of its runs. The next tick then renews the notice. */
+  report(seen: SeenSlots | null): void {
+    this.#unreported = seen;
+  }
+
+  /** Ends the notice, on a server that keeps no slots any more. */
+  withdraw(): void {
+    this.#notice.end();
+  }
+
+  interrupt(): void {
+    this.#local.end();
+    this.#onMaster.end();
+  }
+
+  stop(): void {
+    if (this.#timer !== null) clearTimeout(this.#timer);
+    this.#timer = null;
+    this.#notice.end();
+    this.interrupt();
+  }
+
+  /** One tick at a time, so that a hung disk occupies one thread at most. */
+  async #tick(): Promise<void> {
+    const { settings, mayRun, withSession } = this.#options;
+    const { dataDirectory, manageSlots } = settings();
+    const free = dataDirectory === null ? null : await freeBytes(join(dataDirectory, 'pg_wal'));
+    const rate = free === null ? 0 : this.#rateAt(free);
+    const isLow = free !== null && free < ampleBytes(rate);
+    if (free === null || !manageSlots) this.#notice.end();
+    else if (mayRun() && (isLow || this.#isShort || this.#unreported !== null))
+      await withSession((client) => this.#tend(client, free, rate).catch((error) => this.#fail(error)));
+    if (this.#timer === null) this.stop();
+    else this.start(isLow && !this.#hasObstacle ? quickTickMs : tickMs);
+  }
+
+  #rateAt(free: number): number {
+    const at = performance.now();
+    this.#samples = [...this.#samples.filter((one) => at - one.at <= rateWindowMs), { at, free }];
+    // A shorter time would mistake one new segment for a fast writer.
+    const rates = this.#samples.map((one) => ((one.free - free) * 1000) / Math.max(tickMs, at - one.at));
+    return Math.max(...rates);
+  }
+
+  async #tend(client: pg.Client, free: number, bytesPerSecond: number): Promise<void> {
+    const wal = await pollWal(client, deadlineMs);
+    const disk: WalDisk = { ...wal, roomBytes: free + wal.recycledBytes, bytesPerSecond };
+    const wasShort = this.#isShort;
+    this.#isShort = isShortOfRoom(disk);
+    const needsPoll = this.#isShort || wasShort;
+    const seen = needsPoll ? await this.#options.reconcile(client) : this.#unreported;
+    this.#unreported = null;
+    if (seen === null) return;
+    const obstacle = this.#isShort ? await this.#relieve(client, disk, seen) : null;
+    this.#hasObstacle = obstacle !== null;
+    await this.#show(wal, disk, seen, obstacle);
+  }
+
+  /** Returns what holds the WAL, if none can be freed. */
+  async #relieve(client: pg.Client, disk: WalDisk, seen: SeenSlots): Promise<WalRoom['obstacle']> {
+    const { memory, logical, mayRun, note, settings } = this.#options;
+    // The slots have advanced since the first poll.
+    const { slots, holders } = await pollWal(client, deadlineMs);
+    const owners = { ...seen, copies: (await memory.read()).copies, logicalCopies: logical.copied };
+    const plan = planRoom(disk, [...holders, ...slotHolders(slots, owners)]);
+    for (const holder of plan.giveUp)
+      if (mayRun()) await this.#giveUp(client, holder, disk, seen).catch((error) => this.#fail(error));
+    if (!mayRun()) return null;
+    if (plan.canFree) {
+      const { own, master } = seen;
+      const keepsWalForOthers = plan.giveUp.length > 0 || own.slots.some(({ active }) => !active);
+      if (own.inRecovery || keepsWalForOthers) this.#checkpoint(this.#local, settings().ownConninfo, disk);
+      // A standby removes WAL only up to a checkpoint of the master that it has not used yet.
+      const redo = master?.redo;
+      if (redo !== undefined && (redo <= own.redo || redo - disk.oldest < worthwhileBytes(disk)))
+        this.#checkpoint(this.#onMaster, this.#options.masterConninfo(), disk);
+      return null;
+    }
+    const obstacle = plan.obstacle ?? { kind: 'none', name: '' };
+    if (performance.now() >= this.#remindAt) {
+      this.#remindAt = performance.now() + remindMs;
+      const details = { free: formatBytes(disk.roomBytes), why: obstacleText(obstacle).why };
+      note({ code: 'wal-room-short', details });
+    }
+    return obstacle;
+  }
+
+  async #giveUp(client: pg.Client, holder: ExpendableHolder, disk: WalDisk, seen: SeenSlots): Promise<void> {
+    const { memory, logical, note } = this.#options;
+    const { kind, name, from } = holder;
+    if (kind === 'user-copy' || kind === 'logical-copy') {
+      // It is noted first, so that nothing makes the copy again. A full disk must not prevent the drop.
+      const before = await memory.read();
+      const entry = { name, at: String(disk.position), isLogical: kind === 'logical-copy' };
+      const givenUp = [...(before.givenUp ?? []).filter((one) => one.name !== name), entry];
+      await memory.write({ ...before, givenUp }).catch((error) => this.#fail(error));
+      if (entry.isLogical) logical.endCopy(name);
+    }
+    await giveUpSlot(client, holder, deadlineMs);
+    const { nodes, replicas = [] } = seen.own;
+    const node = [...nodes, ...replicas].find((one) => slotNameOf(one) === name);
+    const effect = {
+      'user-copy': 'the slot on the master stays, but would not survive a promotion of this node',
+      'logical-copy': 'the slot on the master stays, but would not survive a promotion of this node',
+      'absent-node': `${node} may need a fresh copy when it returns, which its worker makes`,
+      'running-copy': 'the copy that is being made from this server may fail',
+    }[kind];
+    const held = formatBytes(Math.min(Number(disk.position - from), Number(disk.position - disk.oldest)));
+    note({ code: 'slot-given-up', details: { slot: name, held, free: formatBytes(disk.roomBytes), effect } });
+    for (const checkpoints of [this.#local, this.#onMaster]) checkpoints.hurry();
+  }
+
+  #checkpoint(checkpoints: Checkpoints, conninfo: string | null, { oldest }: WalDisk): void {
+    if (conninfo === null) return;
+    checkpoints.run(conninfo, oldest).catch((error) => this.#options.mayRun() && this.#fail(error));
+  }
+
+  /** A node with enough room for its max_slot_wal_keep_size needs no session for this. */
+  async #show(wal: WalPoll, disk: WalDisk, { own }: SeenSlots, obstacle: WalRoom['obstacle']): Promise<void> {
+    const { memory, settings } = this.#options;
+    const givenUp = [
+      ...((await memory.read()).givenUp ?? []),
+      ...own.slots.filter(({ restart, lost, active }) => restart === null && !lost && !active),
+    ].map(({ name }) => name);
+    const room = { roomBytes: disk.roomBytes, capacityBytes: capacityOf(disk), obstacle, givenUp };
+    const fits = wal.limitBytes !== null && wal.limitBytes <= room.capacityBytes;
+    if (fits && obstacle === null && givenUp.length === 0) return this.#notice.end();
+    await this.#notice.run(settings().ownConninfo, deadlineMs, (there) => showRoom(there, room, deadlineMs));
+  }
+
+  #fail(error: unknown): void {
+    const text = `could not look after the room for WAL: ${messageOf(error)}`;
+    if (text !== this.#lastFailure && this.#timer !== null) this.#options.logger.warn(text);
+    this.#lastFailure = text;
+  }
+}
+
+/** Runs checkpoints on one server, one at a time. The pause between them doubles while they remove no WAL. */
+class Checkpoints {
+  readonly #session = new KeptSession('pgkeeper checkpoint');
+  #isRunning = false;
+  #oldest: Lsn | null = null;
+  #pauseMs = 0;
+  #nextAt = 0;
+
+  async run(conninfo: string, oldest: Lsn): Promise<void> {
+    if (oldest !== this.#oldest) this.hurry();
+    this.#oldest = oldest;
+    if (this.#isRunning || performance.now() < this.#nextAt) return;
+    this.#isRunning = true;
+    try {
+      await this.#session.run(conninfo, deadlineMs, (client) =>
+        queryWithDeadline(client, 'checkpoint', [], checkpointBoundMs),
+      );
+    } finally {
+      this.#session.end();
+      this.#isRunning = false;
+      this.#nextAt = performance.now() + this.#pauseMs;
+      this.#pauseMs = Math.min(60_000, Math.max(50, 2 * this.#pauseMs));
+    }
+  }
+
+  hurry(): void {
+    this.#pauseMs = 0;
+    this.#nextAt = 0;
+  }
+
+  end(): void {
+    this.#session.end();
+  }
+}
