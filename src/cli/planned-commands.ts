@@ -43,6 +43,7 @@ export function addPlannedWork(program: Command, finish: Finish): void {
       finish(await runRestart(node, options));
     });
   addStopAndStart(program, finish);
+  addSetAddress(program, finish);
   addUpgrade(program, finish);
   const pause = program
     .command('pause')
@@ -153,6 +154,28 @@ function addStopAndStart(program: Command, finish: Finish): void {
     .action(async (options) => {
       const { runStart } = await import('./commands/start-cluster.js');
       finish(await runStart(options));
+    });
+}
+
+function addSetAddress(program: Command, finish: Finish): void {
+  const collect = (value: string, earlier: readonly string[] = []): readonly string[] => [...earlier, value];
+  const setAddress = program
+    .command('set-address')
+    .summary('Give servers new addresses, also without a master')
+    .description(
+      'Give nodes, witnesses and replicas the addresses to which they have moved. It needs no master ' +
+        'and copies no data. Run it with the same arguments on the host of each node and replica.',
+    )
+    .argument('[name=address...]', 'a server and its new HOST or HOST:PORT');
+  addConnectionOptions(setAddress)
+    .option('-D, --data-directory <dir>', 'data directory of the local server (default: detected)')
+    .option('--replication-host <name=host>', 'new replication host of a node; repeatable', collect)
+    .option('--network <cidr>', 'allow the workers from this network; repeatable', collect)
+    .option('--timeout <duration>', 'how long to wait', '5min')
+    .option('--json', 'print JSON')
+    .action(async (addresses: readonly string[], options) => {
+      const { runSetAddress } = await import('./commands/set-address/set-address.js');
+      finish(await runSetAddress(addresses, options));
     });
 }
 

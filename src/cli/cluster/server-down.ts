@@ -119,9 +119,12 @@ async function pollFromElsewhere(directory: DataDirectory, failure: CommandFailu
   const silent = others.map((node) => node.name).join(', ');
   throw new CommandFailure(failure.exitCode, failure.message, [
     ...facts,
-    ...(silent === '' ? [] : [`The other known nodes do not answer either: ${silent}.`]),
+    ...(silent === '' ? [] : [`The other known nodes do not answer either: ${silent}.`, movedText]),
   ]);
 }
+
+const movedText =
+  'If the hosts have new addresses, run pgkeeper set-address NAME=ADDRESS ... on each of them.';
 
 const stoppedText = 'pgkeeper stop has stopped the cluster. To start it, run pgkeeper start.';
 

@@ -39,7 +39,7 @@ export async function becomeOwnerIfNeeded(command: Command): Promise<void> {
   if (kind === 'logged-in' || kind === 'timeout') return;
   const server = (await managedServer(given, command.opts()['dataDirectory'])) ?? serverAtSocket(given);
   if (server === null) return;
-  const startsServer = command.name() === 'start';
+  const startsServer = ['start', 'set-address'].includes(command.name());
   const login = await actingAs(server.owner, () =>
     mayReadProgram() ? loginOf(server, given, kind, startsServer) : null,
   );

@@ -37,6 +37,7 @@ import { howToSee, seesServer, whyUnseen } from '../connection/unseen-server.js'
 import { usableSettings } from '../connection/usable-settings.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
 import { programVersion } from '../terminal/version.js';
+import { AddressWatch } from './address-watch.js';
 import { watchForOriginal } from './copied-node.js';
 import { EventHook } from './event-hook.js';
 import { HostWatch } from './host-watch.js';
@@ -93,7 +94,7 @@ export async function runWorker(request: LoadRequest, handover = false): Promise
     loaded = await loadSettings({ ...request, finishesCopies: true });
     settings = usableSettings(loaded);
   };
-  // True once this process has left the cluster, for a stop or an upgrade.
+  // True once this process has left the cluster, for a stop, an upgrade or new addresses.
   let hasLeft = false;
   for (;;) {
     if (dueStepOf(dataDirectory, settings.nodeName) !== null) {
@@ -125,6 +126,7 @@ class Daemon {
   readonly #hostWatch: HostWatch;
   readonly #streamingWatch: StreamingWatch;
   readonly #loginWatch: LoginWatch;
+  readonly #addressWatch: AddressWatch;
   readonly #upkeep: WorkerUpkeep;
   readonly #upgrades: UpgradeService;
   readonly #http: HttpService;
@@ -192,6 +194,16 @@ class Daemon {
       dataDirectory: settings.dataDirectory ?? '',
       listenerDates: () => this.#http.endDates(),
       note: (note) => this.#worker.note(note),
+    });
+    this.#addressWatch = new AddressWatch({
+      nodeName,
+      ownConninfo,
+      dataDirectory: settings.dataDirectory ?? '',
+      view: () => this.#worker.view(),
+      startOver: () => this.#end('leaves-cluster'),
+      restartServer: () => host.control.restart(restartBoundMs),
+      note: (note) => this.#worker.note(note),
+      logger: this.#logger,
     });
     this.#upkeep = new WorkerUpkeep({
       settings: () => this.#settings,
@@ -416,6 +428,7 @@ class Daemon {
         this.#hostWatch.stop();
         this.#streamingWatch.stop();
         this.#loginWatch.stop();
+        this.#addressWatch.stop();
         this.#http.configure(null);
         this.#diskProbe?.stop();
         const goesOn = outcome === 'leaves-cluster';
@@ -457,6 +470,7 @@ class Daemon {
       this.#http.configure(this.#settings.http);
       this.#diskProbe?.check();
       void this.#hostWatch.start();
+      void this.#addressWatch.start();
       this.#loginWatch.soon();
       void this.#endIfCopy();
       this.#finishClusterStart();

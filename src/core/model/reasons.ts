@@ -146,6 +146,7 @@ export const reasons = {
   'login-works': 'this node can open {what} again',
   'expires-soon': '{fact}; renew it, because new connections fail after that time',
   'expiry-ended': '{what} is no longer about to expire',
+  'address-changed': 'the registry has the new address of {server} now: {address}',
   'node-back': '{voter} answers again',
   'leftover-held':
     'former master {voter} (epoch {epoch}) still accepts writes; blocked its commits and terminated its sessions',

@@ -17,6 +17,7 @@ import {
 import { wholeConninfo } from '../client/node-address.js';
 import { isWorkerSql } from '../client/worker-role.js';
 import { activitySql } from './activity.js';
+import { withChangesInUse } from './new-addresses.js';
 import { isOperatorsLock, resumeLockClass, resumeLockObject } from './operator-lock.js';
 import { shownNameSql, shownSettingsOf } from './worker-settings.js';
 
@@ -80,6 +81,9 @@ const walReceiverSql = `(select json_build_object('status', status, 'host', send
 export const progressSql = `with ${activitySql} select ${walReceiverSql} as wal_receiver, ${waitsForWalSql} as at_end,
   pg_last_wal_receive_lsn()::text as received, pg_last_wal_replay_lsn()::text as position`;
 
+/** Selects a RegistryJson. */
+export const registrySql = `(select json_build_object('epoch', epoch, 'version', version, 'promotionId', promotion_id, 'promotions', promotions, 'systemIdentifier', system_identifier, 'master', master, 'syncWish', sync_wish, 'syncMembers', sync_members, 'syncNeeded', sync_needed, 'syncWished', sync_wished, 'voters', voters, 'nodes', nodes) from pgkeeper.cluster_state)`;
+
 /** The server's system identifier. pg_control is read only if `known`, an SQL text value, is null. */
 export const identifierSql = (known: string): string =>
   `coalesce(${known}::text, (pg_control_system()).system_identifier::text)`;
@@ -132,7 +136,7 @@ select set_config('application_name', $1, false),
   ${workersSql("'^pgk \\S+ (.*)$'")} as workers,
   ${stoppingSql} as stopping,
   ${withRegistry ? overruledSql : 'false'} as overruled,
-  ${withRegistry ? "(select json_build_object('epoch', epoch, 'version', version, 'promotionId', promotion_id, 'promotions', promotions, 'systemIdentifier', system_identifier, 'master', master, 'syncWish', sync_wish, 'syncMembers', sync_members, 'syncNeeded', sync_needed, 'syncWished', sync_wished, 'voters', voters, 'nodes', nodes) from pgkeeper.cluster_state)" : 'null::json'} as registry
+  ${withRegistry ? registrySql : 'null::json'} as registry
 from (select pg_is_in_recovery() as recovering offset 0) r`;
 
 export interface ObservationRow {
@@ -201,6 +205,12 @@ function withWholeConninfo(voter: Voter): Voter {
 
 /** Returns null until the first node is registered. */
 export function registryOf(json: RegistryJson | null): Registry | null {
+  const stored = storedRegistryOf(json);
+  return stored && withChangesInUse(stored);
+}
+
+/** The same without the new addresses that no master has recorded yet. */
+export function storedRegistryOf(json: RegistryJson | null): Registry | null {
   if (json === null || json.systemIdentifier === null || json.nodes.length === 0) return null;
   return {
     ...json,

@@ -15,5 +15,5 @@ export function wayOutOf(
   if (first === undefined) return neverPromoted(cluster)?.mend ?? null;
   if (!waitsForLost) return null;
   const missing = missingCommitsText(cluster, first);
-  return `bring back the missing servers; if they are permanently lost, pgkeeper failover ${first} --dry-run shows what a failover without them would lose${missing === null ? '' : ` (${missing})`}`;
+  return `bring back the missing servers, with pgkeeper set-address if they have new addresses; if they are permanently lost, pgkeeper failover ${first} --dry-run shows what a failover without them would lose${missing === null ? '' : ` (${missing})`}`;
 }

@@ -3,6 +3,7 @@ import type { ClusterPoll } from '../../cluster/cluster-poll.js';
 import { answered, answeringNodes, masterOf } from '../../cluster/cluster-poll.js';
 import type { Finding } from '../finding.js';
 import { about, condition, findingOf, nodeFinding } from '../finding.js';
+import { newAddressAdvice } from '../new-address-advice.js';
 
 const unregistered = condition('unregistered', 'warning', 'registry', ['status', 'explain']);
 const secondWritable = condition('second-writable', 'problem', 'streaming');
@@ -58,7 +59,7 @@ function nameFindings(cluster: ClusterPoll): readonly Finding[] {
             'node_name',
             `pg_keeper.node_name is '${poll.observation.nodeName}' there, but it is registered as "${name}"`,
             cluster.nodes.some(({ voter }) => voter.name === poll.observation.nodeName)
-              ? `its conninfo leads to the server of ${poll.observation.nodeName}: correct it in pgkeeper.node_info; if it does not, ${mend}`
+              ? `its conninfo leads to the server of ${poll.observation.nodeName}: ${newAddressAdvice(cluster, kind)}; if it does not, ${mend}`
               : mend,
           ),
         ];

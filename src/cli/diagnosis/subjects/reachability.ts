@@ -2,11 +2,12 @@
 
 import type { Voter } from '../../../core/model/types.js';
 import { type Failure, speaksProtocol } from '../../../postgres/client/failure.js';
-import { type ClusterPoll, workerStateOf } from '../../cluster/cluster-poll.js';
+import { type ClusterPoll, masterOf, workerStateOf } from '../../cluster/cluster-poll.js';
 import type { Reach } from '../../cluster/server-facts.js';
 import { failureText } from '../../connection/failure-text.js';
 import type { Finding } from '../finding.js';
 import { about, condition, nodeFinding } from '../finding.js';
+import { newAddressAdvice, setAddressAdvice } from '../new-address-advice.js';
 import { hostConditionsOf } from './hosts.js';
 
 const unreachable = condition('unreachable', 'problem', 'reachability');
@@ -60,7 +61,7 @@ function silentFinding(
     unreachable,
     name,
     `cannot be reached from here${nor}: ${failureText(failure)}`,
-    fixFor(cluster, name) ?? fixOf(kind, failure),
+    fixFor(cluster, name) ?? fixOf(cluster, kind, failure),
   );
 }
 
@@ -71,12 +72,14 @@ function fixFor(cluster: ClusterPoll, name: string): string | null {
   return 'do not start it: its worker rewinds or copies it from the master, and starts it afterwards';
 }
 
-function fixOf(kind: Voter['kind'], failure: Failure): string {
+function fixOf(cluster: ClusterPoll, kind: Voter['kind'], failure: Failure): string {
+  if (failure.kind === 'auth' && masterOf(cluster) === null)
+    return `a server runs there, but rejects the login: correct the password file, or pg_hba.conf there; after a change of addresses, ${setAddressAdvice}`;
   if (failure.kind === 'auth')
     return `that server runs, but rejects the login: correct its conninfo in pgkeeper.${kind}_info (docs/planned-work.md, "Changing a password or an address"), or pg_hba.conf there`;
   return speaksProtocol(failure.kind)
     ? 'that server runs, but gave no session; if that lasts, see its log'
-    : `start that server, or if it has moved, correct its conninfo in pgkeeper.${kind}_info`;
+    : `start that server, or if it has moved, ${newAddressAdvice(cluster, kind)}`;
 }
 
 function oneWayFinding({ from, to, problem }: Reach): Finding {
