@@ -31,7 +31,7 @@ const statusOn = async (host: SetupHost) =>
   JSON.parse((await on(host, 'status', '--json')).out) as ClusterStatus;
 
 function setAddress(host: SetupHost, ...args: readonly string[]) {
-  return on(host, 'set-address', '-D', host.data, '--timeout', '120s', ...args);
+  return on(host, 'set-address', '-D', host.data, '--timeout', '90s', ...args);
 }
 
 const everybodyIn = (network: number): readonly string[] => [
@@ -114,17 +114,18 @@ cluster.step('after a stop, the cluster comes back at new addresses with the sam
   assert.match(advice, /pgkeeper set-address NAME=ADDRESS \.\.\. on each host/);
   assert.doesNotMatch(advice, /UPDATE|_info/);
 
+  await witness.server.query('create role pgkeeper login in role pg_monitor');
   for (const [args, code, pattern] of [
     [['n9=127.0.2.1'], 2, /no server is called n9/],
     [['n2=127.0.2.300'], 2, /is not a name with the address/],
     [['n1=127.0.2.1'], 2, /--replication-host n1=ADDRESS/],
     [[`n2=${addressOf(2, r1)}:${cluster.portOf(r1)}`], 4, /is not n2: it is r1/],
-    [[`w=${addressOf(2, n1)}:${cluster.portOf(n1)}`], 0, /w gives no session/],
+    [[`n2=127.0.0.1:${witness.server.port}`], 4, /is not n2: it has another system identifier/],
   ] as const) {
     const outcome = await setAddress(n1, ...args);
     assert.equal(outcome.code, code, outcome.err);
     assert.match(outcome.out + outcome.err, pattern);
-    assert.equal(existsSync(join(n1.data, 'pgkeeper.addresses')), code === 0);
+    assert.equal(existsSync(join(n1.data, 'pgkeeper.addresses')), false);
   }
 
   const second = await succeeds(setAddress(n2, ...everybodyIn(2)));

@@ -69,6 +69,7 @@ const pollMs = 500;
 const settleMs = 3000;
 /** The master's worker ends the pause of `pgkeeper stop` as soon as it holds its votes. */
 const resumeBoundMs = 5000;
+const explainAfterMs = 5000;
 const startBoundMs = 30_000;
 
 export async function runSetAddress(
@@ -241,11 +242,15 @@ async function untilSettled(
   changes: readonly AddressChange[],
   timeout: string,
 ): Promise<Outcome> {
-  let last = { key: '', since: 0 };
+  let last = { key: '', since: 0, isShown: false };
   for (; ; await delay(pollMs)) {
     const found = await progressOf(local, changes).catch((error: unknown) => messageOf(error));
-    const key = typeof found === 'string' ? '' : `${found.state} ${found.waiting.map(({ name }) => name)}`;
-    if (key !== last.key) last = { key, since: performance.now() };
+    const key = typeof found === 'string' ? found : `${found.state} ${found.waiting.map(({ name }) => name)}`;
+    if (key !== last.key) last = { key, since: performance.now(), isShown: false };
+    if (typeof found === 'string' && !last.isShown && performance.now() - last.since > explainAfterMs) {
+      last.isShown = true;
+      say(`  waiting: ${found}`);
+    }
     const isLate = performance.now() > local.until;
     if (typeof found !== 'string') {
       const waitMs = found.state === 'prepared' ? settleMs : found.paused ? resumeBoundMs : 0;
@@ -270,7 +275,8 @@ async function progressOf(local: Local, changes: readonly AddressChange[]): Prom
   let masters: Registry | null = null;
   for (const { server, proof } of await proofsOf(local, sight, changes)) {
     const { name, kind } = server;
-    if (proof.kind !== 'proven' && name === local.name) return proof.why;
+    const isOwnChange = name === local.name && changes.some((one) => one.name === name);
+    if (proof.kind !== 'proven' && isOwnChange) return proof.why;
     if (proof.kind !== 'proven') waiting.push({ name, why: proof.why });
     else if (kind === 'node' && !isKnownTo(proof.sight))
       waiting.push({ name, why: `${name} does not have the new addresses` });
