@@ -174,7 +174,7 @@ function addSetAddress(program: Command, finish: Finish): void {
     .option('--timeout <duration>', 'how long to wait', '5min')
     .option('--json', 'print JSON')
     .action(async (addresses: readonly string[], options) => {
-      const { runSetAddress } = await import('./commands/set-address/set-address.js');
+      const { runSetAddress } = await import('./commands/setup/set-address/set-address.js');
       finish(await runSetAddress(addresses, options));
     });
 }

@@ -3,11 +3,11 @@
  * worker does the rest (daemon/address-watch.ts).
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import { pauseOf } from '../../../core/model/plan.js';
-import { replicaNamed } from '../../../core/model/replicas.js';
-import type { Registry } from '../../../core/model/types.js';
-import { proveAddress, readSight, type Sight } from '../../../postgres/reports/address-proof.js';
-import { isMembershipSettled } from '../../../postgres/upkeep/addresses.js';
+import { pauseOf } from '../../../../core/model/plan.js';
+import { replicaNamed } from '../../../../core/model/replicas.js';
+import type { Registry } from '../../../../core/model/types.js';
+import { proveAddress, readSight, type Sight } from '../../../../postgres/reports/address-proof.js';
+import { isMembershipSettled } from '../../../../postgres/upkeep/addresses.js';
 import {
   type Address,
   type AddressChange,
@@ -15,25 +15,35 @@ import {
   isOpen,
   moved,
   serversOf,
-} from '../../../postgres/voting/new-addresses.js';
-import { readGivenChanges, writeGivenChanges } from '../../../process/address-file.js';
-import { lastValue } from '../../../process/configuration-file.js';
-import { conninfoOfServer, type DataDirectory, readDataDirectory } from '../../../process/data-directory.js';
-import { knownNodes } from '../../../process/known-nodes.js';
-import { serverProcesses } from '../../../process/processes.js';
-import { reloadBySignal } from '../../../process/reload.js';
-import { workerRuns } from '../../../process/single-worker.js';
-import { isMarkedStopped, markStarting } from '../../../process/stop-mark.js';
-import { messageOf } from '../../../text/error-text.js';
-import { masterOf, pollCluster, workerStateOf } from '../../cluster/cluster-poll.js';
-import { localDirectory } from '../../cluster/server-down.js';
-import { type ConnectionOptions, conninfoOf } from '../../connection/connection-options.js';
-import { ownCall, strangersHint } from '../../connection/server-owner.js';
-import { ConnectionFailure, withSession } from '../../connection/session.js';
-import { CommandFailure, type ExitCode, exitCodes, refused, wrongUsage } from '../../terminal/exit-codes.js';
-import { print, printJson, say } from '../../terminal/output.js';
-import { timeoutOf } from '../../terminal/timeout-option.js';
-import { checkedNetwork } from '../setup/address.js';
+} from '../../../../postgres/voting/new-addresses.js';
+import { readGivenChanges, writeGivenChanges } from '../../../../process/address-file.js';
+import { lastValue } from '../../../../process/configuration-file.js';
+import {
+  conninfoOfServer,
+  type DataDirectory,
+  readDataDirectory,
+} from '../../../../process/data-directory.js';
+import { knownNodes } from '../../../../process/known-nodes.js';
+import { serverProcesses } from '../../../../process/processes.js';
+import { reloadBySignal } from '../../../../process/reload.js';
+import { workerRuns } from '../../../../process/single-worker.js';
+import { isMarkedStopped, markStarting } from '../../../../process/stop-mark.js';
+import { messageOf } from '../../../../text/error-text.js';
+import { masterOf, pollCluster, workerStateOf } from '../../../cluster/cluster-poll.js';
+import { localDirectory } from '../../../cluster/server-down.js';
+import { type ConnectionOptions, conninfoOf } from '../../../connection/connection-options.js';
+import { ownCall, strangersHint } from '../../../connection/server-owner.js';
+import { ConnectionFailure, withSession } from '../../../connection/session.js';
+import {
+  CommandFailure,
+  type ExitCode,
+  exitCodes,
+  refused,
+  wrongUsage,
+} from '../../../terminal/exit-codes.js';
+import { print, printJson, say } from '../../../terminal/output.js';
+import { timeoutOf } from '../../../terminal/timeout-option.js';
+import { checkedNetwork } from '../address.js';
 import { changesFor, namesIn, type Wishes, wishesOf } from './arguments.js';
 import { addressesOf, type Edit, hbaEdits, listenEdits, oldMentions } from './local-files.js';
 

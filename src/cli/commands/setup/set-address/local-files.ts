@@ -2,17 +2,17 @@
 import { lookup } from 'node:dns/promises';
 import { isIP } from 'node:net';
 import { dirname, join, resolve } from 'node:path';
-import { keywordOf } from '../../../core/formats/conninfo.js';
-import { inHome } from '../../../postgres/client/service-file.js';
-import { authenticationFilesHere } from '../../../process/authentication-files.js';
-import { settingLine } from '../../../process/configuration-change.js';
-import { lastValue, parseLine } from '../../../process/configuration-file.js';
-import type { DataDirectory } from '../../../process/data-directory.js';
-import { textOf } from '../../../process/text-of.js';
-import { parseList } from '../../../text/setting-values.js';
-import { refused } from '../../terminal/exit-codes.js';
-import { defaultNetwork, isInNetwork, isOwnAddress } from '../setup/address.js';
-import { blockIn, editFile, fileText, withBlock } from '../setup/marked-block.js';
+import { keywordOf } from '../../../../core/formats/conninfo.js';
+import { inHome } from '../../../../postgres/client/service-file.js';
+import { authenticationFilesHere } from '../../../../process/authentication-files.js';
+import { settingLine } from '../../../../process/configuration-change.js';
+import { lastValue, parseLine } from '../../../../process/configuration-file.js';
+import type { DataDirectory } from '../../../../process/data-directory.js';
+import { textOf } from '../../../../process/text-of.js';
+import { parseList } from '../../../../text/setting-values.js';
+import { refused } from '../../../terminal/exit-codes.js';
+import { defaultNetwork, isInNetwork, isOwnAddress } from '../address.js';
+import { blockIn, editFile, fileText, withBlock } from '../marked-block.js';
 
 /** A correction that was planned, and is made only when all checks have passed. */
 export interface Edit {

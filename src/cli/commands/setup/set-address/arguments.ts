@@ -1,16 +1,16 @@
 /** Turns the arguments of `pgkeeper set-address` into changes of the registered addresses. */
 import { isIP } from 'node:net';
-import { keywordOf } from '../../../core/formats/conninfo.js';
-import { replicaNamed } from '../../../core/model/replicas.js';
-import type { Registry, Voter } from '../../../core/model/types.js';
+import { keywordOf } from '../../../../core/formats/conninfo.js';
+import { replicaNamed } from '../../../../core/model/replicas.js';
+import type { Registry, Voter } from '../../../../core/model/types.js';
 import {
   type AddressChange,
   addressIn,
   isSameAddress,
   moved,
   serversOf,
-} from '../../../postgres/voting/new-addresses.js';
-import { refused, wrongUsage } from '../../terminal/exit-codes.js';
+} from '../../../../postgres/voting/new-addresses.js';
+import { refused, wrongUsage } from '../../../terminal/exit-codes.js';
 
 interface Place {
   readonly host: string;
