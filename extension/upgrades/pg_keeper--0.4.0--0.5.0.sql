@@ -123,10 +123,11 @@ create or replace view pgkeeper.history as
          case when stop.at <= ready.at then ready.at - stop.at end,
          1, null, u.id, coalesce(ready.id, u.id)
   from pgkeeper.events u
+  -- If another node got that lease, the change has a row of its own.
   left join lateral (
-    select e.id, e.at, e.epoch from pgkeeper.events e
-    where e.code in ('master-ready', 'lease-kept') and e.node = u.node and e.epoch = u.epoch and e.id > u.id
-    order by e.id limit 1) ready on true
+    select e.id, e.at, e.epoch, e.node from pgkeeper.events e
+    where e.code in ('master-ready', 'lease-kept') and e.epoch >= u.epoch and e.id > u.id
+    order by e.epoch, e.id limit 1) ready on ready.node = u.node
   -- Workers before 0.5.0 do not report the stop.
   left join lateral (
     select (u.details ->> 'stoppedAt')::timestamptz as at

@@ -91,8 +91,8 @@ describe('the history of masters', { concurrency: false }, () => {
 
   test('a major upgrade has a row, which lasts from the stop until the lease', async () => {
     const upgraded: Event = [208, 3, 'n2', 'upgraded', { stoppedAt: '2026-01-31T14:03:20.000Z' }];
-    await store(first, cut, crashed, ...elected, upgraded, [210, 3, 'n2', 'lease-kept']);
-    await store([300, 3, 'n2', 'upgraded']);
+    await store(first, cut, crashed, ...elected, upgraded, [210, 4, 'n2', 'master-ready']);
+    await store([300, 4, 'n2', 'upgraded']);
     assert.deepEqual(await summary(), [
       ['n1', 'n2', 'crash', 500],
       ['n2', 'n2', 'upgrade', 10_000],
