@@ -28,12 +28,13 @@ import {
   setAsideData,
 } from '../../../src/process/copy/unfinished-data.js';
 import { findPostgres } from '../../../src/process/find-postgres.js';
+import { runProgram } from '../../../src/process/run-command.js';
 import { makeTestFolder } from '../../../src/testbed/cluster.js';
 import { freePort } from '../../../src/testbed/free-port.js';
 import { freshFolder } from '../../../src/testbed/owned-folder.js';
 import { TestServer } from '../../../src/testbed/server.js';
 import { until } from '../../../src/testbed/until.js';
-import { start } from '../../support/command-line.js';
+import { program, start } from '../../support/command-line.js';
 import { skipLoudly } from '../../support/skip.js';
 
 const installation = findPostgres(process.env['PGKEEPER_TEST_BIN'] ?? null);
@@ -154,6 +155,33 @@ describe('the replacement of a data directory', { concurrency: false }, () => {
     await createServer(ownerFor(data), data, binDirectory, async () => undefined);
     assert.equal(readUnfinished(data), null);
     assert.match(identityOf(data).systemIdentifier ?? '', /^\d+$/);
+  });
+
+  test("a folder of root's in the old data cannot be removed by the server's user", async (context) => {
+    if (process.getuid?.() !== 0) return skipLoudly(context, 'only root can make a folder of another user');
+    const data = oldData('linked-wal');
+    mkdirSync(join(data, 'of-root', 'inner'), { recursive: true });
+    const clone = [
+      'clone',
+      '--from',
+      source.conninfo(),
+      '-D',
+      data,
+      '--name',
+      'n2',
+      '--force',
+      '--remove-old',
+    ];
+    const { output } = await runProgram(
+      process.execPath,
+      [program, ...clone, '--bin-directory', binDirectory],
+      {
+        deadlineMs: 60_000,
+        asOwnerOf: data,
+      },
+    );
+    assert.match(output, /may not remove what is in .*of-root.*is unchanged/s);
+    assert.ok(existsSync(join(data, 'precious')));
   });
 
   test('pg_basebackup does not run', async () => {
