@@ -31,19 +31,21 @@ test('no two scenarios have the same title', () => {
 
 for (const scenario of allScenarios) {
   const { name, knownGap } = scenario;
-  test(name, (context) => {
-    const missedRuns: string[] = [];
-    let unfolded = 0;
-    for (const seed of triedSeeds.filter((each) => !knownGap?.seeds.includes(each))) {
-      const { failure, missed } = perform(scenario, seed, Worker);
-      assert.equal(failure, null, `seed ${seed}: ${failure}`);
-      if (missed !== null) {
-        missedRuns.push(`seed ${seed}: ${missed}`);
-        context.diagnostic(`the script of "${name}" did not unfold on seed ${seed}: ${missed}`);
-      } else if (++unfolded === enoughSeeds) break;
-    }
-    assert.ok(missedRuns.length <= missedAtMost, missedRuns.join(' | '));
-  });
+  const goodSeeds = triedSeeds.filter((each) => !knownGap?.seeds.includes(each));
+  if (goodSeeds.length > 0)
+    test(name, (context) => {
+      const missedRuns: string[] = [];
+      let unfolded = 0;
+      for (const seed of goodSeeds) {
+        const { failure, missed } = perform(scenario, seed, Worker);
+        assert.equal(failure, null, `seed ${seed}: ${failure}`);
+        if (missed !== null) {
+          missedRuns.push(`seed ${seed}: ${missed}`);
+          context.diagnostic(`the script of "${name}" did not unfold on seed ${seed}: ${missed}`);
+        } else if (++unfolded === enoughSeeds) break;
+      }
+      assert.ok(missedRuns.length <= missedAtMost, missedRuns.join(' | '));
+    });
 
   if (knownGap === undefined) continue;
   test(`expected failure, gap "${knownGap.heading}": ${name}`, () => {

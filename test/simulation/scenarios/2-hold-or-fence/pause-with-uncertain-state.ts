@@ -2,7 +2,7 @@
  * A paused master has a cluster state that no majority knows, or that its standbys cannot show (I29, I25).
  */
 
-import type { Scenario } from '../scenario.js';
+import { type Scenario, seeds } from '../scenario.js';
 import type { Stage } from '../stage.js';
 import { paused } from '../steps/pauses.js';
 import { isReplaced, isReplacedUnseen, startsAndRefusesWorker } from './unnoticed-restarts-in-pause.js';
@@ -26,6 +26,24 @@ function isCutAsSyncBegins(stage: Stage): void {
 }
 
 const setting = { nodes: 5, names: '', neverMaster: ['n3', 'n4', 'n5'] };
+
+/** The master reaches n2 again `apartMs` after n3. */
+function isCutWhileLocked(stage: Stage, apartMs: number): void {
+  const lock = (isLocked: boolean) => {
+    for (const { server } of stage.cluster.hosts) server.recovery.registryIsLocked = isLocked;
+  };
+  paused(stage);
+  lock(true);
+  stage.run(5000);
+  stage.isolate('n1');
+  stage.run(15_000);
+  stage.heal('n1', ['n3']);
+  if (apartMs > 0) stage.run(apartMs);
+  stage.heal('n1');
+  stage.run(40_000);
+  lock(false);
+  stage.expectNotDecided('server-retired', 'n1');
+}
 
 export const pauseWithUncertainState: readonly Scenario[] = [
   {
@@ -52,23 +70,16 @@ export const pauseWithUncertainState: readonly Scenario[] = [
     name: 'I25 a paused master is cut off for a while, and the registry is locked',
     why: 'its standbys show no cluster state, and it cannot record a new epoch',
     setting: { nodes: 3, names: '' },
-    script(stage) {
-      const lock = (isLocked: boolean) => {
-        for (const { server } of stage.cluster.hosts) server.recovery.registryIsLocked = isLocked;
-      };
-      paused(stage);
-      lock(true);
-      stage.run(5000);
-      stage.isolate('n1');
-      stage.run(15_000);
-      stage.heal('n1');
-      stage.run(40_000);
-      lock(false);
-      stage.expectNotDecided('server-retired', 'n1');
-    },
+    script: (stage) => isCutWhileLocked(stage, 0),
+  },
+  {
+    name: 'I25 the registry is locked, and a paused master gets its votes back one by one',
+    why: 'a claim without all votes needs a new epoch',
+    setting: { nodes: 3, names: '' },
+    script: (stage) => isCutWhileLocked(stage, 1000),
     knownGap: {
       heading: 'A lapsed lease while the cluster state is locked',
-      seeds: [12, 14],
+      seeds,
       shows: /n1 decided server-retired/,
     },
   },
