@@ -4,8 +4,6 @@
  */
 import { join } from 'node:path';
 import type pg from 'pg';
-import { withKeywords } from '../../core/formats/conninfo.js';
-import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
 import { withoutLimits } from '../../postgres/client/session-settings.js';
 import { ask } from '../../postgres/registry/cluster-settings.js';
 import { formatBytes } from '../../text/bytes.js';
@@ -13,11 +11,13 @@ import { messageOf } from '../../text/error-text.js';
 import { freeBytes } from '../disk/free-space.js';
 import { removeEntryAsync } from '../files/durable-async.js';
 import { textOf } from '../text-of.js';
+import { type Locks, limitOf, locksSql } from './dump-locks.js';
 import { newIn } from './folders.js';
 import { type Findings, joinFindings } from './host-report.js';
 import { privatePort, runAt, type Workplace, withoutTriggers, withPrivateServer } from './private-server.js';
 import { type ProgramLog, readProgramLog } from './program-log.js';
 import { type Login, refusedLogin } from './superuser-login.js';
+import { queryAsSuperuser } from './superuser-query.js';
 
 /** The command waits an hour for the whole check. */
 const boundMs = 45 * 60_000;
@@ -50,15 +50,11 @@ const passing =
 const databasesSql = `select datname as name from pg_database where datallowconn and datconnlimit <> -2
   order by datname <> 'template1', datname`;
 
-const locksSql = `select (select count(*)::int from pg_class where relkind in ('r', 'p') and oid >= 16384
-    and relpersistence <> 't') as tables,
-  sum(setting::int)::int as sessions, current_setting('max_locks_per_transaction')::int as each
-  from pg_settings where name in ('max_connections', 'max_prepared_transactions', 'max_worker_processes', 'max_wal_senders')`;
+/** The scratch cluster has no tablespaces, so it warns of each setting that names one. */
+const ofTablespaces = /invalid value for parameter "(default_tablespace|temp_tablespaces)"/;
 
 interface Stage {
   readonly place: Workplace;
-  /** The master, as the workers' role. */
-  readonly conninfo: string;
   readonly logins: readonly Login[];
   readonly scratch: Login;
   readonly signal: AbortSignal;
@@ -67,23 +63,20 @@ interface Stage {
 export async function rehearse(
   client: pg.Client,
   place: Workplace,
-  source: Pick<Stage, 'conninfo' | 'logins'>,
+  logins: readonly Login[],
 ): Promise<Findings> {
   const databases = await ask<{ name: string }>(client, databasesSql);
   const found: Partial<Findings>[] = [];
   const { signal, end } = await watchLimits(place.folder);
   const server = { cluster: newIn(place.folder), bin: place.newBin, options: serverOptions };
   await withPrivateServer(place, server, 'postgres', async (fresh) => {
-    const stage = { ...source, place, signal, scratch: scratchLogin(fresh, place) };
+    const stage = { logins, place, signal, scratch: scratchLogin(fresh, place) };
     // The restore drops this session's database.
     await fresh.end();
     const roles = await rehearseRoles(stage);
     if (typeof roles === 'string') throw new Error(roles);
     found.push(roles);
-    for (const { name } of databases) {
-      const result = (await whyTooLarge(stage, name)) ?? (await rehearseDatabase(stage, name));
-      found.push(typeof result === 'string' ? untried(`the database ${name}`, result) : result);
-    }
+    for (const { name } of databases) found.push(await rehearseDatabase(stage, name));
   })
     .catch((error: unknown) =>
       found.push(untried(found.length === 0 ? 'the schema' : 'a part of the schema', messageOf(error))),
@@ -120,18 +113,6 @@ function scratchLogin(fresh: pg.Client, { superuser, folder }: Workplace): Login
   const noTriggers = withoutTriggers(newIn(folder)) || '-c session_replication_role=replica';
   const options = `-c default_transaction_read_only=off -c lc_messages=C ${noTriggers}`;
   return { PGHOST: fresh.host, PGPORT: String(privatePort), PGUSER: superuser, PGOPTIONS: options };
-}
-
-/** pg_dump locks all tables of a database at once. If it fills the lock table, the clients' statements fail. */
-async function whyTooLarge({ conninfo }: Stage, database: string): Promise<string | null> {
-  const session = { applicationName: 'pgkeeper upgrade', connectTimeoutMs: 10_000 };
-  const read = async (client: pg.Client): Promise<string | null> => {
-    const [{ tables, sessions, each }] = (await queryWithDeadline(client, locksSql, [], 60_000)).rows;
-    return tables <= sessions * each
-      ? null
-      : `pg_dump would lock its ${tables} tables, and the lock table is made for ${sessions * each} locks; run pgkeeper set max_locks_per_transaction=${Math.ceil((2 * tables) / sessions)} and pgkeeper restart`;
-  };
-  return withClient(withKeywords(conninfo, { dbname: database }), session, read).catch(() => null);
 }
 
 /** The output goes into a file, which keeps the order of stdout and stderr. */
@@ -182,10 +163,21 @@ async function rehearseRoles(stage: Stage): Promise<Findings | string> {
   return findingsOf(dumped, await run(stage, stage.scratch, restore, null));
 }
 
-async function rehearseDatabase(stage: Stage, name: string): Promise<Findings | string> {
+async function rehearseDatabase(stage: Stage, name: string): Promise<Partial<Findings>> {
+  const what = `the database ${name}`;
+  const locks = await queryAsSuperuser<Locks>(stage.place, stage.logins, { database: name, sql: locksSql });
+  const limit = locks === null ? null : limitOf(locks);
+  if (limit?.options === null) return untried(what, limit.reason);
   const file = join(stage.place.folder, 'schema.dump');
-  const dumped = await dump(stage, ['pg_dump', '--schema-only', '--format=custom', `--file=${file}`], name);
-  if (typeof dumped === 'string') return dumped;
+  const command = [
+    'pg_dump',
+    '--schema-only',
+    '--format=custom',
+    `--file=${file}`,
+    ...(limit?.options ?? []),
+  ];
+  const dumped = await dump(stage, command, name);
+  if (typeof dumped === 'string') return untried(what, dumped);
   if (dumped.errors.length > 0) return findingsOf(dumped);
   const restore = [
     ...['pg_restore', '--create', '--no-tablespaces', '--verbose', file],
@@ -194,5 +186,9 @@ async function rehearseDatabase(stage: Stage, name: string): Promise<Findings | 
   ];
   const restored = await run(stage, stage.scratch, restore, name);
   await removeEntryAsync(file);
-  return findingsOf(dumped, restored);
+  const warnings = restored.warnings.filter((warning) => !ofTablespaces.test(warning));
+  return joinFindings([
+    findingsOf(dumped, { ...restored, warnings }),
+    limit === null ? {} : untried(`a part of ${what} (${limit.leftOut} tables)`, limit.reason),
+  ]);
 }

@@ -101,6 +101,7 @@ describe('the rehearsal of a major upgrade', { concurrency: false, skip: whyNoUp
       'create role clerk; alter role clerk set timezone_abbreviations = "India"',
       'alter role clerk in database postgres set session_preload_libraries = auto_explain',
       'create extension autoinc',
+      `alter database "${shop}" set default_tablespace = far`,
       `select pg_create_logical_replication_slot('feed', 'test_decoding')`,
     );
     await psql(
@@ -146,10 +147,17 @@ describe('the rehearsal of a major upgrade', { concurrency: false, skip: whyNoUp
   });
 
   cluster.step('the check names each missing file, and each object that cannot be restored', async () => {
-    await psql(n1, 'postgres', 'create database wide');
+    await psql(n1, 'postgres', 'create database wide template template0');
     // These tables need more locks than the server is made for.
     const tables = `do $$ begin for i in 1..1300 loop execute format('create table t%s ()', i); commit; end loop; end $$`;
-    await psql(n1, 'wide', tables);
+    await psql(
+      n1,
+      'wide',
+      tables,
+      `create table "Used.(1)" (id int primary key); create table "Un""used|" (id serial references "Used.(1)");
+      create table typed (); create view fine as select null::typed from "Used.(1)"; create view fourth as select ${removedColumn}`,
+    );
+    await forgetColumnVersions(n1, ['wide']);
     for (const file of Object.keys(missing)) rmSync(join(copy, file));
     const { all } = await check(4);
     for (const message of Object.values(missing)) assert.match(all, message);
@@ -160,11 +168,15 @@ describe('the rehearsal of a major upgrade', { concurrency: false, skip: whyNoUp
     assert.match(all, /fails in the database template1 at VIEW "public\.third": column/);
     assert.match(all, /psql fails at ALTER ROLE "clerk" SET "timezone_abbreviations": /);
     assert.doesNotMatch(all, /ACL|COMMENT|relation "public|dblink_error_message/);
+    assert.deepEqual(all.match(/fails in the database wide at [^:]*/g), [
+      'fails in the database wide at VIEW "public.fourth"',
+    ]);
     const [, locks = ''] =
-      /database wide was not tried .* its 1300 tables.* pgkeeper set (\S+) and pgkeeper restart/.exec(all) ??
-      assert.fail(all);
+      /part of the database wide \(1301 tables\) was not tried .* pgkeeper set (\S+) and pgkeeper restart/.exec(
+        all,
+      ) ?? assert.fail(all);
     await succeeds(cluster.run(n1, 'set', locks));
-    await succeeds(cluster.run(n1, 'restart', '--yes'));
+    await succeeds(cluster.run(n1, 'restart'));
     await untilHealthy(cluster, 1);
     for (const [, from = '', to = ''] of all.matchAll(/needs (?=.*; copy (\S+) there)(\S+);/g))
       copyFileSync(from, to);
@@ -177,9 +189,10 @@ describe('the rehearsal of a major upgrade', { concurrency: false, skip: whyNoUp
     async () => {
       await psql(n1, shop, 'drop view first, second');
       await psql(n1, 'template1', 'drop view third');
+      await psql(n1, 'wide', 'drop view fourth');
       await psql(n1, 'postgres', `select pg_drop_replication_slot('feed')`);
       const { all } = await check(0);
-      assert.doesNotMatch(all, /was not tried|subscription/);
+      assert.doesNotMatch(all, /was not tried|subscription|tablespace/);
       assert.deepEqual([calls, existsSync(trace), readdirSync(space).length], [0, false, 1]);
       await psql(n1, 'postgres', 'drop database wide');
     },

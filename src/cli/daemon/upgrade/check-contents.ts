@@ -50,7 +50,7 @@ export async function checkContents(
     failure === null ? {} : findingOf(failure, place.superuser),
     { warnings },
     // This comes last, because pg_upgrade's check needs an empty new cluster.
-    await rehearse(client, place, { conninfo: input.ownConninfo, logins }),
+    await rehearse(client, place, logins),
   ]);
 }
 

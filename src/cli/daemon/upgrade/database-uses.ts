@@ -1,14 +1,12 @@
 /** Reads what each database needs from the installation of PostgreSQL. */
-import { join } from 'node:path';
 import type pg from 'pg';
 import { withKeywords } from '../../../core/formats/conninfo.js';
 import { queryWithDeadline, withClient } from '../../../postgres/client/connect.js';
-import { withoutLimits } from '../../../postgres/client/session-settings.js';
 import { ask } from '../../../postgres/registry/cluster-settings.js';
-import { textOf } from '../../../process/text-of.js';
-import { runAt, type Workplace } from '../../../process/upgrade/private-server.js';
+import type { Workplace } from '../../../process/upgrade/private-server.js';
 import { copiedTablesSql, firstMajorThatKeepsSubscriptions } from '../../../process/upgrade/subscriptions.js';
 import type { Login } from '../../../process/upgrade/superuser-login.js';
+import { queryAsSuperuser } from '../../../process/upgrade/superuser-query.js';
 import { type Collation, collationsSql, type TextIndex, textIndexesSql } from '../../cluster/text-indexes.js';
 import { upgradeSession } from './outcome.js';
 
@@ -85,31 +83,10 @@ export async function readUses(
   const [uses, unread]: [Use[], string[]] = [[], []];
   for (const { name } of databases) {
     const use = await withClient(withKeywords(conninfo, { dbname: name }), upgradeSession, read).catch(() =>
-      readAsSuperuser(place, logins, name),
+      queryAsSuperuser<Use>(place, logins, { database: name, sql: useSql }),
     );
     if (use === null) unread.push(name);
     else uses.push(use);
   }
   return { uses, unread };
-}
-
-/** psql runs as the server's user, which peer authentication needs. */
-async function readAsSuperuser(
-  place: Workplace,
-  logins: readonly Login[],
-  database: string,
-): Promise<Use | null> {
-  const file = join(place.folder, 'use.json');
-  const options = withoutLimits(
-    '-c search_path=pg_catalog,pg_temp -c standard_conforming_strings=on -c jit=off',
-  );
-  for (const login of logins) {
-    const environment = { ...login, PGDATABASE: database, PGOPTIONS: options, PGCLIENTENCODING: 'UTF8' };
-    const args = ['-XAtw', '-o', file, '-c', useSql];
-    const { ok } = await runAt({ ...place, environment }, join(place.newBin, 'psql'), args, {
-      deadlineMs: boundMs,
-    });
-    if (ok) return JSON.parse(textOf(file)) as Use;
-  }
-  return null;
 }
