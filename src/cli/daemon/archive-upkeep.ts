@@ -5,6 +5,7 @@
  * - If that standby becomes master and the former master stays away, it reports what the archive may lack.
  * - A former master archives what it still has pending. It may follow the new master without any rejoin, or
  *   the archive may have been down during its rejoin.
+ * - Each node archives the timelines that it began before archiving was turned on.
  */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -26,9 +27,11 @@ import {
 import { postmasterEnvironment } from '../../process/archive/archive-command.js';
 import { archivePending, rangesOf } from '../../process/archive/archive-pending.js';
 import { pendingFiles } from '../../process/archive/pending-wal.js';
+import { rangeText, wholeSegmentsOf } from '../../process/archive/unarchived-timelines.js';
 import { segmentName, segmentStart } from '../../process/copy/wal-files.js';
 import type { Settings } from '../../settings/settings.js';
 import { messageOf } from '../../text/error-text.js';
+import { archiveLate } from './late-archiving.js';
 
 const deadlineMs = 3000;
 /** A segment that is completed after the last poll cannot be judged, so the master is polled often. */
@@ -63,6 +66,7 @@ export class ArchiveUpkeep {
   #archiveAt = 0;
   #retryMs = retryMs.first;
   #archiving: AbortController | null = null;
+  #situation = '';
 
   constructor(options: ArchiveUpkeepOptions) {
     this.#options = options;
@@ -97,13 +101,16 @@ export class ArchiveUpkeep {
     const local = await localArchiver(client, deadlineMs);
     if (interruptions !== this.#interruptions) return;
     this.#local = local;
+    // A restart of the server may pass without a change of the role.
+    const situation = [local.mode, local.command, local.timeline].join();
+    if (situation !== this.#situation) [this.#archiveAt, this.#retryMs] = [0, retryMs.first];
+    if (this.#archiving === null) this.#situation = situation;
     if (local.inRecovery) {
       this.#promotedAt = null;
       await this.pollMaster();
     } else await this.#judgeFormerMaster(client, local);
     const isCurrent = !local.inRecovery || local.timeline === this.#sample?.timeline;
-    if (local.mode !== 'off' && isCurrent && interruptions === this.#interruptions)
-      this.#archiveInBackground(local);
+    if (isCurrent && interruptions === this.#interruptions) this.#archiveInBackground(local);
   }
 
   /** Never throws. After a failure the last sample stands. */
@@ -138,17 +145,20 @@ export class ArchiveUpkeep {
     const sample = this.#sample;
     if (sample === null) return;
     // With archive_mode = always this node has archived what it received.
-    const past = sample.archives && local.mode !== 'always' ? await this.#history(local) : [];
-    const segments = unconfirmedSegments(sample, past, local.segmentBytes);
-    const presence = segments.length === 0 ? null : await presenceOf(client, sample.node, deadlineMs);
+    const past = (sample.archives ? local.mode !== 'always' : local.mode === 'on')
+      ? await this.#history(local)
+      : [];
+    const segments = sample.archives
+      ? rangesOf(unconfirmedSegments(sample, past, local.segmentBytes), local.segmentBytes)
+      : unarchivedTimeline(sample.timeline, past, local.segmentBytes);
+    const presence = segments === '' ? null : await presenceOf(client, sample.node, deadlineMs);
     // A former master that is back archives them, or reports the gap, itself.
     if (presence !== null && !presence.streams) {
       this.#promotedAt ??= performance.now();
       const graceMs = this.#graceMs() * (presence.hasWorker ? grace.timesWithWorker : 1);
       if (performance.now() < this.#promotedAt + graceMs) return;
       const why = `the former master ${sample.node} was not seen to archive them, and has not come back`;
-      const details = { segments: rangesOf(segments, local.segmentBytes), why };
-      this.#options.note({ code: 'archive-gap', details });
+      this.#options.note({ code: 'archive-gap', details: { segments, why } });
     }
     this.#sample = null;
     this.#promotedAt = null;
@@ -184,9 +194,21 @@ export class ArchiveUpkeep {
   }
 
   async #archive(local: LocalArchiver, signal: AbortSignal): Promise<number> {
-    const { dataDirectory, lostWalLimitBytes } = this.#options.settings();
-    if (dataDirectory === null || (await pendingFiles(dataDirectory)).length === 0) return 0;
-    return archivePending({
+    const { dataDirectory, lostWalLimitBytes, nodeName } = this.#options.settings();
+    if (dataDirectory === null || local.timeline === null) return 0;
+    const late = await archiveLate({
+      dataDirectory,
+      node: nodeName,
+      local,
+      history: { timeline: local.timeline, past: await this.#history(local) },
+      deadlineMs: commandBoundMs,
+      signal,
+      isLastTry: this.#retryMs === retryMs.longest,
+      note: this.#options.note,
+      warn: (message) => this.#options.logger.warn(message),
+    });
+    if (local.mode === 'off' || (await pendingFiles(dataDirectory)).length === 0) return late;
+    const left = await archivePending({
       dataDirectory,
       settings: local,
       environment: await postmasterEnvironment(dataDirectory),
@@ -200,7 +222,18 @@ export class ArchiveUpkeep {
       signal,
       onNote: this.#options.note,
     });
+    return late + left;
   }
+}
+
+/** The files of the timeline of a former master that did not archive. The first timeline continues no archive. */
+function unarchivedTimeline(timeline: number, past: readonly PastTimeline[], segmentBytes: number): string {
+  if (timeline === 1 || !past.some((one) => one.timeline === timeline)) return '';
+  const range = wholeSegmentsOf(timeline, { timeline, past }, 0n, segmentBytes);
+  return [
+    `${hex8(timeline)}.history`,
+    ...(range.from < range.to ? [rangeText(timeline, range, segmentBytes)] : []),
+  ].join(', ');
 }
 
 /**

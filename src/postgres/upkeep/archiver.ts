@@ -39,11 +39,13 @@ export interface LocalArchiver {
   readonly inRecovery: boolean;
   /** The timeline that the server writes or receives. Null on a standby that does not stream. */
   readonly timeline: number | null;
+  /** On a standby, 0. */
+  readonly flushed: Lsn;
   /** The registered master. */
   readonly master: { readonly name: string; readonly conninfo: string } | null;
 }
 
-export function localArchiver(client: pg.Client, deadlineMs: number): Promise<LocalArchiver> {
+export async function localArchiver(client: pg.Client, deadlineMs: number): Promise<LocalArchiver> {
   const sql = `select current_setting('archive_mode') as mode,
       current_setting('archive_command') as command,
       coalesce(current_setting('archive_library', true), '') as library,
@@ -52,9 +54,11 @@ export function localArchiver(client: pg.Client, deadlineMs: number): Promise<Lo
       pg_is_in_recovery() as "inRecovery",
       case when pg_is_in_recovery() then (select received_tli from pg_stat_wal_receiver where status = 'streaming')
         else ${timelineSql} end as timeline,
+      case when pg_is_in_recovery() then '0/0' else pg_current_wal_flush_lsn()::text end as flushed,
       (select json_build_object('name', name, 'conninfo', conninfo) from pgkeeper.node_info
         where is_master limit 1) as master`;
-  return rowOf(client, sql, deadlineMs);
+  const row = await rowOf<Omit<LocalArchiver, 'flushed'> & { flushed: string }>(client, sql, deadlineMs);
+  return { ...row, flushed: parseLsn(row.flushed) };
 }
 
 /** Whether `node` streams from this server, and whether its worker has a session here. */
