@@ -60,8 +60,13 @@ function addInit(program: Command, finish: Finish): void {
     .option('--from-backup <command>', 'shell command that restores a backup into the empty directory %d')
     .option('--target-time <time>', 'recover the backup up to this time (default: the end of the archive)')
     .option('--force', 'let the backup replace a stopped or unused server; its data is moved aside')
+    .option('--accept-data-loss', 'keep a restore that has missed WAL of a damaged archive')
     .action(async (options) => {
-      if ([options.fromBackup, options.targetTime, options.force].some((one) => one !== undefined)) {
+      if (
+        [options.fromBackup, options.targetTime, options.force, options.acceptDataLoss].some(
+          (one) => one !== undefined,
+        )
+      ) {
         const { runInitFromBackup } = await import('./commands/setup/restore/init-from-backup.js');
         return finish(await runInitFromBackup(options));
       }

@@ -164,7 +164,12 @@ test('a tablespace that is older than the restore is refused, and never removed'
 });
 
 test('a failed recovery is explained from the log', () => {
-  const context = { target: 'the target time T', begun: 'B', hasArchive: true };
+  const context = {
+    target: 'the target time T',
+    begun: 'B',
+    hasArchive: true,
+    failed: { name: 'S', status: 103, hasWritten: false, output: 'ERROR: [103]: no repository' },
+  };
   const explained = (...log: readonly string[]): string => {
     const { message, hints } = recoveryFailure(log, context);
     return [message, ...hints].join('\n');
@@ -174,11 +179,8 @@ test('a failed recovery is explained from the log', () => {
     /T is before the backup/,
   );
   assert.match(
-    explained(
-      'ERROR: [103]: no repository',
-      'FATAL:  recovery ended before configured recovery target was reached',
-    ),
-    /no commit since the backup of B.*Its last output: ERROR: \[103\]/s,
+    explained('FATAL:  recovery ended before configured recovery target was reached'),
+    /no commit since the backup of B.*for S with exit code 103: ERROR: \[103\]/s,
   );
   assert.match(
     explained('FATAL:  could not access file "x"', 'LOG:  shut down'),

@@ -1,14 +1,15 @@
 /** `pgkeeper init --from-backup`: makes the first node of a new cluster from a backup. */
+import { existsSync, readdirSync } from 'node:fs';
 import { maskConninfo, withKeywords } from '../../../../core/formats/conninfo.js';
 import { targetOf } from '../../../../postgres/client/connect.js';
-import { besideOf } from '../../../../process/copy/unfinished-data.js';
 import { localConninfo } from '../../../../process/data-directory.js';
-import { moveEntry, removeEntry } from '../../../../process/files/durable.js';
+import { moveEntry } from '../../../../process/files/durable.js';
 import { lastBinDirectory } from '../../../../process/start-configuration.js';
 import { messageOf } from '../../../../text/error-text.js';
 import { type Session, withSession } from '../../../connection/session.js';
+import { shellWord } from '../../../terminal/command-advice.js';
 import { agrees } from '../../../terminal/confirmation.js';
-import { CommandFailure, type ExitCode, exitCodes, refused } from '../../../terminal/exit-codes.js';
+import { type ExitCode, exitCodes, refused } from '../../../terminal/exit-codes.js';
 import { printJson, say } from '../../../terminal/output.js';
 import { report } from '../init.js';
 import { firstConninfo } from '../init-preparation.js';
@@ -19,9 +20,11 @@ import { workerRole } from '../password.js';
 import { dryRunEnd, runSteps, type Step, showPlan } from '../plan.js';
 import { planServices } from '../services.js';
 import { configureNode, conninfoOf } from './configuration.js';
+import { foreignServerLines, type ShownServer, shownServers } from './foreign-servers.js';
 import { type TurnedOff, turnedOff } from './isolation.js';
+import { newAsideOf } from './leftovers.js';
 import { type BackupOptions, type PreparedRestore, prepareRestore } from './preparation.js';
-import { forgetRestored, hasNoData, type Restored, restoreBackup } from './restore.js';
+import { forgetRestored, type Restored, restoreBackup } from './restore.js';
 import { forgetSettings } from './restored-registry.js';
 
 /** The steps fill this in. Before that, it has what is expected. */
@@ -31,6 +34,8 @@ export interface RestoredNode {
   conninfo: string;
   notes: readonly string[];
   off: readonly TurnedOff[];
+  foreignServers: readonly ShownServer[];
+  warnings: readonly string[];
 }
 
 export async function runInitFromBackup(options: BackupOptions): Promise<ExitCode> {
@@ -60,7 +65,10 @@ export async function runInitFromBackup(options: BackupOptions): Promise<ExitCod
       targetTime: targetTime?.text ?? null,
       lastCommit: node.restored?.lastCommit ?? null,
       timeline: node.restored?.timeline ?? null,
+      endLsn: node.restored?.endLsn ?? null,
       turnedOff: node.off,
+      foreignServers: node.foreignServers,
+      warnings: node.warnings,
     });
   if (options.dryRun === true) say(dryRunEnd);
   else {
@@ -85,6 +93,8 @@ export function planRestore(
     conninfo: expected,
     notes: [],
     off: [],
+    foreignServers: [],
+    warnings: [],
   };
   const asWorker = (work: (session: Session) => Promise<void>): Promise<void> =>
     withSession(withKeywords(node.conninfo, { password }), async (session) => {
@@ -94,10 +104,7 @@ export function planRestore(
   // The units depend on the backup: on its version, and on its tablespaces.
   const withFinalUnits = (stepsOf: (server: LocalServer) => readonly Step[]): readonly Step[] =>
     stepsOf(ready.server).map(({ text }, i) => ({ text, run: () => stepsOf(node.server)[i]?.run() }));
-  const aside = besideOf(
-    dataDirectory,
-    `before-restore-${new Date().toISOString().replace(/[-:]|\..*/g, '')}`,
-  );
+  const aside = newAsideOf(dataDirectory);
   const moves = ready.replaces === null ? '' : `move the ${ready.replaces} server to ${aside}, `;
   const restoreStep = {
     text: `${moves}restore the backup, recover it to ${targetTime?.text ?? 'the end of the archive'}, remove the old nodes, and turn off what reaches outside`,
@@ -145,18 +152,12 @@ async function restore({ request }: PreparedRestore): Promise<Restored> {
   for (const signal of signals) process.once(signal, onSignal);
   try {
     return await restoreBackup(request, { signal: breakOff.signal, onProgress: say });
-  } catch (error) {
-    const failure = error instanceof CommandFailure ? error : null;
-    throw new CommandFailure(failure?.exitCode ?? exitCodes.failed, messageOf(error), [
-      ...(failure?.hints ?? []),
-      'Nothing of the backup was kept.',
-    ]);
   } finally {
     for (const signal of signals) process.off(signal, onSignal);
   }
 }
 
-/** After a failure the old server is back in its place. */
+/** After a failure the old server is back in its place, if that is empty. Nothing is removed for it. */
 async function replace(ready: PreparedRestore, aside: string): Promise<Restored> {
   const { server, replaces } = ready;
   const { dataDirectory } = server;
@@ -168,11 +169,13 @@ async function replace(ready: PreparedRestore, aside: string): Promise<Restored>
     say(`the old data is in ${aside}; remove it when you do not need it any more`);
     return restored;
   } catch (error) {
-    if (hasNoData(dataDirectory)) {
-      removeEntry(dataDirectory);
+    if (!existsSync(dataDirectory) || readdirSync(dataDirectory).length === 0) {
       moveEntry(aside, dataDirectory);
-      if (replaces === 'unused') await startServer(old, unit).catch(() => undefined);
-    }
+      if (replaces === 'unused')
+        await startServer(old, unit).catch((cause: unknown) =>
+          say(`warning: the old server does not start: ${messageOf(cause)}`),
+        );
+    } else say(`the old data is in ${aside}`);
     throw error;
   }
 }
@@ -194,18 +197,38 @@ async function configure(ready: PreparedRestore, options: BackupOptions, node: R
     Object.entries(restored.former).filter(([name]) => !(name in ready.chosen)),
   );
   const socketFolder = targetOf(localConninfo(directoryAt(dataDirectory))).host;
-  node.off = turnedOff(former, restored.subscriptions, {
-    conninfo: node.conninfo,
-    socketFolder,
-    port: ready.port,
-  }).map((one) => ({ ...one, command: one.command === null ? null : maskConninfo(one.command) }));
+  const addresses = { conninfo: node.conninfo, socketFolder, port: ready.port };
+  node.off = turnedOff(former, restored.subscriptions, addresses).map((one) => ({
+    ...one,
+    command: one.command === null ? null : maskConninfo(one.command),
+  }));
+  node.foreignServers = shownServers(restored.foreignServers ?? [], addresses);
+  const hosts = [ready.place.host, ...ready.place.addresses];
+  const replaced = (restored.oldReplicas ?? []).filter(
+    ({ host, port }) => hosts.includes(host) && port === String(ready.port),
+  );
+  node.warnings = [
+    ...(restored.warnings ?? []),
+    ...(restored.doubts ?? []),
+    ...replaced.map(
+      ({ name }) =>
+        `this node has the address of the old replica ${name}. A worker of release 0.4.0 that can log in here may take it for a take-over, and fence its master. If the old cluster runs, run there: pgkeeper del-replica ${shellWord(name)}`,
+    ),
+  ];
 }
 
-export function reportRestore({ restored, notes, off }: Readonly<RestoredNode>): void {
+export function reportRestore({
+  restored,
+  notes,
+  off,
+  warnings,
+  foreignServers,
+}: Readonly<RestoredNode>): void {
   const last = restored?.lastCommit ?? null;
   const commit =
     last === null ? 'No commit was replayed after the backup' : `The last replayed commit is of ${last}`;
   say(`\nThe backup is recovered, on timeline ${restored?.timeline}. ${commit}.`);
+  for (const warning of warnings) say(`warning: ${warning}`);
   for (const note of notes) say(`note: ${note}`);
   if (off.length > 0)
     say(
@@ -215,4 +238,5 @@ export function reportRestore({ restored, notes, off }: Readonly<RestoredNode>):
     say(`- ${what}${advice === null ? '' : `. ${advice}`}`);
     if (command !== null) say(`    ${command}`);
   }
+  for (const line of foreignServerLines(foreignServers)) say(line);
 }

@@ -71,7 +71,7 @@ export interface TurnedOff {
 
 const advice: Readonly<Record<string, string>> = {
   archiving:
-    'Put the command for an archive of its own into NEW_ARCHIVE. The old one will do only if the old cluster is gone for good. Then take a new backup.',
+    'Put the command for an archive of its own into NEW_ARCHIVE. The old one will do only if the old cluster is gone for good. Do this before nodes join and clients write, while pg_wal has all WAL of the new timeline. Then take a new backup.',
   'the jobs of pg_cron': 'First check nodename and nodeport in cron.job.',
   clone_command: 'It must restore a backup that was taken from this cluster.',
   'the HTTP listener': 'Its port must be free on this host.',
@@ -86,11 +86,17 @@ export interface Addresses {
   readonly port: number;
 }
 
+export function psqlCommand(database: string, sql: string, { socketFolder, port }: Addresses): string {
+  const words = [database, 'psql', '-h', socketFolder, '-p', String(port), '-c', sql];
+  return `PGDATABASE=${words.map(shellWord).join(' ')}`;
+}
+
 export function turnedOff(
   former: SettingValues,
   subscriptions: readonly Subscription[],
-  { conninfo, socketFolder, port }: Addresses,
+  addresses: Addresses,
 ): readonly TurnedOff[] {
+  const { conninfo } = addresses;
   const line = (...words: readonly string[]): string => words.map(shellWord).join(' ');
   const ofSettings = Object.entries(groups).flatMap(([what, names]): TurnedOff[] => {
     const settings = names.filter((name) => name in former);
@@ -125,7 +131,7 @@ export function turnedOff(
     return {
       what: `the subscription ${name} in the database ${database}`,
       settings: [],
-      command: `PGDATABASE=${line(database, 'psql', '-h', socketFolder, '-p', String(port), '-c', sql)}`,
+      command: psqlCommand(database, sql, addresses),
       advice:
         'The old cluster uses the same slot. The publisher does not send again what that cluster has confirmed.',
     };

@@ -29,20 +29,15 @@ import { generatePassword, givenPassword, newPassfile, storedPassword, workerRol
 import { refuseBadSettings } from '../server-settings.js';
 import { planServices } from '../services.js';
 import { isUnused } from '../unused-server.js';
-import {
-  debianMajor,
-  hasNoData,
-  keyOf,
-  type Restored,
-  type RestoreRequest,
-  readRestored,
-} from './restore.js';
+import { earlierAsidesOf, hasNoData } from './leftovers.js';
+import { debianMajor, keyOf, type Restored, type RestoreRequest, readRestored } from './restore.js';
 import { parseTargetTime } from './target-time.js';
 
 export interface BackupOptions extends InitOptions {
   readonly fromBackup?: string;
   readonly targetTime?: string;
   readonly force?: boolean;
+  readonly acceptDataLoss?: boolean;
 }
 
 export interface PreparedRestore {
@@ -63,8 +58,10 @@ export interface PreparedRestore {
 
 export async function prepareRestore(options: BackupOptions): Promise<PreparedRestore> {
   const { fromBackup: command, name: nodeName, dbname } = options;
+  const acceptsLoss = options.acceptDataLoss === true;
+  const other = acceptsLoss ? '--accept-data-loss' : '--target-time';
   if (command === undefined)
-    throw wrongUsage(`${options.force === true ? '--force' : '--target-time'} needs --from-backup`);
+    throw wrongUsage(`${options.force === true ? '--force' : other} needs --from-backup`);
   if (command.trim() === '')
     throw wrongUsage('--from-backup: give a shell command that restores a backup into %d');
   const targetTime =
@@ -114,10 +111,25 @@ export async function prepareRestore(options: BackupOptions): Promise<PreparedRe
     : null;
   const login = { owner, username: options.username, dbname };
   return {
-    request: { command, targetTime, nodeName, target, login, binDirectory: asked, given, ...secret },
+    request: {
+      command,
+      targetTime,
+      acceptsLoss,
+      nodeName,
+      target,
+      login,
+      binDirectory: asked,
+      given,
+      ...secret,
+    },
     server: { dataDirectory, binDirectory, services, timeoutMs },
     ...{ configFile, place, port, chosen, earlier, replaces },
-    notes: riskWarnings(lasting),
+    notes: [
+      ...riskWarnings(lasting),
+      ...earlierAsidesOf(dataDirectory).map(
+        (place) => `an earlier restore has moved a server to ${place}; it stays there`,
+      ),
+    ],
   };
 }
 

@@ -12,6 +12,8 @@ import { bytesOfText } from '../../../../process/raw-text.js';
 import { type CommandResult, describeFailure, runProgram } from '../../../../process/run-command.js';
 import { textOf } from '../../../../process/text-of.js';
 import type { SettingValues } from '../options.js';
+import { isFetchMark } from './fetch-log.js';
+import type { Warnings } from './warnings.js';
 
 export interface PrivatePlace {
   /** Holds the data. Its postgresql.auto.conf must be empty. */
@@ -21,6 +23,7 @@ export interface PrivatePlace {
   readonly binDirectory: string;
   readonly environment: Readonly<Record<string, string>>;
   readonly signal: AbortSignal;
+  readonly warnings: Warnings;
 }
 
 const port = '5432';
@@ -76,9 +79,12 @@ export class PrivateServer {
     const onOutput = (text: string): void => {
       const lines = (rest + text).split('\n');
       rest = lines.pop() ?? '';
-      this.log = [...this.log, ...lines].slice(-keptLines);
+      this.log = [...this.log, ...lines.filter((line) => !isFetchMark(line))].slice(-keptLines);
       this.#isReady ||= lines.includes('LOG:  database system is ready to accept connections');
-      for (const line of lines) onLine(line);
+      for (const line of lines) {
+        place.warnings.ofServer(line);
+        onLine(line);
+      }
     };
     const { folder, binDirectory, environment } = place;
     const args = ['-D', folder, '-c', configure(place, settings)];

@@ -1,5 +1,6 @@
 /** Says from the server's log why the recovery of a backup has failed, and what to do. Pure. */
 import { CommandFailure, exitCodes } from '../../../terminal/exit-codes.js';
+import { describeFetch, type Fetch } from './fetch-log.js';
 import { complaintsIn } from './private-server.js';
 
 /** The commit time of the last transaction that recovery has replayed. */
@@ -20,25 +21,36 @@ export function targetBeforeBackup(target: string, begun: string): CommandFailur
   );
 }
 
+export function incompleteRecovery(faults: readonly string[], lastCommit: string | null): CommandFailure {
+  const reached =
+    lastCommit === null
+      ? 'No commit was replayed after the backup.'
+      : `The last replayed commit is of ${lastCommit}.`;
+  return new CommandFailure(exitCodes.failed, `the recovery is incomplete: ${faults.join('; ')}`, [
+    `${reached} Repair the archive or restore_command, or restore a later backup.`,
+    'To keep what can be recovered, add --accept-data-loss, or give a --target-time before that commit.',
+  ]);
+}
+
 export interface FailedRecovery {
   /** Such as "the target time 2026-03-01 12:00:00+00". */
   readonly target: string;
   readonly begun: string;
   readonly hasArchive: boolean;
+  /** The last segment that restore_command has not delivered. */
+  readonly failed?: Fetch | undefined;
 }
 
 export function recoveryFailure(
   log: readonly string[],
-  { target, begun, hasArchive }: FailedRecovery,
+  { target, begun, hasArchive, failed: segment }: FailedRecovery,
 ): CommandFailure {
   const has = (pattern: RegExp): boolean => log.some((line) => pattern.test(line));
   const failed = (message: string, ...hints: readonly string[]) =>
     new CommandFailure(exitCodes.failed, message, hints);
-  // Lines without a severity come from restore_command.
-  const output = log.findLast((line) => line.trim() !== '' && !/^[A-Z]+: {2}|^\s|\bINFO: /.test(line));
   const archive = hasArchive
     ? [
-        `Check restore_command, and that the archive has no gap.${output === undefined ? '' : ` Its last output: ${output}`}`,
+        `Check restore_command, and that the archive has no gap${segment === undefined ? '.' : `: ${describeFetch(segment)}`}`,
       ]
     : [
         "The backup has no restore_command, so no archive was read. Give one with --set restore_command='...'.",
@@ -62,7 +74,9 @@ export function recoveryFailure(
       `the WAL creates a tablespace in ${taken}, which holds the files of another server`,
       'Restore on another host, or restore a backup that has this tablespace, and let the command relocate it.',
     );
-  const lacksWal = has(/^(FATAL|PANIC): .*(checkpoint record|WAL ends before|could not restore file)/);
+  const lacksWal = has(
+    /^(FATAL|PANIC): .*(checkpoint record|WAL ends before|could not restore file|has wrong size)/,
+  );
   return failed(
     `the backup cannot be recovered: ${complaintsIn(log)}`,
     ...(lacksWal ? archive : ['If a setting of the backup does not suit this host, override it with --set.']),

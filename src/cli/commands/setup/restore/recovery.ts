@@ -1,19 +1,30 @@
 /** Replays the archive on a restored backup, up to the target, and leaves a cleanly stopped master on a new timeline. */
-import { existsSync } from 'node:fs';
+import { existsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
+import { formatLsn, type Lsn } from '../../../../core/formats/lsn.js';
+import { runArchiveCommand } from '../../../../process/archive/archive-command.js';
 import { bytesAt } from '../../../../process/bytes-at.js';
+import { readControlFile } from '../../../../process/control-file.js';
+import { ownHistory } from '../../../../process/copy/timelines.js';
+import { writtenSegments } from '../../../../process/copy/wal-files.js';
 import { removeEntry, replaceFile } from '../../../../process/files/durable.js';
 import { preloadSetting, withoutGate } from '../../../../process/gate-library.js';
 import { limitsInControlFile } from '../../../../process/standby-limits.js';
 import { ageText } from '../../../../text/duration.js';
 import { shellWord } from '../../../terminal/command-advice.js';
 import type { SettingValues } from '../options.js';
+import { type Fetch, FetchLog, fetchFunction, isSegment } from './fetch-log.js';
 import { type PrivatePlace, PrivateServer } from './private-server.js';
-import { lastCommitIn, recoveryFailure, targetBeforeBackup } from './recovery-failure.js';
+import { judgeRecoveryEnd } from './recovery-end.js';
+import { incompleteRecovery, lastCommitIn, recoveryFailure, targetBeforeBackup } from './recovery-failure.js';
 import { type TargetTime, timeText } from './target-time.js';
 
 export interface Recovered {
   readonly lastCommit: string | null;
+  /** Where the replayed WAL ends. A record of release 0.4.0 lacks this and `doubts`. */
+  readonly endLsn?: string;
+  /** What speaks against a complete recovery, and did not fail it. */
+  readonly doubts?: readonly string[];
   /** What the WAL shows of the old master's settings at the end of recovery. */
   readonly limits: ReturnType<typeof limitsInControlFile>;
   readonly walSettings: SettingValues;
@@ -64,9 +75,9 @@ function wrapped(command: string, { home, binDirectory }: PrivatePlace): string 
   const segment = `${word(home)}/%f`;
   return [
     `case %f in *.history) cp global/pg_control ${word(savedControlOf(home))};; esac`,
-    `fetch() { /bin/sh -c ${shellWord(command)}; }`,
-    // PostgreSQL takes any failure for the end of the archive, also a passing error of the network.
-    `fetch || { status=$?; case %f in *.*) exit $status;; esac; test $status -lt 126 || exit $status; sleep ${retrySeconds}; fetch; } || exit`,
+    fetchFunction(shellWord(command)),
+    // The failure may be a passing error of the network. Most history files do not exist, so those get no pause.
+    `fetch || { status=$?; test $status -lt 126 || exit $status; case %f in *.*) ;; *) sleep ${retrySeconds};; esac; fetch; } || exit`,
     'case %f in *.*) exit 0;; esac',
     `ln -sf "$PWD/%p" ${segment}`,
     `${word(join(binDirectory, 'pg_waldump'))} -r Tablespace ${segment} 2>/dev/null |`,
@@ -86,7 +97,10 @@ const savedControlOf = (home: string): string => join(home, 'last_control');
 export async function recover(
   place: PrivatePlace,
   values: ReadonlyMap<string, string>,
-  time: TargetTime | null,
+  {
+    targetTime: time,
+    acceptsLoss,
+  }: { readonly targetTime: TargetTime | null; readonly acceptsLoss: boolean },
   onProgress: (text: string) => void,
 ): Promise<Recovered> {
   const { folder, home } = place;
@@ -103,6 +117,8 @@ export async function recover(
   const end = ofTool === undefined ? 'the end of the WAL' : target;
   onProgress(`the backup of ${context.begun} is restored; replaying WAL up to ${end}`);
   const progress = new Progress(onProgress);
+  const before = readControlFile(folder);
+  const fetchLog = new FetchLog((line) => place.warnings.ofTool('restore_command', line));
   for (;;) {
     const settings: SettingValues = {
       ...replaySettings(folder, values),
@@ -110,23 +126,73 @@ export async function recover(
       recovery_target_action: 'promote',
       restore_command: wrapped(command || 'exit 1', place),
     };
-    const server = new PrivateServer(place, settings, (line) => progress.read(line));
+    const server = new PrivateServer(place, settings, (line) => {
+      progress.read(line);
+      fetchLog.read(line);
+    });
     if (await server.isUp(() => progress.show())) {
       await server.shutDown();
       const lastCommit = lastCommitIn(server.log);
       // pg_control has whole seconds. Only a replayed commit proves that the backup has none after the target.
       if (time !== null && time.ms < begunMs + 1000 && lastCommit === null)
         throw targetBeforeBackup(target, context.begun);
-      const notes = context.hasArchive
-        ? []
-        : ['the backup has no restore_command, so only the WAL that it contains was replayed'];
-      return { lastCommit, notes, ...mastersSettings(home) };
+      const { timeline: newTimeline } = readControlFile(folder);
+      const { timeline, end } = ownHistory(folder, newTimeline).past.at(-1) ?? {
+        timeline: 1,
+        end: 0n as Lsn,
+      };
+      const found = { lastCommit, endLsn: formatLsn(end), ...mastersSettings(home) };
+      if (!context.hasArchive)
+        return {
+          ...found,
+          notes: ['the backup has no restore_command, so only the WAL that it contains was replayed'],
+        };
+      onProgress(
+        `recovery has ended at ${found.endLsn}; checking that the archive has nothing that it missed`,
+      );
+      const { faults, warnings } = await judgeRecoveryEnd({
+        fetches: fetchLog.fetches,
+        log: server.log,
+        hasTarget: ofTool !== undefined,
+        history: { timeline, past: ownHistory(folder, newTimeline).past.slice(0, -1) },
+        followsLatest: (targets['recovery_target_timeline'] ?? 'latest') === 'latest',
+        newTimeline,
+        start: before.checkpoint as Lsn,
+        end,
+        segmentBytes: writtenSegments(folder)[0]?.bytes ?? 0,
+        fetch: (name) => fetchOnce(place, command, name),
+      });
+      if (faults.length > 0 && !acceptsLoss) throw incompleteRecovery([...faults, ...warnings], lastCommit);
+      return { ...found, notes: [], doubts: [...faults, ...warnings] };
     }
     // Replay needs room for every prepared transaction, and has stored the master's new limit by now.
     const limit = 'max_prepared_transactions';
+    const failed = [...fetchLog.fetches.values()].findLast(
+      ({ name, status }) => status !== 0 && isSegment(name),
+    );
     if (Number(replaySettings(folder, values)[limit]) <= Number(settings[limit]))
-      throw recoveryFailure(server.log, context);
+      throw recoveryFailure(server.log, { ...context, failed });
   }
+}
+
+/** Runs restore_command as the server would, and discards the file. */
+async function fetchOnce(
+  { folder, environment, signal }: PrivatePlace,
+  command: string,
+  name: string,
+): Promise<Fetch> {
+  const path = 'pg_wal/RECOVERYXLOG';
+  const filled = command.replaceAll(/%[r%]/g, (found) => (found === '%r' ? '0'.repeat(24) : found));
+  const { ok, exit, output } = await runArchiveCommand(
+    folder,
+    filled,
+    { name, path },
+    { deadlineMs: null, environment, signal },
+  );
+  signal.throwIfAborted();
+  const hasWritten = (statSync(join(folder, path), { throwIfNoEntry: false })?.size ?? 0) > 0;
+  removeEntry(join(folder, path));
+  return { name, status: ok ? 0 : Number(/^exit code (\d+)/.exec(exit)?.[1] ?? 255), hasWritten, output };
 }
 
 function mastersSettings(home: string): Pick<Recovered, 'limits' | 'walSettings'> {

@@ -4,15 +4,18 @@
  * settings, which a boot could start.
  */
 import { createHash } from 'node:crypto';
-import { existsSync, readdirSync, statSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import {
+  historyName,
+  listUnarchived,
+  setArchiveStatus,
+} from '../../../../process/archive/unarchived-timelines.js';
 import { readControlFile } from '../../../../process/control-file.js';
-import { endCloneCommand } from '../../../../process/copy/clone-command.js';
 import { flushTree } from '../../../../process/copy/flush-tree.js';
 import { forgetAside } from '../../../../process/copy/kept-files.js';
 import { clearUnfinished } from '../../../../process/copy/unfinished-data.js';
 import { removeEntry, replaceFile } from '../../../../process/files/durable.js';
-import { withRightsOf } from '../../../../process/files/user-rights.js';
 import { fillPlaceholders } from '../../../../process/hook.js';
 import { serverProcesses } from '../../../../process/processes.js';
 import { describeFailure, runShell } from '../../../../process/run-command.js';
@@ -21,14 +24,24 @@ import { environmentBeside, writeFirstOptions } from '../../../../process/start-
 import { textOf } from '../../../../process/text-of.js';
 import { withScratch } from '../../../../settings/cluster/scratch-directory.js';
 import { ageText } from '../../../../text/duration.js';
+import { messageOf } from '../../../../text/error-text.js';
 import { type CloneTarget, programsFor } from '../../../standby/target.js';
-import { refused } from '../../../terminal/exit-codes.js';
+import { CommandFailure, exitCodes, refused } from '../../../terminal/exit-codes.js';
 import { makeDataDirectory, moveIntoPlace } from '../new-server.js';
 import type { SettingValues } from '../options.js';
 import { makePrivate } from '../owner.js';
 import { storePassword, workerRole } from '../password.js';
 import type { Login } from '../superuser.js';
-import { partsCreated, refuseForeignParts } from './outside-parts.js';
+import {
+  begunAt,
+  hasNoData,
+  originOfFiles,
+  removeAttempt,
+  removeMarks,
+  whileAlive,
+  workName,
+} from './leftovers.js';
+import { refuseForeignParts } from './outside-parts.js';
 import {
   complaintsIn,
   firstSuperuser,
@@ -40,10 +53,13 @@ import { type Recovered, recover, replaySettings } from './recovery.js';
 import { type IsolatedFiles, isolateFiles, prepareFiles } from './restored-files.js';
 import { type RestoredRegistry, resetRegistry } from './restored-registry.js';
 import type { TargetTime } from './target-time.js';
+import { Warnings } from './warnings.js';
 
 export interface RestoreRequest {
   readonly command: string;
   readonly targetTime: TargetTime | null;
+  /** A recovery that has missed WAL of the archive is kept. */
+  readonly acceptsLoss: boolean;
   readonly nodeName: string;
   /** `entries` are those of a configuration outside the data directory. */
   readonly target: CloneTarget;
@@ -68,13 +84,11 @@ export interface Restored extends Recovered, Omit<RestoredRegistry, 'stored'>, I
   readonly binDirectory: string;
   readonly passfile: string;
   readonly timeline: number;
+  /** What the programs have printed. A record of release 0.4.0 lacks it. */
+  readonly warnings?: readonly string[];
 }
 
-const workName = 'pgkeeper-restore';
-/** Written at the start of the restore, and again while it runs. Their times tell which outside files it has made. */
-const [beginName, aliveName] = ['pgkeeper-restore.begun', 'pgkeeper-restore.alive'];
 const recordName = 'pgkeeper.restored';
-const aliveMs = 1000;
 const progressMs = 10_000;
 
 export function keyOf({
@@ -87,22 +101,17 @@ export function keyOf({
     .digest('hex');
 }
 
-/** True if the directory has nothing but what an interrupted restore left. */
-export function hasNoData(dataDirectory: string): boolean {
-  const names = existsSync(dataDirectory) ? readdirSync(dataDirectory) : [];
-  return names.every((name) => name === 'lost+found' || name.startsWith(workName));
-}
-
 export function readRestored(dataDirectory: string): Restored | null {
   const text = textOf(join(dataDirectory, recordName));
   return text === '' ? null : (JSON.parse(text) as Restored);
 }
 
 export function forgetRestored(dataDirectory: string): void {
-  for (const name of [beginName, aliveName, recordName]) removeEntry(join(dataDirectory, name));
+  removeMarks(dataDirectory);
+  removeEntry(join(dataDirectory, recordName));
 }
 
-/** The directory must have no data. After a failure it is empty again. */
+/** The directory must have no data. After a failure it is empty again, unless the command has moved files into it. */
 export async function restoreBackup(request: RestoreRequest, control: RestoreControl): Promise<Restored> {
   const { dataDirectory } = request.target;
   const { owner } = request.login;
@@ -112,11 +121,17 @@ export async function restoreBackup(request: RestoreRequest, control: RestoreCon
     throw refused(`a worker or another pgkeeper command runs on ${dataDirectory}`, ['Stop it first.']);
   try {
     if (!hasNoData(dataDirectory)) throw refused(`${dataDirectory} is not empty`);
-    await removeAttempt(request);
+    const earlier = await removeAttempt(dataDirectory, owner);
+    if (earlier !== null) throw refused(`${dataDirectory} is not empty`, [keptText(earlier)]);
     const restored = await whileAlive(dataDirectory, () => fill(request, control, folder)).catch(
       async (error: unknown) => {
-        await removeAttempt(request);
-        throw control.signal.aborted ? new Error('the restore was interrupted') : error;
+        const kept = await removeAttempt(dataDirectory, owner);
+        const failure = error instanceof CommandFailure ? error : null;
+        throw new CommandFailure(
+          failure?.exitCode ?? exitCodes.failed,
+          control.signal.aborted ? 'the restore was interrupted' : messageOf(error),
+          [...(failure?.hints ?? []), kept === null ? 'Nothing of the backup was kept.' : keptText(kept)],
+        );
       },
     );
     // An earlier node in this place may have left these beside the directory.
@@ -129,47 +144,21 @@ export async function restoreBackup(request: RestoreRequest, control: RestoreCon
   }
 }
 
-async function whileAlive<T>(dataDirectory: string, work: () => Promise<T>): Promise<T> {
-  const mark = (): void => {
-    try {
-      replaceFile(join(dataDirectory, aliveName), '');
-    } catch {
-      // The restore itself reports a full disk.
-    }
-  };
-  replaceFile(join(dataDirectory, beginName), '');
-  const timer = setInterval(mark, aliveMs);
-  try {
-    return await work();
-  } finally {
-    clearInterval(timer);
-    mark();
-  }
-}
-
-const timeOf = (dataDirectory: string, name: string): number | undefined =>
-  statSync(join(dataDirectory, name), { throwIfNoEntry: false })?.mtimeMs;
-
-/** Ends the processes of a failed or killed restore, and removes its files. */
-async function removeAttempt({ target: { dataDirectory }, login }: RestoreRequest): Promise<void> {
-  const folder = join(dataDirectory, workName);
-  await endCloneCommand(folder);
-  const begun = timeOf(dataDirectory, beginName);
-  if (begun !== undefined && existsSync(folder))
-    withRightsOf(login.owner, () => {
-      const ended = (timeOf(dataDirectory, aliveName) ?? begun) + aliveMs;
-      for (const part of partsCreated(folder, begun, ended)) removeEntry(part);
-    });
-  for (const name of readdirSync(dataDirectory))
-    if (name.startsWith(workName)) removeEntry(join(dataDirectory, name));
-}
+const keptText = (place: string): string =>
+  `The command has moved files that may be the only copy. They are in ${place}, and recovery may have changed them. Move them away.`;
 
 async function fill(request: RestoreRequest, control: RestoreControl, folder: string): Promise<Restored> {
   const { target, login, given, password, passfile } = request;
   makeDataDirectory(login.owner, folder);
-  const environment = await runCommand(request, control, folder);
+  const warnings = new Warnings(control.onProgress);
+  const environment = await runCommand(request, control, folder, warnings);
+  if (originOfFiles(target.dataDirectory) === 'linked')
+    throw refused(
+      'the command of --from-backup has made hard links, so recovery would change the backup itself',
+      ['Let it copy the files.'],
+    );
   const binDirectory = programsOfBackup(request, folder);
-  refuseForeignParts(folder, timeOf(target.dataDirectory, beginName) ?? 0);
+  refuseForeignParts(folder, begunAt(target.dataDirectory) ?? 0);
   makePrivate(login.owner, folder);
   const configuration = prepareFiles(folder);
   const lines = [...target.entries, ...configuration.entries, ...configuration.auto];
@@ -178,9 +167,9 @@ async function fill(request: RestoreRequest, control: RestoreControl, folder: st
     ...Object.entries(given),
   ]);
   const [recovered, { stored, ...registry }] = await withScratch(folder, {}, async (home) => {
-    const place = { folder, home, binDirectory, environment, signal: control.signal };
-    const end = await recover(place, values, request.targetTime, control.onProgress);
-    control.onProgress('recovery has ended; removing the old nodes');
+    const place = { folder, home, binDirectory, environment, signal: control.signal, warnings };
+    const end = await recover(place, values, request, control.onProgress);
+    control.onProgress('removing the old nodes');
     return [end, await detach(place, replaySettings(folder, values), request)] as const;
   });
   const files = isolateFiles(folder, configuration, stored, target.entries);
@@ -189,11 +178,14 @@ async function fill(request: RestoreRequest, control: RestoreControl, folder: st
     ...registry,
     ...files,
     notes: [...recovered.notes, ...registry.notes, ...files.notes],
+    warnings: warnings.all,
     key: keyOf(request),
     binDirectory,
     passfile,
     timeline: readControlFile(folder).timeline,
   };
+  await listUnarchived(folder, { node: request.nodeName, timelines: [restored.timeline] });
+  await setArchiveStatus(folder, historyName(restored.timeline), 'ready');
   writeFirstOptions(folder, binDirectory, target);
   replaceFile(join(folder, recordName), JSON.stringify(restored));
   await flushTree(folder);
@@ -207,6 +199,7 @@ async function runCommand(
   { command, nodeName, targetTime, target }: RestoreRequest,
   { signal, onProgress }: RestoreControl,
   folder: string,
+  warnings: Warnings,
 ): Promise<Readonly<Record<string, string>>> {
   const values = {
     EVENT: { letter: 'v', value: 'clone' },
@@ -222,18 +215,26 @@ async function runCommand(
     ...Object.fromEntries(Object.entries(values).map(([name, { value }]) => [`PGKEEPER_${name}`, value])),
     PGKEEPER_SOURCE: '',
   };
-  const begunAt = performance.now();
+  const startedAt = performance.now();
   const timer = setInterval(
-    () => onProgress(`the command has run for ${ageText(performance.now() - begunAt)}`),
+    () => onProgress(`the command has run for ${ageText(performance.now() - startedAt)}`),
     progressMs,
   );
+  let rest = '';
+  const onOutput = (text: string): void => {
+    const lines = (rest + text).split(/[\r\n]/);
+    rest = lines.pop() ?? '';
+    for (const line of lines) warnings.ofTool('the command of --from-backup', line);
+  };
   const result = await runShell(fillPlaceholders(command, values), {
     deadlineMs: null,
     asOwnerOf: folder,
     environment,
     signal,
+    onOutput,
   });
   clearInterval(timer);
+  onOutput('\n');
   if (!result.ok) throw new Error(describeFailure('the command of --from-backup', result, null));
   if (serverProcesses(folder).length > 0)
     throw new Error('the command of --from-backup has started a server; it must only restore the files');

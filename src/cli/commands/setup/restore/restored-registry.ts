@@ -1,5 +1,6 @@
 /** Takes the old cluster out of the databases of a recovered backup, and makes the registry ready for a first node. */
 import type pg from 'pg';
+import { parseConninfo } from '../../../../core/formats/conninfo.js';
 import { canReadSettings, readStoredSettings } from '../../../../postgres/registry/cluster-settings.js';
 import { canReadHba, readStoredRules } from '../../../../postgres/registry/hba.js';
 import { installedSchema } from '../../../../postgres/registry/schema-version.js';
@@ -12,6 +13,7 @@ import { refused } from '../../../terminal/exit-codes.js';
 import { createRegistry } from '../init.js';
 import { readMasterFacts } from '../init-facts.js';
 import type { Login } from '../superuser.js';
+import { type ForeignServer, readForeignServers } from './foreign-servers.js';
 import { isOfOldNode, reachesOutside, type Subscription } from './isolation.js';
 
 export interface RestoredRegistry {
@@ -21,8 +23,17 @@ export interface RestoredRegistry {
   readonly stored: readonly SetLine[];
   readonly rules: SharedRules | null;
   readonly subscriptions: readonly Subscription[];
+  /** A record of release 0.4.0 lacks this and `oldReplicas`. */
+  readonly foreignServers?: readonly ForeignServer[];
+  readonly oldReplicas?: readonly OldReplica[];
   readonly hasChecksums: boolean;
   readonly notes: readonly string[];
+}
+
+export interface OldReplica {
+  readonly name: string;
+  readonly host: string;
+  readonly port: string;
 }
 
 type ConninfoOf = (dbname: string) => string;
@@ -37,8 +48,15 @@ export async function resetRegistry(
     readAndDetach,
   ).catch(() => withSession(conninfoOf(login.dbname), readAndDetach));
   const found: string[] = [];
+  const foreignServers: ForeignServer[] = [];
+  const oldReplicas: OldReplica[] = [];
   for (const name of databases)
-    if (await withSession(conninfoOf(name), ({ client }) => removeMembers(client))) found.push(name);
+    await withSession(conninfoOf(name), async ({ client }) => {
+      foreignServers.push(...(await readForeignServers(client)));
+      const replicas = await removeMembers(client);
+      if (replicas !== null) found.push(name);
+      oldReplicas.push(...(replicas ?? []));
+    });
   const dbname = found.includes(login.dbname) ? login.dbname : (found[0] ?? login.dbname);
   if (!databases.includes(dbname))
     throw refused(`the backup has no database ${dbname} for the registry`, [
@@ -73,6 +91,8 @@ export async function resetRegistry(
       stored,
       rules,
       subscriptions,
+      foreignServers,
+      oldReplicas,
       notes,
       hasChecksums: settings['data_checksums']?.setting === 'on',
     };
@@ -122,22 +142,38 @@ const resets: Readonly<Record<string, string>> = {
     promotions = '[]', voters = '[]', nodes = '[]', sync_wish = '', sync_members = '{}', sync_needed = 0, sync_wished = 0`,
 };
 
-/** Works on the tables of every release. False if this database has no registry. */
-async function removeMembers(client: pg.Client): Promise<boolean> {
+/** Works on the tables of every release. Returns the removed replicas, or null if this database has no registry. */
+async function removeMembers(client: pg.Client): Promise<readonly OldReplica[] | null> {
   // The owner of a database can create that schema. This superuser's session must not run its functions.
   const { rows } = await client.query<{ name: string }>(
     `select c.relname as name from pg_class c join pg_namespace n on n.oid = c.relnamespace
      join pg_roles r on r.oid = n.nspowner where n.nspname = 'pgkeeper' and c.relkind = 'r' and r.rolsuper`,
   );
-  if (rows.length === 0) return false;
+  if (rows.length === 0) return null;
   const { kind } = await installedSchema(
     async (sql) => (await client.query<Record<string, unknown>>(sql)).rows,
   );
-  if (kind !== 'extension' && kind !== 'migration') return false;
+  if (kind !== 'extension' && kind !== 'migration') return null;
+  const replicas = rows.some(({ name }) => name === 'replica_info')
+    ? (
+        await client.query<{ name: string; conninfo: string }>(
+          'select name, conninfo from pgkeeper.replica_info',
+        )
+      ).rows
+    : [];
   const statements = rows.flatMap(({ name }) => (Object.hasOwn(resets, name) ? [resets[name]] : []));
   // The triggers would refuse these changes, which only a running cluster must be protected from.
   await client.query(['set session_replication_role = replica', ...statements].join('; '));
-  return true;
+  return replicas.flatMap(({ name, conninfo }) => {
+    const parsed = parseConninfo(conninfo);
+    if (parsed.kind === 'problem') return [];
+    const { keywords } = parsed;
+    return {
+      name,
+      host: keywords.get('hostaddr') ?? keywords.get('host') ?? '',
+      port: keywords.get('port') ?? '5432',
+    };
+  });
 }
 
 /** Workers run with the objects of an older release too, so a failure is only a note. */

@@ -1,0 +1,35 @@
+/** Keeps the warnings and errors that the programs of a restore print although they succeed. Pure. */
+
+const complaint = /\b(warn|warning|error|fatal|failed|cannot|denied|corrupt\w*)\b/i;
+const mostKept = 20;
+
+export class Warnings {
+  readonly #found = new Set<string>();
+  #more = 0;
+  readonly #show: (text: string) => void;
+
+  /** `show` gets every warning at once, so that a later failure loses none. */
+  constructor(show: (text: string) => void) {
+    this.#show = show;
+  }
+
+  get all(): readonly string[] {
+    return [...this.#found, ...(this.#more === 0 ? [] : [`${this.#more} more warnings were printed above`])];
+  }
+
+  /** A line of the backup tool. Its INFO lines repeat its options, which may have any word. */
+  ofTool(tool: string, line: string): void {
+    if (complaint.test(line) && !/\bINFO: /.test(line)) this.#add(`${tool}: ${line.trim()}`);
+  }
+
+  ofServer(line: string): void {
+    if (/^WARNING: {2}/.test(line)) this.#add(`PostgreSQL: ${line}`);
+  }
+
+  #add(text: string): void {
+    if (this.#found.has(text)) return;
+    this.#show(`warning: ${text}`);
+    if (this.#found.size < mostKept) this.#found.add(text);
+    else this.#more += 1;
+  }
+}
