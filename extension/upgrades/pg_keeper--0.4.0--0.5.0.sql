@@ -11,6 +11,129 @@ language sql immutable parallel safe
 set search_path = pg_catalog, pg_temp
 as $$ select '0.5.0'::text $$;
 
+create or replace function pgkeeper.refuse_edit_by_hand(kind text, operation text, before jsonb, after jsonb) returns void
+language plpgsql stable
+set search_path = pg_catalog, pg_temp
+set standard_conforming_strings = on
+as $$
+declare
+  named  text := coalesce(before, after) ->> 'name';
+  master text;
+  edited text;
+begin
+  if current_setting('pg_keeper.edit_node_info', true) = 'on' or current_setting('application_name') like 'pgk %' then
+    return;
+  end if;
+  if operation = 'UPDATE' then
+    select string_agg(key, ', ') into edited
+      from jsonb_each(before) b join jsonb_each(after) a using (key)
+      where key not in ('conninfo', 'upstream') and a.value <> b.value;
+    if edited is null then
+      return;
+    end if;
+  end if;
+  select c.master into master from pgkeeper.cluster_state c
+    where coalesce(c.system_identifier, c.promotions -> -1 ->> 'drill') = (select s.system_identifier::text from pg_control_system() s);
+  if master is null then
+    return;
+  end if;
+  raise exception '%', case operation
+      when 'INSERT' then format('%s "%s" cannot be registered by INSERT', kind, named)
+      when 'UPDATE' then format('%s of %s "%s" cannot be changed by UPDATE', edited, kind, named)
+      when 'DELETE' then format('%s "%s" cannot be removed by DELETE', kind, named)
+      else format('the %s cannot be removed by TRUNCATE', case kind when 'witness' then 'witnesses' else kind || 's' end) end
+    using errcode = 'object_not_in_prerequisite_state',
+          detail = format('The workers rely on pgkeeper.%s_info, so only conninfo may be changed directly. To repair the table '
+                          'anyway, run in this session: SET pg_keeper.edit_node_info = on.', kind),
+          hint = case
+            when operation = 'INSERT' and kind = 'node' then format('SELECT pgkeeper.add_node(%L, ''...''); it checks the server first.', named)
+            when operation = 'INSERT' and kind = 'replica' then format('SELECT pgkeeper.add_replica(%L, ''...''); it checks the server first.', named)
+            when operation = 'INSERT' then format('SELECT pgkeeper.add_witness(%L, ''...''); it checks the server first.', named)
+            when kind = 'replica' and operation = 'TRUNCATE' then 'SELECT pgkeeper.del_replica(...);'
+            when kind = 'replica' and operation = 'DELETE' then format('SELECT pgkeeper.del_replica(%L);', named)
+            when kind = 'replica' then
+              format('Remove it and register it again: SELECT pgkeeper.del_replica(%L); SELECT pgkeeper.add_replica(...).', named)
+            when kind = 'witness' and operation = 'TRUNCATE' then 'SELECT pgkeeper.del_witness(...);'
+            when kind = 'witness' and operation = 'DELETE' then format('SELECT pgkeeper.del_witness(%L);', named)
+            when kind = 'witness' then
+              format('Add the server under another name with SELECT pgkeeper.add_witness(...), then remove this entry: SELECT pgkeeper.del_witness(%L).', named)
+            when operation = 'TRUNCATE' or operation = 'DELETE' and named = master then
+              'To remove the registry: DROP EXTENSION pg_keeper, or pgkeeper migrate --down. To remove a standby: SELECT pgkeeper.del_node(...). '
+              'To remove the master, switch over first: SELECT pgkeeper.switchover().'
+            when operation = 'DELETE' then format('SELECT pgkeeper.del_node(%L);', named)
+            when edited ~ '\m(name|seqno)\M' then
+              format('Remove it and register it again: SELECT pgkeeper.del_node(%L); SELECT pgkeeper.add_node(...).', named)
+            when edited ~ '\mis_master\M' then 'To change the master: SELECT pgkeeper.switchover(...).'
+            else format('The workers derive it from synchronous_standby_names and from the priorities: SELECT pgkeeper.set_priority(%L, ...).', named) end;
+end
+$$;
+
+create or replace function pgkeeper.check_joining(node_name text, conninfo text) returns void
+language plpgsql stable
+set search_path = pg_catalog, pg_temp
+as $$
+begin
+  -- A drill has its identifier in the last promotion.
+  if (select coalesce(c.system_identifier, c.promotions -> -1 ->> 'drill') from pgkeeper.cluster_state c)
+     is distinct from (select c.system_identifier::text from pg_control_system() c) then
+    raise exception 'the registry in this database belongs to another cluster; it came from a restored dump or a copy'
+      using errcode = 'object_not_in_prerequisite_state',
+            hint = 'Empty it with DELETE FROM pgkeeper.node_info; then register the nodes of this cluster, the master first.';
+  end if;
+  -- Refuse a second server under a voter's name. Its commits and its vote would count as that voter's.
+  if exists (select from pgkeeper.cluster_state c, jsonb_array_elements(c.voters) v
+             where v ->> 'name' = node_name and v ->> 'conninfo' <> check_joining.conninfo) then
+    raise exception 'node "%" was removed, and its old server is still a voter', node_name
+      using errcode = 'object_in_use',
+            hint = 'Try again in a moment. If the error persists, the running nodes are not a majority: start another node, or register this one under another name.';
+  end if;
+end
+$$;
+
+create or replace function pgkeeper.cluster_state_forward() returns trigger
+language plpgsql
+set search_path = pg_catalog, pg_temp
+as $$
+begin
+  if not exists (
+    select from pg_class c
+    where c.oid = tg_relid and (pg_has_role(c.relowner, 'usage') or exists (
+      select from (select c.relacl union all select t.attacl from pg_attribute t where t.attrelid = c.oid) l (acl), aclexplode(l.acl) a
+      where a.privilege_type = tg_op and case when a.grantee <> 0 then pg_has_role(a.grantee, 'usage') end))
+  ) then
+    raise exception 'role "%" may not change the registry of pgkeeper', current_user
+      using errcode = 'insufficient_privilege',
+            detail = 'That needs a grant of UPDATE on pgkeeper.cluster_state. Neither pg_write_all_data nor a grant to PUBLIC applies.',
+            hint = 'Connect as a superuser, as the owner of the table, or as the role of the workers.';
+  end if;
+  if new.epoch < old.epoch or new.version < old.version then
+    raise exception 'cluster_state moves forward only: epoch % version % cannot follow epoch % version %',
+        new.epoch, new.version, old.epoch, old.version
+      using errcode = 'object_not_in_prerequisite_state';
+  end if;
+  if ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::integer > (old.promotions -> -1 ->> 'timeline')::integer
+     and current_setting('application_name') not like 'pgk %'
+     and current_setting('pg_keeper.edit_promoted', true) is distinct from 'on'
+     and old.master is not null
+     and coalesce(old.system_identifier, old.promotions -> -1 ->> 'drill') = (select s.system_identifier::text from pg_control_system() s) then
+    raise exception 'this server was promoted, and is not the master yet'
+      using errcode = 'object_not_in_prerequisite_state',
+            detail = 'The registry can be changed when a worker has written the new epoch here.',
+            hint = 'Try again in a moment. If the error persists, find the master with pgkeeper status. If this server has left its cluster permanently, '
+                   'run in this session: SET pg_keeper.edit_promoted = on.';
+  end if;
+  if new.version = old.version and new is distinct from old then
+    new.version := pgkeeper.next_version(old.version);
+  elsif new.version > old.version then
+    -- The writer has raised the version. Record that, so that this transaction does not raise it again.
+    perform pgkeeper.next_version(old.version);
+  end if;
+  new.changed_at := clock_timestamp();
+  perform pgkeeper.give_way();
+  return new;
+end
+$$;
+
 create or replace view pgkeeper.history as
   select ready.at,
          ready.epoch,
@@ -135,6 +258,8 @@ create or replace view pgkeeper.history as
     offset 0) stop on true
   where u.code = 'upgraded'
   order by epoch, last_event;
+
+comment on column pgkeeper.cluster_state.system_identifier is 'System identifier of the cluster, set by the first add_node. NULL in a drill.';
 
 comment on index pgkeeper.events_upgrades is 'Serves the view pgkeeper.history.';
 

@@ -85,6 +85,7 @@ export function addTakeOver(program: Command, finish: Finish): void {
     );
   addConnectionOptions(command)
     .option('--accept-data-loss', 'take over even if another replica has more WAL')
+    .option('--drill', 'make a separate cluster for practice; the first site may run, and is never fenced')
     .option('--dry-run', 'run the checks, show what could be lost and change nothing')
     .option('--yes', 'do not ask for confirmation')
     .option('--timeout <duration>', 'how long to wait for the promotion and the worker', '60s')

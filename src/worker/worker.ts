@@ -12,7 +12,13 @@ import { newKeeper } from '../core/model/new-keeper.js';
 import { comesBackFenced, isMasterLeaving } from '../core/model/plan.js';
 import type { Note } from '../core/model/reasons.js';
 import type { Keeper } from '../core/model/state.js';
-import { type CoreSettings, failoverTimeMs, type Registry, type Voter } from '../core/model/types.js';
+import {
+  type CoreSettings,
+  failoverTimeMs,
+  isDrill,
+  type Registry,
+  type Voter,
+} from '../core/model/types.js';
 import { type NodeView, nodeView } from '../core/node-view.js';
 import { stateName, step } from '../core/step.js';
 import { stopKeeper } from '../core/stop.js';
@@ -231,6 +237,10 @@ export class Worker {
       return;
     this.#remembered = { nodes, isKept };
     this.#ports.server.remember?.(nodes?.filter(({ kind }) => kind === 'node') ?? [], isKept);
+  }
+
+  isDrill(): boolean {
+    return isDrill(this.#keeper.registry);
   }
 
   #show(state: string): void {

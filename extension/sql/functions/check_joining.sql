@@ -5,7 +5,9 @@ language plpgsql stable
 set search_path = pg_catalog, pg_temp
 as $$
 begin
-  if (select c.system_identifier from pgkeeper.cluster_state c) is distinct from (select c.system_identifier::text from pg_control_system() c) then
+  -- A drill has its identifier in the last promotion.
+  if (select coalesce(c.system_identifier, c.promotions -> -1 ->> 'drill') from pgkeeper.cluster_state c)
+     is distinct from (select c.system_identifier::text from pg_control_system() c) then
     raise exception 'the registry in this database belongs to another cluster; it came from a restored dump or a copy'
       using errcode = 'object_not_in_prerequisite_state',
             hint = 'Empty it with DELETE FROM pgkeeper.node_info; then register the nodes of this cluster, the master first.';

@@ -31,7 +31,7 @@ begin
     end if;
   end if;
   select c.master into master from pgkeeper.cluster_state c
-    where c.system_identifier = (select s.system_identifier::text from pg_control_system() s);
+    where coalesce(c.system_identifier, c.promotions -> -1 ->> 'drill') = (select s.system_identifier::text from pg_control_system() s);
   if master is null then
     return;
   end if;

@@ -33,7 +33,7 @@ comment on column pgkeeper.cluster_state.promotion_id is
   'New with every promotion. Distinguishes two promotions from the same WAL position.';
 comment on column pgkeeper.cluster_state.promotions is
   'The promotion that started each timeline, oldest first: [{"timeline","id"}].';
-comment on column pgkeeper.cluster_state.system_identifier is 'System identifier of the cluster, set by the first add_node.';
+comment on column pgkeeper.cluster_state.system_identifier is 'System identifier of the cluster, set by the first add_node. NULL in a drill.';
 comment on column pgkeeper.cluster_state.master is 'Name of the master of this epoch.';
 comment on column pgkeeper.cluster_state.sync_wish is
   'The configured synchronous_standby_names, as read by the master''s worker.';

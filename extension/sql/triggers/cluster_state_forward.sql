@@ -33,7 +33,7 @@ begin
      and current_setting('application_name') not like 'pgk %'
      and current_setting('pg_keeper.edit_promoted', true) is distinct from 'on'
      and old.master is not null
-     and old.system_identifier = (select s.system_identifier::text from pg_control_system() s) then
+     and coalesce(old.system_identifier, old.promotions -> -1 ->> 'drill') = (select s.system_identifier::text from pg_control_system() s) then
     raise exception 'this server was promoted, and is not the master yet'
       using errcode = 'object_not_in_prerequisite_state',
             detail = 'The registry can be changed when a worker has written the new epoch here.',

@@ -5,7 +5,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { everybody } from '../../core/links/links.js';
 import { replicasOf } from '../../core/model/replicas.js';
-import type { Registry } from '../../core/model/types.js';
+import { isDrill, type Registry } from '../../core/model/types.js';
 import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
 import { pollServer } from '../cluster/server-poll.js';
 
@@ -63,9 +63,16 @@ async function askReplica(
   const theirs = await registryAt(conninfo);
   if (theirs?.systemIdentifier !== ours.systemIdentifier) return false;
   if (theirs.epoch <= ours.epoch || everybody(theirs).has(nodeName)) return true;
+  if (isDrill(theirs) !== isDrill(ours) || isRestoredCopy(theirs, ours)) return true;
   const ageMs = await numberAt(conninfo, takeOverAgeSql, [ours.epoch]);
   if (ageMs !== null && !(await hasRunThroughout(ours, ageMs))) onTakeOver(theirs);
   return ageMs !== null;
+}
+
+/** A take-over keeps the list of promotions. `init --from-backup` begins a new one, which has no epoch. */
+function isRestoredCopy({ promotions }: Registry, ours: Registry): boolean {
+  const isShared = promotions.some(({ id }) => ours.promotions.some((one) => one.id === id));
+  return !isShared && promotions[0]?.epoch === undefined;
 }
 
 /** Events are deleted after a while. The take-over is then at least as old as the oldest one that is left. */
@@ -75,8 +82,8 @@ const serverAgeSql =
   'select extract(epoch from clock_timestamp() - pg_postmaster_start_time())::float8 * 1000 as value';
 
 /**
- * True if a node's server is older than the take-over. This site was not lost then. The take-over may be a drill,
- * which must not stop the cluster. Only durations are compared, each from one clock.
+ * True if a node's server is older than the take-over. This site was not lost then. The take-over may be an undeclared
+ * drill, which must not stop the cluster. Only durations are compared, each from one clock.
  */
 async function hasRunThroughout(ours: Registry, takeOverAgeMs: number): Promise<boolean> {
   const nodes = ours.nodes.filter(({ kind }) => kind === 'node');

@@ -236,14 +236,14 @@ class Daemon {
       logger: this.#logger,
     });
     this.#roleHook = new RoleHook({
-      command: () => this.#settings.roleCommand,
+      command: () => this.#outward().roleCommand,
       view: () => this.#worker.view(),
       leaseTtlMs: () => this.#settings.leaseTtlMs,
       run: (command, run) => runHook(command, run, this.#hookContext()),
       note: (note) => this.#worker.note(note),
     });
     this.#eventHook = new EventHook({
-      command: () => this.#settings.eventCommand,
+      command: () => this.#outward().eventCommand,
       view: () => this.#worker.view(),
       run: (command, run) => runHook(command, run, this.#hookContext()),
       warn: (message) => this.#logger.warn(message),
@@ -325,9 +325,9 @@ class Daemon {
     const hooks = {
       ...this.#hookContext(),
       commands: () => ({
-        fencing: this.#settings.fencingCommand,
-        after: this.#settings.afterCommand,
-        async: this.#settings.asyncCommand,
+        fencing: this.#outward().fencingCommand,
+        after: this.#outward().afterCommand,
+        async: this.#outward().asyncCommand,
       }),
     };
     return {
@@ -367,12 +367,25 @@ class Daemon {
       notifications: new PostgresNotifications(ownConninfo, deadlineMs, emit),
       server,
       hooks: new CommandHooks(hooks, emit),
-      pools: new PgBouncerPools({ nodeName, consoles: () => this.#settings.pgbouncer }, emit),
+      pools: new PgBouncerPools({ nodeName, consoles: () => this.#outward().pgbouncer }, emit),
       log: decisionLog(this.#logger, (record) => {
         this.#tally.add(record);
         this.#eventHook.take(record);
       }),
     };
+  }
+
+  /** A drill has the settings of production, whose hooks would move its addresses and pools. */
+  #outward(): Settings {
+    if (!this.#worker.isDrill()) return this.#settings;
+    const hooks = {
+      roleCommand: '',
+      eventCommand: '',
+      fencingCommand: '',
+      afterCommand: '',
+      asyncCommand: '',
+    };
+    return { ...this.#settings, ...hooks, pgbouncer: [] };
   }
 
   #hookContext(): HookContext {

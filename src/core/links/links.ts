@@ -12,6 +12,7 @@ import { newLink } from '../model/new-keeper.js';
 import { isReplica, replicaAsServer, replicaNamed } from '../model/replicas.js';
 import type { Arrived, Keeper, Link } from '../model/state.js';
 import {
+  isDrill,
   isSignOfLife,
   isStopping,
   type LinkFailure,
@@ -333,7 +334,9 @@ export function ingestLink(k: Keeper, turn: Turn, event: KeeperEvent): Arrived |
     if (observation.ballot !== link.foughtFor || isAfterGap) link.foughtFor = 0;
     link.obsAt = sentAt;
     link.obsDoneAt = k.now;
-    if (observation.registry !== null) adopt(k, observation.registry);
+    // A replica joins a drill only by replaying it.
+    const isApart = isDrill(observation.registry) && !isDrill(k.registry) && link !== k.own;
+    if (observation.registry !== null && !isApart) adopt(k, observation.registry);
     followTrace(k, link, observation);
     noteMaster(k, link, observation);
   }

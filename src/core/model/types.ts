@@ -68,6 +68,8 @@ export interface Promotion {
    * The epoch of its election. Unknown for a timeline that a master kept, and for those of older releases.
    */
   readonly epoch?: number;
+  /** Set from `take-over --drill` on: the system identifier, which such a cluster state stores only here. */
+  readonly drill?: string;
 }
 
 /** The cluster state: the one row of `pgkeeper.cluster_state`. */
@@ -92,6 +94,11 @@ export interface Registry {
   readonly voters: readonly Voter[];
   /** The registered nodes and witnesses. add_node and del_node change this list, and `voters` follows. */
   readonly nodes: readonly Voter[];
+}
+
+/** True for the separate cluster of `take-over --drill`. Its epoch is higher, but it replaces nobody. */
+export function isDrill(registry: Registry | null): boolean {
+  return registry?.promotions.at(-1)?.drill !== undefined;
 }
 
 /** (epoch, version) order: greater is newer. */

@@ -211,12 +211,13 @@ export function registryOf(json: RegistryJson | null): Registry | null {
 
 /** The same without the new addresses that no master has recorded yet. */
 export function storedRegistryOf(json: RegistryJson | null): Registry | null {
-  if (json === null || json.systemIdentifier === null || json.nodes.length === 0) return null;
+  const systemIdentifier = json?.systemIdentifier ?? json?.promotions.at(-1)?.drill;
+  if (json === null || systemIdentifier === undefined || json.nodes.length === 0) return null;
   return {
     ...json,
     epoch: Number(json.epoch),
     version: Number(json.version),
-    systemIdentifier: json.systemIdentifier,
+    systemIdentifier,
     voters: json.voters.map((voter) => withWholeConninfo(withReplicationHosts(voter, json.nodes))),
     nodes: json.nodes.map(withWholeConninfo),
   };

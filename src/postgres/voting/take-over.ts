@@ -18,13 +18,21 @@ export async function requestPromotion(client: pg.Client): Promise<void> {
   );
 }
 
-/** The cluster state in which that replica is the only node. Replicas of a lost node stream from the master. */
-export function takenOver(registry: Registry, name: string, epoch: number): Registry {
+/**
+ * The cluster state in which that replica is the only node. Replicas of a lost node stream from the master.
+ * `kept` names the replicas that stay; by default all do.
+ */
+export function takenOver(
+  registry: Registry,
+  name: string,
+  epoch: number,
+  kept?: readonly string[],
+): Registry {
   const self = replicaAsServer(registry, name);
   if (self === undefined) throw new Error(`${name} is not a replica in its own cluster state`);
   const servers = replicasOf(registry);
   const replicas = servers
-    .filter((replica) => replica.name !== name)
+    .filter((replica) => replica.name !== name && (kept?.includes(replica.name) ?? true))
     .map((replica) =>
       servers.some((one) => one.name === replica.upstream) ? replica : { ...replica, upstream: null },
     );
@@ -32,15 +40,30 @@ export function takenOver(registry: Registry, name: string, epoch: number): Regi
   return { ...registry, epoch, master: name, voters: [self], nodes: [node] };
 }
 
-/** One transaction on the promoted server. Its events are those that pgkeeper.history reads. */
-export async function writeTakeOver(client: pg.Client, name: string, epoch: number): Promise<void> {
+/**
+ * Moves the system identifier into the last promotion. Workers of 0.4.0 and older know no drill, but take a cluster
+ * state without an identifier for none. So they neither fence their server for it nor follow it.
+ */
+const declareDrillSql = sql`update pgkeeper.cluster_state set system_identifier = null,
+  promotions = jsonb_set(promotions, '{-1,drill}', to_jsonb(system_identifier)) where system_identifier is not null`;
+
+/**
+ * One transaction on the promoted server. Its events are those that pgkeeper.history reads. `drill` has the replicas
+ * that join a drill.
+ */
+export async function writeTakeOver(
+  client: pg.Client,
+  name: string,
+  epoch: number,
+  drill?: readonly string[],
+): Promise<void> {
   await written({ client }, async (trx, row) => {
     const before = registryOf(row);
     if (before === null) throw new Error('no node is registered');
     await sql`select set_config('pg_keeper.edit_promoted', 'on', true)`.execute(trx);
     const lost = before.nodes.map((node) => node.name);
     const sync = { wish: '', members: [], needed: 0, wished: 0 };
-    const basis = takenOver(before, name, epoch);
+    const basis = takenOver(before, name, epoch, drill);
     const after = await beginEpoch(trx, row, name, {
       kind: 'write-epoch',
       epoch,
@@ -48,6 +71,7 @@ export async function writeTakeOver(client: pg.Client, name: string, epoch: numb
       promoted: true,
       basis,
     });
+    if (drill !== undefined) await declareDrillSql.execute(trx);
     await trx.deleteFrom('node_state').where('name', 'in', lost).execute();
     await trx
       .insertInto('events')
@@ -56,7 +80,7 @@ export async function writeTakeOver(client: pg.Client, name: string, epoch: numb
           epoch: before.epoch,
           node: name,
           code: 'operator-failover',
-          sentence: `an operator made this replica take over; going on without ${lost.join(', ')}`,
+          sentence: `an operator made this replica take over${drill === undefined ? '' : ' as a drill'}; going on without ${lost.join(', ')}`,
           details: JSON.stringify({ acceptLoss: true, here: name, without: lost.join(', '), warning: true }),
         },
         {

@@ -93,7 +93,10 @@ async function promotionColumns(
   if (fresh === undefined) throw new CommandError('speaks', 'the timeline is not known');
   if (promotedIn === null && promotions.at(-1)?.timeline === fresh.timeline) return {};
   const promotion = promotedIn === null ? fresh : { ...fresh, epoch: promotedIn };
-  const list = [...promotions, promotion].slice(-keptPromotions);
+  const drill = promotions.at(-1)?.drill;
+  const list = [...promotions, drill === undefined ? promotion : { ...promotion, drill }].slice(
+    -keptPromotions,
+  );
   return { promotion_id: fresh.id, promotions: sql<string>`${JSON.stringify(list)}::jsonb` };
 }
 

@@ -2,7 +2,8 @@
 import { streamsFrom } from '../../../core/detection/suspicion.js';
 import { formatLsn } from '../../../core/formats/lsn.js';
 import { compareWal, logEndOf } from '../../../core/history/ranking.js';
-import { isSignOfLife, type Observation } from '../../../core/model/types.js';
+import { replicaNamed } from '../../../core/model/replicas.js';
+import { isDrill, isSignOfLife, type Observation } from '../../../core/model/types.js';
 import { linkFailureOf } from '../../../postgres/voting/link-failure.js';
 import { answered, type NodePoll } from '../../cluster/cluster-poll.js';
 import { failureText } from '../../connection/failure-text.js';
@@ -25,6 +26,9 @@ export interface Outlook {
   readonly ahead: readonly string[];
   /** The replicas that do not answer. */
   readonly unreachable: readonly string[];
+  readonly drill: boolean;
+  /** In a drill: the replicas that join it, because they stream from this one. */
+  readonly followers?: readonly string[];
 }
 
 /** The default of wal_receiver_timeout. A WAL receiver asks a silent source for a reply after half of it. */
@@ -49,14 +53,16 @@ export function masterAlready(survey: Survey): string | null {
 }
 
 /** Throws if the connected server must not take over. */
-export function outlookOf(survey: Survey): Outlook {
+export function outlookOf(survey: Survey, drill = false): Outlook {
   const { own, registry, voters, replicas } = survey;
   const ours = own.observation;
   const replica = ownName(survey);
   const others = replicas.filter((server) => !isConnected(survey, server));
-  for (const server of [...voters, ...others]) refuseWritable(server, ours);
-  for (const server of voters) refuseLiving(server, ours);
-  for (const server of replicas) refuseStreaming(server, survey);
+  if (!drill) {
+    for (const server of [...voters, ...others]) refuseWritable(server, ours);
+    for (const server of voters) refuseLiving(server, ours);
+    for (const server of replicas) refuseStreaming(server, survey);
+  }
   refuseUnfit(replica, ours);
   const lastCommitMs = own.replayedAgeMs === null ? null : Date.now() + own.clockOffsetMs - own.replayedAgeMs;
   return {
@@ -66,9 +72,21 @@ export function outlookOf(survey: Survey): Outlook {
     last_commit: lastCommitMs === null ? null : new Date(lastCommitMs).toISOString(),
     promoted: !ours.inRecovery,
     removed: namesOf(voters),
-    ahead: ours.inRecovery ? aheadOf(ours, others) : [],
+    ahead: ours.inRecovery && !drill ? aheadOf(ours, others) : [],
     unreachable: namesOf(others.filter((server) => memberAt(server, ours) === null)),
+    drill,
+    ...(drill ? { followers: followersOf(survey, replica) } : {}),
   };
+}
+
+/** A replica that is silent now is left out: its worker returns to the first site. */
+function followersOf(survey: Survey, upstream: string): readonly string[] {
+  const direct = survey.replicas.filter(
+    (server) =>
+      replicaNamed(survey.registry, server.voter.name)?.upstream === upstream &&
+      memberAt(server, survey.own.observation)?.inRecovery === true,
+  );
+  return namesOf(direct).flatMap((name) => [name, ...followersOf(survey, name)]);
 }
 
 function ownName(survey: Survey): string {
@@ -87,10 +105,11 @@ function ownName(survey: Survey): string {
   );
 }
 
-/** The observation of that server, unless it is silent or belongs to another cluster. */
+/** The observation of that server, unless it is silent or belongs to another cluster or to a drill. */
 function memberAt(server: NodePoll, ours: Observation): Observation | null {
   const theirs = answered(server)?.observation;
-  return theirs?.systemIdentifier === ours.systemIdentifier ? theirs : null;
+  if (theirs?.systemIdentifier !== ours.systemIdentifier) return null;
+  return isDrill(theirs.registry) && !isDrill(ours.registry) ? null : theirs;
 }
 
 function refuseWritable(server: NodePoll, ours: Observation): void {

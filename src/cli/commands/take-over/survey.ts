@@ -1,7 +1,7 @@
 /** Polls every server that the connected one knows of, directly or through another replica. Changes nothing. */
 import { witnessKeyOf } from '../../../core/history/foreign-server.js';
 import { replicasOf } from '../../../core/model/replicas.js';
-import { compareRegistry, type Registry, type Voter } from '../../../core/model/types.js';
+import { compareRegistry, isDrill, type Registry, type Voter } from '../../../core/model/types.js';
 import { answered, type NodePoll, pollAsked, pollDirectly } from '../../cluster/cluster-poll.js';
 import type { Answered } from '../../cluster/server-poll.js';
 import type { Session } from '../../connection/session.js';
@@ -43,7 +43,7 @@ export async function surveyOf(session: Session): Promise<Survey> {
   // A replica that lags does not know the nodes that were added since.
   const newest = [...first.voters, ...first.replicas]
     .flatMap((server) => answered(server)?.observation.registry ?? [])
-    .filter(({ systemIdentifier }) => systemIdentifier === registry.systemIdentifier)
+    .filter((one) => one.systemIdentifier === registry.systemIdentifier && isDrill(one) === isDrill(registry))
     .reduce((a, b) => (compareRegistry(b, a) > 0 ? b : a), registry);
   const second = await pollAll(newest);
   return {

@@ -5,7 +5,7 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { epochsOfTheLost } from '../../../core/election/freeze.js';
-import { holdNames } from '../../../core/model/types.js';
+import { holdNames, isDrill } from '../../../core/model/types.js';
 import { requestPromotion, writeTakeOver } from '../../../postgres/voting/take-over.js';
 import { answered, isSameNode, pollAsked } from '../../cluster/cluster-poll.js';
 import type { Answered } from '../../cluster/server-poll.js';
@@ -13,14 +13,16 @@ import { type ConnectionOptions, conninfoOf } from '../../connection/connection-
 import { type Session, withSession } from '../../connection/session.js';
 import { sqlFailure } from '../../connection/sql-failure.js';
 import { confirm } from '../../terminal/confirmation.js';
-import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
+import { CommandFailure, type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
 import { printJson, say } from '../../terminal/output.js';
 import { timeoutOf } from '../../terminal/timeout-option.js';
+import { drillEndLines, drillLinesOf, refuseOutwardSettings } from './drill.js';
 import { linesOf, masterAlready, type Outlook, outlookOf } from './outlook.js';
 import { type Survey, surveyOf } from './survey.js';
 
 export interface TakeOverOptions extends ConnectionOptions {
   readonly acceptDataLoss?: boolean;
+  readonly drill?: boolean;
   readonly dryRun?: boolean;
   readonly yes?: boolean;
   readonly json?: boolean;
@@ -33,21 +35,26 @@ export async function runTakeOver(options: TakeOverOptions): Promise<ExitCode> {
   const timeoutMs = timeoutOf(options);
   const conninfo = conninfoOf(options);
   const survey = await withSession(conninfo, surveyOf);
+  // Within a drill, a take-over follows the usual rules.
+  const drill = options.drill === true && !isDrill(survey.registry);
   const master = masterAlready(survey);
+  refuseOtherKind(survey, master, options.drill === true);
   if (master !== null) {
     if (options.json === true) printJson({ master, epoch: survey.registry.epoch, changed: false });
     say(`${master} is the master already; nothing was done`);
     return exitCodes.done;
   }
-  const outlook = outlookOf(survey);
-  for (const line of linesOf(outlook)) say(line);
+  const outlook = outlookOf(survey, drill);
+  for (const line of (drill ? drillLinesOf : linesOf)(outlook)) say(line);
   if (options.dryRun === true && options.json === true) printJson(outlook);
   refuseLoss(outlook, options);
+  if (drill) await refuseOutwardSettings(survey, outlook);
   if (options.dryRun === true) return exitCodes.done;
   if (options.yes !== true) await confirm(outlook.replica);
   return withSession(conninfo, async (session) => {
     // The answer may have taken long, and a list of hosts may lead to another server now.
-    const now = outlookOf(await surveyOf(session));
+    const latest = await surveyOf(session);
+    const now = outlookOf(latest, drill);
     if (now.replica !== outlook.replica)
       throw new CommandFailure(
         exitCodes.refused,
@@ -56,15 +63,27 @@ export async function runTakeOver(options: TakeOverOptions): Promise<ExitCode> {
     refuseLoss(now, options);
     const endsAt = performance.now() + timeoutMs;
     if (!now.promoted) await promote(session, endsAt, options);
-    const epoch = await rewriteRegistry(session);
+    const epoch = await rewriteRegistry(session, drill ? { survey: latest, outlook: now } : null);
     if (options.json === true) printJson({ ...now, master: now.replica, epoch, changed: true });
     say(`${now.replica} is the master and the only node, in epoch ${epoch}`);
     await awaitWorker(session, now.replica, endsAt);
     say(
       'The other replicas follow by themselves. To restore automatic failover, run for two of them: pgkeeper make-node NAME',
     );
+    if (drill) for (const line of await drillEndLines(session, now)) say(line);
     return exitCodes.done;
   });
+}
+
+function refuseOtherKind({ registry }: Survey, master: string | null, drill: boolean): void {
+  if (isDrill(registry) && !drill)
+    throw refused('this server belongs to a drill, which cannot replace the first site', [
+      'Take over on a replica that is not in the drill. To go on with the drill, add --drill.',
+    ]);
+  if (master !== null && drill && !isDrill(registry))
+    throw refused(`${master} is a master, and not that of a drill`, [
+      'If its take-over was meant as a drill, run at the first site: pgkeeper del-replica NAME, for each of its servers.',
+    ]);
 }
 
 function refuseLoss({ replica, ahead: [best] }: Outlook, options: TakeOverOptions): void {
@@ -102,14 +121,18 @@ async function promote(session: Session, endsAt: number, options: TakeOverOption
 
 /**
  * Surveys again, because the promotion has replayed the rest of the WAL, and because somebody may have
- * promoted another replica at the same time.
+ * promoted another replica at the same time. A drill does not wait for that: its followers return to the first site
+ * after a few seconds without the new cluster state.
  */
-async function rewriteRegistry(session: Session): Promise<number> {
+async function rewriteRegistry(
+  session: Session,
+  drill: { readonly survey: Survey; readonly outlook: Outlook } | null,
+): Promise<number> {
   try {
-    const survey = await surveyOf(session);
-    const { replica } = outlookOf(survey);
+    const survey = drill?.survey ?? (await surveyOf(session));
+    const { replica, followers } = drill?.outlook ?? outlookOf(survey);
     const epoch = highestEpochOf(survey) + epochsOfTheLost;
-    await writeTakeOver(session.client, replica, epoch);
+    await writeTakeOver(session.client, replica, epoch, followers);
     return epoch;
   } catch (error) {
     const { exitCode, message, hints } = sqlFailure(error);

@@ -1,0 +1,81 @@
+/** What a take-over that is declared as a drill checks and says. The first site may run meanwhile. */
+import { queryWithDeadline, withClient } from '../../../postgres/client/connect.js';
+import { installedSchema, judgeSchema } from '../../../postgres/registry/schema-version.js';
+import type { Session } from '../../connection/session.js';
+import { shellWord } from '../../terminal/command-advice.js';
+import { refused } from '../../terminal/exit-codes.js';
+import { programVersion } from '../../terminal/version.js';
+import type { Outlook } from './outlook.js';
+import type { Survey } from './survey.js';
+
+const deadlineMs = 10_000;
+
+/** The settings by which a promoted server would change production, each with its harmless value. */
+const outwardSql = `select setting, harm from (values
+  ('archive_mode = off', 'write its timeline into the WAL archive', current_setting('archive_mode') <> 'off'),
+  ('max_logical_replication_workers = 0', 'take changes from the slots of the subscriptions',
+    current_setting('max_logical_replication_workers') <> '0' and exists (select from pg_subscription where subenabled)),
+  ('cron.launch_active_jobs = off', 'run the jobs of pg_cron', current_setting('cron.launch_active_jobs', true) = 'on'
+    and current_setting('shared_preload_libraries') ~ '\\mpg_cron\\M')
+) s (setting, harm, applies) where applies`;
+
+interface Outward {
+  readonly setting: string;
+  readonly harm: string;
+}
+
+/** These settings need a restart, and must be right before the promotion. Any member may be promoted in the drill. */
+export async function refuseOutwardSettings(
+  { replicas }: Survey,
+  { replica, followers = [] }: Outlook,
+): Promise<void> {
+  const found: { readonly name: string; readonly rows: readonly Outward[] }[] = [];
+  for (const name of [replica, ...followers]) {
+    const conninfo = replicas.find(({ voter }) => voter.name === name)?.voter.conninfo ?? '';
+    const options = { applicationName: 'pgkeeper', connectTimeoutMs: deadlineMs };
+    const { rows } = await withClient(conninfo, options, (client) =>
+      queryWithDeadline(client, outwardSql, [], deadlineMs),
+    );
+    if (rows.length > 0) found.push({ name, rows: rows as Outward[] });
+  }
+  if (found.length === 0) return;
+  const harms = new Set(found.flatMap(({ rows }) => rows.map(({ harm }) => harm)));
+  throw refused(`the drill would ${[...harms].join(', and ')}; nothing was done`, [
+    ...found.map(
+      ({ name, rows }) =>
+        `On ${name}, run as a superuser, and then restart its server: ${rows.map(({ setting }) => `ALTER SYSTEM SET ${setting};`).join(' ')}`,
+    ),
+    'After the drill, undo that with ALTER SYSTEM RESET.',
+  ]);
+}
+
+export async function drillEndLines(
+  { client }: Session,
+  { replica, followers = [] }: Outlook,
+): Promise<readonly string[]> {
+  const schema = await installedSchema(
+    async (sql) => (await client.query<Record<string, unknown>>(sql)).rows,
+  );
+  const verdict = judgeSchema(schema, programVersion());
+  return [
+    ...(verdict.kind === 'differs'
+      ? [`warning: SQL objects older than 0.5.0 accept no new node in a drill; ${verdict.mend}`]
+      : []),
+    'After the drill, run at the first site:',
+    ...[...followers.toReversed(), replica].map((name) => `  pgkeeper del-replica ${shellWord(name)}`),
+  ];
+}
+
+export function drillLinesOf({ replica, promoted, received, followers = [] }: Outlook): readonly string[] {
+  return [
+    'This is a drill: the first site stays as it is, and never takes it for a take-over.',
+    promoted
+      ? `${replica} is promoted already, and will become the only node of a separate cluster.`
+      : `${replica} will be promoted, and become the only node of a separate cluster. Its WAL ends at ${received}.`,
+    ...(followers.length > 0
+      ? [`These replicas stream from it, and join the drill: ${followers.join(', ')}.`]
+      : []),
+    'The servers of the drill stop protecting the first site, and need a fresh copy afterwards.',
+    'Their workers run no hooks, and leave PgBouncer alone. Foreign tables still lead where they did.',
+  ];
+}
