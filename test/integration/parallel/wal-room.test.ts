@@ -43,9 +43,19 @@ describe('three nodes with 384 MB for WAL', { concurrency: false, skip: whyNoSma
     const { code, text } = await untilPrinted(n1, ['check'], warning);
     assert.equal(code, 0);
     const advice = /pgkeeper set (max_slot_wal_keep_size=\w+)/.exec(text)?.[1] ?? assert.fail(text);
-    await untilPrinted(n1, ['set', advice]);
+    const set = (...args: readonly string[]) =>
+      until(
+        'set succeeds',
+        async () => {
+          const { code, text } = await untilPrinted(n1, ['set', ...args]);
+          return code === 0 || assert.fail(text);
+        },
+        60_000,
+        500,
+      );
+    await set(advice);
     await untilPrinted(n1, ['check'], /^0 problems, 0 warnings/);
-    await untilPrinted(n1, ['set', '--reset', 'max_slot_wal_keep_size']);
+    await set('--reset', 'max_slot_wal_keep_size');
     await untilPrinted(n1, ['check'], warning);
   });
 
