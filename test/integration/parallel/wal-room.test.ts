@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process';
 import { rmSync, statfsSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe } from 'node:test';
-import type { TestNode } from '../../../src/testbed/cluster.js';
+import { keeperRole, type TestNode } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import { pgkeeper } from '../../support/command-line.js';
 import { stepsOn } from '../../support/failover-cluster.js';
@@ -75,6 +75,19 @@ describe('three nodes with 384 MB for WAL', { concurrency: false, skip: whyNoSma
     for (const node of [n1, n2]) await untilHolding(node, 'pgkeeper_node_n3');
     await untilPrinted(n1, ['status'], /^(?!.*given up)/);
     await disks.three.untilStreamingBySlot();
+  });
+
+  step('the slot of a copy that does not get on is given up', async () => {
+    const [n1, n2, n3] = nodes();
+    const since = Date.now();
+    const client = await n1.server.connect(keeperRole);
+    client.on('error', () => undefined);
+    const { rows } = await client.query(
+      `select slot_name from pg_create_physical_replication_slot('pgkeeper_copy_' || pg_backend_pid(), true, true)`,
+    );
+    await disks.writeDisks(1, n1, [n1, n2, n3]);
+    assert.deepEqual(givenUpBy(n1, since), [rows[0].slot_name]);
+    await assert.rejects(client.query('select'));
   });
 
   step('a disk that is full of something else costs no slot', async () => {
