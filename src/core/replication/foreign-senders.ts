@@ -158,7 +158,7 @@ export function decideSenders(k: Keeper, turn: Turn, m: Master): void {
     const link = linkOf(k, sender.node);
     if (link === undefined) continue;
     if (sender.isForeign && keepsNodeOut(k, sender, link)) endSender(k, turn, pid, sender, link);
-    else if (link.obsAt < sender.listedAt) observe(k, turn, link, 0);
+    else if (link.obsAt < sender.listedAt && link.obs?.walReceiver === null) observe(k, turn, link, 0);
     if (m.disputed.has(sender.node)) observe(k, turn, link, disputedPollMs);
   }
 }
