@@ -108,7 +108,8 @@ function hasOutsideParts(dataDirectory: string): boolean {
 async function refuseLockedFolders(dataDirectory: string): Promise<void> {
   if (process.getuid?.() === 0) return;
   for (const { path, kind, stats, isForeign } of await oddFiles(dataDirectory)) {
-    const isSpared = path === 'lost+found' || /^pg_tblspc\/\d+(\/(?!PG_)|$)/.test(path);
+    const isOfWalDisk = path === 'pg_wal/lost+found' && walPlaceOf(dataDirectory) !== null;
+    const isSpared = path === 'lost+found' || isOfWalDisk || /^pg_tblspc\/\d+(\/(?!PG_)|$)/.test(path);
     if (isSpared || !isForeign || !stats.isDirectory() || kind === 'link') continue;
     const folder = join(dataDirectory, path);
     const isEmpty = await readdir(folder).then(

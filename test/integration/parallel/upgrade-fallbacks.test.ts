@@ -140,7 +140,7 @@ describe('a major upgrade that falls back to copies', { concurrency: false, skip
       await until(`${host.name} has no old files`, () => !readdirSync(host.data).join().includes('upgrade'));
     assert.deepEqual(hosts.map(versionsIn), [[target.major], [target.major], [target.major]]);
     const log = n1.workerLog.slice(n1.workerLog.lastIndexOf('upgrade: starting PostgreSQL'));
-    assert.match(log, /\[lease-kept\].*removing the files of PostgreSQL/s);
+    assert.match(log, /\[(lease-kept|master-ready)\].*removing the files of PostgreSQL/s);
     const paths = readdirSync(join(n1.data, 'pg_wal'))
       .filter((name) => name !== 'lost+found')
       .map((name) => join('pg_wal', name));

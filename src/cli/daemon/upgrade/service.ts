@@ -316,12 +316,18 @@ export class UpgradeService {
     this.#hasStoredWarningsOf = id;
   }
 
-  /** The old files go only when the local server runs the new cluster, and has its registry. */
-  async #beginRemoval(client: pg.Client, { id, newIdentifier, fromMajor }: Upgrade): Promise<void> {
+  /** The old files go only when the local server runs the new cluster, and its master has got the lease. */
+  async #beginRemoval(
+    client: pg.Client,
+    { id, newIdentifier, fromMajor }: Upgrade,
+    isOver: boolean,
+  ): Promise<void> {
     if (this.#removal?.id === id) return;
     const sql = `select from pgkeeper.cluster_state c, pg_control_system() s
-      where c.system_identifier = $1 and s.system_identifier::text = $1`;
-    if ((await ask(client, sql, [newIdentifier])).length === 0) return;
+      where c.system_identifier = $1 and s.system_identifier::text = $1
+        and ($2 or exists (select from pgkeeper.events where code in ('master-ready', 'lease-kept')
+          and id > (select max(id) from pgkeeper.events where code = 'upgraded')))`;
+    if ((await ask(client, sql, [newIdentifier, isOver])).length === 0) return;
     const { settings, logger } = this.#options;
     const remove = async (): Promise<void> => {
       logger.info(`upgrade: removing the files of PostgreSQL ${fromMajor}`);
@@ -348,7 +354,7 @@ export class UpgradeService {
       const row = found?.id === upgrade.id ? found : null;
       const isServing = !this.#isMaster() || this.#options.holdsLease();
       if (isServing) await this.#storeWarnings(journal);
-      if (isServing || row === null) await this.#beginRemoval(client, upgrade);
+      await this.#beginRemoval(client, upgrade, row === null);
       if (row?.pending?.includes('prepare-archive') !== true && (await resumeArchiving(this.#data, journal)))
         await reloadServer(client);
       if (row === null) {
