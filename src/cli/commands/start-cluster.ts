@@ -79,7 +79,10 @@ async function untilStarted(
       throw new CommandFailure(
         exitCodes.timeout,
         `the cluster is not complete after ${timeout}: ${problem}`,
-        ['pgkeeper status shows each node. A server starts only while its worker runs.'],
+        [
+          'pgkeeper status shows each node. A server starts only while its worker runs.',
+          'If the hosts have new addresses, run pgkeeper set-address NAME=ADDRESS ... on each of them.',
+        ],
       );
     if (problem !== last.problem) last = { problem, since: now, isShown: false };
     if (!last.isShown && now - last.since > explainAfterMs) {

@@ -21,6 +21,7 @@ import {
   useChanges,
 } from '../../postgres/voting/new-addresses.js';
 import { type GivenChange, readGivenChanges, writeGivenChanges } from '../../process/address-file.js';
+import { runningPostmaster } from '../../process/log-file.js';
 import { untilTickMs } from '../../process/tick.js';
 import { maskedMessageOf } from '../../text/error-text.js';
 
@@ -33,9 +34,10 @@ export interface AddressWatchOptions {
   readonly nodeName: string;
   readonly ownConninfo: string;
   readonly dataDirectory: string;
-  readonly view: () => Pick<NodeView, 'state' | 'leaseLeftMs'>;
+  readonly view: () => Pick<NodeView, 'state' | 'leaseLeftMs' | 'isPaused' | 'server'>;
   /** Starts the worker's loop anew. The core reads a cluster state only once per version. */
   readonly startOver: () => void;
+  readonly startAsStandby: () => Promise<void>;
   readonly restartServer: () => Promise<void>;
   readonly note: (note: Note) => void;
   readonly logger: Pick<Logger, 'info' | 'warn'>;
@@ -76,6 +78,15 @@ export class AddressWatch {
     // A fault of the disk is reported elsewhere.
     const given = await readGivenChanges(dataDirectory).catch(() => null);
     if (given === null || given.length + changesInUse().length === 0) return this.#session.end();
+    // In a pause, the core does not start a master that was fenced for lack of a majority.
+    const { state, isPaused, server } = view();
+    if (
+      isPaused &&
+      state === 'fenced' &&
+      server === null &&
+      (await runningPostmaster(dataDirectory)) === null
+    )
+      await this.#options.startAsStandby();
     await this.#session.run(ownConninfo, deadlineMs, (client) => this.#work(client, given));
   }
 

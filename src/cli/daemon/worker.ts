@@ -201,6 +201,7 @@ class Daemon {
       dataDirectory: settings.dataDirectory ?? '',
       view: () => this.#worker.view(),
       startOver: () => this.#end('leaves-cluster'),
+      startAsStandby: () => host.control.start(readyBoundMs, 'standby'),
       restartServer: () => host.control.restart(restartBoundMs),
       note: (note) => this.#worker.note(note),
       logger: this.#logger,

@@ -1,6 +1,7 @@
 /** All hosts boot with new addresses, and the operator follows the advice of `status`. */
 import assert from 'node:assert/strict';
-import { existsSync, writeFileSync } from 'node:fs';
+import { execFileSync } from 'node:child_process';
+import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after } from 'node:test';
 import type { ClusterStatus } from '../../../src/cli/diagnosis/cluster-status.js';
@@ -12,10 +13,11 @@ import { Witness } from '../../support/witness.js';
 const cluster = new LoopbackCluster();
 const { n1, n2, n3 } = cluster;
 const r1 = new SetupHost(cluster.folder, 'r1');
+const copy = new SetupHost(cluster.folder, 'copy');
 const hosts = [n1, n2, n3, r1];
 const witness = await Witness.create();
 after(async () => {
-  await Promise.all([r1.remove(), witness.remove()]);
+  await Promise.all([r1.remove(), copy.remove(), witness.remove()]);
   await cluster.remove();
 });
 
@@ -107,6 +109,13 @@ cluster.step('after a stop, the cluster comes back at new addresses with the sam
   for (const host of hosts) {
     await host.switchOff();
   }
+  execFileSync('cp', ['-a', n3.data, copy.data]);
+  // On loopback, every connection comes from 127.0.0.1. The old rules must not cover it.
+  for (const host of hosts)
+    writeFileSync(
+      join(host.data, 'pg_hba.conf'),
+      host.text('pg_hba.conf').replaceAll('127.0.0.0/23', '127.0.1.0/24'),
+    );
   writeFileSync(join(n2.data, 'pg_hba.conf'), `host all app ${addressOf(1, n1)}/32 reject\n`, { flag: 'a' });
   await bootAll(2, (host) => (host === n3 ? '127.0.0.99' : addressOf(2, host)));
 
@@ -142,6 +151,17 @@ cluster.step('after a stop, the cluster comes back at new addresses with the sam
   );
   assert.deepEqual({ state, master, waiting }, { state: 'recorded', master: 'n1', waiting: [] });
   await untilWholeIn(2, 2);
+});
+
+cluster.step('a copy of a node that still runs is refused', async () => {
+  const own = "listen_addresses = '127.0.3.3'\nunix_socket_directories = ''\n";
+  writeFileSync(join(copy.data, 'postgresql.auto.conf'), own);
+  rmSync(join(copy.data, 'postmaster.opts'));
+  await copy.boot();
+  const { code, err } = await setAddress(n1, 'n3=127.0.3.3');
+  await copy.remove();
+  assert.equal(code, 4);
+  assert.match(err, /is a copy of n3, which still runs at 127.0.2.3/);
 });
 
 cluster.step(

@@ -2,10 +2,12 @@
  * `pgkeeper set-address`: gives this host the new addresses of the cluster's servers. It needs no master. The
  * worker does the rest (daemon/address-watch.ts).
  */
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { pauseOf } from '../../../../core/model/plan.js';
 import { replicaNamed } from '../../../../core/model/replicas.js';
-import type { Registry } from '../../../../core/model/types.js';
+import { holdNames, type Registry } from '../../../../core/model/types.js';
 import { proveAddress, readSight, type Sight } from '../../../../postgres/reports/address-proof.js';
 import { isMembershipSettled } from '../../../../postgres/upkeep/addresses.js';
 import {
@@ -17,6 +19,7 @@ import {
   serversOf,
 } from '../../../../postgres/voting/new-addresses.js';
 import { readGivenChanges, writeGivenChanges } from '../../../../process/address-file.js';
+import { bareControl } from '../../../../process/bare-control.js';
 import { lastValue } from '../../../../process/configuration-file.js';
 import {
   conninfoOfServer,
@@ -80,7 +83,7 @@ const settleMs = 3000;
 /** The master's worker ends the pause of `pgkeeper stop` as soon as it holds its votes. */
 const resumeBoundMs = 5000;
 const explainAfterMs = 5000;
-const startBoundMs = 30_000;
+const startBoundMs = 20_000;
 
 export async function runSetAddress(
   addresses: readonly string[],
@@ -172,6 +175,9 @@ async function startServer(
   );
   if (isMarkedStopped(directory.path)) {
     say(`starting the server in ${directory.path}`);
+    // A master that finds no majority is killed. As a standby it waits for one, as after a boot.
+    if (!existsSync(join(directory.path, 'standby.signal')))
+      bareControl(() => directory.path).markFenced(holdNames);
     markStarting(directory.path);
   }
   return corrected;
