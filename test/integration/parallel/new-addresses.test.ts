@@ -89,8 +89,8 @@ async function untilWholeIn(network: number, rows: number): Promise<void> {
 
 cluster.step('after a stop, the cluster comes back at new addresses with the same master', async () => {
   const place = (host: SetupHost) => ['--host', addressOf(1, host)];
-  const networks = ['--network', '127.0.0.0/23'];
-  await succeeds(cluster.init(...place(n1), ...networks, '--replication-host', replicationHostIn(1)));
+  const more = ['--network', '127.0.0.0/23', '--set', 'pg_keeper.startup_grace=10s'];
+  await succeeds(cluster.init(...place(n1), ...more, '--replication-host', replicationHostIn(1)));
   n1.startWorker();
   for (const host of [n2, n3, r1]) {
     const from = ['--from', `${addressOf(1, n1)}:${cluster.portOf(n1)}`];
