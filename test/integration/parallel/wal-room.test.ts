@@ -59,6 +59,19 @@ describe('three nodes with 384 MB for WAL', { concurrency: false, skip: whyNoSma
     await untilPrinted(n1, ['check'], warning);
   });
 
+  step('the slot of a copy that does not get on is given up', async () => {
+    const [n1, n2, n3] = nodes();
+    const since = Date.now();
+    const client = await n1.server.connect(keeperRole);
+    client.on('error', () => undefined);
+    const { rows } = await client.query(
+      `select slot_name from pg_create_physical_replication_slot('pgkeeper_copy_' || pg_backend_pid(), true, true)`,
+    );
+    await disks.writeDisks(1, n1, [n1, n2, n3]);
+    assert.deepEqual(givenUpBy(n1, since), [rows[0].slot_name]);
+    await assert.rejects(client.query('select'));
+  });
+
   step('the WAL for a silent node is given up once, and the node rejoins by itself', async () => {
     const [n1, n2, n3] = nodes();
     const since = Date.now();
@@ -77,19 +90,7 @@ describe('three nodes with 384 MB for WAL', { concurrency: false, skip: whyNoSma
     await disks.three.untilStreamingBySlot();
   });
 
-  step('the slot of a copy that does not get on is given up', async () => {
-    const [n1, n2, n3] = nodes();
-    const since = Date.now();
-    const client = await n1.server.connect(keeperRole);
-    client.on('error', () => undefined);
-    const { rows } = await client.query(
-      `select slot_name from pg_create_physical_replication_slot('pgkeeper_copy_' || pg_backend_pid(), true, true)`,
-    );
-    await disks.writeDisks(1, n1, [n1, n2, n3]);
-    assert.deepEqual(givenUpBy(n1, since), [rows[0].slot_name]);
-    await assert.rejects(client.query('select'));
-  });
-
+  // n3 is a fresh copy now, so it has no WAL that a checkpoint could turn into room.
   step('a disk that is full of something else costs no slot', async () => {
     const [n1, n2, n3] = nodes();
     await n1.server.query(`checkpoint; select pg_create_physical_replication_slot('barman', true)`);
