@@ -194,8 +194,9 @@ function leaves(k: Keeper, m: Master, voter: Voter): boolean {
   if (voter.kind !== 'node' || voter.name === k.settings.name) return false;
   const obs = linkOf(k, voter.name)?.obs;
   if (!obs?.inRecovery || isInMaintenance(k.registry, voter.name)) return false;
-  // A standby first replays the WAL that it has, however long that takes.
-  if (!obs.fenced && !isSettled(obs) && !mayNeverSettle(obs)) return false;
+  // A standby first replays the WAL that it has, however long that takes. If that WAL ends within a record,
+  // only its own worker sees it as settled, so a wait for more WAL counts too.
+  if (!obs.fenced && !isSettled(obs) && !obs.waitsForWal && !mayNeverSettle(obs)) return false;
   if (!obs.fenced && k.now - (m.streamingAt.get(voter.name) ?? m.since) < strayMs) return false;
   const ours = ownLink(k).obs;
   const self = voterNamed(k, k.settings.name);

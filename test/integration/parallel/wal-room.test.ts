@@ -148,7 +148,12 @@ describe('three nodes with 384 MB for WAL', { concurrency: false, skip: whyNoSma
     const [since, started] = [Date.now(), performance.now()];
     for (let i = 0; i < 15; i++) await disks.writeSegment(n1, [n2, n3]);
     for (const { worker } of [n2, n3]) await worker.untilDecision('slot-given-up', since, 60_000);
-    await assert.rejects(disks.writeDisks(1, n1, [n2, n3]), /No space left|terminated/);
+    // The WAL on the full disk then ends within a record.
+    const fill = async () => {
+      for (let i = 0; i < 200; i++)
+        await n1.server.query(`select pg_logical_emit_message(true, 'test', repeat('x', 2000000))`);
+    };
+    await assert.rejects(fill(), /No space left|terminated/);
     const next = await disks.three.untilTakenOver(n1, started);
     await disks.three.assertNothingLost(next);
     assert.equal((await next.worker.untilDecision('user-slot-lost', since)).fields['slot'], 'barman');
@@ -157,5 +162,17 @@ describe('three nodes with 384 MB for WAL', { concurrency: false, skip: whyNoSma
       const { out } = await pgkeeper(['events', '-d', next.server.conninfo()]);
       return /slot-given-up|gave up the slot barman/.test(out);
     });
+    await disks.writeDisks(1, next, [n2, n3]);
+    await until(
+      'the former master streams again',
+      async () => {
+        const rows = await next.server.query(
+          `select from pg_stat_replication where application_name = 'n1' and state = 'streaming'`,
+        );
+        return rows.length > 0;
+      },
+      180_000,
+      500,
+    );
   });
 });
