@@ -10,10 +10,12 @@ import { assertAmcheckPasses, target, whyNoUpgrade } from '../../support/upgrade
 import { Witness } from '../../support/witness.js';
 
 const { major } = installation;
+/** conda's build of 14 has no ICU. */
+const hasIcu = major >= 15;
 
 /** By name, the options of each database whose provider is not libc. */
 const providers: Readonly<Record<string, string>> = {
-  ...(major >= 15 ? { turkish: `locale_provider icu icu_locale 'tr-TR'` } : {}),
+  ...(hasIcu ? { turkish: `locale_provider icu icu_locale 'tr-TR'` } : {}),
   ...(major >= 17 ? { builtin: `locale_provider builtin builtin_locale 'C.UTF-8'` } : {}),
 };
 const databases = Object.keys(providers);
@@ -105,14 +107,16 @@ describe('the contents after a major upgrade', { concurrency: false, skip: whyNo
       );
       await psql(n1, name, towns);
     }
+    await psql(n1, 'shop', 'create extension pg_buffercache');
     // Both installations may have the same ICU, so this collation gets the version of an older one.
-    await psql(
-      n1,
-      'shop',
-      `create extension pg_buffercache; create collation german (provider = icu, locale = 'de');
+    if (hasIcu)
+      await psql(
+        n1,
+        'shop',
+        `create collation german (provider = icu, locale = 'de');
       update pg_collation set collversion = '153.14' where collname = 'german';
       create table names (name text collate german primary key, code text collate "C" unique); insert into names values ('ä', 'a')`,
-    );
+      );
     await forgetColumnVersions(n1, ['postgres', 'shop', ...databases]);
     await succeeds(cluster.join(n2));
     n2.startWorker();
@@ -130,10 +134,11 @@ describe('the contents after a major upgrade', { concurrency: false, skip: whyNo
       found.problems[0],
       /"paused" in the database shop is still copying public\.paused|"d" is not allowed for database:"shop"/,
     );
-    assert.match(
-      found.warnings.join('\n'),
-      /on n1, n2: .* public\.german from version 153\.14 to .* shop:\n {2}REINDEX INDEX public\.names_pkey;\n {2}ALTER COLLATION public\.german REFRESH VERSION;/,
-    );
+    if (hasIcu)
+      assert.match(
+        found.warnings.join('\n'),
+        /on n1, n2: .* public\.german from version 153\.14 to .* shop:\n {2}REINDEX INDEX public\.names_pkey;\n {2}ALTER COLLATION public\.german REFRESH VERSION;/,
+      );
   });
 
   cluster.step("the upgrade shows pg_upgrade's warnings, with the files that they name", async () => {
@@ -183,7 +188,7 @@ describe('the contents after a major upgrade', { concurrency: false, skip: whyNo
 
   cluster.step('check warns of the mismatch, and the printed commands repair every index', async () => {
     const ofShop = (await mismatches()).filter((advice) => advice.includes('database shop:'));
-    assert.deepEqual(await follow(n1, ofShop), ['shop']);
+    assert.deepEqual(await follow(n1, ofShop), hasIcu ? ['shop'] : []);
     const searchChanges = target.major >= 18;
     const followed = await follow(n1, warnings);
     for (const database of searchChanges ? databases : []) {
