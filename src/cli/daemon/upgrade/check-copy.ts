@@ -5,7 +5,7 @@ import { ask } from '../../../postgres/registry/cluster-settings.js';
 import { planReplacement } from '../../../process/copy/replacement.js';
 import type { CheckInput, Findings } from '../../../process/upgrade/host-report.js';
 import { maskedMessageOf } from '../../../text/error-text.js';
-import { obstaclesToCopy } from '../../commands/check/files.js';
+import { obstaclesToCopy } from '../../standby/file-obstacles.js';
 
 interface Facts {
   readonly isStandby: boolean;

@@ -42,7 +42,7 @@ import {
 import { relocate } from '../../../process/upgrade/relocation.js';
 import { restoreSubscriptions, saveSubscriptions } from '../../../process/upgrade/subscriptions.js';
 import { maskedMessageOf } from '../../../text/error-text.js';
-import { obstaclesToCopy } from '../../commands/check/files.js';
+import { obstaclesToCopy } from '../../standby/file-obstacles.js';
 import { startAgain } from '../stopped-node.js';
 import { hasChecksums, oldBinOf, startBoundMs, type UpgradeContext, workplaceOf } from './context.js';
 import { stopOldServer } from './stop-old.js';

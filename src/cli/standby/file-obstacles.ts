@@ -4,11 +4,11 @@
  */
 import { readdir } from 'node:fs/promises';
 import { basename, join } from 'node:path';
-import { isServerData, walNames } from '../../../process/copy/data-layout.js';
-import { type OddFile, oddFiles } from '../../../process/copy/odd-files.js';
-import { mountsInside, walPlaceOf } from '../../../process/copy/outside-places.js';
-import { messageOf } from '../../../text/error-text.js';
-import { about, type Finding, type Level } from '../../diagnosis/finding.js';
+import { isServerData, walNames } from '../../process/copy/data-layout.js';
+import { type OddFile, oddFiles } from '../../process/copy/odd-files.js';
+import { mountsInside, walPlaceOf } from '../../process/copy/outside-places.js';
+import { messageOf } from '../../text/error-text.js';
+import { about, type Finding, type Level } from '../diagnosis/finding.js';
 
 const topic = 'data directory';
 const mostNamed = 5;
