@@ -49,12 +49,13 @@ export interface Adopted extends Omit<Quorum, 'voters'> {
 const quorumSql = `select voters, sync_members as "syncMembers", sync_needed as "syncNeeded", sync_wished as "syncWished"
   from pgkeeper.cluster_state`;
 
-/** pg_upgrade begins again with timeline 1. */
+/** pg_upgrade begins again with timeline 1. A drill stays a drill, because it still has the hooks of production. */
 const identitySql = `update pgkeeper.cluster_state
-  set system_identifier = (select system_identifier::text from pg_control_system()), promotion_id = p.id,
-    promotions = jsonb_build_array(jsonb_build_object('timeline', 1, 'id', p.id)),
+  set system_identifier = p.identifier, promotion_id = p.id,
+    promotions = jsonb_build_array(jsonb_strip_nulls(jsonb_build_object('timeline', 1, 'id', p.id,
+      'drill', case when promotions -> -1 ->> 'drill' is not null then p.identifier end))),
     voters = $1, sync_members = $2, sync_needed = $3
-  from (select gen_random_uuid() as id) p`;
+  from (select gen_random_uuid() as id, system_identifier::text as identifier from pg_control_system()) p`;
 
 /** A grant on pg_promote identifies the workers' role. */
 const workerRolesSql = `select r.rolname as name from pg_proc p, aclexplode(p.proacl) a join pg_roles r on r.oid = a.grantee
