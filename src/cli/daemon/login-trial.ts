@@ -4,6 +4,7 @@ import { followConninfo } from '../../core/detection/following.js';
 import { keywordOf, withKeywords } from '../../core/formats/conninfo.js';
 import { replicaAsServer, replicaNamed } from '../../core/model/replicas.js';
 import type { Registry, Voter } from '../../core/model/types.js';
+import { UnsupportedMethodError } from '../../postgres/client/authentication.js';
 import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
 import {
   type EndDate,
@@ -97,7 +98,7 @@ export class LoginTrial {
       // A full server has not rejected the login, and this node may have one of its WAL senders already.
       return found.failure?.message.includes('max_wal_senders') ? [] : [found];
     } catch {
-      // The server's libpq may accept a conninfo that pgkeeper cannot use.
+      // The server's libpq may accept a conninfo or an authentication method that pgkeeper cannot use.
       return [];
     }
   }
@@ -116,6 +117,7 @@ async function attempt(
     ]);
     return { ...login, failure: null, endDates };
   } catch (error) {
+    if (error instanceof UnsupportedMethodError && login.login === 'replication') throw error;
     return { ...login, failure: classifyFailure(error), endDates: [] };
   }
 }

@@ -24,12 +24,15 @@ const successors: Readonly<Record<number, number>> = {
   [request.saslFinal]: request.ok,
 };
 
-function unsupported(method: string): ConnectionError {
-  return new ConnectionError(
-    'auth',
-    `the server asks for ${method} authentication, which pgkeeper does not support; ` +
-      'put a line with scram-sha-256 or cert for this role before that line in its pg_hba.conf',
-  );
+/** The server has not rejected the login. Its libpq may support that method. */
+export class UnsupportedMethodError extends ConnectionError {
+  constructor(method: string) {
+    super(
+      'auth',
+      `the server asks for ${method} authentication, which pgkeeper does not support; ` +
+        'put a line with scram-sha-256 or cert for this role before that line in its pg_hba.conf',
+    );
+  }
 }
 
 function methodOf(code: number, mechanisms: readonly string[]): string {
@@ -38,10 +41,14 @@ function methodOf(code: number, mechanisms: readonly string[]): string {
   if (code === request.md5) return 'md5';
   if (code === request.sasl) {
     if (mechanisms.some((name) => /^SCRAM-SHA-256(-PLUS)?$/.test(name))) return 'scram-sha-256';
-    throw unsupported(mechanisms.includes('OAUTHBEARER') ? 'OAuth' : 'an unknown kind of SASL');
+    throw new UnsupportedMethodError(
+      mechanisms.includes('OAUTHBEARER') ? 'OAuth' : 'an unknown kind of SASL',
+    );
   }
   const name = unsupportedMethods[code];
-  throw name === undefined ? protocolError(`authentication request ${code}`) : unsupported(name);
+  throw name === undefined
+    ? protocolError(`authentication request ${code}`)
+    : new UnsupportedMethodError(name);
 }
 
 export class Authentication {

@@ -1,0 +1,79 @@
+/** A worker's trial logins, on two nodes and a witness without workers. */
+import assert from 'node:assert/strict';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { after, before, test } from 'node:test';
+import { type Attempt, LoginTrial } from '../../../src/cli/daemon/login-trial.js';
+import type { Registry, Voter } from '../../../src/core/model/types.js';
+import { until } from '../../../src/testbed/until.js';
+import { makeCertificates } from '../../support/certificates.js';
+import { password, RegistryServers } from '../../support/registry-servers.js';
+import { skipLoudly } from '../../support/skip.js';
+import { Witness, witnessRole } from '../../support/witness.js';
+
+const servers = new RegistryServers();
+const file = (name: string): string => join(servers.folder, name);
+let witness: Witness;
+
+before(async () => {
+  [witness] = await Promise.all([Witness.create(), servers.create(['n1', 'n2'])]);
+});
+after(() => Promise.all([servers.remove(), witness?.remove()]));
+
+/** The attempts of n2, if the nodes are registered with this role and these further keywords. */
+function trial(role = 'postgres', keywords = ''): Promise<readonly Attempt[]> {
+  const voter = (name: string, kind: Voter['kind'], conninfo: string): Voter => {
+    return { name, kind, conninfo, database: 'postgres', seqno: 0 };
+  };
+  const nodes = [
+    ...['n1', 'n2'].map((name) => voter(name, 'node', `${servers.get(name).conninfo(role)} ${keywords}`)),
+    voter('w', 'witness', witness.conninfo),
+  ];
+  const registry = { nodes } as Partial<Registry> as Registry;
+  const ownConninfo = servers.get('n2').conninfo();
+  return new LoginTrial().run({ registry, nodeName: 'n2', ownConninfo, home: undefined, only: null });
+}
+
+const failuresIn = (attempts: readonly Attempt[]): readonly string[] =>
+  attempts.flatMap(({ login, server, failure }) => (failure ? `${login} ${server} ${failure.kind}` : []));
+
+test('each trial reads the password file anew', async () => {
+  const failuresWith = async (secret: string): Promise<readonly string[]> => {
+    writeFileSync(file('pgpass'), `*:*:*:secretive:${secret.replace(/[:\\]/g, '\\$&')}\n`, { mode: 0o600 });
+    return failuresIn(await trial('secretive', `passfile=${file('pgpass')}`));
+  };
+  assert.deepEqual(await failuresWith(password), []);
+  assert.deepEqual(await failuresWith('wrong'), ['worker n1 auth', 'worker n2 auth']);
+});
+
+test("a witness's password and the files of ssl_ca_file and ssl_crl_file have end dates", async () => {
+  makeCertificates(servers.folder);
+  await witness.server.query(`alter role ${witnessRole} valid until '2100-01-01'`);
+  await servers.get('n2').changeSettings({
+    ssl: 'on',
+    ssl_cert_file: file('server.crt'),
+    ssl_key_file: file('server.key'),
+    ssl_ca_file: file('ca.crt'),
+    ssl_crl_file: file('empty.crl'),
+  });
+  await servers.get('n2').restart();
+  const attempts = await trial('postgres', `sslcert=${file('client.crt')} sslkey=${file('client.key')}`);
+  const found = attempts.flatMap(({ endDates }) => endDates.map(({ kind, subject }) => `${kind} ${subject}`));
+  for (const one of [
+    `password ${witnessRole} on w`,
+    `ca-certificate ${file('ca.crt')}`,
+    `crl ${file('empty.crl')}`,
+  ])
+    assert.ok(found.includes(one), `${one} is not in ${found}`);
+});
+
+test('replication by a method that only libpq supports is no failure', async (t) => {
+  const path = join(servers.master.dataDirectory, 'pg_hba.conf');
+  const replicates = async () => (await trial()).filter(({ login }) => login === 'replication');
+  assert.equal((await replicates())[0]?.failure, null);
+  writeFileSync(path, `host replication all all gss\n${readFileSync(path, 'utf8')}`);
+  const errors = await servers.master.query('select from pg_hba_file_rules where error is not null');
+  if (errors.length > 0) return skipLoudly(t, 'this PostgreSQL was built without GSSAPI');
+  await servers.master.query('select pg_reload_conf()');
+  await until('the trial leaves replication out', async () => (await replicates()).length === 0);
+});
