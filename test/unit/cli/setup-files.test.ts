@@ -13,9 +13,11 @@ import {
 import { sharedSettings } from '../../../src/cli/commands/setup/join-settings.js';
 import { withBlock, withoutBlock } from '../../../src/cli/commands/setup/marked-block.js';
 import { storePassword } from '../../../src/cli/commands/setup/password.js';
+import { listenEdits } from '../../../src/cli/commands/setup/set-address/local-files.js';
 import { workerUnit } from '../../../src/cli/commands/setup/unit-files.js';
 import { shippedFile } from '../../../src/cli/terminal/version.js';
 import { neededForMinority } from '../../../src/core/replication/sync-plan.js';
+import { readDataDirectory } from '../../../src/process/data-directory.js';
 import { sharedBlockIn } from '../../../src/settings/hba/shared-block.js';
 
 test('a block is replaced in its place, and the text around it stays', () => {
@@ -105,4 +107,22 @@ test('a password file that the operator copied into place becomes private to the
     [uid, uid, 0o600],
   );
   assert.equal(readFileSync(file, 'utf8'), '*:*:*:pgkeeper:secret\n');
+});
+
+test('set-address keeps a former address in listen_addresses only while the host has it', async () => {
+  const folder = mkdtempSync(join(tmpdir(), 'listen-'));
+  try {
+    const former = ['127.0.0.1', '192.0.2.1'];
+    writeFileSync(join(folder, 'PG_VERSION'), '15\n');
+    writeFileSync(
+      join(folder, 'postgresql.conf'),
+      withBlock('', [`listen_addresses = '${former}'`], 'bottom'),
+    );
+    const directory = readDataDirectory(folder);
+    assert.ok(typeof directory !== 'string');
+    const [edit] = await listenEdits(directory, ['127.0.0.2'], former);
+    assert.match(edit?.text ?? '', /to '127\.0\.0\.1,127\.0\.0\.2' in/);
+  } finally {
+    rmSync(folder, { recursive: true });
+  }
 });

@@ -26,7 +26,10 @@ export async function addressesOf(hosts: readonly string[]): Promise<readonly st
   return [...new Set(found.flat().map(({ address }) => address))];
 }
 
-/** Lets the server listen at the hosts `wanted`, and no longer at `former`. Throws if the line is the operator's. */
+/**
+ * Lets the server listen at the hosts `wanted`. One of the hosts `former` stays while this host still has it,
+ * because the master needs it for this node's vote. Throws if the line is the operator's.
+ */
 export async function listenEdits(
   { contents, configFile }: DataDirectory,
   wanted: readonly string[],
@@ -46,9 +49,10 @@ export async function listenEdits(
     missing.push(host);
   }
   if (missing.length === 0) return [];
-  const value = [...present.filter((one) => wanted.includes(one) || !former.includes(one)), ...missing].join(
-    ',',
-  );
+  const kept: string[] = [];
+  for (const host of present)
+    if (wanted.includes(host) || !former.includes(host) || (await isOwnAddress(host))) kept.push(host);
+  const value = [...kept, ...missing].join(',');
   const isIt = (line: string): boolean =>
     parseLine(line)?.name === entry.name && parseLine(line)?.value === entry.value;
   const block = blockIn(fileText(configFile));

@@ -292,7 +292,10 @@ async function progressOf(local: Local, changes: readonly AddressChange[]): Prom
   for (const { server, proof } of await proofsOf(local, sight, changes)) {
     const { name, kind } = server;
     const isOwnChange = name === local.name && changes.some((one) => one.name === name);
-    if (proof.kind !== 'proven' && isOwnChange) return proof.why;
+    if (proof.kind !== 'proven' && isOwnChange)
+      return sight.timeline === null
+        ? proof.why
+        : `${proof.why}; if listen_addresses has changed, restart the master: pgkeeper restart --pending`;
     if (proof.kind !== 'proven') waiting.push({ name, why: proof.why });
     else if (kind === 'node' && !isKnownTo(proof.sight))
       waiting.push({ name, why: `${name} does not have the new addresses` });
