@@ -5,6 +5,7 @@
 import { accessSync, constants, existsSync, readdirSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
+import { nearestExisting } from '../disk/free-space.js';
 import { describeFailure, runProgram } from '../run-command.js';
 import { askSource, type CopySource, tryStreaming } from './copy-source.js';
 import { hasBaseBackup } from './fill-copy.js';
@@ -21,7 +22,7 @@ import {
   tablespacesOf,
   walPlaceOf,
 } from './outside-places.js';
-import { existingPartOf, hasRoomInside, lackOfRoom, lackOfRoomAfterRemoval } from './room.js';
+import { hasRoomInside, lackOfRoom, lackOfRoomAfterRemoval } from './room.js';
 import { refuseUnreadableSource } from './source-files.js';
 import { mayLieBeside, readUnfinished } from './unfinished-data.js';
 
@@ -131,7 +132,7 @@ async function refuseUnfitPlaces(
 ): Promise<void> {
   for (const place of [...places.values(), walPlaceOf(dataDirectory) ?? dataDirectory]) {
     const options = { deadlineMs: programBoundMs, asOwnerOf: dataDirectory };
-    const test = ['-c', 'test -d "$0" && test -w "$0"', existingPartOf(place)];
+    const test = ['-c', 'test -d "$0" && test -w "$0"', nearestExisting(place)];
     if (!(await runProgram('sh', test, options)).ok)
       throw new Error(
         `the copy needs the folder ${place}, and the server's user may not write there; create it for that user`,

@@ -3,6 +3,7 @@ import { existsSync, statfsSync, statSync } from 'node:fs';
 import { lstat, readdir, realpath } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { formatBytes } from '../../text/bytes.js';
+import { nearestExisting } from '../disk/free-space.js';
 
 /** Describes the lack of space, with both sizes. Null if there is enough, or if that is unknown. */
 export function lackOfRoom(dataDirectory: string, neededBytes: number | null): string | null {
@@ -31,22 +32,17 @@ export async function lackOfRoomAfterRemoval(
   needs: readonly (readonly [string, number])[],
   removed: readonly string[],
 ): Promise<string | null> {
-  const deviceOf = (path: string): number => statSync(existingPartOf(path)).dev;
+  const deviceOf = (path: string): number => statSync(nearestExisting(path)).dev;
   for (const [place] of needs) {
     const isThere = (path: string): boolean => deviceOf(path) === deviceOf(place);
     const needed = needs.reduce((sum, [path, bytes]) => sum + (isThere(path) ? bytes : 0), 0);
-    let room = freeAt(existingPartOf(place));
+    let room = freeAt(nearestExisting(place));
     for (const path of removed.filter(isThere))
       if (room < needed) room += await bytesIn(await realpath(path));
     if (room < needed)
       return `the copy needs ${formatBytes(needed)} at ${place}, and even without the old data only ${formatBytes(room)} would be free`;
   }
   return null;
-}
-
-/** The path itself, or else its nearest ancestor that exists. */
-export function existingPartOf(path: string): string {
-  return existsSync(path) ? path : existingPartOf(dirname(path));
 }
 
 /** Follows no links. What cannot be read counts as nothing. */

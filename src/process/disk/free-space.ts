@@ -1,8 +1,14 @@
 /** Is a disk of the local server full? */
+import { existsSync } from 'node:fs';
 import { opendir, stat, statfs } from 'node:fs/promises';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 
 export const defaultSegmentBytes = 16 * 2 ** 20;
+
+/** The path itself, or else its nearest ancestor that exists. */
+export function nearestExisting(path: string): string {
+  return existsSync(path) ? path : nearestExisting(dirname(path));
+}
 
 /** Bytes that a user other than root can still write; 0 if no inode is left. Null if that is not known. */
 export async function freeBytes(path: string): Promise<number | null> {

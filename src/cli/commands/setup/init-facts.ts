@@ -6,7 +6,6 @@ import { neededOn } from '../../../settings/cluster/needs.js';
 import { refused } from '../../terminal/exit-codes.js';
 import type { SettingValues } from './options.js';
 import { workerRole } from './password.js';
-import { betterDefaults } from './server-settings.js';
 
 interface Setting {
   readonly setting: string;
@@ -73,10 +72,10 @@ export interface LackingSettings {
 /** Enough for five nodes, a copy and a backup. It is also PostgreSQL's default. */
 const senders = 10;
 
-export function lackingSettings({
-  settings,
-  hasSlots,
-}: Pick<MasterFacts, 'settings' | 'hasSlots'>): LackingSettings {
+export function lackingSettings(
+  { settings, hasSlots }: Pick<MasterFacts, 'settings' | 'hasSlots'>,
+  betterDefaults: SettingValues,
+): LackingSettings {
   const is = (name: string, value: string): boolean => settings[name]?.setting === value;
   const needed: Record<string, string> = {};
   const wanted = Object.fromEntries(

@@ -302,7 +302,7 @@ async function newServerPart(
   const listen = listenAddressesFor(addresses);
   await refuseUsedPort(listen, port);
   const settings = {
-    ...betterDefaults,
+    ...betterDefaults(dataPlaceOf(resolve(options.dataDirectory))),
     ...replicationRoom,
     ...weeklyLog,
     ...earlier,
@@ -324,7 +324,7 @@ async function runningPart(
   const port = Number(current('port'));
   if (request.port !== null && request.port !== port)
     throw wrongUsage(`--port ${request.port}: this server runs on port ${port}`, ['Leave out --port.']);
-  const { wanted, ...lacking } = lackingSettings(facts);
+  const { wanted, ...lacking } = lackingSettings(facts, betterDefaults(dataDirectory));
   const needed: Record<string, string> = { ...lacking.needed };
   if (!(await acceptsAtAll(addresses, port))) {
     const listen = listenAddressesFor(addresses);

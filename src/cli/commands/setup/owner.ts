@@ -4,7 +4,6 @@ import { spawnSync } from 'node:child_process';
 import {
   closeSync,
   constants,
-  existsSync,
   fchmodSync,
   fchownSync,
   fstatSync,
@@ -15,6 +14,7 @@ import {
 import { homedir } from 'node:os';
 import { dirname } from 'node:path';
 import { type Owner, ownerOfServers } from '../../../process/default-owner.js';
+import { nearestExisting } from '../../../process/disk/free-space.js';
 import { makeFolder } from '../../../process/files/durable.js';
 import { whyUnsafeForRoot } from '../../../process/files/foreign-links.js';
 import { foreignLinkOn, routeOf } from '../../../process/files/route.js';
@@ -29,10 +29,6 @@ export interface ServerOwner extends Owner {
 export const isRoot = (): boolean => process.getuid?.() === 0;
 
 /** The path itself, or its nearest parent that exists. */
-export function nearestExisting(path: string): string {
-  return existsSync(path) ? path : nearestExisting(dirname(path));
-}
-
 /** For root, that is the owner of the directory or of its nearest parent, or else postgres. */
 export function ownerFor(dataDirectory: string): ServerOwner {
   const stranger = strangersHint(dataDirectory, ownCall());

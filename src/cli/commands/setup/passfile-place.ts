@@ -2,20 +2,15 @@
  * Decides where the password file may be. Root gives that file to the server's user, who may have chosen its path in
  * the configuration or in the registry.
  */
+
 import { existsSync, statSync } from 'node:fs';
 import { basename, dirname, resolve } from 'node:path';
+import { nearestExisting } from '../../../process/disk/free-space.js';
 import { foreignLinkOn, routeOf } from '../../../process/files/route.js';
 import { textOf } from '../../../process/text-of.js';
 import { shellWord } from '../../terminal/command-advice.js';
 import { refused } from '../../terminal/exit-codes.js';
-import {
-  isRoot,
-  mayWrite,
-  nearestExisting,
-  refuseUnusableFolder,
-  type ServerOwner,
-  succeedsAs,
-} from './owner.js';
+import { isRoot, mayWrite, refuseUnusableFolder, type ServerOwner, succeedsAs } from './owner.js';
 
 export const privateFolderName = '.pgkeeper';
 

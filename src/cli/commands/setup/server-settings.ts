@@ -1,11 +1,12 @@
 /** The block that `init` and `join` write at the end of postgresql.conf. */
 
-import { existsSync, mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, rmSync, statfsSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { formatConninfo } from '../../../core/formats/conninfo.js';
 import { settingLine } from '../../../process/configuration-change.js';
 import { parseLine } from '../../../process/configuration-file.js';
+import { nearestExisting } from '../../../process/disk/free-space.js';
 import { replaceFile } from '../../../process/files/durable.js';
 import { bytesOfText } from '../../../process/raw-text.js';
 import { runProgram } from '../../../process/run-command.js';
@@ -21,12 +22,21 @@ import { giveTo, makeFolderFor, mayWrite, type ServerOwner } from './owner.js';
 import { privateFolder } from './password.js';
 
 /** pgkeeper's choices for settings that are still at PostgreSQL's default. */
-export const betterDefaults: SettingValues = {
-  // Standbys reconnect sooner after a restart of the master.
-  wal_retrieve_retry_interval: '500ms',
-  // A node that is down must not fill the disks of the others.
-  max_slot_wal_keep_size: '10GB',
-};
+export function betterDefaults(dataDirectory: string): SettingValues {
+  const { blocks, bavail, bsize } = statfsSync(nearestExisting(join(dataDirectory, 'pg_wal')));
+  return {
+    // Standbys reconnect sooner after a restart of the master.
+    wal_retrieve_retry_interval: '500ms',
+    // Some file systems report no size.
+    max_slot_wal_keep_size: slotLimitFor(blocks === 0 ? Number.POSITIVE_INFINITY : bavail * bsize),
+  };
+}
+
+/** A quarter of the room, at most 10 GB. A node that is down must not fill the disks of the others. */
+export function slotLimitFor(roomBytes: number): string {
+  const megabytes = Math.max(64, Math.floor(roomBytes / 4 / 2 ** 20));
+  return megabytes >= 10_240 ? '10GB' : `${megabytes}MB`;
+}
 
 /** For a new server: five nodes, eight replicas, a copy, a backup and a few subscribers. */
 export const replicationRoom: SettingValues = { max_wal_senders: '20', max_replication_slots: '20' };

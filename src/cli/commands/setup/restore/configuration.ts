@@ -1,4 +1,5 @@
 /** Configures a restored master as the first node. It may be repeated with other values of --set. */
+
 import { existsSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { authenticationFilesHere } from '../../../../process/authentication-files.js';
@@ -8,6 +9,7 @@ import {
   parseLine,
   readConfigurationFile,
 } from '../../../../process/configuration-file.js';
+import { dataPlaceOf } from '../../../../process/data-directory.js';
 import { replaceFile } from '../../../../process/files/durable.js';
 import { dropMissingGate, gateMissingNote, settingsInFiles } from '../../../../process/gate-library.js';
 import { bytesOfText } from '../../../../process/raw-text.js';
@@ -191,10 +193,12 @@ function completion(
       context: '',
     },
   ]);
-  const { needed, wanted } = lackingSettings({ settings: Object.fromEntries(settings), hasSlots: false });
-  const defaults = Object.entries({ ...betterDefaults, [autoSync]: 'on' }).filter(
-    ([name]) => !named.includes(name),
+  const better = betterDefaults(dataPlaceOf(resolve(options.dataDirectory)));
+  const { needed, wanted } = lackingSettings(
+    { settings: Object.fromEntries(settings), hasSlots: false },
+    better,
   );
+  const defaults = Object.entries({ ...better, [autoSync]: 'on' }).filter(([name]) => !named.includes(name));
   const limits = restored.limits.map((limit) => ({ ...limit, copied: false }));
   const all = {
     ...Object.fromEntries(defaults),

@@ -8,6 +8,7 @@ import type { Logger } from '../../../../logging.js';
 import { settingLine } from '../../../../process/configuration-change.js';
 import { parseLine, readConfigurationFile } from '../../../../process/configuration-file.js';
 import { readDataDirectory } from '../../../../process/data-directory.js';
+import { nearestExisting } from '../../../../process/disk/free-space.js';
 import { replaceFile } from '../../../../process/files/durable.js';
 import { preloadSetting } from '../../../../process/gate-library.js';
 import { bytesOfText } from '../../../../process/raw-text.js';
@@ -25,8 +26,8 @@ import { planGate } from '../gate-setting.js';
 import { refuseHarmfulValues, valuesWith } from '../init-trial.js';
 import { editFile, fileText } from '../marked-block.js';
 import type { SettingValues } from '../options.js';
-import { nearestExisting, type ServerOwner } from '../owner.js';
-import { refuseBadSettings } from '../server-settings.js';
+import type { ServerOwner } from '../owner.js';
+import { refuseBadSettings, slotLimitFor } from '../server-settings.js';
 import { officialVariable } from './first-start.js';
 import type { RunOptions } from './options.js';
 
@@ -139,11 +140,10 @@ export function settingWarnings(dataDirectory: string, { given }: NodeFiles): re
 
 function defaultsOf({ dataDirectory, httpListen }: RunOptions): SettingValues {
   const { blocks, bsize } = statfsSync(nearestExisting(dataDirectory));
-  // A node that is down must not fill the volumes of the others.
-  const megabytes = Math.min(10_240, Math.max(64, Math.floor((blocks * bsize) / 4 / 2 ** 20)));
   return {
     logging_collector: 'off',
-    max_slot_wal_keep_size: `${megabytes}MB`,
+    // This is set at every start, so it must not shrink with the free room: a lower limit invalidates slots.
+    max_slot_wal_keep_size: slotLimitFor(blocks * bsize),
     'pg_keeper.log_format': 'text',
     'pg_keeper.http_listen': httpListen,
     // Two nodes that each go on alone would be two masters, and a cluster that grows or shrinks passes through two.
