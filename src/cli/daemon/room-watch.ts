@@ -12,8 +12,10 @@ import {
   ampleBytes,
   capacityOf,
   type ExpendableHolder,
+  fillRate,
   isShortOfRoom,
   planRoom,
+  rateWindowMs,
   type WalDisk,
   worthwhileBytes,
 } from '../../core/replication/wal-room.js';
@@ -34,8 +36,6 @@ import type { LogicalUpkeep } from './logical-upkeep.js';
 const tickMs = 1000;
 /** The interval while the room is not ample, unless the worker has found that it can free none. */
 const quickTickMs = 250;
-/** The rate at which the disk fills is measured over this time. */
-const rateWindowMs = 5000;
 const deadlineMs = 3000;
 const checkpointBoundMs = 600_000;
 /** A lack of room that the worker cannot cure is reported again after this time. */
@@ -120,9 +120,7 @@ export class RoomWatch {
   #rateAt(free: number): number {
     const at = performance.now();
     this.#samples = [...this.#samples.filter((one) => at - one.at <= rateWindowMs), { at, free }];
-    // A shorter time would mistake one new segment for a fast writer.
-    const rates = this.#samples.map((one) => ((one.free - free) * 1000) / Math.max(tickMs, at - one.at));
-    return Math.max(...rates);
+    return fillRate(this.#samples.map((one) => one.free));
   }
 
   async #tend(client: pg.Client, free: number, bytesPerSecond: number): Promise<void> {

@@ -48,6 +48,14 @@ const leastReserveBytes = 2 ** 30;
 /** Only a checkpoint removes WAL, and on a large server it takes about this long. */
 const checkpointSeconds = 60;
 
+/** The rate at which the disk fills is averaged over this time, so that one large file does not count as a fast writer. */
+export const rateWindowMs = 10_000;
+
+/** In bytes a second, from the free space at several moments of that time, oldest first. */
+export function fillRate(free: readonly number[]): number {
+  return ((Math.max(0, ...free) - (free.at(-1) ?? 0)) * 1000) / rateWindowMs;
+}
+
 /** With this much room, a disk of any size has enough. */
 export function ampleBytes(bytesPerSecond: number): number {
   return Math.max(leastReserveBytes, checkpointSeconds * bytesPerSecond);

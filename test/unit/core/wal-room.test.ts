@@ -6,6 +6,7 @@ import { draftNameOf, slotNameOf } from '../../../src/core/formats/slot-names.js
 import { type OwnSlotPoll, planSlots, type SlotPoll } from '../../../src/core/replication/slot-plan.js';
 import { slotHolders } from '../../../src/core/replication/wal-holders.js';
 import {
+  fillRate,
   isShortOfRoom,
   planRoom,
   type WalDisk,
@@ -38,6 +39,12 @@ test('the reserve is 1 GB, more for a fast writer, and at most half of a small d
   const disks = [disk(1100), disk(1000), disk(5000, 8000, 100), disk(210, 200, 100), disk(190, 200)];
   assert.deepEqual(disks.map(isShortOfRoom), [false, true, true, false, true]);
   assert.deepEqual(plan(disk(1100), { 'user-copy': 0 }), [[], null]);
+});
+
+test('one large file does not make a disk short that has room, and a steady writer does', () => {
+  const isShortAfter = (...free: number[]) => isShortOfRoom(disk(free.at(-1) ?? 0, 9000, fillRate(free)));
+  assert.equal(isShortAfter(8000, 7500), false);
+  assert.equal(isShortAfter(8000, 7500, 7000, 6500), true);
 });
 
 test('only the oldest slots go, and at the same position a copy goes first', () => {
