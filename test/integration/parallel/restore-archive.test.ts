@@ -184,6 +184,24 @@ describe('a restore and its archive', { concurrency: false, skip: whyNoPgBackRes
   });
 
   cluster.step(
+    'a segment that was still being written, and a command that never fails, are no damage',
+    async () => {
+      // Until the check of the end begins, the third segment has no records yet, as from pg_receivewal.
+      const [host, growing] = [new SetupHost(folder, 'g1'), segments[2] ?? ''];
+      const bytes = readFileSync(join(plain, growing));
+      writeFileSync(join(plain, `${growing}.partial`), bytes.fill(0, 40), { mode: 0o644 });
+      const asked = join(plain, 'asked');
+      const fetch = `if test -f ${plain}/%f.partial && test ! -e ${asked}; then cp ${plain}/%f.partial %p;
+      elif test -f ${plain}/%f; then cp ${plain}/%f %p; fi; case %f in 000000017FFFFFFF*) touch ${asked};; esac`;
+      const { out } = await succeeds(initCopy(host, fetch.replace(/\s+/g, ' '))).finally(() => host.remove());
+      assert.match(
+        JSON.parse(out).warnings.join(),
+        new RegExp(`^[^,]*inside ${growing} .*has written more since$`),
+      );
+    },
+  );
+
+  cluster.step(
     'a failed restore keeps the files that its command has moved in, and so does a retry',
     async () => {
       const only = join(folder, 'only-copy');

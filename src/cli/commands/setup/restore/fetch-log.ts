@@ -12,9 +12,13 @@ export interface Fetch {
 const mark = 'pgkeeper-fetch';
 const ending = new RegExp(`^(.*)${mark} (\\S+) (\\d+) (written|empty)$`);
 
-/** A shell function `fetch` for restore_command. It runs the quoted command, and logs the result. */
+/**
+ * A shell function `fetch` for restore_command. It runs the quoted command, and logs the result. Like PostgreSQL, it
+ * takes a success without a file for a missing file.
+ */
 export function fetchFunction(quotedCommand: string): string {
   return `fetch() { rm -f "%p"; /bin/sh -c ${quotedCommand} >&2; status=$?; file=empty; test -s "%p" && file=written
+  test $status != 0 || test -e "%p" || status=1
   echo "${mark} %f $status $file" >&2; return $status; }`;
 }
 

@@ -9,6 +9,7 @@ import { formatLsn, type Lsn } from '../../../../core/formats/lsn.js';
 import { hex8 } from '../../../../core/formats/timeline-history.js';
 import type { History } from '../../../../process/copy/timelines.js';
 import { segmentName, segmentStart } from '../../../../process/copy/wal-files.js';
+import { walContents } from '../../../../process/copy/wal-records.js';
 import { describeFetch, type Fetch, isSegment } from './fetch-log.js';
 
 export interface RecoveryEnd {
@@ -24,8 +25,8 @@ export interface RecoveryEnd {
   readonly start: Lsn;
   readonly end: Lsn;
   readonly segmentBytes: number;
-  /** Runs restore_command once more. */
-  readonly fetch: (name: string) => Promise<Fetch>;
+  /** Runs restore_command once more. `inspect` gets the path of a delivered file. */
+  readonly fetch: (name: string, inspect?: (path: string) => Promise<void>) => Promise<Fetch>;
 }
 
 export interface Verdict {
@@ -134,6 +135,19 @@ const unwritten = /got 0$|invalid magic number 0000 |unexpected pageaddr/;
 const unreadable =
   /^LOG: {2}(invalid |incorrect |unexpected |record |there is no contrecord|contrecord |out-of-seq|WAL file is)/;
 
+/** True if the segment now has valid records from the end of recovery up to its last page. */
+async function hasGrown({ fetch, end, segmentBytes: bytes }: RecoveryEnd, name: string): Promise<boolean> {
+  const [timeline, start] = [timelineOf(name), segmentStart(name, bytes)];
+  let isValid = false;
+  await fetch(name, async (path) => {
+    const contents = await walContents([{ name, path, timeline, start, bytes }], timeline, end).catch(
+      () => null,
+    );
+    isValid = contents?.commits != null;
+  });
+  return isValid;
+}
+
 async function laterWal(recovery: RecoveryEnd): Promise<Partial<Verdict>> {
   const { fetches, history, end, segmentBytes, log, fetch } = recovery;
   const size = BigInt(segmentBytes);
@@ -151,6 +165,8 @@ async function laterWal(recovery: RecoveryEnd): Promise<Partial<Verdict>> {
   if (delivered !== undefined) {
     const why = log.findLast((line) => unreadable.test(line))?.replace(/^LOG: +/, '') ?? '';
     const text = `recovery has stopped inside ${delivered.name} (${why || `at ${formatLsn(end)}`})`;
+    if (await hasGrown(recovery, delivered.name))
+      return { warnings: [`${text}; that segment was partial, and the old cluster has written more since`] };
     if (later !== null)
       return { faults: [`${text}; that segment is damaged, and the archive goes on with ${later}`] };
     if (unwritten.test(why)) return { warnings: [`${text}; that segment is partial or damaged`] };

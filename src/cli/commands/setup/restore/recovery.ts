@@ -160,7 +160,7 @@ export async function recover(
         start: before.checkpoint as Lsn,
         end,
         segmentBytes: writtenSegments(folder)[0]?.bytes ?? 0,
-        fetch: (name) => fetchOnce(place, command, name),
+        fetch: (name, inspect) => fetchOnce(place, command, name, inspect),
       });
       if (faults.length > 0 && !acceptsLoss) throw incompleteRecovery([...faults, ...warnings], lastCommit);
       return { ...found, notes: [], doubts: [...faults, ...warnings] };
@@ -180,6 +180,7 @@ async function fetchOnce(
   { folder, environment, signal }: PrivatePlace,
   command: string,
   name: string,
+  inspect?: (file: string) => Promise<void>,
 ): Promise<Fetch> {
   const path = 'pg_wal/RECOVERYXLOG';
   const filled = command.replaceAll(/%[r%]/g, (found) => (found === '%r' ? '0'.repeat(24) : found));
@@ -190,9 +191,12 @@ async function fetchOnce(
     { deadlineMs: null, environment, signal },
   );
   signal.throwIfAborted();
-  const hasWritten = (statSync(join(folder, path), { throwIfNoEntry: false })?.size ?? 0) > 0;
-  removeEntry(join(folder, path));
-  return { name, status: ok ? 0 : Number(/^exit code (\d+)/.exec(exit)?.[1] ?? 255), hasWritten, output };
+  const file = join(folder, path);
+  const size = statSync(file, { throwIfNoEntry: false })?.size;
+  const status = ok ? Number(size === undefined) : Number(/^exit code (\d+)/.exec(exit)?.[1] ?? 255);
+  if (status === 0) await inspect?.(file);
+  removeEntry(file);
+  return { name, status, hasWritten: (size ?? 0) > 0, output };
 }
 
 function mastersSettings(home: string): Pick<Recovered, 'limits' | 'walSettings'> {
