@@ -22,6 +22,7 @@ export function addRun(program: Command, finish: Finish): void {
     .option('--no-create', 'never create a cluster')
     .option('--from-backup <command>', 'create the cluster from the backup that this restores into %d')
     .option('--target-time <time>', 'recover that backup up to this time')
+    .option('--accept-data-loss', 'keep a restore that has missed WAL of a damaged archive')
     .option('--network <cidr>', 'network of nodes and clients; may be repeated (default: all)', collected)
     .option('--set <NAME=VALUE>', 'setting of this node; may be repeated', collected)
     .option('--settings-file <file>', 'settings in the syntax of postgresql.conf; reloaded on a change')

@@ -17,6 +17,7 @@ import { partsCreated, refuseForeignParts } from '../../../src/cli/commands/setu
 import { recoveryFailure } from '../../../src/cli/commands/setup/restore/recovery-failure.js';
 import { isolateFiles, prepareFiles } from '../../../src/cli/commands/setup/restore/restored-files.js';
 import { parseTargetTime } from '../../../src/cli/commands/setup/restore/target-time.js';
+import { runOptionsOf } from '../../../src/cli/commands/setup/run/options.js';
 import { readConfigurationFile } from '../../../src/process/configuration-file.js';
 import { definitions } from '../../../src/settings/settings.js';
 
@@ -186,4 +187,23 @@ test('a failed recovery is explained from the log', () => {
     explained('FATAL:  could not access file "x"', 'LOG:  shut down'),
     /cannot be recovered: FATAL: {2}could not access file "x"\n.*--set/,
   );
+});
+
+test('run takes --accept-data-loss, which an incomplete recovery advises', async (context) => {
+  const folder = mkdtempSync(join(tmpdir(), 'pgkeeper-'));
+  context.after(() => rmSync(folder, { recursive: true }));
+  const passwordFile = join(folder, 'password');
+  writeFileSync(passwordFile, 'secret');
+  const flags = {
+    create: true,
+    dataDirectory: join(folder, 'data'),
+    name: 'n1',
+    peers: '127.0.0.1',
+    passwordFile,
+  };
+  const variables = { PGKEEPER_ACCEPT_DATA_LOSS: 'on' };
+  await assert.rejects(runOptionsOf(flags, variables), /needs --from-backup/);
+  const accepts = async (env: NodeJS.ProcessEnv) =>
+    (await runOptionsOf({ ...flags, fromBackup: 'true' }, env)).acceptDataLoss;
+  assert.deepEqual([await accepts(variables), await accepts({})], [true, false]);
 });

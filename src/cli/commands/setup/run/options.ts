@@ -33,6 +33,7 @@ type TextFlags = { readonly [Flag in (typeof textFlags)[number]]?: string };
 export interface RunFlags extends TextFlags {
   /** False with --no-create. */
   readonly create: boolean;
+  readonly acceptDataLoss?: boolean;
   readonly set?: readonly string[];
   readonly network?: readonly string[];
 }
@@ -46,6 +47,7 @@ export interface RunOptions extends Omit<TextFlags, 'peers' | 'host' | 'port' | 
   readonly password: string;
   readonly superuserPassword: string | undefined;
   readonly mayCreate: boolean;
+  readonly acceptDataLoss: boolean;
   readonly networks: readonly string[];
   readonly settings: SettingValues;
   readonly httpListen: string;
@@ -60,7 +62,7 @@ const variableOf = (flag: string): string => `PGKEEPER_${flag.replace(/[A-Z]/g, 
  * meant for psql would override the workers' conninfos.
  */
 export function dropVariables(env: NodeJS.ProcessEnv): void {
-  const read = [...textFlags, 'noCreate', 'set', 'network'].map(variableOf);
+  const read = [...textFlags, 'noCreate', 'acceptDataLoss', 'set', 'network'].map(variableOf);
   const ofClients =
     /^(POSTGRES_PASSWORD|PG(HOST|HOSTADDR|PORT|USER|DATABASE|PASSWORD|SERVICE|OPTIONS|TARGETSESSIONATTRS))$/;
   for (const name of Object.keys(env)) if (read.includes(name) || ofClients.test(name)) delete env[name];
@@ -106,6 +108,10 @@ export async function runOptionsOf(flags: RunFlags, env: NodeJS.ProcessEnv): Pro
   const name = givenName ?? nameInVolume(dataDirectory) ?? labelOf(self, peers) ?? hostName;
   const noCreate = parseBoolean(env['PGKEEPER_NO_CREATE'] || 'off');
   if (noCreate === null) throw wrongUsage('PGKEEPER_NO_CREATE must be on or off');
+  const acceptDataLoss = flags.acceptDataLoss ?? parseBoolean(env['PGKEEPER_ACCEPT_DATA_LOSS'] || 'off');
+  if (acceptDataLoss === null) throw wrongUsage('PGKEEPER_ACCEPT_DATA_LOSS must be on or off');
+  if (acceptDataLoss && texts.fromBackup === undefined)
+    throw wrongUsage('--accept-data-loss needs --from-backup');
   if (texts.targetTime !== undefined && texts.fromBackup === undefined)
     throw wrongUsage('--target-time needs --from-backup');
   if (texts.targetTime !== undefined) parseTargetTime(texts.targetTime, Date.now());
@@ -121,6 +127,7 @@ export async function runOptionsOf(flags: RunFlags, env: NodeJS.ProcessEnv): Pro
     .map(checkedNetwork);
   return {
     ...{ ...texts, dataDirectory, name, peers, self, passwordFile, settings, httpListen, http },
+    acceptDataLoss,
     password: passwordInFile(passwordFile),
     superuserPassword: env['POSTGRES_PASSWORD'],
     mayCreate: flags.create && !noCreate,

@@ -103,7 +103,8 @@ export async function create({ options, logger, stop }: Run): Promise<void> {
       storePassword(ownerFor(dataDirectory), earlier.passfile, workerRole, options.password);
     // A restore turns off what reaches outside, unless its own command line sets it.
     const set = Object.entries({ ...files.given, ...settingsOf(options, files) }).map((one) => one.join('='));
-    const { steps, node } = planRestore(await prepareRestore({ ...base, set }), { ...base, set });
+    const request = { ...base, set, acceptDataLoss: options.acceptDataLoss };
+    const { steps, node } = planRestore(await prepareRestore(request), request);
     await runSteps(steps);
     reportRestore(node);
   }
