@@ -23,6 +23,10 @@ const readFilesSql = `set statement_timeout = ${lookBoundMs};
   select count(case when not s.isdir and s.size > 0 then pg_read_binary_file(path, 0, 1, true) end)
   from files, pg_stat_file(path, true) s`;
 
+const slotSql = `'pgkeeper_copy_' || pg_backend_pid()`;
+const keepWalSql = `set idle_session_timeout = 0;
+  select pg_create_physical_replication_slot(${slotSql}, true, true)`;
+
 const mayLookSql = `select where has_function_privilege('pg_ls_dir(text, boolean, boolean)', 'execute')
   and has_function_privilege('pg_stat_file(text, boolean)', 'execute')
   and has_function_privilege('pg_read_binary_file(text, bigint, bigint, boolean)', 'execute')`;
@@ -55,20 +59,28 @@ export async function refuseUnreadableSource(
   }
 }
 
-/** The source reads everything, and discards it. With `-X none`, the backup would wait for the archive. */
+/**
+ * The source reads everything, and discards it. With `-X none`, the backup would wait for the archive. `-X fetch` reads
+ * the WAL last, so a slot must keep it.
+ */
 async function tryBackup(
   { source, binDirectory }: FillOptions,
   dataDirectory: string,
   signal: AbortSignal,
 ): Promise<void> {
   const args = ['--target', 'blackhole', '-X', 'fetch', '-c', 'fast', '--no-password'];
-  const result = await withProgramAccess(source, dataDirectory, ({ conninfo, environment }) =>
-    runProgram(join(binDirectory, 'pg_basebackup'), [...args, '-d', conninfo], {
-      deadlineMs: null,
-      asOwnerOf: dataDirectory,
-      environment,
-      signal,
-    }),
-  );
+  const result = await withClient(source, session, async (client) => {
+    // Without a free slot, wal_keep_size may be enough.
+    const attempt = (sql: string) => queryWithDeadline(client, sql, [], lookBoundMs).catch(() => null);
+    await attempt(keepWalSql);
+    return withProgramAccess(source, dataDirectory, ({ conninfo, environment }) =>
+      runProgram(join(binDirectory, 'pg_basebackup'), [...args, '-d', conninfo], {
+        deadlineMs: null,
+        asOwnerOf: dataDirectory,
+        environment,
+        signal,
+      }),
+    ).finally(() => attempt(`select pg_drop_replication_slot(${slotSql})`));
+  });
   if (!result.ok) throw new Error(describeFailure('a trial backup', result, null));
 }

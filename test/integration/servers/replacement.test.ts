@@ -15,6 +15,7 @@ import { join } from 'node:path';
 import { after, before, describe, type TestContext, test } from 'node:test';
 import { createServer } from '../../../src/cli/commands/setup/new-server.js';
 import { ownerFor } from '../../../src/cli/commands/setup/owner.js';
+import { betterDefaults } from '../../../src/cli/commands/setup/server-settings.js';
 import { identityOf } from '../../../src/process/control-file.js';
 import { type CopyRequest, copyFrom } from '../../../src/process/copy/base-copy.js';
 import { settleDataDirectory } from '../../../src/process/copy/kept-files.js';
@@ -129,6 +130,23 @@ describe('the replacement of a data directory', { concurrency: false }, () => {
     await isReplaced(oldData('linked-wal'));
   });
 
+  test('a trial backup outlasts the checkpoints of a busy source', { skip: !hasTrial }, async () => {
+    const slow = freshFolder(folder, 'slow-bin');
+    const script = `#!/bin/sh\nexec ${binDirectory}/pg_basebackup "$@" --max-rate 10M\n`;
+    writeFileSync(join(slow, 'pg_basebackup'), script, { mode: 0o755 });
+    await source.changeSettings({ wal_keep_size: '0' });
+    const more = { source: `${source.conninfo()} user=copier`, binDirectory: slow };
+    const plan = planReplacement(requestFor(oldData('linked-wal'), more));
+    const reads = "select from pg_stat_progress_basebackup where phase = 'streaming database files'";
+    await until('the trial runs', async () => (await source.query(reads)).length > 0, 60_000, 20);
+    for (let round = 0; round < 2; round++) {
+      await source.query('select pg_switch_wal()');
+      await source.query('checkpoint');
+    }
+    assert.equal((await plan).where, 'emptied');
+    assert.deepEqual(await source.query('select slot_name from pg_replication_slots'), []);
+  });
+
   test('a copy inside keeps the old data until it is complete, so it needs no other standby', async () => {
     const data = oldData('link');
     await failsUnchanged(data, /clone_command: exit code 1/, { command: { text: 'false', nodeName: 'n2' } });
@@ -206,6 +224,15 @@ describe('the replacement of a data directory', { concurrency: false }, () => {
       if (size === '8m') await failsUnchanged(data, /even without the old data only .* would be free/);
       else await isReplaced(data);
     }
+  });
+
+  test('a new server gets a limit for its slots that fits the disk of pg_wal', (context) => {
+    const small = freshFolder(folder, 'small-disk');
+    if (!mounted(context, small, '1g')) return;
+    const data = oldData('plain');
+    symlinkSync(small, join(data, 'pg_wal'));
+    for (const place of [data, join(small, 'not', 'yet')])
+      assert.equal(betterDefaults(place)['max_slot_wal_keep_size'], '256MB');
   });
 
   test('a link leads to the WAL of a server that runs', async () => {
