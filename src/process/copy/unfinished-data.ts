@@ -50,11 +50,16 @@ export function newSetAsideName(dataDirectory: string): string {
   return besideOf(dataDirectory, `old-${new Date().toISOString().replaceAll(/[:.]/g, '-')}`);
 }
 
-/** The old data that copies have kept, oldest first. */
-export function setAsideData(dataDirectory: string): readonly string[] {
-  const prefix = besideOf(dataDirectory, 'old-');
-  const paths = readdirSync(dirname(prefix)).map((name) => join(dirname(prefix), name));
-  return paths.filter((path) => path.startsWith(prefix)).sort();
+/** The old data that were kept under names with this ending, oldest first. */
+export function setAsideData(dataDirectory: string, ending = 'old-'): readonly string[] {
+  const prefix = besideOf(dataDirectory, ending);
+  try {
+    const paths = readdirSync(dirname(prefix)).map((name) => join(dirname(prefix), name));
+    return paths.filter((path) => path.startsWith(prefix)).sort();
+  } catch {
+    // The parent is missing, or may not be listed.
+    return [];
+  }
 }
 
 export function unfinishedPlaces(dataDirectory: string): readonly [string, string] {

@@ -1,8 +1,8 @@
 /** What a failed or killed restore has left in the data directory, and which of it may be removed. */
 import { existsSync, lstatSync, readdirSync, statSync } from 'node:fs';
-import { basename, dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { endCloneCommand } from '../../../../process/copy/clone-command.js';
-import { besideOf } from '../../../../process/copy/unfinished-data.js';
+import { besideOf, setAsideData } from '../../../../process/copy/unfinished-data.js';
 import { moveEntry, removeEntry, replaceFile } from '../../../../process/files/durable.js';
 import { withRightsOf } from '../../../../process/files/user-rights.js';
 import type { ServerOwner } from '../owner.js';
@@ -89,12 +89,5 @@ const asideEnding = 'before-restore-';
 /** Where --force moves the server that is in the way. Each run has its own place, and none removes one. */
 export const newAsideOf = (dataDirectory: string): string => besideOf(dataDirectory, asideEnding + stamp());
 
-export function earlierAsidesOf(dataDirectory: string): readonly string[] {
-  const start = besideOf(dataDirectory, asideEnding);
-  try {
-    const names = readdirSync(dirname(start)).filter((name) => name.startsWith(basename(start)));
-    return names.sort().map((name) => join(dirname(start), name));
-  } catch {
-    return [];
-  }
-}
+export const earlierAsidesOf = (dataDirectory: string): readonly string[] =>
+  setAsideData(dataDirectory, asideEnding);
