@@ -43,7 +43,8 @@ async function amcheck(host: SetupHost, ...more: readonly string[]): Promise<voi
     !/lacks matching|invariant violated|heap table/.test(output),
     `${host.name} is corrupt: ${output}`,
   );
-  assert.ok(ok && output === '', `pg_amcheck on ${host.name}: ${output}`);
+  const complaints = output.split('\n').filter((line) => !/^$|"amcheck" already exists/.test(line));
+  assert.ok(ok && complaints.length === 0, `pg_amcheck on ${host.name}: ${output}`);
 }
 
 /** Checks every table and index of every database on each server. */
