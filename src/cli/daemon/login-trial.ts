@@ -6,6 +6,7 @@ import { replicaAsServer, replicaNamed } from '../../core/model/replicas.js';
 import type { Registry, Voter } from '../../core/model/types.js';
 import { UnsupportedMethodError } from '../../postgres/client/authentication.js';
 import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
+import { withCredentialsOf } from '../../postgres/client/connection-parameters.js';
 import {
   type EndDate,
   passwordEndDates,
@@ -30,6 +31,8 @@ export interface TrialPlan {
   readonly ownConninfo: string;
   /** The home of the server's user, if this process runs as another user. */
   readonly home: string | undefined;
+  /** The WAL receiver takes credentials from the postmaster's environment too. */
+  readonly serverEnvironment: Readonly<Record<string, string>>;
   /** If not null, only the logins to these servers are tried. */
   readonly only: ReadonlySet<string> | null;
 }
@@ -54,7 +57,8 @@ export class LoginTrial {
   readonly #upstreams = new Map<string, string>();
 
   /** Never rejects. */
-  async run({ registry, nodeName, ownConninfo, home, only }: TrialPlan): Promise<readonly Attempt[]> {
+  async run(plan: TrialPlan): Promise<readonly Attempt[]> {
+    const { registry, nodeName, ownConninfo, only } = plan;
     const servers = serversFor(registry, nodeName);
     const self = servers.find(({ name }) => name === nodeName);
     if (self === undefined) return [];
@@ -76,7 +80,7 @@ export class LoginTrial {
         return passwords.map((one) => ({ ...one, subject: `${one.subject} on ${server}` }));
       });
       if (kind === 'witness' || target === self) return [worker];
-      return [worker, ...(await this.#replicate(self, target, home))];
+      return [worker, ...(await this.#replicate(self, target, plan))];
     };
     const remote = await Promise.all(servers.filter(({ name }) => only?.has(name) ?? true).map(attemptsOn));
     return [local, ...remote.flat()];
@@ -88,11 +92,15 @@ export class LoginTrial {
   }
 
   /** Uses the conninfo that an election would write. The session asks for no WAL, so no commit counts it. */
-  async #replicate(self: Voter, target: Voter, home: string | undefined): Promise<readonly Attempt[]> {
+  async #replicate(
+    self: Voter,
+    target: Voter,
+    { home, serverEnvironment }: TrialPlan,
+  ): Promise<readonly Attempt[]> {
     const [ours, theirs] = [self, target].map(({ name }) => this.#upstreams.get(name));
     if (ours === undefined || (ours === '' && theirs === undefined)) return [];
     try {
-      const written = followConninfo(self, ours, target, '', theirs);
+      const written = withCredentialsOf(serverEnvironment, followConninfo(self, ours, target, '', theirs));
       const conninfo = trialConninfo(withKeywords(written, { fallback_application_name: null }), home);
       const found = await attempt({ server: target.name, login: 'replication' }, conninfo);
       // A full server has not rejected the login, and this node may have one of its WAL senders already.

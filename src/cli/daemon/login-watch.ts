@@ -26,6 +26,7 @@ import {
   loginRetryMs,
   showLoginReport,
 } from '../../postgres/reports/login-report.js';
+import { postmasterEnvironment } from '../../process/archive/archive-command.js';
 import { oneLine } from '../../text/one-line.js';
 import { failureText } from '../connection/failure-text.js';
 import { homeOfServer } from '../connection/streaming-error.js';
@@ -116,7 +117,15 @@ export class LoginWatch {
     this.#isTrying = true;
     const only = performance.now() + 100 < this.#allAt ? this.#failingServers() : null;
     if (only === null) this.#allAt = performance.now() + everyMs;
-    const attempts = await this.#trial.run({ registry, nodeName, ownConninfo, home: this.#home, only });
+    const serverEnvironment = await postmasterEnvironment(this.#options.dataDirectory).catch(() => ({}));
+    const attempts = await this.#trial.run({
+      registry,
+      nodeName,
+      ownConninfo,
+      home: this.#home,
+      serverEnvironment,
+      only,
+    });
     if (!this.#hasEnded) await this.#report(registry, attempts, only);
     this.#isTrying = false;
     // Logins begin to fail at an end date.

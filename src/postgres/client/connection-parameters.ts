@@ -66,6 +66,16 @@ function withService(own: Keywords): Map<string, string> {
   return new Map([...inherited, ...own]);
 }
 
+/** Adds the credentials that libpq would take from the environment of another process. */
+export function withCredentialsOf(environment: Readonly<Record<string, string>>, conninfo: string): string {
+  const given = withService(ownKeywords(conninfo));
+  const added = Object.entries(variables).flatMap(([keyword, variable]) => {
+    const value = /^(user|pass|ssl)/.test(keyword) && !given.has(keyword) ? environment[variable] : undefined;
+    return value === undefined ? [] : [[keyword, value] as const];
+  });
+  return withKeywords(conninfo, Object.fromEntries(added));
+}
+
 /** Every keyword that has a value, and sslmode. Throws ConninfoError for what pgkeeper or libpq refuses. */
 export function resolveKeywords(conninfo: string, ignoredVariables: readonly string[] = []): Keywords {
   const own = ownKeywords(conninfo);

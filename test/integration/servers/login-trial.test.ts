@@ -21,7 +21,7 @@ before(async () => {
 after(() => Promise.all([servers.remove(), witness?.remove()]));
 
 /** The attempts of n2, if the nodes are registered with this role and these further keywords. */
-function trial(role = 'postgres', keywords = ''): Promise<readonly Attempt[]> {
+function trial(role = 'postgres', keywords = '', serverEnvironment = {}): Promise<readonly Attempt[]> {
   const voter = (name: string, kind: Voter['kind'], conninfo: string): Voter => {
     return { name, kind, conninfo, database: 'postgres', seqno: 0 };
   };
@@ -31,7 +31,14 @@ function trial(role = 'postgres', keywords = ''): Promise<readonly Attempt[]> {
   ];
   const registry = { nodes } as Partial<Registry> as Registry;
   const ownConninfo = servers.get('n2').conninfo();
-  return new LoginTrial().run({ registry, nodeName: 'n2', ownConninfo, home: undefined, only: null });
+  return new LoginTrial().run({
+    registry,
+    nodeName: 'n2',
+    ownConninfo,
+    home: undefined,
+    serverEnvironment,
+    only: null,
+  });
 }
 
 const failuresIn = (attempts: readonly Attempt[]): readonly string[] =>
@@ -44,6 +51,18 @@ test('each trial reads the password file anew', async () => {
   };
   assert.deepEqual(await failuresWith(password), []);
   assert.deepEqual(await failuresWith('wrong'), ['worker n1 auth', 'worker n2 auth']);
+});
+
+test("a standby may take its password from the server's environment", async () => {
+  const [n1, n2] = [servers.master, servers.get('n2')];
+  const path = join(n1.dataDirectory, 'pg_hba.conf');
+  writeFileSync(path, `host replication secretive all scram-sha-256\n${readFileSync(path, 'utf8')}`);
+  await n1.query('alter role secretive replication');
+  await n2.query(`alter system set primary_conninfo = '${n1.conninfo('secretive')}'`);
+  for (const server of [n1, n2]) await server.query('select pg_reload_conf()');
+  await until('the login fails', async () => failuresIn(await trial()).length > 0);
+  assert.deepEqual(failuresIn(await trial('postgres', '', { PGPASSWORD: password })), []);
+  await n2.follow(n1);
 });
 
 test("a witness's password and the files of ssl_ca_file and ssl_crl_file have end dates", async () => {
