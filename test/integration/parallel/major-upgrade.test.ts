@@ -123,7 +123,7 @@ describe('a major upgrade by links', { concurrency: false, skip: whyNoUpgrade },
     const command = scene.startUpgrade(master, ...newArchive);
     await until(
       'pg_upgrade restores the schema',
-      () => /Restoring/.test(command.out()) || command.child.exitCode !== null,
+      () => /Restoring/.test(master.workerLog) || command.child.exitCode !== null,
       120_000,
     );
     assert.equal((await standbys()[0].query('select from summary')).length, 1, command.out());
