@@ -17,6 +17,8 @@ export interface CheckInput {
   readonly cloneCommand: string;
   /** The flag or variable that sets bin_directory for the worker, or null. */
   readonly binDirectoryFrom: string | null;
+  /** A worker of 0.4.0 passes none. It starts the check of whatever release is installed by now. */
+  readonly provesLinks?: true;
 }
 
 export interface Findings {

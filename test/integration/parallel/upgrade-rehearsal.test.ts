@@ -15,8 +15,10 @@ import {
 import { type AddressInfo, createServer } from 'node:net';
 import { dirname, join } from 'node:path';
 import { after, describe } from 'node:test';
+import { runHostCheck } from '../../../src/cli/daemon/upgrade/check-host.js';
 import { makeFolder } from '../../../src/process/copy/kept-files.js';
 import { textOf } from '../../../src/process/text-of.js';
+import { checkInputVariable, reportName } from '../../../src/process/upgrade/host-report.js';
 import { LoopbackCluster, succeeds } from '../../support/loopback-cluster.js';
 import { installation } from '../../support/setup-host.js';
 import { forgetColumnVersions, psql, untilHealthy } from '../../support/upgrade-advice.js';
@@ -126,6 +128,17 @@ describe('the rehearsal of a major upgrade', { concurrency: false, skip: whyNoUp
     await psql(n1, 'template1', `create view third as select ${removedColumn}`);
     await forgetColumnVersions(n1, ['postgres', 'template1', shop]);
     await untilHealthy(cluster, 1);
+  });
+
+  cluster.step('the check fails if a worker of 0.4.0 has started it', async () => {
+    const input = { plan: { newBin: target.binDirectory }, dataDirectory: n1.data, cloneCommand: '' };
+    process.env[checkInputVariable] = JSON.stringify(input);
+    await runHostCheck();
+    delete process.env[checkInputVariable];
+    assert.match(
+      JSON.parse(n1.text(reportName)).problems.join(),
+      /still runs pgkeeper 0\.4\.0.*restart the worker$/,
+    );
   });
 
   cluster.step('the check names the function whose library is missing, and a missing locale', async () => {

@@ -4,7 +4,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { planArchive } from '../../../src/cli/commands/upgrade/survey.js';
+import { planArchive, releaseProblems } from '../../../src/cli/commands/upgrade/survey.js';
 import { lossesOf } from '../../../src/cli/daemon/upgrade/check-contents.js';
 import { withClient } from '../../../src/postgres/client/connect.js';
 import { grantsAfter } from '../../../src/postgres/registry/grants.js';
@@ -130,6 +130,15 @@ test('logical slots are lost before 17, and need their consumer from 17 on', () 
     /"s" only if its consumer has all changes/,
   );
   assert.deepEqual(lossesOf({ ...facts, major: 17 }).warnings, []);
+});
+
+test('a worker of release 0.4.0 stops the upgrade', () => {
+  const report = { id: '', problems: [], warnings: [], version: '17.2' };
+  const reports = [
+    { ...report, node: 'n1' },
+    { ...report, node: 'n2', provesLinks: true },
+  ];
+  assert.match(releaseProblems(reports).join('|'), /^the worker of n1 runs pgkeeper 0\.4\.0[^|]*$/);
 });
 
 test("the workers' role gets the rights of the versions in between", () => {

@@ -77,7 +77,13 @@ export async function runHostCheck(): Promise<ExitCode> {
   return exitCodes.done;
 }
 
-function targetOf({ plan: { newBin }, dataDirectory }: CheckInput): PostgresInstallation | string {
+function targetOf({
+  plan: { newBin },
+  dataDirectory,
+  provesLinks,
+}: CheckInput): PostgresInstallation | string {
+  if (provesLinks !== true)
+    return 'the worker still runs pgkeeper 0.4.0, and a later release is installed; restart the worker';
   const advice = 'install the new version there on every host';
   const target = installationIn(newBin);
   if (typeof target === 'string') return `${target}; ${advice}`;

@@ -160,6 +160,7 @@ export class UpgradeService {
         cloneCommand,
         binDirectoryFrom,
         dataDirectory: this.#data,
+        provesLinks: true,
       };
       const result = await runProgram(process.execPath, [process.argv[1] ?? '', 'upgrade-check'], {
         deadlineMs: null,
