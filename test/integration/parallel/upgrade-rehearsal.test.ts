@@ -103,6 +103,7 @@ describe('the rehearsal of a major upgrade', { concurrency: false, skip: whyNoUp
       'create role clerk; alter role clerk set timezone_abbreviations = "India"',
       'alter role clerk in database postgres set session_preload_libraries = auto_explain',
       'create extension autoinc',
+      `select pg_replication_origin_create('importer')`,
       `alter database "${shop}" set default_tablespace = far`,
       `select pg_create_logical_replication_slot('feed', 'test_decoding')`,
     );
@@ -205,6 +206,7 @@ describe('the rehearsal of a major upgrade', { concurrency: false, skip: whyNoUp
       await psql(n1, 'wide', 'drop view fourth');
       await psql(n1, 'postgres', `select pg_drop_replication_slot('feed')`);
       const { all } = await check(0);
+      assert.deepEqual(all.match(/origin \S+ will be lost/g), ['origin "importer" will be lost']);
       assert.doesNotMatch(all, /was not tried|subscription|tablespace/);
       assert.deepEqual([calls, existsSync(trace), readdirSync(space).length], [0, false, 1]);
       await psql(n1, 'postgres', 'drop database wide');

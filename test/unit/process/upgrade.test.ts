@@ -118,6 +118,7 @@ test('logical slots are lost before 17, and need their consumer from 17 on', () 
     isStandby: false,
     port: 1,
     slots,
+    origins: [],
     hasCommitTimes: false,
     unarchived: null,
   };

@@ -20,6 +20,8 @@ export interface Contents {
     readonly isLogical: boolean;
     readonly isActive: boolean;
   }[];
+  /** The replication origins that belong to no subscription. */
+  readonly origins: readonly string[];
   readonly hasCommitTimes: boolean;
   /** The segment on which the archiver is failing, or null. */
   readonly unarchived: string | null;
@@ -29,6 +31,7 @@ const factsSql = `select pg_is_in_recovery() as "isStandby", current_setting('se
   current_setting('port')::int as port, current_setting('track_commit_timestamp')::boolean as "hasCommitTimes",
   (select coalesce(json_agg(json_build_object('name', slot_name, 'isLogical', slot_type = 'logical', 'isActive', active)
     order by slot_name), '[]') from pg_replication_slots where not temporary) as slots,
+  array(select roname from pg_replication_origin where roname !~ '^pg_[0-9_]+$' order by 1) as origins,
   (select last_failed_wal from pg_stat_archiver where last_failed_time > coalesce(last_archived_time, '-infinity')
     and current_setting('archive_mode') <> 'off') as unarchived`;
 
@@ -73,7 +76,7 @@ function findingOf(failure: string, superuser: string): Partial<Findings> {
   return { warnings: [warning] };
 }
 
-export function lossesOf({ major, slots, hasCommitTimes, unarchived }: Contents): Findings {
+export function lossesOf({ major, slots, origins, hasCommitTimes, unarchived }: Contents): Findings {
   const physical = slots.filter(({ name, isLogical }) => !isLogical && !isManagedSlot(name));
   const logical = slots.filter(({ isLogical }) => isLogical);
   const keepsLogical = major >= 17;
@@ -93,6 +96,10 @@ export function lossesOf({ major, slots, hasCommitTimes, unarchived }: Contents)
     ],
     warnings: [
       ...(hasCommitTimes ? ['the commit timestamps of earlier transactions will be lost'] : []),
+      ...origins.map(
+        (name) =>
+          `the replication origin "${name}" will be lost with its position; stop its program first, note pg_replication_origin_progress(), and afterwards create and advance the origin again`,
+      ),
       ...physical.map(
         ({ name }) =>
           `the physical slot "${name}" will be lost, and its consumer must begin again with the new version`,
