@@ -44,7 +44,12 @@ const dumpOptions = [
 
 /** These failures of pg_dump say nothing about the upgrade, for which the old server has no clients. */
 const passing =
-  /statement timeout|deadlock detected|too many|connection slots|terminating connection|canceling statement/;
+  /statement timeout|deadlock detected|too many|connection slots|terminating connection|canceling statement|out of shared memory/;
+/** A client has dropped an object while pg_dump read it. */
+const dropped =
+  /(relation|schema|database) ".*" does not exist|could not open relation with OID|cache lookup failed|returned (0 rows|no data)|appears to be empty/;
+
+export const isCausedByClients = (error: string): boolean => passing.test(error) || dropped.test(error);
 
 /** template1 comes first, as in pg_upgrade. */
 const databasesSql = `select datname as name from pg_database where datallowconn and datconnlimit <> -2
@@ -141,12 +146,16 @@ async function dump(
   const all = [...command, ...dumpOptions, `--role=${stage.place.superuser}`, '--lock-wait-timeout=30s'];
   let log: ProgramLog = { errors: [], warnings: [] };
   for (const login of stage.logins.flatMap((one) => [one, one])) {
-    const environment = { ...login, PGOPTIONS: withoutLimits(undefined), PGDATABASE: database ?? 'postgres' };
+    const environment = {
+      ...login,
+      PGOPTIONS: withoutLimits('-c lc_messages=C'),
+      PGDATABASE: database ?? 'postgres',
+    };
     log = await run(stage, environment, all, database);
     if (log.errors.length === 0) return log;
   }
   const text = log.errors.join('; ');
-  return refusedLogin.test(text) || passing.test(text) ? text : log;
+  return refusedLogin.test(text) || isCausedByClients(text) ? text : log;
 }
 
 function findingsOf(...logs: readonly ProgramLog[]): Findings {

@@ -13,6 +13,7 @@ import { postgresFolders } from '../../../src/process/copy/data-layout.js';
 import { openChannel, tellMaster } from '../../../src/process/upgrade/channel.js';
 import { whyNotLinkable } from '../../../src/process/upgrade/links.js';
 import { explanationOf } from '../../../src/process/upgrade/pg-upgrade.js';
+import { isCausedByClients } from '../../../src/process/upgrade/rehearsal.js';
 import { freePort } from '../../../src/testbed/free-port.js';
 
 function folderFor(context: TestContext): string {
@@ -140,6 +141,16 @@ test('a worker of release 0.4.0 stops the upgrade', () => {
     { ...report, node: 'n2', provesLinks: true },
   ];
   assert.match(releaseProblems(reports).join('|'), /^the worker of n1 runs pgkeeper 0\.4\.0[^|]*$/);
+});
+
+test("a client's DROP during the rehearsal's dump is no obstacle to the upgrade", () => {
+  for (const error of [
+    'query failed: ERROR:  relation "public.staging_17" does not exist',
+    'query failed: ERROR:  could not open relation with OID 16412',
+    'connection to server on socket "/s" failed: FATAL:  database "trial" does not exist',
+  ])
+    assert.ok(isCausedByClients(error), error);
+  assert.ok(!isCausedByClients('role with OID 16390 does not exist'));
 });
 
 test("the workers' role gets the rights of the versions in between", () => {
