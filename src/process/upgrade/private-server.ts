@@ -242,6 +242,7 @@ export async function endProgramsIn(folder: string): Promise<void> {
     for (const pid of pids) signal(pid, 'SIGKILL');
     await delay(20);
   }
+  if (existsSync(oldIn(folder))) await stopCleanly(oldIn(folder));
   for (const cluster of [oldIn(folder), newIn(folder)].filter((one) => existsSync(one))) {
     // An immediate shutdown frees the shared memory, and a kill does not.
     for (const { pid } of serverProcesses(cluster)) signal(pid, 'SIGQUIT');
@@ -252,6 +253,16 @@ export async function endProgramsIn(folder: string): Promise<void> {
   const sockets = textOf(socketRecordIn(folder));
   if (dirname(sockets) === tmpdir() && basename(sockets).startsWith('pgkeeper-upgrade-'))
     await removeEntryAsync(sockets);
+}
+
+const cleanStopMs = 30_000;
+
+/** The old cluster may start again, and a crash recovery would empty its unlogged tables. */
+async function stopCleanly(cluster: string): Promise<void> {
+  const postmaster = Number.parseInt(textOf(join(cluster, 'postmaster.pid')), 10);
+  const runs = (): boolean => serverProcesses(cluster).some(({ pid }) => pid === postmaster);
+  if (runs()) signal(postmaster, 'SIGINT');
+  for (const until = performance.now() + cleanStopMs; runs() && performance.now() < until; ) await delay(20);
 }
 
 /** The programs that runAt has started there, and their children. */

@@ -59,16 +59,10 @@ export async function saveSubscriptions(place: Workplace, oldBin: string, major:
     found.push(...(await rowsOf<Subscription>(client, subscriptionsSql)));
   };
   const server = { cluster, bin: oldBin, options: ['-b'] };
-  const failure = await withPrivateServer(place, server, 'template1', async (client, conninfo) => {
-    for (const { datname } of await rowsOf<{ datname: string }>(client, databasesSql)) {
-      const there = withKeywords(conninfo, { dbname: datname });
-      // The server must stop cleanly, because the old cluster starts again.
-      const error = await withClient(there, privateSession, read).then(() => null, maskedMessageOf);
-      if (error !== null) return error;
-    }
-    return null;
+  await withPrivateServer(place, server, 'template1', async (client, conninfo) => {
+    for (const { datname } of await rowsOf<{ datname: string }>(client, databasesSql))
+      await withClient(withKeywords(conninfo, { dbname: datname }), privateSession, read);
   });
-  if (failure !== null) throw new Error(failure);
   await replaceFileAsync(savedIn(place), JSON.stringify(found));
 }
 

@@ -8,6 +8,7 @@ import {
   mkdirSync,
   readdirSync,
   readFileSync,
+  renameSync,
   rmSync,
   symlinkSync,
   writeFileSync,
@@ -18,7 +19,13 @@ import { after, describe } from 'node:test';
 import { runHostCheck } from '../../../src/cli/daemon/upgrade/check-host.js';
 import { makeFolder } from '../../../src/process/copy/kept-files.js';
 import { textOf } from '../../../src/process/text-of.js';
+import { newIn, oldIn } from '../../../src/process/upgrade/folders.js';
 import { checkInputVariable, reportName } from '../../../src/process/upgrade/host-report.js';
+import {
+  createNewCluster,
+  formatSql,
+  withPrivateServer,
+} from '../../../src/process/upgrade/private-server.js';
 import { LoopbackCluster, succeeds } from '../../support/loopback-cluster.js';
 import { installation } from '../../support/setup-host.js';
 import { forgetColumnVersions, psql, untilHealthy } from '../../support/upgrade-advice.js';
@@ -140,6 +147,28 @@ describe('the rehearsal of a major upgrade', { concurrency: false, skip: whyNoUp
       JSON.parse(n1.text(reportName)).problems.join(),
       /still runs pgkeeper 0\.4\.0.*restart the worker$/,
     );
+  });
+
+  cluster.step('an interrupted step leaves the unlogged tables of the old cluster filled', async () => {
+    const [format] = await n1.query(formatSql);
+    const place = {
+      ...format,
+      dataDirectory: n1.data,
+      folder: join(folder, 'work'),
+      newBin: installation.binDirectory,
+    };
+    await createNewCluster(place, format);
+    renameSync(newIn(place.folder), oldIn(place.folder));
+    const server = { cluster: oldIn(place.folder), bin: place.newBin };
+    const interrupted = withPrivateServer(place, server, 'postgres', async (client) => {
+      await client.query('create unlogged table public.cache as select 1 as id');
+      throw new Error('aborted');
+    });
+    await assert.rejects(interrupted, /aborted/);
+    const { rows } = await withPrivateServer(place, server, 'postgres', (client) =>
+      client.query('table public.cache'),
+    );
+    assert.deepEqual(rows, [{ id: 1 }]);
   });
 
   cluster.step('the check names the function whose library is missing, and a missing locale', async () => {
