@@ -1,5 +1,7 @@
 /** After a major upgrade and its advice, subscriptions have each row once, and indexes on text find every row. */
 import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { after, describe } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
 import { until } from '../../../src/testbed/until.js';
@@ -10,8 +12,8 @@ import { assertAmcheckPasses, target, whyNoUpgrade } from '../../support/upgrade
 import { Witness } from '../../support/witness.js';
 
 const { major } = installation;
-/** conda's build of 14 has no ICU. */
-const hasIcu = major >= 15;
+/** Some of conda's builds have no ICU, and a database can use it only from version 15 on. */
+const hasIcu = major >= 15 && readFileSync(join(installation.binDirectory, 'postgres')).includes('libicuuc');
 
 /** By name, the options of each database whose provider is not libc. */
 const providers: Readonly<Record<string, string>> = {
