@@ -93,8 +93,8 @@ export const editedSettings: readonly Scenario[] = [
       splitWithCommit(stage);
     },
     without: {
-      rule: 'a standby that streams under another name is re-pointed',
-      replacements: byAnyName,
+      rule: 'a standby that streams under another name is re-pointed, and a shared name does not count',
+      replacements: [...byAnyName, ...one('core/roles/master.js', 'ingestSenders(k, turn, m, arrived);', '')],
       shows: /^S[24]: |master/,
     },
   },
