@@ -43,7 +43,9 @@ async function amcheck(host: SetupHost, ...more: readonly string[]): Promise<voi
     !/lacks matching|invariant violated|heap table/.test(output),
     `${host.name} is corrupt: ${output}`,
   );
-  const complaints = output.split('\n').filter((line) => !/^$|"amcheck" already exists/.test(line));
+  // A standby has no contents of unlogged tables.
+  const harmless = /^$|"amcheck" already exists|cannot verify unlogged .* during recovery/;
+  const complaints = output.split('\n').filter((line) => !harmless.test(line));
   assert.ok(ok && complaints.length === 0, `pg_amcheck on ${host.name}: ${output}`);
 }
 
