@@ -1,6 +1,6 @@
 /** `pgkeeper upgrade` when pg_upgrade fails, when standbys are copied, and when the archive is kept. */
 import assert from 'node:assert/strict';
-import { existsSync, lstatSync, readdirSync, renameSync, symlinkSync } from 'node:fs';
+import { existsSync, lstatSync, readdirSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, describe } from 'node:test';
 import { makeFolder } from '../../../src/process/copy/kept-files.js';
@@ -8,6 +8,7 @@ import { until } from '../../../src/testbed/until.js';
 import { succeeds } from '../../support/loopback-cluster.js';
 import { assertSafe } from '../../support/safety.js';
 import { installation, SetupHost } from '../../support/setup-host.js';
+import { psql } from '../../support/upgrade-advice.js';
 import { target, UpgradeScene, whyNoUpgrade } from '../../support/upgrade-scene.js';
 
 describe('a major upgrade by copies', { concurrency: false, skip: whyNoUpgrade }, () => {
@@ -55,10 +56,16 @@ describe('a major upgrade by copies', { concurrency: false, skip: whyNoUpgrade }
   );
 
   scene.step('the old cluster returns when pg_upgrade fails after its checks', async () => {
-    // No version can restore this option, and pg_upgrade's checks do not read it.
-    await n1.query(
+    // No version can restore this option. The check cannot log in to its database, but pg_upgrade can.
+    await n1.query('create database hidden template template0');
+    await psql(
+      n1,
+      'hidden',
       `create table odd (); update pg_class set reloptions = '{no_such_option=1}' where relname = 'odd'`,
     );
+    const [rules, before] = [join(n1.data, 'pg_hba.conf'), n1.text('pg_hba.conf')];
+    writeFileSync(rules, `local hidden all reject\n${before}`);
+    await n1.query('select pg_reload_conf()');
     await scene.forgetColumnVersions(n1);
     const { code, err } = await scene.upgrade(n2, '--yes', '--keep-archive', prepare);
     assert.equal(code, 1, err);
@@ -67,7 +74,9 @@ describe('a major upgrade by copies', { concurrency: false, skip: whyNoUpgrade }
       new RegExp(`runs PostgreSQL ${installation.major} again: pg_upgrade failed: .*no_such_option`),
     );
     assert.equal(await scene.untilSettled(), n1);
-    await n1.query('drop table odd');
+    writeFileSync(rules, before);
+    await n1.query('select pg_reload_conf()');
+    await n1.query('drop database hidden');
     await scene.assertNothingLost(n1);
   });
 
