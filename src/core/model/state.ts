@@ -255,6 +255,8 @@ export type Role =
       saidLeft?: boolean;
       /** Why a slow crash recovery goes on, as last logged. */
       keptBecause?: string | null;
+      /** How long the fenced server stays down, if that is longer than usual. */
+      restartPauseMs?: number;
     }
   | {
       readonly kind: 'rejoining';

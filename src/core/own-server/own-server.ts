@@ -88,6 +88,15 @@ export function retire(k: Keeper, turn: Turn, diverged = false): void {
   turn.effects.push({ kind: 'retire-server', names: fencedNames(k), diverged });
 }
 
+/**
+ * The standbys have no session on a recovering server, so they learn of its end only by their next poll. If it
+ * were back before that, it would rank first and they would wait for it.
+ */
+function retireForSuccessor(k: Keeper, turn: Turn): void {
+  retire(k, turn);
+  if (k.role.kind === 'down') k.role.restartPauseMs = failoverTimeMs(k.settings);
+}
+
 /** The server answers again, so the role is chosen anew from what it shows. */
 function back(k: Keeper, turn: Turn, wasMaster: boolean): void {
   note(k, turn, 'server-back');
@@ -115,7 +124,7 @@ export function decideDown(k: Keeper, turn: Turn, role: Down): void {
   if (role.wasMaster && mayWrite && !leftAlone && mustFence(k)) return lapseWhileDown(k, turn);
   switch (role.server) {
     case 'unknown':
-      if (givesUpRecovery(k, turn, role)) return retire(k, turn);
+      if (givesUpRecovery(k, turn, role)) return retireForSuccessor(k, turn);
       if (due(k, turn, role.retryAt)) inspectAgain(k, turn, role);
       return;
     case 'stopped-clean':
@@ -257,7 +266,7 @@ export function ingestDown(k: Keeper, turn: Turn, role: Down, event: KeeperEvent
       endSession(k, turn, ownLink(k));
       ownLink(k).obs = null;
       role.server = 'retired';
-      role.retryAt = k.now + restartPauseMs;
+      role.retryAt = k.now + (role.restartPauseMs ?? restartPauseMs);
       return;
     case 'server-started':
       // This start belongs to a cancelled switchover, and the server has been fenced since.
