@@ -88,15 +88,6 @@ export function retire(k: Keeper, turn: Turn, diverged = false): void {
   turn.effects.push({ kind: 'retire-server', names: fencedNames(k), diverged });
 }
 
-/**
- * The standbys have no session on a recovering server, so they learn of its end only by their next poll. If it
- * were back before that, it would rank first and they would wait for it.
- */
-function retireForSuccessor(k: Keeper, turn: Turn): void {
-  retire(k, turn);
-  if (k.role.kind === 'down') k.role.restartPauseMs = failoverTimeMs(k.settings);
-}
-
 /** The server answers again, so the role is chosen anew from what it shows. */
 function back(k: Keeper, turn: Turn, wasMaster: boolean): void {
   note(k, turn, 'server-back');
@@ -136,6 +127,15 @@ export function decideDown(k: Keeper, turn: Turn, role: Down): void {
       if (role.diverged === true && livingMaster(k) === undefined) return;
       return startOrRejoin(k, turn, role);
   }
+}
+
+/**
+ * The standbys have no session on a recovering server, so they learn of its end only by their next poll. If it
+ * were back before that, it would rank first and they would wait for it.
+ */
+function retireForSuccessor(k: Keeper, turn: Turn): void {
+  retire(k, turn);
+  if (k.role.kind === 'down') k.role.restartPauseMs = failoverTimeMs(k.settings);
 }
 
 /**
