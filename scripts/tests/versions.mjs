@@ -12,7 +12,6 @@ const versionFiles = [
   'parallel/rejoin',
   'parallel/session-defaults',
   'parallel/switchover',
-  'parallel/wal-room-logical',
   'servers/assumptions',
   'servers/gate',
   'servers/gate-subscription',
@@ -42,13 +41,14 @@ const versionFiles = [
 const alsoOn = {
   // The builtin collation provider, and subscriptions that pg_upgrade carries over.
   'parallel/upgrade-contents': 17,
+  // Only there do the workers copy logical slots.
+  'parallel/wal-room-logical': 16,
 };
 
 /** The versions on which a file has something to test, if not on all. */
 const limits = {
   // Failover slots.
   'parallel/logical-leftovers': (major) => major >= 17,
-  // Only there do the workers copy logical slots.
   'parallel/wal-room-logical': (major) => major === 16,
   // The upgrade goes to the newest version.
   'parallel/major-upgrade': (major) => major < newestMajor,
