@@ -1,8 +1,9 @@
 /** Runs the guard without the parser of the command line, which would stay in its memory. See pgkeeper.ts. */
+
+import { type GuardCommandOptions, runGuardCommand } from '../daemon/guard.js';
+import { exitCodes } from '../terminal/exit-codes.js';
+import { say, untilRead } from '../terminal/output.js';
 import { maskedMessageOf } from '../text/error-text.js';
-import { type GuardCommandOptions, runGuardCommand } from './daemon/guard.js';
-import { exitCodes } from './terminal/exit-codes.js';
-import { say, untilRead } from './terminal/output.js';
 
 export async function guardMain(options: GuardCommandOptions): Promise<void> {
   process.exitCode = await runGuardCommand(options).catch((error: unknown) => {

@@ -1,7 +1,7 @@
 /** The layout of the help, the commands that describe the program, and pointers for users of other tools. */
 import { Argument, type Command, Help, type Option } from 'commander';
-import { print } from './terminal/output.js';
-import { programVersion } from './terminal/version.js';
+import { print } from '../terminal/output.js';
+import { programVersion } from '../terminal/version.js';
 
 const examples = `\
   pgkeeper status -h db1 -U pgkeeper -d postgres

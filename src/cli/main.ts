@@ -2,10 +2,10 @@
 import { CommanderError } from 'commander';
 import { maskConninfo } from '../core/formats/conninfo.js';
 import { ConninfoError } from '../postgres/client/failure.js';
+import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
+import { say, untilRead } from '../terminal/output.js';
 import { helpNewcomer } from './help.js';
 import { createProgram } from './program.js';
-import { CommandFailure, type ExitCode, exitCodes } from './terminal/exit-codes.js';
-import { say, untilRead } from './terminal/output.js';
 
 /** Prints the error on stderr and returns the exit code for it. */
 function report(error: unknown): ExitCode {

@@ -1,7 +1,7 @@
 /** Declares the commands for planned work: their names, arguments and options. See program.ts. */
 import { type Command, Option } from 'commander';
-import { addConnectionOptions } from './connection/connection-options.js';
-import type { Finish } from './terminal/exit-codes.js';
+import { addConnectionOptions } from '../cluster/connection/connection-options.js';
+import type { Finish } from '../terminal/exit-codes.js';
 
 export function addPlannedWork(program: Command, finish: Finish): void {
   const switchover = program
@@ -174,7 +174,7 @@ function addSetAddress(program: Command, finish: Finish): void {
     .option('--timeout <duration>', 'how long to wait', '5min')
     .option('--json', 'print JSON')
     .action(async (addresses: readonly string[], options) => {
-      const { runSetAddress } = await import('./commands/setup/set-address/set-address.js');
+      const { runSetAddress } = await import('../setup/set-address/set-address.js');
       finish(await runSetAddress(addresses, options));
     });
 }
@@ -206,12 +206,12 @@ function addUpgrade(program: Command, finish: Finish): void {
     .option('--timeout <duration>', 'how long to wait while no worker makes progress', '2min')
     .option('--json', 'print JSON')
     .action(async (options) => {
-      const { runUpgrade } = await import('./commands/upgrade/upgrade.js');
+      const { runUpgrade } = await import('../upgrade/command/upgrade.js');
       finish(await runUpgrade(options));
     });
   // An internal command, which a worker starts.
   program.command('upgrade-check', { hidden: true }).action(async () => {
-    const { runHostCheck } = await import('./daemon/upgrade/check-host.js');
+    const { runHostCheck } = await import('../upgrade/worker/check-host.js');
     finish(await runHostCheck());
   });
 }

@@ -4,17 +4,17 @@
  */
 
 import { Command, Option } from 'commander';
+import { addConnectionOptions, addWaitOptions } from '../cluster/connection/connection-options.js';
+import { addSettingsOptions, loadRequestOf } from '../cluster/connection/settings-options.js';
 import { useRightsOfUsers } from '../process/files/user-rights.js';
-import { addConnectionOptions, addWaitOptions } from './connection/connection-options.js';
-import { addSettingsOptions, loadRequestOf } from './connection/settings-options.js';
+import type { Finish } from '../terminal/exit-codes.js';
+import { programVersion } from '../terminal/version.js';
 import { addCompletion, addHelp, addMan, addVersion, configureHelp } from './help.js';
 import { addPlannedWork } from './planned-commands.js';
 import { addReplicas, addTakeOver } from './replica-commands.js';
 import { addSet } from './set-command.js';
 import { addSetup } from './setup-commands.js';
 import { addClone, addRejoin } from './standby-commands.js';
-import type { Finish } from './terminal/exit-codes.js';
-import { programVersion } from './terminal/version.js';
 
 export function createProgram(finish: Finish): Command {
   const program = new Command('pgkeeper')
@@ -83,7 +83,7 @@ function addWorker(program: Command, finish: Finish): void {
   addSettingsOptions(addConnectionOptions(command))
     .option('--handover', 'on SIGTERM, switch over first if this node is the master')
     .action(async (options) => {
-      const { runWorker } = await import('./daemon/worker.js');
+      const { runWorker } = await import('../daemon/worker.js');
       finish(await runWorker(loadRequestOf(options), options.handover === true));
     });
 }
@@ -95,7 +95,7 @@ function addGuard(program: Command, finish: Finish): void {
     .requiredOption('-D, --data-directory <dir>', 'data directory of the server')
     .requiredOption('--node-name <name>', 'for the log and the process title')
     .action(async (options) => {
-      const { runGuardCommand } = await import('./daemon/guard.js');
+      const { runGuardCommand } = await import('../daemon/guard.js');
       finish(await runGuardCommand(options));
     });
 }
@@ -112,7 +112,7 @@ function addFenceAfterBoot(program: Command, finish: Finish): void {
     .requiredOption('-D, --data-directory <dir>', "data directory, or Debian's /etc/postgresql/VERSION/NAME")
     .option('--json', 'print JSON')
     .action(async (options) => {
-      const { runFenceAfterBoot } = await import('./daemon/fence-after-boot.js');
+      const { runFenceAfterBoot } = await import('../daemon/fence-after-boot.js');
       finish(await runFenceAfterBoot(options));
     });
 }

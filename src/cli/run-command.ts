@@ -1,7 +1,7 @@
 /** Declares `pgkeeper run`. Every flag is also an environment variable, as containers expect. */
 import { type Command, Option } from 'commander';
+import type { Finish } from '../terminal/exit-codes.js';
 import { collected } from './standby-commands.js';
-import type { Finish } from './terminal/exit-codes.js';
 
 export function addRun(program: Command, finish: Finish): void {
   program
@@ -32,7 +32,7 @@ export function addRun(program: Command, finish: Finish): void {
     .option('--stop-timeout <duration>', 'time for the handover and the stop (default: 25s)')
     .option('--bin-directory <dir>', 'directory of the PostgreSQL programs (default: detected)')
     .action(async (options) => {
-      const { runNode } = await import('./commands/setup/run/run.js');
+      const { runNode } = await import('../run/run.js');
       finish(await runNode(options));
     });
 }

@@ -1,8 +1,8 @@
 /** The commands that put pgkeeper on a host and take it off again, with their options. */
 import type { Command } from 'commander';
+import type { Finish } from '../terminal/exit-codes.js';
 import { addRun, forwardedOption } from './run-command.js';
 import { collected } from './standby-commands.js';
-import type { Finish } from './terminal/exit-codes.js';
 
 const directoryHelp = "data directory, or Debian's /etc/postgresql/VERSION/NAME";
 
@@ -67,10 +67,10 @@ function addInit(program: Command, finish: Finish): void {
           (one) => one !== undefined,
         )
       ) {
-        const { runInitFromBackup } = await import('./commands/setup/restore/init-from-backup.js');
+        const { runInitFromBackup } = await import('../setup/restore/init-from-backup.js');
         return finish(await runInitFromBackup(options));
       }
-      const { runInit } = await import('./commands/setup/init.js');
+      const { runInit } = await import('../setup/init/init.js');
       finish(await runInit(options));
     });
 }
@@ -95,7 +95,7 @@ function addJoin(program: Command, finish: Finish): void {
     .option('--force', 'replace a stopped or unused server; its data is moved aside')
     .addOption(forwardedOption())
     .action(async (options) => {
-      const { runJoin } = await import('./commands/setup/join.js');
+      const { runJoin } = await import('../setup/join/join.js');
       finish(await runJoin(options));
     });
 }
@@ -116,7 +116,7 @@ function addUninstall(program: Command, finish: Finish): void {
     .option('--dry-run', 'only check everything and show the plan')
     .option('--json', 'print JSON')
     .action(async (options) => {
-      const { runUninstall } = await import('./commands/setup/uninstall.js');
+      const { runUninstall } = await import('../setup/uninstall/uninstall.js');
       finish(await runUninstall(options));
     });
 }
@@ -135,7 +135,7 @@ function addInstallUnits(program: Command, finish: Finish): void {
     .option('--dry-run', 'only name the files')
     .option('--json', 'print JSON')
     .action(async (options) => {
-      const { runInstallUnits } = await import('./commands/setup/install-units.js');
+      const { runInstallUnits } = await import('../setup/install-units/install-units.js');
       finish(await runInstallUnits(options));
     });
 }
@@ -146,7 +146,7 @@ function addBeforeStop(program: Command, finish: Finish): void {
     .command('before-stop', { hidden: true })
     .requiredOption('-D, --data-directory <dir>', 'data directory of the server')
     .action(async (options) => {
-      const { runBeforeStop } = await import('./daemon/before-stop.js');
+      const { runBeforeStop } = await import('../daemon/before-stop.js');
       finish(await runBeforeStop(options.dataDirectory));
     });
 }
@@ -157,7 +157,7 @@ function addSwitchVersion(program: Command, finish: Finish): void {
     .command('switch-version', { hidden: true })
     .requiredOption('--worker <name>', "the worker's unit, without .service")
     .action(async (options) => {
-      const { runSwitchVersion } = await import('./commands/setup/switch-version.js');
+      const { runSwitchVersion } = await import('../setup/install-units/switch-version.js');
       finish(await runSwitchVersion(options.worker));
     });
 }

@@ -1,8 +1,8 @@
 /** Creates the clusters of one benchmark case, and removes them afterwards. */
 
-import { replicationRoom } from '../../src/cli/commands/setup/server-settings.js';
 import { shortRetryInterval } from '../../src/postgres/voting/observation.js';
 import type { PostgresInstallation } from '../../src/process/find-postgres.js';
+import { replicationRoom } from '../../src/setup/host/server-settings.js';
 import { type ClusterOptions, makeServers, TestCluster } from '../../src/testbed/cluster.js';
 import { createWritesTable, Writer } from '../../src/testbed/writer.js';
 import { atExit } from '../support/at-exit.js';

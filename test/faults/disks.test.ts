@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { existsSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
-import type { ClusterStatus } from '../../src/cli/diagnosis/cluster-status.js';
+import type { ClusterStatus } from '../../src/cluster/diagnosis/cluster-status.js';
 import type { ReasonCode } from '../../src/core/model/reasons.js';
 import { isMarkedFenced } from '../../src/process/clean-stop.js';
 import { Disk, type DiskPlace } from '../../src/process/disk/disk.js';

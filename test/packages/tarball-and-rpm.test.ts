@@ -4,7 +4,7 @@ import { mkdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { programVersion } from '../../src/cli/terminal/version.js';
+import { programVersion } from '../../src/terminal/version.js';
 import { packageFolder } from '../support/extension-files.js';
 import {
   assertDemoWorked,

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import type pg from 'pg';
 import type { Explanation } from '../../src/cli/commands/explain.js';
-import type { Finding } from '../../src/cli/diagnosis/finding.js';
+import type { Finding } from '../../src/cluster/diagnosis/finding.js';
 import { keeperRole, type TestCluster, type TestNode } from '../../src/testbed/cluster.js';
 import { until } from '../../src/testbed/until.js';
 import { pgkeeper } from './command-line.js';

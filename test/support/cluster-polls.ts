@@ -2,10 +2,10 @@
  * Fake poll results, for testing what the commands conclude from them. The default is three healthy nodes.
  */
 
-import type { ClusterPoll, NodePoll } from '../../src/cli/cluster/cluster-poll.js';
-import type { ObstacleFacts } from '../../src/cli/cluster/obstacle-facts.js';
-import type { ServerFacts } from '../../src/cli/cluster/server-facts.js';
-import type { Answered, RegisteredNode } from '../../src/cli/cluster/server-poll.js';
+import type { ClusterPoll, NodePoll } from '../../src/cluster/polls/cluster-poll.js';
+import type { ObstacleFacts } from '../../src/cluster/polls/obstacle-facts.js';
+import type { ServerFacts } from '../../src/cluster/polls/server-facts.js';
+import type { Answered, RegisteredNode } from '../../src/cluster/polls/server-poll.js';
 import { parseLsn } from '../../src/core/formats/lsn.js';
 import type { Observation, Registry, Voter } from '../../src/core/model/types.js';
 import type { Failure } from '../../src/postgres/client/failure.js';

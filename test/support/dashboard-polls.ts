@@ -1,5 +1,5 @@
 /** Fake polls of clusters of different sizes, for the dashboard. */
-import type { ClusterPoll } from '../../src/cli/cluster/cluster-poll.js';
+import type { ClusterPoll } from '../../src/cluster/polls/cluster-poll.js';
 import { clusterOf, type NodeChanges, voterOf } from './cluster-polls.js';
 
 /** The first name is the master. A name that begins with "witness" is a witness. */

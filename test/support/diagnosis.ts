@@ -1,7 +1,8 @@
 /** What the commands show of a poll, for unit tests. */
-import type { ClusterPoll } from '../../src/cli/cluster/cluster-poll.js';
+
 import { explanationOf } from '../../src/cli/commands/explain.js';
-import { diagnose, findingsFor, type Survey } from '../../src/cli/diagnosis/diagnose.js';
+import { diagnose, findingsFor, type Survey } from '../../src/cluster/diagnosis/diagnose.js';
+import type { ClusterPoll } from '../../src/cluster/polls/cluster-poll.js';
 
 export const explained = (cluster: ClusterPoll) => explanationOf(diagnose({ cluster }));
 

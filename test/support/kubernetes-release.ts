@@ -1,6 +1,6 @@
 /** A release of the Helm chart, handled by a user who has only the role `admin` of its namespace. */
 import { fileURLToPath } from 'node:url';
-import type { ClusterStatus } from '../../src/cli/diagnosis/cluster-status.js';
+import type { ClusterStatus } from '../../src/cluster/diagnosis/cluster-status.js';
 import { until } from '../../src/testbed/until.js';
 import { imageName, type Kubernetes } from './kubernetes.js';
 import type { Outcome } from './sandbox.js';

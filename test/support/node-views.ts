@@ -1,6 +1,6 @@
 /** Fixtures for unit tests of the role checks: the core's state on one node of three, and its view. */
 
-import { answered } from '../../src/cli/cluster/cluster-poll.js';
+import { answered } from '../../src/cluster/polls/cluster-poll.js';
 import { newMaster } from '../../src/core/election/new-master.js';
 import { newKeeper, newLink } from '../../src/core/model/new-keeper.js';
 import type { Keeper } from '../../src/core/model/state.js';

@@ -4,7 +4,7 @@ import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import pg from 'pg';
-import type { ClusterStatus } from '../../src/cli/diagnosis/cluster-status.js';
+import type { ClusterStatus } from '../../src/cluster/diagnosis/cluster-status.js';
 import { until } from '../../src/testbed/until.js';
 import { overlapOf, Writer, writesTable } from '../../src/testbed/writer.js';
 import { assertNoneLost, assertNoOverlap, withLogs } from './safety.js';

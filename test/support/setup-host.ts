@@ -16,7 +16,6 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { connectingAs, ownerFor } from '../../src/cli/commands/setup/owner.js';
 import { withKeywords } from '../../src/core/formats/conninfo.js';
 import { openClient } from '../../src/postgres/client/connect.js';
 import { localConninfo, readDataDirectory } from '../../src/process/data-directory.js';
@@ -26,6 +25,7 @@ import { endAllProcesses } from '../../src/process/processes.js';
 import { runProgram } from '../../src/process/run-command.js';
 import { removeStaleLocks } from '../../src/process/start-traces.js';
 import { textOf } from '../../src/process/text-of.js';
+import { connectingAs, ownerFor } from '../../src/setup/host/owner.js';
 import { environment, type Outcome, program, shortUpkeep } from './command-line.js';
 import { guardsIn, killGuardsIn } from './guards.js';
 

@@ -7,7 +7,7 @@ import { keywordOf } from '../../src/core/formats/conninfo.js';
 import { localConninfo, readDataDirectory } from '../../src/process/data-directory.js';
 import { findPostgres } from '../../src/process/find-postgres.js';
 import { runProgram } from '../../src/process/run-command.js';
-import { type Phase, readJournal } from '../../src/process/upgrade/journal.js';
+import { type Phase, readJournal } from '../../src/process/upgrade-journal.js';
 import { until } from '../../src/testbed/until.js';
 import { overlapOf, Writer, writesTable } from '../../src/testbed/writer.js';
 import { type Outcome, type Running, start } from './command-line.js';

@@ -6,6 +6,9 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { findPostgres, type PostgresInstallation } from '../../process/find-postgres.js';
+import { shellWord } from '../../terminal/command-advice.js';
+import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
+import { print, say, tableLines } from '../../terminal/output.js';
 import { TestCluster } from '../../testbed/cluster.js';
 import { type Failover, failOver } from '../../testbed/failover.js';
 import { type Listeners, listenersFor } from '../../testbed/listeners.js';
@@ -13,9 +16,6 @@ import { until } from '../../testbed/until.js';
 import { auditWrites, createWritesTable, Writer, writesTable } from '../../testbed/writer.js';
 import { parseDuration } from '../../text/duration.js';
 import { messageOf } from '../../text/error-text.js';
-import { shellWord } from '../terminal/command-advice.js';
-import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
-import { print, say, tableLines } from '../terminal/output.js';
 import { runStatus } from './status/status.js';
 
 export interface DemoOptions {

@@ -3,13 +3,13 @@
  * master, NOTIFY triggers the next poll early. A standby does not allow LISTEN.
  */
 import type pg from 'pg';
+import { type ConnectionOptions, conninfoOf } from '../../cluster/connection/connection-options.js';
+import { connect, connectTimeoutMs, type Session, withSession } from '../../cluster/connection/session.js';
+import { sqlFailure } from '../../cluster/connection/sql-failure.js';
 import { queryWithDeadline } from '../../postgres/client/connect.js';
+import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
+import { counted, print, printJson, say } from '../../terminal/output.js';
 import { parseDuration } from '../../text/duration.js';
-import { type ConnectionOptions, conninfoOf } from '../connection/connection-options.js';
-import { connect, connectTimeoutMs, type Session, withSession } from '../connection/session.js';
-import { sqlFailure } from '../connection/sql-failure.js';
-import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
-import { counted, print, printJson, say } from '../terminal/output.js';
 
 export interface EventsOptions extends ConnectionOptions {
   readonly json?: boolean;

@@ -3,18 +3,18 @@
  * be.
  */
 
+import { type ConnectionOptions, conninfoOf } from '../../cluster/connection/connection-options.js';
+import type { Diagnosis } from '../../cluster/diagnosis/diagnose.js';
+import { diagnose, findingsFor } from '../../cluster/diagnosis/diagnose.js';
+import { warningText } from '../../cluster/diagnosis/finding.js';
+import { type Forecast, unknownText } from '../../cluster/diagnosis/forecast/forecast.js';
+import { outageLines } from '../../cluster/diagnosis/forecast/outage.js';
+import { pollFollowing } from '../../cluster/polls/following-probe.js';
+import { pollMoveFacts } from '../../cluster/polls/move-facts.js';
+import { pollFromAnywhere, sayNotes } from '../../cluster/polls/server-down.js';
+import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
+import { print, printJson, wrapped } from '../../terminal/output.js';
 import { formatBytes } from '../../text/bytes.js';
-import { pollFollowing } from '../cluster/following-probe.js';
-import { pollMoveFacts } from '../cluster/move-facts.js';
-import { pollFromAnywhere, sayNotes } from '../cluster/server-down.js';
-import { type ConnectionOptions, conninfoOf } from '../connection/connection-options.js';
-import type { Diagnosis } from '../diagnosis/diagnose.js';
-import { diagnose, findingsFor } from '../diagnosis/diagnose.js';
-import { warningText } from '../diagnosis/finding.js';
-import { type Forecast, unknownText } from '../diagnosis/forecast/forecast.js';
-import { outageLines } from '../diagnosis/forecast/outage.js';
-import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
-import { print, printJson, wrapped } from '../terminal/output.js';
 
 export interface ExplainOptions extends ConnectionOptions {
   readonly json?: boolean;

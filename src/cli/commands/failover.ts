@@ -7,6 +7,22 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import type pg from 'pg';
+import { type ConnectionOptions, conninfoOf } from '../../cluster/connection/connection-options.js';
+import { answerBoundMs, connect, withSession } from '../../cluster/connection/session.js';
+import { warningText } from '../../cluster/diagnosis/finding.js';
+import { forecastOf } from '../../cluster/diagnosis/forecast/forecast.js';
+import type { Outlook } from '../../cluster/diagnosis/moves/failover.js';
+import { outlookOf } from '../../cluster/diagnosis/moves/failover.js';
+import { failoverLosses } from '../../cluster/diagnosis/moves/losses.js';
+import {
+  answered,
+  type ClusterPoll,
+  type NodePoll,
+  nodeOf,
+  pollCluster,
+  workerStateOf,
+} from '../../cluster/polls/cluster-poll.js';
+import { pollMoveFacts, searchBoundsMs } from '../../cluster/polls/move-facts.js';
 import { isInMaintenance, pauseOf } from '../../core/model/plan.js';
 import { queryWithDeadline } from '../../postgres/client/connect.js';
 import { classifyFailure } from '../../postgres/client/failure.js';
@@ -16,27 +32,11 @@ import {
   resumeLockClass,
   resumeLockObject,
 } from '../../postgres/voting/operator-lock.js';
-import {
-  answered,
-  type ClusterPoll,
-  type NodePoll,
-  nodeOf,
-  pollCluster,
-  workerStateOf,
-} from '../cluster/cluster-poll.js';
-import { pollMoveFacts, searchBoundsMs } from '../cluster/move-facts.js';
-import { type ConnectionOptions, conninfoOf } from '../connection/connection-options.js';
-import { answerBoundMs, connect, withSession } from '../connection/session.js';
-import { warningText } from '../diagnosis/finding.js';
-import { forecastOf } from '../diagnosis/forecast/forecast.js';
-import type { Outlook } from '../diagnosis/moves/failover.js';
-import { outlookOf } from '../diagnosis/moves/failover.js';
-import { failoverLosses } from '../diagnosis/moves/losses.js';
-import { confirm } from '../terminal/confirmation.js';
-import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
-import { print, printJson, say, wrapped } from '../terminal/output.js';
-import { timeoutOf } from '../terminal/timeout-option.js';
-import { unknownNode } from '../terminal/unknown-node.js';
+import { confirm } from '../../terminal/confirmation.js';
+import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
+import { print, printJson, say, wrapped } from '../../terminal/output.js';
+import { timeoutOf } from '../../terminal/timeout-option.js';
+import { unknownNode } from '../../terminal/unknown-node.js';
 
 export interface FailoverOptions extends ConnectionOptions {
   readonly acceptDataLoss?: boolean;

@@ -1,10 +1,11 @@
 /** `pgkeeper history`: prints one line for each change of master. */
+
+import { type ConnectionOptions, conninfoOf } from '../../cluster/connection/connection-options.js';
+import { withSession } from '../../cluster/connection/session.js';
+import { grantsHint, sqlFailure } from '../../cluster/connection/sql-failure.js';
 import { type MasterChange, readHistory, reasonText } from '../../postgres/registry/history.js';
-import { type ConnectionOptions, conninfoOf } from '../connection/connection-options.js';
-import { withSession } from '../connection/session.js';
-import { grantsHint, sqlFailure } from '../connection/sql-failure.js';
-import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
-import { counted, print, printJson, say, tableLines } from '../terminal/output.js';
+import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
+import { counted, print, printJson, say, tableLines } from '../../terminal/output.js';
 
 export interface HistoryOptions extends ConnectionOptions {
   readonly json?: boolean;

@@ -1,14 +1,15 @@
 /** `pgkeeper migrate`: installs or removes the SQL objects. It needs no extension files on the master. */
+
+import { type ConnectionOptions, conninfoOf } from '../../cluster/connection/connection-options.js';
+import { connectionFailure, connectTimeoutMs, withSession } from '../../cluster/connection/session.js';
+import { sqlFailure } from '../../cluster/connection/sql-failure.js';
 import { clientConfigOf } from '../../postgres/client/connect.js';
 import { type MigrationOutcome, migrateDown, migrateUp } from '../../postgres/registry/migrations.js';
-import { type ConnectionOptions, conninfoOf } from '../connection/connection-options.js';
-import { connectionFailure, connectTimeoutMs, withSession } from '../connection/session.js';
-import { sqlFailure } from '../connection/sql-failure.js';
-import { shellWord } from '../terminal/command-advice.js';
-import { confirm } from '../terminal/confirmation.js';
-import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
-import { printJson, say } from '../terminal/output.js';
-import { shippedFile } from '../terminal/version.js';
+import { shellWord } from '../../terminal/command-advice.js';
+import { confirm } from '../../terminal/confirmation.js';
+import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
+import { printJson, say } from '../../terminal/output.js';
+import { shippedFile } from '../../terminal/version.js';
 
 export interface MigrateOptions extends ConnectionOptions {
   readonly down?: boolean;

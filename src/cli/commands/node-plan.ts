@@ -3,14 +3,14 @@
  * `maintenance NODE on` also warns if the master lacks votes that it may need while that node is down.
  */
 
-import { pollCluster } from '../cluster/cluster-poll.js';
-import { onMaster } from '../cluster/on-master.js';
-import { call } from '../connection/call.js';
-import { type ConnectionOptions, conninfoOf } from '../connection/connection-options.js';
-import type { Session } from '../connection/session.js';
-import { missingVotes } from '../diagnosis/moves/readiness.js';
-import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
-import { printJson, say } from '../terminal/output.js';
+import { call } from '../../cluster/connection/call.js';
+import { type ConnectionOptions, conninfoOf } from '../../cluster/connection/connection-options.js';
+import type { Session } from '../../cluster/connection/session.js';
+import { missingVotes } from '../../cluster/diagnosis/moves/readiness.js';
+import { pollCluster } from '../../cluster/polls/cluster-poll.js';
+import { onMaster } from '../../cluster/polls/on-master.js';
+import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
+import { printJson, say } from '../../terminal/output.js';
 
 export interface NodePlanOptions extends ConnectionOptions {
   readonly json?: boolean;

@@ -5,16 +5,16 @@
  */
 
 import { setTimeout as delay } from 'node:timers/promises';
+import { call } from '../../cluster/connection/call.js';
+import { type ConnectionOptions, conninfoOf } from '../../cluster/connection/connection-options.js';
+import { type Session, withSession } from '../../cluster/connection/session.js';
+import { pollCluster } from '../../cluster/polls/cluster-poll.js';
+import { onMaster } from '../../cluster/polls/on-master.js';
+import { pauseCluster } from '../../cluster/requests/pause.js';
 import { pauseOf } from '../../core/model/plan.js';
-import { pollCluster } from '../cluster/cluster-poll.js';
-import { onMaster } from '../cluster/on-master.js';
-import { call } from '../connection/call.js';
-import { type ConnectionOptions, conninfoOf } from '../connection/connection-options.js';
-import { type Session, withSession } from '../connection/session.js';
-import { pauseCluster } from '../requests/pause.js';
-import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
-import { printJson, say } from '../terminal/output.js';
-import { timeoutOf } from '../terminal/timeout-option.js';
+import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
+import { printJson, say } from '../../terminal/output.js';
+import { timeoutOf } from '../../terminal/timeout-option.js';
 
 export interface PauseOptions extends ConnectionOptions {
   readonly json?: boolean;

@@ -2,9 +2,10 @@
  * `pgkeeper add-replica`, `del-replica`, `set-upstream`, `make-node` and `make-replica`. Each calls the
  * registry's function. The conversions then wait until the master's worker has changed the voters.
  */
-import { onMaster } from '../cluster/on-master.js';
-import { call } from '../connection/call.js';
-import { type ConnectionOptions, conninfoOf } from '../connection/connection-options.js';
+
+import { call } from '../../cluster/connection/call.js';
+import { type ConnectionOptions, conninfoOf } from '../../cluster/connection/connection-options.js';
+import { onMaster } from '../../cluster/polls/on-master.js';
 import {
   checkNewServer,
   finish,
@@ -13,11 +14,11 @@ import {
   showNotices,
   warnAfterRemoval,
   warnOfLeftSlots,
-} from '../requests/membership.js';
-import { waitForVote } from '../requests/vote-wait.js';
-import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
-import { printJson, say } from '../terminal/output.js';
-import { timeoutOf } from '../terminal/timeout-option.js';
+} from '../../cluster/requests/membership.js';
+import { waitForVote } from '../../cluster/requests/vote-wait.js';
+import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
+import { printJson, say } from '../../terminal/output.js';
+import { timeoutOf } from '../../terminal/timeout-option.js';
 
 export interface ReplicaOptions extends ConnectionOptions {
   readonly json?: boolean;

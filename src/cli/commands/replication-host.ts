@@ -1,11 +1,11 @@
 /** `pgkeeper replication-host`: sets the address at which the standbys replicate from a node. */
 
-import { onMaster } from '../cluster/on-master.js';
-import { type ConnectionOptions, conninfoOf } from '../connection/connection-options.js';
-import { setReplicationHost } from '../requests/replication-host.js';
-import { type ExitCode, exitCodes } from '../terminal/exit-codes.js';
-import { checkHost } from '../terminal/host-option.js';
-import { printJson, say } from '../terminal/output.js';
+import { type ConnectionOptions, conninfoOf } from '../../cluster/connection/connection-options.js';
+import { onMaster } from '../../cluster/polls/on-master.js';
+import { setReplicationHost } from '../../cluster/requests/replication-host.js';
+import { type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
+import { checkHost } from '../../terminal/host-option.js';
+import { printJson, say } from '../../terminal/output.js';
 
 export interface ReplicationHostOptions extends ConnectionOptions {
   readonly json?: boolean;

@@ -1,13 +1,14 @@
 /** `pgkeeper role`: the role of one node, for scripts that move addresses. */
+
+import { type ConnectionOptions, conninfoOf } from '../../cluster/connection/connection-options.js';
+import { withSession } from '../../cluster/connection/session.js';
+import type { NodeRole } from '../../cluster/polls/node-role.js';
+import { pollRole } from '../../cluster/polls/role-poll.js';
 import { maskConninfo } from '../../core/formats/conninfo.js';
+import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
+import { print, printJson, say } from '../../terminal/output.js';
+import { timeoutOf } from '../../terminal/timeout-option.js';
 import { messageOf } from '../../text/error-text.js';
-import type { NodeRole } from '../cluster/node-role.js';
-import { pollRole } from '../cluster/role-poll.js';
-import { type ConnectionOptions, conninfoOf } from '../connection/connection-options.js';
-import { withSession } from '../connection/session.js';
-import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
-import { print, printJson, say } from '../terminal/output.js';
-import { timeoutOf } from '../terminal/timeout-option.js';
 
 export interface RoleOptions extends ConnectionOptions {
   readonly is?: 'master' | 'standby';

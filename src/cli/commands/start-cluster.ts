@@ -4,22 +4,22 @@
  */
 
 import { setTimeout as delay } from 'node:timers/promises';
+import { type ConnectionOptions, conninfoOf } from '../../cluster/connection/connection-options.js';
+import { ownCall, strangersHint } from '../../cluster/connection/server-owner.js';
+import { ConnectionFailure, withSession } from '../../cluster/connection/session.js';
+import { masterProblem, standbyProblem } from '../../cluster/diagnosis/moves/readiness.js';
+import { answered, type ClusterPoll, pollWithReplicas } from '../../cluster/polls/cluster-poll.js';
+import { localDirectory } from '../../cluster/polls/server-down.js';
+import { newToken } from '../../cluster/requests/node-sessions.js';
 import { isInMaintenance, pauseOf } from '../../core/model/plan.js';
 import { sendRequest } from '../../postgres/reports/restart-request.js';
 import { conninfoOfServer, type DataDirectory, readDataDirectory } from '../../process/data-directory.js';
 import { workerRuns } from '../../process/single-worker.js';
 import { isMarkedStopped, markStarting } from '../../process/stop-mark.js';
+import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
+import { print, printJson, say } from '../../terminal/output.js';
+import { timeoutOf } from '../../terminal/timeout-option.js';
 import { messageOf } from '../../text/error-text.js';
-import { answered, type ClusterPoll, pollWithReplicas } from '../cluster/cluster-poll.js';
-import { localDirectory } from '../cluster/server-down.js';
-import { type ConnectionOptions, conninfoOf } from '../connection/connection-options.js';
-import { ownCall, strangersHint } from '../connection/server-owner.js';
-import { ConnectionFailure, withSession } from '../connection/session.js';
-import { masterProblem, standbyProblem } from '../diagnosis/moves/readiness.js';
-import { newToken } from '../requests/node-sessions.js';
-import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
-import { print, printJson, say } from '../terminal/output.js';
-import { timeoutOf } from '../terminal/timeout-option.js';
 
 export interface StartOptions extends ConnectionOptions {
   readonly dataDirectory?: string;

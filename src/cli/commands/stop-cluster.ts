@@ -3,22 +3,22 @@
  * master, and then stops the other servers, which have all its WAL by then. The workers keep running.
  */
 import { setTimeout as delay } from 'node:timers/promises';
+import { type ConnectionOptions, conninfoOf } from '../../cluster/connection/connection-options.js';
+import type { Session } from '../../cluster/connection/session.js';
+import { answered, type ClusterPoll, pollWithReplicas } from '../../cluster/polls/cluster-poll.js';
+import { loginOnMaster } from '../../cluster/polls/master-login.js';
+import { onMaster } from '../../cluster/polls/on-master.js';
+import { answerWithinMs, Nodes, newToken } from '../../cluster/requests/node-sessions.js';
+import { pauseCluster } from '../../cluster/requests/pause.js';
+import { readConfiguration } from '../../cluster/requests/pending-configuration.js';
 import { openRequest, pauseOf } from '../../core/model/plan.js';
 import { queryWithDeadline } from '../../postgres/client/connect.js';
 import { classifyFailure } from '../../postgres/client/failure.js';
 import { type RestartRequest, readAnswer, sendRequest } from '../../postgres/reports/restart-request.js';
-import { answered, type ClusterPoll, pollWithReplicas } from '../cluster/cluster-poll.js';
-import { loginOnMaster } from '../cluster/master-login.js';
-import { onMaster } from '../cluster/on-master.js';
-import { type ConnectionOptions, conninfoOf } from '../connection/connection-options.js';
-import type { Session } from '../connection/session.js';
-import { answerWithinMs, Nodes, newToken } from '../requests/node-sessions.js';
-import { pauseCluster } from '../requests/pause.js';
-import { readConfiguration } from '../requests/pending-configuration.js';
-import { confirm } from '../terminal/confirmation.js';
-import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
-import { counted, print, printJson, say } from '../terminal/output.js';
-import { timeoutOf } from '../terminal/timeout-option.js';
+import { confirm } from '../../terminal/confirmation.js';
+import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
+import { counted, print, printJson, say } from '../../terminal/output.js';
+import { timeoutOf } from '../../terminal/timeout-option.js';
 
 export interface StopOptions extends ConnectionOptions {
   readonly yes?: boolean;

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import type { Finding } from '../../../src/cli/diagnosis/finding.js';
+import type { Finding } from '../../../src/cluster/diagnosis/finding.js';
 import { grantsFor } from '../../../src/postgres/registry/grants.js';
 import { migrateUp } from '../../../src/postgres/registry/migrations.js';
 import { changeConfiguration } from '../../../src/process/configuration-change.js';

@@ -4,7 +4,7 @@ import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import type { Page } from 'playwright-core';
-import { overviewOf } from '../../../src/cli/daemon/dashboard/overview.js';
+import { overviewOf } from '../../../src/daemon/http/dashboard/overview.js';
 import { makeTestFolder } from '../../../src/testbed/cluster.js';
 import { listenersFor } from '../../../src/testbed/listeners.js';
 import { chromiumPath, startBrowser } from '../../support/browser.js';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe } from 'node:test';
-import { watchForTakeOver } from '../../../src/cli/daemon/take-over-watch.js';
+import { watchForTakeOver } from '../../../src/daemon/jobs/take-over-watch.js';
 import { keeperRole } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import { type Outcome, pgkeeper } from '../../support/command-line.js';

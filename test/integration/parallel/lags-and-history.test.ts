@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { after, before, describe } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
-import type { ClusterStatus } from '../../../src/cli/diagnosis/cluster-status.js';
+import type { ClusterStatus } from '../../../src/cluster/diagnosis/cluster-status.js';
 import { KeptSession } from '../../../src/postgres/client/kept-session.js';
 import { eventBatch, runUpkeep } from '../../../src/postgres/upkeep/housekeeping.js';
 import { keeperRole, type TestNode } from '../../../src/testbed/cluster.js';

@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process';
 import { chownSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after } from 'node:test';
-import type { Finding } from '../../../src/cli/diagnosis/finding.js';
+import type { Finding } from '../../../src/cluster/diagnosis/finding.js';
 import { freePort } from '../../../src/testbed/free-port.js';
 import { until } from '../../../src/testbed/until.js';
 import { LoopbackCluster, succeeds } from '../../support/loopback-cluster.js';

@@ -6,7 +6,7 @@ import { after, describe } from 'node:test';
 import { makeFolder } from '../../../src/process/copy/kept-files.js';
 import { runProgram } from '../../../src/process/run-command.js';
 import { textOf } from '../../../src/process/text-of.js';
-import { type Phase, readJournal } from '../../../src/process/upgrade/journal.js';
+import { type Phase, readJournal } from '../../../src/process/upgrade-journal.js';
 import { until } from '../../../src/testbed/until.js';
 import { succeeds } from '../../support/loopback-cluster.js';
 import { assertSafe } from '../../support/safety.js';

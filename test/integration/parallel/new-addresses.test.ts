@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process';
 import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after } from 'node:test';
-import type { ClusterStatus } from '../../../src/cli/diagnosis/cluster-status.js';
+import type { ClusterStatus } from '../../../src/cluster/diagnosis/cluster-status.js';
 import { until } from '../../../src/testbed/until.js';
 import { LoopbackCluster, succeeds } from '../../support/loopback-cluster.js';
 import { SetupHost } from '../../support/setup-host.js';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import type { ClusterStatus } from '../../../src/cli/diagnosis/cluster-status.js';
+import type { ClusterStatus } from '../../../src/cluster/diagnosis/cluster-status.js';
 import { workerPid } from '../../../src/process/single-worker.js';
 import { freePort } from '../../../src/testbed/free-port.js';
 import { until } from '../../../src/testbed/until.js';

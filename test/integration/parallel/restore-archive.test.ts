@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { existsSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { after, describe } from 'node:test';
-import { watchForTakeOver } from '../../../src/cli/daemon/take-over-watch.js';
+import { watchForTakeOver } from '../../../src/daemon/jobs/take-over-watch.js';
 import { runShell } from '../../../src/process/run-command.js';
 import { freePort } from '../../../src/testbed/free-port.js';
 import { freshFolder } from '../../../src/testbed/owned-folder.js';

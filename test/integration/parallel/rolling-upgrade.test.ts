@@ -5,9 +5,9 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { after, before, describe, test } from 'node:test';
-import { programVersion } from '../../../src/cli/terminal/version.js';
 import { grantsFor } from '../../../src/postgres/registry/grants.js';
 import { migrateUp } from '../../../src/postgres/registry/migrations.js';
+import { programVersion } from '../../../src/terminal/version.js';
 import { keeperRole, type TestNode } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import { type Outcome, pgkeeper, program } from '../../support/command-line.js';

@@ -4,7 +4,7 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
-import { watchForTakeOver } from '../../../src/cli/daemon/take-over-watch.js';
+import { watchForTakeOver } from '../../../src/daemon/jobs/take-over-watch.js';
 import { requestPromotion, writeTakeOver } from '../../../src/postgres/voting/take-over.js';
 import { keeperRole } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';

@@ -15,13 +15,13 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { after, describe } from 'node:test';
-import { ownerFor } from '../../../src/cli/commands/setup/owner.js';
 import { withClient } from '../../../src/postgres/client/connect.js';
 import { makeFolder } from '../../../src/process/copy/kept-files.js';
 import { textOf } from '../../../src/process/text-of.js';
-import { workFolderOf } from '../../../src/process/upgrade/folders.js';
-import { privatePort } from '../../../src/process/upgrade/private-server.js';
+import { ownerFor } from '../../../src/setup/host/owner.js';
 import { until } from '../../../src/testbed/until.js';
+import { workFolderOf } from '../../../src/upgrade/host/folders.js';
+import { privatePort } from '../../../src/upgrade/host/private-server.js';
 import { succeeds } from '../../support/loopback-cluster.js';
 import { installation, type SetupHost } from '../../support/setup-host.js';
 import { target, UpgradeScene, whyNoUpgrade } from '../../support/upgrade-scene.js';

@@ -16,16 +16,12 @@ import {
 import { type AddressInfo, createServer } from 'node:net';
 import { dirname, join } from 'node:path';
 import { after, describe } from 'node:test';
-import { runHostCheck } from '../../../src/cli/daemon/upgrade/check-host.js';
 import { makeFolder } from '../../../src/process/copy/kept-files.js';
 import { textOf } from '../../../src/process/text-of.js';
-import { newIn, oldIn } from '../../../src/process/upgrade/folders.js';
-import { checkInputVariable, reportName } from '../../../src/process/upgrade/host-report.js';
-import {
-  createNewCluster,
-  formatSql,
-  withPrivateServer,
-} from '../../../src/process/upgrade/private-server.js';
+import { newIn, oldIn } from '../../../src/upgrade/host/folders.js';
+import { checkInputVariable, reportName } from '../../../src/upgrade/host/host-report.js';
+import { createNewCluster, formatSql, withPrivateServer } from '../../../src/upgrade/host/private-server.js';
+import { runHostCheck } from '../../../src/upgrade/worker/check-host.js';
 import { LoopbackCluster, succeeds } from '../../support/loopback-cluster.js';
 import { installation } from '../../support/setup-host.js';
 import { forgetColumnVersions, psql, untilHealthy } from '../../support/upgrade-advice.js';

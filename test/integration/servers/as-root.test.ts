@@ -14,12 +14,12 @@ import {
 } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import { succeedsAs } from '../../../src/cli/commands/setup/owner.js';
 import { changeConfiguration, createFile } from '../../../src/process/configuration-change.js';
 import { ownerOfServers } from '../../../src/process/default-owner.js';
 import { runHook } from '../../../src/process/hook.js';
 import { loadSettings } from '../../../src/settings/load.js';
 import type { SettingEntry } from '../../../src/settings/sources.js';
+import { succeedsAs } from '../../../src/setup/host/owner.js';
 import { freePort } from '../../../src/testbed/free-port.js';
 import { until } from '../../../src/testbed/until.js';
 import { program } from '../../support/command-line.js';

@@ -12,7 +12,7 @@ import {
 } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import { fileFindings } from '../../../src/cli/standby/file-obstacles.js';
+import { fileFindings } from '../../../src/cluster/file-obstacles.js';
 import { parseLsn } from '../../../src/core/formats/lsn.js';
 import { bareControl } from '../../../src/process/bare-control.js';
 import { writtenSegments } from '../../../src/process/copy/wal-files.js';

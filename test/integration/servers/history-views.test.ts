@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { after, before, beforeEach, describe, test } from 'node:test';
 import type pg from 'pg';
-import { LagSampler } from '../../../src/cli/daemon/lag-sampler.js';
+import { LagSampler } from '../../../src/daemon/jobs/lag-sampler.js';
 import { type MasterChange, readHistory } from '../../../src/postgres/registry/history.js';
 import {
   maintainLagHistory,

@@ -8,8 +8,8 @@ import { chmodSync, copyFileSync, mkdirSync, rmSync, writeFileSync } from 'node:
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { promisify } from 'node:util';
-import { conninfoOf } from '../../../src/cli/connection/connection-options.js';
-import { withSession } from '../../../src/cli/connection/session.js';
+import { conninfoOf } from '../../../src/cluster/connection/connection-options.js';
+import { withSession } from '../../../src/cluster/connection/session.js';
 import { openClient } from '../../../src/postgres/client/connect.js';
 import { classifyFailure } from '../../../src/postgres/client/failure.js';
 import { withProgramAccess } from '../../../src/process/secrets.js';

@@ -5,8 +5,8 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import fc from 'fast-check';
-import { receiverName } from '../../../src/cli/cluster/server-facts.js';
-import type { Finding } from '../../../src/cli/diagnosis/finding.js';
+import type { Finding } from '../../../src/cluster/diagnosis/finding.js';
+import { receiverName } from '../../../src/cluster/polls/server-facts.js';
 import { registeredConninfoProblem } from '../../../src/core/formats/conninfo-rules.js';
 import { pollThrough } from '../../../src/postgres/voting/probe.js';
 import { until } from '../../../src/testbed/until.js';

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import type { Finding } from '../../../src/cli/diagnosis/finding.js';
+import type { Finding } from '../../../src/cluster/diagnosis/finding.js';
 import { withKeywords } from '../../../src/core/formats/conninfo.js';
 import { classifyFailure } from '../../../src/postgres/client/failure.js';
 import { nameThatShows, shownNameSql } from '../../../src/postgres/voting/worker-settings.js';

@@ -8,7 +8,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, type TestContext, test } from 'node:test';
 import pg from 'pg';
-import { missingRightsSql } from '../../../src/cli/cluster/missing-rights.js';
+import { missingRightsSql } from '../../../src/cluster/polls/missing-rights.js';
 import { grantsFile, grantsFor } from '../../../src/postgres/registry/grants.js';
 import { keeperRole } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';

@@ -13,9 +13,6 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, type TestContext, test } from 'node:test';
-import { createServer } from '../../../src/cli/commands/setup/new-server.js';
-import { ownerFor } from '../../../src/cli/commands/setup/owner.js';
-import { betterDefaults } from '../../../src/cli/commands/setup/server-settings.js';
 import { identityOf } from '../../../src/process/control-file.js';
 import { type CopyRequest, copyFrom } from '../../../src/process/copy/base-copy.js';
 import { settleDataDirectory } from '../../../src/process/copy/kept-files.js';
@@ -30,6 +27,9 @@ import {
 } from '../../../src/process/copy/unfinished-data.js';
 import { findPostgres } from '../../../src/process/find-postgres.js';
 import { runProgram } from '../../../src/process/run-command.js';
+import { createServer } from '../../../src/setup/host/new-server.js';
+import { ownerFor } from '../../../src/setup/host/owner.js';
+import { betterDefaults } from '../../../src/setup/host/server-settings.js';
 import { makeTestFolder } from '../../../src/testbed/cluster.js';
 import { freePort } from '../../../src/testbed/free-port.js';
 import { freshFolder } from '../../../src/testbed/owned-folder.js';

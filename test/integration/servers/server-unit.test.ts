@@ -11,7 +11,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
-import { HostWatch } from '../../../src/cli/daemon/host-watch.js';
+import { HostWatch } from '../../../src/daemon/jobs/host-watch.js';
 import { serverProcesses } from '../../../src/process/processes.js';
 import { createServerControl } from '../../../src/process/server-control.js';
 import { ServerUnit } from '../../../src/process/systemd/server-unit.js';

@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Refusal } from '../../../src/cli/cluster/following-probe.js';
 import { explanationOf, linesOf } from '../../../src/cli/commands/explain.js';
-import { diagnose } from '../../../src/cli/diagnosis/diagnose.js';
-import { followingFindings } from '../../../src/cli/diagnosis/subjects/following.js';
+import { diagnose } from '../../../src/cluster/diagnosis/diagnose.js';
+import { followingFindings } from '../../../src/cluster/diagnosis/subjects/following.js';
+import type { Refusal } from '../../../src/cluster/polls/following-probe.js';
 import { clusterOf } from '../../support/cluster-polls.js';
 
 const refusal: Refusal = {

@@ -2,12 +2,12 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Reach, ServerContext, ServerFacts } from '../../../src/cli/cluster/server-facts.js';
 import { type Report, reportLines, settingRows } from '../../../src/cli/commands/check/report.js';
-import { about, type Finding } from '../../../src/cli/diagnosis/finding.js';
-import { forecastOf } from '../../../src/cli/diagnosis/forecast/forecast.js';
-import { findingsOfServer } from '../../../src/cli/diagnosis/prerequisites/server.js';
-import { verdictFindings } from '../../../src/cli/diagnosis/subjects/failover.js';
+import { about, type Finding } from '../../../src/cluster/diagnosis/finding.js';
+import { forecastOf } from '../../../src/cluster/diagnosis/forecast/forecast.js';
+import { findingsOfServer } from '../../../src/cluster/diagnosis/prerequisites/server.js';
+import { verdictFindings } from '../../../src/cluster/diagnosis/subjects/failover.js';
+import type { Reach, ServerContext, ServerFacts } from '../../../src/cluster/polls/server-facts.js';
 import { judge } from '../../../src/settings/check.js';
 import { mergeEntries } from '../../../src/settings/sources.js';
 import { clusterOf, factsOfServer, gone, goodSettings, voterOf } from '../../support/cluster-polls.js';

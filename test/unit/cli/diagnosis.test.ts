@@ -2,17 +2,17 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { ClusterPoll } from '../../../src/cli/cluster/cluster-poll.js';
-import { nodeOf } from '../../../src/cli/cluster/cluster-poll.js';
 import { refuseMaintenance } from '../../../src/cli/commands/failover.js';
-import { addFindingMetrics, measuredFindings } from '../../../src/cli/daemon/finding-metrics.js';
-import { diagnose, findingsFor, troublesOf } from '../../../src/cli/diagnosis/diagnose.js';
-import { warningText } from '../../../src/cli/diagnosis/finding.js';
-import { outlookOf } from '../../../src/cli/diagnosis/moves/failover.js';
-import { handoverTarget } from '../../../src/cli/diagnosis/moves/handover.js';
-import { rehearsalOf, switchoverLosses } from '../../../src/cli/diagnosis/moves/switchover.js';
-import { verdictFindings } from '../../../src/cli/diagnosis/subjects/failover.js';
+import { diagnose, findingsFor, troublesOf } from '../../../src/cluster/diagnosis/diagnose.js';
+import { warningText } from '../../../src/cluster/diagnosis/finding.js';
+import { outlookOf } from '../../../src/cluster/diagnosis/moves/failover.js';
+import { handoverTarget } from '../../../src/cluster/diagnosis/moves/handover.js';
+import { rehearsalOf, switchoverLosses } from '../../../src/cluster/diagnosis/moves/switchover.js';
+import { verdictFindings } from '../../../src/cluster/diagnosis/subjects/failover.js';
+import type { ClusterPoll } from '../../../src/cluster/polls/cluster-poll.js';
+import { nodeOf } from '../../../src/cluster/polls/cluster-poll.js';
 import { parseLsn } from '../../../src/core/formats/lsn.js';
+import { addFindingMetrics, measuredFindings } from '../../../src/daemon/http/finding-metrics.js';
 import { Scrape } from '../../../src/http/metrics/scrape.js';
 import { clusterOf, gone, registry } from '../../support/cluster-polls.js';
 

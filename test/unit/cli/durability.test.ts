@@ -3,10 +3,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { failoverJson } from '../../../src/cli/commands/failover.js';
-import { forecastOf } from '../../../src/cli/diagnosis/forecast/forecast.js';
-import { outlookOf } from '../../../src/cli/diagnosis/moves/failover.js';
-import { statusOf } from '../../../src/cli/diagnosis/status.js';
-import { durabilityFindings } from '../../../src/cli/diagnosis/subjects/durability.js';
+import { forecastOf } from '../../../src/cluster/diagnosis/forecast/forecast.js';
+import { outlookOf } from '../../../src/cluster/diagnosis/moves/failover.js';
+import { statusOf } from '../../../src/cluster/diagnosis/status.js';
+import { durabilityFindings } from '../../../src/cluster/diagnosis/subjects/durability.js';
 import { holdNames } from '../../../src/core/model/types.js';
 import { classifyFailure } from '../../../src/postgres/client/failure.js';
 import { type Durability, durabilityIn, noticeOf } from '../../../src/postgres/reports/durability-notice.js';

@@ -2,13 +2,13 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { ClusterPoll } from '../../../src/cli/cluster/cluster-poll.js';
 import { restartOrder } from '../../../src/cli/commands/restart/order.js';
-import { watchdogTimeMs } from '../../../src/cli/daemon/watchdog-time.js';
-import { handoverTarget } from '../../../src/cli/diagnosis/moves/handover.js';
-import { restartProblem } from '../../../src/cli/diagnosis/moves/readiness.js';
-import { statusOf } from '../../../src/cli/diagnosis/status.js';
-import { hostFindings } from '../../../src/cli/diagnosis/subjects/hosts.js';
+import { handoverTarget } from '../../../src/cluster/diagnosis/moves/handover.js';
+import { restartProblem } from '../../../src/cluster/diagnosis/moves/readiness.js';
+import { statusOf } from '../../../src/cluster/diagnosis/status.js';
+import { hostFindings } from '../../../src/cluster/diagnosis/subjects/hosts.js';
+import type { ClusterPoll } from '../../../src/cluster/polls/cluster-poll.js';
+import { watchdogTimeMs } from '../../../src/daemon/watchdog-time.js';
 import { type HostCondition, hostNoticeOf } from '../../../src/postgres/reports/host-notices.js';
 import { clusterOf, registry } from '../../support/cluster-polls.js';
 import { explained } from '../../support/diagnosis.js';

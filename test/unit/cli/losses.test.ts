@@ -1,14 +1,14 @@
 /** What the commands say would not survive a change of master. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { ClusterPoll } from '../../../src/cli/cluster/cluster-poll.js';
-import type { Contents } from '../../../src/cli/cluster/database-contents.js';
-import type { MoveFacts } from '../../../src/cli/cluster/move-facts.js';
-import type { EquippedNode } from '../../../src/cli/cluster/node-equipment.js';
 import { restartOrder } from '../../../src/cli/commands/restart/order.js';
-import { type Finding, warningText } from '../../../src/cli/diagnosis/finding.js';
-import { handoverTarget } from '../../../src/cli/diagnosis/moves/handover.js';
-import { failoverLosses, lossesOf, lossFindings } from '../../../src/cli/diagnosis/moves/losses.js';
+import { type Finding, warningText } from '../../../src/cluster/diagnosis/finding.js';
+import { handoverTarget } from '../../../src/cluster/diagnosis/moves/handover.js';
+import { failoverLosses, lossesOf, lossFindings } from '../../../src/cluster/diagnosis/moves/losses.js';
+import type { ClusterPoll } from '../../../src/cluster/polls/cluster-poll.js';
+import type { Contents } from '../../../src/cluster/polls/database-contents.js';
+import type { MoveFacts } from '../../../src/cluster/polls/move-facts.js';
+import type { EquippedNode } from '../../../src/cluster/polls/node-equipment.js';
 import type { Lsn } from '../../../src/core/formats/lsn.js';
 import type { Slot } from '../../../src/core/replication/slot-plan.js';
 import { clusterOf, gone } from '../../support/cluster-polls.js';

@@ -2,20 +2,20 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { answered, type ClusterPoll, type ReplicaPoll } from '../../../src/cli/cluster/cluster-poll.js';
 import { replicaSettingFindings } from '../../../src/cli/commands/check/replicas.js';
-import { delayOf } from '../../../src/cli/commands/setup/join-replica.js';
 import { statusLines } from '../../../src/cli/commands/status/status.js';
-import { overviewOf } from '../../../src/cli/daemon/dashboard/overview.js';
-import { patroniCluster } from '../../../src/cli/daemon/patroni-cluster.js';
-import { replicaLimitFindings } from '../../../src/cli/diagnosis/prerequisites/limits.js';
-import { findingsOfServer } from '../../../src/cli/diagnosis/prerequisites/server.js';
-import { statusOf } from '../../../src/cli/diagnosis/status.js';
-import { replicaTroubles } from '../../../src/cli/diagnosis/subjects/replicas.js';
+import { replicaLimitFindings } from '../../../src/cluster/diagnosis/prerequisites/limits.js';
+import { findingsOfServer } from '../../../src/cluster/diagnosis/prerequisites/server.js';
+import { statusOf } from '../../../src/cluster/diagnosis/status.js';
+import { replicaTroubles } from '../../../src/cluster/diagnosis/subjects/replicas.js';
+import { answered, type ClusterPoll, type ReplicaPoll } from '../../../src/cluster/polls/cluster-poll.js';
 import { parseLsn } from '../../../src/core/formats/lsn.js';
 import type { Observation } from '../../../src/core/model/types.js';
+import { overviewOf } from '../../../src/daemon/http/dashboard/overview.js';
+import { patroniCluster } from '../../../src/daemon/http/patroni-cluster.js';
 import { rowsForReplica } from '../../../src/settings/cluster/replica-values.js';
 import { unappliedRows } from '../../../src/settings/cluster/set-file.js';
+import { delayOf } from '../../../src/setup/join/replica.js';
 import {
   clusterOf,
   factsOfServer,

@@ -4,12 +4,12 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type NodeFacts, restartOrder } from '../../../src/cli/commands/restart/order.js';
 import { stepProblem } from '../../../src/cli/commands/restart/step-problem.js';
-import { restartRefusal } from '../../../src/cli/daemon/restart-service.js';
 import {
   commitsWaitFor,
   majorityProblem,
   recoveryProblem,
-} from '../../../src/cli/diagnosis/moves/readiness.js';
+} from '../../../src/cluster/diagnosis/moves/readiness.js';
+import { restartRefusal } from '../../../src/daemon/jobs/restart-service.js';
 import { clusterOf, gone, voterOf } from '../../support/cluster-polls.js';
 
 const usual = { max_connections: 100, max_wal_senders: 10 };

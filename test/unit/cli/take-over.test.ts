@@ -1,9 +1,9 @@
 /** When a replica may take over, and the cluster state that it then writes. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { answered, type NodePoll } from '../../../src/cli/cluster/cluster-poll.js';
 import { outlookOf } from '../../../src/cli/commands/take-over/outlook.js';
 import type { Survey } from '../../../src/cli/commands/take-over/survey.js';
+import { answered, type NodePoll } from '../../../src/cluster/polls/cluster-poll.js';
 import { parseLsn } from '../../../src/core/formats/lsn.js';
 import { replicasOf } from '../../../src/core/model/replicas.js';
 import type { Observation, Voter } from '../../../src/core/model/types.js';

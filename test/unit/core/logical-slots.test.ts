@@ -5,8 +5,8 @@ import {
   leavingWarnings,
   leftSlotFindings,
   uninstallWarnings,
-} from '../../../src/cli/diagnosis/subjects/frozen-slots.js';
-import { logicalFindings, slotRisks } from '../../../src/cli/diagnosis/subjects/logical-slots.js';
+} from '../../../src/cluster/diagnosis/subjects/frozen-slots.js';
+import { logicalFindings, slotRisks } from '../../../src/cluster/diagnosis/subjects/logical-slots.js';
 import { parseLsn } from '../../../src/core/formats/lsn.js';
 import { draftNameOf, slotNameOf } from '../../../src/core/formats/slot-names.js';
 import {

@@ -4,7 +4,7 @@ import { existsSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
-import { programVersion } from '../../../src/cli/terminal/version.js';
+import { programVersion } from '../../../src/terminal/version.js';
 import { packageFolder } from '../../support/extension-files.js';
 import { attempt, copySources, scratchFolder, succeed } from '../../support/packaging.js';
 

@@ -4,7 +4,7 @@ import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { programVersion } from '../../../src/cli/terminal/version.js';
+import { programVersion } from '../../../src/terminal/version.js';
 import { packageFolder } from '../../support/extension-files.js';
 
 /** SHA-256. Add the three files of a release here when it is frozen. */

@@ -172,11 +172,11 @@ function writesOf(text: string): string {
 /** The files that write without src/process/files, and with what. */
 const otherWrites: Readonly<Record<string, string>> = {
   // These write nothing that is needed after a boot.
-  'src/cli/commands/setup/install-units.ts': 'mkdir rm writeFile',
-  'src/cli/commands/setup/server-settings.ts': 'mkdtemp rm writeFile',
-  'src/cli/commands/setup/run/first-start.ts': 'mkdtemp',
-  'src/cli/commands/setup/run/server-log.ts': 'open',
-  'src/cli/terminal/password-prompt.ts': 'open',
+  'src/setup/install-units/install-units.ts': 'mkdir rm writeFile',
+  'src/setup/host/server-settings.ts': 'mkdtemp rm writeFile',
+  'src/run/first-start.ts': 'mkdtemp',
+  'src/run/server-log.ts': 'open',
+  'src/terminal/password-prompt.ts': 'open',
   'src/postgres/client/server-stream.ts': 'appendFile',
   'src/process/archive/archive-pending.ts': 'rm symlink',
   'src/process/copy/replay-backup.ts': 'chown mkdtemp rm',
@@ -184,7 +184,7 @@ const otherWrites: Readonly<Record<string, string>> = {
   'src/process/start-traces.ts': 'rm',
   'src/process/systemd/server-unit.ts': 'rm writeFile',
   'src/settings/cluster/scratch-directory.ts': 'chown copyFile mkdir mkdtemp rm writeFile',
-  'src/process/upgrade/private-server.ts': 'mkdtemp',
+  'src/upgrade/host/private-server.ts': 'mkdtemp',
   // A kill or a stop must not wait for the disk. The fence flushes standby.signal afterwards.
   'src/process/configuration-change.ts': 'fchown open',
   // These fill a copy, which is flushed as a whole before it counts.
@@ -192,9 +192,9 @@ const otherWrites: Readonly<Record<string, string>> = {
   'src/process/copy/fill-copy.ts': 'symlink',
   'src/process/copy/outside-places.ts': 'rmdir',
   'src/process/copy/restored-backup.ts': 'chmod symlink',
-  'src/process/upgrade/links.ts': 'chmod fchmod fchown link mkdir open symlink writeFile',
+  'src/upgrade/host/links.ts': 'chmod fchmod fchown link mkdir open symlink writeFile',
   // These change a file in place, copy a large one, or make a link. They flush by themselves.
-  'src/cli/commands/setup/saved-registry.ts': 'open rm',
+  'src/setup/uninstall/saved-registry.ts': 'open rm',
   'src/process/archive/pending-wal.ts': 'copyFile rm rmdir writeFile',
   'src/process/clean-stop.ts': 'rm',
   'src/process/copy/kept-files.ts': 'lchown symlink',
@@ -203,12 +203,12 @@ const otherWrites: Readonly<Record<string, string>> = {
   'src/process/copy/side-folder.ts': 'lchown mkdir',
   'src/process/copy/unfinished-data.ts': 'truncate',
   'src/process/copy/unlock-files.ts': 'chmod copyFile lchown rmdir',
-  'src/process/upgrade/debian-move.ts': 'symlink',
-  'src/process/upgrade/folders.ts': 'chmod copyFile rename rm symlink',
+  'src/upgrade/host/debian-move.ts': 'symlink',
+  'src/upgrade/host/folders.ts': 'chmod copyFile rename rm symlink',
   'src/settings/cluster/set-file.ts': 'open',
   // These change only an owner or a mode. A flush of that folder follows.
-  'src/cli/commands/setup/run/boot.ts': 'chmod',
-  'src/cli/commands/setup/owner.ts': 'fchmod fchown lchown open',
+  'src/run/boot.ts': 'chmod',
+  'src/setup/host/owner.ts': 'fchmod fchown lchown open',
 };
 
 test('whatever must survive a power cut is written through src/process/files', () => {

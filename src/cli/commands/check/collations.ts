@@ -1,9 +1,8 @@
 /** Finds collations whose library has changed on the master since the indexes were built. */
 import pg from 'pg';
-import { withKeywords } from '../../../core/formats/conninfo.js';
-import { queryWithDeadline, withClient } from '../../../postgres/client/connect.js';
-import { type ClusterPoll, masterOf, nodeOf } from '../../cluster/cluster-poll.js';
-import { searchBoundsMs } from '../../cluster/move-facts.js';
+import { about, type Finding } from '../../../cluster/diagnosis/finding.js';
+import { type ClusterPoll, masterOf, nodeOf } from '../../../cluster/polls/cluster-poll.js';
+import { searchBoundsMs } from '../../../cluster/polls/move-facts.js';
 import {
   type Collation,
   collationsSql,
@@ -13,8 +12,9 @@ import {
   textIndexesSql,
   usesAny,
   versionChangeText,
-} from '../../cluster/text-indexes.js';
-import { about, type Finding } from '../../diagnosis/finding.js';
+} from '../../../cluster/polls/text-indexes.js';
+import { withKeywords } from '../../../core/formats/conninfo.js';
+import { queryWithDeadline, withClient } from '../../../postgres/client/connect.js';
 
 type Changed = Collation & { readonly actual: string };
 

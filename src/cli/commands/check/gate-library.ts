@@ -1,7 +1,8 @@
 /** Finds a local server that would not start again, because the commit gate's library is missing. */
+
+import { about, type Finding } from '../../../cluster/diagnosis/finding.js';
 import { lacksNamedGate } from '../../../process/gate-library.js';
 import { configuredSettings, lastBinDirectory } from '../../../process/start-configuration.js';
-import { about, type Finding } from '../../diagnosis/finding.js';
 
 export function gateLibraryFindings(node: string, dataDirectory: string): readonly Finding[] {
   const binDirectory = lastBinDirectory(dataDirectory);

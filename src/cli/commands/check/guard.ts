@@ -3,11 +3,11 @@
  * data directory.
  */
 
+import { howToSee, whyUnseen } from '../../../cluster/connection/unseen-server.js';
+import { about, type Finding } from '../../../cluster/diagnosis/finding.js';
 import type { Registry } from '../../../core/model/types.js';
 import { guardAnswers } from '../../../process/guard/guard-probe.js';
 import { serverProcesses } from '../../../process/processes.js';
-import { howToSee, whyUnseen } from '../../connection/unseen-server.js';
-import { about, type Finding } from '../../diagnosis/finding.js';
 
 export interface GuardedServer {
   readonly name: string;

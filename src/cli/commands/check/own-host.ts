@@ -1,7 +1,7 @@
 /** Finds out whether the checked server runs on this host, where `check` can see its files and processes. */
 import { join } from 'node:path';
+import type { Session } from '../../../cluster/connection/session.js';
 import { textOf } from '../../../process/text-of.js';
-import type { Session } from '../../connection/session.js';
 
 /** How far the start time in postmaster.pid may differ from pg_postmaster_start_time(). */
 const startSpreadS = 10;

@@ -1,13 +1,13 @@
 /** Reads the facts of all registered nodes, and tests the connections between them. */
 
+import { grantsHint } from '../../../cluster/connection/sql-failure.js';
+import type { Finding } from '../../../cluster/diagnosis/finding.js';
+import { about } from '../../../cluster/diagnosis/finding.js';
+import { isReplaced } from '../../../cluster/diagnosis/subjects/hosts.js';
+import type { ClusterPoll } from '../../../cluster/polls/cluster-poll.js';
+import type { Reach, ServerFacts } from '../../../cluster/polls/server-facts.js';
+import { factsOf, openFor, reachFrom } from '../../../cluster/polls/server-facts.js';
 import { classifyFailure } from '../../../postgres/client/failure.js';
-import type { ClusterPoll } from '../../cluster/cluster-poll.js';
-import type { Reach, ServerFacts } from '../../cluster/server-facts.js';
-import { factsOf, openFor, reachFrom } from '../../cluster/server-facts.js';
-import { grantsHint } from '../../connection/sql-failure.js';
-import type { Finding } from '../../diagnosis/finding.js';
-import { about } from '../../diagnosis/finding.js';
-import { isReplaced } from '../../diagnosis/subjects/hosts.js';
 
 export interface Peers {
   readonly facts: readonly ServerFacts[];

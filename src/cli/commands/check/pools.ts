@@ -1,9 +1,9 @@
 /** Checks that each configured PgBouncer answers and can be paused. */
 
+import type { Finding } from '../../../cluster/diagnosis/finding.js';
+import { about } from '../../../cluster/diagnosis/finding.js';
+import { consolesOf, pollEach } from '../../../cluster/polls/pool-poll.js';
 import type { LoadedSettings } from '../../../settings/load.js';
-import { consolesOf, pollEach } from '../../cluster/pool-poll.js';
-import type { Finding } from '../../diagnosis/finding.js';
-import { about } from '../../diagnosis/finding.js';
 
 export async function poolFindings(settings: LoadedSettings, node: string): Promise<readonly Finding[]> {
   const consoles = consolesOf(settings);

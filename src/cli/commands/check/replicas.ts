@@ -1,13 +1,13 @@
 /** Checks the replicas: their names, their settings, and their logical slots. */
 
+import { about, type Finding } from '../../../cluster/diagnosis/finding.js';
+import { replicaLimitFindings } from '../../../cluster/diagnosis/prerequisites/limits.js';
+import { leftSlotFindings } from '../../../cluster/diagnosis/subjects/frozen-slots.js';
+import { answered, type ClusterPoll, type ReplicaPoll } from '../../../cluster/polls/cluster-poll.js';
+import { tryLogicalPoll } from '../../../cluster/polls/logical-poll.js';
+import { factsOf, openFor, type ServerFacts, settingOf } from '../../../cluster/polls/server-facts.js';
 import { applyDelaySetting } from '../../../process/apply-delay.js';
 import { offOnReplica } from '../../../settings/cluster/replica-values.js';
-import { answered, type ClusterPoll, type ReplicaPoll } from '../../cluster/cluster-poll.js';
-import { tryLogicalPoll } from '../../cluster/logical-poll.js';
-import { factsOf, openFor, type ServerFacts, settingOf } from '../../cluster/server-facts.js';
-import { about, type Finding } from '../../diagnosis/finding.js';
-import { replicaLimitFindings } from '../../diagnosis/prerequisites/limits.js';
-import { leftSlotFindings } from '../../diagnosis/subjects/frozen-slots.js';
 
 export async function replicaFindings(
   cluster: ClusterPoll,

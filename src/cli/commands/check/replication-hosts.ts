@@ -1,12 +1,13 @@
 /** Checks that a node's replication host leads to its server, as seen from every other node. */
+
+import { about, type Finding } from '../../../cluster/diagnosis/finding.js';
+import { answered, type ClusterPoll } from '../../../cluster/polls/cluster-poll.js';
+import { openFor } from '../../../cluster/polls/server-facts.js';
 import { replicationConninfo } from '../../../core/detection/replication-host.js';
 import { withKeywords } from '../../../core/formats/conninfo.js';
 import type { Voter } from '../../../core/model/types.js';
 import { queryWithDeadline } from '../../../postgres/client/connect.js';
 import { classifyFailure } from '../../../postgres/client/failure.js';
-import { answered, type ClusterPoll } from '../../cluster/cluster-poll.js';
-import { openFor } from '../../cluster/server-facts.js';
-import { about, type Finding } from '../../diagnosis/finding.js';
 
 const topic = 'replication_host';
 const boundMs = 10_000;

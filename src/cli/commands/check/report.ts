@@ -1,13 +1,14 @@
 /** What `pgkeeper check` prints: problems, warnings, the details of --verbose, and a summary. Pure. */
+
+import type { Finding, Level } from '../../../cluster/diagnosis/finding.js';
+import type { ClusterPoll } from '../../../cluster/polls/cluster-poll.js';
+import { addressText, type ServerFacts } from '../../../cluster/polls/server-facts.js';
 import { maskConninfo } from '../../../core/formats/conninfo.js';
 import type { LoadedSettings } from '../../../settings/load.js';
 import { maskConsoles } from '../../../settings/pgbouncer.js';
 import { definitions, type SettingName } from '../../../settings/settings.js';
 import { describeSource } from '../../../settings/sources.js';
-import type { ClusterPoll } from '../../cluster/cluster-poll.js';
-import { addressText, type ServerFacts } from '../../cluster/server-facts.js';
-import type { Finding, Level } from '../../diagnosis/finding.js';
-import { counted, wrapped } from '../../terminal/output.js';
+import { counted, wrapped } from '../../../terminal/output.js';
 
 export interface Report {
   readonly settings: LoadedSettings;

@@ -4,6 +4,7 @@
  * this user can see the unit and the postmaster.
  */
 import { dirname } from 'node:path';
+import { about, type Finding } from '../../../cluster/diagnosis/finding.js';
 import type { Registry } from '../../../core/model/types.js';
 import { readDataDirectory } from '../../../process/data-directory.js';
 import { runProgram } from '../../../process/run-command.js';
@@ -16,8 +17,7 @@ import {
 } from '../../../process/systemd/installed-units.js';
 import { textOf } from '../../../process/text-of.js';
 import type { LoadedSettings } from '../../../settings/load.js';
-import { about, type Finding } from '../../diagnosis/finding.js';
-import { shippedFile } from '../../terminal/version.js';
+import { shippedFile } from '../../../terminal/version.js';
 
 const answerBoundMs = 3000;
 

@@ -1,11 +1,11 @@
 /** `pgkeeper clone`: refuses a node name under which the copy would be mistaken for another server. */
 import type pg from 'pg';
+import { withSession } from '../../../cluster/connection/session.js';
+import { leadsHere } from '../../../cluster/connection/this-host.js';
 import { withKeywords } from '../../../core/formats/conninfo.js';
 import { targetOf } from '../../../postgres/client/connect.js';
-import { withSession } from '../../connection/session.js';
-import { leadsHere } from '../../connection/this-host.js';
-import type { CommandFailure } from '../../terminal/exit-codes.js';
-import { refused } from '../../terminal/exit-codes.js';
+import type { CommandFailure } from '../../../terminal/exit-codes.js';
+import { refused } from '../../../terminal/exit-codes.js';
 
 const countsSql = `
 select c.master as name, n.conninfo, c.master = $1 as is_master

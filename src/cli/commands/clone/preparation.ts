@@ -5,32 +5,32 @@
 
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { connect } from '../../../cluster/connection/session.js';
 import { typedConninfo } from '../../../postgres/client/connection-parameters.js';
 import { lastValue } from '../../../process/configuration-file.js';
 import { hasBaseBackup } from '../../../process/copy/fill-copy.js';
 import { nodeNameProblem } from '../../../settings/check.js';
-import { connect } from '../../connection/session.js';
-import { cloneCommandOf } from '../../standby/clone-command.js';
-import { type CopyConfiguration, refuseDeafCopy, refuseLowLimits } from '../../standby/limits.js';
+import { cloneCommandOf } from '../../../setup/standby/clone-command.js';
+import { type CopyConfiguration, refuseDeafCopy, refuseLowLimits } from '../../../setup/standby/limits.js';
 import {
   type CloneSource,
   cloneSource,
   isOldNode,
   keepsConfiguration,
   withDatabase,
-} from '../../standby/source.js';
-import type { Plan } from '../../standby/standby-copy.js';
+} from '../../../setup/standby/source.js';
+import type { Plan } from '../../../setup/standby/standby-copy.js';
 import {
   type CloneTarget,
   claimTarget,
   cloneTarget,
   programsFor,
   refuseFullDisk,
-} from '../../standby/target.js';
-import { CommandFailure, exitCodes, refused } from '../../terminal/exit-codes.js';
-import { say } from '../../terminal/output.js';
-import { Refusals } from '../../terminal/refusals.js';
-import { timeoutOf } from '../../terminal/timeout-option.js';
+} from '../../../setup/standby/target.js';
+import { CommandFailure, exitCodes, refused } from '../../../terminal/exit-codes.js';
+import { say } from '../../../terminal/output.js';
+import { Refusals } from '../../../terminal/refusals.js';
+import { timeoutOf } from '../../../terminal/timeout-option.js';
 import { falseNameProblem, takenNameProblem } from './name.js';
 import type { CloneOptions } from './options.js';
 import { findRegistrationTrouble } from './register.js';

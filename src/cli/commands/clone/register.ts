@@ -5,6 +5,12 @@
 
 import { join } from 'node:path';
 import type pg from 'pg';
+import { call } from '../../../cluster/connection/call.js';
+import { conninfoProblem } from '../../../cluster/connection/connection-options.js';
+import { connect, type Session, withSession } from '../../../cluster/connection/session.js';
+import { sqlFailure } from '../../../cluster/connection/sql-failure.js';
+import { localCause } from '../../../cluster/polls/why-not-streaming.js';
+import { type Waited, waitForVote } from '../../../cluster/requests/vote-wait.js';
 import { keywordOf, parseConninfo, withKeywords } from '../../../core/formats/conninfo.js';
 import { targetOf } from '../../../postgres/client/connect.js';
 import { KeptSession } from '../../../postgres/client/kept-session.js';
@@ -12,19 +18,13 @@ import { changeConfiguration } from '../../../process/configuration-change.js';
 import { lastValue } from '../../../process/configuration-file.js';
 import { conninfoOfServer, localConninfo, readDataDirectory } from '../../../process/data-directory.js';
 import { createServerControl } from '../../../process/server-control.js';
-import { localCause } from '../../cluster/why-not-streaming.js';
-import { call } from '../../connection/call.js';
-import { conninfoProblem } from '../../connection/connection-options.js';
-import { connect, type Session, withSession } from '../../connection/session.js';
-import { sqlFailure } from '../../connection/sql-failure.js';
-import { type Waited, waitForVote } from '../../requests/vote-wait.js';
-import { type CloneSource, primaryConninfo, upstreamOf } from '../../standby/source.js';
-import { replayOf, streamOn, untilStreaming } from '../../standby/streaming.js';
-import type { CloneTarget } from '../../standby/target.js';
-import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
-import { say } from '../../terminal/output.js';
-import type { Refusals } from '../../terminal/refusals.js';
-import { timeoutOf } from '../../terminal/timeout-option.js';
+import { type CloneSource, primaryConninfo, upstreamOf } from '../../../setup/standby/source.js';
+import { replayOf, streamOn, untilStreaming } from '../../../setup/standby/streaming.js';
+import type { CloneTarget } from '../../../setup/standby/target.js';
+import { CommandFailure, type ExitCode, exitCodes } from '../../../terminal/exit-codes.js';
+import { say } from '../../../terminal/output.js';
+import type { Refusals } from '../../../terminal/refusals.js';
+import { timeoutOf } from '../../../terminal/timeout-option.js';
 import type { CloneOptions } from './options.js';
 
 export interface RegisterRequest {

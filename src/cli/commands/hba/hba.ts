@@ -1,18 +1,18 @@
 /** `pgkeeper hba`: shows the client rules that all nodes share, or replaces them. */
 
+import { type ConnectionOptions, conninfoOf } from '../../../cluster/connection/connection-options.js';
+import { type Session, withSession } from '../../../cluster/connection/session.js';
+import { onMaster } from '../../../cluster/polls/on-master.js';
+import { beginChange, type NodeAnswers, withAnswers } from '../../../cluster/requests/node-answers.js';
 import { replicasOf } from '../../../core/model/replicas.js';
 import { readStoredRules, type StoredRules, storeRules } from '../../../postgres/registry/hba.js';
 import { bytesOfText, textOfBytes } from '../../../process/raw-text.js';
 import { sharedRulesOf } from '../../../settings/hba/rules.js';
 import { mask, maskRules, unmaskRules } from '../../../settings/hba/secrets.js';
-import { onMaster } from '../../cluster/on-master.js';
-import { type ConnectionOptions, conninfoOf } from '../../connection/connection-options.js';
-import { type Session, withSession } from '../../connection/session.js';
-import { beginChange, type NodeAnswers, withAnswers } from '../../requests/node-answers.js';
-import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
-import { print, printJson, say } from '../../terminal/output.js';
-import { refusal } from '../../terminal/refusals.js';
-import { timeoutOf } from '../../terminal/timeout-option.js';
+import { CommandFailure, type ExitCode, exitCodes } from '../../../terminal/exit-codes.js';
+import { print, printJson, say } from '../../../terminal/output.js';
+import { refusal } from '../../../terminal/refusals.js';
+import { timeoutOf } from '../../../terminal/timeout-option.js';
 import { checkOnNodes } from './check-on-nodes.js';
 import { dryOutcomeOn, type HbaOutcome, outcomeLines, outcomeOn } from './outcome.js';
 import { readRuleFile } from './rule-file.js';

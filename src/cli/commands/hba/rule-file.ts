@@ -2,10 +2,10 @@
 import { createReadStream } from 'node:fs';
 import { textOfBytes } from '../../../process/raw-text.js';
 import { mostRuleBytes, textProblems, tooLarge } from '../../../settings/hba/text-problems.js';
+import { CommandFailure, exitCodes } from '../../../terminal/exit-codes.js';
+import { openGivenFile } from '../../../terminal/given-files.js';
+import { refusal } from '../../../terminal/refusals.js';
 import { messageOf } from '../../../text/error-text.js';
-import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
-import { openGivenFile } from '../../terminal/given-files.js';
-import { refusal } from '../../terminal/refusals.js';
 
 /** `-` is the standard input. */
 export async function readRuleFile(path: string): Promise<Buffer> {

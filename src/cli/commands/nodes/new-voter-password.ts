@@ -1,8 +1,8 @@
 /** The password in the conninfo that `add-witness` or `add-node` registers. Every user can read a command line. */
 import { isatty } from 'node:tty';
 import { keywordOf, withKeywords } from '../../../core/formats/conninfo.js';
-import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
-import { askPassword, passwordInFile } from '../../terminal/given-password.js';
+import { CommandFailure, exitCodes } from '../../../terminal/exit-codes.js';
+import { askPassword, passwordInFile } from '../../../terminal/given-password.js';
 
 export interface PasswordOptions {
   readonly passwordFile?: string;

@@ -5,11 +5,11 @@
  */
 
 import type pg from 'pg';
-import { onMaster } from '../../cluster/on-master.js';
-import { call } from '../../connection/call.js';
-import { conninfoOf } from '../../connection/connection-options.js';
-import type { Session } from '../../connection/session.js';
-import { sqlFailure } from '../../connection/sql-failure.js';
+import { call } from '../../../cluster/connection/call.js';
+import { conninfoOf } from '../../../cluster/connection/connection-options.js';
+import type { Session } from '../../../cluster/connection/session.js';
+import { sqlFailure } from '../../../cluster/connection/sql-failure.js';
+import { onMaster } from '../../../cluster/polls/on-master.js';
 import {
   checkNewServer,
   finish,
@@ -19,11 +19,11 @@ import {
   type VoterKind,
   warnAfterRemoval,
   warnOfLeftSlots,
-} from '../../requests/membership.js';
-import { waitForVote } from '../../requests/vote-wait.js';
-import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
-import { say } from '../../terminal/output.js';
-import { timeoutOf } from '../../terminal/timeout-option.js';
+} from '../../../cluster/requests/membership.js';
+import { waitForVote } from '../../../cluster/requests/vote-wait.js';
+import { CommandFailure, type ExitCode, exitCodes } from '../../../terminal/exit-codes.js';
+import { say } from '../../../terminal/output.js';
+import { timeoutOf } from '../../../terminal/timeout-option.js';
 import { type PasswordOptions, registerWithPrompt, withPasswordOfFile } from './new-voter-password.js';
 
 export async function runAdd(

@@ -1,6 +1,6 @@
 /** `pgkeeper man`: the man page in roff. The build stores it as dist/pgkeeper.1. */
 import type { Command } from 'commander';
-import { exitCodes } from '../../terminal/exit-codes.js';
+import { exitCodes } from '../../../terminal/exit-codes.js';
 import { type CommandOutline, type OptionOutline, outlineOf } from './outline.js';
 
 const exitMeanings: Readonly<Record<keyof typeof exitCodes, string>> = {

@@ -2,6 +2,8 @@
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
+import { failureText } from '../../../cluster/connection/failure-text.js';
+import { connect, describeTarget } from '../../../cluster/connection/session.js';
 import { isOtherHistory, isSettled } from '../../../core/history/ranking.js';
 import { replicasOf } from '../../../core/model/replicas.js';
 import type { Observation, Registry } from '../../../core/model/types.js';
@@ -9,11 +11,9 @@ import { openClient, queryWithDeadline } from '../../../postgres/client/connect.
 import { classifyFailure } from '../../../postgres/client/failure.js';
 import { observeBy } from '../../../postgres/voting/poll.js';
 import { lastValue, readConfigurationFile } from '../../../process/configuration-file.js';
+import { CommandFailure, exitCodes } from '../../../terminal/exit-codes.js';
+import { type Patience, whileItGetsOn } from '../../../terminal/patience.js';
 import { formatDuration } from '../../../text/duration.js';
-import { failureText } from '../../connection/failure-text.js';
-import { connect, describeTarget } from '../../connection/session.js';
-import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
-import { type Patience, whileItGetsOn } from '../../terminal/patience.js';
 
 export interface Past {
   readonly observation: Observation;

@@ -5,6 +5,10 @@
 
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { withOwnPassword } from '../../../cluster/connection/connection-options.js';
+import { withSession } from '../../../cluster/connection/session.js';
+import { usableSettings } from '../../../cluster/connection/usable-settings.js';
+import { localCause } from '../../../cluster/polls/why-not-streaming.js';
 import { followConninfo } from '../../../core/detection/following.js';
 import { ballotOf, ballotText } from '../../../core/history/ballot.js';
 import { isOtherHistory } from '../../../core/history/ranking.js';
@@ -28,15 +32,11 @@ import { createServerControl, type ServerControl } from '../../../process/server
 import { claimDataDirectory } from '../../../process/single-worker.js';
 import { type LoadRequest, loadSettings } from '../../../settings/load.js';
 import type { Settings } from '../../../settings/settings.js';
+import { replayOf } from '../../../setup/standby/streaming.js';
+import { CommandFailure, type ExitCode, exitCodes, refused } from '../../../terminal/exit-codes.js';
+import { printJson, say } from '../../../terminal/output.js';
+import { timeoutOf } from '../../../terminal/timeout-option.js';
 import { messageOf } from '../../../text/error-text.js';
-import { localCause } from '../../cluster/why-not-streaming.js';
-import { withOwnPassword } from '../../connection/connection-options.js';
-import { withSession } from '../../connection/session.js';
-import { usableSettings } from '../../connection/usable-settings.js';
-import { replayOf } from '../../standby/streaming.js';
-import { CommandFailure, type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
-import { printJson, say } from '../../terminal/output.js';
-import { timeoutOf } from '../../terminal/timeout-option.js';
 import { delayAt, suspendDelay } from './delay.js';
 import { comesUpFenced, isInPlace, nextStep, ownPast, type Past, pollSource, streamsUnder } from './polls.js';
 

@@ -7,9 +7,9 @@
  * before the standbys.
  */
 
+import type { Limits } from '../../../cluster/requests/pending-configuration.js';
 import { standbyLimits } from '../../../process/standby-limits.js';
-import type { Limits } from '../../requests/pending-configuration.js';
-import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
+import { CommandFailure, exitCodes } from '../../../terminal/exit-codes.js';
 
 /** A running node. */
 export interface NodeFacts {

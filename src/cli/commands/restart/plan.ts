@@ -1,15 +1,9 @@
 /** Plans a restart: chooses the nodes, orders them, and refuses if any step could not be carried out. */
 
-import { isInMaintenance, pauseOf, priorityOf } from '../../../core/model/plan.js';
-import { replicaNamed } from '../../../core/model/replicas.js';
-import { answered, type ClusterPoll, pollWithReplicas, syncOf } from '../../cluster/cluster-poll.js';
-import { loginOnMaster } from '../../cluster/master-login.js';
-import { pollMoveFacts } from '../../cluster/move-facts.js';
-import { notOnStandby } from '../../cluster/on-master.js';
-import type { Session } from '../../connection/session.js';
-import { warningText } from '../../diagnosis/finding.js';
-import type { Loss } from '../../diagnosis/moves/loss.js';
-import { lossesOf } from '../../diagnosis/moves/losses.js';
+import type { Session } from '../../../cluster/connection/session.js';
+import { warningText } from '../../../cluster/diagnosis/finding.js';
+import type { Loss } from '../../../cluster/diagnosis/moves/loss.js';
+import { lossesOf } from '../../../cluster/diagnosis/moves/losses.js';
 import {
   commitsWaitFor,
   majorityProblem,
@@ -17,14 +11,20 @@ import {
   observationOf,
   restartProblem,
   standbyProblem,
-} from '../../diagnosis/moves/readiness.js';
-import { rehearsalOf } from '../../diagnosis/moves/switchover.js';
-import { isReplaced } from '../../diagnosis/subjects/hosts.js';
-import { answerWithinMs, Nodes } from '../../requests/node-sessions.js';
-import { type Configuration, readConfiguration } from '../../requests/pending-configuration.js';
-import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
-import { Refusals } from '../../terminal/refusals.js';
-import { unknownNode } from '../../terminal/unknown-node.js';
+} from '../../../cluster/diagnosis/moves/readiness.js';
+import { rehearsalOf } from '../../../cluster/diagnosis/moves/switchover.js';
+import { isReplaced } from '../../../cluster/diagnosis/subjects/hosts.js';
+import { answered, type ClusterPoll, pollWithReplicas, syncOf } from '../../../cluster/polls/cluster-poll.js';
+import { loginOnMaster } from '../../../cluster/polls/master-login.js';
+import { pollMoveFacts } from '../../../cluster/polls/move-facts.js';
+import { notOnStandby } from '../../../cluster/polls/on-master.js';
+import { answerWithinMs, Nodes } from '../../../cluster/requests/node-sessions.js';
+import { type Configuration, readConfiguration } from '../../../cluster/requests/pending-configuration.js';
+import { isInMaintenance, pauseOf, priorityOf } from '../../../core/model/plan.js';
+import { replicaNamed } from '../../../core/model/replicas.js';
+import { CommandFailure, exitCodes } from '../../../terminal/exit-codes.js';
+import { Refusals } from '../../../terminal/refusals.js';
+import { unknownNode } from '../../../terminal/unknown-node.js';
 import { type NodeFacts, restartOrder, type Step } from './order.js';
 import { refuseLowReplicas } from './replicas.js';
 

@@ -1,11 +1,12 @@
 /** `pgkeeper restart` leaves replicas alone, but must not raise a limit of the master above theirs. */
+
+import { withSession } from '../../../cluster/connection/session.js';
+import { answered, type ClusterPoll } from '../../../cluster/polls/cluster-poll.js';
+import type { Limits } from '../../../cluster/requests/pending-configuration.js';
+import { readConfiguration } from '../../../cluster/requests/pending-configuration.js';
 import { standbyLimits } from '../../../process/standby-limits.js';
-import { answered, type ClusterPoll } from '../../cluster/cluster-poll.js';
-import { withSession } from '../../connection/session.js';
-import type { Limits } from '../../requests/pending-configuration.js';
-import { readConfiguration } from '../../requests/pending-configuration.js';
-import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
-import { Refusals } from '../../terminal/refusals.js';
+import { CommandFailure, exitCodes } from '../../../terminal/exit-codes.js';
+import { Refusals } from '../../../terminal/refusals.js';
 
 /** `next` are the limits of the master after the restart. A replica with a lower one pauses its replay. */
 export async function refuseLowReplicas({ replicas = [] }: ClusterPoll, next: Limits): Promise<void> {

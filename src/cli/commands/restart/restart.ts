@@ -1,14 +1,14 @@
 /** `pgkeeper restart`: shows the plan, runs its steps in order, and reports what was done and what is left. */
 
+import { type ConnectionOptions, conninfoOf } from '../../../cluster/connection/connection-options.js';
+import { masterProblem, observationOf } from '../../../cluster/diagnosis/moves/readiness.js';
+import { onMaster } from '../../../cluster/polls/on-master.js';
+import { readConfiguration } from '../../../cluster/requests/pending-configuration.js';
+import { agrees } from '../../../terminal/confirmation.js';
+import { CommandFailure, type ExitCode, exitCodes } from '../../../terminal/exit-codes.js';
+import { counted, print, printJson, say } from '../../../terminal/output.js';
+import { timeoutOf } from '../../../terminal/timeout-option.js';
 import { maskedMessageOf } from '../../../text/error-text.js';
-import { onMaster } from '../../cluster/on-master.js';
-import { type ConnectionOptions, conninfoOf } from '../../connection/connection-options.js';
-import { masterProblem, observationOf } from '../../diagnosis/moves/readiness.js';
-import { readConfiguration } from '../../requests/pending-configuration.js';
-import { agrees } from '../../terminal/confirmation.js';
-import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
-import { counted, print, printJson, say } from '../../terminal/output.js';
-import { timeoutOf } from '../../terminal/timeout-option.js';
 import type { Step } from './order.js';
 import { type Plan, planRestart } from './plan.js';
 import { StepRun } from './steps.js';

@@ -1,12 +1,12 @@
 /** Whether a step of a restart may begin. Pure. */
 
-import type { ClusterPoll } from '../../cluster/cluster-poll.js';
 import {
   majorityProblem,
   masterProblem,
   restartProblem,
   standbyProblem,
-} from '../../diagnosis/moves/readiness.js';
+} from '../../../cluster/diagnosis/moves/readiness.js';
+import type { ClusterPoll } from '../../../cluster/polls/cluster-poll.js';
 import type { Step } from './order.js';
 
 /** Why the step must not begin now, or null. */

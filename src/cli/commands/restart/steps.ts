@@ -2,19 +2,24 @@
 
 import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
+import { sqlFailure } from '../../../cluster/connection/sql-failure.js';
+import {
+  isOnlyNode,
+  leaseTtlOf,
+  observationOf,
+  recoveryProblem,
+} from '../../../cluster/diagnosis/moves/readiness.js';
+import { rehearsalOf } from '../../../cluster/diagnosis/moves/switchover.js';
+import type { ClusterPoll } from '../../../cluster/polls/cluster-poll.js';
+import { type Nodes, newToken } from '../../../cluster/requests/node-sessions.js';
+import { readConfiguration } from '../../../cluster/requests/pending-configuration.js';
+import { saidOnce, untilFinished } from '../../../cluster/requests/switchover-request.js';
 import { pauseOf } from '../../../core/model/plan.js';
 import { queryWithDeadline } from '../../../postgres/client/connect.js';
 import { sendRequest } from '../../../postgres/reports/restart-request.js';
+import { CommandFailure, exitCodes } from '../../../terminal/exit-codes.js';
+import { say } from '../../../terminal/output.js';
 import { formatDuration } from '../../../text/duration.js';
-import type { ClusterPoll } from '../../cluster/cluster-poll.js';
-import { sqlFailure } from '../../connection/sql-failure.js';
-import { isOnlyNode, leaseTtlOf, observationOf, recoveryProblem } from '../../diagnosis/moves/readiness.js';
-import { rehearsalOf } from '../../diagnosis/moves/switchover.js';
-import { type Nodes, newToken } from '../../requests/node-sessions.js';
-import { readConfiguration } from '../../requests/pending-configuration.js';
-import { saidOnce, untilFinished } from '../../requests/switchover-request.js';
-import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
-import { say } from '../../terminal/output.js';
 import type { Step } from './order.js';
 import { stepProblem } from './step-problem.js';
 

@@ -2,8 +2,8 @@
 
 import type { Changes } from '../../../postgres/registry/cluster-settings.js';
 import { canonicalName, changeProblems } from '../../../settings/cluster/names.js';
-import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
-import { refusal } from '../../terminal/refusals.js';
+import { CommandFailure, exitCodes } from '../../../terminal/exit-codes.js';
+import { refusal } from '../../../terminal/refusals.js';
 
 export function changesOf(assignments: readonly string[], resets: readonly string[]): Changes {
   const changes = new Map<string, string | null>();

@@ -1,5 +1,12 @@
 /** Makes one change of settings: has every worker check it, stores it, and waits until they have applied it. */
 import { randomUUID } from 'node:crypto';
+import type { Session } from '../../../cluster/connection/session.js';
+import {
+  type Answers,
+  byMessage,
+  type NodeAnswer,
+  type NodeAnswers,
+} from '../../../cluster/requests/node-answers.js';
 import { isSameWish, namesNobody, resolveWish } from '../../../core/replication/sync-plan.js';
 import {
   type Changes,
@@ -8,12 +15,10 @@ import {
   storeTrial,
 } from '../../../postgres/registry/cluster-settings.js';
 import { standbyNames } from '../../../settings/cluster/names.js';
+import { CommandFailure, exitCodes } from '../../../terminal/exit-codes.js';
+import { say } from '../../../terminal/output.js';
+import { refusal } from '../../../terminal/refusals.js';
 import { formatDuration } from '../../../text/duration.js';
-import type { Session } from '../../connection/session.js';
-import { type Answers, byMessage, type NodeAnswer, type NodeAnswers } from '../../requests/node-answers.js';
-import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
-import { say } from '../../terminal/output.js';
-import { refusal } from '../../terminal/refusals.js';
 import { nodesIn, outcomesOf, whySilent } from './outcome.js';
 import { retakeVotes } from './retake-votes.js';
 import {

@@ -1,5 +1,9 @@
 /** `pgkeeper set`: changes settings on every node, or lists what it has set. */
 
+import { type ConnectionOptions, conninfoOf } from '../../../cluster/connection/connection-options.js';
+import { type Session, withSession } from '../../../cluster/connection/session.js';
+import { onMaster } from '../../../cluster/polls/on-master.js';
+import { beginChange, type NodeAnswers, withAnswers } from '../../../cluster/requests/node-answers.js';
 import { replicasOf } from '../../../core/model/replicas.js';
 import {
   type Changes,
@@ -7,13 +11,9 @@ import {
   readStoredSettings,
 } from '../../../postgres/registry/cluster-settings.js';
 import { riskWarnings } from '../../../settings/cluster/risks.js';
-import { onMaster } from '../../cluster/on-master.js';
-import { type ConnectionOptions, conninfoOf } from '../../connection/connection-options.js';
-import { type Session, withSession } from '../../connection/session.js';
-import { beginChange, type NodeAnswers, withAnswers } from '../../requests/node-answers.js';
-import { type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
-import { print, printJson, say } from '../../terminal/output.js';
-import { timeoutOf } from '../../terminal/timeout-option.js';
+import { type ExitCode, exitCodes } from '../../../terminal/exit-codes.js';
+import { print, printJson, say } from '../../../terminal/output.js';
+import { timeoutOf } from '../../../terminal/timeout-option.js';
 import { changesOf } from './arguments.js';
 import { bareNumberWarnings } from './bare-numbers.js';
 import { makeChange } from './change.js';

@@ -1,17 +1,17 @@
 /** `pgkeeper status`: the cluster at a glance, from any node, also from an isolated standby. */
 
 import { setTimeout as delay } from 'node:timers/promises';
+import { type ConnectionOptions, conninfoOf } from '../../../cluster/connection/connection-options.js';
+import type { ClusterStatus } from '../../../cluster/diagnosis/cluster-status.js';
+import { statusOf } from '../../../cluster/diagnosis/status.js';
+import type { ClusterPoll } from '../../../cluster/polls/cluster-poll.js';
+import { pollFromAnywhere, pollWithFallback, sayNotes } from '../../../cluster/polls/server-down.js';
 import { maskConninfo } from '../../../core/formats/conninfo.js';
 import type { KnownNode } from '../../../process/known-nodes.js';
+import { CommandFailure, type ExitCode, exitCodes } from '../../../terminal/exit-codes.js';
+import { print, printJson, say, wrapped } from '../../../terminal/output.js';
 import { parseDuration } from '../../../text/duration.js';
 import { messageOf } from '../../../text/error-text.js';
-import type { ClusterPoll } from '../../cluster/cluster-poll.js';
-import { pollFromAnywhere, pollWithFallback, sayNotes } from '../../cluster/server-down.js';
-import { type ConnectionOptions, conninfoOf } from '../../connection/connection-options.js';
-import type { ClusterStatus } from '../../diagnosis/cluster-status.js';
-import { statusOf } from '../../diagnosis/status.js';
-import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
-import { print, printJson, say, wrapped } from '../../terminal/output.js';
 import { pipeLines, terminalLines } from './table.js';
 
 export interface StatusOptions extends ConnectionOptions {

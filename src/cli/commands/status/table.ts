@@ -1,8 +1,9 @@
 /** The two layouts of `pgkeeper status`: one that fits a terminal, and a fixed one for scripts. Pure. */
+
+import type { ClusterStatus, NodeStatus, ReplicaStatus } from '../../../cluster/diagnosis/cluster-status.js';
+import { syncText } from '../../../cluster/polls/sync-set.js';
+import { type Cell, formatBytes, tableLines, wrapped } from '../../../terminal/output.js';
 import { ageText, formatDuration } from '../../../text/duration.js';
-import { syncText } from '../../cluster/sync-set.js';
-import type { ClusterStatus, NodeStatus, ReplicaStatus } from '../../diagnosis/cluster-status.js';
-import { type Cell, formatBytes, tableLines, wrapped } from '../../terminal/output.js';
 
 type Column<Row = NodeStatus> = readonly [heading: string, cell: (node: Row) => Cell];
 

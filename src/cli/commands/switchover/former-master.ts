@@ -1,11 +1,11 @@
 /** After a switchover, waits a limited time until the former master streams as a standby. */
 
 import { setTimeout as delay } from 'node:timers/promises';
+import { failureText } from '../../../cluster/connection/failure-text.js';
 import { queryWithDeadline, withClient } from '../../../postgres/client/connect.js';
 import { classifyFailure } from '../../../postgres/client/failure.js';
 import { streamingErrorIn, streamingErrorSql } from '../../../postgres/reports/streaming-error.js';
 import { messageOf } from '../../../text/error-text.js';
-import { failureText } from '../../connection/failure-text.js';
 
 export interface FormerMaster {
   readonly name: string;

@@ -1,10 +1,10 @@
 /** Names what a switchover would lose, and first gives unfinished copies of slots time. */
 
 import { setTimeout as delay } from 'node:timers/promises';
-import { readMoveFacts } from '../../cluster/move-facts.js';
-import { warningText } from '../../diagnosis/finding.js';
-import { switchoverLosses } from '../../diagnosis/moves/switchover.js';
-import { say } from '../../terminal/output.js';
+import { warningText } from '../../../cluster/diagnosis/finding.js';
+import { switchoverLosses } from '../../../cluster/diagnosis/moves/switchover.js';
+import { readMoveFacts } from '../../../cluster/polls/move-facts.js';
+import { say } from '../../../terminal/output.js';
 
 const pollMs = 1000;
 

@@ -3,23 +3,23 @@
  * It changes nothing.
  */
 
+import type { ConnectionOptions } from '../../../cluster/connection/connection-options.js';
+import { conninfoOf } from '../../../cluster/connection/connection-options.js';
+import { type Session, withSession } from '../../../cluster/connection/session.js';
+import { loadRequestOf } from '../../../cluster/connection/settings-options.js';
+import { warningText } from '../../../cluster/diagnosis/finding.js';
+import { lossesOf } from '../../../cluster/diagnosis/moves/losses.js';
+import type { Rehearsal } from '../../../cluster/diagnosis/moves/switchover.js';
+import { rehearsalOf } from '../../../cluster/diagnosis/moves/switchover.js';
+import { pollCluster } from '../../../cluster/polls/cluster-poll.js';
+import { pollMoveFacts } from '../../../cluster/polls/move-facts.js';
+import { isRefusal, onMaster } from '../../../cluster/polls/on-master.js';
+import { pollPools } from '../../../cluster/polls/pool-poll.js';
 import type { Registry } from '../../../core/model/types.js';
 import { loadSettings } from '../../../settings/load.js';
-import { pollCluster } from '../../cluster/cluster-poll.js';
-import { pollMoveFacts } from '../../cluster/move-facts.js';
-import { isRefusal, onMaster } from '../../cluster/on-master.js';
-import { pollPools } from '../../cluster/pool-poll.js';
-import type { ConnectionOptions } from '../../connection/connection-options.js';
-import { conninfoOf } from '../../connection/connection-options.js';
-import { type Session, withSession } from '../../connection/session.js';
-import { loadRequestOf } from '../../connection/settings-options.js';
-import { warningText } from '../../diagnosis/finding.js';
-import { lossesOf } from '../../diagnosis/moves/losses.js';
-import type { Rehearsal } from '../../diagnosis/moves/switchover.js';
-import { rehearsalOf } from '../../diagnosis/moves/switchover.js';
-import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
-import { print, printJson, say } from '../../terminal/output.js';
-import { unknownNode } from '../../terminal/unknown-node.js';
+import { CommandFailure, type ExitCode, exitCodes } from '../../../terminal/exit-codes.js';
+import { print, printJson, say } from '../../../terminal/output.js';
+import { unknownNode } from '../../../terminal/unknown-node.js';
 
 export interface SwitchoverOptions extends ConnectionOptions {
   readonly json?: boolean;

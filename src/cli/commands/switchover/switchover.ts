@@ -3,19 +3,19 @@
  * master. It then waits for the former master, so that the next command on that host finds a running server.
  */
 
+import { conninfoOf } from '../../../cluster/connection/connection-options.js';
+import { answerBoundMs } from '../../../cluster/connection/session.js';
+import { sqlFailure } from '../../../cluster/connection/sql-failure.js';
+import { pollAsked } from '../../../cluster/polls/cluster-poll.js';
+import { onMaster } from '../../../cluster/polls/on-master.js';
+import { type RequestRow, saidOnce, untilFinished } from '../../../cluster/requests/switchover-request.js';
 import { replicaNamed } from '../../../core/model/replicas.js';
 import { queryWithDeadline } from '../../../postgres/client/connect.js';
 import { wholeConninfo } from '../../../postgres/client/node-address.js';
-import { pollAsked } from '../../cluster/cluster-poll.js';
-import { onMaster } from '../../cluster/on-master.js';
-import { conninfoOf } from '../../connection/connection-options.js';
-import { answerBoundMs } from '../../connection/session.js';
-import { sqlFailure } from '../../connection/sql-failure.js';
-import { type RequestRow, saidOnce, untilFinished } from '../../requests/switchover-request.js';
-import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
-import { printJson, say } from '../../terminal/output.js';
-import { timeoutOf } from '../../terminal/timeout-option.js';
-import { unknownNode } from '../../terminal/unknown-node.js';
+import { CommandFailure, type ExitCode, exitCodes } from '../../../terminal/exit-codes.js';
+import { printJson, say } from '../../../terminal/output.js';
+import { timeoutOf } from '../../../terminal/timeout-option.js';
+import { unknownNode } from '../../../terminal/unknown-node.js';
 import { backLine, type FormerMaster, untilBack } from './former-master.js';
 import { warnOfLosses } from './losses.js';
 import { rehearse, type SwitchoverOptions } from './rehearsal.js';

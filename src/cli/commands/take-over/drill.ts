@@ -1,10 +1,11 @@
 /** What a take-over that is declared as a drill checks and says. The first site may run meanwhile. */
+
+import type { Session } from '../../../cluster/connection/session.js';
 import { queryWithDeadline, withClient } from '../../../postgres/client/connect.js';
 import { installedSchema, judgeSchema } from '../../../postgres/registry/schema-version.js';
-import type { Session } from '../../connection/session.js';
-import { shellWord } from '../../terminal/command-advice.js';
-import { refused } from '../../terminal/exit-codes.js';
-import { programVersion } from '../../terminal/version.js';
+import { shellWord } from '../../../terminal/command-advice.js';
+import { refused } from '../../../terminal/exit-codes.js';
+import { programVersion } from '../../../terminal/version.js';
 import type { Outlook } from './outlook.js';
 import type { Survey } from './survey.js';
 

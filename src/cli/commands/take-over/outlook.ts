@@ -1,14 +1,15 @@
 /** Decides from a survey whether the connected replica may take over, and describes what would happen. */
+
+import { failureText } from '../../../cluster/connection/failure-text.js';
+import { answered, type NodePoll } from '../../../cluster/polls/cluster-poll.js';
 import { streamsFrom } from '../../../core/detection/suspicion.js';
 import { formatLsn } from '../../../core/formats/lsn.js';
 import { compareWal, logEndOf } from '../../../core/history/ranking.js';
 import { replicaNamed } from '../../../core/model/replicas.js';
 import { isDrill, isSignOfLife, type Observation } from '../../../core/model/types.js';
 import { linkFailureOf } from '../../../postgres/voting/link-failure.js';
-import { answered, type NodePoll } from '../../cluster/cluster-poll.js';
-import { failureText } from '../../connection/failure-text.js';
-import { shellWord } from '../../terminal/command-advice.js';
-import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
+import { shellWord } from '../../../terminal/command-advice.js';
+import { CommandFailure, exitCodes } from '../../../terminal/exit-codes.js';
 import type { Survey } from './survey.js';
 
 /** What the operator must know before confirming. `--json` prints it. */

@@ -1,11 +1,12 @@
 /** Polls every server that the connected one knows of, directly or through another replica. Changes nothing. */
+
+import type { Session } from '../../../cluster/connection/session.js';
+import { answered, type NodePoll, pollAsked, pollDirectly } from '../../../cluster/polls/cluster-poll.js';
+import type { Answered } from '../../../cluster/polls/server-poll.js';
 import { witnessKeyOf } from '../../../core/history/foreign-server.js';
 import { replicasOf } from '../../../core/model/replicas.js';
 import { compareRegistry, isDrill, type Registry, type Voter } from '../../../core/model/types.js';
-import { answered, type NodePoll, pollAsked, pollDirectly } from '../../cluster/cluster-poll.js';
-import type { Answered } from '../../cluster/server-poll.js';
-import type { Session } from '../../connection/session.js';
-import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
+import { CommandFailure, exitCodes } from '../../../terminal/exit-codes.js';
 
 export interface Survey {
   readonly own: Answered;

@@ -4,18 +4,18 @@
  * interruption, because the replica's worker leaves a promoted server alone until the registry lists it.
  */
 import { setTimeout as delay } from 'node:timers/promises';
+import { type ConnectionOptions, conninfoOf } from '../../../cluster/connection/connection-options.js';
+import { type Session, withSession } from '../../../cluster/connection/session.js';
+import { sqlFailure } from '../../../cluster/connection/sql-failure.js';
+import { answered, isSameNode, pollAsked } from '../../../cluster/polls/cluster-poll.js';
+import type { Answered } from '../../../cluster/polls/server-poll.js';
 import { epochsOfTheLost } from '../../../core/election/freeze.js';
 import { holdNames, isDrill } from '../../../core/model/types.js';
 import { requestPromotion, writeTakeOver } from '../../../postgres/voting/take-over.js';
-import { answered, isSameNode, pollAsked } from '../../cluster/cluster-poll.js';
-import type { Answered } from '../../cluster/server-poll.js';
-import { type ConnectionOptions, conninfoOf } from '../../connection/connection-options.js';
-import { type Session, withSession } from '../../connection/session.js';
-import { sqlFailure } from '../../connection/sql-failure.js';
-import { confirm } from '../../terminal/confirmation.js';
-import { CommandFailure, type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
-import { printJson, say } from '../../terminal/output.js';
-import { timeoutOf } from '../../terminal/timeout-option.js';
+import { confirm } from '../../../terminal/confirmation.js';
+import { CommandFailure, type ExitCode, exitCodes, refused } from '../../../terminal/exit-codes.js';
+import { printJson, say } from '../../../terminal/output.js';
+import { timeoutOf } from '../../../terminal/timeout-option.js';
 import { drillEndLines, drillLinesOf, refuseOutwardSettings } from './drill.js';
 import { linesOf, masterAlready, type Outlook, outlookOf } from './outlook.js';
 import { type Survey, surveyOf } from './survey.js';

@@ -1,6 +1,6 @@
 /** Writes a multi-host connection URI for libpq or for the PostgreSQL JDBC driver. Pure. */
 import { isSocketHost } from '../../../core/formats/conninfo-rules.js';
-import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
+import { CommandFailure, exitCodes } from '../../../terminal/exit-codes.js';
 
 /** JDBC's targetServerType for each value of libpq's target_session_attrs. */
 const serverTypes = {

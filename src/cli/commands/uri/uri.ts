@@ -1,4 +1,9 @@
 /** `pgkeeper uri`: one connection URI with every node in it, which finds the master wherever it is. */
+
+import { type ConnectionOptions, conninfoOf } from '../../../cluster/connection/connection-options.js';
+import { type Session, withSession } from '../../../cluster/connection/session.js';
+import { sqlFailure } from '../../../cluster/connection/sql-failure.js';
+import { answered, pollWithReplicas } from '../../../cluster/polls/cluster-poll.js';
 import { parseConninfo } from '../../../core/formats/conninfo.js';
 import { targetOf } from '../../../postgres/client/connect.js';
 import {
@@ -7,13 +12,9 @@ import {
   withoutService,
 } from '../../../postgres/client/connection-parameters.js';
 import { defaultPort, wholeConninfo } from '../../../postgres/client/node-address.js';
+import { CommandFailure, type ExitCode, exitCodes } from '../../../terminal/exit-codes.js';
+import { print, printJson, say } from '../../../terminal/output.js';
 import { parseDuration } from '../../../text/duration.js';
-import { answered, pollWithReplicas } from '../../cluster/cluster-poll.js';
-import { type ConnectionOptions, conninfoOf } from '../../connection/connection-options.js';
-import { type Session, withSession } from '../../connection/session.js';
-import { sqlFailure } from '../../connection/sql-failure.js';
-import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
-import { print, printJson, say } from '../../terminal/output.js';
 import {
   jdbcUrl,
   libpqUri,

@@ -1,0 +1,103 @@
+/**
+ * Turns a poll of the cluster into findings. Every command, the dashboard and the metrics choose from them, so
+ * that they cannot contradict each other. To add a warning, add a condition to the file of its subject. Pure.
+ */
+import type { ClusterPoll } from '../polls/cluster-poll.js';
+import type { Following } from '../polls/following-probe.js';
+import type { SeenEndDates } from '../polls/login-poll.js';
+import type { MoveFacts } from '../polls/move-facts.js';
+import type { Reach, ServerFacts } from '../polls/server-facts.js';
+import type { Finding, View } from './finding.js';
+import type { Forecast } from './forecast/forecast.js';
+import { forecastOf } from './forecast/forecast.js';
+import { failoverLosses, lossFindings } from './moves/losses.js';
+import { comparisonFindings } from './prerequisites/comparison.js';
+import { archiveFindings } from './subjects/archive.js';
+import { clockFindings } from './subjects/clocks.js';
+import { diskFindings } from './subjects/disks.js';
+import { durabilityFindings } from './subjects/durability.js';
+import { failoverFindings } from './subjects/failover.js';
+import { followingFindings } from './subjects/following.js';
+import { gateFindings } from './subjects/gate.js';
+import { hostFindings } from './subjects/hosts.js';
+import { identityFindings } from './subjects/identity.js';
+import { lagFindings } from './subjects/lag.js';
+import { logicalFindings } from './subjects/logical-slots.js';
+import { loginFindings } from './subjects/logins.js';
+import { plannedFindings } from './subjects/planned-work.js';
+import { quorumFindings } from './subjects/quorum.js';
+import { reachabilityFindings } from './subjects/reachability.js';
+import { registryFindings } from './subjects/registry.js';
+import { replicaTroubles } from './subjects/replicas.js';
+import { streamingFindings } from './subjects/streaming.js';
+import { syncFindings } from './subjects/sync.js';
+import { walRoomFindings } from './subjects/wal-room.js';
+import { witnessFindings } from './subjects/witnesses.js';
+import { workerFindings } from './subjects/workers.js';
+
+/** What was read of a cluster. Everything but the poll needs further queries, which only some commands make. */
+export interface Survey {
+  readonly cluster: ClusterPoll;
+  readonly servers?: readonly ServerFacts[];
+  readonly reach?: readonly Reach[];
+  readonly following?: Following | null;
+  readonly moveFacts?: MoveFacts;
+  readonly endDates?: SeenEndDates;
+}
+
+export interface Diagnosis {
+  readonly cluster: ClusterPoll;
+  readonly forecast: Forecast;
+  readonly findings: readonly Finding[];
+}
+
+export function diagnose({
+  cluster,
+  servers,
+  reach = [],
+  following = null,
+  moveFacts,
+  endDates = new Map(),
+}: Survey): Diagnosis {
+  const forecast = forecastOf(cluster);
+  const findings = [
+    ...identityFindings(cluster),
+    ...reachabilityFindings(cluster, reach),
+    ...loginFindings(cluster, endDates, Date.now()),
+    ...workerFindings(cluster),
+    ...diskFindings(cluster),
+    ...walRoomFindings(cluster),
+    ...archiveFindings(cluster),
+    ...hostFindings(cluster),
+    ...gateFindings(cluster),
+    ...failoverFindings(cluster, forecast),
+    ...streamingFindings(cluster),
+    ...witnessFindings(cluster),
+    ...quorumFindings(cluster),
+    ...plannedFindings(cluster),
+    ...syncFindings(cluster),
+    ...durabilityFindings(cluster),
+    ...replicaTroubles(cluster),
+    ...lagFindings(cluster),
+    ...registryFindings(cluster),
+    ...clockFindings(cluster),
+    ...(servers === undefined ? [] : comparisonFindings(cluster, servers)),
+    ...(following === null
+      ? []
+      : followingFindings(following, forecast.master_alive ? forecast.master : null)),
+    ...(moveFacts === undefined ? [] : logicalFindings(moveFacts.logical)),
+    ...(moveFacts === undefined ? [] : failoverLosses(moveFacts, forecast.would_promote)),
+    ...(moveFacts === undefined ? [] : lossFindings(moveFacts)),
+  ];
+  return { cluster, forecast, findings };
+}
+
+export function findingsFor(view: View, { findings }: Diagnosis): readonly Finding[] {
+  return findings.filter(({ shownBy }) => shownBy.includes(view));
+}
+
+/** For the dashboard and the metrics: every problem, and every warning but the advice that only `check` gives. */
+export function troublesOf({ findings }: Diagnosis): readonly Finding[] {
+  const isAdvice = ({ shownBy }: Finding): boolean => shownBy.length === 1 && shownBy[0] === 'check';
+  return findings.filter((one) => one.level === 'problem' || (one.level === 'warning' && !isAdvice(one)));
+}

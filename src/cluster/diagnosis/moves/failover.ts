@@ -1,0 +1,108 @@
+/** What blocks a failover by the operator, and what it could lose. Pure. */
+
+import { formatLsn } from '../../../core/formats/lsn.js';
+import { isInMaintenance, pauseOf } from '../../../core/model/plan.js';
+import type { ClusterPoll, NodePoll } from '../../polls/cluster-poll.js';
+import { answered, answerOf } from '../../polls/cluster-poll.js';
+import { durabilityOf } from '../../polls/durability.js';
+import type { Blocker, Forecast } from '../forecast/forecast.js';
+import { forecastOf } from '../forecast/forecast.js';
+import { missingCommitsText } from '../forecast/missing-commits.js';
+import type { Obstacle } from '../forecast/obstacles.js';
+
+/** What the operator must know before confirming. `failover --json` prints it, with `blockers` as sentences. */
+export interface Outlook {
+  readonly target: string;
+  readonly epoch: number;
+  readonly last_master: string | null;
+  readonly received: string;
+  /** Voters that do not answer. */
+  readonly gone: readonly string[];
+  /** True if no majority is reachable. The failover then removes the unreachable voters. */
+  readonly majority_lost: boolean;
+  /** Unreachable nodes that may have acknowledged commits which the target lacks. */
+  readonly awaited: readonly string[];
+  /** Why the target may lack acknowledged commits that the election cannot give it. */
+  readonly lacks_commits: string | null;
+  readonly blockers: readonly Blocker[];
+  /** The obstacles on the target and on the nodes that an election needs. */
+  readonly obstacles: readonly Obstacle[];
+  /** An unreachable master that was not fenced because of a pause, and that may still acknowledge commits. */
+  readonly unfenced: string | null;
+  /**
+   * True if synchronous replication is configured and no other node is reachable. It then ends or is
+   * degraded.
+   */
+  readonly loses_sync: boolean;
+  /** True if commits then wait for a standby, because the target has sync_mode = strict. */
+  readonly commits_wait: boolean;
+  readonly needs_acceptance: boolean;
+}
+
+/**
+ * These prevent only an automatic promotion. None of them guards a commit that synchronous replication has
+ * confirmed. Any other blocker needs the operator's consent, and so does a new one.
+ */
+const withoutLoss: ReadonlySet<Blocker['code']> = new Set(['no-candidate', 'paused', 'lagging']);
+
+export function outlookOf(cluster: ClusterPoll, node: NodePoll): Outlook {
+  const forecast = forecastOf(cluster);
+  const observation = answered(node)?.observation;
+  const gone = cluster.nodes.filter(({ poll }) => poll.kind === 'silent').map(({ voter }) => voter.name);
+  const others = cluster.nodes.filter((other) => other !== node && other.voter.kind === 'node');
+  const obstacles = forecast.obstacles.filter(
+    (one) => one.blocks || (one.lasting && one.node === node.voter.name),
+  );
+  // A voter with an obstacle is reachable, so it is not removed.
+  const answering = new Set(obstacles.filter(({ blocks }) => blocks).map((one) => one.node)).size;
+  const majorityLost = forecast.votes.reachable + answering < forecast.votes.needed;
+  const lacksCommits = missingCommitsText(cluster, node.voter.name);
+  const isLoss =
+    majorityLost || lacksCommits !== null || forecast.blockers.some(({ code }) => !withoutLoss.has(code));
+  const unfenced = unfencedMaster(cluster, isLoss);
+  const losesSync = cluster.registry.syncWished > 0 && others.every((other) => answered(other) === null);
+  return {
+    target: node.voter.name,
+    epoch: forecast.epoch,
+    last_master: forecast.master,
+    received: `${observation?.timeline ?? 0}:${formatLsn(observation?.received ?? (0n as never))}`,
+    gone,
+    majority_lost: majorityLost,
+    awaited: forecast.commits.satisfied ? [] : forecast.commits.awaited,
+    blockers: [
+      ...obstacles.map(({ text }): Blocker => ({ code: 'obstacle', text })),
+      ...forecast.blockers.filter(({ code }) => code !== 'obstacle'),
+      ...maintenanceBlockers(cluster, forecast, node.voter.name),
+    ],
+    obstacles,
+    lacks_commits: lacksCommits,
+    unfenced,
+    loses_sync: losesSync,
+    commits_wait: losesSync && durabilityOf(cluster, node.voter.name)?.syncMode === 'strict',
+    needs_acceptance: isLoss || unfenced !== null,
+  };
+}
+
+/**
+ * An operator who passes over a node that may be promoted has chosen the target on purpose. Scripts rely on that
+ * failover, so the maintenance then gets only a warning.
+ */
+function maintenanceBlockers(
+  { registry }: ClusterPoll,
+  { blockers }: Forecast,
+  target: string,
+): readonly Blocker[] {
+  if (!blockers.some(({ code }) => code === 'no-candidate')) return [];
+  const text = `${target} is in maintenance, so its promotion needs --despite-maintenance`;
+  return isInMaintenance(registry, target) ? [{ code: 'maintenance', text }] : [];
+}
+
+/**
+ * The same rule as pgkeeper.resume on a standby. With synchronous replication on, the old master cannot
+ * commit, because it needs nodes that now follow the new master. That does not hold if data loss is accepted:
+ * the old master may still reach the removed nodes, or may have entered degraded mode unseen.
+ */
+function unfencedMaster({ registry, nodes }: ClusterPoll, isLoss: boolean): string | null {
+  if (pauseOf(registry) === null || (registry.syncNeeded > 0 && !isLoss)) return null;
+  return answerOf({ nodes }, registry.master) === null ? registry.master : null;
+}

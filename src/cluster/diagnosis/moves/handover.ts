@@ -1,0 +1,63 @@
+/** Chooses the node to which a master hands over when its unit stops. Pure. */
+
+import { neededOf } from '../../../core/lease/lease.js';
+import { isInMaintenance, pauseOf, priorityOf } from '../../../core/model/plan.js';
+import type { Observation } from '../../../core/model/types.js';
+import { answered, answerOf, type ClusterPoll, workerStateOf } from '../../polls/cluster-poll.js';
+import type { MoveFacts } from '../../polls/move-facts.js';
+import { quorumOf } from '../../polls/quorum.js';
+import { hostConditionsOf, isReplaced } from '../subjects/hosts.js';
+import type { Loss } from './loss.js';
+import { lossesOf } from './losses.js';
+import { bestOf, rehearsalOf } from './switchover.js';
+
+export type HandoverChoice = { readonly target: string } | { readonly target: null; readonly why: string };
+
+/** Only a lost logical slot rules a node out. For other losses, the node that has the fewest is preferred. */
+export function handoverTarget(facts: MoveFacts, self: string): HandoverChoice {
+  const { cluster } = facts;
+  const { registry } = cluster;
+  const none = (why: string): HandoverChoice => ({ target: null, why });
+  if (pauseOf(registry) !== null) return none('the cluster is paused');
+  const staying = cluster.nodes.filter(
+    (node) =>
+      node.voter.name !== self &&
+      answered(node) !== null &&
+      !hostConditionsOf(cluster, node.voter.name).includes('stopping'),
+  );
+  const votes = staying.filter(({ voter }) => registry.voters.some(({ name }) => name === voter.name)).length;
+  const needed = neededOf(registry, quorumOf(cluster, self));
+  if (votes < needed) return none(`only ${votes} of the ${needed} needed voters would keep running`);
+  const candidates = staying.flatMap((node) => {
+    const { name, kind } = node.voter;
+    const priority = priorityOf(registry, name, answered(node)?.observation.priority ?? 0);
+    const isCandidate = kind === 'node' && priority > 0 && !isInMaintenance(registry, name);
+    return isCandidate && workerStateOf(cluster, name) !== null && !isReplaced(cluster, name) ? [name] : [];
+  });
+  const lossesAt = (name: string, rule: Loss['handover']): readonly Loss[] =>
+    lossesOf(facts, name).filter(({ handover }) => handover === rule);
+  const allowed = candidates.filter((name) => lossesAt(name, 'refuses').length === 0);
+  // A node that fails a check now may pass it within seconds, as after its own restart. The worker waits for that.
+  const ready = allowed.filter((name) => rehearsalOf(cluster, name).would_be_done);
+  const fewest = Math.min(...ready.map((name) => lossesAt(name, 'avoids').length));
+  const preferred = ready.filter((name) => lossesAt(name, 'avoids').length === fewest);
+  const target = latestOf(cluster, preferred) ?? bestOf(cluster, allowed);
+  if (target !== null) return { target };
+  return none(
+    candidates.flatMap((name) => lossesAt(name, 'refuses'))[0]?.sentence ??
+      'no standby that keeps running can become master',
+  );
+}
+
+/** Among equal nodes, the one that started last. In a rolling update, it is the one that will not stop next. */
+function latestOf(cluster: ClusterPoll, names: readonly string[]): string | null {
+  const { registry } = cluster;
+  const best = bestOf(cluster, names);
+  if (best === null) return null;
+  const observationOf = (name: string): Observation | undefined => answerOf(cluster, name)?.observation;
+  const rankOf = (name: string): string =>
+    `${registry.syncMembers.includes(name)} ${priorityOf(registry, name, observationOf(name)?.priority ?? 0)}`;
+  const ageOf = (name: string): number => observationOf(name)?.birthAgeMs ?? Number.POSITIVE_INFINITY;
+  const equals = names.filter((name) => rankOf(name) === rankOf(best));
+  return equals.reduce((latest, name) => (ageOf(name) < ageOf(latest) ? name : latest), best);
+}

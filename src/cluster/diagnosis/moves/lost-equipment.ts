@@ -1,0 +1,101 @@
+/** What the master has and the target lacks: extensions, collations, archiving and other settings. Pure. */
+
+import { parseList } from '../../../text/setting-values.js';
+import type { Contents } from '../../polls/database-contents.js';
+import type { EquippedNode } from '../../polls/node-equipment.js';
+import { driftingNames } from '../prerequisites/drift.js';
+import { type Loss, type LossKind, lossOf, someOf } from './loss.js';
+
+const curable = (code: string, topic: string): LossKind => ({
+  code,
+  topic,
+  outlook: 'curable',
+  handover: 'avoids',
+});
+
+const lostExtension = curable('lost-extension', 'extensions');
+const otherCollation = curable('other-collation', 'collations');
+const lostArchiving: LossKind = { ...curable('lost-archiving', 'archive_mode'), hasOwnCheck: true };
+const lostLibrary: LossKind = { ...curable('lost-library', 'shared_preload_libraries'), hasOwnCheck: true };
+/** A difference may be intended, so it must not outweigh the priorities. */
+const otherSettings: LossKind = {
+  ...curable('other-settings', 'settings'),
+  handover: 'ignores',
+  hasOwnCheck: true,
+};
+
+/** `master` is null if it does not answer. */
+export function equipmentLosses(
+  master: EquippedNode | null,
+  target: EquippedNode,
+  contents: Contents | null,
+): readonly Loss[] {
+  const extensions = extensionLosses(master, target, contents);
+  if (master === null) return extensions;
+  return [...extensions, ...collationLosses(master, target), ...settingLosses(master, target)];
+}
+
+function extensionLosses(
+  master: EquippedNode | null,
+  { name, extensions }: EquippedNode,
+  contents: Contents | null,
+): readonly Loss[] {
+  const used = new Set(contents?.databases.flatMap((database) => database.extensions));
+  const missing = [...used].filter(
+    (one) => extensions?.includes(one) === false && master?.extensions?.includes(one) !== false,
+  );
+  if (missing.length === 0) return [];
+  const text = `${name} lacks the files of extensions that are in use, so their functions would fail after its promotion: ${someOf(missing)}`;
+  return [lossOf(lostExtension, name, { text, mend: `install their packages on ${name}` })];
+}
+
+function collationLosses(master: EquippedNode, { name, collations }: EquippedNode): readonly Loss[] {
+  const differing = Object.entries(master.collations).flatMap(([database, version]) => {
+    const own = collations[database] ?? version;
+    return own === version ? [] : [`"${database}" (${own}, not ${version})`];
+  });
+  if (differing.length === 0) return [];
+  const text = `${name} has another version of the collation library than ${master.name}, so indexes on text may miss rows there, in these databases: ${someOf(differing)}`;
+  const mend = 'give all nodes the same C library and ICU; or run REINDEX right after the change of master';
+  return [lossOf(otherCollation, name, { text, mend })];
+}
+
+function valueIn({ values }: EquippedNode, name: string): string {
+  return values[name]?.value ?? '';
+}
+
+function archives(node: EquippedNode): boolean {
+  const hasMeans = valueIn(node, 'archive_command') !== '' || valueIn(node, 'archive_library') !== '';
+  return hasMeans && valueIn(node, 'archive_mode') !== 'off';
+}
+
+/** The gate has a finding of its own. */
+function librariesOf(node: EquippedNode): readonly string[] {
+  return parseList(valueIn(node, 'shared_preload_libraries'))
+    .map((entry) => entry.replace(/^.*\/|\.so$/g, ''))
+    .filter((library) => library !== '' && library !== 'pg_keeper');
+}
+
+function settingLosses(master: EquippedNode, target: EquippedNode): readonly Loss[] {
+  const { name } = target;
+  const mend = 'pgkeeper check shows the values, and how to give every node the same';
+  const stopsArchiving = archives(master) && !archives(target);
+  const libraries = librariesOf(master).filter((library) => !librariesOf(target).includes(library));
+  const isNamedAbove = (setting: string): boolean =>
+    setting === 'shared_preload_libraries' || (stopsArchiving && setting.startsWith('archive_'));
+  // The operator has changed a pending setting on purpose, and `status` shows it.
+  const isPending = (setting: string): boolean =>
+    [master, target].some(({ values }) => values[setting]?.pendingRestart === true);
+  const others = driftingNames(
+    [master, target].map((node) => ({ name: node.name, valuesInForce: node.values })),
+  ).filter((setting) => !isNamedAbove(setting) && !isPending(setting));
+  const found: Loss[] = [];
+  const add = (kind: LossKind, text: string): void => void found.push(lossOf(kind, name, { text, mend }));
+  if (stopsArchiving)
+    add(lostArchiving, `WAL archiving would stop: ${master.name} archives, and ${name} is not set up for it`);
+  if (libraries.length > 0)
+    add(lostLibrary, `${name} does not preload libraries that ${master.name} does: ${someOf(libraries)}`);
+  if (others.length > 0)
+    add(otherSettings, `these settings would change with a promotion of ${name}: ${someOf(others)}`);
+  return found;
+}

@@ -1,0 +1,101 @@
+/** Runs the checks that the master's worker would run before a switchover. Pure. */
+
+import { openRequest, pauseOf, priorityOf } from '../../../core/model/plan.js';
+import type { SwitchoverCheck } from '../../../core/switchover/switchover-checks.js';
+import { streamOf, switchoverChecks } from '../../../core/switchover/switchover-checks.js';
+import type { ClusterPoll } from '../../polls/cluster-poll.js';
+import { answered, answerOf, heldByMaster, nodeOf, workerStateOf } from '../../polls/cluster-poll.js';
+import type { MoveFacts } from '../../polls/move-facts.js';
+import { quorumOf } from '../../polls/quorum.js';
+import type { Loss } from './loss.js';
+import { lossesOf } from './losses.js';
+
+export interface Rehearsal {
+  readonly target: string | null;
+  readonly would_be_done: boolean;
+  readonly checks: readonly (SwitchoverCheck & { readonly node: string | null })[];
+}
+
+export function rehearsalOf(cluster: ClusterPoll, target: string | null): Rehearsal {
+  const { registry } = cluster;
+  const masterNode = nodeOf(cluster, registry.master);
+  const master = answered(masterNode)?.observation;
+  const general = (ok: boolean, good: string, bad: string) => ({ node: null, ok, text: ok ? good : bad });
+  const request = openRequest(registry);
+  const writable = master !== undefined && !master.inRecovery;
+  const checks: Rehearsal['checks'][number][] = [
+    general(
+      writable,
+      `${registry.master} is master`,
+      `${registry.master ?? 'the master'} does not answer as master`,
+    ),
+    general(
+      registry.master !== null && workerStateOf(cluster, registry.master) !== null,
+      "the master's worker is running",
+      'no worker is seen on the master',
+    ),
+    general(
+      request === null,
+      'no other request is open',
+      `request ${request?.id ?? ''} is ${request?.state ?? ''}`,
+    ),
+    general(
+      target !== null || pauseOf(registry) === null,
+      pauseOf(registry) === null
+        ? 'the cluster is not paused'
+        : 'the cluster is paused, but a switchover to a named node is allowed',
+      'the cluster is paused, so you must name the target',
+    ),
+  ];
+  const isReady = checks.every(({ ok }) => ok);
+  if (!writable) return { target, would_be_done: false, checks };
+  const names =
+    target === null
+      ? registry.nodes
+          .filter(({ kind, name }) => kind === 'node' && name !== registry.master)
+          .map(({ name }) => name)
+      : [target];
+  const held = heldByMaster(cluster);
+  const able: string[] = [];
+  for (const name of names) {
+    const poll = answerOf(cluster, name);
+    const found = switchoverChecks({
+      registry,
+      target: name,
+      master,
+      standby: poll?.observation ?? null,
+      workerSeen: workerStateOf(cluster, name) !== null,
+      held,
+      quorum: quorumOf(cluster, registry.master),
+    });
+    checks.push(...found.map((check) => ({ ...check, node: name })));
+    if (poll?.streamingError && streamOf(master, name) === undefined)
+      checks.push({ node: name, ok: false, text: `${name} cannot stream: ${poll.streamingError}` });
+    if (found.every(({ ok }) => ok)) able.push(name);
+  }
+  const chosen = isReady ? bestOf(cluster, able) : null;
+  return { target: chosen ?? target, would_be_done: chosen !== null, checks };
+}
+
+/** Ranks as the worker does: members of the synchronous set first, then by priority, then by seqno. */
+export function bestOf({ registry, nodes }: ClusterPoll, names: readonly string[]): string | null {
+  const rankOf = (name: string) => {
+    const node = nodeOf({ nodes }, name);
+    const setting = answered(node)?.observation.priority ?? 0;
+    return {
+      inSet: Number(registry.syncMembers.includes(name)),
+      priority: priorityOf(registry, name, setting),
+      seqno: node?.voter.seqno ?? 0,
+    };
+  };
+  const sorted = [...names].sort((a, b) => {
+    const [one, two] = [rankOf(a), rankOf(b)];
+    return two.inSet - one.inSet || two.priority - one.priority || one.seqno - two.seqno;
+  });
+  return sorted[0] ?? null;
+}
+
+/** Without a target, these are the losses at the node that the master's worker would choose. */
+export function switchoverLosses(facts: MoveFacts | null, target: string | null): readonly Loss[] {
+  return facts === null ? [] : lossesOf(facts, target ?? rehearsalOf(facts.cluster, null).target);
+}

@@ -1,0 +1,58 @@
+/**
+ * Finds settings of one server that can lose an acknowledged commit despite synchronous replication, or that
+ * let commits bypass the commit hold.
+ */
+
+import { readsArchive } from '../../../core/formats/restore-command.js';
+import { parseBoolean } from '../../../text/setting-values.js';
+import { type ServerFacts, settingOf } from '../../polls/server-facts.js';
+import { type Finding, finding } from '../finding.js';
+
+export function commitFindings(facts: ServerFacts): readonly Finding[] {
+  const isWished = (facts.syncWish ?? settingOf(facts, 'synchronous_standby_names')) !== '';
+  return isWished ? [...waitFindings(facts), ...archiveFindings(facts)] : holdFindings(facts);
+}
+
+const topic = 'synchronous_commit';
+const mend = 'ALTER SYSTEM SET synchronous_commit = on; SELECT pg_reload_conf();';
+
+/** `value` is a synchronous_commit. For a role or a subscription, PostgreSQL stores it as it was written. */
+export function waitsForNobody(value: string | null): boolean {
+  return value !== null && (value.toLowerCase() === 'local' || parseBoolean(value) === false);
+}
+
+/**
+ * The commit hold matters without synchronous replication too. A worker sets it when it cannot stop its
+ * server, or must not stop it yet.
+ */
+function holdFindings(facts: ServerFacts): readonly Finding[] {
+  const value = settingOf(facts, topic);
+  if (!waitsForNobody(value)) return [];
+  const text = `${topic} is ${value}: the worker cannot block such commits, so after several faults at once two servers may acknowledge them (docs/limits.md)`;
+  return [finding('warning', facts, topic, text, mend)];
+}
+
+function waitFindings(facts: ServerFacts): readonly Finding[] {
+  const value = settingOf(facts, topic);
+  if (value === 'remote_write') {
+    const text = `${topic} is ${value}: a standby confirms a commit before it is on its disk, and a power cut there can lose it`;
+    return [finding('warning', facts, topic, text, mend)];
+  }
+  if (!waitsForNobody(value)) return [];
+  const text = `${topic} is ${value}: commits do not wait for the standbys in synchronous_standby_names`;
+  return [finding('problem', facts, topic, text, mend)];
+}
+
+/** See P41 in docs/internals/postgresql.md. The command itself is not shown: it may hold a secret. */
+function archiveFindings(facts: ServerFacts): readonly Finding[] {
+  if (!readsArchive(settingOf(facts, 'restore_command') ?? '')) return [];
+  return [
+    finding(
+      'warning',
+      facts,
+      'restore_command',
+      'restore_command is set: at its start a standby follows the newest timeline in the archive, also that of a promotion that failed, and can drop commits it has confirmed (docs/backups.md)',
+      "no node needs it: replication slots keep the WAL, and pg_keeper.clone_command reads the archive for a new copy\nALTER SYSTEM SET restore_command = ''; SELECT pg_reload_conf();",
+    ),
+  ];
+}

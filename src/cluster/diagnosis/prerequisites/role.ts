@@ -1,0 +1,107 @@
+/** The rights and settings of the role that a server is reached with, and the commands that correct them. Pure. */
+
+import { type ServerFacts, settingOf } from '../../polls/server-facts.js';
+import { type Finding, finding } from '../finding.js';
+
+/** The list is cut short, because a role without any rights would fill the screen. */
+const listedRights = 6;
+
+function listed(rights: readonly string[]): string {
+  const more = rights.length - listedRights;
+  return `${rights.slice(0, listedRights).join(', ')}${more > 0 ? ` and ${more} more` : ''}`;
+}
+
+interface RoleContext {
+  readonly hasPassword: boolean;
+}
+
+/** Checks the role of the session that read `facts`. */
+export function roleFindings(facts: ServerFacts, context: RoleContext): readonly Finding[] {
+  return [
+    ...rightFindings(facts, context),
+    ...triggerFindings(facts),
+    ...(context.hasPassword ? loggingFindings(facts) : []),
+  ];
+}
+
+function alterRole(facts: ServerFacts, name: string, value: string): string {
+  return `as a superuser, on the master: ALTER ROLE "${facts.role.replaceAll('"', '""')}" SET ${name} = '${value}'; then restart the workers`;
+}
+
+/** pgkeeper's sessions override this setting where their role may. */
+function triggerFindings(facts: ServerFacts): readonly Finding[] {
+  const name = 'session_replication_role';
+  if (settingOf(facts, name) !== 'replica') return [];
+  const text = `${name} = replica for role ${facts.role}: the triggers that keep the registry consistent do not fire`;
+  return [finding('problem', facts, name, text, alterRole(facts, name, 'origin'))];
+}
+
+/** The settings by which a statement reaches the server log, each with the value that turns it off. */
+const loggingOff = {
+  log_statement: 'none',
+  log_min_duration_statement: '-1',
+  log_min_duration_sample: '-1',
+  log_transaction_sample_rate: '0',
+  'auto_explain.log_nested_statements': 'off',
+} as const;
+
+function loggingFindings(facts: ServerFacts): readonly Finding[] {
+  return Object.entries(loggingOff).flatMap(([name, off]) => {
+    const value = settingOf(facts, name) || off;
+    // A superuser's worker turns log_statement off for ALTER SYSTEM. Only `all` logs its other statements.
+    const isHandled = name === 'log_statement' && facts.superuser && value !== 'all';
+    if (value === off || isHandled) return [];
+    const text = `${name} = ${value}: some statements of role ${facts.role} contain a conninfo, so its password can reach the server log`;
+    return [finding('warning', facts, name, text, alterRole(facts, name, off))];
+  });
+}
+
+function rightFindings(facts: ServerFacts, context: RoleContext): readonly Finding[] {
+  if (facts.superuser) return [finding('ok', facts, 'rights', `role ${facts.role} is a superuser`)];
+  const found: Finding[] = [];
+  const grants = `psql -d ${facts.database} -v role=${facts.role} -f deploy/grants.sql, on the master`;
+  if (facts.versionNum < 150_000)
+    found.push(
+      finding(
+        'problem',
+        facts,
+        'rights',
+        `role ${facts.role} is not a superuser, and before PostgreSQL 15 ALTER SYSTEM cannot be granted`,
+        `ALTER ROLE "${facts.role}" SUPERUSER;`,
+      ),
+    );
+  if (!facts.replication)
+    found.push(
+      finding(
+        'problem',
+        facts,
+        'rights',
+        `role ${facts.role} may not stream: standbys pointed at this node with it would be refused`,
+        `ALTER ROLE "${facts.role}" REPLICATION;`,
+      ),
+    );
+  const missing = facts.missingRights ?? [];
+  if (missing.length > 0)
+    found.push(
+      finding(
+        'problem',
+        facts,
+        'rights',
+        `role ${facts.role} lacks rights that a worker needs: ${listed(missing)}`,
+        grants,
+      ),
+    );
+  if (!facts.dblinkWithoutPassword && !context.hasPassword)
+    found.push(
+      finding(
+        'problem',
+        facts,
+        'rights',
+        `role ${facts.role} is not a superuser, so dblink connects only with a password in the conninfo, and there is none`,
+        `register the node with password=... in its conninfo; or: psql -v role=${facts.role} -v without_password=1 -f deploy/grants.sql`,
+      ),
+    );
+  return found.length > 0 || facts.missingRights === null
+    ? found
+    : [finding('ok', facts, 'rights', `role ${facts.role} has the rights a worker needs`)];
+}

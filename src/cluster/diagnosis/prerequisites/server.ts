@@ -1,0 +1,226 @@
+/** Checks the prerequisites of one server. Each finding comes with its fix. Pure. */
+
+import { isSameName, parseStandbyNames } from '../../../core/formats/standby-names.js';
+import { judgeSchema } from '../../../postgres/registry/schema-version.js';
+import { counted } from '../../../terminal/output.js';
+import type { ServerContext } from '../../polls/server-facts.js';
+import { type ServerFacts, settingOf } from '../../polls/server-facts.js';
+import { type Finding, finding } from '../finding.js';
+import { commitFindings } from './commits.js';
+import { roleFindings } from './role.js';
+import { connectionFindings, standbyFindings } from './standby.js';
+
+const oldestVersion = 140_000;
+const newestMajor = 18;
+
+export function findingsOfServer(facts: ServerFacts, context: ServerContext): readonly Finding[] {
+  return [
+    ...versionFindings(facts),
+    ...fileFindings(facts),
+    ...walFindings(facts),
+    ...senderFindings(facts, context),
+    ...(facts.syncWish === null ? [] : unknownNames(facts, facts.syncWish, context)),
+    ...commitFindings(facts),
+    ...schemaFindings(facts, context),
+    ...roleFindings(facts, context),
+    ...overrideFindings(facts),
+    ...(facts.inRecovery ? standbyFindings(facts, context) : []),
+    ...connectionFindings(facts, context),
+  ];
+}
+
+/** Before these releases (May 2025) the first sessions after a start could miss that synchronous_standby_names is set. */
+const firstThatWaits: ReadonlyMap<number, number> = new Map([
+  [14, 140_018],
+  [15, 150_013],
+  [16, 160_009],
+  [17, 170_005],
+]);
+
+function versionFindings(facts: ServerFacts): readonly Finding[] {
+  const major = Math.floor(facts.versionNum / 10_000);
+  if (facts.versionNum < oldestVersion)
+    return [
+      finding(
+        'problem',
+        facts,
+        'version',
+        `PostgreSQL ${facts.version} is too old`,
+        'upgrade to PostgreSQL 14 or newer',
+      ),
+    ];
+  if (major > newestMajor)
+    return [
+      finding(
+        'warning',
+        facts,
+        'version',
+        `PostgreSQL ${facts.version} is newer than the newest tested (${newestMajor})`,
+      ),
+    ];
+  const waits = firstThatWaits.get(major);
+  if (waits !== undefined && facts.versionNum < waits)
+    return [
+      finding(
+        'warning',
+        facts,
+        'version',
+        `PostgreSQL ${facts.version} may acknowledge commits without standbys in the moment after its start`,
+        `install ${major}.${waits % 10_000} or newer`,
+      ),
+    ];
+  return [finding('ok', facts, 'version', `PostgreSQL ${facts.version}`)];
+}
+
+interface Prerequisite {
+  readonly name: string;
+  /** The values that work. The fix sets the first. */
+  readonly needs: readonly string[];
+  /** Another setting that serves as well if it is on. */
+  readonly or?: string;
+  readonly reloads?: true;
+  readonly harm: string;
+}
+
+const walSettings: readonly Prerequisite[] = [
+  { name: 'hot_standby', needs: ['on'], harm: 'the workers could not query this server as a standby' },
+  { name: 'wal_level', needs: ['replica', 'logical'], harm: 'no standby could stream from it' },
+  {
+    name: 'wal_log_hints',
+    needs: ['on'],
+    or: 'data_checksums',
+    harm: 'without data checksums, pg_rewind cannot rejoin a former master, so it needs a full copy',
+  },
+  { name: 'full_page_writes', needs: ['on'], reloads: true, harm: 'pg_rewind refuses to run' },
+];
+
+function walFindings(facts: ServerFacts): readonly Finding[] {
+  const found = walSettings.flatMap(({ name, needs, or, reloads, harm }) => {
+    const value = settingOf(facts, name);
+    if (needs.includes(value) || (or !== undefined && settingOf(facts, or) === 'on')) return [];
+    const mend = `ALTER SYSTEM SET ${name} = ${needs[0]}; ${reloads ? 'SELECT pg_reload_conf();' : 'then restart the server'}`;
+    return [finding('problem', facts, name, `${name} is ${value}: ${harm}`, mend)];
+  });
+  return found.length > 0
+    ? found
+    : [finding('ok', facts, 'WAL settings', 'the WAL settings allow standbys and pg_rewind')];
+}
+
+/** pg_basebackup needs two WAL senders. pg_rewind needs none. */
+const spareSenders = 2;
+
+function senderFindings(facts: ServerFacts, context: ServerContext): readonly Finding[] {
+  const senders = Number(settingOf(facts, 'max_wal_senders'));
+  const needed = Math.max(1, context.others.length + (context.replicas ?? 0));
+  const wanted = needed + spareSenders;
+  if (senders >= wanted)
+    return [finding('ok', facts, 'max_wal_senders', `max_wal_senders is ${senders}, which is enough`)];
+  const mend = `ALTER SYSTEM SET max_wal_senders = ${Math.max(10, wanted)}; then restart the server, the master last`;
+  if (senders < needed)
+    return [
+      finding(
+        'problem',
+        facts,
+        'max_wal_senders',
+        `max_wal_senders is ${senders}, but ${counted(needed, 'other server')} must stream from it as master`,
+        mend,
+      ),
+    ];
+  return [
+    finding(
+      'warning',
+      facts,
+      'max_wal_senders',
+      `max_wal_senders is ${senders}: none to spare for a fresh copy of a node`,
+      mend,
+    ),
+  ];
+}
+
+/**
+ * One unknown parameter makes PostgreSQL ignore all its configuration files on a reload, including what the
+ * workers write there.
+ */
+function fileFindings(facts: ServerFacts): readonly Finding[] {
+  if (facts.fileMistake === null) return [];
+  const text = `${facts.fileMistake}: a reload has no effect, and the server would not start again`;
+  return [
+    finding(
+      'problem',
+      facts,
+      'configuration files',
+      text,
+      'correct that line; then SELECT pg_reload_conf();',
+    ),
+  ];
+}
+
+function unknownNames(facts: ServerFacts, wish: string, context: ServerContext): readonly Finding[] {
+  const parsed = parseStandbyNames(wish);
+  if (parsed.kind === 'problem' || !context.registered) return [];
+  const known = [...context.others, facts.name, '*'];
+  const unknown = parsed.value.names.filter((name) => !known.some((one) => isSameName(one, name)));
+  if (unknown.length === 0) return [];
+  return [
+    finding(
+      'warning',
+      facts,
+      'synchronous_standby_names',
+      `synchronous_standby_names lists ${unknown.map((name) => `"${name}"`).join(', ')}, which ${unknown.length === 1 ? 'is not a registered node' : 'are not registered nodes'}`,
+      'register it (pgkeeper add-node), or take it out of synchronous_standby_names and reload',
+    ),
+  ];
+}
+
+function schemaFindings(facts: ServerFacts, context: ServerContext): readonly Finding[] {
+  const found: Finding[] = [];
+  const verdict = judgeSchema(facts.schema, context.programVersion);
+  if (verdict.kind === 'unusable')
+    found.push(finding('problem', facts, 'objects', verdict.reason, verdict.mend));
+  else if (verdict.kind === 'differs')
+    found.push(
+      finding('warning', facts, 'objects', `${verdict.reason}; automatic failover still works`, verdict.mend),
+    );
+  else found.push(finding('ok', facts, 'objects', `objects of version ${verdict.version}`));
+  if (!facts.dblink)
+    found.push(
+      finding(
+        'problem',
+        facts,
+        'dblink',
+        'the extension dblink is not installed: the workers cannot ask a node whether it reaches the master',
+        'on the master: CREATE EXTENSION dblink; (package postgresql-contrib)',
+      ),
+    );
+  return found;
+}
+
+/** The worker changes these settings with ALTER SYSTEM, so the command line must not override them. */
+const overridden = ['synchronous_standby_names', 'primary_conninfo', 'wal_retrieve_retry_interval'] as const;
+
+function overrideFindings(facts: ServerFacts): readonly Finding[] {
+  const found: Finding[] = [];
+  for (const name of overridden) {
+    if (facts.settings[name]?.source !== 'command line') continue;
+    found.push(
+      finding(
+        'problem',
+        facts,
+        name,
+        `${name} is given on the server's command line, so nothing can change it`,
+        `start the server without -c ${name}=..., and put it into postgresql.conf`,
+      ),
+    );
+  }
+  if (settingOf(facts, 'allow_alter_system') === 'off')
+    found.push(
+      finding(
+        'problem',
+        facts,
+        'allow_alter_system',
+        'allow_alter_system is off: the worker cannot change any setting',
+        'in postgresql.conf: allow_alter_system = on; then SELECT pg_reload_conf();',
+      ),
+    );
+  return found;
+}

@@ -1,0 +1,89 @@
+/** Checks the prerequisites of a standby, and that a server has enough connections for the workers. Pure. */
+
+import type { ServerContext } from '../../polls/server-facts.js';
+import { type ServerFacts, settingOf } from '../../polls/server-facts.js';
+import { type Finding, finding } from '../finding.js';
+import { endApplyDelay } from '../forecast/obstacles.js';
+import { pausedByLimit } from './limits.js';
+
+export function standbyFindings(facts: ServerFacts, context: ServerContext): readonly Finding[] {
+  const found: Finding[] = [];
+  const set = `ALTER SYSTEM SET primary_conninfo = 'host=MASTER ... application_name=${facts.name}'; SELECT pg_reload_conf();`;
+  const { receiver } = facts;
+  if (receiver === null) {
+    const mend = context.registered
+      ? 'without a master, its worker re-points it as soon as one is elected'
+      : `see its log; ${set}`;
+    // With a master, subjects/streaming.ts reports a registered node, and has PostgreSQL's error.
+    if (!context.registered || context.master === undefined)
+      found.push(finding('problem', facts, 'streaming', 'the standby receives no WAL', mend));
+  } else if (receiver.name !== null && receiver.name !== facts.name && context.registered)
+    found.push(
+      finding(
+        'problem',
+        facts,
+        'application_name',
+        `the standby streams as "${receiver.name}", not as "${facts.name}"`,
+        set,
+      ),
+    );
+  else found.push(finding('ok', facts, 'streaming', `streams as ${receiver.name ?? facts.name}`));
+  // For a registered node, the next two are obstacles, and the forecast says whether an election needs it.
+  if (facts.replayPaused && !context.registered) found.push(pausedReplayFinding(facts, context.master));
+  const delay = settingOf(facts, 'recovery_min_apply_delay');
+  if (delay !== '0' && delay !== '' && !context.registered)
+    found.push(
+      finding(
+        'problem',
+        facts,
+        'recovery_min_apply_delay',
+        `recovery_min_apply_delay is ${delay}: when the master fails, this node follows the next one only after that time, and commits may wait just as long`,
+        `${endApplyDelay} or do not register this standby as a node`,
+      ),
+    );
+  const timeline = settingOf(facts, 'recovery_target_timeline');
+  if (timeline !== 'latest' && timeline !== '')
+    found.push(
+      finding(
+        'problem',
+        facts,
+        'recovery_target_timeline',
+        `recovery_target_timeline is ${timeline}, left behind by a restore: this node would not follow the next master`,
+        "ALTER SYSTEM SET recovery_target_timeline = 'latest'; then restart this standby",
+      ),
+    );
+  return found;
+}
+
+function pausedReplayFinding(facts: ServerFacts, master: ServerFacts | undefined): Finding {
+  const byLimit = master === undefined ? null : pausedByLimit(facts, master);
+  if (byLimit !== null) return finding('problem', facts, 'replay', byLimit.text, byLimit.mend);
+  const text = 'replay is paused: an election has to resume it, and to wait until all WAL is replayed';
+  const resume = 'SELECT pg_wal_replay_resume();';
+  // Without the master, the limits cannot be compared.
+  const fix =
+    master === undefined
+      ? `if the log of this standby says that a limit such as max_connections is lower than on the master, raise it and restart the standby; otherwise: ${resume}`
+      : resume;
+  return finding('problem', facts, 'replay', text, fix);
+}
+
+/** A worker's sessions on the master: the permanent one, LISTEN, upkeep, and short ones for probes. */
+const sessionsPerWorker = 4;
+/** Those of a replica's worker: the permanent one, and upkeep. */
+const sessionsPerReplica = 2;
+
+export function connectionFindings(facts: ServerFacts, context: ServerContext): readonly Finding[] {
+  const wanted =
+    sessionsPerWorker * (context.others.length + 1) + sessionsPerReplica * (context.replicas ?? 0);
+  if (facts.freeConnections >= wanted) return [];
+  return [
+    finding(
+      'warning',
+      facts,
+      'max_connections',
+      `only ${Math.max(0, facts.freeConnections)} ordinary connections are free; the workers use up to ${wanted}`,
+      `pgkeeper set max_connections=${Number(settingOf(facts, 'max_connections')) + wanted}, then pgkeeper restart --pending`,
+    ),
+  ];
+}

@@ -1,0 +1,90 @@
+/** The cluster at a glance, as `pgkeeper status` and the HTTP routes show it. */
+
+import { formatLsn } from '../../core/formats/lsn.js';
+import { pauseOf } from '../../core/model/plan.js';
+import { failureText } from '../connection/failure-text.js';
+import { clusterNameOf } from '../polls/cluster-name.js';
+import type { ClusterPoll, NodePoll } from '../polls/cluster-poll.js';
+import { answered, answerOf, syncOf, workerStateOf } from '../polls/cluster-poll.js';
+import { votesOfMaster } from '../polls/quorum.js';
+import type { Answered } from '../polls/server-poll.js';
+import { shownAddress } from '../polls/shown-address.js';
+import { syncSetOf } from '../polls/sync-set.js';
+import type { ClusterStatus, NodeStatus } from './cluster-status.js';
+import type { Diagnosis } from './diagnose.js';
+import { diagnose, findingsFor } from './diagnose.js';
+import { warningText } from './finding.js';
+import { replicaStatuses } from './replica-status.js';
+import { diskTroubleOf } from './subjects/disks.js';
+import { hostConditionsOf } from './subjects/hosts.js';
+import { lagOf } from './subjects/lag.js';
+import { contactAgeMs } from './subjects/streaming.js';
+
+export function statusOf(cluster: ClusterPoll): ClusterStatus {
+  return statusFrom(diagnose({ cluster }));
+}
+
+export function statusFrom(diagnosis: Diagnosis): ClusterStatus {
+  const { cluster, forecast } = diagnosis;
+  const { registry } = cluster;
+  const master = answerOf(cluster, registry.master);
+  return {
+    cluster_name: clusterNameOf(cluster),
+    epoch: registry.epoch,
+    master: registry.master,
+    asked: cluster.asked ?? null,
+    would_promote: forecast.would_promote,
+    sync: syncOf(registry),
+    sync_mode: forecast.commits.sync_mode,
+    sync_set: syncSetOf(registry),
+    pause: pauseOf(registry),
+    quorum: votesOfMaster(cluster),
+    nodes: cluster.nodes.map((node) => nodeStatus(cluster, node, master)),
+    replicas: replicaStatuses(cluster),
+    warnings: findingsFor('status', diagnosis).map(warningText),
+  };
+}
+
+function nodeStatus(cluster: ClusterPoll, node: NodePoll, master: Answered | null): NodeStatus {
+  const { voter } = node;
+  const poll = answered(node);
+  const observation = poll?.observation ?? null;
+  const registered = cluster.registered.find((row) => row.name === voter.name);
+  const state = shownState(cluster, node);
+  const isWitness = voter.kind === 'witness';
+  const isMaster = observation === null ? cluster.registry.master === voter.name : !observation.inRecovery;
+  const contactMs = isWitness || poll === null ? null : contactAgeMs(cluster.registry, poll);
+  return {
+    name: voter.name,
+    address: shownAddress(voter.conninfo),
+    replication_host: voter.replicationHost ?? null,
+    role: isWitness ? 'witness' : isMaster ? 'master' : 'standby',
+    state: isWitness && poll !== null ? 'witness' : (state ?? 'unreachable'),
+    reachable: poll !== null,
+    is_nextmaster: registered?.is_nextmaster ?? false,
+    is_sync: syncSetOf(cluster.registry).members.includes(voter.name),
+    sync_state:
+      master?.observation.inRecovery === false && observation?.walReceiver !== null
+        ? (master.syncStates?.get(voter.name) ?? null)
+        : null,
+    timeline: isWitness ? null : (observation?.timeline ?? null),
+    lsn: observation === null || isWitness ? null : formatLsn(observation.replayed),
+    lag_bytes: isWitness ? null : lagOf(node, master),
+    since: registered?.state === state ? (registered?.since ?? null) : null,
+    lease: poll?.voteHolder ?? null,
+    heard_of_master: contactMs === null ? null : new Date(Date.now() - contactMs).toISOString(),
+    worker: !isWitness && state !== null,
+    disk: diskTroubleOf(cluster, voter.name)?.kind ?? null,
+    host_conditions: hostConditionsOf(cluster, voter.name),
+    gate: isWitness ? null : (observation?.gate?.state ?? null),
+    pending_restart: isWitness || poll === null ? null : (poll.pendingRestart ?? []),
+    error: node.poll.kind === 'silent' ? failureText(node.poll.failure) : null,
+  };
+}
+
+/** For an unreachable server, ignores a worker state that implies a running server (standby:*, master:*). */
+function shownState(cluster: ClusterPoll, node: NodePoll): string | null {
+  const state = workerStateOf(cluster, node.voter.name);
+  if (node.poll.kind === 'answered' || state === null || !/^(standby|master):/.test(state)) return state;
+  return null;
+}

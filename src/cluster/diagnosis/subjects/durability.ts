@@ -1,0 +1,62 @@
+/** Checks that sync_mode and max_failover_lag agree on all nodes, and that they have an effect. Pure. */
+
+import type { Durability } from '../../../postgres/reports/durability-notice.js';
+import { formatBytes } from '../../../text/bytes.js';
+import type { ClusterPoll } from '../../polls/cluster-poll.js';
+import { answerOf } from '../../polls/cluster-poll.js';
+import { durabilityOf, syncModeOf } from '../../polls/durability.js';
+import type { Advice } from '../finding.js';
+import { about, condition, type Finding, findingOf } from '../finding.js';
+
+const idleStrictMode = condition('idle-strict-mode', 'warning', 'sync_mode', ['status', 'check', 'explain']);
+
+export function durabilityFindings(cluster: ClusterPoll): readonly Finding[] {
+  const limitOf = ({ maxFailoverLagBytes: bytes }: Durability) => formatBytes(bytes) ?? 'off';
+  return [
+    ...disagreement(
+      cluster,
+      'sync_mode',
+      ({ syncMode }) => syncMode,
+      "only the master's value counts, so a failover would change it",
+    ),
+    ...disagreement(cluster, 'max_failover_lag', limitOf, 'each candidate goes by its own value'),
+    ...modeFindings(cluster),
+  ];
+}
+
+function disagreement(
+  cluster: ClusterPoll,
+  setting: string,
+  textOf: (durability: Durability) => string,
+  consequence: string,
+): readonly Finding[] {
+  const values = cluster.nodes.flatMap(({ voter: { name } }) => {
+    const durability = durabilityOf(cluster, name);
+    return durability === null ? [] : [{ name, value: textOf(durability) }];
+  });
+  if (new Set(values.map(({ value }) => value)).size < 2) return [];
+  const list = values.map(({ name, value }) => `${name} has ${value}`).join(', ');
+  const text = `pg_keeper.${setting} differs between the nodes: ${list}; ${consequence}`;
+  const mend = `pgkeeper set pg_keeper.${setting}=VALUE; a flag or the environment of a worker overrides that`;
+  return [about('warning', null, setting, text, mend)];
+}
+
+function modeFindings(cluster: ClusterPoll): readonly Finding[] {
+  const idle = strictWithoutSync(cluster);
+  if (idle !== null) return [findingOf(idleStrictMode, null, idle.text, idle.mend)];
+  if (syncModeOf(cluster) !== 'strict') return [];
+  return [about('ok', null, 'sync_mode', 'sync_mode is strict: without a synchronous standby, commits wait')];
+}
+
+/** Null unless strict mode is set in a cluster whose commits wait for no standby. */
+function strictWithoutSync(cluster: ClusterPoll): Advice | null {
+  const { master, syncWished } = cluster.registry;
+  const observation = answerOf(cluster, master)?.observation;
+  // The setting may name standbys that are not nodes.
+  const isNamed = observation?.inRecovery === false && observation.names !== '';
+  if (syncWished > 0 || isNamed || syncModeOf(cluster) !== 'strict') return null;
+  return {
+    text: 'sync_mode = strict has no effect: synchronous replication is off, so commits wait for no standby',
+    mend: 'add a standby if there is none, and set synchronous_standby_names or pg_keeper.auto_sync = on',
+  };
+}

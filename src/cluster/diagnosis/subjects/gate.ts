@@ -1,0 +1,64 @@
+/** The commit gate of each node. Pure. */
+
+import type { Observation } from '../../../core/model/types.js';
+import { answered, type ClusterPoll } from '../../polls/cluster-poll.js';
+import { about, condition, type Finding, findingOf } from '../finding.js';
+
+const topic = 'commit gate';
+
+function nodesOf({ nodes }: ClusterPoll): readonly (readonly [name: string, seen: Observation])[] {
+  return nodes.flatMap((node) => {
+    const seen = answered(node)?.observation;
+    return node.voter.kind === 'node' && seen !== undefined ? [[node.voter.name, seen] as const] : [];
+  });
+}
+
+/** Gates that refuse commits, or that protect nothing. A standby's gate is closed, and that is normal. */
+function gateTroubles(cluster: ClusterPoll): readonly Finding[] {
+  const { voters } = cluster.registry;
+  return nodesOf(cluster).flatMap(([name, { gate, inRecovery }]) => {
+    const trouble = (level: Finding['level'], text: string, mend: string): readonly Finding[] => [
+      findingOf(
+        condition(`gate-${gate?.state}`, level, topic),
+        name,
+        `the commit gate of ${name} is ${text}`,
+        mend,
+      ),
+    ];
+    if (gate?.state === 'closed' && !inRecovery)
+      return trouble(
+        'problem',
+        'closed, so it refuses commits',
+        `start its worker, which needs a majority of the votes. If you are sure that no other server is the master, run on ${name}: ALTER SYSTEM SET pg_keeper.gate = off; SELECT pg_reload_conf();`,
+      );
+    if (gate?.state === 'off')
+      return trouble(
+        'warning',
+        'off, so it can acknowledge commits without a lease',
+        'to switch it on, run: pgkeeper set pg_keeper.gate=on',
+      );
+    if (gate?.state === 'unarmed' && voters.length > 1 && voters.some((voter) => voter.name === name))
+      return trouble(
+        'warning',
+        'not armed, so it can acknowledge commits without a lease',
+        'start its worker, which must be of release 0.3.0 or newer. If it runs, its log says why',
+      );
+    return [];
+  });
+}
+
+/** A cluster without the module gets no finding, because the module is optional. */
+export function gateFindings(cluster: ClusterPoll): readonly Finding[] {
+  const nodes = nodesOf(cluster);
+  const having = nodes.filter(([, { gate }]) => gate !== undefined).map(([name]) => name);
+  const lacking = nodes.map(([name]) => name).filter((name) => !having.includes(name));
+  if (having.length === 0) return [];
+  const troubles = gateTroubles(cluster);
+  if (lacking.length === 0)
+    return troubles.length > 0
+      ? troubles
+      : [about('ok', null, topic, `${having.join(', ')}: the commit gate is loaded`)];
+  const text = `the commit gate is loaded on ${having.join(', ')}, but not on ${lacking.join(', ')}; it protects only while a node that has it is the master`;
+  const mend = `on ${lacking.join(', ')}: install pg_keeper.so, add pg_keeper to shared_preload_libraries, and restart the server`;
+  return [...troubles, about('warning', null, topic, text, mend)];
+}

@@ -1,0 +1,112 @@
+/** Why commits wait on the master, and how to make a majority stream from it again. Pure. */
+
+import { mustBeRemade } from '../../../core/history/ranking.js';
+import { holdNames, isOnThisHistory } from '../../../core/model/types.js';
+import { resolveWish } from '../../../core/replication/sync-plan.js';
+import { failureText } from '../../connection/failure-text.js';
+import {
+  answeringNodes,
+  answerOf,
+  type ClusterPoll,
+  holdsCommits,
+  workerStateOf,
+} from '../../polls/cluster-poll.js';
+import { syncModeOf } from '../../polls/durability.js';
+import type { Advice } from '../finding.js';
+import { replayObstacles } from '../forecast/obstacles.js';
+
+/** One entry for each known cause, or one for an unknown cause. Empty while commits are not held. */
+export function heldCommitsOf(cluster: ClusterPoll): readonly Advice[] {
+  const strict = strictWaitOf(cluster) ?? degradeWaitOf(cluster);
+  if (strict !== null) return [strict];
+  if (!holdsCommits(cluster)) return [];
+  const text = `commits on ${cluster.registry.master} wait: fewer than a majority of the nodes stream from it`;
+  const rejoining = cluster.nodes
+    .filter(({ voter, poll }) => poll.kind === 'silent' && workerStateOf(cluster, voter.name) === 'rejoining')
+    .map(({ voter }) => voter.name);
+  const unreachable = cluster.nodes.flatMap(({ voter, poll }) =>
+    poll.kind === 'silent' && !rejoining.includes(voter.name)
+      ? [`${voter.name} (${failureText(poll.failure)})`]
+      : [],
+  );
+  const causes = [
+    ...replayObstacles(cluster),
+    ...rejoining.map((name) => ({
+      text: `${name} is being rewound or copied`,
+      mend: `wait until it streams; the log of its worker shows the progress`,
+    })),
+    ...awaitingRejoin(cluster).map((name) => ({
+      text: `${name} has to be rewound or copied before it can stream`,
+      mend: `the worker of ${name} does that: check its log, and start it if it is not running`,
+    })),
+    ...(unreachable.length === 0
+      ? []
+      : [
+          {
+            text: `${unreachable.join(', ')} cannot be reached`,
+            mend: 'bring back the missing servers',
+          },
+        ]),
+  ];
+  if (causes.length > 0) return causes.map((cause) => ({ text: `${text}; ${cause.text}`, mend: cause.mend }));
+  const errors = answeringNodes(cluster).flatMap(({ voter, poll }) =>
+    poll.streamingError ? [`${voter.name}: ${poll.streamingError}`] : [],
+  );
+  const mend = `restore replication (${errors.join('; ') || 'no worker reports an error: see the PostgreSQL logs of the standbys'})`;
+  return [{ text, mend }];
+}
+
+function awaitingRejoin({ nodes, registry }: ClusterPoll): readonly string[] {
+  const master = answerOf({ nodes }, registry.master)?.observation;
+  return nodes.flatMap(({ voter, poll }) =>
+    master !== undefined &&
+    poll.kind === 'answered' &&
+    voter.kind === 'node' &&
+    mustBeRemade(poll.observation, master)
+      ? [voter.name]
+      : [],
+  );
+}
+
+/** Null unless strict mode makes commits wait for a standby that does not stream. */
+export function strictWaitOf(cluster: ClusterPoll): Advice | null {
+  const { master, syncWish, syncWished, syncNeeded, syncMembers, nodes, voters } = cluster.registry;
+  const observation = answerOf(cluster, master)?.observation;
+  if (observation?.inRecovery !== false || syncModeOf(cluster) !== 'strict') return null;
+  // The master lists a host that has vanished until wal_sender_timeout.
+  const confirms = (name: string) =>
+    observation.replication.some(
+      (row) =>
+        row.name === name &&
+        isOnThisHistory(row) &&
+        (answerOf(cluster, name) !== null || (row.flushLsn ?? 0n) >= observation.received),
+    );
+  // The list may name only clients that are not nodes.
+  if (syncWished === 0 && observation.replication.some(({ priority }) => priority > 0)) return null;
+  if (syncNeeded === 0 ? observation.names === '' : syncMembers.some(confirms)) return null;
+  const wish = resolveWish(syncWish, master ?? '', null, nodes);
+  const listed = wish.kind === 'wish' ? wish.members : [];
+  const remedy =
+    listed.length === 0
+      ? 'add a standby that synchronous_standby_names lists'
+      : `restore replication to ${listed.join(' or ')}`;
+  // Going asynchronous is a change of the cluster state, which a majority must store.
+  const keepers = voters.filter(({ name, kind }) => name === master || kind === 'witness' || confirms(name));
+  const canGoOn = voters.length <= 2 || 2 * keepers.length > voters.length;
+  return {
+    text: `commits on ${master} wait: sync_mode is strict, and no synchronous standby is available`,
+    mend: canGoOn ? `${remedy}, or go on without one: pgkeeper set pg_keeper.sync_mode=auto` : remedy,
+  };
+}
+
+/** Null unless the master wants to go asynchronous, and still waits for a majority to store that change. */
+function degradeWaitOf(cluster: ClusterPoll): Advice | null {
+  const { master, syncWished, syncNeeded } = cluster.registry;
+  const observation = answerOf(cluster, master)?.observation;
+  if (observation?.inRecovery !== false || syncWished === 0 || syncNeeded > 0) return null;
+  if (observation.names === '' || observation.names === holdNames) return null;
+  return {
+    text: `commits on ${master} wait: it can go on without a synchronous standby only when a majority has stored that change`,
+    mend: 'restore replication to a standby',
+  };
+}

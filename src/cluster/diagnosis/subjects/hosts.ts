@@ -1,0 +1,55 @@
+/** What the workers report about their servers' programs and systemd units. Pure. */
+
+import { conditionsIn, type HostCondition } from '../../../postgres/reports/host-notices.js';
+import type { ClusterPoll } from '../../polls/cluster-poll.js';
+import type { Condition } from '../finding.js';
+import { condition, type Finding, findingOf } from '../finding.js';
+
+export function hostConditionsOf(cluster: ClusterPoll, name: string): readonly HostCondition[] {
+  const notices = [...cluster.nodes, ...(cluster.replicas ?? [])].flatMap(({ poll }) =>
+    poll.kind === 'answered' ? (poll.hostNotices ?? []) : [],
+  );
+  return conditionsIn(notices, name);
+}
+
+export function isReplaced(cluster: ClusterPoll, name: string): boolean {
+  return hostConditionsOf(cluster, name).includes('replaced');
+}
+
+export function hostFindings(cluster: ClusterPoll): readonly Finding[] {
+  const nodes = cluster.nodes.map(({ voter }) => ({ name: voter.name, isReplica: false }));
+  const replicas = (cluster.replicas ?? []).map(({ voter }) => ({ name: voter.name, isReplica: true }));
+  return [...nodes, ...replicas].flatMap(({ name, isReplica }) =>
+    hostConditionsOf(cluster, name).flatMap((state) => hostFinding(state, name, isReplica) ?? []),
+  );
+}
+
+function hostFinding(state: HostCondition, name: string, isReplica: boolean): Finding | null {
+  const kind = (topic: string): Condition =>
+    condition(state, 'warning', topic, ['status', 'check', 'explain']);
+  switch (state) {
+    case 'stopping':
+      return null;
+    case 'stopped':
+      return findingOf(
+        kind('unit'),
+        name,
+        `root or the package manager has stopped the unit of ${name}, so its worker does not start the server`,
+        'start the unit on that host, for example with systemctl start postgresql',
+      );
+    case 'replaced':
+      return findingOf(
+        kind('program'),
+        name,
+        `${name} runs a PostgreSQL program that was replaced on disk: PL/pgSQL and the WAL receiver may not load, and then a failover fails`,
+        isReplica ? 'restart its server on its host' : 'run pgkeeper restart --pending',
+      );
+    case 'outside':
+      return findingOf(
+        kind('unit'),
+        name,
+        `${name} runs outside its systemd unit: systemctl and apt do not reload or restart it`,
+        `run pgkeeper install-units as root on that host, then ${isReplica ? 'stop and start the unit' : `pgkeeper restart ${name}`}`,
+      );
+  }
+}

@@ -1,0 +1,73 @@
+/** Logins that the workers could not repeat, and those that will stop working at a known date. Pure. */
+
+import {
+  type EndDate,
+  endDateKey,
+  endDateText,
+  endsSoon,
+  firstOfEach,
+} from '../../../postgres/client/end-dates.js';
+import { grouped, type LoginFailure, loginName } from '../../../postgres/reports/login-report.js';
+import { answered, type ClusterPoll, type NodePoll } from '../../polls/cluster-poll.js';
+import type { SeenEndDates } from '../../polls/login-poll.js';
+import { condition, type Finding, findingOf, nodeFinding } from '../finding.js';
+
+const loginFails = condition('login-fails', 'problem', 'login', ['status', 'check', 'explain']);
+/** Load may be the cause, or only a replica is affected. */
+const loginInDoubt = condition('login-in-doubt', 'warning', 'login');
+const expiresSoon = condition('expires-soon', 'warning', 'expiry');
+
+export function loginFindings(cluster: ClusterPoll, seen: SeenEndDates, now: number): readonly Finding[] {
+  return [
+    ...cluster.nodes.flatMap((node) => failureFindings(node, true)),
+    ...(cluster.replicas ?? []).flatMap((replica) => failureFindings(replica, false)),
+    ...expiryFindings(cluster, seen, now),
+  ];
+}
+
+function failureFindings(node: NodePoll, isVoter: boolean): readonly Finding[] {
+  const { name } = node.voter;
+  return grouped(answered(node)?.logins?.failures ?? []).map((one) => {
+    const effect = isVoter ? 'a failover may fail' : 'it may not follow the next master';
+    const text = `cannot open ${loginName({ ...one, server: one.servers.join(', ') })}, so ${effect}: ${one.error}`;
+    return nodeFinding(isVoter && one.isRejected ? loginFails : loginInDoubt, name, text, fixOf(name, one));
+  });
+}
+
+function fixOf(name: string, { login, isRejected }: LoginFailure): string {
+  const conninfo = {
+    local: "its worker's conninfo",
+    worker: 'the registered conninfo',
+    replication: 'the user of primary_conninfo',
+  };
+  return isRejected
+    ? `correct what the error names, until psql works on the host of ${name} with ${conninfo[login]}`
+    : 'look at the connection limits of the server and of the role, at the load, and at firewalls';
+}
+
+function expiryFindings(cluster: ClusterPoll, seen: SeenEndDates, now: number): readonly Finding[] {
+  // What this command has read from a server is newer than a worker's report on it.
+  const isOutdated = ({ kind, subject }: EndDate): boolean =>
+    kind === 'server-certificate'
+      ? seen.has(subject)
+      : kind === 'password' && seen.has(cluster.registry.master ?? '');
+  const reported = [...cluster.nodes, ...(cluster.replicas ?? [])].flatMap((node) =>
+    (answered(node)?.logins?.endDates ?? [])
+      .filter((one) => !isOutdated(one))
+      .map((date) => ({ date, host: node.voter.name })),
+  );
+  const all = [...reported.map(({ date }) => date), ...[...seen.values()].flat()];
+  return firstOfEach(all.filter((one) => endsSoon(one, now))).map((date) => {
+    const hosts = reported.filter((one) => endDateKey(one.date) === endDateKey(date)).map(({ host }) => host);
+    const place = hosts.length === 0 ? 'on this host' : `on the host of ${hosts.join(', ')}`;
+    const node = date.kind === 'server-certificate' ? date.subject : null;
+    return findingOf(expiresSoon, node, endDateText(date, now), renewalOf(date, place));
+  });
+}
+
+function renewalOf({ kind }: EndDate, place: string): string {
+  if (kind === 'password') return "as a superuser: ALTER ROLE ... VALID UNTIL a later time, or 'infinity'";
+  if (kind === 'server-certificate')
+    return 'renew what its ssl_cert_file and ssl_ca_file hold, and reload that server';
+  return `renew that file ${place}, and reload the server there`;
+}

@@ -1,0 +1,48 @@
+/** Planned work that has not ended: a pause, maintenance, a pending restart, an open request. Pure. */
+
+import { openRequest, pauseOf } from '../../../core/model/plan.js';
+import type { ClusterPoll } from '../../polls/cluster-poll.js';
+import { answeringNodes } from '../../polls/cluster-poll.js';
+import type { Advice, Finding } from '../finding.js';
+import { condition, findingOf, nodeFinding } from '../finding.js';
+
+const paused = condition('paused', 'problem', 'pause');
+const inMaintenance = condition('maintenance', 'warning', 'maintenance');
+// `check` reports a pending restart by setting, where it matters.
+const pendingRestart = condition('pending-restart', 'warning', 'restart', ['status']);
+const requestOpen = condition('request-open', 'warning', 'request', ['status']);
+
+const pauses: Readonly<Record<'on' | 'ending', Advice>> = {
+  on: {
+    text: 'the cluster is paused: no node is promoted or fenced automatically',
+    mend: 'when the work is done: pgkeeper resume',
+  },
+  ending: {
+    text: "the cluster is paused until the master's worker holds its votes: pgkeeper resume has been run",
+    mend: "if this lasts, check that the master's worker runs",
+  },
+};
+
+export function plannedFindings(cluster: ClusterPoll): readonly Finding[] {
+  const { registry } = cluster;
+  const found: Finding[] = [];
+  const pause = pauseOf(registry);
+  if (pause !== null) found.push(findingOf(paused, null, pauses[pause].text, pauses[pause].mend));
+  for (const { name } of registry.nodes.filter(({ maintenance }) => maintenance === true)) {
+    const text = 'is in maintenance: it will not be promoted, and its worker leaves its server alone';
+    found.push(
+      nodeFinding(inMaintenance, name, text, `when the work is done: pgkeeper maintenance ${name} off`),
+    );
+  }
+  for (const { voter, poll } of answeringNodes(cluster)) {
+    if (!poll.pendingRestart?.length) continue;
+    const text = `has a pending restart for ${poll.pendingRestart.join(', ')}`;
+    found.push(nodeFinding(pendingRestart, voter.name, text, 'run pgkeeper restart --pending'));
+  }
+  const request = openRequest(registry);
+  if (request !== null) {
+    const text = `${request.kind} to ${request.target ?? 'the best node'} is ${request.state} (request ${request.id})`;
+    found.push(findingOf(requestOpen, null, text, 'pgkeeper events shows its progress'));
+  }
+  return found;
+}

@@ -1,0 +1,93 @@
+/** Servers that this host, or another node, cannot reach. Pure. */
+
+import type { Voter } from '../../../core/model/types.js';
+import { type Failure, speaksProtocol } from '../../../postgres/client/failure.js';
+import { failureText } from '../../connection/failure-text.js';
+import { type ClusterPoll, masterOf, workerStateOf } from '../../polls/cluster-poll.js';
+import type { Reach } from '../../polls/server-facts.js';
+import type { Finding } from '../finding.js';
+import { about, condition, nodeFinding } from '../finding.js';
+import { newAddressAdvice, setAddressAdvice } from '../new-address-advice.js';
+import { hostConditionsOf } from './hosts.js';
+
+const unreachable = condition('unreachable', 'problem', 'reachability');
+/** All other nodes reach the server, so only this host is affected. */
+const unreachableFromHere = condition('unreachable-from-here', 'warning', 'reachability');
+const full = condition('full', 'warning', 'reachability');
+
+export function reachabilityFindings(cluster: ClusterPoll, reach: readonly Reach[]): readonly Finding[] {
+  const silent = cluster.nodes.flatMap(({ voter, poll }) =>
+    poll.kind === 'silent' ? [silentFinding(cluster, voter, poll.failure, reach)] : [],
+  );
+  const found = [...silent, ...fullFindings(cluster)];
+  const lost = reach.filter(({ reached, to }) => !reached && !found.some(({ node }) => node === to));
+  if (reach.length > 0 && found.length + lost.length === 0)
+    return [about('ok', null, 'reachability', 'every node can connect to every other node')];
+  return [...found, ...lost.map(oneWayFinding)];
+}
+
+const freeConnections = "end some sessions there, and keep the clients' connections below max_connections";
+
+/** The test from node to node needs an ordinary connection. */
+function fullFindings({ nodes }: ClusterPoll): readonly Finding[] {
+  const text = 'has no free connection, so it is unknown whether the other servers reach it';
+  return nodes
+    .filter(({ poll }) => poll.kind === 'answered' && poll.isFull === true)
+    .map(({ voter }) => nodeFinding(full, voter.name, text, freeConnections));
+}
+
+function silentFinding(
+  cluster: ClusterPoll,
+  { name, kind }: Voter,
+  failure: Failure,
+  reach: readonly Reach[],
+): Finding {
+  if (failure.kind === 'too-many-connections')
+    return nodeFinding(
+      full,
+      name,
+      'runs, but has no free connection, so its state is unknown',
+      freeConnections,
+    );
+  const asked = reach.filter(({ to }) => to === name);
+  const failed = asked.filter(({ reached }) => !reached);
+  const names = (list: readonly Reach[]): string => list.map(({ from }) => from).join(', ');
+  if (asked.length > 0 && failed.length === 0) {
+    const text = `cannot be reached from here (${failureText(failure)}), but ${names(asked)} can`;
+    return nodeFinding(unreachableFromHere, name, text, 'run pgkeeper check on its own host too');
+  }
+  const nor = failed.length === 0 ? '' : `, nor from ${names(failed)}`;
+  return nodeFinding(
+    unreachable,
+    name,
+    `cannot be reached from here${nor}: ${failureText(failure)}`,
+    fixFor(cluster, name) ?? fixOf(cluster, kind, failure),
+  );
+}
+
+/** Null unless the node's worker shows why its server is down. */
+function fixFor(cluster: ClusterPoll, name: string): string | null {
+  if (hostConditionsOf(cluster, name).includes('stopped')) return 'start its unit';
+  if (workerStateOf(cluster, name) !== 'rejoining') return null;
+  return 'do not start it: its worker rewinds or copies it from the master, and starts it afterwards';
+}
+
+function fixOf(cluster: ClusterPoll, kind: Voter['kind'], failure: Failure): string {
+  if (failure.kind === 'auth' && masterOf(cluster) === null)
+    return `a server runs there, but rejects the login: correct the password file, or pg_hba.conf there; after a change of addresses, ${setAddressAdvice}`;
+  if (failure.kind === 'auth')
+    return `that server runs, but rejects the login: correct its conninfo in pgkeeper.${kind}_info (docs/planned-work.md, "Changing a password or an address"), or pg_hba.conf there`;
+  return speaksProtocol(failure.kind)
+    ? 'that server runs, but gave no session; if that lasts, see its log'
+    : `start that server, or if it has moved, ${newAddressAdvice(cluster, kind)}`;
+}
+
+function oneWayFinding({ from, to, problem }: Reach): Finding {
+  return about(
+    'problem',
+    from,
+    'reachability',
+    `does not reach ${to} with the conninfo registered for ${to}${problem === null ? '' : ` (${problem})`}`,
+    `on the host of ${from}: make psql work with that conninfo, as the user who runs PostgreSQL`,
+  );
+}

@@ -1,0 +1,104 @@
+/** Checks that commits wait for as many standbys as they should. Pure. */
+
+import { formatStandbyNames } from '../../../core/formats/standby-names.js';
+import type { Registry } from '../../../core/model/types.js';
+import { neededForMinority, resolveWish } from '../../../core/replication/sync-plan.js';
+import { counted } from '../../../terminal/output.js';
+import { answerOf, type ClusterPoll, syncOf } from '../../polls/cluster-poll.js';
+import { syncSetOf } from '../../polls/sync-set.js';
+import type { Advice } from '../finding.js';
+import { about, condition, type Finding, findingOf } from '../finding.js';
+import { heldCommitsOf } from './held-commits.js';
+
+export const commitsWait = condition('commits-wait', 'problem', 'sync', ['status', 'check', 'explain']);
+const degraded = condition('degraded', 'problem', 'sync');
+const tooFewStandbys = condition('too-few-standbys', 'warning', 'sync');
+
+export function syncFindings(cluster: ClusterPoll): readonly Finding[] {
+  const { registry } = cluster;
+  const held = heldCommitsOf(cluster);
+  if (held.length > 0) return held.map(({ text, mend }) => findingOf(commitsWait, null, text, mend));
+  if (syncOf(registry) === 'degraded')
+    return [
+      findingOf(
+        degraded,
+        null,
+        'synchronous replication is degraded: a master lost now cannot be replaced without losing commits',
+        'bring back a standby that is listed in synchronous_standby_names',
+      ),
+    ];
+  const tooFew = tooFewSync(registry);
+  if (tooFew !== null) return [findingOf(tooFewStandbys, null, tooFew.text, tooFew.mend)];
+  if (!isLeftOff(cluster)) return minorityFindings(registry);
+  return [
+    about(
+      'warning',
+      null,
+      'sync',
+      'synchronous replication is off: a failover loses the commits that the master had not yet sent',
+      `unless that is intended, ${setNames(anyOfAll(registry))}`,
+    ),
+  ];
+}
+
+function minorityFindings(registry: Registry): readonly Finding[] {
+  const { syncWished: wished, syncWish, voters } = registry;
+  const needed = neededForMinority(registry);
+  if (wished === 0 || wished >= needed) return [];
+  const text = `commits wait for ${counted(wished, 'standby', 'standbys')} (${syncWish}): if the master and ${counted(wished, 'synchronous standby', 'synchronous standbys')} are lost together, no node is promoted, although ${voters.length - wished - 1} of ${voters.length} voters are a majority`;
+  return [
+    about(
+      'warning',
+      null,
+      'sync',
+      text,
+      `to survive the loss of any ${needed} nodes, ${setNames(anyOfAll(registry))}`,
+    ),
+  ];
+}
+
+function anyOfAll(registry: Registry): string {
+  return formatStandbyNames({
+    method: 'quorum',
+    needed: neededForMinority(registry),
+    names: nodeNames(registry),
+  });
+}
+
+/** ALTER SYSTEM would not last: the workers keep their own value in postgresql.auto.conf. */
+function setNames(names: string): string {
+  const literal = names.replaceAll('\\', '\\\\').replaceAll("'", "''");
+  return `in postgresql.conf on every server: synchronous_standby_names = '${literal}'; then SELECT pg_reload_conf();`;
+}
+
+/**
+ * Sync also counts as on if the master has a synchronous_standby_names that the cluster state does not record
+ * yet.
+ */
+function isLeftOff(cluster: ClusterPoll): boolean {
+  const { registry, nodes } = cluster;
+  const master = answerOf({ nodes }, registry.master)?.observation;
+  const isSet = master === undefined || master.inRecovery || master.names !== '';
+  return syncOf(registry) === 'off' && !isSet && nodeNames(registry).length > 1;
+}
+
+function nodeNames(registry: Registry): readonly string[] {
+  return registry.nodes.filter(({ kind }) => kind === 'node').map(({ name }) => name);
+}
+
+/** Warns if commits wait for fewer standbys than configured. Degraded mode has its own warning. */
+function tooFewSync(registry: Registry): Advice | null {
+  const { needed, wished, members } = syncSetOf(registry);
+  if (needed === 0 || needed >= wished) return null;
+  const wish = resolveWish(registry.syncWish, registry.master ?? '', null, registry.nodes);
+  const named = wish.kind === 'wish' ? wish.members : [];
+  const missing = named.filter((name) => !members.includes(name));
+  const text = `commits wait for ${counted(needed, 'standby', 'standbys')}, but synchronous_standby_names asks for ${wished}`;
+  return {
+    text,
+    mend:
+      named.length < wished
+        ? `it names ${counted(named.length, 'other registered node')}: correct the names, or ask for fewer`
+        : `restore replication to ${missing.join(', ') || 'every standby that it names'}`,
+  };
+}

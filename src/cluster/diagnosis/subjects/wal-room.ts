@@ -1,0 +1,40 @@
+/** The room for WAL on each node, and the slots that its worker has given up for it. Pure. */
+import { isManagedSlot, slotNameOf } from '../../../core/formats/slot-names.js';
+import { replicasOf } from '../../../core/model/replicas.js';
+import { formatBytes } from '../../../text/bytes.js';
+import { obstacleText } from '../../../text/wal-obstacle.js';
+import { answeringNodes, type ClusterPoll } from '../../polls/cluster-poll.js';
+import { condition, type Finding, nodeFinding } from '../finding.js';
+
+const short = condition('wal-room-short', 'warning', 'disk');
+const givenUp = condition('slot-given-up', 'warning', 'slots');
+
+export function walRoomFindings(cluster: ClusterPoll): readonly Finding[] {
+  const servers = [...cluster.registry.nodes, ...replicasOf(cluster.registry)].map(({ name }) => name);
+  return answeringNodes(cluster).flatMap(({ voter: { name }, poll: { walRoom } }) => {
+    if (walRoom == null) return [];
+    const slots = walRoom.givenUp.flatMap((slot) => givenUpFinding(name, slot, servers) ?? []);
+    if (walRoom.obstacle === null) return slots;
+    const { why, advice } = obstacleText(walRoom.obstacle);
+    const text = `has ${formatBytes(walRoom.roomBytes)} left for WAL, and its worker can free none: ${why}`;
+    return [nodeFinding(short, name, text, advice), ...slots];
+  });
+}
+
+function givenUpFinding(node: string, slot: string, servers: readonly string[]): Finding | null {
+  if (!isManagedSlot(slot))
+    return nodeFinding(
+      givenUp,
+      node,
+      `has given up its copy of the slot "${slot}", because its disk was short of room`,
+      'the copy returns when the consumer has caught up; if nobody needs the slot, drop it on the master',
+    );
+  const absent = servers.find((one) => slotNameOf(one) === slot);
+  if (absent === undefined) return null;
+  return nodeFinding(
+    givenUp,
+    node,
+    `has given up the WAL for ${absent}, because its disk was short of room`,
+    `bring ${absent} back; its worker makes a fresh copy if it needs one`,
+  );
+}

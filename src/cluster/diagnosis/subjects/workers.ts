@@ -1,0 +1,50 @@
+/** Nodes without a worker, without a vote, or that are never promoted. Pure. */
+
+import { priorityOf } from '../../../core/model/plan.js';
+import type { ClusterPoll } from '../../polls/cluster-poll.js';
+import { answeringNodes, workerStateOf } from '../../polls/cluster-poll.js';
+import type { Answered } from '../../polls/server-poll.js';
+import type { Finding } from '../finding.js';
+import { about, condition, nodeFinding } from '../finding.js';
+
+const noWorker = condition('no-worker', 'problem', 'worker');
+const noVote = condition('no-vote', 'warning', 'votes');
+
+export function workerFindings(cluster: ClusterPoll): readonly Finding[] {
+  const { registry } = cluster;
+  const nodes = answeringNodes(cluster);
+  const unvoted = registry.nodes.filter(({ name }) => !registry.voters.some((voter) => voter.name === name));
+  return [
+    ...nodes.map(({ voter, poll }) => stateFinding(voter.name, poll, workerStateOf(cluster, voter.name))),
+    ...unvoted.map(({ name, kind }) =>
+      nodeFinding(
+        noVote,
+        name,
+        'is registered but has no vote yet',
+        `the master's worker adds it when it ${kind === 'node' ? 'streams' : 'answers'}`,
+      ),
+    ),
+    ...nodes
+      .filter(({ voter, poll }) => priorityOf(registry, voter.name, poll.observation.priority) === 0)
+      .map(({ voter }) =>
+        about('warning', voter.name, 'priority', 'has priority 0: it votes, but is never promoted'),
+      ),
+  ];
+}
+
+function stateFinding(name: string, { observation }: Answered, state: string | null): Finding {
+  if (state === null) {
+    const effect = observation.inRecovery
+      ? 'it cannot be promoted'
+      : 'this master is neither monitored nor fenced';
+    return nodeFinding(
+      noWorker,
+      name,
+      `has no running worker, so ${effect}`,
+      'on its host: systemctl start pgkeeper',
+    );
+  }
+  return observation.fenced
+    ? about('warning', name, 'state', `is fenced (${state}): it waits to follow a master`)
+    : about('ok', name, 'worker', `its worker reports ${state}`);
+}

@@ -1,0 +1,200 @@
+/**
+ * Polls the cluster through another node when the requested server is down. For a local server, the data
+ * directory gives its last state and the other nodes (pgkeeper.nodes). Changes nothing.
+ */
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { maskConninfo, withKeywords } from '../../core/formats/conninfo.js';
+import { replicasOf } from '../../core/model/replicas.js';
+import { targetOf } from '../../postgres/client/connect.js';
+import { isSilence } from '../../postgres/client/failure.js';
+import { lastValue } from '../../process/configuration-file.js';
+import { readControlFile } from '../../process/control-file.js';
+import { type DataDirectory, localConninfo, readDataDirectory } from '../../process/data-directory.js';
+import { type KnownNode, knownNodes } from '../../process/known-nodes.js';
+import { serverProcesses } from '../../process/processes.js';
+import { workerRuns } from '../../process/single-worker.js';
+import { isMarkedStopped } from '../../process/stop-mark.js';
+import { systemdRuns } from '../../process/systemd/installed-units.js';
+import { isUpgrading } from '../../process/upgrade-journal.js';
+import { CommandFailure } from '../../terminal/exit-codes.js';
+import { say } from '../../terminal/output.js';
+import { messageOf } from '../../text/error-text.js';
+import { placesInEnvironment, placesOnHost } from '../connection/local-places.js';
+import {
+  ConnectionFailure,
+  connect,
+  describeTarget,
+  hostsOf,
+  type Session,
+  withSession,
+} from '../connection/session.js';
+import { isAddressHere } from '../connection/this-host.js';
+import { type ClusterPoll, pollCluster, pollWithReplicas } from './cluster-poll.js';
+import { latestLogOf } from './latest-log.js';
+
+export interface PollFrom {
+  /** Null when no node is registered. */
+  readonly cluster: ClusterPoll | null;
+  /** Empty if the requested server answered. Otherwise why it did not, and which node answered instead. */
+  readonly notes: readonly string[];
+}
+
+/** The connect_timeout for the other nodes, which are tried in parallel. */
+const connectSeconds = '3';
+
+/** Polls through the requested server. If that is a local server and down, uses another node that it knew. */
+export async function pollFromAnywhere(conninfo: string): Promise<PollFrom> {
+  let asked: Session;
+  try {
+    asked = await connect(conninfo);
+  } catch (error) {
+    // A server that rejects the login is not down.
+    if (!(error instanceof ConnectionFailure) || !isSilence(error.kind)) throw error;
+    if (hostsOf(conninfo).length > 1 || !isThisHost(conninfo)) throw error;
+    const directory = localDirectory(conninfo);
+    if (directory === null)
+      throw new CommandFailure(error.exitCode, error.message, [...error.hints, unknownDirectory]);
+    if (serverProcesses(directory.path).length > 0) throw error;
+    return await pollFromElsewhere(directory, error);
+  }
+  try {
+    return { cluster: await pollWithReplicas(asked), notes: [] };
+  } finally {
+    await asked.client.end().catch(() => undefined);
+  }
+}
+
+/** Like pollFromAnywhere. If that fails, polls through one of `others`, which an earlier poll has found. */
+export async function pollWithFallback(conninfo: string, others: readonly KnownNode[]): Promise<PollFrom> {
+  try {
+    return await pollFromAnywhere(conninfo);
+  } catch (error) {
+    for (const node of await answering(others)) {
+      const cluster = await pollThrough(node, null);
+      if (cluster !== null) return { cluster, notes: [messageOf(error), viewText(node)] };
+    }
+    throw error;
+  }
+}
+
+function viewText({ name, conninfo }: KnownNode): string {
+  return `Showing the view of ${name} (${describeTarget(conninfo)}).`;
+}
+
+/** Prints the notes on stderr, in the format of an error (main.ts). */
+export function sayNotes(notes: readonly string[]): void {
+  const [failure, ...facts] = notes;
+  if (failure === undefined) return;
+  for (const line of [`pgkeeper: ${failure}`, ...facts.map((fact) => `  ${fact}`), ''])
+    say(maskConninfo(line));
+}
+
+async function pollFromElsewhere(directory: DataDirectory, failure: CommandFailure): Promise<PollFrom> {
+  const { path, contents } = directory;
+  const name =
+    lastValue(contents.entries, 'pg_keeper.node_name') ?? process.env['PGKEEPER_NODE_NAME'] ?? null;
+  const hasWorker = await workerRuns(path);
+  const log = await latestLogOf(directory);
+  const facts = [
+    `The server${name === null ? '' : ` of ${name}`} in ${path} is down: ${lastStateOf(directory)}.`,
+    ...(isMarkedStopped(path) ? [stoppedText] : []),
+    ...(isUpgrading(path)
+      ? ['A major upgrade is under way. To see its progress, run pgkeeper upgrade again.']
+      : []),
+    ...(log === null ? [] : [`Its log is ${log}.`]),
+    hasWorker
+      ? `Its worker is running. See ${systemdRuns() ? 'journalctl -u pgkeeper' : 'its log, or that of the container'}.`
+      : 'Its worker is not running.',
+  ];
+  const others = knownNodes(path).filter((node) => node.name !== name);
+  for (const node of await answering(others)) {
+    const cluster = await pollThrough(node, name === null ? null : { name, hasWorker, isWritable: false });
+    if (cluster === null) continue;
+    const known = [...cluster.registry.nodes, ...replicasOf(cluster.registry)];
+    const isRemoved = name !== null && !known.some((one) => one.name === name);
+    const notes = [failure.message, ...facts, ...(isRemoved ? [removedText] : []), viewText(node)];
+    return { cluster, notes };
+  }
+  const silent = others.map((node) => node.name).join(', ');
+  throw new CommandFailure(failure.exitCode, failure.message, [
+    ...facts,
+    ...(silent === '' ? [] : [`The other known nodes do not answer either: ${silent}.`, movedText]),
+  ]);
+}
+
+const movedText =
+  'If the hosts have new addresses, run pgkeeper set-address NAME=ADDRESS ... on each of them.';
+
+const stoppedText = 'pgkeeper stop has stopped the cluster. To start it, run pgkeeper start.';
+
+/** Replaces the hints of a failed connection if `pgkeeper stop` is its cause. */
+export function withStopHint(error: unknown, dataDirectory: string | null): unknown {
+  const isStopped = dataDirectory !== null && isMarkedStopped(dataDirectory);
+  return isStopped && error instanceof ConnectionFailure && isSilence(error.kind)
+    ? new CommandFailure(error.exitCode, error.message, [stoppedText])
+    : error;
+}
+
+const unknownDirectory =
+  'If that is a local server, also set PGDATA to its data directory. pgkeeper then asks the other nodes instead.';
+
+const removedText =
+  'It was removed from the cluster: do not start it with its old data. Use pgkeeper join --force to make it a standby again (docs/nodes.md, "If a removed host comes up again").';
+
+/** Returns the reachable nodes, in order of registration. */
+async function answering(nodes: readonly KnownNode[]): Promise<readonly KnownNode[]> {
+  const bounded = nodes.map((node) => ({
+    ...node,
+    conninfo: withKeywords(node.conninfo, { connect_timeout: connectSeconds }),
+  }));
+  const found = await Promise.all(
+    bounded.map((node) => withSession(node.conninfo, async () => node).catch(() => null)),
+  );
+  return found.filter((node) => node !== null);
+}
+
+function pollThrough(
+  { conninfo }: KnownNode,
+  own: Parameters<typeof pollCluster>[1],
+): Promise<ClusterPoll | null> {
+  return withSession(conninfo, (session) => pollCluster(session, own, true)).catch(() => null);
+}
+
+/** Describes how the server stopped, and in which role it would start. */
+function lastStateOf({ path, contents }: DataDirectory): string {
+  const isFenced = lastValue(contents.entries, 'pg_keeper.fenced') !== undefined;
+  const isStandby = existsSync(join(path, 'standby.signal'));
+  const start = isStandby ? `as a standby${isFenced ? ' that is fenced' : ''}` : 'as a master';
+  return `${endOf(path)}; it would start ${start}`;
+}
+
+function endOf(path: string): string {
+  try {
+    const { state } = readControlFile(path);
+    if (state === 'shut-down') return 'it was shut down as a master';
+    if (state === 'shut-down-in-recovery') return 'it was shut down as a standby';
+    if (state === 'in-production')
+      return 'it stopped as a master without a clean shutdown (crash, kill or power loss)';
+    if (state === 'archive-recovery')
+      return 'it stopped as a standby without a clean shutdown (crash, kill or power loss)';
+    return 'it was interrupted during startup or shutdown';
+  } catch {
+    return 'its control file cannot be read';
+  }
+}
+
+/** Finds the data directory of the local server that `conninfo` points to, or returns null. */
+export function localDirectory(conninfo: string): DataDirectory | null {
+  const { port } = targetOf(conninfo);
+  for (const place of [...placesInEnvironment(), ...placesOnHost()]) {
+    const directory = readDataDirectory(place);
+    if (typeof directory !== 'string' && targetOf(localConninfo(directory)).port === port) return directory;
+  }
+  return null;
+}
+
+function isThisHost(conninfo: string): boolean {
+  const { host } = targetOf(conninfo);
+  return process.platform === 'linux' && isAddressHere(host);
+}

@@ -1,0 +1,100 @@
+/** What the commands that add or remove a node, a witness or a replica check and report. */
+
+import type pg from 'pg';
+import { registeredConninfoProblem } from '../../core/formats/conninfo-rules.js';
+import { nodeNameProblem } from '../../settings/check.js';
+import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
+import { printJson, say } from '../../terminal/output.js';
+import type { ConnectionOptions } from '../connection/connection-options.js';
+import type { Session } from '../connection/session.js';
+import { diagnose } from '../diagnosis/diagnose.js';
+import { warningText } from '../diagnosis/finding.js';
+import { leavingWarnings } from '../diagnosis/subjects/frozen-slots.js';
+import { twoNodes, twoStrictNodes } from '../diagnosis/subjects/quorum.js';
+import { commitsWait } from '../diagnosis/subjects/sync.js';
+import { pollCluster } from '../polls/cluster-poll.js';
+import { tryLogicalPoll } from '../polls/logical-poll.js';
+import type { Waited } from './vote-wait.js';
+
+export interface NodeOptions extends ConnectionOptions {
+  readonly json?: boolean;
+  /** false with --no-wait. */
+  readonly wait: boolean;
+  readonly timeout: string;
+}
+
+interface Outcome {
+  readonly node: string;
+  readonly registered: boolean;
+  readonly voting: boolean;
+}
+
+export type VoterKind = 'node' | 'witness';
+
+export function checkNewServer(kind: VoterKind | 'replica', name: string, conninfo: string): void {
+  const problem = nodeNameProblem(name);
+  if (problem !== null) throw new CommandFailure(exitCodes.usage, `${kind} name "${name}" ${problem}`);
+  if (conninfo.trim() === '') throw new CommandFailure(exitCodes.usage, 'the conninfo must not be empty');
+  const unusable = registeredConninfoProblem(conninfo);
+  if (unusable !== null)
+    throw new CommandFailure(exitCodes.usage, `the conninfo of the ${kind}: ${unusable}`);
+}
+
+/** A function sends a NOTICE when it has to wait, and a WARNING if the node has no worker. */
+export function showNotices(client: pg.Client): void {
+  client.on('notice', ({ code, message = '', hint }) => {
+    // SQLSTATE class 01 is a warning. The severity is translated, so it cannot be compared.
+    say(code?.startsWith('01') ? `warning: ${message}` : message);
+    if (hint !== undefined) say(hint);
+  });
+}
+
+/** The voter is already removed at this point, so a failed poll does not fail the command. */
+export async function warnAfterRemoval(session: Session): Promise<void> {
+  const cluster = await pollCluster(session).catch(() => null);
+  if (cluster === null) return;
+  const codes = [twoNodes, twoStrictNodes, commitsWait].map(({ code }) => code);
+  for (const found of diagnose({ cluster }).findings)
+    if (codes.includes(found.code)) say(`warning: ${warningText(found)}`);
+}
+
+export async function warnOfLeftSlots({ client }: Session, node: string): Promise<void> {
+  for (const text of leavingWarnings(await tryLogicalPoll(client), [node])) say(`warning: ${text}`);
+}
+
+/** Points to another del- command if the name belongs to another kind of server. */
+export async function otherKindHint(client: pg.Client, name: string | undefined): Promise<string> {
+  const { rows } = await client.query<{ kind: string }>(
+    `select case when n ->> 'name' = $1 then n ->> 'kind' else 'replica' end as kind
+     from pgkeeper.cluster_state c, jsonb_array_elements(c.nodes) n
+     where n ->> 'name' = $1 or n -> 'replicas' @> jsonb_build_array(jsonb_build_object('name', $1::text))`,
+    [name],
+  );
+  const other = rows[0]?.kind;
+  if (other !== undefined) return `${name} is a ${other}: pgkeeper del-${other} ${name}`;
+  return 'pgkeeper status lists the registered nodes and witnesses.';
+}
+
+export function finish(
+  outcome: Outcome,
+  waited: Waited,
+  options: NodeOptions,
+  what = outcome.registered ? 'registered' : 'removed',
+): ExitCode {
+  if (options.json === true) printJson(outcome);
+  const effect = outcome.registered ? 'has a vote' : 'has no vote any more';
+  if (waited === 'done') say(`${outcome.node} is ${what} and ${effect}`);
+  else if (waited === 'not-waited') say(`${outcome.node} is ${what}`);
+  else if (waited === 'no-worker')
+    say(
+      `${outcome.node} is ${what}; this takes effect once a worker runs beside the master (pgkeeper worker)`,
+    );
+  else {
+    throw new CommandFailure(
+      exitCodes.timeout,
+      `${outcome.node} is ${what}, but the master's worker has not applied the change within ${options.timeout}`,
+      ['See pgkeeper status and the log of that worker; there is no need to repeat this command.'],
+    );
+  }
+  return exitCodes.done;
+}

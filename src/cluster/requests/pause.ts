@@ -1,0 +1,57 @@
+/** Pauses the cluster, and waits until the pause is in force. */
+import { setTimeout as delay } from 'node:timers/promises';
+import { pauseOf } from '../../core/model/plan.js';
+import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
+import { formatDuration } from '../../text/duration.js';
+import { call } from '../connection/call.js';
+import type { Session } from '../connection/session.js';
+import { answered, pollCluster } from '../polls/cluster-poll.js';
+import { readWorkerActivity, untilWorkerHasPolled } from '../polls/master-worker-polls.js';
+
+const pollMs = 100;
+
+/**
+ * Counts the voters that have stored the pause. It is in force on a majority: every election then sees it.
+ */
+async function knownTo(session: Session): Promise<{ readonly knows: number; readonly voters: number }> {
+  const cluster = await pollCluster(session);
+  if (cluster === null) return { knows: 0, voters: 0 };
+  const { voters } = cluster.registry;
+  const knowing = cluster.nodes.filter(
+    (node) =>
+      voters.some(({ name }) => name === node.voter.name) &&
+      pauseOf(answered(node)?.observation.registry ?? null) !== null,
+  );
+  return { knows: knowing.length, voters: voters.length };
+}
+
+export interface Paused {
+  readonly changed: boolean;
+  readonly known_to: number;
+  readonly voters: number;
+  /** The master's worker was seen to act on the pause. */
+  readonly confirmed: boolean;
+}
+
+/** `session` is on the master. */
+export async function pauseCluster(session: Session, timeoutMs: number): Promise<Paused> {
+  const changed = await call(session.client, 'select pgkeeper.pause() as done');
+  for (const until = performance.now() + timeoutMs; ; await delay(pollMs)) {
+    const { knows, voters } = await knownTo(session);
+    if (knows * 2 > voters) {
+      // Until the worker has acted on the pause, its guard would kill the master if the worker stopped.
+      const confirmed = await untilWorkerHasPolled(() => readWorkerActivity(session.client)).catch(
+        () => false,
+      );
+      return { changed, known_to: knows, voters, confirmed };
+    }
+    if (performance.now() > until)
+      throw new CommandFailure(
+        exitCodes.timeout,
+        `the pause is written, but only ${knows} of ${voters} voters have stored it after ${formatDuration(timeoutMs)}`,
+        [
+          'The pause takes effect once a majority has stored it. pgkeeper status shows which voters are missing.',
+        ],
+      );
+  }
+}

@@ -1,0 +1,129 @@
+/** What the dashboard shows of a poll. It copies chosen fields only, because a poll holds conninfos. Pure. */
+
+import type { ClusterStatus, NodeStatus, ReplicaStatus } from '../../../cluster/diagnosis/cluster-status.js';
+import { diagnose, troublesOf } from '../../../cluster/diagnosis/diagnose.js';
+import { shortMend } from '../../../cluster/diagnosis/finding.js';
+import type { Forecast } from '../../../cluster/diagnosis/forecast/forecast.js';
+import { unknownText } from '../../../cluster/diagnosis/forecast/forecast.js';
+import { senderOf } from '../../../cluster/diagnosis/replica-status.js';
+import { statusFrom } from '../../../cluster/diagnosis/status.js';
+import { farBehind } from '../../../cluster/diagnosis/subjects/lag.js';
+import { commitsWait } from '../../../cluster/diagnosis/subjects/sync.js';
+import type { ClusterPoll } from '../../../cluster/polls/cluster-poll.js';
+import { nodeOf } from '../../../cluster/polls/cluster-poll.js';
+import { maskConninfo } from '../../../core/formats/conninfo.js';
+import type { Cluster, Level, Member, Overview, Takeover } from '../../../http/dashboard/data.js';
+import { formatDuration } from '../../../text/duration.js';
+import { listenerUrlOf } from '../listener-url.js';
+import { healthOf } from './health.js';
+
+export function overviewOf(poll: ClusterPoll): Pick<Overview, 'health'> & { readonly cluster: Cluster } {
+  const diagnosis = diagnose({ cluster: poll });
+  const { forecast } = diagnosis;
+  const status = statusFrom(diagnosis);
+  const troubles = troublesOf(diagnosis);
+  const isHolding = troubles.some(({ code }) => code === commitsWait.code);
+  const troubled = new Set(troubles.map(({ node }) => node));
+  const lagging = new Set(troubles.filter(({ code }) => code === farBehind.code).map(({ node }) => node));
+  const cluster: Cluster = {
+    epoch: status.epoch,
+    master: status.master,
+    votes: status.quorum,
+    sync: syncText(status, isHolding),
+    members: [
+      ...status.nodes.map((node) => memberOf(poll, node, forecast.master_alive, lagging.has(node.name))),
+      ...status.replicas.map((replica) => replicaMember(poll, replica, troubled.has(replica.name))),
+    ],
+    takeover: takeoverOf(forecast),
+    warnings: troubles.map((found) => ({
+      text: maskConninfo(found.sentence),
+      remedy: maskConninfo(shortMend(found) ?? 'run pgkeeper check'),
+    })),
+  };
+  return { health: healthOf(status, cluster, isHolding), cluster };
+}
+
+function syncText({ sync, sync_set: { needed, members } }: ClusterStatus, isHolding: boolean): string {
+  if (isHolding) return 'The master holds back all commits.';
+  if (sync === 'off') return 'Synchronous replication is off: a failover can lose the latest commits.';
+  if (sync === 'degraded') return 'Synchronous replication is degraded: commits wait for no standby.';
+  return `Each commit waits for ${needed < members.length ? `${needed} of ` : ''}${members.join(', ')}.`;
+}
+
+function streamOf(poll: ClusterPoll, sender: string | null): Pick<Member, 'upstream' | 'isSenderSilent'> {
+  const polled = [...poll.nodes, ...(poll.replicas ?? [])].find(({ voter }) => voter.name === sender);
+  const isSenderSilent = polled?.poll.kind === 'silent';
+  return { upstream: isSenderSilent ? null : sender, isSenderSilent };
+}
+
+function memberOf(poll: ClusterPoll, node: NodeStatus, isMasterAlive: boolean, isFarBehind: boolean): Member {
+  const polled = nodeOf(poll, node.name);
+  const stream = streamOf(poll, polled === undefined ? null : senderOf(poll, polled));
+  const reported = poll.registered.find(({ name }) => name === node.name)?.state ?? '';
+  const lacksWorker = node.reachable && !node.worker && node.role !== 'witness';
+  const state = lacksWorker ? 'no worker' : node.state;
+  return {
+    name: node.name,
+    role: node.role,
+    level: levelOf(node, poll.registry.master, stream.upstream !== null && !isFarBehind),
+    state: node.disk === null ? state : `${state}, disk ${node.disk}`,
+    isReachable: node.reachable,
+    address: node.address,
+    ...stream,
+    isFormerMaster: !node.reachable && node.name !== poll.registry.master && reported.startsWith('master:'),
+    syncState: node.sync_state,
+    lagBytes: isMasterAlive ? node.lag_bytes : null,
+    timeline: node.timeline,
+    lsn: node.lsn,
+    voteFor: node.lease,
+    dashboard: polled === undefined ? null : listenerUrlOf(polled, '/ui'),
+  };
+}
+
+function replicaMember(poll: ClusterPoll, replica: ReplicaStatus, isTroubled: boolean): Member {
+  const { name, reachable, delay_ms: delayMs } = replica;
+  const polled = poll.replicas?.find(({ voter }) => voter.name === name);
+  const state =
+    replica.role === 'promoted' ? 'promoted' : reachable && !replica.worker ? 'no worker' : replica.state;
+  return {
+    name,
+    role: 'replica',
+    level: !reachable || replica.role === 'promoted' ? 'problem' : isTroubled ? 'warning' : 'ok',
+    state: delayMs ? `${state}, delayed by ${formatDuration(delayMs)}` : state,
+    isReachable: reachable,
+    address: replica.address,
+    ...streamOf(poll, replica.streams_from),
+    isFormerMaster: false,
+    syncState: null,
+    lagBytes: replica.lag_bytes,
+    timeline: replica.timeline,
+    lsn: replica.lsn,
+    voteFor: null,
+    dashboard: polled === undefined ? null : listenerUrlOf(polled, '/ui'),
+  };
+}
+
+function levelOf(node: NodeStatus, master: string | null, keepsUp: boolean): Level {
+  if (!node.reachable || node.disk !== null) return 'problem';
+  if (node.role === 'witness') return 'ok';
+  if ((node.role === 'master') !== (node.name === master)) return 'problem';
+  if (node.role === 'master') return node.state.startsWith('master:') ? 'ok' : 'warning';
+  return node.state === 'standby:connected' && keepsUp ? 'ok' : 'warning';
+}
+
+function takeoverOf(forecast: Forecast): Takeover {
+  const { outage } = forecast;
+  return {
+    isMasterAlive: forecast.master_alive,
+    next: forecast.would_promote,
+    why: forecast.why,
+    places: forecast.places.map(({ name, place, reason }) => ({ name, place, reason: maskConninfo(reason) })),
+    blockedBy:
+      forecast.unknown.length > 0 ? [unknownText(forecast)] : forecast.blockers.map(({ text }) => text),
+    wayOut: forecast.way_out?.split('\n').map(maskConninfo) ?? [],
+    outage: outage && {
+      crashMs: outage.crash_ms + outage.fencing_command_ms,
+      silenceMs: outage.silence_ms + outage.fencing_command_ms,
+    },
+  };
+}

@@ -1,0 +1,235 @@
+/**
+ * Open sessions hide that new ones would fail, and a failover needs new ones. So the worker tries its logins once a
+ * minute, and reports failures and near end dates to the log, the events, commands and metrics. No decision
+ * depends on it.
+ */
+
+import { failureText } from '../../cluster/connection/failure-text.js';
+import { homeOfServer } from '../../cluster/connection/streaming-error.js';
+import type { Note } from '../../core/model/reasons.js';
+import type { Registry } from '../../core/model/types.js';
+import type { NodeView } from '../../core/node-view.js';
+import type { LoginFigures } from '../../http/metrics/login-metrics.js';
+import {
+  dayMs,
+  type EndDate,
+  endDateKey,
+  endDateName,
+  endDateText,
+  endsSoon,
+  firstOfEach,
+  warningDays,
+} from '../../postgres/client/end-dates.js';
+import { type FailureKind, isSilence } from '../../postgres/client/failure.js';
+import { KeptSession } from '../../postgres/client/kept-session.js';
+import {
+  type LoginFailure,
+  loginName,
+  loginReportSession,
+  loginRetryMs,
+  showLoginReport,
+} from '../../postgres/reports/login-report.js';
+import { postmasterEnvironment } from '../../process/archive/archive-command.js';
+import { oneLine } from '../../text/one-line.js';
+import { type Attempt, type Login, LoginTrial, serversFor } from './login-trial.js';
+
+const everyMs = 60_000;
+/** The delay after the start and after a reload. It keeps the trial out of the way of a change of master. */
+const soonMs = 3000;
+/** An end date is announced again when fewer than this many days are left. */
+const reminderDays = [warningDays, 7, 1, 0];
+
+const rejections: readonly FailureKind[] = ['auth', 'tls', 'local', 'missing-database', 'privilege', 'other'];
+
+export interface LoginWatchOptions {
+  readonly view: () => Pick<NodeView, 'state' | 'peers' | 'server'>;
+  /** Null while the worker knows none, and during a switchover. */
+  readonly registry: () => Registry | null;
+  readonly nodeName: string;
+  readonly ownConninfo: string;
+  readonly dataDirectory: string;
+  readonly listenerDates: () => readonly EndDate[];
+  readonly note: (note: Note) => void;
+}
+
+interface Known extends Login {
+  /** Failed attempts in a row. The second one is reported. */
+  readonly misses: number;
+  readonly failure: LoginFailure | null;
+  /** A failure was announced, and its end was not. */
+  readonly isAnnounced: boolean;
+  /** From the last login that worked. */
+  readonly endDates: readonly EndDate[];
+}
+
+export class LoginWatch {
+  readonly #options: LoginWatchOptions;
+  readonly #trial = new LoginTrial();
+  readonly #session = new KeptSession(loginReportSession);
+  readonly #home: string | undefined;
+  readonly #logins = new Map<string, Known>();
+  #endDates: readonly EndDate[] = [];
+  /** How many reminders each announced end date has reached. */
+  readonly #announced = new Map<string, { readonly date: EndDate; readonly stage: number }>();
+  /** When all logins are tried next, by the monotonic clock. */
+  #allAt = Number.POSITIVE_INFINITY;
+  #timer: NodeJS.Timeout | undefined;
+  #isTrying = false;
+  #hasEnded = false;
+
+  constructor(options: LoginWatchOptions) {
+    this.#options = options;
+    this.#home = homeOfServer(options.dataDirectory);
+  }
+
+  get figures(): LoginFigures {
+    const logins = [...this.#logins.values()].filter((one) => this.#isNeeded(one));
+    return {
+      logins: logins.map(({ server, login, failure }) => ({ server, login, fails: failure !== null })),
+      endDates: this.#endDates,
+    };
+  }
+
+  /** Starts the watch, or brings the next trial forward. */
+  soon(): void {
+    const at = performance.now() + soonMs;
+    if (at >= this.#allAt) return;
+    this.#allAt = at;
+    if (!this.#isTrying) this.#schedule(soonMs);
+  }
+
+  stop(): void {
+    this.#hasEnded = true;
+    clearTimeout(this.#timer);
+    this.#session.end();
+  }
+
+  #schedule(inMs: number): void {
+    clearTimeout(this.#timer);
+    if (this.#hasEnded) this.#session.end();
+    else this.#timer = setTimeout(() => void this.#round(), inMs).unref();
+  }
+
+  async #round(): Promise<void> {
+    const { view, nodeName, ownConninfo, registry: readRegistry } = this.#options;
+    const registry = readRegistry();
+    if (registry === null || /^(standby:electing|rejoining)$/.test(view().state))
+      return this.#schedule(soonMs);
+    this.#isTrying = true;
+    const only = performance.now() + 100 < this.#allAt ? this.#failingServers() : null;
+    if (only === null) this.#allAt = performance.now() + everyMs;
+    const serverEnvironment = await postmasterEnvironment(this.#options.dataDirectory).catch(() => ({}));
+    const attempts = await this.#trial.run({
+      registry,
+      nodeName,
+      ownConninfo,
+      home: this.#home,
+      serverEnvironment,
+      only,
+    });
+    if (!this.#hasEnded) await this.#report(registry, attempts, only);
+    this.#isTrying = false;
+    // Logins begin to fail at an end date.
+    for (const { at } of this.#endDates)
+      if (at > Date.now()) this.#allAt = Math.min(this.#allAt, performance.now() + at - Date.now() + 1000);
+    const retryMs = this.#failingServers().size > 0 ? loginRetryMs : everyMs;
+    this.#schedule(Math.max(1000, Math.min(retryMs, this.#allAt - performance.now())));
+  }
+
+  #failingServers(): ReadonlySet<string> {
+    return new Set([...this.#logins.values()].filter(({ misses }) => misses > 0).map(({ server }) => server));
+  }
+
+  async #report(
+    registry: Registry,
+    attempts: readonly Attempt[],
+    only: ReadonlySet<string> | null,
+  ): Promise<void> {
+    const { nodeName, ownConninfo, listenerDates } = this.#options;
+    const servers = serversFor(registry, nodeName);
+    for (const [key, { server }] of this.#logins) {
+      const isLeftOut = (only?.has(server) ?? true) && !attempts.some((one) => keyOf(one) === key);
+      if (isLeftOut || !servers.some(({ name }) => name === server)) this.#logins.delete(key);
+    }
+    for (const attempt of attempts) this.#take(attempt);
+    const logins = [...this.#logins.values()];
+    // Each node's certificate is left to its own worker.
+    const isOfOtherNode = ({ kind, subject }: EndDate): boolean =>
+      kind === 'server-certificate' &&
+      servers.some((one) => one.name === subject && one.kind === 'node' && subject !== nodeName);
+    const dates = [...logins.flatMap(({ endDates }) => endDates), ...listenerDates()];
+    this.#endDates = firstOfEach(dates.filter((one) => !isOfOtherNode(one)));
+    const endDates = this.#endDates.filter((one) => endsSoon(one, Date.now()));
+    this.#announce(endDates);
+    const report = { failures: logins.flatMap(({ failure }) => failure ?? []), endDates };
+    await this.#session
+      .run(ownConninfo, soonMs, (client) => showLoginReport(client, report))
+      .catch(() => undefined);
+  }
+
+  /** A node need not reach its own registered address, as behind NAT. It goes there to see its certificate. */
+  #isNeeded({ server, login }: Login): boolean {
+    return login !== 'worker' || server !== this.#options.nodeName;
+  }
+
+  #take(attempt: Attempt): void {
+    const { server, login, failure } = attempt;
+    const before = this.#logins.get(keyOf(attempt));
+    const counts =
+      failure !== null && this.#isNeeded(attempt) && this.#isOfRunningServer(server, failure.kind);
+    const misses = counts ? (before?.misses ?? 0) + 1 : 0;
+    const reported =
+      counts && misses > 1
+        ? {
+            server,
+            login,
+            error: oneLine(failureText(failure)),
+            isRejected: rejections.includes(failure.kind),
+          }
+        : null;
+    const wasAnnounced = before?.isAnnounced === true;
+    const details = { server, login, what: loginName(attempt) };
+    if (reported !== null && !wasAnnounced)
+      this.#options.note({ code: 'login-fails', details: { ...details, detail: reported.error } });
+    if (failure === null && wasAnnounced) this.#options.note({ code: 'login-works', details });
+    this.#logins.set(keyOf(attempt), {
+      server,
+      login,
+      misses,
+      failure: reported,
+      isAnnounced: failure !== null && (wasAnnounced || reported !== null),
+      endDates: failure === null ? attempt.endDates : (before?.endDates ?? []),
+    });
+  }
+
+  /** A server that is down is reported elsewhere. Silence counts while an open session still gets answers. */
+  #isOfRunningServer(server: string, kind: FailureKind): boolean {
+    const view = this.#options.view();
+    const contactMs = view.peers.find(({ name }) => name === server)?.lastContactMs ?? null;
+    const isLocal = server === this.#options.nodeName;
+    const answers = isLocal ? view.server !== null : contactMs !== null && contactMs < loginRetryMs;
+    if (isSilence(kind) || kind === 'protocol') return answers;
+    return kind === 'too-many-connections' || rejections.includes(kind);
+  }
+
+  #announce(near: readonly EndDate[]): void {
+    const { note } = this.#options;
+    const now = Date.now();
+    for (const [key, { date }] of this.#announced) {
+      if (near.some((one) => endDateKey(one) === key)) continue;
+      this.#announced.delete(key);
+      note({ code: 'expiry-ended', details: { kind: date.kind, what: endDateName(date) } });
+    }
+    for (const date of near) {
+      const stage = reminderDays.filter((days) => date.at - now < days * dayMs).length;
+      const details = { kind: date.kind, at: new Date(date.at).toISOString(), fact: endDateText(date, now) };
+      if (stage > (this.#announced.get(endDateKey(date))?.stage ?? 0))
+        note({ code: 'expires-soon', details });
+      this.#announced.set(endDateKey(date), { date, stage });
+    }
+  }
+}
+
+function keyOf({ server, login }: Login): string {
+  return `${login} ${server}`;
+}

@@ -1,0 +1,107 @@
+/**
+ * Finds out whether a replica has taken over while this site was down. The nodes have no session on a replica, and
+ * they are a majority of their own cluster, so they would otherwise elect a second master.
+ */
+import { setTimeout as delay } from 'node:timers/promises';
+import { pollServer } from '../../cluster/polls/server-poll.js';
+import { everybody } from '../../core/links/links.js';
+import { replicasOf } from '../../core/model/replicas.js';
+import { isDrill, type Registry } from '../../core/model/types.js';
+import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
+
+const deadlineMs = 3000;
+const options = { applicationName: 'pgkeeper take-over watch', connectTimeoutMs: deadlineMs };
+/** A server grants no vote for lease_ttl after its start. The first answer should come before that. */
+const localRetryMs = 250;
+const replicaRetryMs = 5000;
+
+export interface TakeOverWatchOptions {
+  readonly nodeName: string;
+  readonly ownConninfo: string;
+  readonly isStopping: () => boolean;
+  readonly onTakeOver: (registry: Registry) => void;
+}
+
+/** Asks from the worker's start until every replica has answered, because the link may return after the hosts. */
+export async function watchForTakeOver(watch: TakeOverWatchOptions): Promise<void> {
+  const answered = new Set<string>();
+  while (!watch.isStopping()) {
+    const ours = await registryAt(watch.ownConninfo);
+    if (ours === null) return;
+    if (ours !== undefined) {
+      if (!everybody(ours).has(watch.nodeName)) return;
+      const conninfos = replicasOf(ours).map(({ conninfo }) => conninfo);
+      if (await askRemaining(conninfos, answered, (conninfo) => askReplica(conninfo, ours, watch))) return;
+    }
+    await delay(ours === undefined ? localRetryMs : replicaRetryMs, undefined, { ref: false });
+  }
+}
+
+/**
+ * True once every replica has answered. One answer is not enough, because a replica at this site knows nothing of a
+ * take-over. A silent replica does not delay the answer of another.
+ */
+export async function askRemaining(
+  conninfos: readonly string[],
+  answered: Set<string>,
+  ask: (conninfo: string) => Promise<boolean>,
+): Promise<boolean> {
+  await Promise.all(
+    conninfos.map(async (conninfo) => {
+      if (!answered.has(conninfo) && (await ask(conninfo))) answered.add(conninfo);
+    }),
+  );
+  return conninfos.every((conninfo) => answered.has(conninfo));
+}
+
+/** False if the question is still open. */
+async function askReplica(
+  conninfo: string,
+  ours: Registry,
+  { nodeName, onTakeOver }: TakeOverWatchOptions,
+): Promise<boolean> {
+  const theirs = await registryAt(conninfo);
+  if (theirs?.systemIdentifier !== ours.systemIdentifier) return false;
+  if (theirs.epoch <= ours.epoch || everybody(theirs).has(nodeName)) return true;
+  if (isDrill(theirs) !== isDrill(ours) || isRestoredCopy(theirs, ours)) return true;
+  const ageMs = await numberAt(conninfo, takeOverAgeSql, [ours.epoch]);
+  if (ageMs !== null && !(await hasRunThroughout(ours, ageMs))) onTakeOver(theirs);
+  return ageMs !== null;
+}
+
+/** A take-over keeps the list of promotions. `init --from-backup` begins a new one, which has no epoch. */
+function isRestoredCopy({ promotions }: Registry, ours: Registry): boolean {
+  const isShared = promotions.some(({ id }) => ours.promotions.some((one) => one.id === id));
+  return !isShared && promotions[0]?.epoch === undefined;
+}
+
+/** Events are deleted after a while. The take-over is then at least as old as the oldest one that is left. */
+const takeOverAgeSql = `select coalesce(extract(epoch from clock_timestamp() - min(at))::float8 * 1000, 0) as value
+  from pgkeeper.events where epoch > $1`;
+const serverAgeSql =
+  'select extract(epoch from clock_timestamp() - pg_postmaster_start_time())::float8 * 1000 as value';
+
+/**
+ * True if a node's server is older than the take-over. This site was not lost then. The take-over may be an undeclared
+ * drill, which must not stop the cluster. Only durations are compared, each from one clock.
+ */
+async function hasRunThroughout(ours: Registry, takeOverAgeMs: number): Promise<boolean> {
+  const nodes = ours.nodes.filter(({ kind }) => kind === 'node');
+  const ages = await Promise.all(nodes.map(({ conninfo }) => numberAt(conninfo, serverAgeSql, [])));
+  return ages.some((ageMs) => ageMs !== null && ageMs > takeOverAgeMs);
+}
+
+/** Undefined if the server does not answer, and null if it has no cluster state. */
+function registryAt(conninfo: string): Promise<Registry | null | undefined> {
+  return withClient(conninfo, options, (client) => pollServer(client, true, null, deadlineMs)).then(
+    ({ observation }) => observation.registry,
+    () => undefined,
+  );
+}
+
+function numberAt(conninfo: string, sql: string, values: readonly unknown[]): Promise<number | null> {
+  return withClient(conninfo, options, (client) => queryWithDeadline(client, sql, values, deadlineMs)).then(
+    ({ rows }) => Number(rows[0]?.value),
+    () => null,
+  );
+}

@@ -1,0 +1,98 @@
+/** Starts and stops the server of `pgkeeper run`. Every start is a boot: the server comes up as a standby. */
+import { chmodSync, existsSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { keywordOf } from '../core/formats/conninfo.js';
+import { holdNames } from '../core/model/types.js';
+import { bareControl } from '../process/bare-control.js';
+import { changeConfiguration } from '../process/configuration-change.js';
+import { lastValue, readConfigurationFile } from '../process/configuration-file.js';
+import { endOrphanedRewind } from '../process/copy/unfinished-data.js';
+import { replaceFile } from '../process/files/durable.js';
+import { standbyLimits } from '../process/standby-limits.js';
+import { lastBinDirectory, writeFirstOptions } from '../process/start-configuration.js';
+import { isMarkedStopped } from '../process/stop-mark.js';
+import { textOf } from '../process/text-of.js';
+import { isUpgrading } from '../process/upgrade-journal.js';
+import { makeFolderFor, type ServerOwner } from '../setup/host/owner.js';
+import { storePassword, workerRole } from '../setup/host/password.js';
+import { directoryAt, isRunning, isStandby } from '../setup/node/local-server.js';
+import { maskedMessageOf } from '../text/error-text.js';
+import { type NodeFiles, type Programs, settingWarnings, writeNodeFiles } from './node-files.js';
+import type { RunOptions } from './options.js';
+import type { Run } from './set-up.js';
+import { forgetCreating } from './volume.js';
+
+/** A server that still replays WAL after this time counts as started. */
+const startBoundMs = 3000;
+
+/** Kubernetes' fsGroup makes a volume writable for its group, and PostgreSQL then refuses to start. */
+export function correctMode(dataDirectory: string): void {
+  const { mode } = statSync(dataDirectory);
+  if ((mode & 0o027) !== 0) chmodSync(dataDirectory, 0o700);
+}
+
+export function keepPassword({ dataDirectory, password }: RunOptions, owner: ServerOwner): void {
+  const { entries } = directoryAt(dataDirectory).contents;
+  const passfile = keywordOf(lastValue(entries, 'pg_keeper.conninfo') ?? '', 'passfile');
+  if (passfile !== undefined) storePassword(owner, passfile, workerRole, password);
+}
+
+/**
+ * A standby starts with at least the limits of its master, which go into postgresql.auto.conf for that. There they
+ * would override the given values for good.
+ */
+export function raisedLimits(dataDirectory: string, { given }: NodeFiles): readonly string[] {
+  const { entries } = readConfigurationFile(join(dataDirectory, 'postgresql.auto.conf'));
+  return standbyLimits.filter((name) => name in given && lastValue(entries, name) !== undefined);
+}
+
+/** A new container has lost what was outside the volume, and may have its programs in another place. */
+export function prepareNode({ options, logger }: Run, files: NodeFiles, programs: Programs): void {
+  const [{ dataDirectory }, { owner, binDirectory }] = [options, programs];
+  correctMode(dataDirectory);
+  writeNodeFiles(dataDirectory, options, files, programs);
+  for (const warning of settingWarnings(dataDirectory, files)) logger.warn(warning);
+  const raised = isRunning(dataDirectory) ? [] : raisedLimits(dataDirectory, files);
+  if (raised.length > 0)
+    changeConfiguration(
+      join(dataDirectory, 'postgresql.auto.conf'),
+      Object.fromEntries(raised.map((name) => [name, null])),
+    );
+  keepPassword(options, owner);
+  forgetCreating(dataDirectory);
+  const { entries } = directoryAt(dataDirectory).contents;
+  const sockets = lastValue(entries, 'unix_socket_directories') ?? '';
+  if (/^\/[^,]*$/.test(sockets)) makeFolderFor(owner, sockets);
+  const [file, last] = [join(dataDirectory, 'postmaster.opts'), lastBinDirectory(dataDirectory)];
+  if (last === undefined)
+    writeFirstOptions(dataDirectory, binDirectory, { dataDirectory, configFile: null, entries });
+  else if (last !== binDirectory) replaceFile(file, binDirectory + textOf(file).slice(last.length));
+}
+
+/** Another node may have become master since this server last ran, also if it was stopped cleanly. */
+export async function bootServer({ options: { dataDirectory }, logger }: Run): Promise<void> {
+  if (isRunning(dataDirectory)) return;
+  const control = bareControl(() => dataDirectory);
+  if (!isStandby(dataDirectory)) {
+    logger.info(
+      'this server was master; it starts as a standby, and its worker makes it master again if that is safe',
+    );
+    control.markFenced(holdNames);
+  }
+  // The worker knows what to do with these.
+  if (isMarkedStopped(dataDirectory) || isUpgrading(dataDirectory) || control.unfinished() !== null) return;
+  await control.start(startBoundMs).catch((error: unknown) => {
+    throw new Error(`the server does not start: ${maskedMessageOf(error)}`);
+  });
+}
+
+/** Stops the server cleanly within `boundMs`, or else immediately. */
+export async function stopServer(dataDirectory: string, boundMs: number): Promise<void> {
+  if (!existsSync(dataDirectory)) return;
+  endOrphanedRewind(dataDirectory);
+  const control = bareControl(() => dataDirectory);
+  await control
+    .stop('fast', Math.max(1000, boundMs))
+    .catch(() => control.stop('immediate', 2000))
+    .catch(() => control.endAllProcesses(1000));
+}

@@ -1,0 +1,137 @@
+/** The options of `pgkeeper run`, from its flags and from the environment. */
+import { hostname } from 'node:os';
+import { resolve } from 'node:path';
+import { isLoopback } from '../core/formats/conninfo-rules.js';
+import { type ListenAddress, parseListenAddress } from '../settings/http.js';
+import { checkedNetwork } from '../setup/host/address.js';
+import { nodeRequestOf, type SettingValues } from '../setup/host/options.js';
+import { parseTargetTime } from '../setup/restore/target-time.js';
+import { wrongUsage } from '../terminal/exit-codes.js';
+import { passwordInFile } from '../terminal/given-password.js';
+import { parseDuration } from '../text/duration.js';
+import { parseBoolean } from '../text/setting-values.js';
+import { findSelf, labelOf, type Peer, parsePeers } from './peer-list.js';
+import { nameInVolume } from './volume.js';
+
+const textFlags = [
+  ...[
+    'dataDirectory',
+    'name',
+    'peers',
+    'host',
+    'port',
+    'passwordFile',
+    'passfile',
+    'fromBackup',
+    'targetTime',
+  ],
+  ...['settingsFile', 'hbaFile', 'initScripts', 'httpListen', 'stopTimeout', 'binDirectory'],
+] as const;
+
+type TextFlags = { readonly [Flag in (typeof textFlags)[number]]?: string };
+
+export interface RunFlags extends TextFlags {
+  /** False with --no-create. */
+  readonly create: boolean;
+  readonly acceptDataLoss?: boolean;
+  readonly set?: readonly string[];
+  readonly network?: readonly string[];
+}
+
+export interface RunOptions extends Omit<TextFlags, 'peers' | 'host' | 'port' | 'stopTimeout'> {
+  readonly dataDirectory: string;
+  readonly name: string;
+  readonly peers: readonly Peer[];
+  readonly self: Peer;
+  readonly passwordFile: string;
+  readonly password: string;
+  readonly superuserPassword: string | undefined;
+  readonly mayCreate: boolean;
+  readonly acceptDataLoss: boolean;
+  readonly networks: readonly string[];
+  readonly settings: SettingValues;
+  readonly httpListen: string;
+  readonly http: ListenAddress | null;
+  readonly stopTimeoutMs: number;
+}
+
+const variableOf = (flag: string): string => `PGKEEPER_${flag.replace(/[A-Z]/g, '_$&').toUpperCase()}`;
+
+/**
+ * The worker and the server inherit the environment. Their settings come from the server's files, and a variable that is
+ * meant for psql would override the workers' conninfos.
+ */
+export function dropVariables(env: NodeJS.ProcessEnv): void {
+  const read = [...textFlags, 'noCreate', 'acceptDataLoss', 'set', 'network'].map(variableOf);
+  const ofClients =
+    /^(POSTGRES_PASSWORD|PG(HOST|HOSTADDR|PORT|USER|DATABASE|PASSWORD|SERVICE|OPTIONS|TARGETSESSIONATTRS))$/;
+  for (const name of Object.keys(env)) if (read.includes(name) || ofClients.test(name)) delete env[name];
+}
+
+function textsOf(flags: RunFlags, env: NodeJS.ProcessEnv): TextFlags {
+  // Kubernetes sets PGKEEPER_PORT to a URL if a Service is called pgkeeper.
+  const fromEnvironment = (flag: string): string | undefined =>
+    env[variableOf(flag)]?.replace(/^tcp:\/\/.*/, '') || undefined;
+  const values = textFlags.map((flag) => [flag, flags[flag] ?? fromEnvironment(flag)] as const);
+  return Object.fromEntries(values.filter(([, value]) => value !== undefined));
+}
+
+function required(value: string | undefined, flag: string, variable: string): string {
+  if (!value) throw wrongUsage(`give ${flag}, or set ${variable}`);
+  return value;
+}
+
+export async function runOptionsOf(flags: RunFlags, env: NodeJS.ProcessEnv): Promise<RunOptions> {
+  const texts = textsOf(flags, env);
+  const listOf = (given: readonly string[] | undefined, variable: string): readonly string[] =>
+    given ??
+    (env[variable] ?? '')
+      .split('\n')
+      .map((line) => line.trim())
+      .filter((line) => line !== '');
+  const dataDirectory = resolve(required(texts.dataDirectory ?? env['PGDATA'], '-D', 'PGDATA'));
+  const givenName = texts.name ?? (env['PGKEEPER_NODE_NAME'] || undefined);
+  const hostName = givenName ?? hostname().replace(/\..*/, '');
+  const peers = parsePeers(required(texts.peers, '--peers', 'PGKEEPER_PEERS'));
+  const passwordFile = required(texts.passwordFile, '--password-file', 'PGKEEPER_PASSWORD_FILE');
+  const set = listOf(flags.set, 'PGKEEPER_SET');
+  const { settings, port } = nodeRequestOf({
+    ...texts,
+    dataDirectory,
+    name: hostName,
+    set,
+    service: false,
+    timeout: '60s',
+  });
+  const self = await findSelf(peers, { name: hostName, host: texts.host, port });
+  // The host name of a container changes whenever the container is made again.
+  const name = givenName ?? nameInVolume(dataDirectory) ?? labelOf(self, peers) ?? hostName;
+  const noCreate = parseBoolean(env['PGKEEPER_NO_CREATE'] || 'off');
+  if (noCreate === null) throw wrongUsage('PGKEEPER_NO_CREATE must be on or off');
+  const acceptDataLoss = flags.acceptDataLoss ?? parseBoolean(env['PGKEEPER_ACCEPT_DATA_LOSS'] || 'off');
+  if (acceptDataLoss === null) throw wrongUsage('PGKEEPER_ACCEPT_DATA_LOSS must be on or off');
+  if (acceptDataLoss && texts.fromBackup === undefined)
+    throw wrongUsage('--accept-data-loss needs --from-backup');
+  if (texts.targetTime !== undefined && texts.fromBackup === undefined)
+    throw wrongUsage('--target-time needs --from-backup');
+  if (texts.targetTime !== undefined) parseTargetTime(texts.targetTime, Date.now());
+  const httpListen =
+    texts.httpListen ?? (isLoopback(self.host) && !self.host.includes(':') ? `${self.host}:8008` : '*:8008');
+  const http = parseListenAddress(httpListen);
+  if (http === null && httpListen !== 'off')
+    throw wrongUsage(`--http-listen "${httpListen}": give ADDRESS:PORT, or off`);
+  const stopTimeout = parseDuration(texts.stopTimeout ?? '25s');
+  if (stopTimeout.kind === 'problem') throw wrongUsage(`--stop-timeout: ${stopTimeout.message}`);
+  const networks = listOf(flags.network, 'PGKEEPER_NETWORK')
+    .flatMap((text) => text.split(','))
+    .map(checkedNetwork);
+  return {
+    ...{ ...texts, dataDirectory, name, peers, self, passwordFile, settings, httpListen, http },
+    acceptDataLoss,
+    password: passwordInFile(passwordFile),
+    superuserPassword: env['POSTGRES_PASSWORD'],
+    mayCreate: flags.create && !noCreate,
+    networks: networks.length > 0 ? networks : ['0.0.0.0/0', '::/0'],
+    stopTimeoutMs: stopTimeout.ms,
+  };
+}

@@ -1,0 +1,94 @@
+/**
+ * Asks the peers what they have. A node without data answers on PostgreSQL's port too, with an error that says so.
+ * Silence proves nothing: that peer may have the only copy of the data.
+ */
+import { once } from 'node:events';
+import { createServer, type Socket } from 'node:net';
+import { formatConninfo } from '../core/formats/conninfo.js';
+import { isLoopback } from '../core/formats/conninfo-rules.js';
+import { withClient } from '../postgres/client/connect.js';
+import { classifyFailure, isSilence } from '../postgres/client/failure.js';
+import { refuseClient } from '../postgres/client/refuse-client.js';
+import { ask } from '../postgres/registry/cluster-settings.js';
+import { portInUse } from '../setup/host/address.js';
+import { workerRole } from '../setup/host/password.js';
+import { oneLine } from '../text/one-line.js';
+import type { RunOptions } from './options.js';
+import { type Peer, peersText } from './peer-list.js';
+
+export interface Running {
+  readonly kind: 'runs';
+  readonly identifier: string;
+  readonly isMaster: boolean;
+  /** The registered nodes and replicas. */
+  readonly names: readonly string[];
+}
+
+export type PeerAnswer = { readonly peer: Peer } & (
+  | Running
+  | { readonly kind: 'empty'; readonly name: string; readonly peers: string }
+  /** `rejects`: a server refuses the login. `busy`: it has another reason not to answer. */
+  | { readonly kind: 'silent' | 'rejects' | 'busy'; readonly detail: string }
+);
+
+const connectTimeoutMs = 2000;
+
+const runningSql = `select 'runs' as kind, system_identifier::text as identifier, not pg_is_in_recovery() as "isMaster",
+  array(select name from pgkeeper.node_info union all select name from pgkeeper.replica_info) as names
+  from pg_control_system()`;
+
+const emptyText = (name: string, peers: string): string =>
+  `pgkeeper has no data for ${name} yet; its peers are ${peers}`;
+const emptyPattern = /pgkeeper has no data for (.*?) yet; its peers are (\S+)/;
+
+function askPeer(peer: Peer, password: string): Promise<PeerAnswer> {
+  const keywords = {
+    host: peer.host,
+    port: String(peer.port),
+    user: workerRole,
+    dbname: 'postgres',
+    password,
+  };
+  const conninfo = formatConninfo(new Map(Object.entries({ ...keywords, hostaddr: '', sslmode: 'prefer' })));
+  return withClient(conninfo, { applicationName: 'pgkeeper run', connectTimeoutMs }, async (client) => ({
+    ...((await ask(client, runningSql))[0] as Running),
+    peer,
+  })).catch((error: unknown): PeerAnswer => {
+    const { kind, message } = classifyFailure(error);
+    const [, name, peers] = emptyPattern.exec(message) ?? [];
+    if (name !== undefined && peers !== undefined) return { peer, kind: 'empty', name, peers };
+    return {
+      peer,
+      kind: kind === 'auth' ? 'rejects' : isSilence(kind) ? 'silent' : 'busy',
+      detail: oneLine(message),
+    };
+  });
+}
+
+export function askPeers(peers: readonly Peer[], { password }: RunOptions): Promise<readonly PeerAnswer[]> {
+  return Promise.all(peers.map((peer) => askPeer(peer, password)));
+}
+
+export const othersOf = ({ peers, self }: RunOptions): readonly Peer[] =>
+  peers.filter((peer) => peer !== self);
+
+export function runningIn(answers: readonly PeerAnswer[]): readonly (PeerAnswer & Running)[] {
+  return answers.filter((answer) => answer.kind === 'runs');
+}
+
+/** Tells the peers that this node has no data. Returns the function that ends that. */
+export async function answerEmpty({ name, peers, self }: RunOptions): Promise<() => Promise<void>> {
+  const sockets = new Set<Socket>();
+  const server = createServer((socket) => {
+    sockets.add(socket);
+    socket.on('close', () => sockets.delete(socket)).on('error', () => socket.destroy());
+    socket.setTimeout(connectTimeoutMs, () => socket.destroy());
+    socket.once('data', (packet: Buffer) => refuseClient(socket, packet, emptyText(name, peersText(peers))));
+  });
+  server.listen({ port: self.port, ...(isLoopback(self.host) ? { host: self.host } : {}) });
+  await once(server, 'listening').catch(() => Promise.reject(portInUse(self.port)));
+  return async () => {
+    for (const socket of sockets) socket.destroy();
+    await new Promise((resolve) => server.close(resolve));
+  };
+}

@@ -1,0 +1,164 @@
+/** `pgkeeper run`: the whole life of a node in one foreground process, for any supervisor. */
+import { once } from 'node:events';
+import { existsSync } from 'node:fs';
+import { dirname } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import { withLivenessOnly } from '../http/liveness-only.js';
+import { lineStyleOf } from '../log-lines.js';
+import { createLogger } from '../logging.js';
+import { identityOf } from '../process/control-file.js';
+import { settleDataDirectory } from '../process/copy/kept-files.js';
+import { finishSwap, setAsideData } from '../process/copy/unfinished-data.js';
+import { reloadBySignal } from '../process/reload.js';
+import { claimRun, workerRuns } from '../process/single-worker.js';
+import { dropUnfinishedServer, finishNewServer } from '../setup/host/new-server.js';
+import { makeFolderFor, ownerFor, refuseUnusableFolder } from '../setup/host/owner.js';
+import { isRunning } from '../setup/node/local-server.js';
+import { type ExitCode, exitCodes, refused } from '../terminal/exit-codes.js';
+import { bootServer, correctMode, prepareNode, stopServer } from './boot.js';
+import { followFiles } from './changed-files.js';
+import { filesForStart, type NodeFiles } from './node-files.js';
+import { dropVariables, type RunFlags, type RunOptions, runOptionsOf } from './options.js';
+import type { Peer } from './peer-list.js';
+import { askPeers, othersOf, runningIn } from './peers.js';
+import { ServerLogCopy } from './server-log.js';
+import { create, createOrJoin, joinAt, type Run } from './set-up.js';
+import * as volume from './volume.js';
+import { endOrphanedWorker, WorkerProcess } from './worker-process.js';
+
+const watchMs = 2000;
+/** The share of --stop-timeout that the worker has for the handover and the stop. */
+const workerShare = 0.7;
+
+export async function runNode(flags: RunFlags): Promise<ExitCode> {
+  const stopping = new AbortController();
+  for (const signal of ['SIGTERM', 'SIGINT'] as const)
+    process.on(signal, () => stopping.abort(performance.now()));
+  process.on('SIGHUP', () => undefined);
+  const options = await runOptionsOf(flags, process.env);
+  dropVariables(process.env);
+  const { dataDirectory, name, stopTimeoutMs } = options;
+  const format = options.settings['pg_keeper.log_format'] === 'json' ? 'json' : 'text';
+  const logger = createLogger(
+    'info',
+    name,
+    () => lineStyleOf(format),
+    (text) => process.stdout.write(text),
+  );
+  if (process.pid === 1)
+    logger.warn(
+      'pgkeeper run is process 1, and cannot reap the orphans of a crashed server; start it under tini, or with --init',
+    );
+  const owner = ownerFor(dataDirectory);
+  refuseUnusableFolder(owner, dataDirectory, 'Give another directory with -D.');
+  makeFolderFor(owner, dirname(dataDirectory));
+  if (!(await claimRun(dataDirectory))) throw refused(`another pgkeeper run uses ${dataDirectory}`);
+  const run: Run = { options, logger, stop: stopping.signal };
+  const listener = options.http && { ...options.http, tls: null, tokenFile: null };
+  const log = new ServerLogCopy(dataDirectory);
+  // A server that ran before this process is not stopped for a mistake in its options.
+  let ownsServer = !isRunning(dataDirectory);
+  try {
+    for (const old of setAsideData(dataDirectory))
+      logger.warn(`${old} holds data that a copy has replaced; remove it when you do not need it any more`);
+    for (let master: Peer | null = null; !run.stop.aborted; ) {
+      const files = await withLivenessOnly(listener, 'this node is starting', () => bringUp(run, master));
+      ownsServer = true;
+      master = await supervise(run, files);
+    }
+  } catch (error) {
+    if (!run.stop.aborted) throw error;
+  } finally {
+    const since = run.stop.aborted ? Number(run.stop.reason) : performance.now();
+    if (ownsServer) await stopServer(dataDirectory, since + stopTimeoutMs - performance.now() - 2000);
+    await log.end();
+  }
+  logger.info('the node has stopped');
+  return exitCodes.done;
+}
+
+/** Leaves a server that runs, or that the worker will start. `removedBy` is the master that does not know this node. */
+async function bringUp(run: Run, removedBy: Peer | null): Promise<NodeFiles> {
+  const { options } = run;
+  const { dataDirectory } = options;
+  finishSwap(dataDirectory);
+  await dropUnfinishedServer(dataDirectory);
+  finishNewServer(dataDirectory);
+  if (existsSync(dataDirectory) && !(await workerRuns(dataDirectory)))
+    await settleDataDirectory(dataDirectory);
+  const contents = volume.contentsOf(options);
+  if (contents === 'empty' || contents === 'copying') await createOrJoin(run, contents === 'copying');
+  else await refuseWrongData(options);
+  if (contents === 'creating') {
+    correctMode(dataDirectory);
+    await create(run);
+  }
+  const programs = { owner: ownerFor(dataDirectory), binDirectory: volume.programsForData(options) };
+  const files = await filesForStart(options, programs, run.logger);
+  run.stop.throwIfAborted();
+  prepareNode(run, files, programs);
+  if (isRunning(dataDirectory)) await reloadBySignal(dataDirectory);
+  await bootServer(run);
+  if (removedBy !== null) await joinAgain(run, removedBy);
+  return files;
+}
+
+async function refuseWrongData(options: RunOptions): Promise<void> {
+  volume.programsForData(options);
+  volume.refuseDamagedData(options);
+  volume.refuseOtherAddress(options);
+  const answers = await askPeers(othersOf(options), options);
+  volume.refuseOtherCluster(options, answers);
+  volume.refuseWrongPassword(options, answers);
+}
+
+/** The node was removed, or its join was interrupted. Its data are copied again only if they can never stream. */
+async function joinAgain(run: Run, master: Peer): Promise<void> {
+  const { options, logger, stop } = run;
+  logger.info(`${options.name} is not registered: joining again`);
+  let failure = await joinAt(run, master, false);
+  if (failure?.code === 'own-data-cannot-stream') {
+    logger.warn(`replacing the data by a copy: ${failure.why}`);
+    await stopServer(options.dataDirectory, options.stopTimeoutMs);
+    failure = await joinAt(run, master, true);
+  }
+  if (failure === null) return;
+  logger.warn(`could not join yet: ${failure.why}`);
+  await delay(watchMs, null, { signal: stop });
+}
+
+/** Runs the worker until SIGTERM, which returns null, or until a master turns out not to know this node. */
+async function supervise(run: Run, files: NodeFiles): Promise<Peer | null> {
+  const { options, logger, stop } = run;
+  const worker = new WorkerProcess(options.dataDirectory, logger);
+  const ended = new AbortController();
+  await endOrphanedWorker(options.dataDirectory);
+  worker.start();
+  const reload = (): void => worker.reload();
+  process.on('SIGHUP', reload);
+  void followFiles(run, files, ownerFor(options.dataDirectory), ended.signal);
+  try {
+    const stopped = stop.aborted ? Promise.resolve(null) : once(stop, 'abort').then(() => null);
+    const unknown = untilMasterAnswers(options, ended.signal).then((master) => master ?? stopped);
+    return await Promise.race([stopped, unknown]);
+  } finally {
+    ended.abort();
+    process.off('SIGHUP', reload);
+    await worker.end(workerShare * options.stopTimeoutMs);
+  }
+}
+
+/** Returns the master if it does not know this node. A node that is removed later stays out until its next start. */
+async function untilMasterAnswers(options: RunOptions, ended: AbortSignal): Promise<Peer | null> {
+  for (; !ended.aborted; await delay(watchMs)) {
+    const answers = await askPeers(options.peers, options);
+    if (ended.aborted) break;
+    volume.refuseOtherCluster(options, answers);
+    volume.refuseWrongPassword(options, answers);
+    const identifier = identityOf(options.dataDirectory).systemIdentifier;
+    const master = runningIn(answers).find((one) => one.isMaster && one.identifier === identifier);
+    if (master === undefined) continue;
+    return master.names.includes(options.name) ? null : master.peer;
+  }
+  return null;
+}

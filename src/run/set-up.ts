@@ -1,0 +1,172 @@
+/** Gives a node of `pgkeeper run` its data: it creates the cluster, or joins it. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { createInterface } from 'node:readline';
+import type { Readable } from 'node:stream';
+import { setTimeout as delay } from 'node:timers/promises';
+import type { Logger } from '../logging.js';
+import { releaseDataDirectory } from '../process/single-worker.js';
+import { ownerFor } from '../setup/host/owner.js';
+import { storePassword, workerRole } from '../setup/host/password.js';
+import { runSteps } from '../setup/host/plan.js';
+import { initSteps } from '../setup/init/init.js';
+import { type InitOptions, prepareInit, programsOf } from '../setup/init/preparation.js';
+import { planRestore, reportRestore } from '../setup/restore/init-from-backup.js';
+import { prepareRestore } from '../setup/restore/preparation.js';
+import { readRestored } from '../setup/restore/restore.js';
+import { CommandFailure, exitCodes, type FailureCode, refused } from '../terminal/exit-codes.js';
+import { initdbArguments, runFirstStart } from './first-start.js';
+import { firstStep, showsData } from './first-step.js';
+import { readNodeFiles, refuseBadFiles, settingsOf, writeNodeFiles } from './node-files.js';
+import type { RunOptions } from './options.js';
+import { type Peer, peerText } from './peer-list.js';
+import { answerEmpty, askPeers, othersOf } from './peers.js';
+import { contentsOf, forgetCreating, markCreating } from './volume.js';
+
+export interface Run {
+  readonly options: RunOptions;
+  readonly logger: Logger;
+  /** Aborted by SIGTERM. */
+  readonly stop: AbortSignal;
+}
+
+const pollMs = 500;
+const joinRetryMs = 2000;
+/** A master that is being created refuses the login for a moment, and peers get new options one after another. */
+const mistakeMs = 15_000;
+
+/** `hasSeenData`: the directory itself shows that a cluster exists. */
+export async function createOrJoin(run: Run, hasSeenData: boolean): Promise<void> {
+  const { options, logger, stop } = run;
+  let endAnswer: (() => Promise<void>) | null = null;
+  let last = { why: '', since: 0 };
+  try {
+    for (let hasSeen = hasSeenData; ; await delay(pollMs, null, { signal: stop })) {
+      const answers = await askPeers(othersOf(options), options);
+      hasSeen ||= showsData(answers);
+      const step = firstStep(options, answers, hasSeen);
+      // Once a cluster exists, this node must not help to create another. A closed port also lets the others fail over.
+      if (!hasSeen && step.kind !== 'create') endAnswer ??= await answerEmpty(options);
+      else {
+        if (endAnswer !== null) await endAnswer();
+        endAnswer = null;
+      }
+      stop.throwIfAborted();
+      if (step.kind === 'create') return await create(run);
+      const why = (step.kind === 'join' ? await joinAt(run, step.master, false) : step)?.why;
+      if (why === undefined) return;
+      // A standby needs its worker, whatever else the join lacks. It is completed later.
+      if (step.kind === 'join' && contentsOf(options) === 'node') return logger.warn(why);
+      if (why !== last.why) logger[step.kind === 'join' ? 'warn' : 'info'](`waiting: ${why}`);
+      if (why !== last.why) last = { why, since: performance.now() };
+      if (step.kind === 'mistake' && performance.now() > last.since + mistakeMs)
+        throw refused(why, [step.hint]);
+      if (step.kind === 'join') await delay(joinRetryMs, null, { signal: stop });
+    }
+  } finally {
+    await endAnswer?.();
+  }
+}
+
+/** Also continues a creation that was interrupted. */
+export async function create({ options, logger, stop }: Run): Promise<void> {
+  const files = readNodeFiles(options);
+  const { dataDirectory, name, self, passwordFile, passfile, binDirectory, fromBackup, targetTime } = options;
+  const given = { passfile, binDirectory, fromBackup, targetTime };
+  const base: InitOptions = {
+    ...Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined)),
+    ...{
+      dataDirectory,
+      name,
+      passwordFile,
+      host: self.host,
+      port: String(self.port),
+      network: options.networks,
+    },
+    ...{ service: false, timeout: '10min', dbname: 'postgres', forwarded: true },
+  };
+  logger.info(`no peer has data: creating the cluster${fromBackup === undefined ? '' : ' from the backup'}`);
+  if (fromBackup === undefined) {
+    const programs = { owner: ownerFor(dataDirectory), binDirectory: programsOf(binDirectory) };
+    const complete = async (folder: string): Promise<void> => {
+      await refuseBadFiles(files, folder, options, programs);
+      writeNodeFiles(folder, options, files, programs);
+      await runFirstStart(folder, options, programs, stop);
+      markCreating(folder, options);
+    };
+    const request = { ...base, newServer: { initdbArguments: initdbArguments(), complete } };
+    await runSteps(initSteps(await prepareInit(request), request));
+  } else {
+    // A new container has lost the password file of the interrupted run.
+    const earlier = readRestored(dataDirectory);
+    if (earlier !== null)
+      storePassword(ownerFor(dataDirectory), earlier.passfile, workerRole, options.password);
+    // A restore turns off what reaches outside, unless its own command line sets it.
+    const set = Object.entries({ ...files.given, ...settingsOf(options, files) }).map((one) => one.join('='));
+    const request = { ...base, set, acceptDataLoss: options.acceptDataLoss };
+    const { steps, node } = planRestore(await prepareRestore(request), request);
+    await runSteps(steps);
+    reportRestore(node);
+  }
+  forgetCreating(dataDirectory);
+  releaseDataDirectory(dataDirectory);
+}
+
+export interface JoinFailure {
+  readonly code: FailureCode | null;
+  readonly why: string;
+}
+
+/**
+ * Runs `pgkeeper join`. Returns null on success, or else the reason for another attempt. With `replaces`, the data of
+ * a removed node give way to a copy.
+ */
+export async function joinAt(
+  { options, stop }: Run,
+  master: Peer,
+  replaces: boolean,
+): Promise<JoinFailure | null> {
+  const { dataDirectory, name, self, passwordFile, binDirectory } = options;
+  const args = [
+    ...[
+      'join',
+      '--from',
+      peerText(master),
+      '-D',
+      dataDirectory,
+      '--name',
+      name,
+      '--password-file',
+      passwordFile,
+    ],
+    ...['--host', self.host, '--port', String(self.port), '--no-service', '--forwarded', '--timeout', '20s'],
+    ...(binDirectory === undefined ? [] : ['--bin-directory', binDirectory]),
+    ...(replaces ? ['--force'] : []),
+  ];
+  stop.throwIfAborted();
+  const child = spawn(process.execPath, [process.argv[1] ?? '', ...args], {
+    stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
+  });
+  let code = null as FailureCode | null;
+  child.on('message', (sent: FailureCode) => {
+    code = sent;
+  });
+  const interrupt = (): boolean => child.kill('SIGTERM');
+  stop.addEventListener('abort', interrupt);
+  const failure: string[] = [];
+  createInterface({ input: child.stderr as Readable }).on('line', (line) => {
+    if (failure.length > 0 || line.startsWith('pgkeeper: '))
+      failure.push(line.replace(/^pgkeeper: /, '').trim());
+    else if (
+      !/^(Plan for| {2}\d+\. |Start its worker|Next: |Two nodes| {2}pgkeeper add-witness|$)/.test(line)
+    )
+      process.stdout.write(`${line}\n`);
+  });
+  const [exitCode] = (await once(child, 'close')) as [number | null];
+  stop.removeEventListener('abort', interrupt);
+  stop.throwIfAborted();
+  const why = failure.filter((line) => !line.startsWith('Fix the cause')).join(' ');
+  if (exitCode === exitCodes.usage) throw new CommandFailure(exitCode, why);
+  if (code === 'still-master') return { code, why: `${name} is still the master in the registry` };
+  return exitCode === 0 ? null : { code, why: why || 'join was interrupted' };
+}

@@ -1,0 +1,65 @@
+/** Keeps the worker of `pgkeeper run` running. The guard and the server outlive a worker that dies. */
+import { type ChildProcess, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { setTimeout as delay } from 'node:timers/promises';
+import type { Logger } from '../logging.js';
+import { leaveSignal, workerPid, workerRuns } from '../process/single-worker.js';
+
+/** A worker that ends sooner has failed at its start, and would fail again at once. */
+const shortLifeMs = 1000;
+
+/** Ends the worker that a killed `pgkeeper run` has left. Its guard waits for the next one. */
+export async function endOrphanedWorker(dataDirectory: string): Promise<void> {
+  const pid = workerPid(dataDirectory);
+  if (pid !== null) process.kill(pid, 'SIGKILL');
+  for (let tries = 0; tries < 100 && (await workerRuns(dataDirectory)); tries++) await delay(20);
+}
+
+export class WorkerProcess {
+  readonly #dataDirectory: string;
+  readonly #logger: Logger;
+  #child: ChildProcess | null = null;
+  #isEnding = false;
+
+  constructor(dataDirectory: string, logger: Logger) {
+    this.#dataDirectory = dataDirectory;
+    this.#logger = logger;
+  }
+
+  start(): void {
+    if (this.#isEnding) return;
+    const since = performance.now();
+    const args = [process.argv[1] ?? '', 'worker', '-D', this.#dataDirectory];
+    // In a group of its own, the worker does not get the Ctrl-C that is meant for this process.
+    const child = spawn(process.execPath, args, {
+      stdio: ['ignore', 'inherit', 'inherit'],
+      detached: true,
+    });
+    const again = (how: string): void => {
+      if (this.#child !== child) return;
+      this.#child = null;
+      if (this.#isEnding) return;
+      this.#logger.warn(`the worker has ended (${how}); starting it again`);
+      const failsAtStart = child.signalCode === null && performance.now() < since + shortLifeMs;
+      setTimeout(() => this.start(), failsAtStart ? shortLifeMs : 0);
+    };
+    this.#child = child;
+    child
+      .on('error', (error) => again(error.message))
+      .on('exit', (code, signal) => again(signal ?? `exit code ${code}`));
+  }
+
+  reload(): void {
+    this.#child?.kill('SIGHUP');
+  }
+
+  /** Asks the worker to hand over, to stop its server and to exit. It is killed after `boundMs`. */
+  async end(boundMs: number): Promise<void> {
+    this.#isEnding = true;
+    const child = this.#child;
+    if (child === null || !child.kill(leaveSignal)) return;
+    const timer = setTimeout(() => child.kill('SIGKILL'), boundMs);
+    await once(child, 'exit');
+    clearTimeout(timer);
+  }
+}

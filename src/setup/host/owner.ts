@@ -1,0 +1,106 @@
+/** The user of the system who owns the server, and acting as that user when this process is root. */
+
+import { spawnSync } from 'node:child_process';
+import {
+  closeSync,
+  constants,
+  fchmodSync,
+  fchownSync,
+  fstatSync,
+  lchownSync,
+  openSync,
+  statSync,
+} from 'node:fs';
+import { homedir } from 'node:os';
+import { dirname } from 'node:path';
+import { ownCall, strangersHint } from '../../cluster/connection/server-owner.js';
+import { type Owner, ownerOfServers } from '../../process/default-owner.js';
+import { nearestExisting } from '../../process/disk/free-space.js';
+import { makeFolder } from '../../process/files/durable.js';
+import { whyUnsafeForRoot } from '../../process/files/foreign-links.js';
+import { foreignLinkOn, routeOf } from '../../process/files/route.js';
+import { textOf } from '../../process/text-of.js';
+import { refused } from '../../terminal/exit-codes.js';
+
+export interface ServerOwner extends Owner {
+  readonly home: string;
+}
+
+export const isRoot = (): boolean => process.getuid?.() === 0;
+
+/** The path itself, or its nearest parent that exists. */
+/** For root, that is the owner of the directory or of its nearest parent, or else postgres. */
+export function ownerFor(dataDirectory: string): ServerOwner {
+  const stranger = strangersHint(dataDirectory, ownCall());
+  if (stranger !== null) throw refused(`${dataDirectory} cannot be used`, [stranger, 'Or run it as root.']);
+  const unsafe = whyUnsafeForRoot(dataDirectory);
+  if (unsafe !== null) throw refused(unsafe);
+  const place = statSync(nearestExisting(dataDirectory));
+  const own = { uid: process.getuid?.() ?? 0, gid: process.getgid?.() ?? 0 };
+  const { uid, gid } = isRoot() && place.uid !== 0 ? place : (ownerOfServers() ?? own);
+  const account = textOf('/etc/passwd')
+    .split('\n')
+    .map((line) => line.split(':'))
+    .find((fields) => fields[2] === String(uid));
+  const name = account?.[0] || spawnSync('id', ['-nu', String(uid)], { encoding: 'utf8' }).stdout.trim();
+  return { name: name || String(uid), uid, gid, home: isRoot() ? (account?.[5] ?? '') : homedir() };
+}
+
+/** Runs a program as the owner, and says whether it succeeded. */
+export function succeedsAs({ uid, gid }: Owner, program: string, args: readonly string[]): boolean {
+  const options = { cwd: '/', stdio: 'ignore', ...(isRoot() ? { uid, gid } : {}) } as const;
+  return spawnSync(program, args, options).status === 0;
+}
+
+export function mayWrite(owner: Owner, folder: string): boolean {
+  return succeedsAs(owner, 'test', ['-d', folder, '-a', '-w', folder, '-a', '-x', folder]);
+}
+
+/** Refuses a folder that cannot be made for the owner, or that the owner could not reach. */
+export function refuseUnusableFolder(owner: Owner, folder: string, hint: string): void {
+  const there = nearestExisting(folder);
+  if (!statSync(there).isDirectory()) throw refused(`${there} is not a directory`, [hint]);
+  const above = there === folder ? dirname(folder) : there;
+  if (isRoot() ? succeedsAs(owner, 'test', ['-x', above]) : mayWrite(owner, there)) return;
+  const what = isRoot() ? `enter ${above}` : `write to ${there}`;
+  throw refused(`the user ${owner.name} may not ${what}, so it cannot use ${folder}`, [hint]);
+}
+
+/** Makes the folder and its missing parents for the owner. */
+export function makeFolderFor(owner: Owner, folder: string): void {
+  makeFolder(folder, 0o700, owner);
+}
+
+/** Gives a folder to the owner alone. It is checked after it is open, so no link can take its place meanwhile. */
+export function makePrivate(owner: Owner, folder: string): void {
+  const opened = openSync(folder, constants.O_DIRECTORY);
+  try {
+    if (isRoot()) {
+      const [there, route] = [fstatSync(opened), routeOf(folder)];
+      const isSame = route.exists && route.endUid === there.uid;
+      if (!isSame || foreignLinkOn(route) !== null || ![0, owner.uid].includes(there.uid))
+        throw refused(
+          `${folder} leads to a folder of another user, so root does not give it to ${owner.name}`,
+        );
+      fchownSync(opened, owner.uid, owner.gid);
+    }
+    fchmodSync(opened, 0o700);
+  } finally {
+    closeSync(opened);
+  }
+}
+
+export function giveTo({ uid, gid }: Owner, path: string): void {
+  if (isRoot()) lchownSync(path, uid, gid);
+}
+
+/** Peer authentication goes by the effective user at the moment of connecting. */
+export async function connectingAs<T>({ uid }: Owner, connect: () => Promise<T>): Promise<T> {
+  if (!isRoot()) return connect();
+  process.seteuid?.(uid);
+  try {
+    return await connect();
+  } finally {
+    process.seteuid?.(0);
+  }
+}

@@ -1,0 +1,79 @@
+/**
+ * The password of the workers' role. Each host keeps it in a password file of libpq, which the conninfos
+ * name. It is therefore in no table, command line or statement. Each cluster has its own file, because the
+ * one line in it must match every node.
+ */
+
+import { createHash, createHmac, pbkdf2Sync, randomBytes } from 'node:crypto';
+import { basename, dirname, join } from 'node:path';
+import { passwordFromFile } from '../../postgres/client/passfile.js';
+import { replaceFile } from '../../process/files/durable.js';
+import { withRightsOf } from '../../process/files/user-rights.js';
+import { textOf } from '../../process/text-of.js';
+import { refused } from '../../terminal/exit-codes.js';
+import { askPassword as askFor, passwordInFile } from '../../terminal/given-password.js';
+import type { SetupOptions } from './options.js';
+import { isRoot, makeFolderFor, makePrivate, mayWrite, type ServerOwner } from './owner.js';
+import { privateFolderName, whyForeignPassfile } from './passfile-place.js';
+
+export const workerRole = 'pgkeeper';
+
+export function generatePassword(): string {
+  return randomBytes(24).toString('base64url');
+}
+
+/** A folder that outlives rewinds and copies of the data directory. */
+export function privateFolder(owner: ServerOwner, dataDirectory: string): string {
+  if (owner.home !== '' && mayWrite(owner, owner.home)) return join(owner.home, privateFolderName);
+  return isRoot() ? '/var/lib/pgkeeper' : join(dirname(dataDirectory), privateFolderName);
+}
+
+export function newPassfile(owner: ServerOwner, dataDirectory: string): string {
+  return join(privateFolder(owner, dataDirectory), `${randomBytes(4).toString('hex')}.pgpass`);
+}
+
+/** The password from --password-file or -W. Null without either. */
+export async function givenPassword(options: SetupOptions, role: string): Promise<string | null> {
+  const { passwordFile, password } = options;
+  if (passwordFile !== undefined)
+    return passwordInFile(passwordFile, [
+      'For pgkeeper join, copy it from the host on which pgkeeper init ran, and give the path of the copy.',
+    ]);
+  return password === true ? askPassword(role) : null;
+}
+
+export function askPassword(role: string): Promise<string> {
+  return askFor(`user ${role}`);
+}
+
+export function storedPassword(owner: ServerOwner, passfile: string, user: string): string | undefined {
+  if (whyForeignPassfile(owner, passfile) !== null) return undefined;
+  return passwordFromFile(passfile, { host: '', calledHost: '', port: 0, database: '', user });
+}
+
+/**
+ * Adds the role's line to a password file, or replaces it. Other lines stay. The file is written even if it
+ * has that line: the operator may have copied it here as root, and libpq must be able to use it as the owner.
+ */
+export function storePassword(owner: ServerOwner, passfile: string, role: string, password: string): void {
+  const escaped = (text: string): string => text.replace(/[\\:]/g, '\\$&');
+  const start = `*:*:*:${escaped(role)}:`;
+  const reason = whyForeignPassfile(owner, passfile);
+  if (reason !== null) throw refused(reason);
+  const others = withRightsOf(owner, () => textOf(passfile))
+    .split('\n')
+    .filter((line) => line !== '' && !line.startsWith(start));
+  const folder = dirname(passfile);
+  makeFolderFor(owner, folder);
+  if (isRoot() && basename(folder) === privateFolderName) makePrivate(owner, folder);
+  replaceFile(passfile, `${[start + escaped(password), ...others].join('\n')}\n`, owner);
+}
+
+/** What pg_authid stores (RFC 5803). The server accepts it in place of the password, which is then not logged. */
+export function scramVerifier(password: string): string {
+  const [salt, iterations] = [randomBytes(16), 4096];
+  const salted = pbkdf2Sync(password.normalize('NFKC'), salt, iterations, 32, 'sha256');
+  const keyFor = (side: string): Buffer => createHmac('sha256', salted).update(`${side} Key`).digest();
+  const stored = createHash('sha256').update(keyFor('Client')).digest('base64');
+  return `SCRAM-SHA-256$${iterations}:${salt.toString('base64')}$${stored}:${keyFor('Server').toString('base64')}`;
+}

@@ -1,0 +1,38 @@
+/** The steps of `init`, `join` and `uninstall`. All are shown before the first one runs. */
+
+import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
+import { say } from '../../terminal/output.js';
+import { messageOf } from '../../text/error-text.js';
+
+/** A step must be safe to repeat, because an interrupted command is finished by running it again. */
+export interface Step {
+  readonly text: string;
+  readonly run: () => void | Promise<void>;
+  /** After this step, the registry and its events are gone. */
+  readonly removesRegistry?: boolean;
+}
+
+export function showPlan(title: string, steps: readonly Step[], notes: readonly string[] = []): void {
+  say(title);
+  for (const [i, { text }] of steps.entries()) say(`  ${i + 1}. ${text}`);
+  for (const note of notes) say(`note: ${note}`);
+}
+
+export async function runSteps(steps: readonly Step[]): Promise<void> {
+  for (const [i, { text, run }] of steps.entries()) {
+    say(`[${i + 1}/${steps.length}] ${text}`);
+    try {
+      await run();
+    } catch (error) {
+      const failure = error instanceof CommandFailure ? error : null;
+      throw new CommandFailure(
+        failure?.exitCode ?? exitCodes.failed,
+        `step ${i + 1} failed: ${messageOf(error)}`,
+        [...(failure?.hints ?? []), 'Fix the cause and run the same command again. It continues from here.'],
+        failure?.failureCode,
+      );
+    }
+  }
+}
+
+export const dryRunEnd = 'dry run: nothing was changed';

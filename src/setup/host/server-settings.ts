@@ -1,0 +1,187 @@
+/** The block that `init` and `join` write at the end of postgresql.conf. */
+
+import { existsSync, mkdtempSync, rmSync, statfsSync, statSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { formatConninfo } from '../../core/formats/conninfo.js';
+import { settingLine } from '../../process/configuration-change.js';
+import { parseLine } from '../../process/configuration-file.js';
+import { nearestExisting } from '../../process/disk/free-space.js';
+import { replaceFile } from '../../process/files/durable.js';
+import { bytesOfText } from '../../process/raw-text.js';
+import { runProgram } from '../../process/run-command.js';
+import { textOf } from '../../process/text-of.js';
+import { judge } from '../../settings/check.js';
+import { mayHoldSecret } from '../../settings/cluster/names.js';
+import { formatSetFile, includeLine, setFileOf } from '../../settings/cluster/set-file.js';
+import { entriesOfFile, mergeEntries } from '../../settings/sources.js';
+import { wrongUsage } from '../../terminal/exit-codes.js';
+import { blockIn, editFile, fileText, withBlock } from './marked-block.js';
+import type { SettingValues } from './options.js';
+import { giveTo, makeFolderFor, mayWrite, type ServerOwner } from './owner.js';
+import { privateFolder } from './password.js';
+
+/** pgkeeper's choices for settings that are still at PostgreSQL's default. */
+export function betterDefaults(dataDirectory: string): SettingValues {
+  const { blocks, bavail, bsize } = statfsSync(nearestExisting(join(dataDirectory, 'pg_wal')));
+  return {
+    // Standbys reconnect sooner after a restart of the master.
+    wal_retrieve_retry_interval: '500ms',
+    // Some file systems report no size.
+    max_slot_wal_keep_size: slotLimitFor(blocks === 0 ? Number.POSITIVE_INFINITY : bavail * bsize),
+  };
+}
+
+/** A quarter of the room, at most 10 GB. A node that is down must not fill the disks of the others. */
+export function slotLimitFor(roomBytes: number): string {
+  const megabytes = Math.max(64, Math.floor(roomBytes / 4 / 2 ** 20));
+  return megabytes >= 10_240 ? '10GB' : `${megabytes}MB`;
+}
+
+/** For a new server: five nodes, eight replicas, a copy, a backup and a few subscribers. */
+export const replicationRoom: SettingValues = { max_wal_senders: '20', max_replication_slots: '20' };
+
+/** T = 5 s for a new cluster, unless one of the `named` settings shows that the operator has chosen. */
+export function failoverTimeUnless(named: readonly string[]): SettingValues {
+  const isChosen = named.some((name) => /^pg_keeper\.(keepalives?_|lease_ttl)/.test(name));
+  return isChosen ? {} : { 'pg_keeper.keepalive_time': '1s', 'pg_keeper.keepalive_count': '5' };
+}
+
+export const handoverSetting = 'pg_keeper.handover_on_stop';
+
+/** A server that no package manages keeps one log file for each day of the week. */
+export const weeklyLog: SettingValues = {
+  logging_collector: 'on',
+  log_filename: 'postgresql-%a.log',
+  log_truncate_on_rotation: 'on',
+};
+
+/** The worker adds the socket and the port of its data directory. */
+export function workerConninfo(user: string, dbname: string, passfile: string | undefined): string {
+  return formatConninfo(
+    new Map(Object.entries({ user, dbname, ...(passfile === undefined ? {} : { passfile }) })),
+  );
+}
+
+/** The usual folder of the socket, unless the owner cannot write there or another server has the name. */
+export function socketFolder(owner: ServerOwner, dataDirectory: string, name: string, port: number): string {
+  const isTaken = (folder: string): boolean => {
+    const lock = join(folder, `.s.PGSQL.${port}.lock`);
+    return existsSync(lock) && existsSync(`/proc/${textOf(lock).split('\n')[0]}`);
+  };
+  const usual = ['/var/run/postgresql', '/tmp'].find((one) => mayWrite(owner, one) && !isTaken(one));
+  return (
+    usual ?? join(privateFolder(owner, dataDirectory), `socket-${name.replace(/\W/g, '_').slice(0, 30)}`)
+  );
+}
+
+/** Has the lines of the block that may hold a secret. Every user of the host may read Debian's postgresql.conf. */
+const privateFileName = 'pgkeeper.private.conf';
+
+const privateFileOf = (configFile: string): string => join(dirname(configFile), privateFileName);
+
+/** The settings in the block of an earlier run. Null if the file has no block. */
+export function settingsInBlock(configFile: string): SettingValues | null {
+  const entries = blockIn(fileText(configFile))
+    ?.flatMap((line) =>
+      parseLine(line)?.value === privateFileName ? fileText(privateFileOf(configFile)).split('\n') : [line],
+    )
+    .flatMap((line) => parseLine(line) ?? []);
+  return entries === undefined ? null : Object.fromEntries(entries.map(({ name, value }) => [name, value]));
+}
+
+const linesOf = (settings: SettingValues): readonly string[] =>
+  Object.entries(settings).map(([name, value]) => settingLine(name, value));
+
+/** In postgresql.auto.conf, these belong to the worker. */
+export const workersOverrides: readonly string[] = [
+  'synchronous_standby_names',
+  'synchronized_standby_slots',
+  'wal_retrieve_retry_interval',
+];
+
+/** Also removes these settings from postgresql.auto.conf, where they would win. */
+export function writeSettings(configFile: string, dataDirectory: string, settings: SettingValues): void {
+  const all = Object.entries(settings);
+  const secret = linesOf(Object.fromEntries(all.filter(mayHoldSecret)));
+  const lines = [
+    ...linesOf(Object.fromEntries(all.filter((one) => !mayHoldSecret(one)))),
+    ...(secret.length === 0 ? [] : [settingLine('include_if_exists', privateFileName)]),
+  ];
+  const { uid, gid } = statSync(dataDirectory);
+  if (secret.length > 0)
+    replaceFile(privateFileOf(configFile), bytesOfText(`${secret.join('\n')}\n`), { uid, gid });
+  editFile(configFile, (text) => withBlock(text, lines, 'bottom'));
+  removeFromAutoConf(
+    dataDirectory,
+    (name) => Object.hasOwn(settings, name) && !workersOverrides.includes(name),
+  );
+}
+
+/** Writes the file of `pgkeeper set` if it is missing. The worker adds the time of each change later. */
+export function writeSetFile(configFile: string, dataDirectory: string, settings: SettingValues): void {
+  const lines = Object.entries(settings).map(([name, value]) => ({ name, value, setAt: '' }));
+  if (lines.length === 0 || existsSync(setFileOf(configFile))) return;
+  editFile(configFile, (text) => (text.includes(includeLine) ? text : `${text}${includeLine}\n`));
+  const { uid, gid } = statSync(dataDirectory);
+  replaceFile(setFileOf(configFile), bytesOfText(formatSetFile(lines)), { uid, gid });
+}
+
+export function removeFromAutoConf(dataDirectory: string, isRemoved: (name: string) => boolean): void {
+  editFile(join(dataDirectory, 'postgresql.auto.conf'), (text) =>
+    text
+      .split('\n')
+      .filter((line) => !isRemoved(parseLine(line)?.name ?? ''))
+      .join('\n'),
+  );
+}
+
+/** Refuses settings with which the worker or the server would not start. */
+export async function refuseBadSettings(
+  settings: SettingValues,
+  owner: ServerOwner,
+  binDirectory: string,
+): Promise<void> {
+  const lines = Object.entries(settings).map(([name, value], i) => ({
+    name,
+    value,
+    path: 'the new block',
+    line: i + 1,
+  }));
+  const { entries, unknown } = entriesOfFile(lines, 'server');
+  const { problems } = judge(mergeEntries([entries]), { ownConninfo: '', dataDirectory: null });
+  const all = [...unknown, ...problems, ...(await serverComplaints(settings, owner, binDirectory))];
+  // The operator has not written these lines, so their numbers would not help.
+  const text = all.join('; ').replace(/the new block line \d+: /g, '');
+  if (all.length > 0) throw wrongUsage(`a setting is not valid: ${text}`);
+}
+
+/** `postgres -C` reads a configuration and validates each value, without a data directory. */
+async function serverComplaints(
+  settings: SettingValues,
+  owner: ServerOwner,
+  binDirectory: string,
+): Promise<readonly string[]> {
+  const folder = mkdtempSync(join(tmpdir(), 'pgkeeper-'));
+  try {
+    const file = join(folder, 'postgresql.conf');
+    writeFileSync(file, `${linesOf(settings).join('\n')}\n`);
+    for (const path of [file, folder]) giveTo(owner, path);
+    const options = { deadlineMs: 30_000, asOwnerOf: folder, readsAll: true, environment: { LC_ALL: 'C' } };
+    const { ok, output } = await runProgram(
+      join(binDirectory, 'postgres'),
+      ['-D', folder, '-C', 'port', '-c', 'lc_messages=C'],
+      options,
+    );
+    const reasons = output.split('\n').filter((line) => !/contains errors|skipping missing/.test(line));
+    return ok ? [] : reasons.map((line) => line.replace(/^.*?[A-Z]+: {2}| in file ".*$/g, ''));
+  } finally {
+    rmSync(folder, { recursive: true, force: true });
+  }
+}
+
+/** Makes the folder that socketFolder chose, if that is a new one. */
+export function makeSocketFolder(owner: ServerOwner, settings: SettingValues): void {
+  const folder = settings['unix_socket_directories'] ?? '';
+  if (/^\/[^,]*$/.test(folder)) makeFolderFor(owner, folder);
+}

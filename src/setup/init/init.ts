@@ -1,0 +1,174 @@
+/** `pgkeeper init`: makes the first node, from an empty directory or from a running master. */
+
+import { join } from 'node:path';
+import pg from 'pg';
+import type { Session } from '../../cluster/connection/session.js';
+import { withKeywords } from '../../core/formats/conninfo.js';
+import { grantsFor } from '../../postgres/registry/grants.js';
+import { migrateUp } from '../../postgres/registry/migrations.js';
+import { removeEntry, replaceFile } from '../../process/files/durable.js';
+import { shellWord } from '../../terminal/command-advice.js';
+import { type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
+import { print, printJson, say } from '../../terminal/output.js';
+import { refusal } from '../../terminal/refusals.js';
+import { newServerRules, workerRules } from '../host/hba-rules.js';
+import { backupEnding, blockIn, editFile, withBlock } from '../host/marked-block.js';
+import { createServer } from '../host/new-server.js';
+import { scramVerifier, storePassword, workerRole } from '../host/password.js';
+import { dryRunEnd, runSteps, type Step, showPlan } from '../host/plan.js';
+import { makeSocketFolder, writeSettings } from '../host/server-settings.js';
+import { migrationAs, withSuperuser } from '../host/superuser.js';
+import { directoryAt, isRunning, refuseRestartWithoutConsent } from '../node/local-server.js';
+import {
+  configurationStep,
+  installSteps,
+  register,
+  replicationHostSteps,
+  workerSteps,
+} from '../node/node-steps.js';
+import { type JoinCommands, joinCommands } from './join-commands.js';
+import { type InitOptions, type PreparedInit, prepareInit } from './preparation.js';
+import { startProblems } from './trial.js';
+
+export async function runInit(options: InitOptions): Promise<ExitCode> {
+  const ready = await prepareInit(options);
+  const { server, directory, conninfo, restartFor } = ready;
+  const steps = initSteps(ready, options);
+  const what = directory === null ? 'a new server' : 'the server';
+  showPlan(`Plan for ${options.name}, ${what} in ${server.dataDirectory}:`, steps, ready.notes);
+  if (options.dryRun !== true) {
+    if (restartFor.length > 0) await refuseRestartWithoutConsent(options, restartFor.join(', '));
+    await runSteps(steps);
+  }
+  const commands = joinCommands(ready, options);
+  if (options.json === true)
+    printJson({
+      node: options.name,
+      dataDirectory: server.dataDirectory,
+      conninfo,
+      passfile: ready.passfile,
+      copy: commands.copy,
+      join: commands.join,
+      plan: steps.map(({ text }) => text),
+      dryRun: options.dryRun === true,
+    });
+  if (options.dryRun === true) say(dryRunEnd);
+  else report(ready, options, commands);
+  return exitCodes.done;
+}
+
+export function initSteps(ready: PreparedInit, options: InitOptions): readonly Step[] {
+  return [...serverSteps(ready, options), ...registrySteps(ready, options)];
+}
+
+function serverSteps(ready: PreparedInit, options: InitOptions): readonly Step[] {
+  const { server, directory, settings, networks, passfile, password, restartFor, login } = ready;
+  const { dataDirectory, binDirectory } = server;
+  const rules = (hbaFile: string): void =>
+    editFile(hbaFile, (text) => {
+      // A second run without --network must not lock out the nodes of the first.
+      const kept = options.network === undefined ? (blockIn(text) ?? []) : [];
+      return withBlock(text, [...new Set([...kept, ...workerRules(networks, ready.hasTls)])], 'top');
+    });
+  const access = `the role ${workerRole} may connect from ${networks.join(', ')}${ready.hasTls ? ', with TLS' : ''}`;
+  const steps: Step[] = [];
+  if (directory === null)
+    steps.push({
+      text: `create the server with ${join(binDirectory, 'initdb')}, with checksums, on port ${ready.port}; ${access}`,
+      run: () =>
+        createServer(
+          login.owner,
+          dataDirectory,
+          binDirectory,
+          async (folder) => {
+            makeSocketFolder(login.owner, settings);
+            const problems = await startProblems(ready.trial, folder);
+            if (problems.length > 0) {
+              removeEntry(folder);
+              throw refusal(exitCodes.usage, problems);
+            }
+            replaceFile(join(folder, 'pg_hba.conf'), newServerRules(networks));
+            rules(join(folder, 'pg_hba.conf'));
+            writeSettings(join(folder, 'postgresql.conf'), folder, settings);
+            await options.newServer?.complete(folder);
+          },
+          options.newServer?.initdbArguments,
+        ),
+    });
+  else
+    steps.push(
+      {
+        text: `set ${Object.keys(settings).join(', ')} in ${directory.configFile} (copy: *${backupEnding})`,
+        run: () => writeSettings(directory.configFile, dataDirectory, settings),
+      },
+      { text: `add to ${ready.hbaFile}: ${access}`, run: () => rules(ready.hbaFile) },
+    );
+  steps.push({
+    text: `keep the password of ${workerRole} in ${passfile}`,
+    run: () => storePassword(login.owner, passfile, workerRole, password),
+  });
+  return [
+    ...steps,
+    ...installSteps(server),
+    configurationStep(server, { owner: login.owner, settings, runs: isRunning(dataDirectory), restartFor }),
+  ];
+}
+
+function registrySteps(ready: PreparedInit, options: InitOptions): readonly Step[] {
+  const { name, dbname } = options;
+  const { server, login, conninfo } = ready;
+  const inSql = (work: (session: Session) => Promise<void>) => (): Promise<void> =>
+    withSuperuser(directoryAt(server.dataDirectory), login, work);
+  return [
+    {
+      text: `create the registry in the database ${dbname}, and the role ${workerRole}`,
+      run: inSql((session) => createRegistry(session, ready)),
+    },
+    ...workerSteps(server),
+    {
+      text: `register ${name} as the master, at ${withKeywords(conninfo, { passfile: null })}`,
+      run: inSql((session) => register(session, name, conninfo)),
+    },
+    ...replicationHostSteps(options, (work) => inSql(work)()),
+  ];
+}
+
+export async function createRegistry(
+  session: Session,
+  { login, password }: Pick<PreparedInit, 'login' | 'password'>,
+): Promise<void> {
+  const { client } = session;
+  const { rows } = await client.query<{ version: number; extension: boolean; role: boolean }>(
+    `select current_setting('server_version_num')::int as version,
+      exists (select from pg_extension where extname = 'pg_keeper') as extension,
+      exists (select from pg_roles where rolname = $1) as role`,
+    [workerRole],
+  );
+  const { version = 0, extension = false, role = false } = rows[0] ?? {};
+  const outcome = extension ? null : await migrateUp(await migrationAs(login.owner, session));
+  if (outcome?.kind === 'refused') throw refused(outcome.reason, [outcome.mend]);
+  // PostgreSQL 14 cannot grant ALTER SYSTEM. With pg_read_server_files, `join` can read a pg_hba.conf under /etc.
+  const rights =
+    version < 150_000
+      ? `alter role ${workerRole} superuser`
+      : `grant pg_read_server_files to ${workerRole}; ${grantsFor(workerRole, { withoutPassword: true })}`;
+  const verifier = pg.escapeLiteral(scramVerifier(password));
+  await client.query(
+    `${role ? 'alter' : 'create'} role ${workerRole} login replication password ${verifier}; ${rights}`,
+  );
+}
+
+export function report(
+  { server }: Pick<PreparedInit, 'server'>,
+  options: InitOptions,
+  commands: JoinCommands,
+): void {
+  say(`\n${options.name} is the master.`);
+  if (server.services === null)
+    say(`Start its worker, and keep it running: pgkeeper worker -D ${shellWord(server.dataDirectory)}`);
+  say('On each other host, fetch the password file, and then join. Give each host its own --name.');
+  say(commands.copy);
+  if (options.json === true) say(commands.join);
+  else print(commands.join);
+  if (options.replicationHost !== undefined) say("Add --replication-host with that host's own address.");
+}

@@ -1,0 +1,44 @@
+/** The commands that `init` prints for the other hosts. */
+import { statSync } from 'node:fs';
+import { isIPv6 } from 'node:net';
+import { userInfo } from 'node:os';
+import { dirname, resolve } from 'node:path';
+import { keywordOf, withKeywords } from '../../core/formats/conninfo.js';
+import { shellWord } from '../../terminal/command-advice.js';
+import type { InitOptions, PreparedInit } from './preparation.js';
+
+export interface JoinCommands {
+  /** Fetches the password file from the first host, to the path that `join` names. */
+  readonly copy: string;
+  readonly join: string;
+}
+
+export function joinCommands(
+  { conninfo, passfile }: Pick<PreparedInit, 'conninfo' | 'passfile'>,
+  options: Pick<InitOptions, 'name' | 'dataDirectory' | 'passwordFile' | 'passfile' | 'service'>,
+): JoinCommands {
+  // `join` creates a file in an unusual place of root's only if its command line names that place.
+  const file = (options.passfile === undefined ? lastingFile(options.passwordFile) : null) ?? passfile;
+  const host = keywordOf(conninfo, 'host') ?? '';
+  const source = `${userInfo().username}@${isIPv6(host) ? `[${host}]` : host}:${file}`;
+  const nextName = options.name.replace(/\d*$/, (number) => String(Number(number || 1) + 1));
+  return {
+    // The server's owner must be able to enter the folder, whatever root's umask is.
+    copy: `${line('mkdir', '-p', '-m', '755', dirname(file))} && ${line('scp', '-p', source, file)}`,
+    join: line(
+      ...['pgkeeper', 'join', '--from', withKeywords(conninfo, { passfile: null }), '--password-file', file],
+      ...['-D', resolve(options.dataDirectory), '--name', nextName],
+      ...(options.service ? [] : ['--no-service']),
+    ),
+  };
+}
+
+function line(...words: readonly string[]): string {
+  return words.map(shellWord).join(' ');
+}
+
+/** Null for a pipe or a descriptor such as /dev/stdin, which cannot be copied later. */
+function lastingFile(given: string | undefined): string | null {
+  if (given === undefined || /^\/(proc|dev\/(fd|stdin))\b/.test(resolve(given))) return null;
+  return statSync(given, { throwIfNoEntry: false })?.isFile() === true ? resolve(given) : null;
+}

@@ -1,0 +1,421 @@
+/** `pgkeeper init`: checks everything and decides everything, before the first change. */
+
+import { existsSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { formatConninfo, keywordOf } from '../../core/formats/conninfo.js';
+import { type DataDirectory, dataPlaceOf } from '../../process/data-directory.js';
+import { findPostgres } from '../../process/find-postgres.js';
+import { namesGate, preloadSetting } from '../../process/gate-library.js';
+import { knownNodes } from '../../process/known-nodes.js';
+import { lastBinDirectory } from '../../process/start-configuration.js';
+import { isOn } from '../../settings/cluster/needs.js';
+import { riskWarnings } from '../../settings/cluster/risks.js';
+import { maskRuleError } from '../../settings/hba/secrets.js';
+import { refused, wrongUsage } from '../../terminal/exit-codes.js';
+import { messageOf } from '../../text/error-text.js';
+import {
+  acceptsAtAll,
+  addressOfHost,
+  checkedNetwork,
+  defaultHost,
+  defaultNetwork,
+  isInNetwork,
+  isOwnAddress,
+  listenAddressesFor,
+  portInUse,
+  replicationAddresses,
+  StandIn,
+} from '../host/address.js';
+import { finishNewServer, isVacant, type NewServerOptions } from '../host/new-server.js';
+import { type NodeRequest, nodeRequestOf, type SettingValues, type SetupOptions } from '../host/options.js';
+import { ownerFor, refuseUnusableFolder, type ServerOwner } from '../host/owner.js';
+import { refuseUnusablePassfile } from '../host/passfile-place.js';
+import {
+  generatePassword,
+  givenPassword,
+  newPassfile,
+  storedPassword,
+  workerRole,
+} from '../host/password.js';
+import {
+  betterDefaults,
+  failoverTimeUnless,
+  handoverSetting,
+  refuseBadSettings,
+  replicationRoom,
+  settingsInBlock,
+  socketFolder,
+  weeklyLog,
+  workerConninfo,
+} from '../host/server-settings.js';
+import { type Login, withSuperuser } from '../host/superuser.js';
+import { gateAtRestartNote, planGate } from '../node/gate-setting.js';
+import { directoryAt, hbaFileOf, isRunning, isStandby, type LocalServer } from '../node/local-server.js';
+import { planServices } from '../units/services.js';
+import { lackingSettings, type MasterFacts, readMasterFacts, replacementNotes } from './facts.js';
+import {
+  commandLineOf,
+  type InitTrial,
+  refuseFailingStart,
+  refuseHarmfulValues,
+  refuseUnrepeatableStart,
+  valuesWith,
+} from './trial.js';
+
+export interface InitOptions extends SetupOptions {
+  readonly network?: readonly string[];
+  readonly cluster?: string;
+  readonly async?: boolean;
+  readonly passfile?: string;
+  readonly username?: string;
+  readonly dbname: string;
+  readonly newServer?: NewServerOptions;
+}
+
+export interface PreparedInit extends ServerPart {
+  readonly server: LocalServer;
+  readonly login: Login;
+  /** Null if the server is yet to be made. */
+  readonly directory: DataDirectory | null;
+  readonly hbaFile: string;
+  readonly hasTls: boolean;
+  readonly trial: InitTrial;
+  readonly networks: readonly string[];
+  readonly passfile: string;
+  readonly password: string;
+  /** How the other nodes reach this one. */
+  readonly conninfo: string;
+}
+
+/** What depends on whether the server is new, stopped or running. */
+interface ServerPart {
+  readonly port: number;
+  readonly settings: SettingValues;
+  /** The settings for which a running server must be restarted. */
+  readonly restartFor: readonly string[];
+  readonly wantsAutoSync: boolean;
+  readonly notes: readonly string[];
+}
+
+export interface Place {
+  readonly host: string;
+  /** The address of `host`, and that of --replication-host. */
+  readonly addresses: readonly string[];
+  readonly networks: readonly string[];
+}
+
+export const autoSync = 'pg_keeper.auto_sync';
+
+/** What suits a worker under systemd, apart from the `named` settings. */
+export function serviceDefaults({ service }: InitOptions, named: readonly string[]): SettingValues {
+  const defaults = service ? { 'pg_keeper.log_format': 'text', [handoverSetting]: 'on' } : {};
+  return Object.fromEntries(Object.entries(defaults).filter(([name]) => !named.includes(name)));
+}
+
+export function settingsOfFlags(options: InitOptions): SettingValues {
+  return {
+    ...(options.cluster === undefined ? {} : { 'pg_keeper.cluster_name': options.cluster }),
+    ...(options.async === true ? { [autoSync]: 'off' } : {}),
+  };
+}
+
+/** How the other nodes reach the first one. */
+export function firstConninfo(
+  place: { readonly host: string; readonly port: number; readonly dbname: string; readonly passfile: string },
+  hasTls: boolean,
+): string {
+  const { host, port, dbname, passfile } = place;
+  const keywords = { host, port: String(port), dbname, user: workerRole, passfile };
+  return formatConninfo(new Map(Object.entries({ ...keywords, ...(hasTls ? { sslmode: 'require' } : {}) })));
+}
+
+export async function refuseUsedPort(listenAddresses: string, port: number): Promise<void> {
+  for (const one of listenAddresses.split(',')) {
+    const standIn = await StandIn.at(one, port);
+    if (standIn === null) throw portInUse(port);
+    await standIn.close();
+  }
+}
+
+export async function prepareInit(options: InitOptions): Promise<PreparedInit> {
+  const request = nodeRequestOf(options);
+  const dataDirectory = dataPlaceOf(resolve(options.dataDirectory));
+  const owner = ownerFor(dataDirectory);
+  refuseUnusableFolder(owner, dataDirectory, 'Give another directory with -D.');
+  finishNewServer(dataDirectory);
+  const directory = existingServer(options, dataDirectory);
+  const earlier = (directory === null ? null : settingsInBlock(directory.configFile)) ?? {};
+  const login = { owner, username: options.username, dbname: options.dbname };
+  const facts =
+    directory !== null && isRunning(dataDirectory)
+      ? await withSuperuser(directory, login, ({ client }) => readMasterFacts(client))
+      : null;
+  if (facts !== null) refuseUnfitMaster(facts, options, earlier);
+  if (facts !== null && directory !== null) refuseUnrepeatableStart(directory, facts);
+  const place = await placeOf(options, facts);
+  const binDirectory = programsOf(options.binDirectory ?? lastBinDirectory(dataDirectory));
+  const part =
+    facts === null
+      ? await newServerPart(options, request, place, owner, earlier)
+      : await runningPart(options, request, place, facts, dataDirectory);
+  const { passfile, password } = await secretOf(options, owner, dataDirectory, earlier, facts);
+  const named = [
+    ...(directory?.contents.entries ?? []).map(({ name }) => name),
+    ...Object.keys(request.settings),
+  ];
+  const gate = planGate({ dataDirectory, binDirectory }, directory?.contents.entries ?? [], request.settings);
+  const isGatePending = gate.loads && facts !== null && !namesGate(facts.settings[preloadSetting]?.setting);
+  const restarts = part.restartFor.length > 0 || options.restart === true;
+  const settings = {
+    // T must stay the same on all nodes of an existing cluster.
+    ...((facts?.nodes.length ?? 0) > 0 ? {} : failoverTimeUnless(named)),
+    ...serviceDefaults(options, named),
+    ...(part.wantsAutoSync && !named.includes(autoSync) ? { [autoSync]: 'on' } : {}),
+    ...earlier,
+    ...part.settings,
+    ...settingsOfFlags(options),
+    ...request.settings,
+    ...gate.settings,
+    'pg_keeper.node_name': options.name,
+    'pg_keeper.conninfo': workerConninfo(workerRole, options.dbname, passfile),
+  };
+  await refuseBadSettings(settings, owner, binDirectory);
+  const configFile = directory?.configFile ?? join(dataDirectory, 'postgresql.conf');
+  const files = { dataDirectory, configFile, binDirectory };
+  const services = options.service ? await planServices(files, owner, options.name) : null;
+  const commandLine = commandLineOf(dataDirectory, facts);
+  const next = valuesWith(directory, settings, commandLine);
+  const hasTls = isOn(next, 'ssl');
+  const conninfo = firstConninfo(
+    { host: place.host, port: part.port, dbname: options.dbname, passfile },
+    hasTls,
+  );
+  const trial = { owner, binDirectory, given: request.settings, next, conninfo };
+  const starts = facts === null || part.restartFor.length > 0 || (isGatePending && restarts);
+  const context = { facts, commandLine, addresses: place.addresses, starts };
+  await refuseHarmfulValues(trial, context);
+  const registered = facts?.nodes.find(({ name }) => name === options.name)?.conninfo;
+  const faults =
+    directory === null ? [] : await refuseFailingStart(trial, dataDirectory, context, registered);
+  const ownHba = directory === null ? join(dataDirectory, 'pg_hba.conf') : hbaFileOf(directory);
+  const server = { dataDirectory, binDirectory, services, timeoutMs: request.timeoutMs };
+  return {
+    ...part,
+    restartFor: [...new Set([...part.restartFor, ...(isGatePending && restarts ? [preloadSetting] : [])])],
+    notes: [
+      ...part.notes,
+      ...faults,
+      ...riskWarnings(request.settings),
+      ...gate.notes,
+      ...(isGatePending && !restarts ? [gateAtRestartNote] : []),
+    ],
+    settings,
+    server,
+    login,
+    directory,
+    hbaFile: facts?.settings['hba_file']?.setting ?? ownHba,
+    hasTls,
+    trial,
+    networks: place.networks,
+    passfile,
+    password,
+    conninfo,
+  };
+}
+
+/** Null for an empty directory. A stopped server is accepted only if an earlier `init` made it. */
+function existingServer(options: InitOptions, dataDirectory: string): DataDirectory | null {
+  if (isVacant(dataDirectory)) {
+    if (dataDirectory === resolve(options.dataDirectory)) return null;
+    throw refused(`${options.dataDirectory} names the empty data directory ${dataDirectory}`, [
+      'Create and start that server first, or give an empty directory with -D.',
+    ]);
+  }
+  if (!existsSync(join(dataDirectory, 'PG_VERSION')))
+    throw refused(`${dataDirectory} is not empty, and is not a PostgreSQL data directory`, [
+      'Give an empty or new directory with -D, or that of the running master.',
+    ]);
+  const directory = directoryAt(options.dataDirectory);
+  if (isStandby(dataDirectory)) throw notMaster();
+  const isOurs = settingsInBlock(directory.configFile)?.['pg_keeper.node_name'] === options.name;
+  if (isRunning(dataDirectory) || (isOurs && knownNodes(dataDirectory).length < 2)) return directory;
+  throw refused(`${dataDirectory} is not empty: it holds a server that does not run`, [
+    'To adopt it, start it first, and be sure that no other server is master. Otherwise give an empty directory.',
+  ]);
+}
+
+function notMaster(): Error {
+  return refused('this server is a standby', [
+    'Run pgkeeper init on the master, and then pgkeeper join here.',
+  ]);
+}
+
+function refuseUnfitMaster(facts: MasterFacts, { name }: InitOptions, earlier: SettingValues): void {
+  if (facts.isStandby) throw notMaster();
+  if (facts.fileMistake !== null)
+    throw refused(maskRuleError(facts.fileMistake), ['Correct that line first.']);
+  if (facts.schema.kind === 'foreign')
+    throw refused(facts.schema.detail, [
+      'If pg_keeper 1.0 or 2.0 made it, see docs/from-pg-keeper.md. Otherwise give another database with -d.',
+    ]);
+  if (!facts.hasDblink)
+    throw refused('the extension dblink is not available', ["Install PostgreSQL's contrib package."]);
+  const names = facts.nodes.map((node) => node.name);
+  if (names.length > 0 && !(names.includes(name) && earlier['pg_keeper.node_name'] === name))
+    throw refused(`this server already has a registry, with the nodes ${names.join(', ')}`, [
+      'Add further hosts with pgkeeper join. To start again, run pgkeeper uninstall first.',
+    ]);
+}
+
+export async function placeOf(options: InitOptions, facts: MasterFacts | null): Promise<Place> {
+  const given = (options.network ?? []).flatMap((text) => text.split(',')).map(checkedNetwork);
+  const registered = facts?.nodes.find(({ name }) => name === options.name)?.conninfo;
+  const known = registered === undefined ? undefined : keywordOf(registered, 'host');
+  if (known !== undefined && options.host !== undefined && options.host !== known)
+    throw refused(`${options.name} is already registered at ${known}`, ['Leave out --host.']);
+  const host = options.host ?? known ?? defaultHost(given);
+  const address = await addressOfHost(host);
+  if (options.forwarded !== true && !(await isOwnAddress(address)))
+    throw refused(`${host} is not an address of this host, so the other nodes could not reach it there`, [
+      'Correct --host. "ip address" lists the addresses.',
+    ]);
+  if (given.length > 0 && !given.some((network) => isInNetwork(address, network)))
+    throw wrongUsage(`the address ${address} is not in the network ${given.join(', ')}`, [
+      'Correct --host or --network.',
+    ]);
+  const addresses = [address, ...(await replicationAddresses(options.replicationHost))];
+  const uncovered = addresses.filter((one) => !given.some((network) => isInNetwork(one, network)));
+  return { host, addresses, networks: [...new Set([...given, ...uncovered.map(defaultNetwork)])] };
+}
+
+export function programsOf(given: string | undefined): string {
+  try {
+    return findPostgres(given === undefined ? null : resolve(given), '--bin-directory').binDirectory;
+  } catch (error) {
+    throw refused(messageOf(error));
+  }
+}
+
+async function newServerPart(
+  options: InitOptions,
+  request: NodeRequest,
+  { addresses }: Place,
+  owner: ServerOwner,
+  earlier: SettingValues,
+): Promise<ServerPart> {
+  if (options.dbname !== 'postgres') throw wrongUsage('-d: a new server has only the database postgres');
+  const port = request.port ?? Number(earlier['port'] ?? 5432);
+  const listen = listenAddressesFor(addresses);
+  await refuseUsedPort(listen, port);
+  const settings = {
+    ...betterDefaults(dataPlaceOf(resolve(options.dataDirectory))),
+    ...replicationRoom,
+    ...weeklyLog,
+    ...earlier,
+    listen_addresses: listen,
+    port: String(port),
+    unix_socket_directories: socketFolder(owner, resolve(options.dataDirectory), options.name, port),
+  };
+  return { port, settings, wantsAutoSync: true, restartFor: [], notes: [] };
+}
+
+async function runningPart(
+  options: InitOptions,
+  request: NodeRequest,
+  { addresses }: Place,
+  facts: MasterFacts,
+  dataDirectory: string,
+): Promise<ServerPart> {
+  const current = (name: string): string => facts.settings[name]?.setting ?? '';
+  const port = Number(current('port'));
+  if (request.port !== null && request.port !== port)
+    throw wrongUsage(`--port ${request.port}: this server runs on port ${port}`, ['Leave out --port.']);
+  const { wanted, ...lacking } = lackingSettings(facts, betterDefaults(dataDirectory));
+  const needed: Record<string, string> = { ...lacking.needed };
+  if (!(await acceptsAtAll(addresses, port))) {
+    const listen = listenAddressesFor(addresses);
+    needed['listen_addresses'] =
+      listen === '*'
+        ? listen
+        : [...new Set([...current('listen_addresses').split(','), ...addresses])].filter(Boolean).join(',');
+  }
+  const fixed = Object.keys({ ...needed, ...wanted }).filter(
+    (name) => name !== 'wal_log_hints' && facts.settings[name]?.source === 'command line',
+  );
+  if (fixed.length > 0)
+    throw refused(`${fixed.join(', ')} must change, but the server's command line sets that`, [
+      'Start the server without that option first.',
+    ]);
+  const needsRestart = (name: string): boolean => facts.settings[name]?.context === 'postmaster';
+  const optional = Object.keys({ ...wanted, ...request.settings }).filter(needsRestart);
+  const required = Object.keys(needed).filter(needsRestart);
+  const restartFor = required.length > 0 || options.restart === true ? [...required, ...optional] : [];
+  const notes = restartFor.length > 0 ? [] : optional.map(pendingNote);
+  const settings = Object.fromEntries(
+    Object.entries({ ...wanted, ...needed }).filter(([name]) => !Object.hasOwn(request.settings, name)),
+  );
+  notes.push(...replacementNotes(facts, settings));
+  const names = current('synchronous_standby_names');
+  const keepsNames = names !== '' && facts.nodes.length === 0;
+  if (keepsNames)
+    notes.push(`synchronous_standby_names stays '${names}': give the standbys these names when they join`);
+  if (
+    names === '' &&
+    options.async !== true &&
+    facts.settings['synchronous_standby_names']?.source === 'configuration file'
+  )
+    notes.push(
+      "synchronous replication stays off while the configuration has synchronous_standby_names = ''; remove that line",
+    );
+  if (facts.hasSlots && current('max_slot_wal_keep_size') === '-1')
+    notes.push(
+      'this server has replication slots, so max_slot_wal_keep_size stays unlimited; an unused slot can fill the disk',
+    );
+  const hasFiles = ['ssl_cert_file', 'ssl_key_file'].every((name) =>
+    existsSync(resolve(dataDirectory, current(name))),
+  );
+  if (
+    current('ssl') === 'off' &&
+    hasFiles &&
+    request.settings['ssl'] === undefined &&
+    facts.nodes.length === 0
+  )
+    notes.push('ssl stays off, so the nodes connect without TLS; to use the certificate, add --set ssl=on');
+  return { port, settings, wantsAutoSync: !keepsNames && facts.nodes.length === 0, restartFor, notes };
+}
+
+function pendingNote(name: string): string {
+  return `${name} takes effect at the next restart; once the standbys have joined, run pgkeeper restart --pending`;
+}
+
+async function secretOf(
+  options: InitOptions,
+  owner: ServerOwner,
+  dataDirectory: string,
+  earlier: SettingValues,
+  facts: MasterFacts | null,
+): Promise<{ readonly passfile: string; readonly password: string }> {
+  const passfile =
+    keywordOf(earlier['pg_keeper.conninfo'] ?? '', 'passfile') ??
+    (options.passfile === undefined ? newPassfile(owner, dataDirectory) : resolve(options.passfile));
+  refuseUnusablePassfile(
+    owner,
+    passfile,
+    [options.passfile, options.passwordFile],
+    'Give another place for the password with --passfile.',
+  );
+  const [given, stored] = [
+    await givenPassword(options, workerRole),
+    storedPassword(owner, passfile, workerRole),
+  ];
+  if (given !== null && stored !== undefined && given !== stored && (facts?.nodes.length ?? 0) > 1)
+    throw refused(`the given password is not the one in ${passfile}, which the other nodes use too`, [
+      'Leave it out. docs/planned-work.md says how to change the password.',
+    ]);
+  // A standby may stream with the present password.
+  if (given === null && stored === undefined && facts?.roleHasPassword === true)
+    throw refused(`the role ${workerRole} exists, and has a password`, [
+      'Give that password, or a new one, with --password-file or -W.',
+    ]);
+  return { passfile, password: given ?? stored ?? generatePassword() };
+}

@@ -1,0 +1,247 @@
+/** `pgkeeper join`: adds this host to a cluster, as a copy of the master or with the standby that it has. */
+
+import type { Session } from '../../cluster/connection/session.js';
+import { localCause } from '../../cluster/polls/why-not-streaming.js';
+import { waitForVote } from '../../cluster/requests/vote-wait.js';
+import { withKeywords } from '../../core/formats/conninfo.js';
+import { holdNames } from '../../core/model/types.js';
+import { targetOf } from '../../postgres/client/connect.js';
+import { KeptSession } from '../../postgres/client/kept-session.js';
+import { canReplace } from '../../process/copy/replacement.js';
+import { claimDataDirectory, releaseDataDirectory } from '../../process/single-worker.js';
+import { shellWord } from '../../terminal/command-advice.js';
+import { agrees } from '../../terminal/confirmation.js';
+import { CommandFailure, type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
+import { formatBytes, printJson, say } from '../../terminal/output.js';
+import { whileItGetsOn } from '../../terminal/patience.js';
+import { backupEnding } from '../host/marked-block.js';
+import { makeDataDirectory } from '../host/new-server.js';
+import { storePassword } from '../host/password.js';
+import { dryRunEnd, runSteps, type Step, showPlan } from '../host/plan.js';
+import { isRunning, refuseRestartWithoutConsent, stopServer } from '../node/local-server.js';
+import {
+  configurationStep,
+  installSteps,
+  register,
+  replicationHostSteps,
+  workerSteps,
+} from '../node/node-steps.js';
+import { cloneCommandOf } from '../standby/clone-command.js';
+import { CopyDisplay } from '../standby/copy-display.js';
+import { KeptWal } from '../standby/kept-wal.js';
+import { copyStandby } from '../standby/standby-copy.js';
+import { replayOf, streamOn } from '../standby/streaming.js';
+import { configure } from './configuration.js';
+import { blameOwnData, forgetJoining, isHopeless, isUnusedCopy, markJoining } from './own-data.js';
+import { type PreparedJoin, prepareJoin } from './preparation.js';
+import { replicaSteps } from './replica.js';
+import { type JoinOptions, onPresentMaster, withPassword } from './source.js';
+
+interface Outcome {
+  voting: boolean;
+  voters: number;
+  synchronous: string;
+  /** Keeps the WAL on the master from the start of the copy until the standby streams. */
+  keptWal: KeptWal | null;
+}
+
+export async function runJoin(options: JoinOptions): Promise<ExitCode> {
+  const ready = await prepareJoin(options);
+  const { dataDirectory } = ready.server;
+  const outcome: Outcome = { voting: false, voters: 0, synchronous: '', keptWal: null };
+  const steps = [...serverSteps(ready, options, outcome), ...registrySteps(ready, options, outcome)];
+  const what = ready.copies ? `a copy of ${ready.source.master.name}` : 'the standby';
+  showPlan(`Plan for ${options.name}, ${what} in ${dataDirectory}:`, steps, ready.notes);
+  if (options.dryRun !== true) {
+    if (ready.replacesUnused && options.force !== true && !(await agrees('Replace that server?')))
+      throw refused(`${dataDirectory} is not empty: it holds an unused server; nothing was changed`, [
+        'Add --force to replace it.',
+      ]);
+    if (ready.needsRestart) await refuseRestartWithoutConsent(options, 'listen_addresses');
+    await runSteps(steps).finally(() => outcome.keptWal?.end());
+  }
+  if (options.json === true)
+    printJson({
+      node: options.name,
+      dataDirectory,
+      conninfo: withKeywords(ready.conninfo, { password: null }),
+      copied: ready.copies,
+      voting: outcome.voting,
+      replica: ready.replica !== null,
+      plan: steps.map(({ text }) => text),
+      dryRun: options.dryRun === true,
+    });
+  if (options.dryRun === true) say(dryRunEnd);
+  else report(ready, options, outcome);
+  return exitCodes.done;
+}
+
+function serverSteps(ready: PreparedJoin, options: JoinOptions, outcome: Outcome): readonly Step[] {
+  const { source, server, owner, passfile, copies, origin, settings } = ready;
+  const { dataDirectory } = server;
+  const { password } = source;
+  const steps: Step[] = [];
+  if (ready.replacesUnused)
+    steps.push({
+      text: `stop the unused server in ${dataDirectory}; its data will be ${canReplace(dataDirectory) ? 'moved aside' : 'removed'}`,
+      run: async () => void (await stopServer(server)),
+    });
+  if (passfile !== null && password !== undefined)
+    steps.push({
+      text: `keep the password of ${source.role} in ${passfile}`,
+      run: () => storePassword(owner, passfile, source.role, password),
+    });
+  const configuration = `the master's ${copies ? '' : 'pg_keeper.* '}settings, pg_hba.conf and pg_ident.conf`;
+  const method = cloneCommandOf(options, ready.target, origin) === '' ? '' : ' with clone_command';
+  if (copies)
+    steps.push({
+      text: `copy ${source.master.name} (${formatBytes(origin.bytes) ?? 'size unknown'})${method}, and take over ${configuration}`,
+      run: () => copy(ready, options, outcome),
+    });
+  else
+    steps.push({
+      text: `stream from ${source.master.name} as ${options.name}, and take over ${configuration} (copies: *${backupEnding})`,
+      run: () => configure(ready, options.name, dataDirectory),
+    });
+  return [
+    ...steps,
+    ...installSteps(server),
+    configurationStep(server, {
+      owner,
+      settings,
+      runs: !copies && isRunning(dataDirectory),
+      restartFor: ready.needsRestart ? ['listen_addresses'] : [],
+    }),
+  ];
+}
+
+async function copy(ready: PreparedJoin, options: JoinOptions, outcome: Outcome): Promise<void> {
+  const { origin, target, server, owner } = ready;
+  const { dataDirectory } = target;
+  makeDataDirectory(owner, dataDirectory);
+  await claimDataDirectory(dataDirectory);
+  outcome.keptWal = await KeptWal.on(origin.conninfo, dataDirectory);
+  const plan = { checkpoint: 'fast', slot: null, rateLimit: null, tablespaces: [], settings: {} } as const;
+  const { name } = options;
+  // The old configuration of a replaced node is not kept: the plan was made for the master's.
+  const place = { ...target, systemIdentifier: '' };
+  const keepOld = ready.isRegistered || !(await isUnusedCopy(dataDirectory, name, origin.conninfo));
+  if (!keepOld)
+    say(
+      `${dataDirectory} holds the copy of an earlier attempt, and ${ready.source.master.name} has all of it: it is not kept`,
+    );
+  const request = {
+    ...plan,
+    name,
+    binDirectory: server.binDirectory,
+    command: cloneCommandOf(options, target, origin),
+    keepOld,
+    configure: (folder: string) => {
+      configure(ready, name, folder);
+      if (ready.replica === null) markJoining(folder, name);
+    },
+  };
+  const { old } = await copyStandby(origin, place, request, new CopyDisplay());
+  if (old !== null) say(`the old data is in ${old}; remove it when you do not need it any more`);
+  releaseDataDirectory(dataDirectory);
+}
+
+function registrySteps(ready: PreparedJoin, options: JoinOptions, outcome: Outcome): readonly Step[] {
+  const { source, server, conninfo } = ready;
+  const { name } = options;
+  if (ready.replica !== null) return replicaSteps(ready, name, ready.replica);
+  const { host, port } = targetOf(conninfo);
+  const isMaster = source.master.name === name;
+  const withCause = async (error: unknown): Promise<never> =>
+    Promise.reject(await blameOwnData(error, ready));
+  return [
+    ...(isMaster
+      ? []
+      : [{ text: 'wait until it streams', run: () => untilItStreams(ready, name).catch(withCause) }]),
+    ...workerSteps(server),
+    {
+      text: `register ${name} at ${host}:${port}`,
+      run: async () => {
+        await onPresentMaster(source, (session) => register(session, name, conninfo)).catch(withCause);
+        forgetJoining(server.dataDirectory);
+      },
+    },
+    {
+      text: 'wait for its vote',
+      run: () => onPresentMaster(source, (session) => untilItCounts(session, ready, name, outcome)),
+    },
+    ...replicationHostSteps(options, (work) => onPresentMaster(source, work)),
+  ];
+}
+
+async function untilItStreams(ready: PreparedJoin, name: string): Promise<void> {
+  const { origin, server, source, conninfo } = ready;
+  const session = new KeptSession('pgkeeper');
+  const patience = { progress: () => replayOf(server.dataDirectory), timeoutMs: server.timeoutMs };
+  let polls = 0;
+  const streams = await whileItGetsOn(patience, 100, async () => {
+    if ((await streamOn(session, origin.conninfo, name)) !== null) return true;
+    return ++polls % 20 === 0 && (await isHopeless(ready)) ? false : null;
+  });
+  session.end();
+  if (streams !== true)
+    throw new CommandFailure(exitCodes.timeout, `${name} runs, but does not stream`, [
+      await localCause(server.dataDirectory, withPassword(conninfo, source.password)),
+    ]);
+}
+
+const membersSql = `select jsonb_array_length(voters) as voters,
+  coalesce(current_setting('pg_keeper.auto_sync', true), '') as auto, current_setting('synchronous_standby_names') as names,
+  to_jsonb(sync_members) as members from pgkeeper.cluster_state`;
+
+interface Members {
+  readonly voters: number;
+
+  readonly auto: string;
+  readonly names: string;
+  readonly members: readonly string[];
+}
+
+/** The master's worker first gives the node a vote, and then makes commits wait for it. */
+async function untilItCounts(
+  { client }: Session,
+  { server }: PreparedJoin,
+  name: string,
+  outcome: Outcome,
+): Promise<void> {
+  const waited = await waitForVote(client, name, true, server.timeoutMs);
+  if (waited === 'timeout')
+    throw new CommandFailure(exitCodes.timeout, `${name} is registered, but has no vote yet`, [
+      'pgkeeper status shows why.',
+    ]);
+  outcome.voting = waited === 'done';
+  const read = async (): Promise<Members> => (await client.query(membersSql)).rows[0] as Members;
+  const isSettled = ({ auto, names, members }: Members): boolean =>
+    auto !== 'on' || (members.includes(name) && names !== holdNames && names.includes(name));
+  const patience = { progress: () => '', timeoutMs: outcome.voting ? syncBoundMs : 0 };
+  await whileItGetsOn(patience, 100, async () => isSettled(await read()) || null);
+  const { voters, names } = await read();
+  outcome.voters = voters;
+  outcome.synchronous = names === '' ? '' : `commits wait for ${names}`;
+}
+
+/** The worker reads the desired synchronous_standby_names every 5 s. */
+const syncBoundMs = 15_000;
+
+function report(
+  { server, replica }: PreparedJoin,
+  { name }: JoinOptions,
+  { voting, voters, synchronous }: Outcome,
+): void {
+  if (replica !== null) say(`\n${name} has joined as a replica. It never votes, and is never promoted.`);
+  else if (!voting) say(`\n${name} is registered. It gets a vote once a worker runs beside the master.`);
+  else say(`\n${name} has joined: ${voters} voters; ${synchronous || 'synchronous replication is off'}.`);
+  if (server.services === null)
+    say(`Start its worker, and keep it running: pgkeeper worker -D ${shellWord(server.dataDirectory)}`);
+  if (voters === 2)
+    say(
+      'Two nodes have no majority when one is lost. Join a third, or let any other PostgreSQL server vote as a witness:\n' +
+        '  pgkeeper add-witness NAME CONNINFO     (docs/nodes.md, "Witnesses")',
+    );
+  else if (voting) say('Next: pgkeeper check, and pgkeeper uri for your clients.');
+}

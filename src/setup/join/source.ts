@@ -1,0 +1,193 @@
+/** `pgkeeper join`: logs in to the cluster, finds its master, and reads what the new node takes over. */
+
+import { isatty } from 'node:tty';
+import { ConnectionFailure, connect, type Session, withSession } from '../../cluster/connection/session.js';
+import { isUri, keywordOf, withKeywords } from '../../core/formats/conninfo.js';
+import { targetOf } from '../../postgres/client/connect.js';
+import { passwordIn, resolveKeywords, typedConninfo } from '../../postgres/client/connection-parameters.js';
+import { fileSettingNameSql } from '../../postgres/client/file-settings.js';
+import { textOfBytes } from '../../process/raw-text.js';
+import { refused, wrongUsage } from '../../terminal/exit-codes.js';
+import type { SetupOptions } from '../host/options.js';
+import { askPassword, givenPassword, workerRole } from '../host/password.js';
+
+export interface JoinOptions extends SetupOptions {
+  readonly from: string;
+  readonly force?: boolean;
+  readonly replica?: boolean;
+  readonly upstream?: string;
+  readonly delay?: string;
+  readonly cloneCommand?: string;
+}
+
+export interface RegisteredNode {
+  readonly name: string;
+  readonly conninfo: string;
+  readonly is_master: boolean;
+  readonly replicationHost?: string;
+}
+
+export interface RegisteredReplica extends RegisteredNode {
+  readonly upstream: string | null;
+}
+
+export interface FileSetting {
+  readonly name: string;
+  readonly value: string;
+  readonly file: string;
+}
+
+export interface JoinSource {
+  /** A session of the workers' role on the master. Its conninfo has the password. */
+  readonly session: Session;
+  readonly master: RegisteredNode;
+  readonly nodes: readonly RegisteredNode[];
+  readonly replicas: readonly RegisteredReplica[];
+  readonly role: string;
+  /** Undefined if the role logs in without one. */
+  readonly password: string | undefined;
+  /** The lines of the master's configuration files, in the order of reading. */
+  readonly settings: readonly FileSetting[];
+  readonly paths: Readonly<Record<'data_directory' | 'hba_file' | 'ident_file', string>>;
+  readonly standbyNames: string;
+  readonly slots: readonly string[];
+}
+
+/** Completes --from, which may be a bare HOST or HOST:PORT, with the role and database that `init` uses. */
+export function sourceConninfo(from: string): string {
+  if (from.trim() === '') throw wrongUsage('--from: give the address of a node of the cluster');
+  const given = typedConninfo(isUri(from) || from.includes('=') ? from : `postgresql://${from}`);
+  return withKeywords(given, {
+    user: keywordOf(given, 'user') ?? workerRole,
+    dbname: keywordOf(given, 'dbname') ?? 'postgres',
+  });
+}
+
+export function withPassword(conninfo: string, password: string | undefined): string {
+  return password === undefined ? conninfo : withKeywords(conninfo, { password });
+}
+
+/** `stored` is the password that an earlier run left on this host. */
+async function logIn(options: JoinOptions, stored: string | undefined): Promise<Session> {
+  const from = sourceConninfo(options.from);
+  const { user } = targetOf(from);
+  const password = (await givenPassword(options, user)) ?? passwordIn(resolveKeywords(from)) ?? stored;
+  try {
+    return await connect(withPassword(from, password));
+  } catch (error) {
+    if (!(error instanceof ConnectionFailure) || error.kind !== 'auth') throw error;
+    if (password === undefined && options.password !== false && isatty(0))
+      return connect(withPassword(from, await askPassword(user)));
+    throw new ConnectionFailure(error.kind, error.message, [
+      /pg_hba/.test(error.message)
+        ? 'If this host is outside the network that was given to init, add lines for it to pg_hba.conf on every node.'
+        : 'Copy the password file that init named to this host, and give it with --password-file.',
+    ]);
+  }
+}
+
+async function registeredNodes(session: Session): Promise<readonly RegisteredNode[]> {
+  const sql = `select name, conninfo, is_master, (select n ->> 'replicationHost' from pgkeeper.cluster_state c,
+    jsonb_array_elements(c.nodes) n where n ->> 'name' = name) as host from pgkeeper.node_info order by seqno`;
+  const rows = await registryRows<RegisteredNode & { readonly host: string | null }>(session, sql);
+  return rows.map(({ host, ...node }) => (host === null ? node : { ...node, replicationHost: host }));
+}
+
+export function registeredReplicas(session: Session): Promise<readonly RegisteredReplica[]> {
+  const sql = 'select name, conninfo, false as is_master, upstream from pgkeeper.replica_info order by seqno';
+  return registryRows(session, sql);
+}
+
+async function registryRows<Row extends RegisteredNode>(
+  { client }: Session,
+  sql: string,
+): Promise<readonly Row[]> {
+  const { rows } = await client.query<Row>(sql).catch((error: { readonly code?: string }) => {
+    if (['42P01', '3F000', '42501'].includes(error.code ?? '')) return { rows: [] };
+    throw error;
+  });
+  return rows;
+}
+
+/** The caller ends the session. */
+export async function openSource(options: JoinOptions, stored: string | undefined): Promise<JoinSource> {
+  const first = await logIn(options, stored);
+  const nodes = await registeredNodes(first).finally(() => first.client.end());
+  const master = nodes.find(({ is_master }) => is_master);
+  if (master === undefined)
+    throw refused(`that server has no registry in the database ${targetOf(first.conninfo).database}`, [
+      'Run pgkeeper init on the master first. It prints the command for this host.',
+    ]);
+  const role = targetOf(master.conninfo).user;
+  if (role !== targetOf(first.conninfo).user && keywordOf(master.conninfo, 'password') === undefined)
+    throw refused(`the nodes connect as the role ${role}`, [
+      `Put user=${role} into --from, and give its password.`,
+    ]);
+  const password = keywordOf(master.conninfo, 'password') ?? keywordOf(first.conninfo, 'password');
+  const session = await connect(withPassword(master.conninfo, password));
+  try {
+    const replicas = await registeredReplicas(session);
+    return {
+      session,
+      master,
+      nodes,
+      replicas,
+      role,
+      password,
+      ...(await masterConfiguration(session, master)),
+    };
+  } catch (error) {
+    await session.client.end();
+    throw error;
+  }
+}
+
+/** A value as the file has it, in hex. The file need not be in the database's encoding. */
+const valueBytesSql = "encode(replace(setting, chr(92), repeat(chr(92), 2))::bytea, 'hex')";
+
+async function masterConfiguration(
+  { client }: Session,
+  master: RegisteredNode,
+): Promise<Pick<JoinSource, 'settings' | 'paths' | 'standbyNames' | 'slots'>> {
+  const { rows } = await client.query<{
+    standby: boolean;
+    names: string;
+    slots: string[];
+    settings: FileSetting[] | null;
+    paths: JoinSource['paths'];
+  }>(
+    `select pg_is_in_recovery() as standby, current_setting('synchronous_standby_names') as names,
+      array(select slot_name::text from pg_replication_slots) as slots,
+      (select json_object_agg(name, setting) from pg_settings
+        where name in ('data_directory', 'hba_file', 'ident_file')) as paths,
+      (select json_agg(json_build_object('name', ${fileSettingNameSql}, 'value', ${valueBytesSql}, 'file', sourcefile) order by seqno)
+        from pg_file_settings where name is not null) as settings`,
+  );
+  if (rows[0]?.standby !== false)
+    throw refused(`the cluster has no master: ${master.name} is a standby now`, [
+      'pgkeeper explain shows why. Join when there is a master again.',
+    ]);
+  return {
+    settings: (rows[0].settings ?? []).map((one) => ({
+      ...one,
+      value: textOfBytes(Buffer.from(one.value, 'hex')),
+    })),
+    paths: rows[0].paths,
+    standbyNames: rows[0].names,
+    slots: rows[0].slots,
+  };
+}
+
+/** Runs `work` on the present master, which may have changed during a long copy. */
+export async function onPresentMaster<T>(
+  source: JoinSource,
+  work: (session: Session) => Promise<T>,
+): Promise<T> {
+  const writable = (node: RegisteredNode): string =>
+    withKeywords(withPassword(node.conninfo, source.password), { target_session_attrs: 'primary' });
+  for (const node of [source.master, ...source.nodes.filter((one) => one !== source.master)]) {
+    const session = await connect(writable(node)).catch(() => null);
+    if (session !== null) return work(session).finally(() => session.client.end().catch(() => undefined));
+  }
+  return withSession(writable(source.master), work);
+}

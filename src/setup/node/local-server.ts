@@ -1,0 +1,111 @@
+/** Starts, stops and restarts the local server for `init`, `join` and `uninstall`. */
+import { existsSync, realpathSync } from 'node:fs';
+import { dirname, join, resolve } from 'node:path';
+import { lastValue } from '../../process/configuration-file.js';
+import { type DataDirectory, readDataDirectory } from '../../process/data-directory.js';
+import { routeOf } from '../../process/files/route.js';
+import { learnLogFile } from '../../process/log-file.js';
+import { serverProcesses } from '../../process/processes.js';
+import { createServerControl, type ServerControl } from '../../process/server-control.js';
+import { commandLineSettings, commandLineWords } from '../../process/start-configuration.js';
+import { textOf } from '../../process/text-of.js';
+import { agrees } from '../../terminal/confirmation.js';
+import { refused } from '../../terminal/exit-codes.js';
+import { whileItGetsOn } from '../../terminal/patience.js';
+import { refuseForeignFile } from '../host/foreign-file.js';
+import type { SetupOptions } from '../host/options.js';
+import { replayOf } from '../standby/streaming.js';
+import { runningUnit, type Services, systemctl } from '../units/services.js';
+
+const stopBoundMs = 3_600_000;
+
+export interface LocalServer {
+  readonly dataDirectory: string;
+  readonly binDirectory: string;
+  readonly services: Services | null;
+  readonly timeoutMs: number;
+}
+
+export function directoryToRead(path: string): DataDirectory {
+  const directory = readDataDirectory(path);
+  if (typeof directory === 'string') throw refused(directory);
+  return directory;
+}
+
+/** For a command that edits the configuration. */
+export function directoryAt(path: string): DataDirectory {
+  const directory = directoryToRead(path);
+  refuseForeignFile(directory.configFile, routeOf(directory.path).endUid);
+  return directory;
+}
+
+/** As at the last start. By default the file is in the folder of -D, even if config_file leads elsewhere. */
+function ruleFileOf({ path, configFile, contents }: DataDirectory, setting: string, usual: string): string {
+  const named = commandLineSettings(path).get(setting) ?? lastValue(contents.entries, setting);
+  const words = commandLineWords(path);
+  const given = words.includes('-D') ? words[words.indexOf('-D') + 1] : undefined;
+  const isInData = given !== undefined && existsSync(given) && realpathSync(given) === realpathSync(path);
+  const file = resolve(isInData ? path : dirname(configFile), named ?? usual);
+  refuseForeignFile(file, routeOf(path).endUid);
+  return file;
+}
+
+export const hbaFileOf = (directory: DataDirectory): string =>
+  ruleFileOf(directory, 'hba_file', 'pg_hba.conf');
+
+export const identFileOf = (directory: DataDirectory): string =>
+  ruleFileOf(directory, 'ident_file', 'pg_ident.conf');
+
+export const isRunning = (dataDirectory: string): boolean =>
+  existsSync(dataDirectory) && serverProcesses(dataDirectory).length > 0;
+
+export const isStandby = (dataDirectory: string): boolean =>
+  existsSync(join(dataDirectory, 'standby.signal'));
+
+function controlOf({ dataDirectory, binDirectory }: LocalServer): ServerControl {
+  const { entries } = directoryAt(dataDirectory).contents;
+  return createServerControl({
+    dataDirectory: () => dataDirectory,
+    binDirectory: () => binDirectory,
+    startCommand: () => lastValue(entries, 'pg_keeper.start_command') ?? '',
+    stopCommand: () => lastValue(entries, 'pg_keeper.stop_command') ?? '',
+  });
+}
+
+/** Starts the server in its unit if it has one, so that it does not end with the operator's login. */
+export async function startServer(
+  server: LocalServer,
+  unit = server.services?.server ?? null,
+): Promise<void> {
+  const { dataDirectory, timeoutMs } = server;
+  if (isRunning(dataDirectory)) return;
+  if (unit !== null) await systemctl('restart', unit);
+  else await controlOf(server).start(timeoutMs, isStandby(dataDirectory) ? 'standby' : 'master');
+  const patience = { progress: () => replayOf(dataDirectory), timeoutMs };
+  const isReady = async (): Promise<true | null> =>
+    /^(ready|standby)\s*$/m.test(textOf(join(dataDirectory, 'postmaster.pid'))) || null;
+  if ((await whileItGetsOn(patience, 50, isReady)) === null)
+    throw new Error('the server does not accept connections; its log says why');
+}
+
+/** Returns the unit in which the server ran, if any. */
+export async function stopServer(server: LocalServer): Promise<string | null> {
+  const unit = await runningUnit(server.dataDirectory);
+  await learnLogFile(server.dataDirectory);
+  // Stop the server before its unit, or a running worker would hand over.
+  await controlOf(server).stop('fast', stopBoundMs);
+  if (unit !== null) await systemctl('stop', unit);
+  return unit;
+}
+
+export async function restartServer(server: LocalServer): Promise<void> {
+  await startServer(server, (await stopServer(server)) ?? server.services?.server ?? null);
+}
+
+/** A restart ends the sessions of clients, so it needs --restart or a yes on the terminal. */
+export async function refuseRestartWithoutConsent(options: SetupOptions, why: string): Promise<void> {
+  if (options.restart === true || (await agrees('Restart the server now? Its sessions will end.'))) return;
+  throw refused(`the server must be restarted, for ${why}; nothing was changed`, [
+    'Run this again with --restart, at a time when the sessions of its clients may end.',
+  ]);
+}

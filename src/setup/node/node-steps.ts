@@ -1,0 +1,63 @@
+/** The steps that `init` and `join` share: install the units, bring the server up, and register the node. */
+
+import { call } from '../../cluster/connection/call.js';
+import type { Session } from '../../cluster/connection/session.js';
+import { setReplicationHost } from '../../cluster/requests/replication-host.js';
+import { reloadBySignal } from '../../process/reload.js';
+import type { SettingValues, SetupOptions } from '../host/options.js';
+import type { ServerOwner } from '../host/owner.js';
+import type { Step } from '../host/plan.js';
+import { makeSocketFolder } from '../host/server-settings.js';
+import { installServices, startWorker } from '../units/services.js';
+import { type LocalServer, restartServer, startServer } from './local-server.js';
+
+export function installSteps({ services }: LocalServer): readonly Step[] {
+  if (services === null) return [];
+  return [
+    { text: `install ${[...services.files.keys()].join(' and ')}`, run: () => installServices(services) },
+  ];
+}
+
+export function workerSteps({ services }: LocalServer): readonly Step[] {
+  return services === null ? [] : [{ text: `start ${services.worker}`, run: () => startWorker(services) }];
+}
+
+interface NewConfiguration {
+  readonly owner: ServerOwner;
+  readonly settings: SettingValues;
+  /** Whether the server will be running when this step begins. */
+  readonly runs: boolean;
+  readonly restartFor: readonly string[];
+}
+
+/** Puts the new configuration into force. */
+export function configurationStep(
+  server: LocalServer,
+  { owner, settings, runs, restartFor }: NewConfiguration,
+): Step {
+  if (restartFor.length > 0)
+    return { text: `restart the server, for ${restartFor.join(', ')}`, run: () => restartServer(server) };
+  if (runs) return { text: 'reload the server', run: () => reloadBySignal(server.dataDirectory) };
+  const run = (): Promise<void> => {
+    makeSocketFolder(owner, settings);
+    return startServer(server);
+  };
+  return { text: 'start the server', run };
+}
+
+/** `onMaster` runs its argument in a session on the master. */
+export function replicationHostSteps(
+  { name, replicationHost }: SetupOptions,
+  onMaster: (work: (session: Session) => Promise<void>) => Promise<void>,
+): readonly Step[] {
+  if (replicationHost === undefined) return [];
+  const run = (): Promise<void> =>
+    onMaster(async (session) => void (await setReplicationHost(session, name, replicationHost)));
+  return [{ text: `let standbys replicate from ${name} at ${replicationHost}`, run }];
+}
+
+/** Does nothing if an earlier run has registered the node. */
+export async function register({ client }: Session, name: string, conninfo: string): Promise<void> {
+  const { rows } = await client.query('select from pgkeeper.node_info where name = $1', [name]);
+  if (rows.length === 0) await call(client, 'select pgkeeper.add_node($1, $2) as done', [name, conninfo]);
+}

@@ -1,0 +1,242 @@
+/** `pgkeeper init --from-backup`: makes the first node of a new cluster from a backup. */
+import { existsSync, readdirSync } from 'node:fs';
+import { type Session, withSession } from '../../cluster/connection/session.js';
+import { maskConninfo, withKeywords } from '../../core/formats/conninfo.js';
+import { targetOf } from '../../postgres/client/connect.js';
+import { localConninfo } from '../../process/data-directory.js';
+import { moveEntry } from '../../process/files/durable.js';
+import { lastBinDirectory } from '../../process/start-configuration.js';
+import { shellWord } from '../../terminal/command-advice.js';
+import { agrees } from '../../terminal/confirmation.js';
+import { type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
+import { printJson, say } from '../../terminal/output.js';
+import { messageOf } from '../../text/error-text.js';
+import { workerRole } from '../host/password.js';
+import { dryRunEnd, runSteps, type Step, showPlan } from '../host/plan.js';
+import { report } from '../init/init.js';
+import { joinCommands } from '../init/join-commands.js';
+import { firstConninfo } from '../init/preparation.js';
+import { directoryAt, isRunning, type LocalServer, startServer, stopServer } from '../node/local-server.js';
+import { installSteps, register, replicationHostSteps, workerSteps } from '../node/node-steps.js';
+import { planServices } from '../units/services.js';
+import { configureNode, conninfoOf } from './configuration.js';
+import { foreignServerLines, type ShownServer, shownServers } from './foreign-servers.js';
+import { type TurnedOff, turnedOff } from './isolation.js';
+import { newAsideOf } from './leftovers.js';
+import { type BackupOptions, type PreparedRestore, prepareRestore } from './preparation.js';
+import { forgetRestored, type Restored, restoreBackup } from './restore.js';
+import { forgetSettings } from './restored-registry.js';
+
+/** The steps fill this in. Before that, it has what is expected. */
+export interface RestoredNode {
+  restored: Restored | null;
+  server: LocalServer;
+  conninfo: string;
+  notes: readonly string[];
+  off: readonly TurnedOff[];
+  foreignServers: readonly ShownServer[];
+  warnings: readonly string[];
+}
+
+export async function runInitFromBackup(options: BackupOptions): Promise<ExitCode> {
+  const ready = await prepareRestore(options);
+  const { dataDirectory } = ready.server;
+  const { passfile, targetTime } = ready.request;
+  const { steps, node } = planRestore(ready, options);
+  showPlan(`Plan for ${options.name}, a restored backup in ${dataDirectory}:`, steps, ready.notes);
+  if (options.dryRun !== true) {
+    if (ready.replaces === 'unused' && options.force !== true && !(await agrees('Replace that server?')))
+      throw refused(`${dataDirectory} is not empty: it holds an unused server; nothing was changed`, [
+        'Add --force to replace it.',
+      ]);
+    await runSteps(steps);
+  }
+  const commands = joinCommands({ conninfo: node.conninfo, passfile }, options);
+  if (options.json === true)
+    printJson({
+      node: options.name,
+      dataDirectory,
+      conninfo: node.conninfo,
+      passfile,
+      copy: commands.copy,
+      join: commands.join,
+      plan: steps.map(({ text }) => text),
+      dryRun: options.dryRun === true,
+      targetTime: targetTime?.text ?? null,
+      lastCommit: node.restored?.lastCommit ?? null,
+      timeline: node.restored?.timeline ?? null,
+      endLsn: node.restored?.endLsn ?? null,
+      turnedOff: node.off,
+      foreignServers: node.foreignServers,
+      warnings: node.warnings,
+    });
+  if (options.dryRun === true) say(dryRunEnd);
+  else {
+    reportRestore(node);
+    report(node, options, commands);
+  }
+  return exitCodes.done;
+}
+
+/** The steps from an empty directory to a registered master. They ask nothing, and print only progress. */
+export function planRestore(
+  ready: PreparedRestore,
+  options: BackupOptions,
+): { readonly steps: readonly Step[]; readonly node: Readonly<RestoredNode> } {
+  const { request, configFile, place, port, earlier } = ready;
+  const { dataDirectory } = ready.server;
+  const { passfile, password, targetTime } = request;
+  const expected = firstConninfo({ host: place.host, port, dbname: options.dbname, passfile }, false);
+  const node: RestoredNode = {
+    restored: earlier,
+    server: ready.server,
+    conninfo: expected,
+    notes: [],
+    off: [],
+    foreignServers: [],
+    warnings: [],
+  };
+  const asWorker = (work: (session: Session) => Promise<void>): Promise<void> =>
+    withSession(withKeywords(node.conninfo, { password }), async (session) => {
+      await session.client.query('set synchronous_commit = local');
+      await work(session);
+    });
+  // The units depend on the backup: on its version, and on its tablespaces.
+  const withFinalUnits = (stepsOf: (server: LocalServer) => readonly Step[]): readonly Step[] =>
+    stepsOf(ready.server).map(({ text }, i) => ({ text, run: () => stepsOf(node.server)[i]?.run() }));
+  const aside = newAsideOf(dataDirectory);
+  const moves = ready.replaces === null ? '' : `move the ${ready.replaces} server to ${aside}, `;
+  const restoreStep = {
+    text: `${moves}restore the backup, recover it to ${targetTime?.text ?? 'the end of the archive'}, remove the old nodes, and turn off what reaches outside`,
+    run: async () => {
+      node.restored = await (ready.replaces === null ? restore(ready) : replace(ready, aside));
+    },
+  };
+  const steps = [
+    ...(earlier === null ? [restoreStep] : []),
+    {
+      text: `configure ${configFile} for port ${port}; the role ${workerRole} may connect from ${place.networks.join(', ')}, with the password in ${passfile}`,
+      run: () => configure(ready, options, node),
+    },
+    ...withFinalUnits(installSteps),
+    {
+      text: 'start the server',
+      run: async () => {
+        await startServer(node.server);
+        // Otherwise the worker would override the values of the command line.
+        await asWorker(({ client }) => forgetSettings(client, Object.keys(ready.chosen)));
+      },
+    },
+    ...withFinalUnits(workerSteps),
+    {
+      text: `register ${options.name} as the master, at ${place.host}:${port}`,
+      run: () => asWorker((session) => register(session, options.name, node.conninfo)),
+    },
+    ...replicationHostSteps(options, asWorker),
+  ];
+  // From then on the directory is a node like any other, and no later run may take it for a new restore.
+  const last = (step: Step): Step => ({
+    text: step.text,
+    run: async () => {
+      await step.run();
+      forgetRestored(dataDirectory);
+    },
+  });
+  return { steps: steps.map((step, i) => (i === steps.length - 1 ? last(step) : step)), node };
+}
+
+async function restore({ request }: PreparedRestore): Promise<Restored> {
+  const breakOff = new AbortController();
+  const onSignal = (): void => breakOff.abort();
+  const signals = ['SIGINT', 'SIGTERM'] as const;
+  for (const signal of signals) process.once(signal, onSignal);
+  try {
+    return await restoreBackup(request, { signal: breakOff.signal, onProgress: say });
+  } finally {
+    for (const signal of signals) process.off(signal, onSignal);
+  }
+}
+
+/** After a failure the old server is back in its place, if that is empty. Nothing is removed for it. */
+async function replace(ready: PreparedRestore, aside: string): Promise<Restored> {
+  const { server, replaces } = ready;
+  const { dataDirectory } = server;
+  const old = { ...server, binDirectory: lastBinDirectory(dataDirectory) ?? server.binDirectory };
+  const unit = replaces === 'unused' ? await stopServer(old) : null;
+  moveEntry(dataDirectory, aside);
+  try {
+    const restored = await restore(ready);
+    say(`the old data is in ${aside}; remove it when you do not need it any more`);
+    return restored;
+  } catch (error) {
+    if (!existsSync(dataDirectory) || readdirSync(dataDirectory).length === 0) {
+      moveEntry(aside, dataDirectory);
+      if (replaces === 'unused')
+        await startServer(old, unit).catch((cause: unknown) =>
+          say(`warning: the old server does not start: ${messageOf(cause)}`),
+        );
+    } else say(`the old data is in ${aside}`);
+    throw error;
+  }
+}
+
+async function configure(ready: PreparedRestore, options: BackupOptions, node: RestoredNode): Promise<void> {
+  const { restored } = node;
+  if (restored === null) throw new Error('the backup is not restored');
+  const { dataDirectory } = ready.server;
+  const { binDirectory } = restored;
+  const notes = isRunning(dataDirectory) ? [] : await configureNode(ready, restored, options);
+  const files = { dataDirectory, binDirectory, configFile: ready.configFile };
+  const services = options.service
+    ? await planServices(files, ready.request.login.owner, options.name)
+    : null;
+  node.server = { ...ready.server, binDirectory, services };
+  node.conninfo = conninfoOf(ready, restored);
+  node.notes = [...restored.notes, ...notes];
+  const former = Object.fromEntries(
+    Object.entries(restored.former).filter(([name]) => !(name in ready.chosen)),
+  );
+  const socketFolder = targetOf(localConninfo(directoryAt(dataDirectory))).host;
+  const addresses = { conninfo: node.conninfo, socketFolder, port: ready.port };
+  node.off = turnedOff(former, restored.subscriptions, addresses).map((one) => ({
+    ...one,
+    command: one.command === null ? null : maskConninfo(one.command),
+  }));
+  node.foreignServers = shownServers(restored.foreignServers ?? [], addresses);
+  const hosts = [ready.place.host, ...ready.place.addresses];
+  const replaced = (restored.oldReplicas ?? []).filter(
+    ({ host, port }) => hosts.includes(host) && port === String(ready.port),
+  );
+  node.warnings = [
+    ...(restored.warnings ?? []),
+    ...(restored.doubts ?? []),
+    ...replaced.map(
+      ({ name }) =>
+        `this node has the address of the old replica ${name}. A worker of release 0.4.0 that can log in here may take it for a take-over, and fence its master. If the old cluster runs, run there: pgkeeper del-replica ${shellWord(name)}`,
+    ),
+  ];
+}
+
+export function reportRestore({
+  restored,
+  notes,
+  off,
+  warnings,
+  foreignServers,
+}: Readonly<RestoredNode>): void {
+  const last = restored?.lastCommit ?? null;
+  const commit =
+    last === null ? 'No commit was replayed after the backup' : `The last replayed commit is of ${last}`;
+  say(`\nThe backup is recovered, on timeline ${restored?.timeline}. ${commit}.`);
+  for (const warning of warnings) say(`warning: ${warning}`);
+  for (const note of notes) say(`note: ${note}`);
+  if (off.length > 0)
+    say(
+      '\nThese are off, so that nothing reaches the old cluster. Once the worker runs, each command turns one on:',
+    );
+  for (const { what, command, advice } of off) {
+    say(`- ${what}${advice === null ? '' : `. ${advice}`}`);
+    if (command !== null) say(`    ${command}`);
+  }
+  for (const line of foreignServerLines(foreignServers)) say(line);
+}

@@ -1,0 +1,141 @@
+/** Which settings of a backup would reach outside the restored server, and how to turn them on again. Pure. */
+
+import { shellWord } from '../../terminal/command-advice.js';
+import { parseBoolean } from '../../text/setting-values.js';
+import type { SettingValues } from '../host/options.js';
+
+const keeper = (...names: readonly string[]): readonly string[] => names.map((name) => `pg_keeper.${name}`);
+const hooks = ['after', 'fencing', 'async', 'role', 'event', 'start', 'stop'].map((one) => `${one}_command`);
+
+/** It is on by default. A job names its server by host and port, which may be the old cluster's. */
+const cronSwitch = 'cron.launch_active_jobs';
+
+const groups: Readonly<Record<string, readonly string[]>> = {
+  archiving: ['archive_mode', 'archive_command', 'archive_library'],
+  'commands of recovery': ['restore_command', 'archive_cleanup_command', 'recovery_end_command'],
+  hooks: keeper(...hooks),
+  PgBouncer: keeper('pgbouncer'),
+  'the jobs of pg_cron': [cronSwitch],
+  clone_command: keeper('clone_command'),
+  'the HTTP listener': keeper('http_listen'),
+  'waiting for the old standbys': ['synchronous_standby_names', 'synchronized_standby_slots'],
+  primary_conninfo: ['primary_conninfo'],
+};
+
+const outward: readonly string[] = Object.values(groups).flat();
+
+export const reachesOutside = (name: string): boolean => outward.includes(name);
+
+export const offValueOf = (name: string): string =>
+  ['archive_mode', 'pg_keeper.http_listen', cronSwitch].includes(name) ? 'off' : '';
+
+/** The worker reads its wish for these from the files, so an empty value would count as a choice. */
+export const mustBeUnset = (name: string): boolean => name.startsWith('synchron') && reachesOutside(name);
+
+const ofOneNode =
+  /^(port|listen_addresses|unix_socket_directories|data_directory|(config|hba|ident|external_pid|promote_trigger)_file|stats_temp_directory|primary_(conninfo|slot_name)|recovery_(target\w*|min_apply_delay)|pg_keeper\.(node_name|conninfo|data_directory|bin_directory|priority|fenced|diverged))$/;
+
+/** The addresses, paths and state of the node from which the backup was taken. That node may run on this host. */
+export function isOfOldNode(name: string, value: string | null): boolean {
+  return ofOneNode.test(name) || (name === 'log_directory' && value?.startsWith('/') === true);
+}
+
+/** The values that reach outside, among a server's settings. */
+export function outwardSettings(values: ReadonlyMap<string, string>): SettingValues {
+  const isOn = ([name, value]: readonly [string, string]): boolean =>
+    reachesOutside(name) &&
+    value.trim() !== '' &&
+    !(offValueOf(name) === 'off' && parseBoolean(value) === false);
+  const hasCron = /\bpg_cron\b/.test(values.get('shared_preload_libraries') ?? '');
+  const all = new Map([...(hasCron ? [[cronSwitch, 'on'] as const] : []), ...values]);
+  // The conninfo is never needed again, and may hold a password.
+  return Object.fromEntries(
+    [...all].filter(isOn).map(([name, value]) => [name, name === 'primary_conninfo' ? '' : value]),
+  );
+}
+
+export interface Subscription {
+  readonly database: string;
+  /** Quoted for SQL, like `slot`. */
+  readonly name: string;
+  readonly slot: string | null;
+  readonly wasEnabled: boolean;
+}
+
+export interface TurnedOff {
+  readonly what: string;
+  readonly settings: readonly string[];
+  /** The shell command that turns it on. Null if pgkeeper does that by itself. */
+  readonly command: string | null;
+  readonly advice: string | null;
+}
+
+const advice: Readonly<Record<string, string>> = {
+  archiving:
+    'Put the command for an archive of its own into NEW_ARCHIVE. The old one will do only if the old cluster is gone for good. Do this before nodes join and clients write, while pg_wal has all WAL of the new timeline. Then take a new backup.',
+  'the jobs of pg_cron': 'First check nodename and nodeport in cron.job.',
+  clone_command: 'It must restore a backup that was taken from this cluster.',
+  'the HTTP listener': 'Its port must be free on this host.',
+  'waiting for the old standbys': 'Use the names of the new nodes. With auto_sync, none are needed.',
+  primary_conninfo: 'The worker writes a new one when this node becomes a standby.',
+};
+
+export interface Addresses {
+  /** The conninfo of the new node. Without it, a command could reach another server on this host. */
+  readonly conninfo: string;
+  readonly socketFolder: string;
+  readonly port: number;
+}
+
+export function psqlCommand(database: string, sql: string, { socketFolder, port }: Addresses): string {
+  const words = [database, 'psql', '-h', socketFolder, '-p', String(port), '-c', sql];
+  return `PGDATABASE=${words.map(shellWord).join(' ')}`;
+}
+
+export function turnedOff(
+  former: SettingValues,
+  subscriptions: readonly Subscription[],
+  addresses: Addresses,
+): readonly TurnedOff[] {
+  const { conninfo } = addresses;
+  const line = (...words: readonly string[]): string => words.map(shellWord).join(' ');
+  const ofSettings = Object.entries(groups).flatMap(([what, names]): TurnedOff[] => {
+    const settings = names.filter((name) => name in former);
+    if (settings.length === 0) return [];
+    // A pasted line must not write into the old archive. The shell refuses it while the variable is not set.
+    const wordOf = (name: string): string =>
+      name === 'archive_command' ? `"\${NEW_ARCHIVE:?}"` : shellWord(former[name] ?? '');
+    const changes = settings.map((name) => `${name}=${wordOf(name)}`).join(' ');
+    const old =
+      what === 'archiving' && former['archive_command']
+        ? ` The old command was: ${former['archive_command']}`
+        : '';
+    const restart = settings.includes('archive_mode')
+      ? ` && ${line('pgkeeper', 'restart', '--pending', '-d', conninfo)}`
+      : '';
+    const command = `pgkeeper set ${changes} -d ${shellWord(conninfo)}${restart}`;
+    return [
+      {
+        what,
+        settings,
+        command: what === 'primary_conninfo' ? null : command,
+        advice: `${advice[what] ?? ''}${old}` || null,
+      },
+    ];
+  });
+  const ofSubscriptions = subscriptions.map(({ database, name, slot, wasEnabled }) => {
+    const changes = [
+      ...(slot === null ? [] : [`SET (slot_name = ${slot})`]),
+      ...(wasEnabled ? ['ENABLE'] : []),
+    ];
+    const sql = changes.map((change) => `ALTER SUBSCRIPTION ${name} ${change}`).join('; ');
+    return {
+      what: `the subscription ${name} in the database ${database}`,
+      settings: [],
+      command: psqlCommand(database, sql, addresses),
+      advice:
+        'The old cluster uses the same slot. The publisher does not send again what that cluster has confirmed.',
+    };
+  });
+  return [...ofSettings, ...ofSubscriptions];
+}

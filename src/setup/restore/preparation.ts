@@ -1,0 +1,191 @@
+/** `pgkeeper init --from-backup`: checks all that can be checked without the backup, before the first change. */
+import { existsSync } from 'node:fs';
+import { dirname, join, resolve } from 'node:path';
+import { lastValue, readConfigurationFile } from '../../process/configuration-file.js';
+import { canReplace } from '../../process/copy/replacement.js';
+import { dataPlaceOf } from '../../process/data-directory.js';
+import { workerRuns } from '../../process/single-worker.js';
+import { riskWarnings } from '../../settings/cluster/risks.js';
+import { refused, wrongUsage } from '../../terminal/exit-codes.js';
+import { listenAddressesFor } from '../host/address.js';
+import { refuseForeignFile } from '../host/foreign-file.js';
+import { finishNewServer } from '../host/new-server.js';
+import { nodeRequestOf, type SettingValues } from '../host/options.js';
+import { ownerFor, refuseUnusableFolder, type ServerOwner } from '../host/owner.js';
+import { refuseUnusablePassfile } from '../host/passfile-place.js';
+import {
+  generatePassword,
+  givenPassword,
+  newPassfile,
+  storedPassword,
+  workerRole,
+} from '../host/password.js';
+import { refuseBadSettings } from '../host/server-settings.js';
+import { isUnused } from '../host/unused-server.js';
+import {
+  firstConninfo,
+  type InitOptions,
+  type Place,
+  placeOf,
+  programsOf,
+  refuseUsedPort,
+  settingsOfFlags,
+} from '../init/preparation.js';
+import { refuseHarmfulValues } from '../init/trial.js';
+import { directoryAt, isRunning, type LocalServer } from '../node/local-server.js';
+import { type CloneTarget, cloneTarget, programsFor } from '../standby/target.js';
+import { planServices } from '../units/services.js';
+import { earlierAsidesOf, hasNoData } from './leftovers.js';
+import { debianMajor, keyOf, type Restored, type RestoreRequest, readRestored } from './restore.js';
+import { parseTargetTime } from './target-time.js';
+
+export interface BackupOptions extends InitOptions {
+  readonly fromBackup?: string;
+  readonly targetTime?: string;
+  readonly force?: boolean;
+  readonly acceptDataLoss?: boolean;
+}
+
+export interface PreparedRestore {
+  readonly request: RestoreRequest;
+  /** With the programs that are expected. The backup may need others. */
+  readonly server: LocalServer;
+  readonly configFile: string;
+  readonly place: Place;
+  readonly port: number;
+  /** The settings of this node that the command line decides. */
+  readonly chosen: SettingValues;
+  /** The result of an earlier run that was interrupted after the restore. */
+  readonly earlier: Restored | null;
+  /** The server that the directory holds, and that is to be moved aside. */
+  readonly replaces: 'unused' | 'stopped' | null;
+  readonly notes: readonly string[];
+}
+
+export async function prepareRestore(options: BackupOptions): Promise<PreparedRestore> {
+  const { fromBackup: command, name: nodeName, dbname } = options;
+  const acceptsLoss = options.acceptDataLoss === true;
+  const other = acceptsLoss ? '--accept-data-loss' : '--target-time';
+  if (command === undefined)
+    throw wrongUsage(`${options.force === true ? '--force' : other} needs --from-backup`);
+  if (command.trim() === '')
+    throw wrongUsage('--from-backup: give a shell command that restores a backup into %d');
+  const targetTime =
+    options.targetTime === undefined ? null : parseTargetTime(options.targetTime, Date.now());
+  const { settings: given, timeoutMs, port: givenPort } = nodeRequestOf(options);
+  const dataDirectory = dataPlaceOf(resolve(options.dataDirectory));
+  const owner = ownerFor(dataDirectory);
+  refuseUnusableFolder(owner, dataDirectory, 'Give another directory with -D.');
+  finishNewServer(dataDirectory);
+  const found = cloneTarget(options.dataDirectory);
+  const target = {
+    ...found,
+    entries: found.configFile === null ? [] : readConfigurationFile(found.configFile).entries,
+  };
+  if (target.configFile !== null) refuseForeignFile(target.configFile, owner.uid);
+  const record = readRestored(dataDirectory);
+  const earlier = record?.key === keyOf({ command, targetTime, nodeName }) ? record : null;
+  const replaces = earlier === null ? await serverInTheWay(options, target, owner) : null;
+  const place = await placeOf(options, null);
+  const ownPort = Number(
+    lastValue(isRunning(dataDirectory) ? found.entries : target.entries, 'port') ?? 5432,
+  );
+  const port = givenPort ?? ownPort;
+  if (earlier !== null && isRunning(dataDirectory) && port !== ownPort)
+    throw wrongUsage(`--port ${port}: this server runs on port ${ownPort}`, ['Leave out --port.']);
+  const listen = listenAddressesFor(place.addresses);
+  if (!isRunning(dataDirectory) || port !== ownPort) await refuseUsedPort(listen, port);
+  const asked = options.binDirectory === undefined ? undefined : programsOf(options.binDirectory);
+  const major = debianMajor(target);
+  const binDirectory =
+    earlier?.binDirectory ??
+    asked ??
+    (major === null ? programsOf(undefined) : programsFor(target, undefined, major));
+  const secret = await secretOf(options, owner, dataDirectory, earlier);
+  // On a node, a restore_command can cost commits. So this one is only for the recovery.
+  const { restore_command: _, ...lasting } = given;
+  const chosen = { listen_addresses: listen, port: String(port), ...settingsOfFlags(options), ...lasting };
+  await refuseBadSettings({ ...chosen, 'pg_keeper.node_name': nodeName }, owner, binDirectory);
+  const conninfo = firstConninfo({ host: place.host, port, dbname, passfile: secret.passfile }, false);
+  await refuseHarmfulValues(
+    { owner, binDirectory, given: lasting, next: new Map(Object.entries(chosen)), conninfo },
+    { facts: null, commandLine: new Map(), addresses: place.addresses, starts: true },
+  );
+  const configFile = target.configFile ?? join(dataDirectory, 'postgresql.conf');
+  const services = options.service
+    ? await planServices({ dataDirectory, configFile, binDirectory }, owner, nodeName)
+    : null;
+  const login = { owner, username: options.username, dbname };
+  return {
+    request: {
+      command,
+      targetTime,
+      acceptsLoss,
+      nodeName,
+      target,
+      login,
+      binDirectory: asked,
+      given,
+      ...secret,
+    },
+    server: { dataDirectory, binDirectory, services, timeoutMs },
+    ...{ configFile, place, port, chosen, earlier, replaces },
+    notes: [
+      ...riskWarnings(lasting),
+      ...earlierAsidesOf(dataDirectory).map(
+        (place) => `an earlier restore has moved a server to ${place}; it stays there`,
+      ),
+    ],
+  };
+}
+
+async function serverInTheWay(
+  options: BackupOptions,
+  { dataDirectory }: CloneTarget,
+  owner: ServerOwner,
+): Promise<PreparedRestore['replaces']> {
+  const other = 'Give an empty or new directory with -D.';
+  if (existsSync(dirname(dataDirectory)) && (await workerRuns(dataDirectory)))
+    throw refused(`${dataDirectory} is in use: a worker or another pgkeeper command runs there`, [other]);
+  if (hasNoData(dataDirectory)) return null;
+  if (!existsSync(join(dataDirectory, 'PG_VERSION')))
+    throw refused(`${dataDirectory} is not empty, and is not a PostgreSQL data directory`, [other]);
+  const runs = isRunning(dataDirectory);
+  if (runs && !(await isUnused(directoryAt(options.dataDirectory), owner)))
+    throw refused(`${dataDirectory} is not empty: it holds a server that runs`, [other]);
+  if (!canReplace(dataDirectory))
+    throw refused(`${dataDirectory} is not empty: it holds a server that cannot be moved aside`, [
+      'It is a mount point or a link, has tablespaces or its WAL elsewhere, or its parent is not writable.',
+      'Move its files away yourself, or give an empty directory with -D.',
+    ]);
+  if (!runs && options.force !== true)
+    throw refused(`${dataDirectory} is not empty: it holds a server that does not run`, [
+      `${other} Or add --force: that server's data is then moved aside, not deleted.`,
+    ]);
+  return runs ? 'unused' : 'stopped';
+}
+
+/** A new password keeps the workers of the old cluster out, also if this node has the address of an old one. */
+async function secretOf(
+  options: BackupOptions,
+  owner: ServerOwner,
+  dataDirectory: string,
+  earlier: Restored | null,
+): Promise<Pick<RestoreRequest, 'passfile' | 'password'>> {
+  const passfile =
+    earlier?.passfile ??
+    (options.passfile === undefined ? newPassfile(owner, dataDirectory) : resolve(options.passfile));
+  const hint = 'Give another place for the password with --passfile.';
+  refuseUnusablePassfile(owner, passfile, [options.passfile, options.passwordFile], hint);
+  const [given, stored] = [
+    await givenPassword(options, workerRole),
+    storedPassword(owner, passfile, workerRole),
+  ];
+  if (given !== null && stored !== undefined && given !== stored)
+    throw refused(`${passfile} has another password of ${workerRole}, which a cluster may use`, [hint]);
+  if (earlier !== null && stored === undefined)
+    throw refused(`the password that the interrupted run has set is no longer in ${passfile}`, [
+      `Put that file back, or empty ${dataDirectory} to restore again.`,
+    ]);
+  return { passfile, password: given ?? stored ?? generatePassword() };
+}

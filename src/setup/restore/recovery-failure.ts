@@ -1,0 +1,84 @@
+/** Says from the server's log why the recovery of a backup has failed, and what to do. Pure. */
+import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
+import { describeFetch, type Fetch } from './fetch-log.js';
+import { complaintsIn } from './private-server.js';
+
+/** The commit time of the last transaction that recovery has replayed. */
+export function lastCommitIn(log: readonly string[]): string | null {
+  const times = log.flatMap(
+    (line) => /^LOG: {2}last completed transaction was at log time (.*)/.exec(line)?.[1] ?? [],
+  );
+  return times.at(-1) ?? null;
+}
+
+export function targetBeforeBackup(target: string, begun: string): CommandFailure {
+  return new CommandFailure(
+    exitCodes.failed,
+    `${target} is before the backup: recovery can stop only after the end of the backup, which began at ${begun}`,
+    [
+      'Give a later time, or let the command restore an older backup. For pgBackRest, add: --type=time --target=%t',
+    ],
+  );
+}
+
+export function incompleteRecovery(faults: readonly string[], lastCommit: string | null): CommandFailure {
+  const reached =
+    lastCommit === null
+      ? 'No commit was replayed after the backup.'
+      : `The last replayed commit is of ${lastCommit}.`;
+  return new CommandFailure(exitCodes.failed, `the recovery is incomplete: ${faults.join('; ')}`, [
+    `${reached} Repair the archive or restore_command, or restore a later backup.`,
+    'To keep what can be recovered, add --accept-data-loss, or give a --target-time before that commit.',
+  ]);
+}
+
+export interface FailedRecovery {
+  /** Such as "the target time 2026-03-01 12:00:00+00". */
+  readonly target: string;
+  readonly begun: string;
+  readonly hasArchive: boolean;
+  /** The last segment that restore_command has not delivered. */
+  readonly failed?: Fetch | undefined;
+}
+
+export function recoveryFailure(
+  log: readonly string[],
+  { target, begun, hasArchive, failed: segment }: FailedRecovery,
+): CommandFailure {
+  const has = (pattern: RegExp): boolean => log.some((line) => pattern.test(line));
+  const failed = (message: string, ...hints: readonly string[]) =>
+    new CommandFailure(exitCodes.failed, message, hints);
+  const archive = hasArchive
+    ? [
+        `Check restore_command, and that the archive has no gap${segment === undefined ? '.' : `: ${describeFetch(segment)}`}`,
+      ]
+    : [
+        "The backup has no restore_command, so no archive was read. Give one with --set restore_command='...'.",
+      ];
+  if (has(/^FATAL: {2}requested recovery stop point is before consistent/))
+    return targetBeforeBackup(target, begun);
+  if (has(/^FATAL: {2}recovery ended before configured recovery target/)) {
+    if (!hasArchive) return failed(`${target} cannot be reached without an archive`, ...archive);
+    const last = lastCommitIn(log);
+    const end =
+      last === null ? `it has no commit since the backup of ${begun}` : `its last commit is at ${last}`;
+    return failed(
+      `${target} is past the end of the archive: ${end}`,
+      'Give an earlier target, or none to recover all that the archive has. A time counts as reached only at a later commit.',
+      ...archive,
+    );
+  }
+  const taken = log.flatMap((line) => /^tablespace in use: (.*)/.exec(line)?.[1] ?? []).at(0);
+  if (taken !== undefined)
+    return failed(
+      `the WAL creates a tablespace in ${taken}, which holds the files of another server`,
+      'Restore on another host, or restore a backup that has this tablespace, and let the command relocate it.',
+    );
+  const lacksWal = has(
+    /^(FATAL|PANIC): .*(checkpoint record|WAL ends before|could not restore file|has wrong size)/,
+  );
+  return failed(
+    `the backup cannot be recovered: ${complaintsIn(log)}`,
+    ...(lacksWal ? archive : ['If a setting of the backup does not suit this host, override it with --set.']),
+  );
+}

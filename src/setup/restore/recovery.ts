@@ -1,0 +1,242 @@
+/** Replays the archive on a restored backup, up to the target, and leaves a cleanly stopped master on a new timeline. */
+import { existsSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { formatLsn, type Lsn } from '../../core/formats/lsn.js';
+import { runArchiveCommand } from '../../process/archive/archive-command.js';
+import { bytesAt } from '../../process/bytes-at.js';
+import { readControlFile } from '../../process/control-file.js';
+import { ownHistory } from '../../process/copy/timelines.js';
+import { writtenSegments } from '../../process/copy/wal-files.js';
+import { removeEntry, replaceFile } from '../../process/files/durable.js';
+import { preloadSetting, withoutGate } from '../../process/gate-library.js';
+import { limitsInControlFile } from '../../process/standby-limits.js';
+import { shellWord } from '../../terminal/command-advice.js';
+import { ageText } from '../../text/duration.js';
+import type { SettingValues } from '../host/options.js';
+import { type Fetch, FetchLog, fetchFunction, isSegment } from './fetch-log.js';
+import { type PrivatePlace, PrivateServer } from './private-server.js';
+import { judgeRecoveryEnd } from './recovery-end.js';
+import { incompleteRecovery, lastCommitIn, recoveryFailure, targetBeforeBackup } from './recovery-failure.js';
+import { type TargetTime, timeText } from './target-time.js';
+
+export interface Recovered {
+  readonly lastCommit: string | null;
+  /** Where the replayed WAL ends. A record of release 0.4.0 lacks this and `doubts`. */
+  readonly endLsn?: string;
+  /** What speaks against a complete recovery, and did not fail it. */
+  readonly doubts?: readonly string[];
+  /** What the WAL shows of the old master's settings at the end of recovery. */
+  readonly limits: ReturnType<typeof limitsInControlFile>;
+  readonly walSettings: SettingValues;
+  readonly notes: readonly string[];
+}
+
+/** Offsets in pg_control, the same in PostgreSQL 14 to 18. */
+const [checkpointTimeAt, walLevelAt, commitTimesAt] = [104, 172, 200];
+const logicalLevel = 2;
+const progressMs = 5000;
+const retrySeconds = 0.5;
+
+const controlFileOf = (folder: string): string => join(folder, 'global', 'pg_control');
+
+/** The settings that the private server takes from the backup. An extension may be needed to replay its WAL. */
+export function replaySettings(folder: string, values: ReadonlyMap<string, string>): SettingValues {
+  const needed =
+    /^(shared_buffers|max_wal_size|dynamic_library_path|extension_control_path|(?!pg_keeper\.).*\..*)$/;
+  return {
+    ...Object.fromEntries([...values].filter(([name]) => needed.test(name))),
+    ...Object.fromEntries(
+      limitsInControlFile(controlFileOf(folder)).map(({ name, value }) => [name, String(value)]),
+    ),
+    [preloadSetting]: withoutGate(values.get(preloadSetting) ?? ''),
+  };
+}
+
+/** --target-time replaces a target that the backup tool has written. */
+function targetSettings(values: ReadonlyMap<string, string>, time: TargetTime | null): SettingValues {
+  const kept = time === null ? /^recovery_target(?!_action)/ : /^recovery_target_(timeline|inclusive)$/;
+  return {
+    ...Object.fromEntries([...values].filter(([name, value]) => kept.test(name) && value !== '')),
+    ...(time === null ? {} : { recovery_target_time: time.text }),
+  };
+}
+
+/**
+ * Adds a second attempt to restore_command, and two other things.
+ *
+ * Promotion overwrites the old master's settings in pg_control, but first looks for history files. So the last
+ * copy that is made at such a request has these settings.
+ *
+ * The replay of CREATE TABLESPACE uses the old master's folder, and would damage a server that runs there. So a
+ * segment with such a record is refused. An exit code above 125 ends recovery with an error.
+ */
+function wrapped(command: string, { home, binDirectory }: PrivatePlace): string {
+  const word = (text: string): string => shellWord(text).replaceAll('%', '%%');
+  const segment = `${word(home)}/%f`;
+  return [
+    `case %f in *.history) cp global/pg_control ${word(savedControlOf(home))};; esac`,
+    fetchFunction(shellWord(command)),
+    // The failure may be a passing error of the network. Most history files do not exist, so those get no pause.
+    `fetch || { status=$?; test $status -lt 126 || exit $status; case %f in *.*) ;; *) sleep ${retrySeconds};; esac; fetch; } || exit`,
+    'case %f in *.*) exit 0;; esac',
+    `ln -sf "$PWD/%p" ${segment}`,
+    `${word(join(binDirectory, 'pg_waldump'))} -r Tablespace ${segment} 2>/dev/null |`,
+    `sed -n 's/.* desc: CREATE \\([0-9]*\\) "\\(.*\\)"$/\\1 \\2/p' | while read -r oid place; do`,
+    '  test -e "pg_tblspc/$oid" && continue',
+    '  for part in "$place/PG_$(cat PG_VERSION)_"*; do',
+    '    test ! -e "$part" || { echo "tablespace in use: $place" >&2; exit 255; }',
+    '  done',
+    'done',
+    `status=$?; rm ${segment}; exit $status`,
+  ].join('\n');
+}
+
+const savedControlOf = (home: string): string => join(home, 'last_control');
+
+/** `values` are the settings of the backup, with those of --set. */
+export async function recover(
+  place: PrivatePlace,
+  values: ReadonlyMap<string, string>,
+  {
+    targetTime: time,
+    acceptsLoss,
+  }: { readonly targetTime: TargetTime | null; readonly acceptsLoss: boolean },
+  onProgress: (text: string) => void,
+): Promise<Recovered> {
+  const { folder, home } = place;
+  const begunMs = Number(bytesAt(controlFileOf(folder), checkpointTimeAt, 8).readBigInt64LE()) * 1000;
+  const targets = targetSettings(values, time);
+  const [ofTool] = Object.entries(targets).filter(([name]) => !/_(timeline|inclusive)$/.test(name));
+  const target = time === null ? `the target ${ofTool?.join(' = ') ?? ''}` : `the target time ${time.text}`;
+  const command = values.get('restore_command') ?? '';
+  const context = { target, begun: timeText(begunMs), hasArchive: command !== '' };
+  // PostgreSQL notices this only if there was a commit during the backup.
+  if (time !== null && time.ms < begunMs) throw targetBeforeBackup(target, context.begun);
+  removeEntry(join(folder, 'standby.signal'));
+  replaceFile(join(folder, 'recovery.signal'), '');
+  const end = ofTool === undefined ? 'the end of the WAL' : target;
+  onProgress(`the backup of ${context.begun} is restored; replaying WAL up to ${end}`);
+  const progress = new Progress(onProgress);
+  const before = readControlFile(folder);
+  const fetchLog = new FetchLog((line) => place.warnings.ofTool('restore_command', line));
+  for (;;) {
+    const settings: SettingValues = {
+      ...replaySettings(folder, values),
+      ...targets,
+      recovery_target_action: 'promote',
+      restore_command: wrapped(command || 'exit 1', place),
+    };
+    const server = new PrivateServer(place, settings, (line) => {
+      progress.read(line);
+      fetchLog.read(line);
+    });
+    if (await server.isUp(() => progress.show())) {
+      await server.shutDown();
+      const lastCommit = lastCommitIn(server.log);
+      // pg_control has whole seconds. Only a replayed commit proves that the backup has none after the target.
+      if (time !== null && time.ms < begunMs + 1000 && lastCommit === null)
+        throw targetBeforeBackup(target, context.begun);
+      const { timeline: newTimeline } = readControlFile(folder);
+      const { timeline, end } = ownHistory(folder, newTimeline).past.at(-1) ?? {
+        timeline: 1,
+        end: 0n as Lsn,
+      };
+      const found = { lastCommit, endLsn: formatLsn(end), ...mastersSettings(home) };
+      if (!context.hasArchive)
+        return {
+          ...found,
+          notes: ['the backup has no restore_command, so only the WAL that it contains was replayed'],
+        };
+      onProgress(
+        `recovery has ended at ${found.endLsn}; checking that the archive has nothing that it missed`,
+      );
+      const { faults, warnings } = await judgeRecoveryEnd({
+        fetches: fetchLog.fetches,
+        log: server.log,
+        hasTarget: ofTool !== undefined,
+        history: { timeline, past: ownHistory(folder, newTimeline).past.slice(0, -1) },
+        followsLatest: (targets['recovery_target_timeline'] ?? 'latest') === 'latest',
+        newTimeline,
+        start: before.checkpoint as Lsn,
+        end,
+        segmentBytes: writtenSegments(folder)[0]?.bytes ?? 0,
+        fetch: (name, inspect) => fetchOnce(place, command, name, inspect),
+      });
+      if (faults.length > 0 && !acceptsLoss) throw incompleteRecovery([...faults, ...warnings], lastCommit);
+      return { ...found, notes: [], doubts: [...faults, ...warnings] };
+    }
+    // Replay needs room for every prepared transaction, and has stored the master's new limit by now.
+    const limit = 'max_prepared_transactions';
+    const failed = [...fetchLog.fetches.values()].findLast(
+      ({ name, status }) => status !== 0 && isSegment(name),
+    );
+    if (Number(replaySettings(folder, values)[limit]) <= Number(settings[limit]))
+      throw recoveryFailure(server.log, { ...context, failed });
+  }
+}
+
+/** Runs restore_command as the server would, and discards the file. */
+async function fetchOnce(
+  { folder, environment, signal }: PrivatePlace,
+  command: string,
+  name: string,
+  inspect?: (file: string) => Promise<void>,
+): Promise<Fetch> {
+  const path = 'pg_wal/RECOVERYXLOG';
+  const filled = command.replaceAll(/%[r%]/g, (found) => (found === '%r' ? '0'.repeat(24) : found));
+  const { ok, exit, output } = await runArchiveCommand(
+    folder,
+    filled,
+    { name, path },
+    { deadlineMs: null, environment, signal },
+  );
+  signal.throwIfAborted();
+  const file = join(folder, path);
+  const size = statSync(file, { throwIfNoEntry: false })?.size;
+  const status = ok ? Number(size === undefined) : Number(/^exit code (\d+)/.exec(exit)?.[1] ?? 255);
+  if (status === 0) await inspect?.(file);
+  removeEntry(file);
+  return { name, status, hasWritten: (size ?? 0) > 0, output };
+}
+
+function mastersSettings(home: string): Pick<Recovered, 'limits' | 'walSettings'> {
+  const file = savedControlOf(home);
+  if (!existsSync(file)) throw new Error(`restore_command could not copy pg_control to ${home}`);
+  return {
+    limits: limitsInControlFile(file),
+    walSettings: {
+      ...(bytesAt(file, walLevelAt, 4).readInt32LE() === logicalLevel ? { wal_level: 'logical' } : {}),
+      ...(bytesAt(file, commitTimesAt, 1)[0] === 1 ? { track_commit_timestamp: 'on' } : {}),
+    },
+  };
+}
+
+class Progress {
+  readonly #say: (text: string) => void;
+  readonly #begunAt = performance.now();
+  #shownAt = performance.now();
+  #segment = '';
+  #count = 0;
+
+  constructor(say: (text: string) => void) {
+    this.#say = say;
+  }
+
+  read(line: string): void {
+    const segment = /^LOG: {2}restored log file "([0-9A-F]{24})"/.exec(line)?.[1];
+    if (segment === undefined || segment === this.#segment) return;
+    this.#segment = segment;
+    this.#count += 1;
+    if (this.#count === 1) this.#shownAt = Number.NEGATIVE_INFINITY;
+  }
+
+  show(): void {
+    if (performance.now() - this.#shownAt < progressMs) return;
+    this.#shownAt = performance.now();
+    const at =
+      this.#count === 0
+        ? 'no segment of the archive yet'
+        : `at segment ${this.#segment}, number ${this.#count} from the archive`;
+    this.#say(`recovering for ${ageText(this.#shownAt - this.#begunAt)}: ${at}`);
+  }
+}

@@ -1,0 +1,286 @@
+/**
+ * Turns a backup into a stopped master that has no nodes and reaches nobody. The work is done in a subfolder,
+ * which is moved up when it is complete. So the data directory never holds a server with the old cluster's
+ * settings, which a boot could start.
+ */
+import { createHash } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { historyName, listUnarchived, setArchiveStatus } from '../../process/archive/unarchived-timelines.js';
+import { readControlFile } from '../../process/control-file.js';
+import { flushTree } from '../../process/copy/flush-tree.js';
+import { forgetAside } from '../../process/copy/kept-files.js';
+import { clearUnfinished } from '../../process/copy/unfinished-data.js';
+import { removeEntry, replaceFile } from '../../process/files/durable.js';
+import { fillPlaceholders } from '../../process/hook.js';
+import { serverProcesses } from '../../process/processes.js';
+import { describeFailure, runShell } from '../../process/run-command.js';
+import { claimDataDirectory, releaseDataDirectory } from '../../process/single-worker.js';
+import { environmentBeside, writeFirstOptions } from '../../process/start-configuration.js';
+import { textOf } from '../../process/text-of.js';
+import { withScratch } from '../../settings/cluster/scratch-directory.js';
+import { CommandFailure, exitCodes, refused } from '../../terminal/exit-codes.js';
+import { ageText } from '../../text/duration.js';
+import { messageOf } from '../../text/error-text.js';
+import { makeDataDirectory, moveIntoPlace } from '../host/new-server.js';
+import type { SettingValues } from '../host/options.js';
+import { makePrivate } from '../host/owner.js';
+import { storePassword, workerRole } from '../host/password.js';
+import type { Login } from '../host/superuser.js';
+import { type CloneTarget, programsFor } from '../standby/target.js';
+import {
+  begunAt,
+  hasNoData,
+  originOfFiles,
+  removeAttempt,
+  removeMarks,
+  whileAlive,
+  workName,
+} from './leftovers.js';
+import { refuseForeignParts } from './outside-parts.js';
+import {
+  complaintsIn,
+  firstSuperuser,
+  type PrivatePlace,
+  PrivateServer,
+  privateConninfo,
+} from './private-server.js';
+import { type Recovered, recover, replaySettings } from './recovery.js';
+import { type IsolatedFiles, isolateFiles, prepareFiles } from './restored-files.js';
+import { type RestoredRegistry, resetRegistry } from './restored-registry.js';
+import type { TargetTime } from './target-time.js';
+import { Warnings } from './warnings.js';
+
+export interface RestoreRequest {
+  readonly command: string;
+  readonly targetTime: TargetTime | null;
+  /** A recovery that has missed WAL of the archive is kept. */
+  readonly acceptsLoss: boolean;
+  readonly nodeName: string;
+  /** `entries` are those of a configuration outside the data directory. */
+  readonly target: CloneTarget;
+  readonly login: Login;
+  /** By default, the programs of the backup's version. */
+  readonly binDirectory: string | undefined;
+  /** The values of --set. */
+  readonly given: SettingValues;
+  /** The new password of the workers' role, and its place. */
+  readonly password: string;
+  readonly passfile: string;
+}
+
+export interface RestoreControl {
+  readonly signal: AbortSignal;
+  readonly onProgress: (text: string) => void;
+}
+
+/** It stays in the data directory until the node is registered, so that a second run need not restore again. */
+export interface Restored extends Recovered, Omit<RestoredRegistry, 'stored'>, IsolatedFiles {
+  readonly key: string;
+  readonly binDirectory: string;
+  readonly passfile: string;
+  readonly timeline: number;
+  /** What the programs have printed. A record of release 0.4.0 lacks it. */
+  readonly warnings?: readonly string[];
+}
+
+const recordName = 'pgkeeper.restored';
+const progressMs = 10_000;
+
+export function keyOf({
+  command,
+  targetTime,
+  nodeName,
+}: Pick<RestoreRequest, 'command' | 'targetTime' | 'nodeName'>): string {
+  return createHash('sha256')
+    .update(JSON.stringify([command, targetTime?.text, nodeName]))
+    .digest('hex');
+}
+
+export function readRestored(dataDirectory: string): Restored | null {
+  const text = textOf(join(dataDirectory, recordName));
+  return text === '' ? null : (JSON.parse(text) as Restored);
+}
+
+export function forgetRestored(dataDirectory: string): void {
+  removeMarks(dataDirectory);
+  removeEntry(join(dataDirectory, recordName));
+}
+
+/** The directory must have no data. After a failure it is empty again, unless the command has moved files into it. */
+export async function restoreBackup(request: RestoreRequest, control: RestoreControl): Promise<Restored> {
+  const { dataDirectory } = request.target;
+  const { owner } = request.login;
+  const folder = join(dataDirectory, workName);
+  makeDataDirectory(owner, dataDirectory);
+  if (!(await claimDataDirectory(dataDirectory)))
+    throw refused(`a worker or another pgkeeper command runs on ${dataDirectory}`, ['Stop it first.']);
+  try {
+    if (!hasNoData(dataDirectory)) throw refused(`${dataDirectory} is not empty`);
+    const earlier = await removeAttempt(dataDirectory, owner);
+    if (earlier !== null) throw refused(`${dataDirectory} is not empty`, [keptText(earlier)]);
+    const restored = await whileAlive(dataDirectory, () => fill(request, control, folder)).catch(
+      async (error: unknown) => {
+        const kept = await removeAttempt(dataDirectory, owner);
+        const failure = error instanceof CommandFailure ? error : null;
+        throw new CommandFailure(
+          failure?.exitCode ?? exitCodes.failed,
+          control.signal.aborted ? 'the restore was interrupted' : messageOf(error),
+          [...(failure?.hints ?? []), kept === null ? 'Nothing of the backup was kept.' : keptText(kept)],
+        );
+      },
+    );
+    // An earlier node in this place may have left these beside the directory.
+    clearUnfinished(dataDirectory);
+    forgetAside(dataDirectory);
+    moveIntoPlace(folder, dataDirectory);
+    return restored;
+  } finally {
+    releaseDataDirectory(dataDirectory);
+  }
+}
+
+const keptText = (place: string): string =>
+  `The command has moved files that may be the only copy. They are in ${place}, and recovery may have changed them. Move them away.`;
+
+async function fill(request: RestoreRequest, control: RestoreControl, folder: string): Promise<Restored> {
+  const { target, login, given, password, passfile } = request;
+  makeDataDirectory(login.owner, folder);
+  const warnings = new Warnings(control.onProgress);
+  const environment = await runCommand(request, control, folder, warnings);
+  if (originOfFiles(target.dataDirectory) === 'linked')
+    throw refused(
+      'the command of --from-backup has made hard links, so recovery would change the backup itself',
+      ['Let it copy the files.'],
+    );
+  const binDirectory = programsOfBackup(request, folder);
+  refuseForeignParts(folder, begunAt(target.dataDirectory) ?? 0);
+  makePrivate(login.owner, folder);
+  const configuration = prepareFiles(folder);
+  const lines = [...target.entries, ...configuration.entries, ...configuration.auto];
+  const values = new Map([
+    ...lines.map(({ name, value }) => [name, value] as const),
+    ...Object.entries(given),
+  ]);
+  const [recovered, { stored, ...registry }] = await withScratch(folder, {}, async (home) => {
+    const place = { folder, home, binDirectory, environment, signal: control.signal, warnings };
+    const end = await recover(place, values, request, control.onProgress);
+    control.onProgress('removing the old nodes');
+    return [end, await detach(place, replaySettings(folder, values), request)] as const;
+  });
+  const files = isolateFiles(folder, configuration, stored, target.entries);
+  const restored = {
+    ...recovered,
+    ...registry,
+    ...files,
+    notes: [...recovered.notes, ...registry.notes, ...files.notes],
+    warnings: warnings.all,
+    key: keyOf(request),
+    binDirectory,
+    passfile,
+    timeline: readControlFile(folder).timeline,
+  };
+  await listUnarchived(folder, { node: request.nodeName, timelines: [restored.timeline] });
+  await setArchiveStatus(folder, historyName(restored.timeline), 'ready');
+  writeFirstOptions(folder, binDirectory, target);
+  replaceFile(join(folder, recordName), JSON.stringify(restored));
+  await flushTree(folder);
+  control.signal.throwIfAborted();
+  storePassword(login.owner, passfile, workerRole, password);
+  return restored;
+}
+
+/** The command has no time limit. Returns its environment, which restore_command gets too. */
+async function runCommand(
+  { command, nodeName, targetTime, target }: RestoreRequest,
+  { signal, onProgress }: RestoreControl,
+  folder: string,
+  warnings: Warnings,
+): Promise<Readonly<Record<string, string>>> {
+  const values = {
+    EVENT: { letter: 'v', value: 'clone' },
+    NODE: { letter: 'n', value: nodeName },
+    // There is no server to follow.
+    HOST: { letter: 'h', value: '' },
+    PORT: { letter: 'p', value: '' },
+    DATA_DIRECTORY: { letter: 'd', value: folder },
+    TARGET_TIME: { letter: 't', value: targetTime?.text ?? '' },
+  };
+  const environment = {
+    ...(target.configFile === null ? {} : environmentBeside(target.configFile)),
+    ...Object.fromEntries(Object.entries(values).map(([name, { value }]) => [`PGKEEPER_${name}`, value])),
+    PGKEEPER_SOURCE: '',
+  };
+  const startedAt = performance.now();
+  const timer = setInterval(
+    () => onProgress(`the command has run for ${ageText(performance.now() - startedAt)}`),
+    progressMs,
+  );
+  let rest = '';
+  const onOutput = (text: string): void => {
+    const lines = (rest + text).split(/[\r\n]/);
+    rest = lines.pop() ?? '';
+    for (const line of lines) warnings.ofTool('the command of --from-backup', line);
+  };
+  const result = await runShell(fillPlaceholders(command, values), {
+    deadlineMs: null,
+    asOwnerOf: folder,
+    environment,
+    signal,
+    onOutput,
+  });
+  clearInterval(timer);
+  onOutput('\n');
+  if (!result.ok) throw new Error(describeFailure('the command of --from-backup', result, null));
+  if (serverProcesses(folder).length > 0)
+    throw new Error('the command of --from-backup has started a server; it must only restore the files');
+  const missing = ['PG_VERSION', 'global/pg_control'].find((name) => !existsSync(join(folder, name)));
+  if (missing !== undefined)
+    throw new Error(
+      `the command of --from-backup succeeded, but ${folder} has no ${missing}; it must restore a backup into %d`,
+    );
+  return environment;
+}
+
+/** The major version of a configuration in Debian's layout. */
+export function debianMajor({ configFile }: CloneTarget): number | null {
+  const major = /^\/etc\/postgresql\/(\d+)\//.exec(configFile ?? '')?.[1];
+  return major === undefined ? null : Number(major);
+}
+
+function programsOfBackup({ target, binDirectory }: RestoreRequest, folder: string): string {
+  const major = Number(textOf(join(folder, 'PG_VERSION')));
+  const what = `the backup is of PostgreSQL ${major}`;
+  if ((debianMajor(target) ?? major) !== major)
+    throw refused(`${what}, and ${target.configFile} is for another version`, [
+      `Make a server with pg_createcluster ${major} NAME, and give its folder with -D.`,
+    ]);
+  try {
+    return programsFor(target, binDirectory, major);
+  } catch {
+    throw refused(`${what}, whose programs are not in ${binDirectory ?? 'the usual places'}`, [
+      'Install that version, and give the folder of its programs with --bin-directory.',
+    ]);
+  }
+}
+
+async function detach(
+  place: PrivatePlace,
+  settings: SettingValues,
+  { login, password }: RestoreRequest,
+): Promise<RestoredRegistry> {
+  const user = login.username ?? (await firstSuperuser(place, settings));
+  const server = new PrivateServer(place, settings);
+  if (!(await server.isUp()))
+    throw new Error(`the recovered server does not start: ${complaintsIn(server.log)}`);
+  const registry = await resetRegistry(
+    (dbname) => privateConninfo(place, user, dbname),
+    login,
+    password,
+  ).catch(async (error: unknown) => {
+    await server.stop('SIGQUIT');
+    throw error;
+  });
+  await server.shutDown();
+  return registry;
+}

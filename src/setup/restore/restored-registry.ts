@@ -1,0 +1,185 @@
+/** Takes the old cluster out of the databases of a recovered backup, and makes the registry ready for a first node. */
+import type pg from 'pg';
+import { type Session, withSession } from '../../cluster/connection/session.js';
+import { parseConninfo } from '../../core/formats/conninfo.js';
+import { canReadSettings, readStoredSettings } from '../../postgres/registry/cluster-settings.js';
+import { canReadHba, readStoredRules } from '../../postgres/registry/hba.js';
+import { installedSchema } from '../../postgres/registry/schema-version.js';
+import { textOfBytes } from '../../process/raw-text.js';
+import type { SetLine } from '../../settings/cluster/set-file.js';
+import type { SharedRules } from '../../settings/hba/shared-block.js';
+import { refused } from '../../terminal/exit-codes.js';
+import { messageOf } from '../../text/error-text.js';
+import type { Login } from '../host/superuser.js';
+import { readMasterFacts } from '../init/facts.js';
+import { createRegistry } from '../init/init.js';
+import { type ForeignServer, readForeignServers } from './foreign-servers.js';
+import { isOfOldNode, reachesOutside, type Subscription } from './isolation.js';
+
+export interface RestoredRegistry {
+  /** The database of the registry. */
+  readonly dbname: string;
+  /** The rows of `pgkeeper set` at the end of recovery, with those that have been removed since. */
+  readonly stored: readonly SetLine[];
+  readonly rules: SharedRules | null;
+  readonly subscriptions: readonly Subscription[];
+  /** A record of release 0.4.0 lacks this and `oldReplicas`. */
+  readonly foreignServers?: readonly ForeignServer[];
+  readonly oldReplicas?: readonly OldReplica[];
+  readonly hasChecksums: boolean;
+  readonly notes: readonly string[];
+}
+
+export interface OldReplica {
+  readonly name: string;
+  readonly host: string;
+  readonly port: string;
+}
+
+type ConninfoOf = (dbname: string) => string;
+
+export async function resetRegistry(
+  conninfoOf: ConninfoOf,
+  login: Login,
+  password: string,
+): Promise<RestoredRegistry> {
+  const { databases, subscriptions, prepared } = await withSession(
+    conninfoOf('template1'),
+    readAndDetach,
+  ).catch(() => withSession(conninfoOf(login.dbname), readAndDetach));
+  const found: string[] = [];
+  const foreignServers: ForeignServer[] = [];
+  const oldReplicas: OldReplica[] = [];
+  for (const name of databases)
+    await withSession(conninfoOf(name), async ({ client }) => {
+      foreignServers.push(...(await readForeignServers(client)));
+      const replicas = await removeMembers(client);
+      if (replicas !== null) found.push(name);
+      oldReplicas.push(...(replicas ?? []));
+    });
+  const dbname = found.includes(login.dbname) ? login.dbname : (found[0] ?? login.dbname);
+  if (!databases.includes(dbname))
+    throw refused(`the backup has no database ${dbname} for the registry`, [
+      `Give one of these with -d: ${databases.join(', ')}`,
+    ]);
+  return withSession(conninfoOf(dbname), async (session) => {
+    const { client } = session;
+    const { schema, hasDblink, settings } = await readMasterFacts(client);
+    if (schema.kind === 'foreign') throw refused(schema.detail, ['Give another database with -d.']);
+    if (!hasDblink)
+      throw refused('the extension dblink is not available', ["Install PostgreSQL's contrib package."]);
+    const notes = [
+      ...(dbname === login.dbname
+        ? []
+        : [`the registry stays in the database ${dbname}, where the backup has it`]),
+      ...(prepared === 0
+        ? []
+        : ['prepared transactions are open, and hold their locks; see pg_prepared_xacts']),
+      ...(schema.kind === 'extension' ? await updateExtension(client) : []),
+    ];
+    await createRegistry(session, { login, password });
+    const stored = (await canReadSettings(client)) ? (await readStoredSettings(client)).rows : [];
+    const dropped = stored.filter(({ name, value }) => reachesOutside(name) || isOfOldNode(name, value));
+    await forgetSettings(
+      client,
+      dropped.map(({ name }) => name),
+    );
+    const row = (await canReadHba(client)) ? await readStoredRules(client, 'current') : null;
+    const rules = row === null ? null : { text: textOfBytes(row.rules), setAt: row.setAt };
+    return {
+      dbname,
+      stored,
+      rules,
+      subscriptions,
+      foreignServers,
+      oldReplicas,
+      notes,
+      hasChecksums: settings['data_checksums']?.setting === 'on',
+    };
+  });
+}
+
+/** Without a row, the workers leave a setting alone. */
+export async function forgetSettings(client: pg.Client, names: readonly string[]): Promise<void> {
+  if (await canReadSettings(client))
+    await client.query('delete from pgkeeper.settings where name = any($1)', [names]);
+}
+
+interface Contents {
+  readonly databases: readonly string[];
+  readonly subscriptions: readonly Subscription[];
+  readonly prepared: number;
+}
+
+const contentsSql = `select array(select datname::text from pg_database
+    where datallowconn and datconnlimit <> -2 order by datistemplate, oid) as databases,
+  (select count(*)::int from pg_prepared_xacts) as prepared,
+  (select coalesce(json_agg(json_build_object('database', d.datname, 'name', quote_ident(s.subname),
+      'slot', quote_literal(s.subslotname), 'wasEnabled', s.subenabled) order by s.oid), '[]')
+    from pg_subscription s join pg_database d on d.oid = s.subdbid
+    where s.subenabled or s.subslotname is not null) as subscriptions`;
+
+/**
+ * A subscription loses its slot too, or DROP SUBSCRIPTION would drop the old cluster's slot on the publisher.
+ * The catalog is changed directly, because ALTER SUBSCRIPTION needs a session in a database that may allow none.
+ */
+async function readAndDetach({ client }: Session): Promise<Contents> {
+  const { rows } = await client.query<Contents>(contentsSql);
+  await client.query('update pg_subscription set subenabled = false, subslotname = null');
+  return rows[0] as Contents;
+}
+
+const emptied =
+  `node_info witness_info replica_info replication_hosts node_plan node_state requests lag_samples
+  settings_trial`.split(/\s+/);
+
+/** By table. The epoch stays, so that the events of the new cluster follow those of the old one. */
+const resets: Readonly<Record<string, string>> = {
+  ...Object.fromEntries(emptied.map((table) => [table, `delete from pgkeeper.${table}`])),
+  hba: "delete from pgkeeper.hba where stage = 'trial'",
+  cluster_plan: "update pgkeeper.cluster_plan set pause = 'off'",
+  cluster_state: `update pgkeeper.cluster_state set master = null, system_identifier = null, promotion_id = null,
+    promotions = '[]', voters = '[]', nodes = '[]', sync_wish = '', sync_members = '{}', sync_needed = 0, sync_wished = 0`,
+};
+
+/** Works on the tables of every release. Returns the removed replicas, or null if this database has no registry. */
+async function removeMembers(client: pg.Client): Promise<readonly OldReplica[] | null> {
+  // The owner of a database can create that schema. This superuser's session must not run its functions.
+  const { rows } = await client.query<{ name: string }>(
+    `select c.relname as name from pg_class c join pg_namespace n on n.oid = c.relnamespace
+     join pg_roles r on r.oid = n.nspowner where n.nspname = 'pgkeeper' and c.relkind = 'r' and r.rolsuper`,
+  );
+  if (rows.length === 0) return null;
+  const { kind } = await installedSchema(
+    async (sql) => (await client.query<Record<string, unknown>>(sql)).rows,
+  );
+  if (kind !== 'extension' && kind !== 'migration') return null;
+  const replicas = rows.some(({ name }) => name === 'replica_info')
+    ? (
+        await client.query<{ name: string; conninfo: string }>(
+          'select name, conninfo from pgkeeper.replica_info',
+        )
+      ).rows
+    : [];
+  const statements = rows.flatMap(({ name }) => (Object.hasOwn(resets, name) ? [resets[name]] : []));
+  // The triggers would refuse these changes, which only a running cluster must be protected from.
+  await client.query(['set session_replication_role = replica', ...statements].join('; '));
+  return replicas.flatMap(({ name, conninfo }) => {
+    const parsed = parseConninfo(conninfo);
+    if (parsed.kind === 'problem') return [];
+    const { keywords } = parsed;
+    return {
+      name,
+      host: keywords.get('hostaddr') ?? keywords.get('host') ?? '',
+      port: keywords.get('port') ?? '5432',
+    };
+  });
+}
+
+/** Workers run with the objects of an older release too, so a failure is only a note. */
+function updateExtension(client: pg.Client): Promise<readonly string[]> {
+  return client.query('alter extension pg_keeper update').then(
+    () => [],
+    (error: unknown) => [`ALTER EXTENSION pg_keeper UPDATE failed; run it later: ${messageOf(error)}`],
+  );
+}

@@ -1,0 +1,36 @@
+/** The value of --target-time. Pure. */
+import { wrongUsage } from '../../terminal/exit-codes.js';
+
+export interface TargetTime {
+  /** In UTC, in a form that both PostgreSQL and pgBackRest read. */
+  readonly text: string;
+  readonly ms: number;
+}
+
+const pattern =
+  /^(\d{4}-\d\d-\d\d)[ T](\d\d:\d\d)(?:(:\d\d)(?:[.,](\d{1,9}))?)? ?(?:Z|UTC|GMT|([+-])(0\d|1[0-5])(?::?([0-5]\d))?)?$/i;
+
+/** A time without a zone is in UTC, like the times that pgkeeper prints. */
+export function parseTargetTime(given: string, nowMs: number): TargetTime {
+  const [, day, minute, second = ':00', digits = '', sign, hours = '0', minutes = '0'] =
+    pattern.exec(given.trim()) ?? [];
+  const written = `${day}T${minute}${second}`;
+  const asUtc = Date.parse(`${written}Z`);
+  // Date.parse turns February 30 into a day of March.
+  if (Number.isNaN(asUtc) || !new Date(asUtc).toISOString().startsWith(written))
+    throw wrongUsage(`--target-time "${given}" is not a time`, [
+      "Write it as in '2026-03-01 12:00:00+01'. Give the zone as an offset; without one the time is in UTC.",
+    ]);
+  const whole = asUtc - (sign === '-' ? -1 : 1) * (Number(hours) * 60 + Number(minutes)) * 60_000;
+  const fraction = digits.slice(0, 6);
+  const time = { text: timeText(whole, fraction), ms: whole + Number(`0.${fraction}0`) * 1000 };
+  if (time.ms > nowMs)
+    throw wrongUsage(`--target-time ${time.text} is in the future, and so past the end of the archive`, [
+      `It is ${timeText(nowMs)} now. Leave out --target-time to recover all that the archive has.`,
+    ]);
+  return time;
+}
+
+export function timeText(ms: number, fraction = ''): string {
+  return `${new Date(ms).toISOString().slice(0, 19).replace('T', ' ')}${fraction === '' ? '' : `.${fraction}`}+00`;
+}

@@ -1,0 +1,33 @@
+/** Chooses the clone_command of `clone` and `join`. */
+import { lastValue } from '../../process/configuration-file.js';
+import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
+import type { CloneSource } from './source.js';
+import type { CloneTarget } from './target.js';
+
+export interface CopyOptions {
+  readonly cloneCommand?: string;
+  readonly rateLimit?: string;
+  readonly tablespaceMapping?: readonly string[];
+}
+
+/**
+ * The flag goes first, then the environment, this host's configuration, and the source's setting. '' stands for
+ * pg_basebackup. So does a flag that only pg_basebackup understands.
+ */
+export function cloneCommandOf(
+  options: CopyOptions,
+  target: Pick<CloneTarget, 'entries'>,
+  source: Pick<CloneSource, 'cloneCommand'>,
+): string {
+  const given = options.cloneCommand?.trim();
+  if (options.rateLimit === undefined && options.tablespaceMapping === undefined) {
+    const own = process.env['PGKEEPER_CLONE_COMMAND'] ?? lastValue(target.entries, 'pg_keeper.clone_command');
+    return given ?? (own ?? source.cloneCommand).trim();
+  }
+  if (!given) return '';
+  throw new CommandFailure(
+    exitCodes.usage,
+    '--rate-limit and --tablespace-mapping do not apply to --clone-command',
+    ['Put the options of your backup tool into the command.'],
+  );
+}

@@ -1,0 +1,57 @@
+/**
+ * Waits until the new standby streams. It first replays what was written during
+ * the copy, however long that takes.
+ */
+import { queryWithDeadline } from '../../postgres/client/connect.js';
+import type { KeptSession } from '../../postgres/client/kept-session.js';
+import { serverProcesses } from '../../process/processes.js';
+import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
+import { type Patience, whileItGetsOn } from '../../terminal/patience.js';
+
+const boundMs = 10_000;
+const pollMs = 100;
+
+export interface Stream {
+  /** The standby's client address. Null over a Unix socket. */
+  readonly address: string | null;
+}
+
+export interface Streaming extends Patience {
+  readonly name: string;
+  /** Returns null while the standby does not stream. */
+  readonly poll: () => Promise<Stream | null>;
+  /** A sentence that says why it does not stream. */
+  readonly cause: () => Promise<string>;
+}
+
+export async function untilStreaming({ name, poll, cause, ...patience }: Streaming): Promise<Stream> {
+  const stream = await whileItGetsOn(patience, pollMs, poll);
+  if (stream !== null) return stream;
+  throw new CommandFailure(exitCodes.timeout, `${name} runs, but does not stream; it was not registered`, [
+    await cause(),
+    'When it streams, register it with pgkeeper add-node.',
+  ]);
+}
+
+/**
+ * The title of the startup process, which names the segment being replayed. It shows progress while the
+ * server does not accept connections yet.
+ */
+export function replayOf(dataDirectory: string): string {
+  return (
+    serverProcesses(dataDirectory).find(({ title }) => /^postgres: .*\bstartup\b/.test(title))?.title ?? ''
+  );
+}
+
+/** Ignores errors, because the upstream server may be briefly unreachable during the long wait. */
+export async function streamOn(session: KeptSession, upstream: string, name: string): Promise<Stream | null> {
+  const sql = `select host(client_addr) as address from pg_stat_replication where application_name = $1 and state = 'streaming'`;
+  try {
+    const { rows } = await session.run(upstream, boundMs, (client) =>
+      queryWithDeadline(client, sql, [name], boundMs),
+    );
+    return (rows[0] as Stream | undefined) ?? null;
+  } catch {
+    return null;
+  }
+}

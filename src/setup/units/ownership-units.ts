@@ -1,0 +1,134 @@
+/**
+ * The text of the units that keep a server inside its own unit. Pure. They only add to the server's and the
+ * worker's unit, so an upgrade can install them and keep what an operator has changed there.
+ */
+import { unfinishedPlaces } from '../../process/copy/unfinished-data.js';
+import { runtimePathsOf, unitMark } from '../../process/systemd/installed-units.js';
+import { command, oneLine, unitPath } from './unit-files.js';
+
+export interface Ownership {
+  readonly dataDirectory: string;
+  /** The names of the two units, with ".service". */
+  readonly server: string;
+  readonly worker: string;
+  /** The owner of the data directory. */
+  readonly user: string;
+  /** The command that starts pgkeeper. */
+  readonly program: readonly string[];
+  /**
+   * The real paths of the folders that a rewind, a copy or `pgkeeper set` writes to. For the data directory
+   * that is its parent: a copy is renamed into its place, which fails on a mount point.
+   */
+  readonly writtenFolders: readonly string[];
+}
+
+const dropInName = 'pgkeeper-host.conf';
+
+/** The contents of each file, by its path below /etc/systemd/system. */
+export function ownershipFiles(facts: Ownership): ReadonlyMap<string, string> {
+  const stem = facts.worker.replace(/\.service$/, '');
+  const bodies = {
+    [`${stem}-start.socket`]: startSocket(facts, stem),
+    [`${stem}-start@.service`]: startService(facts, stem),
+    [`${stem}-handover.service`]: handoverService(facts, stem),
+    [`${facts.server}.d/${dropInName}`]: serverDropIn(facts, stem),
+    [`${facts.worker}.d/${dropInName}`]: workerDropIn(facts, stem),
+  };
+  const head = `${unitMark(facts.dataDirectory)}\n# pgkeeper install-units writes this file again. Put changes into a drop-in.\n`;
+  return new Map(Object.entries(bodies).map(([path, body]) => [path, `${head}\n${body}`]));
+}
+
+function startSocket({ server, user }: Ownership, stem: string): string {
+  return `[Unit]
+Description=pgkeeper: lets the worker start ${server}
+# A stop of the server's unit removes this socket. The server then stays down until root starts it.
+PartOf=${server}
+# The defaults, without Before=sockets.target. With it, a shutdown would remove the socket after the server has
+# stopped, and the worker would not hand over.
+DefaultDependencies=no
+Requires=sysinit.target
+After=sysinit.target
+Conflicts=shutdown.target
+Before=shutdown.target
+StartLimitIntervalSec=0
+
+[Socket]
+ListenStream=${runtimePathsOf(stem).startSocket}
+SocketUser=${user}
+SocketMode=0600
+RemoveOnStop=yes
+Accept=yes
+
+[Install]
+WantedBy=sockets.target
+`;
+}
+
+function startService({ server }: Ownership, stem: string): string {
+  const script = '[ ! -S "$0" ] || exec systemctl restart --job-mode=fail -- "$1"';
+  return `[Unit]
+Description=pgkeeper: start of ${server}
+CollectMode=inactive-or-failed
+
+[Service]
+# This reads nothing from the caller. It uses restart, because systemd may still count the last start as
+# running. With --job-mode=fail it never cancels a stop job.
+ExecStart=-${command(['/bin/sh', '-c', script, runtimePathsOf(stem).startSocket, server])}
+StandardInput=null
+StandardOutput=socket
+StandardError=socket
+`;
+}
+
+function handoverService({ server, worker, program, dataDirectory }: Ownership, stem: string): string {
+  const script = 'systemctl list-jobs --no-legend -- "$0" | grep -q " stop " || exit 0; exec "$@"';
+  return `[Unit]
+Description=pgkeeper: handover before ${server} stops
+# This unit stops with the server's unit, and before it and the worker. A crash does not stop it.
+PartOf=${server}
+After=${server} ${worker}
+# Otherwise "systemctl stop postgresql" would return before the stop has begun, and a start would cancel it.
+After=postgresql.service
+StartLimitIntervalSec=0
+
+[Service]
+Type=oneshot
+RemainAfterExit=yes
+ExecStart=/bin/true
+# This folder shows the worker that the start of the server has ended.
+RuntimeDirectory=${stem}-handover
+# A restart job stays a restart in place.
+ExecStop=-${command(['/bin/sh', '-c', script, server, ...program, 'before-stop', '-D', dataDirectory])}
+# The worker ends the wait earlier. This allows for the longest shutdown_timeout.
+TimeoutStopSec=660s
+SyslogIdentifier=pgkeeper
+`;
+}
+
+function serverDropIn({ dataDirectory }: Ownership, stem: string): string {
+  const unfinished = unfinishedPlaces(dataDirectory).map(
+    (path) => `ConditionFileNotEmpty=!${oneLine(path).replaceAll('%', '%%')}`,
+  );
+  return `[Unit]
+Wants=${stem}-start.socket ${stem}-handover.service
+# From systemd 249 on, this starts both again if they are stopped beside a running server.
+Upholds=${stem}-start.socket ${stem}-handover.service
+# The worker paces its own starts.
+StartLimitIntervalSec=0
+# Skip a start during a rewind or a copy. The worker starts the server afterwards.
+ConditionPathExists=!${runtimePathsOf(stem).rejoinMark}
+${unfinished.join('\n')}
+`;
+}
+
+/** ProtectSystem=full makes these read-only. */
+const protectedFolder = /^\/(usr|etc|boot|efi)\/./;
+
+function workerDropIn({ writtenFolders }: Ownership, stem: string): string {
+  const writable = [...new Set(writtenFolders)].filter((folder) => protectedFolder.test(folder));
+  return `[Service]
+RuntimeDirectory=${stem}
+# A busy server must not starve its worker, or the watchdog would take it for hung.
+CPUWeight=1000
+${writable.map((folder) => `ReadWritePaths=${unitPath(`-${folder}`)}\n`).join('')}`;
+}

@@ -1,0 +1,53 @@
+/** A password that a command stores, from --password-file or from a prompt. */
+import { closeSync, fstatSync, readFileSync } from 'node:fs';
+import { messageOf } from '../text/error-text.js';
+import { CommandFailure, exitCodes } from './exit-codes.js';
+import { openGivenFile } from './given-files.js';
+import { promptForPassword } from './password-prompt.js';
+
+const longestPassword = 1000;
+const largestFile = 64 * 1024;
+
+/** `whose` completes "Password for". */
+export async function askPassword(whose: string): Promise<string> {
+  return checked(await promptForPassword(`Password for ${whose}: `), 'the prompt');
+}
+
+/** The first line of the file. That may also be the line of the password file that `init` wrote. */
+export function passwordInFile(file: string, hintsIfMissing: readonly string[] = []): string {
+  const [line = ''] = textIn(file, hintsIfMissing)
+    .replace(/^\ufeff/, '')
+    .split(/\r?\n/);
+  const password = /^\*:\*:\*:[^:]+:(.*)$/.exec(line)?.[1]?.replace(/\\(.)/g, '$1') ?? line;
+  return checked(password, `--password-file ${file}`);
+}
+
+function textIn(file: string, hintsIfMissing: readonly string[]): string {
+  try {
+    const descriptor = openGivenFile(file);
+    try {
+      const stats = fstatSync(descriptor);
+      if (stats.isCharacterDevice() || stats.size > largestFile) throw new Error('it is no small text file');
+      return readFileSync(descriptor, 'utf8');
+    } finally {
+      closeSync(descriptor);
+    }
+  } catch (error) {
+    const isMissing = (error as NodeJS.ErrnoException).code === 'ENOENT';
+    throw new CommandFailure(
+      exitCodes.usage,
+      `--password-file ${file} cannot be read: ${isMissing ? 'this host has no such file' : messageOf(error)}`,
+      isMissing ? hintsIfMissing : [],
+    );
+  }
+}
+
+function checked(password: string, source: string): string {
+  if (password === '') throw new CommandFailure(exitCodes.usage, `${source} gave an empty password`);
+  if (password.length > longestPassword || /[\p{Cc}\ufffd]/u.test(password))
+    throw new CommandFailure(
+      exitCodes.usage,
+      `${source}: a password must be UTF-8 text of at most ${longestPassword} characters, without control characters`,
+    );
+  return password;
+}

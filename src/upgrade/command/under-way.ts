@@ -1,0 +1,67 @@
+/** Finds an upgrade that the workers are carrying out, also while the servers are down. */
+import { setTimeout as delay } from 'node:timers/promises';
+import { conninfoOf } from '../../cluster/connection/connection-options.js';
+import { ownCall, strangersHint } from '../../cluster/connection/server-owner.js';
+import { hostsOf } from '../../cluster/connection/session.js';
+import { isAddressHere } from '../../cluster/connection/this-host.js';
+import { localDirectory } from '../../cluster/polls/server-down.js';
+import { targetOf, withClient } from '../../postgres/client/connect.js';
+import { readServerFile } from '../../postgres/registry/cluster-settings.js';
+import { readDataDirectory } from '../../process/data-directory.js';
+import { type Journal, journalName, parseJournal, readJournal } from '../../process/upgrade-journal.js';
+import { wrongUsage } from '../../terminal/exit-codes.js';
+import { say } from '../../terminal/output.js';
+import { messageOf } from '../../text/error-text.js';
+import { upgradeRefusal } from '../host/channel.js';
+import type { UpgradeOptions } from './options.js';
+
+export const commandSession = { applicationName: 'pgkeeper', connectTimeoutMs: 2000 } as const;
+
+/** Between its worker and its new server, nothing listens on the master's port. */
+const silenceMs = 20_000;
+
+export interface UnderWay {
+  readonly journal: Journal;
+  /** The data directory on this host that has the journal. Null if it was read through a server. */
+  readonly dataDirectory: string | null;
+}
+
+/** The data directory of -D, or else that of the local server which the connection options name. */
+export function localDataOf(options: UpgradeOptions): string | null {
+  const { dataDirectory: given } = options;
+  if (given === undefined) {
+    const [conninfo = ''] = hostsOf(conninfoOf(options));
+    return isAddressHere(targetOf(conninfo).host) ? (localDirectory(conninfo)?.path ?? null) : null;
+  }
+  const directory = readDataDirectory(given);
+  if (typeof directory !== 'string') return directory.path;
+  throw wrongUsage(directory, [strangersHint(given, ownCall()) ?? []].flat());
+}
+
+export function journalOn(conninfo: string): Promise<Journal | null> {
+  return withClient(conninfo, commandSession, async (client) =>
+    parseJournal(await readServerFile(client, journalName)),
+  );
+}
+
+export async function findUnderWay(options: UpgradeOptions, conninfo: string): Promise<UnderWay | null> {
+  const dataDirectory = localDataOf(options);
+  const local = dataDirectory === null ? null : readJournal(dataDirectory);
+  if (local !== null) return local.phase === 'aborted' ? null : { journal: local, dataDirectory };
+  let journal: Journal | null = null;
+  for (let heardAt = performance.now() - silenceMs, isTold = false; ; await delay(500)) {
+    const answers = await Promise.all(hostsOf(conninfo).map((one) => journalOn(one).catch(messageOf)));
+    journal =
+      answers.find(
+        (one): one is Journal => typeof one !== 'string' && one !== null && one.phase !== 'aborted',
+      ) ?? null;
+    if (answers.some((one) => typeof one === 'string' && one.includes(upgradeRefusal)))
+      heardAt = performance.now();
+    const isSilent = answers.every((one) => typeof one === 'string');
+    if (!isSilent || options.abort === true || performance.now() > heardAt + silenceMs) break;
+    if (!isTold)
+      say('that server is being upgraded; waiting for it (with -D DIR on its host, this shows the progress)');
+    isTold = true;
+  }
+  return journal === null ? null : { journal, dataDirectory: null };
+}

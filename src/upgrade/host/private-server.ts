@@ -1,0 +1,302 @@
+/**
+ * The servers that a major upgrade runs in a work folder. Each has a configuration of its own, and listens only on
+ * a socket that no other user can reach. None archives, and none waits for a standby.
+ */
+import { existsSync, readdirSync, readlinkSync, realpathSync, statSync } from 'node:fs';
+import { mkdtemp } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { basename, dirname, join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import type pg from 'pg';
+import { formatConninfo } from '../../core/formats/conninfo.js';
+import { withClient } from '../../postgres/client/connect.js';
+import { settingLine } from '../../process/configuration-change.js';
+import { makeFolder } from '../../process/copy/kept-files.js';
+import { giveToOwner } from '../../process/copy/side-folder.js';
+import { readDataDirectory } from '../../process/data-directory.js';
+import { replaceFile } from '../../process/files/durable.js';
+import { removeEntryAsync } from '../../process/files/durable-async.js';
+import { preloadSetting, withoutGate } from '../../process/gate-library.js';
+import { endAllProcesses, serverProcesses } from '../../process/processes.js';
+import { warningsIn } from '../../process/program-warnings.js';
+import { bytesOfText } from '../../process/raw-text.js';
+import {
+  type CommandOptions,
+  type CommandResult,
+  describeFailure,
+  runProgram,
+} from '../../process/run-command.js';
+import { standbyLimits } from '../../process/standby-limits.js';
+import { commandLineSettings, serverEnvironment } from '../../process/start-configuration.js';
+import { textOf } from '../../process/text-of.js';
+import { parseBoolean } from '../../text/setting-values.js';
+import { newIn, oldIn, removeTree } from './folders.js';
+
+export interface Workplace {
+  readonly dataDirectory: string;
+  /** Has the clusters `old` and `new`. */
+  readonly folder: string;
+  readonly newBin: string;
+  readonly superuser: string;
+  /** More variables for the programs. */
+  readonly environment?: Readonly<Record<string, string>>;
+  /** Gets each warning of initdb and of the new cluster's server. */
+  readonly onWarning?: (text: string) => void;
+}
+
+/** What pg_upgrade demands to be equal in both clusters. */
+export interface ClusterFormat {
+  readonly superuser: string;
+  readonly encoding: string;
+  readonly collate: string;
+  readonly ctype: string;
+  readonly hasChecksums: boolean;
+  readonly segmentMegabytes: number;
+}
+
+export const formatSql = `select pg_get_userbyid(10) as superuser, pg_encoding_to_char(encoding) as encoding,
+  datcollate as collate, datctype as ctype, current_setting('data_checksums') = 'on' as "hasChecksums",
+  (select setting::bigint / 1048576 from pg_settings where name = 'wal_segment_size')::int as "segmentMegabytes"
+  from pg_database where datname = 'template0'`;
+
+/** It only names the socket. */
+export const privatePort = 50432;
+
+/** The settings with which the real server starts. */
+export function settingsOfServer(dataDirectory: string): ReadonlyMap<string, string> {
+  const directory = readDataDirectory(dataDirectory);
+  if (typeof directory === 'string') throw new Error(directory);
+  const inFiles = directory.contents.entries.map(({ name, value }) => [name, value] as const);
+  return new Map([...inFiles, ...commandLineSettings(dataDirectory)]);
+}
+
+export interface Archive {
+  readonly isOn: boolean;
+  readonly command: string;
+  readonly library: string;
+}
+
+export function archiveOf(dataDirectory: string): Archive {
+  const settings = settingsOfServer(dataDirectory);
+  const [command = '', library = ''] = [settings.get('archive_command'), settings.get('archive_library')];
+  return { isOn: parseBoolean(settings.get('archive_mode') ?? 'off') !== false, command, library };
+}
+
+export const archives = ({ isOn, command, library }: Archive): boolean => isOn && command + library !== '';
+
+/** These settings are stored in pg_control, or a schema or slot may need them. */
+const neededSettings: ReadonlySet<string> = new Set([
+  ...standbyLimits,
+  ...`wal_level wal_log_hints wal_keep_size full_page_writes track_commit_timestamp max_replication_slots
+    max_active_replication_origins max_stack_depth dynamic_library_path extension_control_path
+    output_plugin_libraries dynamic_shared_memory_type`.split(/\s+/),
+]);
+
+const majorOf = (cluster: string): number => Number(textOf(join(cluster, 'PG_VERSION')));
+
+/** A login trigger would write to tables. As an option of the session, this overrides roles and databases. */
+export const withoutTriggers = (cluster: string): string =>
+  majorOf(cluster) >= 17 ? '-c event_triggers=off' : '';
+
+/** With `keepsWal`, segments stay marked for the archive, and the real server archives them later. */
+export function configure(dataDirectory: string, cluster: string, keepsWal: boolean): void {
+  const real = settingsOfServer(dataDirectory);
+  const isOfExtension = (name: string): boolean => name.includes('.') && !name.startsWith('pg_keeper.');
+  const settings = new Map([
+    ...[...real].filter(([name]) => neededSettings.has(name) || isOfExtension(name)),
+    [preloadSetting, withoutGate(real.get(preloadSetting) ?? '')],
+    ['archive_mode', keepsWal ? (real.get('archive_mode') ?? 'off') : 'off'],
+    ['listen_addresses', ''],
+    ['autovacuum', 'off'],
+    // An extension's worker would change tables after the checkpoint at which the standbys have stopped.
+    ['max_worker_processes', '0'],
+    ['max_logical_replication_workers', '0'],
+    ['huge_pages', 'off'],
+    ...(majorOf(cluster) >= 17 ? [['event_triggers', 'off'] as const] : []),
+  ]);
+  // From version 18 on, the origins of subscriptions have a limit of their own.
+  if (majorOf(cluster) >= 18 && !settings.has('max_active_replication_origins'))
+    settings.set('max_active_replication_origins', real.get('max_replication_slots') ?? '10');
+  const lines = [...settings].map(([name, value]) => settingLine(name, value));
+  replaceFile(join(cluster, 'postgresql.conf'), bytesOfText(`${lines.join('\n')}\n`));
+  replaceFile(join(cluster, 'pg_hba.conf'), 'local all all trust\n');
+  replaceFile(join(cluster, 'pg_ident.conf'), '');
+}
+
+/** Runs a program of PostgreSQL as the server's user. The worker's PG* variables would redirect it. */
+export function runAt(
+  { dataDirectory, folder, environment = {} }: Pick<Workplace, 'dataDirectory' | 'folder' | 'environment'>,
+  program: string,
+  args: readonly string[],
+  options: Partial<CommandOptions> = {},
+): Promise<CommandResult> {
+  const unset = Object.keys(process.env).filter(
+    (name) => /^PG(?!PASSFILE$)[A-Z]/.test(name) && !(name in environment),
+  );
+  return runProgram('/usr/bin/env', [...unset.flatMap((name) => ['-u', name]), program, ...args], {
+    deadlineMs: null,
+    asOwnerOf: dataDirectory,
+    cwd: folder,
+    environment: { ...serverEnvironment(dataDirectory), ...environment, LC_ALL: 'C' },
+    ...options,
+  });
+}
+
+/** Returns its major version. */
+export async function createNewCluster(place: Workplace, format: ClusterFormat): Promise<number> {
+  await removeWorkplace(place.folder);
+  makeFolder(place.folder);
+  const version = await runAt(place, join(place.newBin, 'initdb'), ['--version'], { readsAll: true });
+  const major = Number(/\) (\d+)/.exec(version.output)?.[1]);
+  const checksums = format.hasChecksums ? ['--data-checksums'] : major >= 18 ? ['--no-data-checksums'] : [];
+  const result = await runAt(
+    place,
+    join(place.newBin, 'initdb'),
+    [
+      ...['-D', newIn(place.folder), '--no-sync', '--no-instructions', '--auth=trust', '--locale=C'],
+      ...[`--username=${format.superuser}`, `--encoding=${format.encoding}`],
+      ...[`--lc-collate=${format.collate}`, `--lc-ctype=${format.ctype}`],
+      `--wal-segsize=${format.segmentMegabytes}`,
+      ...checksums,
+      ...((statSync(place.dataDirectory).mode & 0o050) === 0 ? [] : ['--allow-group-access']),
+    ],
+    { readsAll: true },
+  );
+  if (!result.ok) throw new Error(describeFailure(`initdb of PostgreSQL ${major}`, result, null));
+  for (const text of warningsIn(result.output)) place.onWarning?.(`initdb of PostgreSQL ${major}: ${text}`);
+  configure(place.dataDirectory, newIn(place.folder), false);
+  return major;
+}
+
+const socketRecordIn = (folder: string): string => join(folder, 'socket-folder');
+
+/** A socket's path must be short, so it lies in the temporary folder. Whoever cleans up finds it by the record. */
+export async function withSocketFolder<T>(
+  place: Workplace,
+  work: (sockets: string) => Promise<T>,
+): Promise<T> {
+  const sockets = await mkdtemp(join(tmpdir(), 'pgkeeper-upgrade-'));
+  try {
+    await giveToOwner(place.dataDirectory, sockets);
+    replaceFile(socketRecordIn(place.folder), sockets);
+    return await work(sockets);
+  } finally {
+    await endProgramsIn(place.folder);
+    await removeEntryAsync(sockets);
+  }
+}
+
+export const privateSession = { applicationName: 'pgkeeper upgrade', connectTimeoutMs: 60_000 } as const;
+
+export interface PrivateServer {
+  readonly cluster: string;
+  readonly bin: string;
+  /** For the command line of postgres. */
+  readonly options?: readonly string[];
+}
+
+export function withNewServer<T>(
+  place: Workplace,
+  database: string,
+  work: (client: pg.Client, conninfo: string) => Promise<T>,
+): Promise<T> {
+  return withPrivateServer(place, { cluster: newIn(place.folder), bin: place.newBin }, database, work);
+}
+
+/** Starts the server, and stops it cleanly when `work` is done. */
+export function withPrivateServer<T>(
+  place: Workplace,
+  { cluster, bin, options = [] }: PrivateServer,
+  database: string,
+  work: (client: pg.Client, conninfo: string) => Promise<T>,
+): Promise<T> {
+  const log = join(place.folder, 'server.log');
+  const control = async (...args: readonly string[]): Promise<void> => {
+    const pgCtl = join(bin, 'pg_ctl');
+    const result = await runAt(place, pgCtl, [...args, '-D', cluster, '-s', '-w', '-t', '3600']);
+    const complaints =
+      textOf(log)
+        .match(/(FATAL|PANIC): .*/g)
+        ?.slice(-2) ?? [];
+    if (!result.ok)
+      throw new Error([describeFailure(`pg_ctl ${args[0]}`, result, null), ...complaints].join('; '));
+  };
+  return withSocketFolder(place, async (sockets) => {
+    const address = [`port = ${privatePort}`, settingLine('unix_socket_directories', `"${sockets}"`)];
+    replaceFile(join(cluster, 'postgresql.auto.conf'), `${address.join('\n')}\n`);
+    await control('start', '-l', log, ...options.flatMap((option) => ['-o', option]));
+    const keywords = { host: sockets, port: String(privatePort), user: place.superuser, dbname: database };
+    const conninfo = formatConninfo(
+      new Map(
+        Object.entries({ ...keywords, hostaddr: '', sslmode: 'disable', options: withoutTriggers(cluster) }),
+      ),
+    );
+    const result = await withClient(conninfo, privateSession, (client) => work(client, conninfo));
+    await control('stop', '-m', 'fast');
+    for (const text of warningsIn(textOf(log))) place.onWarning?.(`the new server: ${text}`);
+    replaceFile(join(cluster, 'postgresql.auto.conf'), '');
+    return result;
+  });
+}
+
+/** Ends the programs and servers that a failed step or a killed worker has left in a work folder. */
+export async function endProgramsIn(folder: string): Promise<void> {
+  if (!existsSync(folder)) return;
+  // pg_upgrade goes first, or it would start another server.
+  for (let pids = programsIn(folder); pids.length > 0; pids = programsIn(folder)) {
+    for (const pid of pids) signal(pid, 'SIGKILL');
+    await delay(20);
+  }
+  if (existsSync(oldIn(folder))) await stopCleanly(oldIn(folder));
+  for (const cluster of [oldIn(folder), newIn(folder)].filter((one) => existsSync(one))) {
+    // An immediate shutdown frees the shared memory, and a kill does not.
+    for (const { pid } of serverProcesses(cluster)) signal(pid, 'SIGQUIT');
+    for (let tries = 0; tries < 100 && serverProcesses(cluster).length > 0; tries++) await delay(20);
+    if (!(await endAllProcesses(cluster, 60_000))) throw new Error(`a server still runs in ${cluster}`);
+    await removeEntryAsync(join(cluster, 'postmaster.pid'));
+  }
+  const sockets = textOf(socketRecordIn(folder));
+  if (dirname(sockets) === tmpdir() && basename(sockets).startsWith('pgkeeper-upgrade-'))
+    await removeEntryAsync(sockets);
+}
+
+const cleanStopMs = 30_000;
+
+/** The old cluster may start again, and a crash recovery would empty its unlogged tables. */
+async function stopCleanly(cluster: string): Promise<void> {
+  const postmaster = Number.parseInt(textOf(join(cluster, 'postmaster.pid')), 10);
+  const runs = (): boolean => serverProcesses(cluster).some(({ pid }) => pid === postmaster);
+  if (runs()) signal(postmaster, 'SIGINT');
+  for (const until = performance.now() + cleanStopMs; runs() && performance.now() < until; ) await delay(20);
+}
+
+/** The programs that runAt has started there, and their children. */
+function programsIn(folder: string): readonly number[] {
+  const place = realpathSync(folder);
+  const isOurs = (pid: string): boolean => {
+    try {
+      const isProgram = /^(pg_\w+|initdb|psql|vacuumdb|postgres|sh|cp)$/.test(
+        textOf(`/proc/${pid}/comm`).trim(),
+      );
+      return isProgram && readlinkSync(`/proc/${pid}/cwd`) === place;
+    } catch {
+      return false;
+    }
+  };
+  return readdirSync('/proc')
+    .filter((pid) => /^\d+$/.test(pid) && isOurs(pid))
+    .map(Number);
+}
+
+function signal(pid: number, name: NodeJS.Signals): void {
+  try {
+    process.kill(pid, name);
+  } catch {
+    // The process has exited.
+  }
+}
+
+export async function removeWorkplace(folder: string): Promise<void> {
+  await endProgramsIn(folder);
+  await removeTree(folder);
+}

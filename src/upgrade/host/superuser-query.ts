@@ -1,0 +1,29 @@
+/** Reads from the running server as a superuser. psql runs as the server's user, which peer authentication needs. */
+import { join } from 'node:path';
+import { withoutLimits } from '../../postgres/client/session-settings.js';
+import { textOf } from '../../process/text-of.js';
+import { runAt, type Workplace } from './private-server.js';
+import type { Login } from './superuser-login.js';
+
+const boundMs = 600_000;
+const options = withoutLimits(
+  '-c search_path=pg_catalog,pg_temp -c standard_conforming_strings=on -c jit=off',
+);
+
+/** `sql` returns one JSON value. The result is null if no login works. */
+export async function queryAsSuperuser<T>(
+  place: Workplace,
+  logins: readonly Login[],
+  { database, sql }: { readonly database: string; readonly sql: string },
+): Promise<T | null> {
+  const file = join(place.folder, 'answer.json');
+  for (const login of logins) {
+    const environment = { ...login, PGDATABASE: database, PGOPTIONS: options, PGCLIENTENCODING: 'UTF8' };
+    const args = ['-XAtw', '-o', file, '-c', sql];
+    const { ok } = await runAt({ ...place, environment }, join(place.newBin, 'psql'), args, {
+      deadlineMs: boundMs,
+    });
+    if (ok) return JSON.parse(textOf(file)) as T;
+  }
+  return null;
+}

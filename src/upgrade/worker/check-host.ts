@@ -1,0 +1,187 @@
+/**
+ * `pgkeeper upgrade-check`: tests whether this host can take part in a major upgrade, and writes the report. The
+ * worker starts it. It only reads from the running server, and tries the new programs on a scratch cluster.
+ */
+import { accessSync, constants, existsSync, readdirSync, readlinkSync, realpathSync } from 'node:fs';
+import { dirname, isAbsolute, join } from 'node:path';
+import type pg from 'pg';
+import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
+import { ask } from '../../postgres/registry/cluster-settings.js';
+import { isLink, isMountPoint, tablespacesOf } from '../../process/copy/outside-places.js';
+import { findSideFolder } from '../../process/copy/side-folder.js';
+import { type DataDirectory, readDataDirectory } from '../../process/data-directory.js';
+import { freeBytes } from '../../process/disk/free-space.js';
+import { replaceFile } from '../../process/files/durable.js';
+import { installationIn, type PostgresInstallation, whyOutOfReach } from '../../process/find-postgres.js';
+import { commandLineSettings } from '../../process/start-configuration.js';
+import { textOf } from '../../process/text-of.js';
+import { type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
+import { formatBytes } from '../../text/bytes.js';
+import { maskedMessageOf } from '../../text/error-text.js';
+import { checkFolderOf, movedFolders, tablespaceFolders, workFolderOf } from '../host/folders.js';
+import {
+  type CheckInput,
+  checkInputVariable,
+  type Findings,
+  type HostReport,
+  joinFindings,
+  reportName,
+  shortened,
+} from '../host/host-report.js';
+import {
+  archiveOf,
+  type ClusterFormat,
+  createNewCluster,
+  formatSql,
+  removeWorkplace,
+  settingsOfServer,
+} from '../host/private-server.js';
+import { checkRelocation } from '../host/relocation.js';
+import { checkContents } from './check-contents.js';
+import { checkCopy } from './check-copy.js';
+import { checkNewVersion } from './check-new-version.js';
+import { upgradeSession } from './outcome.js';
+import { editedSettings } from './switch-configuration.js';
+
+const neededPrograms = ['pg_upgrade', 'pg_dump', 'pg_restore', 'psql', 'vacuumdb'];
+
+export async function runHostCheck(): Promise<ExitCode> {
+  const input = JSON.parse(process.env[checkInputVariable] ?? '') as CheckInput;
+  const { id, node, dataDirectory, ownConninfo, cloneCommand } = input;
+  const readers = Object.entries({
+    'pg_keeper.clone_command': cloneCommand,
+    restore_command: settingsOfServer(dataDirectory).get('restore_command') ?? '',
+  }).filter(([, value]) => value.trim() !== '');
+  const target = targetOf(input);
+  const findings =
+    typeof target === 'string'
+      ? { problems: [target], warnings: [] }
+      : await withClient(ownConninfo, upgradeSession, (client) => checkHost(client, input, target));
+  const version = typeof target === 'string' ? {} : { version: target.version };
+  const report: HostReport = {
+    id,
+    node,
+    problems: shortened(findings.problems),
+    warnings: shortened(findings.warnings),
+    ...version,
+    readers: Object.fromEntries(readers),
+    archive: archiveOf(dataDirectory),
+    provesLinks: true,
+  };
+  replaceFile(join(dataDirectory, reportName), JSON.stringify(report));
+  return exitCodes.done;
+}
+
+function targetOf({
+  plan: { newBin },
+  dataDirectory,
+  provesLinks,
+}: CheckInput): PostgresInstallation | string {
+  if (provesLinks !== true)
+    return 'the worker still runs pgkeeper 0.4.0, and a later release is installed; restart the worker';
+  const advice = 'install the new version there on every host';
+  const target = installationIn(newBin);
+  if (typeof target === 'string') return `${target}; ${advice}`;
+  const major = Number(textOf(join(dataDirectory, 'PG_VERSION')));
+  if (target.major <= major)
+    return `${newBin} has PostgreSQL ${target.version}, and the server is of version ${major}; --new-bin must name a later major version`;
+  const missing = neededPrograms.filter((name) => !existsSync(join(newBin, name)));
+  if (missing.length > 0) return `${newBin} lacks ${missing.join(', ')}; ${advice}`;
+  return whyOutOfReach(newBin) ?? target;
+}
+
+async function checkHost(
+  client: pg.Client,
+  input: CheckInput,
+  target: PostgresInstallation,
+): Promise<Findings> {
+  const { dataDirectory, plan } = input;
+  const directory = readDataDirectory(dataDirectory);
+  if (typeof directory === 'string') throw new Error(directory);
+  const relocation = checkRelocation(dataDirectory, target);
+  const space = await checkSpace(client, input);
+  const found: Partial<Findings>[] = [
+    { problems: relocation.problems, warnings: relocation.notes },
+    { problems: [...layoutProblems(dataDirectory, target), ...(await settingProblems(directory, input))] },
+    space,
+    await checkCopy(client, input),
+  ];
+  if (space.problems !== undefined) return joinFindings(found);
+  const [format] = (await ask(client, formatSql)) as [ClusterFormat];
+  const place = { dataDirectory, folder: checkFolderOf(dataDirectory), newBin: plan.newBin, ...format };
+  try {
+    await createNewCluster({ ...place, onWarning: (text) => found.push({ warnings: [text] }) }, format);
+    const trial = await checkNewVersion(client, place, { ...input, directory, target });
+    found.push(trial, await checkContents(client, place, { ...input, mayRunPgUpgrade: trial.isUsable }));
+  } catch (error) {
+    found.push({ problems: [maskedMessageOf(error)] });
+  } finally {
+    await removeWorkplace(place.folder);
+  }
+  return joinFindings(found);
+}
+
+function layoutProblems(dataDirectory: string, { major }: PostgresInstallation): readonly string[] {
+  const elsewhere = movedFolders
+    .map((name) => join(dataDirectory, name))
+    .filter((path) => isLink(path) || isMountPoint(path));
+  const relative = tablespacesOf(dataDirectory).filter(
+    (link) => !isLink(link) || !isAbsolute(readlinkSync(link)),
+  );
+  const taken = [...tablespaceFolders(dataDirectory, major), workFolderOf(dataDirectory)].filter(existsSync);
+  return [
+    ...elsewhere.map((path) => `${path} is a link or a mount point; make it a folder of the data directory`),
+    ...relative.map((link) => `${link} must be a link with an absolute path`),
+    ...taken.map((path) => `${path} exists already; if no server uses it, remove it`),
+  ];
+}
+
+async function settingProblems(
+  { path, configFile, contents }: DataDirectory,
+  input: CheckInput,
+): Promise<readonly string[]> {
+  const problems: string[] = [];
+  if (input.binDirectoryFrom !== null)
+    problems.push(
+      `${input.binDirectoryFrom} would keep the worker on the old programs; start the worker without it, and it finds the server's programs by itself`,
+    );
+  for (const name of ['archive_command', 'restore_command'].filter((one) =>
+    commandLineSettings(path).has(one),
+  ))
+    problems.push(
+      `the server's command line sets ${name}, so the upgrade cannot change it; move it into ${configFile}`,
+    );
+  const edited = contents.entries
+    .filter(({ name }) => editedSettings.includes(name))
+    .map((entry) => entry.path);
+  for (const file of new Set([configFile, ...edited])) {
+    try {
+      for (const place of [file, dirname(file), dirname(realpathSync(file))])
+        accessSync(place, constants.W_OK);
+    } catch {
+      problems.push(`the worker cannot change ${file} or its folder; allow that for the time of the upgrade`);
+    }
+  }
+  const pending = await findSideFolder(path, 'pending-wal');
+  if (pending !== null && readdirSync(pending).some((name) => /^[0-9A-F]{24}/.test(name)))
+    problems.push(
+      `${pending} has WAL that waits for the old archive; let the worker archive it, or remove the folder`,
+    );
+  return problems;
+}
+
+/** pg_upgrade writes the catalogs of each database, as tables and as WAL, and copies the transaction status. */
+const neededSql = `select 2 * (select count(*) from pg_database) * (select sum(pg_total_relation_size(oid)) from pg_class
+    where relnamespace = 'pg_catalog'::regnamespace and relkind = 'r' and relname <> 'pg_largeobject')
+  + (select coalesce(sum((pg_stat_file(folder || '/' || name, true)).size), 0)
+    from unnest(array['pg_xact', 'pg_multixact/members', 'pg_multixact/offsets']) folder, pg_ls_dir(folder, true, false) name)
+  + 6 * pg_size_bytes(current_setting('wal_segment_size')) as bytes`;
+
+async function checkSpace(client: pg.Client, { dataDirectory }: CheckInput): Promise<Partial<Findings>> {
+  const [{ bytes }] = (await queryWithDeadline(client, neededSql, [], 60_000)).rows;
+  const free = (await freeBytes(dataDirectory)) ?? Number.POSITIVE_INFINITY;
+  const has = `${dataDirectory} has ${formatBytes(free)} free`;
+  if (free < Number(bytes))
+    return { problems: [`${has}, and the upgrade needs about ${formatBytes(Number(bytes))}`] };
+  return {};
+}

@@ -1,0 +1,192 @@
+/** Tests whether the new version on this host accepts the server's configuration and what its databases use. */
+import { join, resolve } from 'node:path';
+import pg from 'pg';
+import { ask } from '../../postgres/registry/cluster-settings.js';
+import type { DataDirectory } from '../../process/data-directory.js';
+import type { PostgresInstallation } from '../../process/find-postgres.js';
+import { lacksNamedGate, preloadSetting } from '../../process/gate-library.js';
+import { setFileName } from '../../settings/cluster/set-file.js';
+import { tryStart } from '../../settings/cluster/trial-start.js';
+import { messageOf } from '../../text/error-text.js';
+import { newIn } from '../host/folders.js';
+import { type CheckInput, type Findings, joinFindings } from '../host/host-report.js';
+import { runAt, settingsOfServer, type Workplace, withNewServer } from '../host/private-server.js';
+import { loginsOfSuperusers } from '../host/superuser-login.js';
+import { checkFiles, functionProblems } from './check-files.js';
+import { checkIndexes } from './check-indexes.js';
+import { oldBinOf } from './context.js';
+import { readUses, type Use } from './database-uses.js';
+import { droppedSetting } from './switch-configuration.js';
+
+interface Trial extends CheckInput {
+  readonly directory: DataDirectory;
+  readonly target: PostgresInstallation;
+}
+
+export interface TrialFindings extends Findings {
+  /** The new server starts and has every extension. Otherwise pg_upgrade would only repeat these problems. */
+  readonly isUsable: boolean;
+}
+
+export async function checkNewVersion(
+  client: pg.Client,
+  place: Workplace,
+  trial: Trial,
+): Promise<TrialFindings> {
+  const { target, directory } = trial;
+  const changes = Object.entries(trial.plan.changes).map(([name, value]) => [name, value ?? ''] as const);
+  const values = new Map([...settingsOfServer(directory.path), ...changes]);
+  values.delete(droppedSetting);
+  if (lacksNamedGate(target.binDirectory, (name) => values.get(name)))
+    return unusable(
+      `the commit gate is not installed for PostgreSQL ${target.major}; install it, or take pg_keeper out of ${preloadSetting}`,
+    );
+  // A delayed replica will get the master's databases, not those of its past.
+  const isDelayed = /[1-9]/.test(values.get('recovery_min_apply_delay') ?? '');
+  const source = (isDelayed ? trial.masterConninfo : null) ?? trial.ownConninfo;
+  const logins = source === trial.ownConninfo ? await loginsOfSuperusers(client, source, directory.path) : [];
+  const { uses, unread } = await readUses(source, place, logins);
+  const found = await withNewServer(place, 'postgres', async (fresh) => {
+    const basics = joinFindings([
+      { problems: await settingProblems(fresh, trial, [...values.keys()], uses) },
+      await checkExtensions(fresh, target, uses),
+      { problems: await optionProblems(fresh, target, uses) },
+    ]);
+    const isUsable = basics.problems.length === 0;
+    const all = joinFindings([
+      basics,
+      await checkFiles(fresh, { ...trial, oldBin: oldBinOf(directory.path) }, uses),
+      await checkIndexes(fresh, target, uses),
+      { problems: uses.flatMap(({ copiedTables }) => copiedTables) },
+    ]);
+    return { ...all, isUsable };
+  }).catch((error: unknown) =>
+    unusable(
+      `PostgreSQL ${target.major} does not start with this server's libraries and settings: ${messageOf(error)}`,
+    ),
+  );
+  const warnings = unread.map(
+    (name) =>
+      `neither the workers' role nor a superuser can read the database ${name}, so the files that it needs and its indexes are not checked`,
+  );
+  const problems = found.isUsable
+    ? [...(await startProblems(place, trial, values)), ...(await hbaProblems(client, place))]
+    : [];
+  return { ...joinFindings([found, { problems, warnings }]), isUsable: found.isUsable };
+}
+
+function unusable(problem: string): TrialFindings {
+  return { problems: [problem], warnings: [], isUsable: false };
+}
+
+async function settingProblems(
+  fresh: pg.Client,
+  { directory, target }: Trial,
+  configured: readonly string[],
+  uses: readonly Use[],
+): Promise<readonly string[]> {
+  const sql = `select name from unnest($1::text[]) name where name not like '%.%' and current_setting(name, true) is null`;
+  const unknown = async (names: readonly string[]): Promise<readonly string[]> =>
+    (await ask<{ name: string }>(fresh, sql, [[...new Set(names)]])).map(({ name }) => name);
+  const adviceFor = (name: string): string => {
+    const entry = directory.contents.entries.findLast((one) => one.name === name);
+    if (entry === undefined) return "remove it from the server's command line";
+    if (entry.path.endsWith(setFileName)) return `run pgkeeper set --reset ${name}`;
+    return entry.path.endsWith('.auto.conf')
+      ? `run ALTER SYSTEM RESET ${name}`
+      : `remove line ${entry.line} of ${entry.path}`;
+  };
+  const lacks = (name: string): string => `PostgreSQL ${target.major} has no setting ${name}`;
+  return [
+    ...(await unknown(configured)).map((name) => `${lacks(name)}; ${adviceFor(name)}`),
+    ...(await unknown(uses.flatMap(({ settings }) => settings.map(({ name }) => name)))).map(
+      (name) => `${lacks(name)}; reset it for the role, database or function that sets it`,
+    ),
+  ];
+}
+
+async function checkExtensions(
+  fresh: pg.Client,
+  { major }: PostgresInstallation,
+  uses: readonly Use[],
+): Promise<Findings> {
+  const sql = 'select name, default_version as version from pg_available_extensions';
+  const available = new Map(
+    (await ask<Use['extensions'][number]>(fresh, sql)).map(({ name, version }) => [name, version]),
+  );
+  const [problems, warnings]: [string[], string[]] = [[], []];
+  for (const { database, extensions } of uses)
+    for (const { name, version } of extensions) {
+      if (!available.has(name))
+        problems.push(
+          `the database ${database} has the extension ${name}; install it for PostgreSQL ${major}`,
+        );
+      else if (available.get(name) !== version)
+        warnings.push(
+          `afterwards, run ALTER EXTENSION ${pg.escapeIdentifier(name)} UPDATE in the database ${database}`,
+        );
+    }
+  if (problems.length > 0) return { problems, warnings };
+  return { problems: await functionProblems(fresh, major, uses), warnings };
+}
+
+/** A minor release can add an option. pg_upgrade's own check passes, and its restore of the schema then fails. */
+async function optionProblems(
+  fresh: pg.Client,
+  target: PostgresInstallation,
+  uses: readonly Use[],
+): Promise<readonly string[]> {
+  const problems: string[] = [];
+  for (const option of new Set(uses.flatMap(({ columnOptions }) => columnOptions))) {
+    const [name = '', value = ''] = option.split('=');
+    const sql = `begin; create temp table t (c int);
+      alter table t alter c set (${pg.escapeIdentifier(name)} = ${pg.escapeLiteral(value)})`;
+    await ask(fresh, sql).catch(() =>
+      problems.push(
+        `PostgreSQL ${target.version} rejects the column option ${name}, which this cluster stores; install the newest minor release of ${target.major}`,
+      ),
+    );
+    await ask(fresh, 'rollback');
+  }
+  return [...new Set(problems)];
+}
+
+async function startProblems(
+  place: Workplace,
+  { target }: Trial,
+  values: ReadonlyMap<string, string>,
+): Promise<readonly string[]> {
+  // The trial would look for these files in the scratch cluster.
+  const files = [['ssl_cert_file', 'server.crt'] as const, ['ssl_key_file', 'server.key'] as const, ...values]
+    .filter(([name, value]) => /^ssl_.*_(file|dir)$/.test(name) && value !== '')
+    .map(([name, value]) => [name, resolve(place.dataDirectory, value)] as const);
+  const problems = await tryStart({
+    postgres: join(place.newBin, 'postgres'),
+    major: target.major,
+    dataDirectory: newIn(place.folder),
+    values: new Map([...values, ...files]),
+    changed: [],
+  });
+  return problems.map((problem) => `with PostgreSQL ${target.major}, ${problem}`);
+}
+
+/** The new programs may be built without a method of authentication, and a server does not start with such a rule. */
+async function hbaProblems(client: pg.Client, place: Workplace): Promise<readonly string[]> {
+  const [{ file }] = (await ask(client, `select current_setting('hba_file') as file`)) as [{ file: string }];
+  const sql = `select 'line ' || line_number || ': ' || error as problem from pg_hba_file_rules where error !~ '^host'`;
+  const script = 'echo "$0" | exec "$@"';
+  const single = [
+    join(place.newBin, 'postgres'),
+    '--single',
+    '-D',
+    newIn(place.folder),
+    '-c',
+    `hba_file=${file}`,
+  ];
+  const { output } = await runAt(place, '/bin/sh', ['-c', script, sql, ...single, 'postgres'], {
+    readsAll: true,
+  });
+  return [...output.matchAll(/problem = "(.*)"\s+\(typeid/g)].map(
+    ([, text]) => `the new version rejects ${file}, ${text}`,
+  );
+}

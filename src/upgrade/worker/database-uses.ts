@@ -1,0 +1,97 @@
+/** Reads what each database needs from the installation of PostgreSQL. */
+import type pg from 'pg';
+import {
+  type Collation,
+  collationsSql,
+  type TextIndex,
+  textIndexesSql,
+} from '../../cluster/polls/text-indexes.js';
+import { withKeywords } from '../../core/formats/conninfo.js';
+import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
+import { ask } from '../../postgres/registry/cluster-settings.js';
+import type { Workplace } from '../host/private-server.js';
+import { copiedTablesSql, firstMajorThatKeepsSubscriptions } from '../host/subscriptions.js';
+import type { Login } from '../host/superuser-login.js';
+import { queryAsSuperuser } from '../host/superuser-query.js';
+import { upgradeSession } from './outcome.js';
+
+export interface Use {
+  readonly database: string;
+  readonly major: number;
+  readonly extensions: readonly { readonly name: string; readonly version: string }[];
+  /** The functions in C. */
+  readonly functions: readonly { readonly name: string; readonly library: string; readonly symbol: string }[];
+  /** One example of each, as name=value. */
+  readonly columnOptions: readonly string[];
+  /** What roles, databases and functions set. `setter` is one of those that set this value. */
+  readonly settings: readonly { readonly name: string; readonly value: string; readonly setter: string }[];
+  /** `init` is the template's function that reads the options. */
+  readonly dictionaries: readonly {
+    readonly name: string;
+    readonly init: string;
+    readonly options: string;
+  }[];
+  readonly collations: readonly Collation[];
+  readonly indexes: readonly TextIndex[];
+  /** The columns of the type tsvector. The names are quoted for SQL. A generated column has an expression. */
+  readonly vectors: readonly {
+    readonly table: string;
+    readonly column: string;
+    readonly expression: string | null;
+  }[];
+  /** A problem for each subscription that is still copying a table, unless pg_upgrade checks that. */
+  readonly copiedTables: readonly string[];
+}
+
+const listOf = (sql: string): string => `(select coalesce(json_agg(one), '[]') from (${sql}) one)`;
+
+const settingsSql = `select lower(split_part(entry, '=', 1)) as name, substr(entry, strpos(entry, '=') + 1) as value, min(setter) as setter
+  from (select setconfig, coalesce(nullif(concat_ws(' in ', 'the role ' || rolname, 'the database ' || datname), ''), 'ALTER ROLE ALL')
+      from pg_db_role_setting left join pg_roles r on r.oid = setrole left join pg_database d on d.oid = setdatabase
+    union all select proconfig, format('the function %s in the database %s', oid::regprocedure, current_database())
+      from pg_proc where oid >= 16384 and proconfig is not null) c (entries, setter), unnest(entries) entry
+  group by 1, 2`;
+
+const useSql = `select to_json(use) as use from (select current_database() as database, major,
+  ${listOf('select extname as name, extversion as version from pg_extension')} as extensions,
+  ${listOf(`select oid::regprocedure::text as name, probin as library, prosrc as symbol from pg_proc
+    where probin is not null and oid >= 16384 order by oid`)} as functions,
+  array(select min(entry) from pg_attribute, unnest(attoptions) entry where attrelid >= 16384
+    group by split_part(entry, '=', 1)) as "columnOptions",
+  ${listOf(settingsSql)} as settings,
+  ${listOf(`select d.oid::regdictionary::text as name, p.prosrc as init, dictinitoption as options
+    from pg_ts_dict d join pg_ts_template t on t.oid = dicttemplate join pg_proc p on p.oid = tmplinit
+    where d.oid >= 16384 and dictinitoption is not null`)} as dictionaries,
+  ${listOf(collationsSql)} as collations,
+  ${listOf(textIndexesSql)} as indexes,
+  ${listOf(`select c.oid::regclass::text as "table", quote_ident(attname) as "column", 
+      (select pg_get_expr(adbin, adrelid) from pg_attrdef where (adrelid, adnum) = (attrelid, attnum) and attgenerated <> '') as expression
+    from pg_attribute join pg_class c on c.oid = attrelid
+    where atttypid = 'tsvector'::regtype and relkind in ('r', 'p', 'm') and attinhcount = 0 and relpersistence <> 't' and c.oid >= 16384 order by 1, 2`)} as vectors,
+  array(select problem from (${copiedTablesSql}) one where major < ${firstMajorThatKeepsSubscriptions}) as "copiedTables"
+  from (select current_setting('server_version_num')::int / 10000 as major) version) use`;
+
+const boundMs = 600_000;
+
+/** `logins` serve for a database to which the workers' role may not connect. */
+export async function readUses(
+  conninfo: string,
+  place: Workplace,
+  logins: readonly Login[],
+): Promise<{ readonly uses: readonly Use[]; readonly unread: readonly string[] }> {
+  const sql = 'select datname as name from pg_database where datallowconn order by 1';
+  const databases = await withClient(conninfo, upgradeSession, (client) =>
+    ask<{ name: string }>(client, sql),
+  );
+  const read = async (client: pg.Client): Promise<Use> =>
+    (await queryWithDeadline(client, useSql, [], boundMs)).rows[0].use;
+  const [uses, unread]: [Use[], string[]] = [[], []];
+  for (const { name } of databases) {
+    const use = await withClient(withKeywords(conninfo, { dbname: name }), upgradeSession, read).catch(() =>
+      queryAsSuperuser<Use>(place, logins, { database: name, sql: useSql }),
+    );
+    if (use === null) unread.push(name);
+    else uses.push(use);
+  }
+  return { uses, unread };
+}

@@ -1,0 +1,102 @@
+/** Which node runs event_command for which event, and what the command receives. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { ReasonRecord } from '../../../src/core/model/reasons.js';
+import type { NodeView } from '../../../src/core/node-view.js';
+import { EventHook, mostQueuedEvents } from '../../../src/daemon/hooks/event-hook.js';
+import { runHook } from '../../../src/process/hook.js';
+import { decision, HeldCommands, masterView, standbyView } from '../../support/hook-fixtures.js';
+
+function fixture(view: NodeView = masterView) {
+  const commands = new HeldCommands();
+  const warnings: string[] = [];
+  const warn = (message: string) => void warnings.push(message);
+  const hook = new EventHook({ command: () => 'page %v', view: () => view, run: commands.run, warn });
+  return { commands, warnings, hook };
+}
+
+function callsFor(records: readonly ReasonRecord[], view?: NodeView): Promise<readonly string[]> {
+  const { commands, hook } = fixture(view);
+  for (const record of records) hook.take(record);
+  return commands.finishAll();
+}
+
+/** The nodes that call the command if each of `working` records this event. */
+async function reporters(
+  record: ReasonRecord,
+  master: string,
+  working: readonly string[],
+): Promise<string[]> {
+  const found: string[] = [];
+  for (const name of working) {
+    const view = { ...standbyView, name, master, workingPeers: working.filter((peer) => peer !== name) };
+    if ((await callsFor([record], view)).length > 0) found.push(name);
+  }
+  return found;
+}
+
+const lost = (voter: string, at = 0) => decision('node-lost', at, { voter, failure: 'cut' });
+
+test('the master reports a lost standby', async () => {
+  assert.deepEqual(await reporters(lost('n2'), 'n3', ['n1', 'n3', 'n4']), ['n3']);
+});
+
+test('without a master, the first working node by name reports', async () => {
+  assert.deepEqual(await reporters(lost('n1'), 'n1', ['n4', 'n3', 'n2']), ['n2']);
+});
+
+test('a suspected master is not left to report that itself', async () => {
+  const view = { ...standbyView, name: 'n2', master: 'n1', workingPeers: ['n1', 'n3'] };
+  const suspected = decision('master-suspected', 0, { master: 'n1' });
+  assert.deepEqual(await callsFor([suspected], view), ['master-suspected']);
+});
+
+test('every node reports the warnings about itself', async () => {
+  assert.deepEqual(await reporters(decision('disk-full'), 'n1', ['n1', 'n2']), ['n1', 'n2']);
+});
+
+test('information and repeats cause no call', async () => {
+  const retries = [0, 200_000, 400_000].map((at) => decision('rejoin-failed', at));
+  const records = [decision('promoted'), { ...decision('no-majority'), again: true }, ...retries];
+  assert.deepEqual(await callsFor(records), ['rejoin-failed']);
+});
+
+test('a warning is new after a recovery, after five quiet minutes, or for another node', async () => {
+  const records = [lost('n2'), lost('n3'), decision('node-back'), lost('n2'), lost('n2', 300_000)];
+  assert.equal((await callsFor(records)).length, 4);
+});
+
+test('calls run one at a time, and a full queue drops its oldest', async () => {
+  const { commands, warnings, hook } = fixture();
+  hook.take(lost('first'));
+  await commands.started();
+  const voters = Array.from({ length: mostQueuedEvents + 2 }, (_, i) => `v${i}`);
+  for (const voter of voters) hook.take(lost(voter));
+  assert.equal((await commands.started()).length, 1);
+  await commands.finishAll();
+  assert.deepEqual(
+    commands.runs.map(({ environment }) => environment?.['PGKEEPER_SUBJECT']),
+    ['first', ...voters.slice(2)],
+  );
+  assert.equal(warnings.length, 2);
+});
+
+test('the shell gets the code, and the sentence as text without passwords', async () => {
+  const printed: string[] = [];
+  const context = {
+    nodeName: 'n1',
+    deadlineMs: () => 30_000,
+    dataDirectory: () => '/data',
+    conninfoOf: () => null,
+    log: ({ detail }: { readonly detail: string }) => void printed.push(detail),
+  };
+  const hook = new EventHook({
+    command: () => 'echo %v %n "$PGKEEPER_SENTENCE"; echo "$PGKEEPER_SENTENCE" | grep -c hunter2 || true',
+    view: () => masterView,
+    run: (command, run) => runHook(command, run, context),
+    warn: assert.fail,
+  });
+  hook.take(decision('cannot-connect', 0, { voter: 'n2', detail: "it's $(echo x) password=hunter2" }));
+  await hook.idle();
+  assert.match(printed.join(), /^cannot-connect n1 cannot use n2: it's \$\(echo x\) password=\S+\n0$/);
+});

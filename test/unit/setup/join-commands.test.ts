@@ -1,0 +1,29 @@
+/** The commands that `init` prints for the other hosts. */
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir, userInfo } from 'node:os';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { joinCommands } from '../../../src/setup/init/join-commands.js';
+
+const options = { name: 'n1', dataDirectory: '/data', service: true };
+
+test('the copy creates its folder, and puts the file where the join line expects it', (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'pgkeeper-copy-'));
+  t.after(() => rmSync(folder, { recursive: true }));
+  // This scp writes the name of its source into its target.
+  writeFileSync(join(folder, 'scp'), '#!/bin/sh\nprintf %s "$2" > "$3"\n', { mode: 0o755 });
+  const passfile = join(folder, 'a home', '.pgkeeper', '1.pgpass');
+  const commands = joinCommands({ conninfo: 'host=fd00::1', passfile }, options);
+  execFileSync('sh', ['-c', commands.copy], { env: { PATH: `${folder}:${process.env['PATH']}` } });
+  assert.equal(readFileSync(passfile, 'utf8'), `${userInfo().username}@[fd00::1]:${passfile}`);
+  assert.ok(commands.join.includes(`--password-file '${passfile}' -D /data --name n2`), commands.join);
+});
+
+test('a password from a pipe is copied from the file that init wrote', () => {
+  const ready = { conninfo: 'host=10.0.0.1', passfile: '/home/1.pgpass' };
+  const commands = joinCommands(ready, { ...options, passwordFile: '/dev/stdin' });
+  assert.match(commands.copy, /@10\.0\.0\.1:\/home\/1\.pgpass'? \/home\/1\.pgpass$/);
+  assert.match(commands.join, /--password-file \/home\/1\.pgpass /);
+});

@@ -1,0 +1,36 @@
+/** What a server has got on its command line, for `init` and `join`. */
+import assert from 'node:assert/strict';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, test } from 'node:test';
+import { directoryAt, hbaFileOf } from '../../../src/setup/node/local-server.js';
+import { lostOptions } from '../../../src/setup/units/lost-options.js';
+
+const data = mkdtempSync(join(tmpdir(), 'pgkeeper-options-'));
+const etc = join(data, 'etc');
+after(() => rmSync(data, { recursive: true }));
+mkdirSync(etc);
+writeFileSync(join(data, 'PG_VERSION'), '15\n');
+writeFileSync(join(data, 'postgresql.conf'), 'port = 5433\nhot_standby = true\n');
+writeFileSync(join(etc, 'postgresql.conf'), `data_directory = '${data}'\n`);
+const elsewhere = `config_file=${etc}/postgresql.conf`;
+
+function startedWith(...words: string[]) {
+  writeFileSync(join(data, 'postmaster.opts'), `/bin/postgres ${words.map((one) => `"${one}"`).join(' ')}\n`);
+  return directoryAt(data);
+}
+
+test('an option is lost in a unit, unless the files say the same', () => {
+  const lost = (...words: string[]) => lostOptions(startedWith('-D', data, ...words));
+  assert.deepEqual(lost('-p', '5433', '--hot-standby=on', `--config-file=${data}/postgresql.conf`), []);
+  assert.deepEqual(lost('-p5434', '-l', '-c', 'hba_file=/x'), ['-p', '-l', 'hba_file']);
+  assert.deepEqual(lost('-c', elsewhere), ['config_file']);
+  assert.deepEqual(lostOptions(startedWith('-D', etc, '-c', elsewhere)), []);
+});
+
+test('pg_hba.conf is where the command line says, or else in the folder of -D', () => {
+  assert.equal(hbaFileOf(startedWith('-D', data, '--hba-file=/x')), '/x');
+  assert.equal(hbaFileOf(startedWith('-D', data, '-c', elsewhere)), join(data, 'pg_hba.conf'));
+  assert.equal(hbaFileOf(startedWith('-D', etc)), join(etc, 'pg_hba.conf'));
+});
