@@ -36,6 +36,7 @@ import { coreSettingsOf, type SettingName, type Settings } from '../settings/set
 import { describeSource } from '../settings/sources.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
 import { programVersion } from '../terminal/version.js';
+import type { UpgradeContext } from '../upgrade/worker/context.js';
 import { dueStepOf, whileUpgrading } from '../upgrade/worker/out-of-cluster.js';
 import { UpgradeService } from '../upgrade/worker/service.js';
 import { Worker, type WorkerView } from '../worker/worker.js';
@@ -51,7 +52,7 @@ import { StreamingWatch } from './jobs/streaming-watch.js';
 import { watchForTakeOver } from './jobs/take-over-watch.js';
 import { WorkerUpkeep } from './jobs/upkeep.js';
 import { shownSettings } from './shown-settings.js';
-import { finishClusterStart, whileStopped } from './stopped-node.js';
+import { finishClusterStart, outsideCluster, startAgain, whileStopped } from './stopped-node.js';
 import { handOver } from './switchover-at-stop.js';
 import { beforeHostStop, beforeUnitStop, type UnitStopOptions } from './unit-stop.js';
 import { shippedWatchdogMs, watchdogTimeMs } from './watchdog-time.js';
@@ -98,7 +99,15 @@ export async function runWorker(request: LoadRequest, handover = false): Promise
   let hasLeft = false;
   for (;;) {
     if (dueStepOf(dataDirectory, settings.nodeName) !== null) {
-      const context = { ...host, dataDirectory, settings: () => settings, reloadSettings };
+      const context: UpgradeContext = {
+        ...host,
+        dataDirectory,
+        settings: () => settings,
+        reloadSettings,
+        startAgain: () => startAgain({ ...host, dataDirectory, nodeName: settings.nodeName }),
+        outsideCluster: (work) =>
+          outsideCluster(host, settings, { title: 'upgrading', status: 'major upgrade' }, work),
+      };
       if (!(await whileUpgrading(context, hasLeft))) return exitCodes.done;
       await reloadSettings();
     }

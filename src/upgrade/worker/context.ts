@@ -1,19 +1,26 @@
 /** What the steps of a major upgrade need while the worker is out of the cluster. */
 import { join } from 'node:path';
-import type { Host } from '../../daemon/worker-host.js';
+import type { Logger } from '../../logging.js';
 import { warningsIn } from '../../process/program-warnings.js';
 import { describeFailure } from '../../process/run-command.js';
+import type { ServerControl } from '../../process/server-control.js';
 import { lastBinDirectory } from '../../process/start-configuration.js';
 import type { Upgrade } from '../../process/upgrade-journal.js';
 import type { Settings } from '../../settings/settings.js';
 import { workFolderOf } from '../host/folders.js';
 import { runAt, type Workplace } from '../host/private-server.js';
 
-export interface UpgradeContext extends Host {
+export interface UpgradeContext {
+  readonly logger: Logger;
+  readonly control: ServerControl;
   readonly dataDirectory: string;
   readonly settings: () => Settings;
   /** The new version may have changed bin_directory. */
   readonly reloadSettings: () => Promise<void>;
+  /** Starts the old server in the role that it had. */
+  readonly startAgain: () => Promise<void>;
+  /** Keeps systemd and liveness probes content during `work`. Resolves with false when a signal comes first. */
+  readonly outsideCluster: (work: () => Promise<void>) => Promise<boolean>;
 }
 
 export const stopBoundMs = 3_600_000;

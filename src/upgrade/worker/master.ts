@@ -10,7 +10,6 @@ import { obstaclesToCopy } from '../../cluster/file-obstacles.js';
 import { slotNameOf } from '../../core/formats/slot-names.js';
 import { formatStandbyNames } from '../../core/formats/standby-names.js';
 import { holdNames } from '../../core/model/types.js';
-import { startAgain } from '../../daemon/stopped-node.js';
 import { type Adopted, adoptUpgraded } from '../../postgres/upkeep/adopt-upgraded.js';
 import { keptInBoot, rememberBoot } from '../../process/boot-mark.js';
 import { changeConfiguration } from '../../process/configuration-change.js';
@@ -240,7 +239,7 @@ export class MasterUpgrade {
   }
 
   async #goBack(journal: Journal): Promise<void> {
-    const { dataDirectory, logger, settings } = this.#context;
+    const { dataDirectory, logger } = this.#context;
     const { upgrade, endsPause = false } = journal;
     logger.warn(`the upgrade is aborted: ${this.#failure}`);
     this.#show(`going back to PostgreSQL ${upgrade.fromMajor}`, { stage: 'aborting' });
@@ -248,7 +247,7 @@ export class MasterUpgrade {
     await folders.putOldBack(dataDirectory, upgrade);
     this.#stopListening();
     markResuming(dataDirectory, endsPause);
-    await startAgain({ ...this.#context, nodeName: settings().nodeName });
+    await this.#context.startAgain();
     await writeJournal(dataDirectory, { ...journal, phase: 'aborted', reason: this.#failure });
   }
 

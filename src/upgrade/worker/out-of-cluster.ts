@@ -1,6 +1,5 @@
 /** Runs the steps of a major upgrade for which the worker leaves the cluster. A step that fails is repeated. */
 import { setTimeout as delay } from 'node:timers/promises';
-import { outsideCluster } from '../../daemon/stopped-node.js';
 import { isOutOfCluster, type Journal, journalOfNode } from '../../process/upgrade-journal.js';
 import { maskedMessageOf } from '../../text/error-text.js';
 import type { UpgradeContext } from './context.js';
@@ -22,25 +21,20 @@ export function whileUpgrading(context: UpgradeContext, isFresh: boolean): Promi
   const { dataDirectory, logger } = context;
   const { nodeName } = context.settings();
   const [master, standby] = [new MasterUpgrade(context, isFresh), new StandbyUpgrade(context)];
-  return outsideCluster(
-    context,
-    context.settings(),
-    { title: 'upgrading', status: 'major upgrade' },
-    async () => {
-      for (
-        let due = dueStepOf(dataDirectory, nodeName);
-        due !== null;
-        due = dueStepOf(dataDirectory, nodeName)
-      ) {
-        try {
-          await (due.upgrade.master === nodeName ? master : standby).step(due);
-        } catch (error) {
-          logger.warn(`a step of the upgrade failed, and is tried again: ${maskedMessageOf(error)}`);
-          if (due.upgrade.master !== nodeName)
-            await standby.report(due, maskedMessageOf(error)).catch(() => undefined);
-          await delay(retryMs);
-        }
+  return context.outsideCluster(async () => {
+    for (
+      let due = dueStepOf(dataDirectory, nodeName);
+      due !== null;
+      due = dueStepOf(dataDirectory, nodeName)
+    ) {
+      try {
+        await (due.upgrade.master === nodeName ? master : standby).step(due);
+      } catch (error) {
+        logger.warn(`a step of the upgrade failed, and is tried again: ${maskedMessageOf(error)}`);
+        if (due.upgrade.master !== nodeName)
+          await standby.report(due, maskedMessageOf(error)).catch(() => undefined);
+        await delay(retryMs);
       }
-    },
-  );
+    }
+  });
 }

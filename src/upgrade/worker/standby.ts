@@ -8,7 +8,6 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { followConninfo } from '../../core/detection/following.js';
 import { ballotText } from '../../core/history/ballot.js';
 import type { Voter } from '../../core/model/types.js';
-import { startAgain } from '../../daemon/stopped-node.js';
 import { withClient } from '../../postgres/client/connect.js';
 import { ask } from '../../postgres/registry/cluster-settings.js';
 import { commitLocally, recordNotice } from '../../postgres/registry/upgrade.js';
@@ -265,7 +264,7 @@ export class StandbyUpgrade {
   async #restore(journal: Journal): Promise<void> {
     const { dataDirectory } = this.#context;
     await folders.putOldBack(dataDirectory, journal.upgrade);
-    await startAgain({ ...this.#context, nodeName: journal.node });
+    await this.#context.startAgain();
     await writeJournal(dataDirectory, { ...journal, phase: 'aborted' });
   }
 }

@@ -41,6 +41,8 @@ test('files are named in kebab-case and begin with a head comment', () => {
   }
 });
 
+const belowTerminal = ['settings', 'process', 'postgres', 'http', '.', 'text', 'core'];
+
 /** Folder of src -> folders it may import from; '.' stands for the files right in src. */
 const mayImport: Readonly<Record<string, readonly string[]>> = {
   core: ['core'],
@@ -52,7 +54,13 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   process: ['process', 'postgres', '.', 'text', 'core'],
   settings: ['settings', 'process', 'postgres', '.', 'text', 'core'],
   testbed: ['testbed', 'process', 'postgres', '.', 'text', 'core'],
-  cli: ['cli', 'testbed', 'settings', 'process', 'postgres', 'worker', 'http', '.', 'text', 'core'],
+  terminal: ['terminal', ...belowTerminal],
+  cluster: ['cluster', 'terminal', ...belowTerminal],
+  upgrade: ['upgrade', 'cluster', 'terminal', ...belowTerminal],
+  setup: ['setup', 'upgrade', 'cluster', 'terminal', ...belowTerminal],
+  daemon: ['daemon', 'upgrade', 'cluster', 'terminal', 'worker', ...belowTerminal],
+  run: ['run', 'setup', 'cluster', 'terminal', ...belowTerminal],
+  cli: ['cli', 'run', 'daemon', 'setup', 'upgrade', 'cluster', 'terminal', 'testbed', ...belowTerminal],
 };
 
 /** Inside these folders, a layer imports only from itself and from those before it; '.' stands for the loose files. */
@@ -61,7 +69,11 @@ const layers: Readonly<Record<string, readonly string[]>> = {
     ' ',
   ),
   postgres: 'client registry voting upkeep reports'.split(' '),
-  cli: 'terminal connection cluster diagnosis requests standby commands daemon .'.split(' '),
+  cluster: 'connection polls diagnosis requests .'.split(' '),
+  upgrade: 'host worker command'.split(' '),
+  setup: 'standby host units node init join restore set-address install-units uninstall'.split(' '),
+  daemon: 'hooks http jobs .'.split(' '),
+  cli: 'commands .'.split(' '),
 };
 
 function folderOf(path: string): string {
@@ -89,10 +101,10 @@ test('the layers of a folder import downwards only', () => {
   }
 });
 
-test('no command is a library for another, or for the worker', () => {
+test('no command is a library for another', () => {
   const commandOf = (path: string) => /^src\/cli\/commands\/([\w-]+)/.exec(path)?.[1];
   const crossings = source
-    .filter(({ path }) => /^src\/cli\/(commands|daemon)\//.test(path))
+    .filter(({ path }) => commandOf(path) !== undefined)
     .flatMap(({ path, imports }) =>
       imports
         .filter((one) => ![undefined, commandOf(path)].includes(commandOf(one.path)))
