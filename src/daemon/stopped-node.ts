@@ -10,7 +10,7 @@ import type { Logger } from '../logging.js';
 import { queryWithDeadline, withClient } from '../postgres/client/connect.js';
 import { readRequests } from '../postgres/reports/restart-request.js';
 import type { KnownNode } from '../process/known-nodes.js';
-import { runningPostmaster } from '../process/log-file.js';
+import { runningPostmaster } from '../process/postmaster.js';
 import type { ServerControl } from '../process/server-control.js';
 import { leaveSignal } from '../process/single-worker.js';
 import { forgetStart, isMarkedStopped, markStarting, readStarting } from '../process/stop-mark.js';

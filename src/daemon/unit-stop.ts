@@ -14,7 +14,7 @@ import { pollMoveFacts, searchBoundsMs } from '../cluster/polls/move-facts.js';
 import { untilFinished } from '../cluster/requests/switchover-request.js';
 import { openRequest } from '../core/model/plan.js';
 import { queryWithDeadline } from '../postgres/client/connect.js';
-import { runningPostmaster } from '../process/log-file.js';
+import { runningPostmaster } from '../process/postmaster.js';
 import type { ServerControl } from '../process/server-control.js';
 import type { ServerUnit } from '../process/systemd/server-unit.js';
 import type { Settings } from '../settings/settings.js';

@@ -3,9 +3,10 @@
  * record it, so the worker reads it from /proc while the server runs and keeps it for the next start.
  */
 
-import { readFile, readlink, realpath, stat } from 'node:fs/promises';
+import { readFile, readlink, stat } from 'node:fs/promises';
 import { basename, join, resolve } from 'node:path';
 import { replaceFileAsync } from './files/durable-async.js';
+import { runningPostmaster } from './postmaster.js';
 import { runProgram } from './run-command.js';
 
 const fallbackName = 'pgkeeper-start.log';
@@ -33,16 +34,6 @@ async function remembered(dataDirectory: string): Promise<Remembered | null> {
 
 export async function rememberedLogFile(dataDirectory: string): Promise<string | null> {
   return (await remembered(dataDirectory))?.logFile ?? null;
-}
-
-/** The postmaster that runs in the data directory. Null if none does, or if /proc does not show it. */
-export async function runningPostmaster(
-  dataDirectory: string,
-): Promise<{ readonly pid: string; readonly startedAt: string } | null> {
-  const [pid = '', , startedAt = ''] = (await textOf(join(dataDirectory, 'postmaster.pid'))).split('\n');
-  if (!/^\d+$/.test(pid)) return null;
-  const place = await readlink(`/proc/${pid}/cwd`).catch(() => null);
-  return place !== null && place === (await realpath(dataDirectory)) ? { pid, startedAt } : null;
 }
 
 /** Records the log file once for each server start, because logrotate may rename it later. */

@@ -1,5 +1,5 @@
 /** Makes a local server read its configuration files, without a connection. */
-import { runningPostmaster } from './log-file.js';
+import { runningPostmaster } from './postmaster.js';
 
 export async function reloadBySignal(dataDirectory: string): Promise<void> {
   const postmaster = await runningPostmaster(dataDirectory);

@@ -9,7 +9,6 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { LostWal } from '../core/model/events.js';
 import type { Note } from '../core/model/reasons.js';
 import { shortRetryInterval } from '../postgres/voting/observation.js';
-import { postmasterEnvironment } from './archive/archive-command.js';
 import { archiveUpToFork, protectPendingWal } from './archive/before-rejoin.js';
 import {
   allowMasterAgain,
@@ -31,6 +30,7 @@ import { forgetHandover, writeFence, writeStandbySignal } from './fence-files.js
 import { dropMissingGate } from './gate-library.js';
 import { type KnownNode, knownNodes, rememberNodes } from './known-nodes.js';
 import { learnLogFile, logFileForStart } from './log-file.js';
+import { postmasterEnvironment } from './postmaster.js';
 import {
   endAllProcesses,
   endLogicalWalSenders,

@@ -21,7 +21,7 @@ import {
   useChanges,
 } from '../../postgres/voting/new-addresses.js';
 import { type GivenChange, readGivenChanges, writeGivenChanges } from '../../process/address-file.js';
-import { runningPostmaster } from '../../process/log-file.js';
+import { runningPostmaster } from '../../process/postmaster.js';
 import { untilTickMs } from '../../process/tick.js';
 import { maskedMessageOf } from '../../text/error-text.js';
 

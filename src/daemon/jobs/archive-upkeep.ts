@@ -24,11 +24,11 @@ import {
   oldestPendingSegment,
   presenceOf,
 } from '../../postgres/upkeep/archiver.js';
-import { postmasterEnvironment } from '../../process/archive/archive-command.js';
 import { archivePending, rangesOf } from '../../process/archive/archive-pending.js';
 import { pendingFiles } from '../../process/archive/pending-wal.js';
 import { rangeText, wholeSegmentsOf } from '../../process/archive/unarchived-timelines.js';
 import { segmentName, segmentStart } from '../../process/copy/wal-files.js';
+import { postmasterEnvironment } from '../../process/postmaster.js';
 import type { Settings } from '../../settings/settings.js';
 import { messageOf } from '../../text/error-text.js';
 import { archiveLate } from './late-archiving.js';

@@ -3,7 +3,7 @@ import { readlinkSync } from 'node:fs';
 import type { Logger } from '../../logging.js';
 import { type HostCondition, hostConditions, hostNoticeOf } from '../../postgres/reports/host-notices.js';
 import { NoticeSessions } from '../../postgres/reports/notice-sessions.js';
-import { runningPostmaster } from '../../process/log-file.js';
+import { runningPostmaster } from '../../process/postmaster.js';
 import type { ServerUnit } from '../../process/systemd/server-unit.js';
 import { untilTickMs } from '../../process/tick.js';
 

@@ -1,7 +1,7 @@
 /** Archives the timelines that this node began before archiving was turned on (unarchived-timelines.ts). */
 import type { Note } from '../../core/model/reasons.js';
 import type { LocalArchiver } from '../../postgres/upkeep/archiver.js';
-import { postmasterEnvironment, runArchiveCommand } from '../../process/archive/archive-command.js';
+import { runArchiveCommand } from '../../process/archive/archive-command.js';
 import {
   archiveStatusOf,
   clearReady,
@@ -13,6 +13,7 @@ import {
   wholeSegmentsOf,
 } from '../../process/archive/unarchived-timelines.js';
 import type { History } from '../../process/copy/timelines.js';
+import { postmasterEnvironment } from '../../process/postmaster.js';
 import { describeFailure } from '../../process/run-command.js';
 import { maskedMessageOf } from '../../text/error-text.js';
 

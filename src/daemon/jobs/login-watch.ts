@@ -29,7 +29,7 @@ import {
   loginRetryMs,
   showLoginReport,
 } from '../../postgres/reports/login-report.js';
-import { postmasterEnvironment } from '../../process/archive/archive-command.js';
+import { postmasterEnvironment } from '../../process/postmaster.js';
 import { oneLine } from '../../text/one-line.js';
 import { type Attempt, type Login, LoginTrial, serversFor } from './login-trial.js';
 

@@ -1,6 +1,4 @@
 /** Runs a server's archive_command as its archiver would: as the server's user, in the data directory. */
-import { readFile } from 'node:fs/promises';
-import { runningPostmaster } from '../log-file.js';
 import { type CommandOptions, type CommandResult, runProgram } from '../run-command.js';
 import { configuredSettings } from '../start-configuration.js';
 
@@ -19,20 +17,6 @@ export function configuredArchive(dataDirectory: string): ArchiveSettings {
     command: setting('archive_command') ?? '',
     library: setting('archive_library') ?? '',
   };
-}
-
-/** The postmaster's environment, which may hold the command's credentials. Empty if the server is down. */
-export async function postmasterEnvironment(
-  dataDirectory: string,
-): Promise<Readonly<Record<string, string>>> {
-  const running = await runningPostmaster(dataDirectory);
-  const text = running === null ? '' : await readFile(`/proc/${running.pid}/environ`, 'utf8').catch(() => '');
-  return Object.fromEntries(
-    text.split('\0').flatMap((entry) => {
-      const at = entry.indexOf('=');
-      return at > 0 ? [[entry.slice(0, at), entry.slice(at + 1)]] : [];
-    }),
-  );
 }
 
 /** `file.path` is relative to the data directory, and must not need quotes in a shell. */

@@ -11,7 +11,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { messageOf } from '../../text/error-text.js';
 import { readDataDirectory } from '../data-directory.js';
-import { runningPostmaster } from '../log-file.js';
+import { runningPostmaster } from '../postmaster.js';
 import { serverProcesses } from '../processes.js';
 import { runProgram } from '../run-command.js';
 import { lastBinDirectory } from '../start-configuration.js';

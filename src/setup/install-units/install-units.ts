@@ -5,7 +5,7 @@
 import { existsSync, mkdirSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import type { PostgresInstallation } from '../../process/find-postgres.js';
-import { runningPostmaster } from '../../process/log-file.js';
+import { runningPostmaster } from '../../process/postmaster.js';
 import {
   debianUnit,
   installedUnit,

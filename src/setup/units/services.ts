@@ -4,7 +4,7 @@ import { existsSync, readdirSync, readFileSync, realpathSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { readDataDirectory } from '../../process/data-directory.js';
 import { flush, makeFolder, removeEntry, replaceFile, rewriteFile } from '../../process/files/durable.js';
-import { runningPostmaster } from '../../process/log-file.js';
+import { runningPostmaster } from '../../process/postmaster.js';
 import { describeFailure, runProgram } from '../../process/run-command.js';
 import {
   debianUnit,

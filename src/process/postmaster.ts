@@ -1,0 +1,29 @@
+/** What /proc shows of a running postmaster. Every read is asynchronous, because the disk may hang. */
+import { readFile, readlink, realpath } from 'node:fs/promises';
+import { join } from 'node:path';
+
+const textOf = (path: string) => readFile(path, 'utf8').catch(() => '');
+
+/** The postmaster that runs in the data directory. Null if none does, or if /proc does not show it. */
+export async function runningPostmaster(
+  dataDirectory: string,
+): Promise<{ readonly pid: string; readonly startedAt: string } | null> {
+  const [pid = '', , startedAt = ''] = (await textOf(join(dataDirectory, 'postmaster.pid'))).split('\n');
+  if (!/^\d+$/.test(pid)) return null;
+  const place = await readlink(`/proc/${pid}/cwd`).catch(() => null);
+  return place !== null && place === (await realpath(dataDirectory)) ? { pid, startedAt } : null;
+}
+
+/** The postmaster's environment, which may hold the command's credentials. Empty if the server is down. */
+export async function postmasterEnvironment(
+  dataDirectory: string,
+): Promise<Readonly<Record<string, string>>> {
+  const running = await runningPostmaster(dataDirectory);
+  const text = running === null ? '' : await textOf(`/proc/${running.pid}/environ`);
+  return Object.fromEntries(
+    text.split('\0').flatMap((entry) => {
+      const at = entry.indexOf('=');
+      return at > 0 ? [[entry.slice(0, at), entry.slice(at + 1)]] : [];
+    }),
+  );
+}
