@@ -1,9 +1,9 @@
 /** Runs a PostgreSQL program that answers at once. The server's files may have named it, so root never runs it. */
 import { type SpawnSyncOptionsWithStringEncoding, spawnSync } from 'node:child_process';
+import { idsOf } from './accounts.js';
 import { ownerOfServers } from './default-owner.js';
 import type { Ids } from './files/access.js';
 import { routeOf } from './files/route.js';
-import { idsOf } from './files/user-rights.js';
 
 /** The user who could replace the program, or else the usual owner of servers. Null unless this is root. */
 function runnerOf(program: string): Ids | null {

@@ -4,12 +4,12 @@
  */
 
 import { type ChildProcess, type SpawnOptions, spawn } from 'node:child_process';
-import { existsSync, readFileSync, statSync } from 'node:fs';
+import { existsSync, statSync } from 'node:fs';
 import { messageOf } from '../text/error-text.js';
+import { accountOf, idsOf } from './accounts.js';
 import { ownerOfServers } from './default-owner.js';
 import type { Ids } from './files/access.js';
 import { routeOf } from './files/route.js';
-import { idsOf } from './files/user-rights.js';
 import { shellCommandOf } from './raw-text.js';
 
 export interface CommandResult {
@@ -62,16 +62,6 @@ function ownerOf(path: string): Ids {
 
 const setpriv = '/usr/bin/setpriv';
 
-function hasAccount(uid: number): boolean {
-  try {
-    return readFileSync('/etc/passwd', 'utf8')
-      .split('\n')
-      .some((line) => line.split(':')[2] === String(uid));
-  } catch {
-    return false;
-  }
-}
-
 /**
  * Switches the user with setpriv (util-linux) if possible, and otherwise with spawn, which drops
  * supplementary groups. A server needs those groups: on Debian its TLS key is readable by the group ssl-cert.
@@ -82,7 +72,7 @@ function switched(
   { uid, gid }: { readonly uid?: number; readonly gid?: number },
 ): { program: string; args: readonly string[]; identity: { uid?: number; gid?: number } } {
   if (uid === undefined || gid === undefined) return { program, args, identity: {} };
-  if (!existsSync(setpriv) || !hasAccount(uid)) return { program, args, identity: { uid, gid } };
+  if (!existsSync(setpriv) || accountOf(uid) === null) return { program, args, identity: { uid, gid } };
   const user = [`--reuid=${uid}`, `--regid=${gid}`, '--init-groups', '--'];
   return { program: setpriv, args: [...user, program, ...args], identity: {} };
 }

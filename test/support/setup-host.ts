@@ -18,6 +18,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { withKeywords } from '../../src/core/formats/conninfo.js';
 import { openClient } from '../../src/postgres/client/connect.js';
+import { withRightsOfAsync } from '../../src/process/change-user.js';
 import { localConninfo, readDataDirectory } from '../../src/process/data-directory.js';
 import { ownerOfServers } from '../../src/process/default-owner.js';
 import { findPostgres } from '../../src/process/find-postgres.js';
@@ -25,7 +26,7 @@ import { endAllProcesses } from '../../src/process/processes.js';
 import { runProgram } from '../../src/process/run-command.js';
 import { removeStaleLocks } from '../../src/process/start-traces.js';
 import { textOf } from '../../src/process/text-of.js';
-import { connectingAs, ownerFor } from '../../src/setup/host/owner.js';
+import { ownerFor } from '../../src/setup/host/owner.js';
 import { environment, type Outcome, program, shortUpkeep } from './command-line.js';
 import { guardsIn, killGuardsIn } from './guards.js';
 
@@ -109,7 +110,7 @@ export class SetupHost {
     const owner = ownerFor(this.data);
     const conninfo = withKeywords(localConninfo(directory), { user: owner.name, dbname: 'postgres' });
     const options = { applicationName: 'test', connectTimeoutMs: 10_000 };
-    const client = await connectingAs(owner, () => openClient(conninfo, options));
+    const client = await withRightsOfAsync(owner, () => openClient(conninfo, options));
     try {
       await client.query('set search_path = public');
       return (await client.query(sql, [...values])).rows;

@@ -13,10 +13,11 @@ import { queryWithDeadline, targetOf, withClient } from '../../postgres/client/c
 import { resolveKeywords } from '../../postgres/client/connection-parameters.js';
 import { classifyFailure, type FailureKind } from '../../postgres/client/failure.js';
 import { defaultPort } from '../../postgres/client/node-address.js';
+import { type Account, accountOwning } from '../../process/accounts.js';
+import { actingAs, become } from '../../process/change-user.js';
 import { lastValue } from '../../process/configuration-file.js';
 import { localConninfo, readDataDirectory } from '../../process/data-directory.js';
 import { openGivenFiles } from '../../terminal/given-files.js';
-import { type Account, accountOwning, actingAs, become } from './accounts.js';
 import { firstConninfo, trialMs } from './ask-password.js';
 import { placesInEnvironment, placesOnHost } from './local-places.js';
 import { hostsOf } from './session.js';

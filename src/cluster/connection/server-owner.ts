@@ -4,14 +4,13 @@
  */
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
-import { textOf } from '../../process/text-of.js';
+import { accountOf } from '../../process/accounts.js';
 
 const usualOwner = 'postgres';
 
 /** The user as sudo expects it: a name, or #UID if /etc/passwd has no entry. */
-export function userNameOf(uid: number, passwd = textOf('/etc/passwd')): string {
-  const line = passwd.split('\n').find((one) => one.split(':')[2] === String(uid));
-  return line?.split(':')[0] ?? `'#${uid}'`;
+export function userNameOf(uid: number, passwd?: string): string {
+  return accountOf(uid, passwd)?.name ?? `'#${uid}'`;
 }
 
 function uidOf(path: string): number | null {

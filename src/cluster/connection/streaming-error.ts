@@ -1,10 +1,10 @@
 /** Asks why the standby on this host does not stream. That needs no worker. */
 import { withClient } from '../../postgres/client/connect.js';
 import { type Receiver, readReceiver, tryReceiver } from '../../postgres/client/receiver-trial.js';
+import { accountOwning } from '../../process/accounts.js';
 import { lastValue } from '../../process/configuration-file.js';
 import type { DataDirectory } from '../../process/data-directory.js';
 import { oneLine } from '../../text/one-line.js';
-import { accountOwning } from './accounts.js';
 
 /** Where the server's libpq finds its password file and certificates. Undefined unless this is root. */
 export function homeOfServer(dataDirectory: string): string | undefined {

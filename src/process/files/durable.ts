@@ -22,8 +22,9 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname } from 'node:path';
+import { withOwnRights } from '../change-user.js';
 import { type Access, fileBehind, hasCode, type Ids, mayKeepOwner, temporaryFor } from './access.js';
-import { withOwnRights, withRightsAt } from './user-rights.js';
+import { withRightsAt } from './user-rights.js';
 
 /**
  * Writes a file of pgkeeper's own. By default it gets mode 0600 and the owner of its folder. A symbolic link

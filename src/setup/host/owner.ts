@@ -1,4 +1,4 @@
-/** The user of the system who owns the server, and acting as that user when this process is root. */
+/** The user of the system who owns the server, and the folders that this user gets or needs. */
 
 import { spawnSync } from 'node:child_process';
 import {
@@ -14,21 +14,18 @@ import {
 import { homedir } from 'node:os';
 import { dirname } from 'node:path';
 import { ownCall, strangersHint } from '../../cluster/connection/server-owner.js';
+import { type Account, accountOf } from '../../process/accounts.js';
 import { type Owner, ownerOfServers } from '../../process/default-owner.js';
 import { nearestExisting } from '../../process/disk/free-space.js';
 import { makeFolder } from '../../process/files/durable.js';
 import { whyUnsafeForRoot } from '../../process/files/foreign-links.js';
 import { foreignLinkOn, routeOf } from '../../process/files/route.js';
-import { textOf } from '../../process/text-of.js';
 import { refused } from '../../terminal/exit-codes.js';
 
-export interface ServerOwner extends Owner {
-  readonly home: string;
-}
+export type ServerOwner = Account;
 
 export const isRoot = (): boolean => process.getuid?.() === 0;
 
-/** The path itself, or its nearest parent that exists. */
 /** For root, that is the owner of the directory or of its nearest parent, or else postgres. */
 export function ownerFor(dataDirectory: string): ServerOwner {
   const stranger = strangersHint(dataDirectory, ownCall());
@@ -38,12 +35,9 @@ export function ownerFor(dataDirectory: string): ServerOwner {
   const place = statSync(nearestExisting(dataDirectory));
   const own = { uid: process.getuid?.() ?? 0, gid: process.getgid?.() ?? 0 };
   const { uid, gid } = isRoot() && place.uid !== 0 ? place : (ownerOfServers() ?? own);
-  const account = textOf('/etc/passwd')
-    .split('\n')
-    .map((line) => line.split(':'))
-    .find((fields) => fields[2] === String(uid));
-  const name = account?.[0] || spawnSync('id', ['-nu', String(uid)], { encoding: 'utf8' }).stdout.trim();
-  return { name: name || String(uid), uid, gid, home: isRoot() ? (account?.[5] ?? '') : homedir() };
+  const account = accountOf(uid);
+  const name = account?.name || spawnSync('id', ['-nu', String(uid)], { encoding: 'utf8' }).stdout.trim();
+  return { name: name || String(uid), uid, gid, home: isRoot() ? (account?.home ?? '') : homedir() };
 }
 
 /** Runs a program as the owner, and says whether it succeeded. */
@@ -92,15 +86,4 @@ export function makePrivate(owner: Owner, folder: string): void {
 
 export function giveTo({ uid, gid }: Owner, path: string): void {
   if (isRoot()) lchownSync(path, uid, gid);
-}
-
-/** Peer authentication goes by the effective user at the moment of connecting. */
-export async function connectingAs<T>({ uid }: Owner, connect: () => Promise<T>): Promise<T> {
-  if (!isRoot()) return connect();
-  process.seteuid?.(uid);
-  try {
-    return await connect();
-  } finally {
-    process.seteuid?.(0);
-  }
 }

@@ -7,8 +7,8 @@
 import { createHash, createHmac, pbkdf2Sync, randomBytes } from 'node:crypto';
 import { basename, dirname, join } from 'node:path';
 import { passwordFromFile } from '../../postgres/client/passfile.js';
+import { withRightsOf } from '../../process/change-user.js';
 import { replaceFile } from '../../process/files/durable.js';
-import { withRightsOf } from '../../process/files/user-rights.js';
 import { textOf } from '../../process/text-of.js';
 import { refused } from '../../terminal/exit-codes.js';
 import { askPassword as askFor, passwordInFile } from '../../terminal/given-password.js';

@@ -9,9 +9,10 @@ import {
 import { withKeywords } from '../../core/formats/conninfo.js';
 import { clientConfigOf } from '../../postgres/client/connect.js';
 import type { MigrationOptions } from '../../postgres/registry/migrations.js';
+import { withRightsOfAsync } from '../../process/change-user.js';
 import { type DataDirectory, localConninfo } from '../../process/data-directory.js';
 import { refused } from '../../terminal/exit-codes.js';
-import { connectingAs, type ServerOwner } from './owner.js';
+import type { ServerOwner } from './owner.js';
 
 export interface Login {
   readonly owner: ServerOwner;
@@ -27,7 +28,7 @@ const sessionSql = `set synchronous_commit = local; set log_statement = none; se
 async function open(directory: DataDirectory, { owner, username, dbname }: Login): Promise<Session> {
   const given = username ?? process.env['PGUSER'];
   const as = (user: string): Promise<Session> =>
-    connectingAs(owner, () => connect(withKeywords(localConninfo(directory), { user, dbname })));
+    withRightsOfAsync(owner, () => connect(withKeywords(localConninfo(directory), { user, dbname })));
   if (given) return as(given);
   return as(owner.name).catch((error: unknown) => as('postgres').catch(() => Promise.reject(error)));
 }
@@ -64,7 +65,7 @@ async function refuseOrdinaryRole(client: pg.Client): Promise<void> {
 export async function migrationAs(owner: ServerOwner, { conninfo }: Session): Promise<MigrationOptions> {
   const options = { applicationName: 'pgkeeper migrate', connectTimeoutMs: connectTimeoutMs(conninfo) };
   return {
-    connection: await connectingAs(owner, () => clientConfigOf(conninfo, options)),
-    connecting: (attempt) => connectingAs(owner, attempt),
+    connection: await withRightsOfAsync(owner, () => clientConfigOf(conninfo, options)),
+    connecting: (attempt) => withRightsOfAsync(owner, attempt),
   };
 }

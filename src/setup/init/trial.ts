@@ -3,6 +3,7 @@ import { lookup } from 'node:dns/promises';
 import { existsSync, realpathSync } from 'node:fs';
 import { isAbsolute, join } from 'node:path';
 import type { ServerUse } from '../../postgres/registry/cluster-settings.js';
+import { withRightsOfAsync } from '../../process/change-user.js';
 import { type DataDirectory, readDataDirectory } from '../../process/data-directory.js';
 import { commandLineSettings, configuredSettings } from '../../process/start-configuration.js';
 import { textOf } from '../../process/text-of.js';
@@ -15,7 +16,7 @@ import { exitCodes, refused } from '../../terminal/exit-codes.js';
 import { refusal } from '../../terminal/refusals.js';
 import { parseList } from '../../text/setting-values.js';
 import type { SettingValues } from '../host/options.js';
-import { connectingAs, type ServerOwner } from '../host/owner.js';
+import type { ServerOwner } from '../host/owner.js';
 import type { MasterFacts } from './facts.js';
 
 export interface InitTrial {
@@ -154,7 +155,7 @@ export async function startProblems(
     ...(await tryStart({ postgres, major, dataDirectory, values: next, changed })),
   ];
   if (problems.length > 0 || !changesTls(transition)) return problems;
-  const loss = await connectingAs(owner, () => tlsLossOf(transition, [registered], dataDirectory));
+  const loss = await withRightsOfAsync(owner, () => tlsLossOf(transition, [registered], dataDirectory));
   return loss === null ? [] : tlsDemands(loss, { "this node's conninfo": registered });
 }
 

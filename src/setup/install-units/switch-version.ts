@@ -4,9 +4,10 @@
  */
 import { existsSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
+import { idsOf } from '../../process/accounts.js';
+import { withRightsOf } from '../../process/change-user.js';
 import { isLink } from '../../process/copy/outside-places.js';
 import { makeFolder, moveEntry, removeEntry, replaceFile, rewriteFile } from '../../process/files/durable.js';
-import { idsOf, withRightsOf } from '../../process/files/user-rights.js';
 import { markedDirectory, markedFiles, unitFolder } from '../../process/systemd/installed-units.js';
 import { textOf } from '../../process/text-of.js';
 import { type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';

@@ -1,10 +1,10 @@
 /** What a failed or killed restore has left in the data directory, and which of it may be removed. */
 import { existsSync, lstatSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
+import { withRightsOf } from '../../process/change-user.js';
 import { endCloneCommand } from '../../process/copy/clone-command.js';
 import { besideOf, setAsideData } from '../../process/copy/unfinished-data.js';
 import { moveEntry, removeEntry, replaceFile } from '../../process/files/durable.js';
-import { withRightsOf } from '../../process/files/user-rights.js';
 import type { ServerOwner } from '../host/owner.js';
 import { partsCreated } from './outside-parts.js';
 

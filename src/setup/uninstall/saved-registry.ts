@@ -3,8 +3,9 @@
 import { type FileHandle, open, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import pg from 'pg';
+import { withRightsOfAsync } from '../../process/change-user.js';
 import { flushAsync } from '../../process/files/durable-async.js';
-import { connectingAs, isRoot, type ServerOwner } from '../host/owner.js';
+import { isRoot, type ServerOwner } from '../host/owner.js';
 
 const rowsAtOnce = 2000;
 
@@ -14,7 +15,7 @@ export function savedRegistryIn(dataDirectory: string, now = new Date()): string
 
 /** The file has the conninfos, so only the owner may read it. The owner creates it, and no link is followed. */
 export async function saveRegistry(client: pg.Client, owner: ServerOwner, path: string): Promise<void> {
-  const file = await connectingAs(owner, () => open(path, 'wx', 0o600));
+  const file = await withRightsOfAsync(owner, () => open(path, 'wx', 0o600));
   try {
     if (isRoot()) await file.chown(owner.uid, owner.gid);
     await client.query('begin isolation level repeatable read');
@@ -23,7 +24,7 @@ export async function saveRegistry(client: pg.Client, owner: ServerOwner, path: 
     await file.sync();
     await flushAsync(dirname(path));
   } catch (error) {
-    await connectingAs(owner, () => rm(path, { force: true }));
+    await withRightsOfAsync(owner, () => rm(path, { force: true }));
     throw error;
   } finally {
     await file.close();

@@ -4,7 +4,8 @@ import { chownSync, lchownSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, wri
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { accountOwning, actingAs } from '../../../src/cluster/connection/accounts.js';
+import { accountOwning } from '../../../src/process/accounts.js';
+import { actingAs } from '../../../src/process/change-user.js';
 import { ownerOfServers } from '../../../src/process/default-owner.js';
 import { textOf } from '../../../src/process/text-of.js';
 

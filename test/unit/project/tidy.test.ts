@@ -159,6 +159,13 @@ test('the core keeps its state in the model, and caches only what follows from a
   }
 });
 
+test('one file reads the users of the host, and one changes the user of the process', () => {
+  const filesWith = (pattern: RegExp) =>
+    source.filter(({ text }) => pattern.test(text)).map(({ path }) => path);
+  assert.deepEqual(filesWith(/['`]\/etc\/passwd/), ['src/process/accounts.ts']);
+  assert.deepEqual(filesWith(/process\.set(e?[ug]id|groups)\b/), ['src/process/change-user.ts']);
+});
+
 test('nothing silences the compiler', () => {
   for (const { path, text } of [...source, ...tests])
     assert.doesNotMatch(text, /\/\/ *@ts-\w|biome-ignore lint\/suspicious/, path);
