@@ -1,5 +1,7 @@
 /** This node in the shape of Patroni's `GET /patroni`, which is also the body of every role check. */
+
 import type { NodeView, ServerView } from '../core/node-view.js';
+import { parseState } from '../text/worker-state.js';
 
 /** The release of Patroni whose answers these resemble. Tools choose their parser by this number. */
 export const patroniVersion = '4.0.0';
@@ -19,7 +21,8 @@ export interface NodeDetails {
 /** As far as this node knows, no master holds the lease. A fenced node or one in maintenance does not say. */
 export function isUnlocked({ name, master, state, leaseLeftMs }: NodeView): boolean {
   if (master === null || master === name) return leaseLeftMs === 0;
-  return state.startsWith('standby:') && state !== 'standby:connected';
+  const { role, isSettled } = parseState(state);
+  return role === 'standby' && !isSettled;
 }
 
 export function patroniNode(

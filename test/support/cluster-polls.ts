@@ -9,6 +9,7 @@ import type { Answered, RegisteredNode } from '../../src/cluster/polls/server-po
 import { parseLsn } from '../../src/core/formats/lsn.js';
 import type { Observation, Registry, Voter } from '../../src/core/model/types.js';
 import type { Failure } from '../../src/postgres/client/failure.js';
+import { parseState } from '../../src/text/worker-state.js';
 
 export function voterOf(name: string, seqno: number, kind: Voter['kind'] = 'node'): Voter {
   return { name, kind, conninfo: `host=${name}`, database: 'postgres', seqno };
@@ -125,7 +126,7 @@ export function clusterOf(
       observation,
       registered: [],
       workers: states.flatMap(({ name, state }) =>
-        state === null ? [] : [{ node: name, state, silentMs: 100 }],
+        state === null ? [] : [{ node: name, state: parseState(state), silentMs: 100 }],
       ),
       voteHolder: current.master,
       obstacleFacts: noObstacles,

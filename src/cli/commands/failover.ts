@@ -37,6 +37,8 @@ import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-co
 import { print, printJson, say, wrapped } from '../../terminal/output.js';
 import { timeoutOf } from '../../terminal/timeout-option.js';
 import { unknownNode } from '../../terminal/unknown-node.js';
+import { howTo } from '../../text/platform-advice.js';
+import { parseState } from '../../text/worker-state.js';
 
 export interface FailoverOptions extends ConnectionOptions {
   readonly acceptDataLoss?: boolean;
@@ -166,7 +168,7 @@ function standbyNamed(cluster: ClusterPoll, target: string): NodePoll {
     ]);
   if (workerStateOf(cluster, target) === null)
     throw new CommandFailure(exitCodes.refused, `${target} has no running worker, so it cannot be promoted`, [
-      'On its host: pgkeeper worker (or systemctl start pgkeeper)',
+      `Start the worker on its host (${howTo('start-worker')}).`,
     ]);
   return node;
 }
@@ -228,7 +230,7 @@ export async function requestFailover(client: pg.Client, request: FailoverReques
   let isLocked = false;
   for (let shown = ''; ; ) {
     const poll = await pollTarget(client, request, isLocked, answerBoundMs(until));
-    if (poll?.master === true && poll.state.startsWith('master:')) return;
+    if (poll?.master === true && parseState(poll.state).role === 'master') return;
     const state = poll?.state ?? 'silent';
     if (state !== shown) say(`${target} is ${state}`);
     shown = state;

@@ -14,12 +14,14 @@ import { newToken } from '../../cluster/requests/node-sessions.js';
 import { isInMaintenance, pauseOf } from '../../core/model/plan.js';
 import { sendRequest } from '../../postgres/reports/restart-request.js';
 import { conninfoOfServer, type DataDirectory, readDataDirectory } from '../../process/data-directory.js';
+import { localPlatform } from '../../process/platform.js';
 import { workerRuns } from '../../process/single-worker.js';
 import { isMarkedStopped, markStarting } from '../../process/stop-mark.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
 import { print, printJson, say } from '../../terminal/output.js';
 import { timeoutOf } from '../../terminal/timeout-option.js';
 import { messageOf } from '../../text/error-text.js';
+import { howTo } from '../../text/platform-advice.js';
 
 export interface StartOptions extends ConnectionOptions {
   readonly dataDirectory?: string;
@@ -60,7 +62,7 @@ function directoryOf(options: StartOptions): DataDirectory | null {
 async function startLocalServer(path: string): Promise<void> {
   if (!(await workerRuns(path)))
     throw new CommandFailure(exitCodes.refused, `no worker runs for the server in ${path}`, [
-      'Start the worker on each host (systemctl start pgkeeper), then run this again.',
+      `Start the worker on each host (${howTo('start-worker', localPlatform(path))}), then run this again.`,
     ]);
   say(`starting the server in ${path}`);
   markStarting(path);
@@ -125,7 +127,7 @@ function isPassing(error: unknown): boolean {
 function noServer(error: unknown): CommandFailure {
   return new CommandFailure(exitCodes.cannotConnect, messageOf(error), [
     'No server that pgkeeper stop has stopped was found here. Run this on the host of a node, as root or as the owner of the server; -D names its data directory.',
-    'A server that was stopped in another way is started in that way, for example with systemctl start postgresql.',
+    `A server that was stopped in another way is started in that way (${howTo('start-server', localPlatform())}).`,
   ]);
 }
 

@@ -2,6 +2,7 @@
  * `pgkeeper stop`: stops every server cleanly, with no failover and no fencing. It pauses the cluster, stops the
  * master, and then stops the other servers, which have all its WAL by then. The workers keep running.
  */
+
 import { setTimeout as delay } from 'node:timers/promises';
 import { type ConnectionOptions, conninfoOf } from '../../cluster/connection/connection-options.js';
 import type { Session } from '../../cluster/connection/session.js';
@@ -19,6 +20,7 @@ import { confirm } from '../../terminal/confirmation.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
 import { counted, print, printJson, say } from '../../terminal/output.js';
 import { timeoutOf } from '../../terminal/timeout-option.js';
+import { howTo } from '../../text/platform-advice.js';
 
 export interface StopOptions extends ConnectionOptions {
   readonly yes?: boolean;
@@ -74,7 +76,8 @@ function asResult(error: unknown): Error {
 
 async function planStop(session: Session): Promise<StopPlan> {
   const cluster = await pollWithReplicas(session);
-  if (cluster === null) throw refused('no node is registered', 'Stop the server with systemctl or pg_ctl.');
+  if (cluster === null)
+    throw refused('no node is registered', `Stop the server itself (${howTo('stop-server')}).`);
   const { registry } = cluster;
   const request = openRequest(registry);
   if (request !== null)

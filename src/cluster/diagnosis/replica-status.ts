@@ -25,13 +25,13 @@ export function replicaStatus(cluster: ClusterPoll, replica: ReplicaPoll): Repli
   const master = answerOf(cluster, cluster.registry.master)?.observation;
   const reported = workerStateOf(cluster, name);
   // These states imply a running server.
-  const state = poll === null && reported?.startsWith('replica:') ? null : reported;
+  const state = poll === null && reported?.role === 'replica' ? null : reported;
   const hasLag = own?.inRecovery === true && master?.inRecovery === false;
   return {
     name,
     address: shownAddress(conninfo),
     role: own?.inRecovery === false ? 'promoted' : 'replica',
-    state: state ?? 'unreachable',
+    state: state?.text ?? 'unreachable',
     reachable: poll !== null,
     worker: reported !== null,
     upstream: replica.upstream,

@@ -85,6 +85,6 @@ function nodeStatus(cluster: ClusterPoll, node: NodePoll, master: Answered | nul
 /** For an unreachable server, ignores a worker state that implies a running server (standby:*, master:*). */
 function shownState(cluster: ClusterPoll, node: NodePoll): string | null {
   const state = workerStateOf(cluster, node.voter.name);
-  if (node.poll.kind === 'answered' || state === null || !/^(standby|master):/.test(state)) return state;
-  return null;
+  const impliesServer = state?.role === 'standby' || state?.role === 'master';
+  return node.poll.kind === 'silent' && impliesServer ? null : (state?.text ?? null);
 }

@@ -3,6 +3,7 @@
  * then polls all registered servers in parallel, each with a short timeout. Also works on an isolated
  * standby. Changes nothing.
  */
+
 import type pg from 'pg';
 import { isForeign, witnessKeyOf } from '../../core/history/foreign-server.js';
 import { replicaNamed, replicasOf } from '../../core/model/replicas.js';
@@ -19,6 +20,7 @@ import { type Judged, judge } from '../../settings/check.js';
 import { definitionOf } from '../../settings/settings.js';
 import { mergeEntries, type SettingEntry } from '../../settings/sources.js';
 import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
+import { parseState, type WorkerState } from '../../text/worker-state.js';
 import type { Session } from '../connection/session.js';
 import { grantsHint } from '../connection/sql-failure.js';
 import {
@@ -304,7 +306,7 @@ function longestSilenceMs(cluster: ClusterPoll): number {
  * Returns the state of a node's worker, or null if none is seen. Prefers the worker's session on its local
  * server, then the one on the master, then any other.
  */
-export function workerStateOf(cluster: ClusterPoll, name: string): string | null {
+export function workerStateOf(cluster: ClusterPoll, name: string): WorkerState | null {
   const { master } = cluster.registry;
   const order = [...cluster.nodes, ...(cluster.replicas ?? [])].sort(
     (a, b) => rankOf(b.voter.name, name, master) - rankOf(a.voter.name, name, master),
@@ -324,10 +326,10 @@ function rankOf(server: string, name: string, master: string | null): number {
 
 /** application_name is cut at 63 bytes, so a long name may have lost its end. */
 export function isSameNode(worker: WorkerSession, name: string): boolean {
-  const full = Buffer.from(`pgk ${worker.state} ${name}`);
+  const full = Buffer.from(`pgk ${worker.state.text} ${name}`);
   return (
     worker.node === name ||
-    (full.length > 63 && full.subarray(0, 63).toString() === `pgk ${worker.state} ${worker.node}`)
+    (full.length > 63 && full.subarray(0, 63).toString() === `pgk ${worker.state.text} ${worker.node}`)
   );
 }
 
@@ -389,5 +391,9 @@ export function heldByMaster({ nodes, registry }: ClusterPoll): ReadonlySet<stri
 }
 
 function isHolder(holder: string | null, master: string | null): boolean {
-  return holder !== null && master !== null && isSameNode({ node: holder, state: '', silentMs: 0 }, master);
+  return (
+    holder !== null &&
+    master !== null &&
+    isSameNode({ node: holder, state: parseState(''), silentMs: 0 }, master)
+  );
 }

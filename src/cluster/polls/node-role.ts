@@ -59,7 +59,7 @@ function doubtAbout(asked: Answered, votes: Votes): string | null {
   if (settings === null) return 'its settings are invalid; pgkeeper check lists them';
   const isCurrent = (worker: WorkerSession | null): boolean =>
     worker !== null && holds(worker, master) && worker.silentMs < settings.leaseTtlMs;
-  if (!asked.workers.some((worker) => isCurrent(worker) && worker.state.startsWith('master:')))
+  if (!asked.workers.some((worker) => isCurrent(worker) && worker.state.role === 'master'))
     return 'no worker runs it as master';
   const held = registry.voters.filter(({ name }) =>
     isCurrent((name === master ? votes.asked : votes.voters.get(name))?.holder ?? null),

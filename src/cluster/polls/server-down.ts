@@ -2,6 +2,7 @@
  * Polls the cluster through another node when the requested server is down. For a local server, the data
  * directory gives its last state and the other nodes (pgkeeper.nodes). Changes nothing.
  */
+
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { maskConninfo, withKeywords } from '../../core/formats/conninfo.js';
@@ -12,14 +13,15 @@ import { lastValue } from '../../process/configuration-file.js';
 import { readControlFile } from '../../process/control-file.js';
 import { type DataDirectory, localConninfo, readDataDirectory } from '../../process/data-directory.js';
 import { type KnownNode, knownNodes } from '../../process/known-nodes.js';
+import { localPlatform } from '../../process/platform.js';
 import { serverProcesses } from '../../process/processes.js';
 import { workerRuns } from '../../process/single-worker.js';
 import { isMarkedStopped } from '../../process/stop-mark.js';
-import { systemdRuns } from '../../process/systemd/installed-units.js';
 import { isUpgrading } from '../../process/upgrade-journal.js';
 import { CommandFailure } from '../../terminal/exit-codes.js';
 import { say } from '../../terminal/output.js';
 import { messageOf } from '../../text/error-text.js';
+import { howTo } from '../../text/platform-advice.js';
 import { placesInEnvironment, placesOnHost } from '../connection/local-places.js';
 import {
   ConnectionFailure,
@@ -104,7 +106,7 @@ async function pollFromElsewhere(directory: DataDirectory, failure: CommandFailu
       : []),
     ...(log === null ? [] : [`Its log is ${log}.`]),
     hasWorker
-      ? `Its worker is running. See ${systemdRuns() ? 'journalctl -u pgkeeper' : 'its log, or that of the container'}.`
+      ? `Its worker is running. See ${howTo('worker-log', localPlatform(path))}.`
       : 'Its worker is not running.',
   ];
   const others = knownNodes(path).filter((node) => node.name !== name);

@@ -27,12 +27,13 @@ import {
 } from '../../postgres/voting/witness.js';
 import { type ShownSettings, shownNameSql, shownSettingsOf } from '../../postgres/voting/worker-settings.js';
 import { definitions } from '../../settings/settings.js';
+import { parseState, type WorkerState } from '../../text/worker-state.js';
 import { isVoteLockSql, type ObstacleFacts, obstacleFactsSql } from './obstacle-facts.js';
 
 /** A worker, as seen in pg_stat_activity. */
 export interface WorkerSession {
   readonly node: string;
-  readonly state: string;
+  readonly state: WorkerState;
   /** The time since its last statement on this server. */
   readonly silentMs: number;
 }
@@ -155,9 +156,9 @@ interface DetailsRow {
 }
 
 /** 'pgk STATE NAME', on a witness 'pgkw CLUSTER NAME', as voter-sessions.ts writes it. */
-export function workerOf(applicationName: string): { readonly node: string; readonly state: string } | null {
+export function workerOf(applicationName: string): Omit<WorkerSession, 'silentMs'> | null {
   const [, state, node] = /^pgkw? (\S+) (.+)$/s.exec(applicationName) ?? [];
-  return state === undefined || node === undefined ? null : { node, state };
+  return state === undefined || node === undefined ? null : { node, state: parseState(state) };
 }
 
 async function observe(

@@ -150,7 +150,7 @@ export function byMessage(
 function whyAway(cluster: ClusterPoll, name: string, sawStrictWait: boolean): string | null {
   const state = workerStateOf(cluster, name);
   if (state === null) return 'has no running worker';
-  if (!/^(master:.*|standby:(connected|ready)|maintenance)$/.test(state)) return `is in the state ${state}`;
+  if (!state.isCalm || state.role === 'replica') return `is in the state ${state.text}`;
   const { master } = cluster.registry;
   const source = answerOf(cluster, master)?.observation;
   if (source === undefined || name === master) return null;

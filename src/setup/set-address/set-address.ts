@@ -310,9 +310,7 @@ async function hasMaster({ nodes, master }: Registry): Promise<boolean> {
   const cluster =
     conninfo === undefined ? null : await withSession(conninfo, (session) => pollCluster(session));
   return (
-    cluster !== null &&
-    masterOf(cluster) !== null &&
-    workerStateOf(cluster, master ?? '')?.startsWith('master:') === true
+    cluster !== null && masterOf(cluster) !== null && workerStateOf(cluster, master ?? '')?.role === 'master'
   );
 }
 

@@ -16,6 +16,7 @@ import { patroniCluster } from '../../../src/daemon/http/patroni-cluster.js';
 import { rowsForReplica } from '../../../src/settings/cluster/replica-values.js';
 import { unappliedRows } from '../../../src/settings/cluster/set-file.js';
 import { delayOf } from '../../../src/setup/join/replica.js';
+import { parseState } from '../../../src/text/worker-state.js';
 import {
   clusterOf,
   factsOfServer,
@@ -42,7 +43,7 @@ function withReplica(changes: Changes = {}, cluster = clusterOf()): ClusterPoll 
     : {
         ...standby,
         observation: { ...standby.observation, nodeName: 'r1', ...changes.observation },
-        workers: state === null ? [] : [{ node: 'r1', state, silentMs: 10 }],
+        workers: state === null ? [] : [{ node: 'r1', state: parseState(state), silentMs: 10 }],
         obstacleFacts: { ...noObstacles, applyDelayMs: delayMs },
       };
   return { ...cluster, replicas: [{ voter: voterOf('r1', 1), upstream, poll }] };

@@ -6,6 +6,7 @@ import { statusLines } from '../../../src/cli/commands/status/status.js';
 import { statusOf } from '../../../src/cluster/diagnosis/status.js';
 import { type ClusterPoll, isSameNode } from '../../../src/cluster/polls/cluster-poll.js';
 import { parseLsn } from '../../../src/core/formats/lsn.js';
+import { parseState } from '../../../src/text/worker-state.js';
 import { clusterOf, gone, noObstacles, voterOf } from '../../support/cluster-polls.js';
 import { explained } from '../../support/diagnosis.js';
 
@@ -65,7 +66,7 @@ test('a standby that does not stream gets a warning, whatever the state of its w
 });
 
 test('a worker that has been silent for long counts as not running', () => {
-  const silent = { workers: [{ node: 'n2', state: 'standby:connected', silentMs: 120_000 }] };
+  const silent = { workers: [{ node: 'n2', state: parseState('standby:connected'), silentMs: 120_000 }] };
   const status = statusOf(clusterOf({ n1: { poll: silent }, n2: { poll: silent }, n3: { poll: silent } }));
   assert.equal(status.nodes[1]?.worker, false);
 });
@@ -184,8 +185,8 @@ test('status and explain warn if the connected server is not a node', () => {
 
 test('a name that application_name has cut off is still recognised', () => {
   const name = 'x'.repeat(60);
-  const state = 'standby:connected';
-  const cut = `pgk ${state} ${name}`.slice(0, 63).slice(`pgk ${state} `.length);
+  const state = parseState('standby:connected');
+  const cut = `pgk ${state.text} ${name}`.slice(0, 63).slice(`pgk ${state.text} `.length);
   assert.ok(isSameNode({ node: cut, state, silentMs: 0 }, name));
   assert.ok(!isSameNode({ node: 'n1', state, silentMs: 0 }, 'n11'));
 });

@@ -1,17 +1,22 @@
 /** When `pgkeeper role` calls a server master. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { answered } from '../../../src/cluster/polls/cluster-poll.js';
 import { standbyRole, type Vote, type Votes, writableRole } from '../../../src/cluster/polls/node-role.js';
 import type { Answered } from '../../../src/cluster/polls/server-poll.js';
 import { holdNames } from '../../../src/core/model/types.js';
+import { parseState } from '../../../src/text/worker-state.js';
 import { clusterOf, type NodeChanges } from '../../support/cluster-polls.js';
 
 const n1 = (changes: NodeChanges = {}): Answered =>
   answered(clusterOf({ n1: changes }).nodes[0]) ?? assert.fail();
 
 function vote(started: string, node: string | null = 'n1', silentMs = 100): Vote {
-  return { started, holder: node === null ? null : { node, state: 'master:connected', silentMs } };
+  return {
+    started,
+    holder: node === null ? null : { node, state: parseState('master:connected'), silentMs },
+  };
 }
 
 function votesOf(voters: Readonly<Record<string, Vote>>, asked = vote('1'), isMasterSilent = false): Votes {

@@ -26,6 +26,7 @@ import { conninfoOfServer, readDataDirectory } from '../../../process/data-direc
 import { whyUnsafeForRoot } from '../../../process/files/foreign-links.js';
 import { standDownGuard } from '../../../process/guard/guard-stand-down.js';
 import { findMaster, knownNodes } from '../../../process/known-nodes.js';
+import { localPlatform } from '../../../process/platform.js';
 import { serverProcesses } from '../../../process/processes.js';
 import { copyReasons, rejoinServer } from '../../../process/rejoin-server.js';
 import { createServerControl, type ServerControl } from '../../../process/server-control.js';
@@ -37,6 +38,7 @@ import { CommandFailure, type ExitCode, exitCodes, refused } from '../../../term
 import { printJson, say } from '../../../terminal/output.js';
 import { timeoutOf } from '../../../terminal/timeout-option.js';
 import { messageOf } from '../../../text/error-text.js';
+import { howTo } from '../../../text/platform-advice.js';
 import { delayAt, suspendDelay } from './delay.js';
 import { comesUpFenced, isInPlace, nextStep, ownPast, type Past, pollSource, streamsUnder } from './polls.js';
 
@@ -108,13 +110,14 @@ export async function runRejoin(request: LoadRequest, options: RejoinOptions): P
 }
 
 function workerRunsFor(dataDirectory: string, delay: string | null): CommandFailure {
+  const stop = howTo('stop-worker', localPlatform(dataDirectory));
   return delay === null
     ? refused(`a worker runs for ${dataDirectory}; it brings this server back by itself`, [
-        'Its log says what it is doing. To do it by hand, stop the worker first (systemctl stop pgkeeper).',
+        `Its log says what it is doing. To do it by hand, stop the worker first (${stop}).`,
       ])
     : refused(`a worker runs for ${dataDirectory}`, [
         `A rejoin brings this delayed server up to date, so first save what you need from its past (${delay}).`,
-        'Then stop the worker (systemctl stop pgkeeper), run this again, and start the worker.',
+        `Then stop the worker (${stop}), run this again, and start the worker.`,
       ]);
 }
 

@@ -4,6 +4,7 @@ import type { ClusterStatus, NodeStatus, ReplicaStatus } from '../../../cluster/
 import { syncText } from '../../../cluster/polls/sync-set.js';
 import { type Cell, formatBytes, tableLines, wrapped } from '../../../terminal/output.js';
 import { ageText, formatDuration } from '../../../text/duration.js';
+import { parseState } from '../../../text/worker-state.js';
 
 type Column<Row = NodeStatus> = readonly [heading: string, cell: (node: Row) => Cell];
 
@@ -28,7 +29,7 @@ function headline(status: ClusterStatus, noMaster: string): string {
   const master = status.nodes.find(({ name }) => name === status.master);
   // A master without a worker accepts writes until its guard stops it.
   const isUnattended = master?.role === 'master' && !master.worker;
-  const isActing = master?.reachable === true && (master.state.startsWith('master:') || isUnattended);
+  const isActing = master?.reachable === true && (parseState(master.state).role === 'master' || isUnattended);
   const who = isActing
     ? `master ${status.master}${isUnattended ? ' (no worker)' : ''}`
     : `${noMaster} (last: ${status.master ?? 'none'})`;

@@ -3,6 +3,7 @@
  * promotes the server, and then rewrites the registry in one transaction. A second run continues after an
  * interruption, because the replica's worker leaves a promoted server alone until the registry lists it.
  */
+
 import { setTimeout as delay } from 'node:timers/promises';
 import { type ConnectionOptions, conninfoOf } from '../../../cluster/connection/connection-options.js';
 import { type Session, withSession } from '../../../cluster/connection/session.js';
@@ -16,6 +17,7 @@ import { confirm } from '../../../terminal/confirmation.js';
 import { CommandFailure, type ExitCode, exitCodes, refused } from '../../../terminal/exit-codes.js';
 import { printJson, say } from '../../../terminal/output.js';
 import { timeoutOf } from '../../../terminal/timeout-option.js';
+import { howTo } from '../../../text/platform-advice.js';
 import { drillEndLines, drillLinesOf, refuseOutwardSettings } from './drill.js';
 import { linesOf, masterAlready, type Outlook, outlookOf } from './outlook.js';
 import { type Survey, surveyOf } from './survey.js';
@@ -152,16 +154,13 @@ function highestEpochOf({ registry, voters, replicas }: Survey): number {
 async function awaitWorker(session: Session, name: string, endsAt: number): Promise<void> {
   const stateOf = ({ workers }: Answered) => workers.findLast((worker) => isSameNode(worker, name))?.state;
   const leads = (own: Answered) =>
-    stateOf(own)?.startsWith('master:') === true &&
-    own.voteHolder !== null &&
-    own.observation.names !== holdNames;
+    stateOf(own)?.role === 'master' && own.voteHolder !== null && own.observation.names !== holdNames;
   const own = await pollUntil(session, endsAt, (poll) => leads(poll) || stateOf(poll) === undefined);
   if (own === null)
     say(
       `warning: the worker of ${name} has not taken up the master's role yet; see pgkeeper status and its log`,
     );
-  else if (!leads(own))
-    say(`warning: no worker runs beside ${name}; start it with: systemctl enable --now pgkeeper`);
+  else if (!leads(own)) say(`warning: no worker runs beside ${name}; start it: ${howTo('enable-worker')}`);
   else if (own.observation.names !== '')
     say(
       `warning: synchronous_standby_names is '${own.observation.names}' on ${name}, so commits may wait for now`,

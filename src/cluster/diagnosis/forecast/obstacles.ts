@@ -5,6 +5,7 @@
  */
 
 import { formatDuration } from '../../../text/duration.js';
+import { howTo } from '../../../text/platform-advice.js';
 import { answerOf, type ClusterPoll, masterOf, workerStateOf } from '../../polls/cluster-poll.js';
 import type { ConflictKind, ForeignSession } from '../../polls/obstacle-facts.js';
 import type { Answered } from '../../polls/server-poll.js';
@@ -140,7 +141,7 @@ function otherHistory(cluster: ClusterPoll, node: string, { observation }: Answe
     cause: 'other-history',
     lasting: true,
     text: `${node} ${observation.inRecovery ? "has left the master's history" : 'is writable and is not the master'}, and no worker runs there to make it follow a master`,
-    mend: `start the worker of ${node} (systemctl start pgkeeper): it rewinds that server`,
+    mend: `start the worker of ${node} (${howTo('start-worker')}): it rewinds that server`,
   };
 }
 

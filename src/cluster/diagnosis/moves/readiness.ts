@@ -45,7 +45,7 @@ export function masterProblem(cluster: ClusterPoll, master: string): string | nu
   if (observationOf(cluster, master)?.inRecovery !== false) return `${master} does not answer as master`;
   const state = workerStateOf(cluster, master);
   if (state === null) return `no worker runs on the master ${master}`;
-  if (!state.startsWith('master:')) return `the worker of ${master} is in state ${state}`;
+  if (state.role !== 'master') return `the worker of ${master} is in state ${state.text}`;
   const request = openRequest(registry);
   if (request !== null) return `a ${request.kind} is under way (request ${request.id})`;
   return holdsCommits(cluster) ? `${master} holds back its commits` : null;
@@ -61,7 +61,7 @@ export function standbyProblem(cluster: ClusterPoll, name: string): string | nul
   const source = observationOf(cluster, master);
   if (source === null || streamOf(source, name) === undefined)
     return `${name} does not stream from ${master}${streamingFailure(name, poll).text}`;
-  return state === 'standby:connected' ? null : `the worker of ${name} is in state ${state}`;
+  return state.name === 'standby:connected' ? null : `the worker of ${name} is in state ${state.text}`;
 }
 
 /** Why a standby must not be restarted, or null. With a replaced program it may stream only after a restart. */

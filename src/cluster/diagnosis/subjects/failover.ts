@@ -1,4 +1,5 @@
 /** What would block or delay an election now. Pure. */
+import type { WorkerState } from '../../../text/worker-state.js';
 import type { ClusterPoll } from '../../polls/cluster-poll.js';
 import { answeringNodes, workerStateOf } from '../../polls/cluster-poll.js';
 import type { Finding, View } from '../finding.js';
@@ -59,7 +60,7 @@ function missingCommitFindings(cluster: ClusterPoll): readonly Finding[] {
 }
 
 /** Worker states of a candidate whose promotion is delayed for a reason that polls cannot see. */
-const heldUp: Partial<Record<string, string>> = {
+const heldUp: Partial<Record<WorkerState['name'], string>> = {
   'standby:blocked': 'is in the state standby:blocked',
   'standby:electing': 'is running an election now',
 };
@@ -72,7 +73,7 @@ function delayFindings(cluster: ClusterPoll, forecast: Forecast): readonly Findi
     const text = 'may stand for election first, which adds about 10 s to the outage';
     return [nodeFinding(slowElection, first, text, `pgkeeper priority ${first} 0 prevents that`)];
   }
-  const state = heldUp[workerStateOf(cluster, next) ?? ''];
+  const state = heldUp[workerStateOf(cluster, next)?.name ?? 'unknown'];
   if (isAlive || obstacles.length > 0 || state === undefined) return [];
   const mend =
     "if that lasts, search its worker's log for election-blocked (the other nodes cannot stream from it) or fencing-command-failed (its fencing_command fails)";

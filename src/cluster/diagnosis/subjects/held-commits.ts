@@ -22,7 +22,9 @@ export function heldCommitsOf(cluster: ClusterPoll): readonly Advice[] {
   if (!holdsCommits(cluster)) return [];
   const text = `commits on ${cluster.registry.master} wait: fewer than a majority of the nodes stream from it`;
   const rejoining = cluster.nodes
-    .filter(({ voter, poll }) => poll.kind === 'silent' && workerStateOf(cluster, voter.name) === 'rejoining')
+    .filter(
+      ({ voter, poll }) => poll.kind === 'silent' && workerStateOf(cluster, voter.name)?.name === 'rejoining',
+    )
     .map(({ voter }) => voter.name);
   const unreachable = cluster.nodes.flatMap(({ voter, poll }) =>
     poll.kind === 'silent' && !rejoining.includes(voter.name)

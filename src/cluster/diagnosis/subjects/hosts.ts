@@ -1,6 +1,7 @@
 /** What the workers report about their servers' programs and systemd units. Pure. */
 
 import { conditionsIn, type HostCondition } from '../../../postgres/reports/host-notices.js';
+import { howTo } from '../../../text/platform-advice.js';
 import type { ClusterPoll } from '../../polls/cluster-poll.js';
 import type { Condition } from '../finding.js';
 import { condition, type Finding, findingOf } from '../finding.js';
@@ -35,7 +36,7 @@ function hostFinding(state: HostCondition, name: string, isReplica: boolean): Fi
         kind('unit'),
         name,
         `root or the package manager has stopped the unit of ${name}, so its worker does not start the server`,
-        'start the unit on that host, for example with systemctl start postgresql',
+        `start the unit on that host, for example with ${howTo('start-server', 'systemd')}`,
       );
     case 'replaced':
       return findingOf(

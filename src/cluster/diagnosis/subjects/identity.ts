@@ -1,4 +1,5 @@
 /** Servers that are not what the registry says: unknown, writable beside the master, or under another name. Pure. */
+import { howTo } from '../../../text/platform-advice.js';
 import type { ClusterPoll } from '../../polls/cluster-poll.js';
 import { answered, answeringNodes, masterOf } from '../../polls/cluster-poll.js';
 import type { Finding } from '../finding.js';
@@ -19,9 +20,7 @@ function strangerFindings({ stranger }: ClusterPoll): readonly Finding[] {
   const writes = isWritable ? '. It accepts writes that the cluster will never have: stop it' : '';
   const worker = hasWorker ? 'Its worker still runs but only watches' : 'No worker manages it';
   const text = `the connected server, ${name}, is not a node of this cluster${removal}${writes}. It has no vote and is never promoted. ${worker}`;
-  return [
-    findingOf(unregistered, name, text, hasWorker ? 'stop it with: systemctl disable --now pgkeeper' : null),
-  ];
+  return [findingOf(unregistered, name, text, hasWorker ? `stop it: ${howTo('disable-worker')}` : null)];
 }
 
 function writableFindings(cluster: ClusterPoll): readonly Finding[] {

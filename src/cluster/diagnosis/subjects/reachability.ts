@@ -68,7 +68,7 @@ function silentFinding(
 /** Null unless the node's worker shows why its server is down. */
 function fixFor(cluster: ClusterPoll, name: string): string | null {
   if (hostConditionsOf(cluster, name).includes('stopped')) return 'start its unit';
-  if (workerStateOf(cluster, name) !== 'rejoining') return null;
+  if (workerStateOf(cluster, name)?.name !== 'rejoining') return null;
   return 'do not start it: its worker rewinds or copies it from the master, and starts it afterwards';
 }
 

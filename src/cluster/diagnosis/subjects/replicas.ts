@@ -1,5 +1,7 @@
 /** Replicas that are down, promoted, or do not follow their upstream. Pure. */
 
+import { howTo } from '../../../text/platform-advice.js';
+import { parseState } from '../../../text/worker-state.js';
 import type { ClusterPoll } from '../../polls/cluster-poll.js';
 import { answered } from '../../polls/cluster-poll.js';
 import type { Answered } from '../../polls/server-poll.js';
@@ -35,7 +37,7 @@ function findingsOf(replica: ReplicaStatus, poll: Answered | null): readonly Fin
       'problem',
     );
   const stream = (): readonly Finding[] => {
-    if (state === 'replica:diverged')
+    if (parseState(state).name === 'replica:diverged')
       return one(
         'needs a rewind or a copy, which would discard data that only it has',
         `save what you need from it, then ${rejoin}`,
@@ -56,7 +58,7 @@ function findingsOf(replica: ReplicaStatus, poll: Answered | null): readonly Fin
         );
   };
   return [
-    ...(replica.worker ? [] : one('has no running worker', 'on its host, run systemctl start pgkeeper')),
+    ...(replica.worker ? [] : one('has no running worker', `on its host: ${howTo('start-worker')}`)),
     ...stream(),
     ...(poll?.observation.replayPaused
       ? one('has paused its replay', 'its server log says why; to go on: SELECT pg_wal_replay_resume()')

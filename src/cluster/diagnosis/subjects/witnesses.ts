@@ -3,6 +3,7 @@
 import { isForeign } from '../../../core/history/foreign-server.js';
 import { compareRegistry } from '../../../core/model/types.js';
 import type { Neighbours } from '../../../postgres/voting/witness.js';
+import { howTo } from '../../../text/platform-advice.js';
 import type { ClusterPoll } from '../../polls/cluster-poll.js';
 import { answered } from '../../polls/cluster-poll.js';
 import type { Finding } from '../finding.js';
@@ -64,7 +65,7 @@ function neighbourFindings(
       places > 1 ? `${name} from ${places} addresses` : name,
     );
     const text = `workers that are not of this cluster use it under the same system identifier (${who.join(', ')}): they belong to a removed node, or to a copy of this cluster, which competes for its vote`;
-    const mend = `on the host of a removed node: systemctl disable --now pgkeeper; a copy needs a witness of its own: on its master pgkeeper del-witness ${witness}`;
+    const mend = `on the host of a removed node: ${howTo('disable-worker')}; a copy needs a witness of its own: on its master pgkeeper del-witness ${witness}`;
     found.push(about('warning', witness, 'witness', text, mend));
   }
   const ownName = neighbours?.ownName ?? null;

@@ -1,6 +1,8 @@
 /** Nodes without a worker, without a vote, or that are never promoted. Pure. */
 
 import { priorityOf } from '../../../core/model/plan.js';
+import { howTo } from '../../../text/platform-advice.js';
+import type { WorkerState } from '../../../text/worker-state.js';
 import type { ClusterPoll } from '../../polls/cluster-poll.js';
 import { answeringNodes, workerStateOf } from '../../polls/cluster-poll.js';
 import type { Answered } from '../../polls/server-poll.js';
@@ -32,7 +34,7 @@ export function workerFindings(cluster: ClusterPoll): readonly Finding[] {
   ];
 }
 
-function stateFinding(name: string, { observation }: Answered, state: string | null): Finding {
+function stateFinding(name: string, { observation }: Answered, state: WorkerState | null): Finding {
   if (state === null) {
     const effect = observation.inRecovery
       ? 'it cannot be promoted'
@@ -41,10 +43,10 @@ function stateFinding(name: string, { observation }: Answered, state: string | n
       noWorker,
       name,
       `has no running worker, so ${effect}`,
-      'on its host: systemctl start pgkeeper',
+      `on its host: ${howTo('start-worker')}`,
     );
   }
   return observation.fenced
-    ? about('warning', name, 'state', `is fenced (${state}): it waits to follow a master`)
-    : about('ok', name, 'worker', `its worker reports ${state}`);
+    ? about('warning', name, 'state', `is fenced (${state.text}): it waits to follow a master`)
+    : about('ok', name, 'worker', `its worker reports ${state.text}`);
 }
