@@ -51,6 +51,7 @@ function clusterWith(gated: readonly string[]) {
     clients = three.cluster.nodes.map(({ server }) => new PinnedClient(server));
     for (const client of clients) client.start();
     await three.untilAllVote('n1');
+    await three.untilStreamingBySlot();
   });
 
   after(async () => {
