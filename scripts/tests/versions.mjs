@@ -56,12 +56,18 @@ const limits = {
 
 /** These files copy data. They also run without pg_rewind and pg_basebackup, where other means are used. */
 const copyingFiles = ['servers/copy-source'];
-const moreCopyingFiles = ['parallel/clone', 'parallel/rejoin', 'parallel/switchover'];
+const moreCopyingFiles = [
+  'parallel/clone',
+  'parallel/rejoin',
+  'parallel/rejoin-failures',
+  'parallel/switchover',
+  'parallel/switchover-exceptions',
+];
 
 /** These files also use the newest version's programs: as the target of an upgrade, and as the reference libpq. */
 const filesWithNewest = [
   'parallel/major-upgrade',
-  'parallel/run',
+  'parallel/run-life',
   'parallel/upgrade-by-copies',
   'parallel/upgrade-contents',
   'parallel/upgrade-rehearsal',

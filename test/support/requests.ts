@@ -1,4 +1,4 @@
-/** Reads the table pgkeeper.requests. */
+/** Requests a switchover, and reads the table pgkeeper.requests. */
 import type { TestNode } from '../../src/testbed/cluster.js';
 import { until } from '../../src/testbed/until.js';
 
@@ -6,6 +6,11 @@ export interface Request {
   readonly state: string;
   readonly reason: string;
   readonly target: string | null;
+}
+
+export async function requestSwitchover(node: TestNode, target: string | null): Promise<number> {
+  const [row] = await node.server.query<{ id: string }>('select pgkeeper.switchover($1) as id', [target]);
+  return Number(row?.id);
 }
 
 export async function requestOf(node: TestNode, id: number): Promise<Request | null> {

@@ -1,15 +1,23 @@
-/** A node that is one `pgkeeper run`, as a plain process. With root, it has a network namespace of its own. */
-import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
+/** A node that is one `pgkeeper run`, as a plain process. It runs on loopback, or in a network namespace. */
+import { type ChildProcess, spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { readdirSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { textOf } from '../../src/process/text-of.js';
 import { freshFolder } from '../../src/testbed/owned-folder.js';
+import { until } from '../../src/testbed/until.js';
 import { environment, program, shortUpkeep } from './command-line.js';
 import { killGuardsIn } from './guards.js';
-import type { Place } from './hosts.js';
 import { installation, keepalive, SetupHost } from './setup-host.js';
+
+export interface RunPlace {
+  readonly host: string;
+  readonly port: number;
+  readonly httpPort: number;
+  /** None on loopback. */
+  readonly namespace?: string;
+}
 
 export class RunNode {
   readonly name: string;
@@ -21,12 +29,12 @@ export class RunNode {
   /** The program of its next start. */
   program = program;
   #begin = 0;
-  readonly #place: Place;
+  readonly #place: RunPlace;
   readonly #shared: Record<string, string>;
   #child: ChildProcess | null = null;
   #ended: Promise<number | null> = Promise.resolve(null);
 
-  constructor(folder: string, name: string, place: Place, shared: Record<string, string>) {
+  constructor(folder: string, name: string, place: RunPlace, shared: Record<string, string>) {
     [this.name, this.host, this.port] = [name, place.host, place.port];
     this.#place = place;
     const volume = freshFolder(folder, name);
@@ -51,22 +59,21 @@ export class RunNode {
       '--set',
       'shared_buffers=16MB',
     ];
-    const args = [
-      'netns',
-      'exec',
-      this.#place.namespace,
-      process.execPath,
-      this.program,
-      'run',
-      ...settings,
-      ...flags,
+    const { namespace, httpPort } = this.#place;
+    const own = [process.execPath, this.program, 'run', ...settings, ...flags];
+    // Nodes on loopback differ only in their ports.
+    const onLoopback = [
+      ...['--host', this.host, '--port', String(this.port), '--http-listen', `${this.host}:${httpPort}`],
+      ...['--set', `listen_addresses=${this.host}`],
     ];
+    const [first = '', ...args] =
+      namespace === undefined ? [...own, ...onLoopback] : ['ip', 'netns', 'exec', namespace, ...own];
     const defaults = {
       ...shortUpkeep,
       TESTBED_NODE: this.server.data,
       PGKEEPER_BIN_DIRECTORY: installation.binDirectory,
     };
-    const child = spawn('ip', args, {
+    const child = spawn(first, args, {
       env: environment({ ...defaults, ...this.#shared, ...variables }),
       stdio: ['ignore', 'pipe', 'pipe'],
     });
@@ -95,12 +102,11 @@ export class RunNode {
   }
 
   killWorker(): void {
-    const pids = spawnSync('ip', ['netns', 'pids', this.#place.namespace], { encoding: 'utf8' }).stdout.split(
-      '\n',
-    );
     const isWorker = (pid: string) =>
-      /^pg_keeper: (?!guard)|\0(worker|join)\0/.test(textOf(`/proc/${pid}/cmdline`));
-    for (const pid of pids.filter((one) => one !== '' && isWorker(one))) process.kill(Number(pid), 'SIGKILL');
+      /^pg_keeper: (?!guard)|\0(worker|join)\0/.test(textOf(`/proc/${pid}/cmdline`)) &&
+      textOf(`/proc/${pid}/environ`).includes(`TESTBED_NODE=${this.server.data}\0`);
+    for (const pid of readdirSync('/proc'))
+      if (/^\d+$/.test(pid) && isWorker(pid)) process.kill(Number(pid), 'SIGKILL');
   }
 
   emptyVolume(): void {
@@ -119,9 +125,19 @@ export class RunNode {
   }
 
   async answers(path: string): Promise<number | null> {
-    const response = await fetch(`http://${this.host}:8008${path}`, {
+    const response = await fetch(`http://${this.host}:${this.#place.httpPort}${path}`, {
       signal: AbortSignal.timeout(3000),
     }).catch(() => null);
     return response?.status ?? null;
+  }
+
+  /** Waits until the log of its last start matches. */
+  async shows(pattern: RegExp): Promise<void> {
+    await until(`${this.name} logs ${pattern}`, () => pattern.test(this.lastLog), 120_000);
+  }
+
+  async inService(): Promise<void> {
+    const isReady = async () => (await this.answers('/in-service')) === 200;
+    await until(`${this.name} is in service`, isReady, 120_000, 200);
   }
 }

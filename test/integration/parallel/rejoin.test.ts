@@ -1,12 +1,10 @@
 /**
- * Rejoining as a standby: with `pgkeeper rejoin`, by the worker, from half-rewound or half-copied data, and
- * from a source that stops answering. Commits that only the old master had are set aside and counted.
+ * Rejoining as a standby: with `pgkeeper rejoin`, by the worker, and from half-rewound data. Commits that only the
+ * old master had are set aside and counted.
  */
 import assert from 'node:assert/strict';
-import { execFileSync } from 'node:child_process';
 import {
   existsSync,
-  mkdirSync,
   readdirSync,
   readFileSync,
   readlinkSync,
@@ -22,9 +20,8 @@ import { markUnfinished, readUnfinished } from '../../../src/process/copy/unfini
 import { keeperRole, type TestNode } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import { pgkeeper } from '../../support/command-line.js';
-import { deposedMaster } from '../../support/deposed-master.js';
 import { FailoverCluster, installation, stepsOn } from '../../support/failover-cluster.js';
-import { whyNoSmallDisks } from '../../support/small-wal-disks.js';
+import { backInCluster, deposed, lostWalFolder } from '../../support/former-master.js';
 
 const hasRewind = existsSync(join(installation.binDirectory, 'pg_rewind'));
 
@@ -46,40 +43,12 @@ describe('rejoining as a standby', { concurrency: false }, () => {
   });
 
   const step = stepsOn(() => three);
-  const lostWalFolder = (node: TestNode) => join(node.server.folder, 'pgkeeper_lost_wal');
-
-  /** Returns a stopped former master with `rows` unreplicated commits. */
-  const deposed = (rows: number) =>
-    deposedMaster(three, async (client) => {
-      await client.query('create table only_here (g int)');
-      const insert = 'insert into only_here select generate_series(1, 500)';
-      for (let i = 0; i < rows; i++) await client.query(insert);
-    });
-
-  async function backInCluster(node: TestNode, masterName: string): Promise<void> {
-    if (!node.worker.isRunning()) node.worker.start();
-    await three.cluster.untilSettled(masterName);
-    await three.assertNothingLost(three.node(masterName));
-  }
 
   const rejoin = (node: TestNode, ...more: readonly string[]) => {
     const { server } = node;
     const own = ['-D', server.dataDirectory, '-d', server.conninfo(keeperRole)];
     return pgkeeper(['rejoin', ...own, '--bin-directory', installation.binDirectory, '--json', ...more]);
   };
-
-  /** Creates a directory of PostgreSQL's programs in which some are replaced by scripts. */
-  function programsWith(name: string, scripts: Readonly<Record<string, string>>): string {
-    const programs = join(three.cluster.folder, name);
-    mkdirSync(programs);
-    for (const program of new Set([...readdirSync(installation.binDirectory), ...Object.keys(scripts)])) {
-      const script = scripts[program];
-      if (script === undefined)
-        symlinkSync(join(installation.binDirectory, program), join(programs, program));
-      else writeFileSync(join(programs, program), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
-    }
-    return programs;
-  }
 
   /** Makes the lock files of a dead server name a live process, as if its PID had been reused. */
   function reusePid(dead: TestNode, alive: TestNode): void {
@@ -90,7 +59,7 @@ describe('rejoining as a standby', { concurrency: false }, () => {
   }
 
   step('rejoin rewinds a killed master, and keeps and counts its unreplicated commits', async () => {
-    const { old, next } = await deposed(5);
+    const { old, next } = await deposed(three, 5);
     // pg_rewind alone would refuse a symbolic link.
     const [link, configuration] = [
       join(old.server.dataDirectory, 'postgresql.conf'),
@@ -127,7 +96,7 @@ describe('rejoining as a standby', { concurrency: false }, () => {
       reported.map(({ code }) => code),
       ['rejoined', 'wal-set-aside'],
     );
-    await backInCluster(old, next.name);
+    await backInCluster(three, old, next.name);
   });
 
   step(
@@ -162,7 +131,7 @@ describe('rejoining as a standby', { concurrency: false }, () => {
       assert.deepEqual({ lost, streams }, { lost: null, streams: true });
       assert.match(detail, /streams from the master, .* already: nothing to do/);
       assert.equal(await startedAt(), before, 'the standby was not restarted');
-      await backInCluster(standby, master.name);
+      await backInCluster(three, standby, master.name);
     },
   );
 
@@ -184,33 +153,12 @@ describe('rejoining as a standby', { concurrency: false }, () => {
       const conninfo = standby.server.conninfo(keeperRole);
       const added = await pgkeeper(['add-node', standby.name, conninfo, '--no-wait', ...onMaster]);
       assert.equal(added.code, 0, added.err);
-      await backInCluster(standby, master.name);
+      await backInCluster(three, standby, master.name);
     },
   );
 
-  step('the WAL that is set aside leaves room on its disk', async (context) => {
-    if (whyNoSmallDisks) return context.skip(whyNoSmallDisks);
-    const { old, next } = await deposedMaster(three, async (client) => {
-      for (let i = 0; i < 3; i++)
-        await client.query(`select pg_logical_emit_message(true, 'test', 'x'), pg_switch_wal()`);
-    });
-    const wall = Date.now();
-    mkdirSync(lostWalFolder(old), { recursive: true });
-    execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=40m', 'tmpfs', lostWalFolder(old)]);
-    try {
-      old.worker.start();
-      const { fields } = await old.worker.untilDecision('wal-set-aside', wall, 60_000);
-      const note = JSON.parse(readFileSync(join(String(fields['folder']), 'lost-wal.json'), 'utf8'));
-      assert.equal(note.segments, 1);
-      assert.ok(note.segmentsOverTheLimit >= 2);
-      await backInCluster(old, next.name);
-    } finally {
-      execFileSync('umount', ['-l', lostWalFolder(old)]);
-    }
-  });
-
   step('the worker sets unreplicated commits aside and reports them', async () => {
-    const { old, next } = await deposed(4);
+    const { old, next } = await deposed(three, 4);
     const wall = Date.now();
     const before = existsSync(lostWalFolder(old)) ? readdirSync(lostWalFolder(old)).length : 0;
     old.worker.start();
@@ -218,7 +166,7 @@ describe('rejoining as a standby', { concurrency: false }, () => {
     assert.ok(Number(fields['commits']) >= 4, JSON.stringify(fields));
     assert.ok(existsSync(join(String(fields['folder']), 'lost-wal.json')));
     assert.equal(readdirSync(lostWalFolder(old)).length, before + 1);
-    await backInCluster(old, next.name);
+    await backInCluster(three, old, next.name);
     await until('the event is stored on the master', async () => {
       const rows = await next.server.query(
         `select from pgkeeper.events where code = 'wal-set-aside' and node = $1`,
@@ -257,61 +205,6 @@ describe('rejoining as a standby', { concurrency: false }, () => {
     const { fields } = await standby.worker.untilDecision('server-started', wall, 60_000);
     assert.match(String(fields['detail']), new RegExp(`fresh copy of ${master.name}`));
     assert.equal(readUnfinished(dataDirectory), null);
-    await backInCluster(standby, master.name);
+    await backInCluster(three, standby, master.name);
   });
-
-  step('if a rejoined server fails to start, the worker retries the start and not the rejoin', async () => {
-    const { old, next } = await deposed(1);
-    const fixed = join(three.cluster.folder, 'mended');
-    // backup_label is there from a rewind or copy until the first start.
-    const { dataDirectory } = old.server;
-    const pgCtl = `if [ -e '${dataDirectory}/backup_label' ] && [ "$1" != stop ] && [ ! -e '${fixed}' ]; then
-  echo 'FATAL:  no key file' >> '${dataDirectory}/pgkeeper-start.log'; exit 1
-fi
-exec '${join(installation.binDirectory, 'pg_ctl')}' "$@"`;
-    const wall = Date.now();
-    old.worker.start(['--bin-directory', programsWith('programs-that-do-not-start', { pg_ctl: pgCtl })]);
-    const reported = (code: string) => old.worker.decisions(wall).filter(({ reason }) => reason === code);
-    await until('two more starts have failed', () => reported('server-start-failed').length >= 2);
-    assert.match(reported('rejoin-failed')[0]?.msg ?? '', /does not start: .*FATAL: {2}no key file/);
-    assert.match(reported('server-start-failed')[1]?.msg ?? '', /FATAL: {2}no key file/);
-    writeFileSync(fixed, '');
-    await backInCluster(old, next.name);
-    assert.equal(reported('rejoin-started').length, 1);
-  });
-
-  step(
-    'a failed rejoin leaves the node fenced, logs the reason, and is retried with growing delays',
-    async () => {
-      const { old, next } = await deposed(1);
-      const outOfOrder = 'echo "out of order" >&2; exit 1';
-      const programs = programsWith('programs', { pg_rewind: outOfOrder, pg_basebackup: outOfOrder });
-      const wall = Date.now();
-      old.worker.start(['--bin-directory', programs]);
-      const failures = await until('the rejoin has failed twice', () => {
-        const found = old.worker.decisions(wall).filter(({ reason }) => reason === 'rejoin-failed');
-        return found.length >= 2 ? found : null;
-      });
-      const pauses = failures.map(({ fields }) => Number(fields['retryMs']));
-      assert.ok((pauses[1] ?? 0) > (pauses[0] ?? 0), pauses.join(', '));
-      assert.match(failures[0]?.msg ?? '', /out of order/);
-      const [row] = await until('the server runs between attempts', () =>
-        old.server.query<{ standby: boolean; fenced: string }>(
-          `select pg_is_in_recovery() as standby, current_setting('pg_keeper.fenced') as fenced`,
-        ),
-      );
-      assert.deepEqual(row, { standby: true, fenced: 'on' });
-      for (const name of ['pg_rewind', 'pg_basebackup']) {
-        rmSync(join(programs, name));
-        if (existsSync(join(installation.binDirectory, name)))
-          symlinkSync(join(installation.binDirectory, name), join(programs, name));
-      }
-      await backInCluster(old, next.name);
-      const folders = readdirSync(lostWalFolder(old)).map((name) =>
-        join(lostWalFolder(old), name, 'lost-wal.json'),
-      );
-      const notes = folders.map((path) => readFileSync(path, 'utf8'));
-      assert.equal(new Set(notes).size, notes.length, 'the same lost WAL is set aside only once');
-    },
-  );
 });

@@ -1,8 +1,8 @@
 /** What `pgkeeper run` does with the data that it finds: those of release 0.4.0, of a removed node, and damaged ones. */
 import assert from 'node:assert/strict';
-import { existsSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, before, describe, test } from 'node:test';
+import { after, before, describe } from 'node:test';
 import { readControlFile } from '../../../src/process/control-file.js';
 import { copyFolderOf, setAsideData } from '../../../src/process/copy/unfinished-data.js';
 import { runProgram } from '../../../src/process/run-command.js';
@@ -11,33 +11,21 @@ import { program } from '../../support/command-line.js';
 import { Hosts, whyNoHosts } from '../../support/hosts.js';
 import { succeeds } from '../../support/loopback-cluster.js';
 import { ReleasedProgram } from '../../support/released-program.js';
-import { RunNode } from '../../support/run-node.js';
-import { withLogs } from '../../support/safety.js';
-import { installation, setupFolder } from '../../support/setup-host.js';
+import { RunCluster } from '../../support/run-cluster.js';
+import type { RunNode } from '../../support/run-node.js';
+import { installation } from '../../support/setup-host.js';
 import { skipLoudly } from '../../support/skip.js';
 
 const whyNot = whyNoHosts();
 if (whyNot !== null) console.error(`!! NOT TESTED: the volumes of pgkeeper run: ${whyNot}`);
 
 describe('the volume of pgkeeper run', { concurrency: false, skip: whyNot ?? false }, () => {
-  const hosts = new Hosts(['n1', 'n2', 'n3']);
-  let folder = '';
+  const cluster = new RunCluster(new Hosts(['n1', 'n2', 'n3']));
   let released: ReleasedProgram | null = null;
-  let nodes: [RunNode, RunNode, RunNode];
   let master: RunNode;
   let standby: RunNode;
   let n3: RunNode;
-  let isIntact = true;
 
-  const shows = (node: RunNode, pattern: RegExp) =>
-    until(`${node.name} logs ${pattern}`, () => pattern.test(node.lastLog), 120_000);
-  const inService = (node: RunNode) =>
-    until(
-      `${node.name} is in service`,
-      async () => (await node.answers('/in-service')) === 200,
-      120_000,
-      300,
-    );
   const command = (node: RunNode, ...args: readonly string[]) =>
     node.server.run(args, { PGDATA: node.server.data });
   const inodeOf = (path: string) => statSync(path).ino;
@@ -53,70 +41,47 @@ describe('the volume of pgkeeper run', { concurrency: false, skip: whyNot ?? fal
   }
 
   before(async () => {
-    folder = setupFolder();
-    hosts.create();
-    writeFileSync(join(folder, 'password'), 'a secret\n', { mode: 0o644 });
-    // The nodes share /tmp, where a socket is named after its port.
-    const places = hosts.names.map((name, i) => ({ ...hosts.placeOf(name), port: 6551 + i }));
-    const shared = {
-      PGKEEPER_PEERS: places.map(({ host, port }) => `${host}:${port}`).join(','),
-      PGKEEPER_PASSWORD_FILE: join(folder, 'password'),
-      PGKEEPER_PASSFILE: join(folder, 'secret', 'pgpass'),
-      PGKEEPER_SET: 'wal_keep_size=0',
-    };
-    nodes = places.map((place, i) => new RunNode(folder, `n${i + 1}`, place, shared)) as typeof nodes;
-    [master, standby, n3] = nodes;
+    await cluster.prepare();
+    [master, standby, n3] = cluster.nodes;
     released = ReleasedProgram.build('0.4.0');
-    for (const node of nodes) {
+    for (const node of cluster.nodes) {
       node.program = released?.path ?? program;
       void node.start();
     }
-    for (const node of nodes) await inService(node);
+    await cluster.inService();
     await master.server.query('create table kept as select 1 as id');
   });
 
   after(async () => {
-    for (const node of nodes) await node.kill();
-    for (const node of nodes) await node.server.remove();
-    hosts.remove();
+    await cluster.remove();
     released?.end();
-    rmSync(folder, { recursive: true, force: true });
   });
 
-  const step = (title: string, body: Parameters<typeof test>[0] & {}) =>
-    test(title, async (context) => {
-      assert.ok(isIntact, 'an earlier step has failed');
-      isIntact = false;
-      try {
-        await body(context, () => undefined);
-      } catch (error) {
-        throw withLogs(error, nodes.map(({ name, log }) => `--- ${name}\n${log.slice(-6000)}`).join('\n'));
+  cluster.step(
+    'the volumes of 0.4.0 open, and the log says how to upgrade the SQL objects',
+    async (context) => {
+      if (released === null) return skipLoudly(context, 'the history of this repository is not here');
+      const inodes = cluster.nodes.map(({ server }) => inodeOf(server.data));
+      for (const node of cluster.nodes.toReversed()) {
+        assert.equal(await node.stop(), 0);
+        node.program = program;
+        void node.start();
+        await node.inService();
       }
-      isIntact = true;
-    });
+      assert.deepEqual(
+        cluster.nodes.map(({ server }) => inodeOf(server.data)),
+        inodes,
+      );
+      if ((await master.answers('/primary')) !== 200) await succeeds(command(master, 'switchover', 'n1'));
+      await master.shows(/the installed objects have version 0\.4\.0.*on the master: pgkeeper migrate/);
+      await succeeds(command(master, 'migrate'));
+      for (const node of cluster.nodes) await node.shows(/the installed objects have version \S+ now/);
+      await cluster.inService();
+      await succeeds(command(master, 'check'));
+    },
+  );
 
-  step('the volumes of 0.4.0 open, and the log says how to upgrade the SQL objects', async (context) => {
-    if (released === null) return skipLoudly(context, 'the history of this repository is not here');
-    const inodes = nodes.map(({ server }) => inodeOf(server.data));
-    for (const node of nodes.toReversed()) {
-      assert.equal(await node.stop(), 0);
-      node.program = program;
-      void node.start();
-      await inService(node);
-    }
-    assert.deepEqual(
-      nodes.map(({ server }) => inodeOf(server.data)),
-      inodes,
-    );
-    if ((await master.answers('/primary')) !== 200) await succeeds(command(master, 'switchover', 'n1'));
-    await shows(master, /the installed objects have version 0\.4\.0.*on the master: pgkeeper migrate/);
-    await succeeds(command(master, 'migrate'));
-    for (const node of nodes) await shows(node, /the installed objects have version \S+ now/);
-    for (const node of nodes) await inService(node);
-    await succeeds(command(master, 'check'));
-  });
-
-  step(
+  cluster.step(
     'a removed node keeps its data while another node does not stream, and a retry keeps one old copy',
     async () => {
       await removeN3();
@@ -126,11 +91,11 @@ describe('the volume of pgkeeper run', { concurrency: false, skip: whyNot ?? fal
       try {
         await master.server.query(`select pg_terminate_backend(pid) from pg_stat_replication`);
         void n3.start();
-        await shows(n3, /(could not join yet: [^\n]*"n2" does not stream.*){2}/s);
+        await n3.shows(/(could not join yet: [^\n]*"n2" does not stream.*){2}/s);
         await n3.stop();
         assert.deepEqual([inodeOf(n3.server.data), setAsideData(n3.server.data)], [original, []]);
         for (const _attempt of [1, 2]) {
-          const from = ['--from', master.address, '--password-file', join(folder, 'password')];
+          const from = ['--from', master.address, '--password-file', join(cluster.folder, 'password')];
           const { err } = await n3.server.run([
             ...['join', '--force', ...from, '-D', n3.server.data, '--name', 'n3', '--port', String(n3.port)],
             ...['--no-service', '--bin-directory', installation.binDirectory],
@@ -145,26 +110,31 @@ describe('the volume of pgkeeper run', { concurrency: false, skip: whyNot ?? fal
     },
   );
 
-  step('data whose WAL is gone are replaced, and the first old copy outlasts that and a kill', async () => {
-    const before = setAsideData(n3.server.data);
-    const [{ needed }] = await master.server.query('select pg_walfile_name(pg_current_wal_lsn()) as needed');
-    const removesWal = async (): Promise<boolean> => {
-      for (const sql of ['insert into kept values (2)', 'select pg_switch_wal()', 'checkpoint'])
-        await master.server.query(sql);
-      return !existsSync(join(master.server.data, 'pg_wal', needed));
-    };
-    await until('the master has removed the WAL', removesWal, 60_000, 1000);
-    void n3.start();
-    await until('the copy has begun', () => existsSync(copyFolderOf(n3.server.data)), 120_000, 5);
-    await n3.kill();
-    assert.match(n3.lastLog, /replacing the data by a copy: .*the master has removed the WAL/);
-    void n3.start();
-    await shows(n3, /data\.old-\S+ holds data that a copy has replaced/);
-    await inService(n3);
-    assert.deepEqual(setAsideData(n3.server.data), before);
-  });
+  cluster.step(
+    'data whose WAL is gone are replaced, and the first old copy outlasts that and a kill',
+    async () => {
+      const before = setAsideData(n3.server.data);
+      const [{ needed }] = await master.server.query(
+        'select pg_walfile_name(pg_current_wal_lsn()) as needed',
+      );
+      const removesWal = async (): Promise<boolean> => {
+        for (const sql of ['insert into kept values (2)', 'select pg_switch_wal()', 'checkpoint'])
+          await master.server.query(sql);
+        return !existsSync(join(master.server.data, 'pg_wal', needed));
+      };
+      await until('the master has removed the WAL', removesWal, 60_000, 1000);
+      void n3.start();
+      await until('the copy has begun', () => existsSync(copyFolderOf(n3.server.data)), 120_000, 5);
+      await n3.kill();
+      assert.match(n3.lastLog, /replacing the data by a copy: .*the master has removed the WAL/);
+      void n3.start();
+      await n3.shows(/data\.old-\S+ holds data that a copy has replaced/);
+      await n3.inService();
+      assert.deepEqual(setAsideData(n3.server.data), before);
+    },
+  );
 
-  step('a damaged pg_control is named, and the data are not touched', async () => {
+  cluster.step('a damaged pg_control is named, and the data are not touched', async () => {
     await removeN3();
     const path = join(n3.server.data, 'global', 'pg_control');
     const good = readFileSync(path);
@@ -176,7 +146,7 @@ describe('the volume of pgkeeper run', { concurrency: false, skip: whyNot ?? fal
     writeFileSync(path, good);
   });
 
-  step('data with commits of their own are set aside beside the earlier ones', async () => {
+  cluster.step('data with commits of their own are set aside beside the earlier ones', async () => {
     const [original, before] = [inodeOf(n3.server.data), setAsideData(n3.server.data).map(inodeOf)];
     await n3.server.boot();
     await n3.server.promote();
@@ -184,7 +154,7 @@ describe('the volume of pgkeeper run', { concurrency: false, skip: whyNot ?? fal
     await stopServer(n3);
     const { timeline } = readControlFile(n3.server.data);
     void n3.start();
-    await inService(n3);
+    await n3.inService();
     assert.deepEqual(setAsideData(n3.server.data).map(inodeOf), [...before, original]);
     assert.equal(readControlFile(setAsideData(n3.server.data).at(-1) ?? '').timeline, timeline);
     assert.deepEqual(await n3.server.query('select min(id) from kept'), [{ min: 1 }]);

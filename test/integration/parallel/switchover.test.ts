@@ -1,27 +1,13 @@
 /**
- * Switchover on real servers under constant writes. No commit is lost, and exactly one master remains after
- * any failure.
+ * Switchover on real servers under constant writes. No commit is lost, also if the target crashes.
+ * switchover-exceptions.test.ts has the other cases.
  */
 import assert from 'node:assert/strict';
-import { existsSync } from 'node:fs';
-import { join } from 'node:path';
 import { after, before, describe } from 'node:test';
 import type { TestNode } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
-import { pgkeeper } from '../../support/command-line.js';
-import {
-  FailoverCluster,
-  isStreaming,
-  registryOf,
-  stepsOn,
-  syncModes,
-} from '../../support/failover-cluster.js';
-import { requestOf, untilFinished } from '../../support/requests.js';
-
-async function requestSwitchover(node: TestNode, target: string | null): Promise<number> {
-  const [row] = await node.server.query<{ id: string }>('select pgkeeper.switchover($1) as id', [target]);
-  return Number(row?.id);
-}
+import { FailoverCluster, registryOf, stepsOn, syncModes } from '../../support/failover-cluster.js';
+import { requestSwitchover, untilFinished } from '../../support/requests.js';
 
 for (const [title, syncNames] of syncModes) {
   describe(`switchover of three servers ${title}`, { concurrency: false }, () => {
@@ -37,18 +23,6 @@ for (const [title, syncNames] of syncModes) {
     });
 
     const step = stepsOn(() => three);
-
-    /** Pauses the cluster meanwhile. On a busy machine, the new worker may need longer than the lease to start. */
-    async function restartWithHandover({ name, server, worker }: TestNode): Promise<void> {
-      const wall = Date.now();
-      const paused = await pgkeeper(['pause', '--json', '-d', server.conninfo()]);
-      assert.equal(JSON.parse(paused.out).confirmed, true, paused.err);
-      await worker.stop();
-      worker.start(['--handover']);
-      await three.untilAllVote(name);
-      await server.query('select pgkeeper.resume()');
-      for (const node of three.cluster.nodes) await node.worker.untilDecision('cluster-resumed', wall);
-    }
 
     step(
       'the named node becomes master, the old master follows it, and no acknowledged commit is lost',
@@ -81,34 +55,6 @@ for (const [title, syncNames] of syncModes) {
       },
     );
 
-    step('if the target hangs while the master stops, the switchover fails and writes resume', async () => {
-      const old = await three.master();
-      await three.untilAllVote(old.name);
-      const target = three.cluster.nodes.find(({ name }) => name !== old.name) as TestNode;
-      const pinned = three.pin(old);
-      await until('the pinned client writes', () => pinned.acknowledged.length > 5);
-      const wall = Date.now();
-      const since = performance.now();
-      const id = await requestSwitchover(old, target.name);
-      await old.worker.untilDecision('handing-over', wall);
-      target.worker.freeze();
-      target.server.freeze();
-      await until('the old master has standby.signal, in case a supervisor or a reboot starts it', () =>
-        existsSync(join(old.server.dataDirectory, 'standby.signal')),
-      );
-      await three.untilWriting();
-      const next = await three.master();
-      assert.notEqual(next.name, target.name, 'the hung target is not master');
-      const request = await untilFinished(next, id);
-      assert.equal(request.state, 'failed');
-      assert.notEqual(request.reason, '');
-      target.server.thaw();
-      target.worker.thaw();
-      await three.cluster.untilSettled((await three.master()).name);
-      three.assertNoOverlap(since, pinned);
-      await three.assertNothingLost(await three.master());
-    });
-
     step('if the target crashes after it received the votes, the cluster still gets a master', async () => {
       const old = await three.master();
       await three.untilAllVote(old.name);
@@ -123,86 +69,6 @@ for (const [title, syncNames] of syncModes) {
       const request = await untilFinished(next, id);
       assert.match(request.state, /^(done|failed)$/);
       await three.assertNothingLost(next);
-    });
-
-    step('an ineligible target is refused, and nothing changes', async () => {
-      const old = await three.master();
-      await three.untilAllVote(old.name);
-      const target = three.cluster.nodes.find(({ name }) => name !== old.name) as TestNode;
-      const before = await registryOf(old);
-      await old.server.query('select pgkeeper.set_priority($1, 0)', [target.name]);
-      const request = await untilFinished(old, await requestSwitchover(old, target.name));
-      assert.equal(request.state, 'refused');
-      assert.match(request.reason, /priority of n\d is 0/);
-      await old.server.query('select pgkeeper.set_priority($1, null)', [target.name]);
-      assert.equal((await registryOf(old)).epoch, before.epoch);
-      assert.equal((await three.master()).name, old.name);
-    });
-
-    step('a switchover is refused if the other voters have no majority without the master', async () => {
-      const old = await three.master();
-      const [target, other] = three.cluster.nodes.filter(({ name }) => name !== old.name);
-      assert.ok(target !== undefined && other !== undefined);
-      await three.untilAllVote(old.name);
-      const wall = Date.now();
-      await other.server.stop();
-      await old.worker.untilDecision('node-lost', wall);
-      const request = await untilFinished(old, await requestSwitchover(old, target.name));
-      assert.equal(request.state, 'refused');
-      assert.match(request.reason, /only 1 of 3 votes are there, 2 are needed/);
-      assert.equal((await requestOf(old, 0)) === null, true);
-      await other.server.start();
-      await three.cluster.untilSettled(old.name);
-      await three.assertNothingLost(old);
-    });
-
-    step('stopping a worker with --handover on a standby changes nothing', async () => {
-      const old = await three.master();
-      const standby = three.cluster.nodes.find(({ name }) => name !== old.name) as TestNode;
-      const { epoch } = await registryOf(old);
-      await standby.worker.stop();
-      standby.worker.start(['--handover']);
-      await three.untilAllVote(old.name);
-      assert.equal(await standby.worker.stop(), 0);
-      assert.equal((await registryOf(old)).epoch, epoch);
-      standby.worker.start();
-      await three.untilAllVote(old.name);
-    });
-
-    step(
-      'stopping a worker with --handover on the master first switches over and rejoins its server',
-      async () => {
-        const old = await three.master();
-        await restartWithHandover(old);
-        const pinned = three.pin(old);
-        await until('the pinned client writes', () => pinned.acknowledged.length > 5);
-        const since = performance.now();
-        assert.equal(await old.worker.stop(80_000), 0);
-        const next = await three.master();
-        assert.notEqual(next.name, old.name);
-        await three.untilWriting();
-        assert.equal(await isStreaming(old), true, 'the former master streams from the new master');
-        three.assertNoOverlap(since, pinned);
-        await three.assertNothingLost(next);
-        old.worker.start();
-        await three.untilAllVote(next.name);
-      },
-    );
-
-    step('a worker that is stopped during a switchover exits after the switchover is done', async () => {
-      const old = await three.master();
-      const target = three.cluster.nodes.find(({ name }) => name !== old.name) as TestNode;
-      await restartWithHandover(old);
-      const wall = Date.now();
-      const id = await requestSwitchover(old, target.name);
-      await old.worker.untilDecision('switchover-started', wall);
-      assert.equal(await old.worker.stop(80_000), 0);
-      const request = await untilFinished(target, id);
-      assert.equal(request.state, 'done', request.reason);
-      assert.equal(await isStreaming(old), true);
-      await three.assertNothingLost(target);
-      old.worker.start();
-      await three.untilAllVote(target.name);
     });
   });
 }
