@@ -6,12 +6,12 @@ import { basename, join } from 'node:path';
 import { readArguments, wrongUsage } from './arguments.mjs';
 import { pageOf } from './fault-page.mjs';
 import { build, compile, installDependencies, root } from './setup.mjs';
-import { jobsIn, withEnvironment } from './tests/jobs.mjs';
+import { isHeavyFault, jobsIn, withEnvironment } from './tests/jobs.mjs';
 import { keepServersInMemory } from './tests/memory-folder.mjs';
 import { measurePace } from './tests/pace.mjs';
 import { Programs } from './tests/programs.mjs';
 import { minute, round } from './tests/rounds.mjs';
-import { finish, total } from './tests/summary.mjs';
+import { failedTests, finish, total } from './tests/summary.mjs';
 
 const usage = `npm run faults [-- [PATTERN] [options]]   (root only)
   PATTERN          run only the files of test/faults whose path contains it
@@ -63,15 +63,10 @@ const environment = {
   PGKEEPER_FAULT_CASE: values.case ?? '',
   ...paceOf(1),
 };
-/**
- * These files run alone. Most of them load the processors or the disk. A power cut must unmount its disk, and
- * the hosts of another file would keep a copy of that mount.
- */
-const heavy = ['five-hosts', 'nine-hosts', 'saturation', 'disks', 'power-cuts'];
 const ready = jobs.flatMap((job) =>
   withEnvironment([job], { ...environment, PGKEEPER_FAULT_RECORDS: recordsPathOf(job) }),
 );
-const alone = ready.filter(({ name }) => filesAtOnce === 1 || heavy.includes(basename(name)));
+const alone = ready.filter((job) => filesAtOnce === 1 || isHeavyFault(job));
 const together = ready.filter((job) => !alone.includes(job));
 const timeoutMs = 20 * minute;
 await round(`faults on real hosts, ${filesAtOnce} files at a time`, together, {
@@ -89,7 +84,7 @@ if (records.length === 0 && values.case !== undefined && total.failed === 0)
 if (values.records !== undefined)
   writeFileSync(values.records, records.map((record) => `${JSON.stringify(record)}\n`).join(''));
 const minutes = Math.round((Date.now() - began) / minute);
-const page = pageOf(records, { minutes, filesAtOnce, failed: total.failed });
+const page = pageOf(records, { minutes, filesAtOnce, failedTests });
 if (pattern === '' && values.case === undefined && records.some(({ measured }) => measured !== null))
   writeFileSync(join(root, 'docs', 'internals', 'faults.md'), page);
 else console.log(`\n${page}`);

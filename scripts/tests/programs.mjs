@@ -20,6 +20,10 @@ const forUnitTests = [
   { name: 'script', debian: ['bsdutils'] },
   { name: 'systemd-analyze', debian: ['systemd'] },
 ];
+const forMainPaths = [
+  { name: 'cc', debian: ['gcc', 'libc6-dev'] },
+  { name: 'make', debian: ['make'] },
+];
 const forServers = [
   { name: 'nft', debian: ['nftables'], path: 'usr/sbin/nft' },
   { name: 'mkfs.xfs', debian: ['xfsprogs'], path: 'sbin/mkfs.xfs' },
@@ -33,8 +37,6 @@ const forServers = [
   { name: 'etcd', debian: ['etcd-server'], path: 'usr/bin/etcd' },
   { name: 'chromium', debian: ['chromium', 'fonts-dejavu-core'], path: 'usr/lib/chromium/chromium' },
   { name: 'ip', debian: ['iproute2'], path: 'bin/ip' },
-  { name: 'cc', debian: ['gcc', 'libc6-dev'] },
-  { name: 'make', debian: ['make'] },
   { name: 'perl', debian: ['perl'] },
 ];
 const forFaults = [{ name: 'keepalived', debian: ['keepalived'], path: 'usr/sbin/keepalived' }];
@@ -45,7 +47,16 @@ const forPackages = [
   { name: 'systemd-nspawn', debian: ['systemd-container'] },
 ];
 
-const programsFor = { unit: forUnitTests, servers: forServers, faults: forFaults, packages: forPackages };
+const programsFor = {
+  unit: forUnitTests,
+  mainPaths: forMainPaths,
+  servers: [...forUnitTests, ...forMainPaths, ...forServers],
+  faults: forFaults,
+  packages: forPackages,
+};
+
+/** The main version on a system without PostgreSQL. */
+export const fallbackMajor = 17;
 
 const isOnPath = ({ name }) => process.env.PATH.split(delimiter).some((path) => existsSync(join(path, name)));
 const quoted = (text) => `'${text.replaceAll("'", "'\\''")}'`;
@@ -111,7 +122,8 @@ function removeBrokenLaunchers(programs, bin) {
 export class Programs {
   #folder;
   #missingPackages = new Set();
-  #missingMajors = [];
+  /** The result of `condaServer`, by major version. */
+  #condaServers = new Map();
 
   /** `kinds` has keys of `programsFor`. Sets PATH and PGKEEPER_TEST_PROGRAMS for all later child processes. */
   static async prepare(kinds) {
@@ -120,7 +132,9 @@ export class Programs {
     const bin = join(programs.#folder, 'programs', 'bin');
     process.env.PATH = [process.env.PATH, '/usr/sbin', '/sbin', bin].join(delimiter);
     process.env.PGKEEPER_TEST_PROGRAMS = programs.#folder;
-    const needed = kinds.flatMap((kind) => programsFor[kind]);
+    const needed = [
+      ...new Map(kinds.flatMap((kind) => programsFor[kind]).map((one) => [one.name, one])).values(),
+    ];
     const missing = () => needed.filter((one) => !isOnPath(one));
     removeBrokenLaunchers(needed, bin);
     const toFetch = missing();
@@ -137,15 +151,16 @@ export class Programs {
     if (system !== null) return this.serverIn(system.binDirectory);
     // The tests of Debian's layout need the system's PostgreSQL.
     this.#missingPackages.add('postgresql');
-    return this.condaServer(17);
+    return this.condaServer(fallbackMajor);
   }
 
   /** Returns what `serverIn` does, or null. */
   async condaServer(major) {
-    const binDirectory = condaServer(major, this.#folder);
-    if (binDirectory !== null) return this.serverIn(binDirectory);
-    this.#missingMajors.push(major);
-    return null;
+    if (!this.#condaServers.has(major)) {
+      const binDirectory = condaServer(major, this.#folder);
+      this.#condaServers.set(major, binDirectory === null ? null : await this.serverIn(binDirectory));
+    }
+    return this.#condaServers.get(major);
   }
 
   /** The installation in that folder, with the `environment` in which a test uses it. */
@@ -162,7 +177,10 @@ export class Programs {
 
   /** The lines that say how to get what is missing. Empty if nothing is. */
   advice() {
-    const [packages, majors] = [[...this.#missingPackages].join(' '), this.#missingMajors.join(', ')];
+    const packages = [...this.#missingPackages].join(' ');
+    const majors = [...this.#condaServers]
+      .flatMap(([major, server]) => (server === null ? [major] : []))
+      .join(', ');
     const lines = [];
     if (majors !== '')
       lines.push(

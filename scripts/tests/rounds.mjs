@@ -6,9 +6,20 @@ export const minute = 60_000;
 
 const failuresOf = ({ outcomes }) => outcomes.filter(({ outcome }) => outcome === 'failed');
 
-async function runAndPrint(job, options) {
+const progress = { ended: 0, expected: 0, showsTests: true };
+
+/** Makes the rounds count their files. On a terminal, a file that passes then gets one line, unless `showsTests`. */
+export function expectRuns(count, { showsTests }) {
+  Object.assign(progress, { expected: count, showsTests: showsTests || !process.stdout.isTTY });
+}
+
+async function runAndPrint(job, options, isSecondTry = false) {
   const result = await runFile(job, options);
-  console.log(`\n-- ${job.title} (${Math.round(result.seconds)} s)\n${withoutTotals(result.output)}`);
+  if (!isSecondTry) progress.ended += 1;
+  const place = progress.expected === 0 ? '' : `[${progress.ended}/${progress.expected}] `;
+  const heading = `-- ${place}${job.title} (${Math.round(result.seconds)} s)`;
+  const showsTests = progress.showsTests || failuresOf(result).length > 0;
+  console.log(showsTests ? `\n${heading}\n${withoutTotals(result.output)}` : heading);
   return result;
 }
 
@@ -42,5 +53,5 @@ export async function round(title, jobs, { concurrency, secondTry = false, ...op
   };
   await Promise.all(Array.from({ length: concurrency }, work));
   if (retries.length > 0) console.log(`\n== ${title}: retrying the files that failed`);
-  for (const { job, failures } of retries) record(job, await runAndPrint(job, options), failures);
+  for (const { job, failures } of retries) record(job, await runAndPrint(job, options, true), failures);
 }

@@ -15,6 +15,7 @@ import {
 import { constants, setPriority, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { root } from '../setup.mjs';
+import { CpuMeter } from './cpu-time.mjs';
 
 const reporter = new URL('./outcome-reporter.mjs', import.meta.url).href;
 /** The time that a file gets to clean up after SIGTERM. */
@@ -73,7 +74,7 @@ function readOutcomes(path) {
   return lines.slice(0, -1).map((line) => JSON.parse(line));
 }
 
-/** Resolves to the file's output, its duration, and the outcomes of outcome-reporter.mjs. */
+/** Resolves to the file's output, its duration, its CPU time, and the outcomes of outcome-reporter.mjs. */
 export async function runFile({ file, environment = {} }, { timeoutMs, inBackground = false }) {
   started += 1;
   const [outputPath, outcomesPath] = ['output', 'outcomes'].map((name) => join(folder, `${started}.${name}`));
@@ -88,6 +89,7 @@ export async function runFile({ file, environment = {} }, { timeoutMs, inBackgro
   // Servers run as another user.
   chmodSync(temporary, 0o1777);
   const began = performance.now();
+  const meter = new CpuMeter(temporary);
   const child = spawn(process.execPath, [...reporters.flat(), file], {
     cwd: root,
     env: { ...process.env, ...environment, TMPDIR: temporary },
@@ -125,5 +127,5 @@ export async function runFile({ file, environment = {} }, { timeoutMs, inBackgro
       isUnsafe: false,
     });
   }
-  return { output: text, seconds: (performance.now() - began) / 1000, outcomes };
+  return { output: text, seconds: (performance.now() - began) / 1000, cpuSeconds: meter.stop(), outcomes };
 }

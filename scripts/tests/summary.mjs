@@ -1,8 +1,10 @@
 // Counts the results of a run, and prints its summary.
 
 export const total = { passed: 0, failed: 0, skipped: 0 };
-/** The duration of each run of a file, as { job, seconds }. */
+/** The duration of each run of a file, as { job, seconds, cpuSeconds }. */
 export const durations = [];
+/** The names of the tests that failed. */
+export const failedTests = [];
 /** Failures are printed again at the end, because the first report may be thousands of lines earlier. */
 const failures = [];
 const firstFailures = [];
@@ -18,12 +20,13 @@ function describeFailure(title, { name, reason, isUnsafe }) {
 }
 
 /** Counts the last run of a file. `failedAtFirst` has the failures of its first run, if it needed two. */
-export function record(job, { outcomes, seconds }, failedAtFirst = []) {
-  durations.push({ job, seconds });
+export function record(job, { outcomes, seconds, cpuSeconds }, failedAtFirst = []) {
+  durations.push({ job, seconds, cpuSeconds });
   firstFailures.push(...failedAtFirst.map((failure) => describeFailure(job.title, failure)));
   for (const test of outcomes) {
     total[test.outcome] += 1;
     if (test.outcome === 'failed') failures.push(describeFailure(job.title, test));
+    if (test.outcome === 'failed') failedTests.push(test.name);
     if (test.outcome === 'skipped') skips.push(`  ${job.title}: ${test.name}: ${test.reason}`);
   }
 }
@@ -34,6 +37,8 @@ export function recordFailure(text) {
   failures.push(`  ${text}`);
 }
 
+const column = (seconds) => String(Math.round(seconds)).padStart(5);
+
 function printSection(heading, lines) {
   if (lines.length > 0) console.log(`\n${heading}:\n${lines.join('\n')}`);
 }
@@ -43,12 +48,18 @@ export function finish(advice = []) {
   const slowest = durations.toSorted((a, b) => b.seconds - a.seconds).slice(0, 10);
   printSection(
     'the slowest files',
-    slowest.map(({ job, seconds }) => `${String(Math.round(seconds)).padStart(6)} s  ${job.title}`),
+    slowest.map(
+      ({ job, seconds, cpuSeconds }) => `${column(seconds)} s ${column(cpuSeconds)} s of CPU  ${job.title}`,
+    ),
   );
   printSection('skipped', skips);
   printSection('failed at first, and needed a second try', firstFailures);
   printSection('failed', failures);
-  console.log(`\nThe run took ${(process.uptime() / 60).toFixed(1)} minutes.`);
+  const minutes = (seconds) => (seconds / 60).toFixed(1);
+  const cpuSeconds = durations.reduce((sum, one) => sum + one.cpuSeconds, 0);
+  console.log(
+    `\nThe run took ${minutes(process.uptime())} minutes. Its tests used ${minutes(cpuSeconds)} minutes of CPU time.`,
+  );
   console.log(`${total.passed} passed, ${total.failed} failed, ${total.skipped} skipped`);
   if (total.passed + total.failed + total.skipped === 0)
     console.log(

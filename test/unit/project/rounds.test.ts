@@ -87,7 +87,25 @@ test('the summary names the slowest files, and every skipped test and suite with
     `test('fine', () => {}); test('one', { skip: 'no haproxy' }); describe('all', { skip: 'no root' }, () => {});`,
   ]);
   assert.equal(status, 0, out);
-  assert.match(out, /the slowest files:\n +\d+ s {2}round\n/);
+  assert.match(out, /the slowest files:\n +\d+ s +\d+ s of CPU {2}round\n/);
   assert.match(out, /skipped:\n {2}round: one: no haproxy\n {2}round: all: no root\n/);
   assert.match(out, /^1 passed, 0 failed, 2 skipped$/m);
+});
+
+test('the CPU time of a file includes a process that has left it', () => {
+  const spin =
+    'while (process.cpuUsage().user + process.cpuUsage().system < 2e6); require("fs").writeFileSync(process.argv[1], ""); setTimeout(() => {}, 60000)';
+  const { status, out } = runRound([
+    `import { spawnSync } from 'node:child_process';
+     import { existsSync } from 'node:fs';
+     import { setTimeout as delay } from 'node:timers/promises';
+     test('leaves', async () => {
+       const done = process.env.TMPDIR + '/done';
+       spawnSync('sh', ['-c', '"$@" &', 'sh', process.execPath, '-e', ${JSON.stringify(spin)}, done], { stdio: 'ignore' });
+       while (!existsSync(done)) await delay(50);
+       await delay(2500);
+     });`,
+  ]);
+  assert.equal(status, 0, out);
+  assert.match(out, / [23] s of CPU {2}round\n/);
 });

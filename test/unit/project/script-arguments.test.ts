@@ -42,6 +42,7 @@ test('a non-numeric value, a folder without programs and an extra argument are r
     ['build/test/simulation/runs/soak.js', ['--seeds', 'many'], /^--seeds takes a number, not "many"\n/],
     ['build/test/simulation/runs/soak.js', ['n1'], /^"n1" is not understood\n/],
     ['build/test/bench/main.js', ['--bin', '/nowhere'], /^--bin: \/nowhere holds no initdb\n/],
+    ['scripts/test.mjs', ['--rest', '--changed'], /^--rest and --changed exclude each other\n/],
     ['scripts/faults.mjs', ['--records'], /^Option '--records <value>' argument missing\n/],
   ] as const) {
     const { status, stderr } = run(script, ...args);

@@ -1,0 +1,94 @@
+// Finds the test files for `npm test -- --changed`.
+import { execFileSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import { basename, join } from 'node:path';
+import { root } from '../setup.mjs';
+import { jobsIn } from './jobs.mjs';
+import { mainPaths } from './plan.mjs';
+
+const parallel = (...names) => names.map((name) => `integration/parallel/${name}`);
+const servers = (...names) => names.map((name) => `integration/servers/${name}`);
+
+/** The files that test a folder beyond the unit tests. The longest matching beginning of a path decides. */
+export const testsOfFolders = {
+  'extension/src/': [...servers('gate'), ...mainPaths.gate],
+  'extension/': [...mainPaths.registry, ...servers('registry-upgrade', 'registry-rights')],
+  'migrations/': servers('registry-install', 'registry-upgrade'),
+  'src/core/': [...mainPaths.simulation, ...mainPaths.failover],
+  'src/text/': [],
+  'src/http/dashboard/': parallel('dashboard'),
+  'src/http/': [...mainPaths.HTTP, ...parallel('monitoring')],
+  'src/worker/': mainPaths.failover,
+  'src/postgres/client/': [...servers('libpq', 'poll'), ...mainPaths.failover],
+  'src/postgres/registry/': [...mainPaths.registry, ...servers('registry-upgrade')],
+  'src/postgres/upkeep/': parallel('slots', 'lags-and-history'),
+  'src/postgres/': [...servers('vote-sessions', 'poll'), ...mainPaths.failover],
+  'src/process/archive/': parallel('archive'),
+  'src/process/copy/': [...servers('copy-source'), ...parallel('clone'), ...mainPaths.rejoin],
+  'src/process/guard/': ['integration/serial/guard-process', 'integration/serial/guard'],
+  'src/process/systemd/': [...servers('server-unit'), ...parallel('service-manager')],
+  'src/process/': [...mainPaths.failover, ...mainPaths.rejoin],
+  'src/settings/hba/': [...servers('hba-trial'), ...parallel('hba')],
+  'src/settings/': mainPaths.set,
+  'src/testbed/': [...mainPaths.failover, ...parallel('demo')],
+  'src/terminal/': servers('commands-refused'),
+  'src/cluster/': parallel('commands', 'advice'),
+  'src/upgrade/': parallel('major-upgrade'),
+  'src/setup/restore/': parallel('from-backup'),
+  'src/setup/set-address/': parallel('new-addresses'),
+  'src/setup/': [...servers('setup'), ...mainPaths['init and join']],
+  'src/daemon/http/': mainPaths.HTTP,
+  'src/daemon/': [...mainPaths.failover, ...mainPaths.set, ...parallel('slots')],
+  'src/run/': mainPaths.run,
+  'src/cli/commands/clone/': parallel('clone'),
+  'src/cli/commands/hba/': parallel('hba'),
+  'src/cli/commands/rejoin/': mainPaths.rejoin,
+  'src/cli/commands/restart/': parallel('restart'),
+  'src/cli/commands/set/': mainPaths.set,
+  'src/cli/commands/switchover/': mainPaths.switchover,
+  'src/cli/commands/take-over/': parallel('second-site'),
+  'src/cli/': [...servers('commands-refused'), ...parallel('commands')],
+  'test/simulation/': mainPaths.simulation,
+};
+
+const git = (...args) =>
+  execFileSync('git', args, { cwd: root, encoding: 'utf8', stdio: ['ignore', 'pipe', 'pipe'] })
+    .split(/\0|\n$/)
+    .filter((line) => line !== '');
+
+/** The commit at which this branch left its upstream branch or main. Without either, that is HEAD. */
+function branchPoint() {
+  for (const other of ['@{upstream}', 'main'])
+    try {
+      return git('merge-base', 'HEAD', other)[0];
+    } catch {
+      // There is no such branch.
+    }
+  return 'HEAD';
+}
+
+/** The paths that differ from the branch point, committed or not. Throws outside a git repository. */
+export function changedPaths() {
+  return [
+    ...git('diff', '--name-only', '-z', branchPoint()),
+    ...git('ls-files', '--others', '--exclude-standard', '-z'),
+  ];
+}
+
+/** The test files that import a file of test/support. For a file that many share, the main paths stand in. */
+function usersOf(path) {
+  const imported = `/support/${basename(path, '.ts')}.js'`;
+  const names = [...jobsIn('integration'), ...jobsIn('faults')]
+    .map(({ name }) => name)
+    .filter((name) => readFileSync(join(root, 'test', `${name}.test.ts`), 'utf8').includes(imported));
+  return names.length > 4 ? [...mainPaths.failover, ...mainPaths.switchover] : names;
+}
+
+/** The names of the test files for a changed path, apart from the unit tests. */
+export function testsOf(path) {
+  if (/^test\/.*\.test\.ts$/.test(path)) return [path.slice('test/'.length, -'.test.ts'.length)];
+  if (path.startsWith('test/support/')) return usersOf(path);
+  if (path.endsWith('.md')) return [];
+  const folders = Object.keys(testsOfFolders).filter((folder) => path.startsWith(folder));
+  return testsOfFolders[folders.sort((a, b) => b.length - a.length)[0]] ?? [];
+}

@@ -1,0 +1,56 @@
+// Runs the test files that need real servers: gives each run its installation of PostgreSQL, and its round.
+import { availableParallelism } from 'node:os';
+import { bareServer } from '../setup.mjs';
+import { isHeavyFault, slowestFirst, withEnvironment } from './jobs.mjs';
+import { minute, round } from './rounds.mjs';
+import { needsNewest, newestMajor, upgradeTargets } from './versions.mjs';
+
+/** Clusters mostly wait, so more of them run at once than there are cores. */
+const clustersAtOnce = Math.min(8, 2 * availableParallelism());
+/** The timeout applies to each file. */
+const onServers = { timeoutMs: 10 * minute, secondTry: true };
+
+/** The environment of a run. Null if its version of PostgreSQL cannot be had, which the summary reports. */
+async function environmentOf(job, programs, main) {
+  const { major, isBare = false } = job.variant ?? {};
+  if (isBare) return { PGKEEPER_TEST_BIN: bareServer(main.binDirectory, process.env.PGKEEPER_TEST_PROGRAMS) };
+  const server = major === undefined ? main : await programs.condaServer(major);
+  if (server === null) return null;
+  const binOf = async (one) =>
+    one === undefined ? undefined : (await programs.condaServer(one))?.binDirectory;
+  if (!needsNewest(job)) return server.environment;
+  return {
+    ...server.environment,
+    PGKEEPER_TEST_NEWEST_BIN: await binOf(newestMajor),
+    PGKEEPER_TEST_UPGRADE_BIN: await binOf(upgradeTargets[major]),
+  };
+}
+
+/** Fetches the installations that the jobs need. Returns the jobs that can run, with their environments. */
+export async function withServers(jobs, programs, main) {
+  const ready = [];
+  for (const job of jobs) {
+    const environment = await environmentOf(job, programs, main);
+    if (environment !== null)
+      ready.push(...withEnvironment([job], { ...environment, PGKEEPER_FAULTS: 'quick' }));
+  }
+  return ready;
+}
+
+function roundOf(job) {
+  if (job.name.startsWith('packages/')) return 'packages';
+  if (isHeavyFault(job)) return 'alone';
+  return /^(faults|integration\/serial)\//.test(job.name) ? 'pairs' : 'together';
+}
+
+export async function runOnServers(jobs, paceOf) {
+  const run = (title, name, pace, options) => {
+    const chosen = slowestFirst(jobs.filter((job) => roundOf(job) === name));
+    return round(title, withEnvironment(chosen, paceOf(pace)), { ...onServers, ...options });
+  };
+  // Clusters that run together slow each other down, so they get a longer T.
+  await run('real servers and clusters', 'together', 1.25, { concurrency: clustersAtOnce });
+  await run('timing-sensitive clusters, and some faults on real hosts', 'pairs', 1, { concurrency: 2 });
+  await run('faults that load the machine', 'alone', 1, { concurrency: 1 });
+  await run('packages', 'packages', 1, { concurrency: 1, timeoutMs: 20 * minute });
+}

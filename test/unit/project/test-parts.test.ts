@@ -1,0 +1,73 @@
+/** `npm test` and `--rest` together run every test file, and `--changed` knows every folder. */
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { pathToFileURL } from 'node:url';
+import { packageFolder } from '../../support/extension-files.js';
+
+const script = (name: string) => import(pathToFileURL(join(packageFolder, 'scripts', 'tests', name)).href);
+const { allRuns, mainPaths } = await script('plan.mjs');
+const { testsOf, testsOfFolders } = await script('changes.mjs');
+
+const listed = (...args: readonly string[]) =>
+  execFileSync(process.execPath, [join(packageFolder, 'scripts', 'test.mjs'), '--list', ...args], {
+    encoding: 'utf8',
+  })
+    .trim()
+    .split('\n');
+
+test('the two parts share no run, and have every test file that needs no command of its own', () => {
+  const [main, rest] = [listed(), listed('--rest')];
+  assert.deepEqual(
+    main.filter((title) => rest.includes(title)),
+    [],
+  );
+  const files = readdirSync(join(packageFolder, 'test'), { recursive: true, encoding: 'utf8' })
+    .filter((path) => path.endsWith('.test.ts') && !/^(packages|hosts|containers)\//.test(path))
+    .map((path) => path.replace('.test.ts', ''));
+  assert.deepEqual(new Set([...main, ...rest].map((title) => title.split(' ')[0])), new Set(files));
+  assert.match(
+    readFileSync(join(packageFolder, '.ci', 'run'), 'utf8'),
+    /^npm test\nexec npm test -- --rest$/m,
+  );
+});
+
+test('a file runs on the versions that it depends on, and only where it has something to test', () => {
+  const titles = (name: string, options: object) =>
+    allRuns({ mainMajor: 15, ...options })
+      .filter((job: { name: string }) => job.name === `integration/${name}`)
+      .map((job: { title: string }) =>
+        job.title.replace(`integration/${name}`, 'main').replace('main on ', ''),
+      );
+  assert.deepEqual(titles('servers/poll', {}), ['main', '18', '14']);
+  assert.deepEqual(titles('servers/poll', { all: true }), ['main', '18', '17', '16', '14']);
+  assert.deepEqual(titles('servers/poll', { versions: 'one' }), ['main']);
+  assert.deepEqual(titles('parallel/logical-leftovers', { versions: 'one' }), ['18']);
+  assert.deepEqual(titles('parallel/logical-leftovers', { versions: 'main' }), ['main']);
+  assert.deepEqual(titles('parallel/wal-room-logical', {}), ['16']);
+});
+
+test('the lists of main paths and of folders name only what exists', () => {
+  const names = [...Object.values(mainPaths), ...Object.values(testsOfFolders)].flat();
+  const paths = [...names.map((name) => `test/${name}.test.ts`), ...Object.keys(testsOfFolders)];
+  assert.deepEqual(
+    paths.filter((path) => !existsSync(join(packageFolder, path))),
+    [],
+  );
+  const folders = readdirSync(join(packageFolder, 'src'), { withFileTypes: true }).filter((one) =>
+    one.isDirectory(),
+  );
+  assert.deepEqual(
+    folders.filter(({ name }) => !(`src/${name}/` in testsOfFolders)),
+    [],
+  );
+});
+
+test('--changed takes the tests of the innermost folder, a changed test, and the users of a support file', () => {
+  assert.deepEqual(testsOf('src/setup/restore/restore.ts'), ['integration/parallel/from-backup']);
+  assert.deepEqual(testsOf('test/faults/cuts.test.ts'), ['faults/cuts']);
+  assert.ok(testsOf('test/support/small-wal-disks.ts').includes('integration/parallel/wal-room'));
+  assert.deepEqual(testsOf('src/core/SPEC.md'), []);
+});
