@@ -148,6 +148,15 @@ describe('three nodes with 384 MB for WAL', { concurrency: false, skip: whyNoSma
     const [since, started] = [Date.now(), performance.now()];
     for (let i = 0; i < 15; i++) await disks.writeSegment(n1, [n2, n3]);
     for (const { worker } of [n2, n3]) await worker.untilDecision('slot-given-up', since, 60_000);
+    const untilEventsNameSlot = (node: TestNode) =>
+      until('the events name the slot', async () => {
+        const sql = `select from pgkeeper.events where code = 'slot-given-up' and at > $1`;
+        return (await node.server.poll(sql, [new Date(since)])).length > 0;
+      });
+    // The master commits a standby's event without waiting for the standbys, so its crash could lose the event.
+    for (const node of [n2, n3]) await untilEventsNameSlot(node);
+    // The master has room for 9 segments at most, and the standbys receive those faster than they can free any.
+    await disks.untilRoomFor(11, n1, [n2, n3]);
     // The WAL on the full disk then ends within a record.
     const fill = async () => {
       for (let i = 0; i < 200; i++)
