@@ -13,11 +13,10 @@ import { endWalReceiver } from '../process/processes.js';
 import type { Settings } from '../settings/settings.js';
 import { CommandFailure, exitCodes } from '../terminal/exit-codes.js';
 import { maskedMessageOf } from '../text/error-text.js';
+import type { Next } from './jobs/scheduler.js';
 
 const boundMs = 2000;
 const options = { applicationName: 'pgkeeper settings', connectTimeoutMs: boundMs };
-const localRetryMs = 1000;
-const remoteRetryMs = 5000;
 
 type Node = Pick<Settings, 'nodeName' | 'ownConninfo' | 'dataDirectory'>;
 
@@ -112,22 +111,14 @@ function refusalOf(nodeName: string, conninfo: string, outcome: string): Command
 }
 
 /**
- * Either server may have been down when this worker started. Asks until the registered address has led to the
- * local server, or to the original. Resolves with the refusal for a copy, and otherwise with null.
+ * Either server may have been down when this worker started. So this job runs until the registered address has led to
+ * the local server, or to the original. It is busy until the local server answers.
  */
-export async function watchForOriginal(
-  node: Node,
-  worker: { readonly isStopping: () => boolean; readonly isMaster: () => boolean },
-): Promise<CommandFailure | null> {
-  for (let pauseMs = localRetryMs; ; ) {
-    await delay(pauseMs, undefined, { ref: false });
-    // The guard would kill a master whose worker leaves. Its lease shows that it is the node.
-    if (worker.isStopping() || worker.isMaster()) return null;
-    const standing = await withClient(node.ownConninfo, options, (client) =>
-      findStanding(client, node, false),
-    ).catch(() => null);
-    if (standing?.kind === 'copy') return standing.refusal;
-    if (standing !== null && standing.kind !== 'unknown') return null;
-    pauseMs = standing === null ? localRetryMs : remoteRetryMs;
-  }
+export async function lookForOriginal(node: Node, onCopy: (refusal: CommandFailure) => void): Promise<Next> {
+  const standing = await withClient(node.ownConninfo, options, (client) =>
+    findStanding(client, node, false),
+  ).catch(() => null);
+  if (standing === null) return 'busy';
+  if (standing.kind === 'copy') onCopy(standing.refusal);
+  return standing.kind === 'unknown' ? 'idle' : 'asleep';
 }

@@ -13,7 +13,7 @@ import type { KnownNode } from '../process/known-nodes.js';
 import { runningPostmaster } from '../process/postmaster.js';
 import type { ServerControl } from '../process/server-control.js';
 import { leaveSignal } from '../process/single-worker.js';
-import { forgetStart, isMarkedStopped, markStarting, readStarting } from '../process/stop-mark.js';
+import { isMarkedStopped, markStarting } from '../process/stop-mark.js';
 import { textOf } from '../process/text-of.js';
 import type { Settings } from '../settings/settings.js';
 import { maskedMessageOf } from '../text/error-text.js';
@@ -140,32 +140,4 @@ function sightOf({ conninfo }: KnownNode): Promise<Sight> {
     asksForStart: (await readRequests(client)).some(({ kind }) => kind === 'start'),
     ...((await queryWithDeadline(client, sightSql, [], deadlineMs)).rows[0] as Omit<Sight, 'asksForStart'>),
   })).catch(() => ({ asksForStart: false, isMaster: false, isPaused: false }));
-}
-
-/**
- * Ends the pause that `pgkeeper stop` began, once this node is master again. `state` is the worker's state, or
- * null after the worker has ended.
- */
-export async function finishClusterStart(
-  dataDirectory: string,
-  ownConninfo: string,
-  state: () => string | null,
-): Promise<void> {
-  const starting = readStarting(dataDirectory);
-  if (starting === null) return;
-  const options = { applicationName: 'pgkeeper start', connectTimeoutMs: deadlineMs };
-  const resume = (): Promise<boolean> =>
-    withClient(ownConninfo, options, (client) =>
-      queryWithDeadline(client, 'select pgkeeper.resume()', [], 5 * deadlineMs),
-    ).then(
-      () => true,
-      () => false,
-    );
-  for (; state() !== null; await delay(localPollMs, undefined, { ref: false })) {
-    const isDone =
-      !starting.endsPause ||
-      state() === 'standby:connected' ||
-      (state()?.startsWith('master:') === true && (await resume()));
-    if (isDone) return forgetStart(dataDirectory);
-  }
 }

@@ -9,6 +9,7 @@ import { openClient, queryWithDeadline } from '../postgres/client/connect.js';
 import { wholeConninfo } from '../postgres/client/node-address.js';
 import type { Settings } from '../settings/settings.js';
 import { messageOf } from '../text/error-text.js';
+import type { WorkerState } from '../text/worker-state.js';
 
 /** The time in addition to shutdown_timeout, mainly for the checkpoint. systemd waits 90 s by default. */
 const switchoverMs = 50_000;
@@ -18,10 +19,10 @@ const pollMs = 50;
 /** Never rejects, because the worker must stop whatever the outcome. */
 export async function handOver(
   { ownConninfo, shutdownTimeoutMs }: Pick<Settings, 'ownConninfo' | 'shutdownTimeoutMs'>,
-  state: () => string,
+  state: () => WorkerState,
   log: (message: string) => void,
 ): Promise<void> {
-  if (!state().startsWith('master:')) return;
+  if (state().role !== 'master') return;
   const boundMs = switchoverMs + shutdownTimeoutMs;
   const until = performance.now() + boundMs;
   try {
@@ -39,7 +40,7 @@ export async function handOver(
     }
     log(`handover: ${request?.state ?? 'not finished'}${request === null ? '' : `, ${request.reason}`}`);
     // Wait until the local server is a standby. No other worker would bring it back.
-    while (request?.state === 'done' && state() !== 'standby:connected' && performance.now() < until)
+    while (request?.state === 'done' && state().name !== 'standby:connected' && performance.now() < until)
       await delay(pollMs);
   } catch (error) {
     log(`not handed over: ${messageOf(error)}`);

@@ -4,7 +4,7 @@
  */
 
 /** A timer can fire this much before its time. The job must not run twice for that tick. */
-const earlyMs = 2;
+export const earlyMs = 2;
 
 /** The time until the monotonic clock shows the next multiple of `everyMs`. */
 export function untilTickMs(everyMs: number, now: number = performance.now()): number {

@@ -6,8 +6,16 @@ import { fileURLToPath } from 'node:url';
 /** The bundle that users run. It starts in half the time of the compiled files. */
 export const program = fileURLToPath(new URL('../../../dist/pgkeeper.js', import.meta.url));
 
-/** The environment of a worker whose upkeep runs every 2 s. The demo and the fault suite keep the real 10 s. */
-export const shortUpkeep = { PGKEEPER_TEST_UPKEEP_MS: '2000' };
+/**
+ * The environment of a worker whose jobs run more often (src/daemon/job-list.ts). The demo and the fault suite keep
+ * the real periods. Each run costs CPU time, so only the jobs that tests wait for are listed.
+ */
+export const shortUpkeep = {
+  PGKEEPER_TEST_PERIODS:
+    'housekeeping=2000,slots=2000,archive=2000,logical-slots=2000,requests=1000,settings=1000,addresses=1000',
+  // For workers of 0.4.0.
+  PGKEEPER_TEST_UPKEEP_MS: '2000',
+};
 
 export interface Outcome {
   readonly code: number | null;

@@ -6,6 +6,7 @@ import type { Note } from '../../core/model/reasons.js';
 import { fencedStates } from '../../core/model/types.js';
 import type { NodeView } from '../../core/node-view.js';
 import type { HookOutcome, HookRun } from '../../process/hook.js';
+import { parseState } from '../../text/worker-state.js';
 
 type Role = 'master' | 'standby' | 'fenced';
 
@@ -86,7 +87,8 @@ export class RoleHook {
     // A standby stays one while its server restarts, and during its promotion.
     if (before === 'standby' || (server?.inRecovery === true && !server.fenced)) return 'standby';
     // The previous worker's lease may still run, and this worker is about to claim it.
-    const isKnownDown = server?.fenced === true || state === 'unreachable' || fencedStates.includes(state);
+    const { name } = parseState(state);
+    const isKnownDown = server?.fenced === true || name === 'unreachable' || fencedStates.includes(name);
     return before === null && this.#mayStillBeMaster && !isKnownDown ? null : 'fenced';
   }
 

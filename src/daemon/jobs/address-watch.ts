@@ -22,10 +22,10 @@ import {
 } from '../../postgres/voting/new-addresses.js';
 import { type GivenChange, readGivenChanges, writeGivenChanges } from '../../process/address-file.js';
 import { runningPostmaster } from '../../process/postmaster.js';
-import { untilTickMs } from '../../process/tick.js';
 import { maskedMessageOf } from '../../text/error-text.js';
+import { parseState } from '../../text/worker-state.js';
+import type { Warnings } from './warnings.js';
 
-const everyMs = 2000;
 const deadlineMs = 3000;
 /** An address that could not be verified for this long is dropped. A server may turn up there much later. */
 const patienceMs = 86_400_000;
@@ -41,15 +41,13 @@ export interface AddressWatchOptions {
   readonly restartServer: () => Promise<void>;
   readonly note: (note: Note) => void;
   readonly logger: Pick<Logger, 'info' | 'warn'>;
+  readonly warnings: Warnings;
 }
 
 export class AddressWatch {
   readonly #options: AddressWatchOptions;
   readonly #session: KeptSession;
-  /** The last warning, by subject. */
-  readonly #logged = new Map<string, string>();
   #restartedFor = '';
-  #timer: NodeJS.Timeout | undefined;
   #hasEnded = false;
 
   constructor(options: AddressWatchOptions) {
@@ -57,24 +55,19 @@ export class AddressWatch {
     this.#session = new KeptSession(addressNoticeOf(options.nodeName));
   }
 
-  /** One round at a time, so that a hung disk occupies one thread at most. */
-  async start(): Promise<void> {
+  async run(): Promise<void> {
     await this.#round().catch((error: unknown) =>
       this.#warn('', `cannot use the addresses of pgkeeper set-address yet: ${maskedMessageOf(error)}`),
     );
-    if (this.#hasEnded) this.#session.end();
-    else this.#timer = setTimeout(() => void this.start(), untilTickMs(everyMs)).unref();
   }
 
   stop(): void {
     this.#hasEnded = true;
-    clearTimeout(this.#timer);
     this.#session.end();
   }
 
   async #round(): Promise<void> {
     const { dataDirectory, ownConninfo, view } = this.#options;
-    if (view().state === 'rejoining') return;
     // A fault of the disk is reported elsewhere.
     const given = await readGivenChanges(dataDirectory).catch(() => null);
     if (given === null || given.length + changesInUse().length === 0) return this.#session.end();
@@ -82,7 +75,7 @@ export class AddressWatch {
     const { state, isPaused, server } = view();
     if (
       isPaused &&
-      state === 'fenced' &&
+      parseState(state).name === 'fenced' &&
       server === null &&
       (await runningPostmaster(dataDirectory)) === null
     )
@@ -99,7 +92,7 @@ export class AddressWatch {
     const kept = stillUsed.filter((one) => open.some((other) => isSameChange(one, other)));
     useChanges(stillUsed);
     if (kept.length < stillUsed.length) return this.#startOver(kept);
-    const isMaster = (): boolean => view().state.startsWith('master:') && view().leaseLeftMs > 0;
+    const isMaster = (): boolean => parseState(view().state).role === 'master' && view().leaseLeftMs > 0;
     if (isMaster() && kept.length > 0) return this.#record(client, kept, true);
     if (!isMaster() && (await this.#restartsServer(client, open))) return;
     const waiting = open.filter(({ name }) => !kept.some((one) => one.name === name));
@@ -108,7 +101,8 @@ export class AddressWatch {
     // A running cluster can spare one voter at a time.
     if (isMaster())
       return isMembershipSettled(registry) ? this.#record(client, proven.slice(0, 1), false) : undefined;
-    if (/^(standby:(connected|electing)|replica:streaming|rejoining)$/.test(view().state)) return;
+    const state = parseState(view().state);
+    if (state.isChanging || state.name === 'standby:connected' || state.name === 'replica:streaming') return;
     // As master, this node would point its standbys at its old address.
     const isOwn = ({ name }: AddressChange): boolean => name === nodeName;
     if (waiting.some(isOwn) && !proven.some(isOwn)) return;
@@ -177,8 +171,7 @@ export class AddressWatch {
   }
 
   #warn(subject: string, text: string): void {
-    if (this.#logged.get(subject) !== text && !this.#hasEnded) this.#options.logger.warn(text);
-    this.#logged.set(subject, text);
+    this.#options.warnings.warn(`address ${subject}`, text);
   }
 }
 

@@ -14,7 +14,6 @@ import type { Lsn } from '../../core/formats/lsn.js';
 import { hex8, type PastTimeline, parseHistory } from '../../core/formats/timeline-history.js';
 import type { Note } from '../../core/model/reasons.js';
 import type { Logger } from '../../logging.js';
-import type { KeptSession } from '../../postgres/client/kept-session.js';
 import { wholeConninfo } from '../../postgres/client/node-address.js';
 import {
   type LocalArchiver,
@@ -32,10 +31,11 @@ import { postmasterEnvironment } from '../../process/postmaster.js';
 import type { Settings } from '../../settings/settings.js';
 import { messageOf } from '../../text/error-text.js';
 import { archiveLate } from './late-archiving.js';
+import type { Next } from './scheduler.js';
+import type { SharedSession } from './shared-session.js';
 
 const deadlineMs = 3000;
-/** A segment that is completed after the last poll cannot be judged, so the master is polled often. */
-const pollMs = 500;
+const longestPollPauseMs = 5000;
 const commandBoundMs = 300_000;
 const retryMs = { first: 5000, longest: 600_000 };
 /** How long a former master has to come back, in multiples of T. */
@@ -45,8 +45,9 @@ export interface ArchiveUpkeepOptions {
   readonly settings: () => Settings;
   readonly logger: Logger;
   readonly note: (note: Note) => void;
-  /** Shared with the upkeep of slots. The caller lets only one of them use it at a time. */
-  readonly sessionOnMaster: KeptSession;
+  readonly sessionOnMaster: SharedSession;
+  /** Asks for calls of `watchMaster`. */
+  readonly onMasterArchives: () => void;
 }
 
 /** What a standby last saw of the master's archiver. */
@@ -82,21 +83,25 @@ export class ArchiveUpkeep {
   }
 
   /** Is this node the standby of a master that archives? */
-  isWatching(): boolean {
+  #isWatching(): boolean {
     return this.#local?.inRecovery === true && this.#sample?.archives === true;
   }
 
-  isPollDue(): boolean {
-    return this.isWatching() && performance.now() >= this.#pollAt;
+  async watchMaster(): Promise<Next> {
+    if (performance.now() >= this.#pollAt && this.#isWatching()) await this.#pollMaster();
+    return this.#isWatching() ? 'idle' : 'asleep';
   }
 
-  /** Is a report about the former master waiting for its time? */
-  isWaiting(): boolean {
-    return this.#promotedAt !== null;
+  /** It is busy while a report about the former master waits for its time. `client`: a session on the local server. */
+  async tend(client: pg.Client): Promise<Next> {
+    await this.#examine(client).catch((error: unknown) =>
+      this.#options.logger.debug(`could not examine the WAL archiving: ${messageOf(error)}`),
+    );
+    if (this.#isWatching()) this.#options.onMasterArchives();
+    return this.#promotedAt === null ? 'idle' : 'busy';
   }
 
-  /** Part of each upkeep while no election is near. `client`: a session on the local server. */
-  async tend(client: pg.Client): Promise<void> {
+  async #examine(client: pg.Client): Promise<void> {
     const interruptions = this.#interruptions;
     const local = await localArchiver(client, deadlineMs);
     if (interruptions !== this.#interruptions) return;
@@ -107,14 +112,14 @@ export class ArchiveUpkeep {
     if (this.#archiving === null) this.#situation = situation;
     if (local.inRecovery) {
       this.#promotedAt = null;
-      await this.pollMaster();
+      await this.#pollMaster();
     } else await this.#judgeFormerMaster(client, local);
     const isCurrent = !local.inRecovery || local.timeline === this.#sample?.timeline;
     if (isCurrent && interruptions === this.#interruptions) this.#archiveInBackground(local);
   }
 
   /** Never throws. After a failure the last sample stands. */
-  async pollMaster(): Promise<void> {
+  async #pollMaster(): Promise<void> {
     const local = this.#local;
     const master = local?.master ?? null;
     if (local === null || master === null || master.name === this.#options.settings().nodeName) return;
@@ -132,13 +137,16 @@ export class ArchiveUpkeep {
       this.#sample = { ...position, node: master.name, oldestPending };
     };
     try {
-      await this.#options.sessionOnMaster.run(wholeConninfo(master.conninfo), deadlineMs, poll);
+      await this.#options.sessionOnMaster.use(async (session) => {
+        // A switchover may have begun during the wait for the session.
+        if (this.#local !== null) await session.run(wholeConninfo(master.conninfo), deadlineMs, poll);
+      });
     } catch (error) {
       this.#options.logger.debug(`could not poll the archiver of ${master.name}: ${messageOf(error)}`);
     }
     // A master with a long backlog needs long to list it.
     const tookMs = performance.now() - began;
-    this.#pollAt = began + Math.min(10 * pollMs, Math.max(pollMs, 5 * tookMs));
+    this.#pollAt = began + Math.min(longestPollPauseMs, 5 * tookMs);
   }
 
   async #judgeFormerMaster(client: pg.Client, local: LocalArchiver): Promise<void> {

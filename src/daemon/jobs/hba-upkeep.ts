@@ -27,6 +27,7 @@ import { blockTextOf, withSharedBlock } from '../../settings/hba/shared-block.js
 import { type HbaNode, refusedVerdict, tryRules } from '../../settings/hba/trial.js';
 import type { Settings } from '../../settings/settings.js';
 import { messageOf } from '../../text/error-text.js';
+import type { Warnings } from './warnings.js';
 
 /** How soon rules that failed are tried again, and how soon a missing table is looked for again. */
 const retryMs = 10_000;
@@ -35,6 +36,7 @@ export interface HbaUpkeepOptions {
   readonly settings: () => Settings;
   readonly directory: () => DataDirectory;
   readonly logger: Logger;
+  readonly warnings: Warnings;
   /** Called when the table has changed. */
   readonly onChange: () => void;
   readonly onReload: () => void;
@@ -56,7 +58,6 @@ export class HbaUpkeep {
   #handled = '';
   #retryAt = Number.POSITIVE_INFINITY;
   #trial: HbaReport['trial'] = null;
-  #problemsSaid = '';
 
   constructor(options: HbaUpkeepOptions) {
     this.#options = options;
@@ -93,7 +94,8 @@ export class HbaUpkeep {
         : await this.#apply(client, current, replayedUntil).catch((error: unknown) =>
             unapplied([messageOf(error)]),
           );
-    this.#sayProblems(progress.problems);
+    const warning = `the rules of pgkeeper hba are not applied on this node: ${progress.problems.join('; ')}`;
+    this.#options.warnings.warn('hba', progress.problems.length > 0 ? warning : '');
     if (trial !== null && trial.setAt !== this.#trial?.setAt) {
       const verdict = await this.#node(client)
         .then((node) => tryRules(textOfBytes(trial.rules), node))
@@ -157,12 +159,5 @@ export class HbaUpkeep {
     const report: HbaReport = { node: this.#options.settings().nodeName, trial: this.#trial, ...progress };
     const [file, text] = [this.#reportFile(), JSON.stringify(report)];
     if ((await textIfThere(file)) !== text) await replaceFileAsync(file, text);
-  }
-
-  #sayProblems(problems: readonly string[]): void {
-    const text = problems.join('; ');
-    if (text !== '' && text !== this.#problemsSaid)
-      this.#options.logger.warn(`the rules of pgkeeper hba are not applied on this node: ${text}`);
-    this.#problemsSaid = text;
   }
 }

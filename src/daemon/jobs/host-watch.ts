@@ -1,15 +1,12 @@
 /** Watches the local server's program and systemd unit, and shows what it finds to commands and metrics. */
 import { readlinkSync } from 'node:fs';
-import type { Logger } from '../../logging.js';
 import { type HostCondition, hostConditions, hostNoticeOf } from '../../postgres/reports/host-notices.js';
 import { NoticeSessions } from '../../postgres/reports/notice-sessions.js';
 import { runningPostmaster } from '../../process/postmaster.js';
 import type { ServerUnit } from '../../process/systemd/server-unit.js';
-import { untilTickMs } from '../../process/tick.js';
+import type { Warnings } from './warnings.js';
 
-const everyMs = 2000;
-
-const warnings: Readonly<Partial<Record<HostCondition, string>>> = {
+const warningTexts: Readonly<Partial<Record<HostCondition, string>>> = {
   replaced:
     'the program of the running server was replaced on disk, so its libraries may not load; run: pgkeeper restart --pending',
   outside: 'the server runs outside its systemd unit, so systemctl does not control it; see pgkeeper check',
@@ -21,7 +18,7 @@ export interface HostWatchOptions {
   readonly ownConninfo: string;
   readonly otherConninfos: () => readonly string[];
   readonly unit: ServerUnit;
-  readonly logger: Pick<Logger, 'warn'>;
+  readonly warnings: Warnings;
 }
 
 interface Postmaster {
@@ -37,8 +34,6 @@ export class HostWatch {
   #isStopping = false;
   /** A process never leaves its unit, so each postmaster is examined once. */
   #examined: Postmaster | null = null;
-  #timer: NodeJS.Timeout | undefined;
-  #hasEnded = false;
 
   constructor(options: HostWatchOptions) {
     this.#options = options;
@@ -57,17 +52,12 @@ export class HostWatch {
     return this.#conditions;
   }
 
-  /** One round at a time, so that a hung disk occupies one thread at most. */
-  async start(): Promise<void> {
+  async run(): Promise<void> {
     const conditions = await this.#examine().catch(() => this.#conditions);
-    if (this.#hasEnded) return;
     void this.#show(this.#isStopping ? [...conditions, 'stopping'] : conditions);
-    this.#timer = setTimeout(() => void this.start(), untilTickMs(everyMs)).unref();
   }
 
   stop(): void {
-    this.#hasEnded = true;
-    clearTimeout(this.#timer);
     void this.#show([]);
   }
 
@@ -101,11 +91,8 @@ export class HostWatch {
   }
 
   async #show(conditions: readonly HostCondition[]): Promise<void> {
-    const { nodeName, logger } = this.#options;
-    for (const condition of conditions) {
-      const warning = warnings[condition];
-      if (warning !== undefined && !this.#conditions.includes(condition)) logger.warn(warning);
-    }
+    const { nodeName, warnings } = this.#options;
+    warnings.warn('host', ...conditions.map((one) => warningTexts[one] ?? ''));
     this.#conditions = conditions;
     await Promise.all(
       [...this.#sessions].map(([one, sessions]) =>

@@ -1,5 +1,5 @@
 /**
- * Looks after logical replication slots. It sleeps, without a session or a timer, until the upkeep sees such a
+ * Looks after logical replication slots. It sleeps, without a session, until the slots' upkeep sees such a
  * slot. It makes no failover decision, nothing waits for it, and it rests while an election is near.
  */
 import type pg from 'pg';
@@ -41,15 +41,10 @@ import { SlotCopy } from '../../postgres/upkeep/slot-copy.js';
 import { endSlotSyncWorker } from '../../process/processes.js';
 import type { Settings } from '../../settings/settings.js';
 import { messageOf } from '../../text/error-text.js';
+import type { Next } from './scheduler.js';
+import type { Warnings } from './warnings.js';
 
-/** The interval while consumers or a new copy may be waiting for the worker. */
-const tickMs = 1000;
-/** Otherwise a run is followed by this pause. */
-const restMs = 4000;
 const deadlineMs = 3000;
-
-/** When the next run is due. */
-type Next = 'soon' | 'later' | 'never';
 
 const dropReasons: Readonly<Record<Drop['why'], string>> = {
   superseded: 'it dates from when this server was master, and the present master has that slot',
@@ -60,6 +55,7 @@ const dropReasons: Readonly<Record<Drop['why'], string>> = {
 export interface LogicalUpkeepOptions {
   readonly settings: () => Settings;
   readonly logger: Logger;
+  readonly warnings: Warnings;
   readonly note: (note: Note) => void;
   /** False while an election is near. */
   readonly mayRun: () => boolean;
@@ -74,13 +70,8 @@ export class LogicalUpkeep {
   readonly #session = new KeptSession('pgkeeper upkeep');
   readonly #sessionOnMaster = new KeptSession('pgkeeper upkeep');
   readonly #copies = new Map<string, SlotCopy>();
-  /** The last message on each subject, so that it is not repeated. */
-  readonly #said = new Map<string, string>();
-  /** The last failure of each job that has not succeeded since. */
-  readonly #failures = new Map<string, string>();
-  #timer: NodeJS.Timeout | null = null;
-  #isRunning = false;
-  #restsUntil = 0;
+  /** The steps that have failed, and have not succeeded since. */
+  readonly #failing = new Set<string>();
   /** On a standby: the master's slots at the last poll, and those of which this worker keeps copies. */
   #seen: { master: string; slots: readonly LogicalSlot[]; copied: readonly string[] } | null = null;
   #asMaster: readonly string[] = [];
@@ -102,37 +93,22 @@ export class LogicalUpkeep {
     this.#keepCopies([...this.#copies.keys()].filter((one) => one !== name));
   }
 
-  wake(): void {
-    if (this.#timer !== null) return;
-    this.#timer = setInterval(() => void this.#tick(), tickMs);
-    void this.#tick();
-  }
-
   /** Ends all sessions, so that none delays replay, a promotion or a shutdown. */
   interrupt(): void {
-    this.#restsUntil = 0;
     this.#session.end();
     this.#sessionOnMaster.end();
     this.#keepCopies([]);
   }
 
-  stop(): void {
-    if (this.#timer !== null) clearInterval(this.#timer);
-    this.#timer = null;
-    this.interrupt();
-  }
-
-  async #tick(): Promise<void> {
+  /** It is busy while consumers or a new copy may be waiting for the worker. */
+  async run(): Promise<Next> {
     const { mayRun, settings } = this.#options;
-    if (this.#isRunning || !mayRun() || performance.now() < this.#restsUntil) return;
-    this.#isRunning = true;
+    if (!mayRun()) return 'busy';
     const run = () => this.#session.run(settings().ownConninfo, deadlineMs, (client) => this.#tend(client));
-    const next = await this.#attempt<Next>('check the logical slots', run, 'soon');
-    this.#isRunning = false;
-    this.#restsUntil = next === 'later' ? performance.now() + restMs : 0;
+    const next = await this.#attempt<Next>('check the logical slots', run, 'busy');
     // A session may have been opened after an interruption.
-    if (next === 'never' || this.#timer === null) this.stop();
-    else if (!mayRun()) this.interrupt();
+    if (next === 'asleep' || !mayRun()) this.interrupt();
+    return next;
   }
 
   async #tend(client: pg.Client): Promise<Next> {
@@ -140,7 +116,7 @@ export class LogicalUpkeep {
     const own = await pollLogicalSlots(client, deadlineMs);
     const around = await readSurroundings(client, deadlineMs);
     // The registry of a server that is changing its role still describes the other role.
-    if (own.inRecovery === (around.master === nodeName)) return 'soon';
+    if (own.inRecovery === (around.master === nodeName)) return 'busy';
     const isNode = !this.#options.isReplica() && around.nodes.some(({ name }) => name === nodeName);
     const isMember = manageSlots && isNode;
     const frozen = isNode ? [] : frozenSlots(own);
@@ -159,8 +135,8 @@ export class LogicalUpkeep {
       await this.#drop(client, planWithoutCopies(own, this.#seen?.copied ?? []));
       this.#seen = null;
     }
-    if (!around.usesLogical) return 'never';
-    return !own.inRecovery && own.slots.some(({ failover }) => failover) ? 'soon' : 'later';
+    if (!around.usesLogical) return 'asleep';
+    return !own.inRecovery && own.slots.some(({ failover }) => failover) ? 'busy' : 'idle';
   }
 
   /** Reports the slots of the former master that this one lacks. */
@@ -218,17 +194,17 @@ export class LogicalUpkeep {
   async #followMaster(client: pg.Client, own: LogicalPoll, around: Surroundings): Promise<Next> {
     const { mayRun, settings } = this.#options;
     const node = around.nodes.find(({ name }) => name === around.master);
-    if (node === undefined || !mayRun()) return 'later';
+    if (node === undefined || !mayRun()) return 'idle';
     const onMaster = <T>(work: (client: pg.Client, deadlineMs: number) => Promise<T>) =>
       this.#sessionOnMaster.run(wholeConninfo(node.conninfo), deadlineMs, (there) => work(there, deadlineMs));
     const master = await onMaster(pollLogicalSlots);
     const givenUp = await this.#options.givenUp();
-    if (master.inRecovery) return 'soon';
+    if (master.inRecovery) return 'busy';
     if (this.#seen !== null && this.#seen.master !== node.name) await this.#freeSlotSync(client);
     const known = this.#seen?.master === node.name ? this.#seen.copied : [];
     this.#seen = { master: node.name, slots: lastingSlots(master), copied: known };
     // The positions of a master from which this server does not stream may belong to another timeline.
-    if (!master.streams.has(settings().nodeName) || !mayRun()) return 'soon';
+    if (!master.streams.has(settings().nodeName) || !mayRun()) return 'busy';
     const plan = planLogicalSlots(own, master, { copied: known, asMaster: this.#asMaster, givenUp });
     this.#seen.copied = plan.known;
     this.#keepCopies(plan.copied.map(({ name }) => name));
@@ -245,9 +221,9 @@ export class LogicalUpkeep {
       });
     if (plan.needsSnapshot)
       await this.#attempt(`log a snapshot on ${node.name}`, () => onMaster(logStandbySnapshot), undefined);
-    if (!around.usesLogical && master.slots.length === 0) return 'never';
+    if (!around.usesLogical && master.slots.length === 0) return 'asleep';
     const isUnderWay = plan.needsSnapshot || plan.actions.some(({ kind }) => kind !== 'advance');
-    return isUnderWay && this.#failures.size === 0 ? 'soon' : 'later';
+    return isUnderWay && this.#failing.size === 0 ? 'busy' : 'idle';
   }
 
   /** After a change of master, the slot sync worker may wait for the silent former one until TCP gives up. */
@@ -296,21 +272,19 @@ export class LogicalUpkeep {
   async #attempt<T>(what: string, work: () => Promise<T>, otherwise: T): Promise<T> {
     try {
       const result = await work();
-      this.#failures.delete(what);
+      this.#failing.delete(what);
+      this.#options.warnings.clear(what);
       return result;
     } catch (error) {
-      const text = `could not ${what}: ${messageOf(error)}`;
-      if (this.#timer !== null && this.#options.mayRun() && this.#failures.get(what) !== text) {
-        this.#failures.set(what, text);
-        this.#options.logger.warn(text);
+      if (this.#options.mayRun()) {
+        this.#failing.add(what);
+        this.#options.warnings.warn(what, `could not ${what}: ${messageOf(error)}`);
       }
       return otherwise;
     }
   }
 
   #isNews(subject: string, text: string): boolean {
-    const before = this.#said.get(subject);
-    this.#said.set(subject, text);
-    return text !== '' && text !== before;
+    return this.#options.warnings.isNews(`logical slots: ${subject}`, text);
   }
 }

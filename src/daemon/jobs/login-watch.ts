@@ -31,11 +31,14 @@ import {
 } from '../../postgres/reports/login-report.js';
 import { postmasterEnvironment } from '../../process/postmaster.js';
 import { oneLine } from '../../text/one-line.js';
+import { parseState } from '../../text/worker-state.js';
 import { type Attempt, type Login, LoginTrial, serversFor } from './login-trial.js';
+import type { Next } from './scheduler.js';
 
 const everyMs = 60_000;
 /** The delay after the start and after a reload. It keeps the trial out of the way of a change of master. */
 const soonMs = 3000;
+export const loginPeriods = { everyMs, soonMs };
 /** An end date is announced again when fewer than this many days are left. */
 const reminderDays = [warningDays, 7, 1, 0];
 
@@ -50,6 +53,8 @@ export interface LoginWatchOptions {
   readonly dataDirectory: string;
   readonly listenerDates: () => readonly EndDate[];
   readonly note: (note: Note) => void;
+  /** Asks for an early run. */
+  readonly wake: (inMs: number) => void;
 }
 
 interface Known extends Login {
@@ -72,9 +77,7 @@ export class LoginWatch {
   /** How many reminders each announced end date has reached. */
   readonly #announced = new Map<string, { readonly date: EndDate; readonly stage: number }>();
   /** When all logins are tried next, by the monotonic clock. */
-  #allAt = Number.POSITIVE_INFINITY;
-  #timer: NodeJS.Timeout | undefined;
-  #isTrying = false;
+  #allAt = 0;
   #hasEnded = false;
 
   constructor(options: LoginWatchOptions) {
@@ -90,32 +93,23 @@ export class LoginWatch {
     };
   }
 
-  /** Starts the watch, or brings the next trial forward. */
+  /** Brings the next trial forward. */
   soon(): void {
     const at = performance.now() + soonMs;
     if (at >= this.#allAt) return;
     this.#allAt = at;
-    if (!this.#isTrying) this.#schedule(soonMs);
+    this.#options.wake(soonMs);
   }
 
   stop(): void {
     this.#hasEnded = true;
-    clearTimeout(this.#timer);
     this.#session.end();
   }
 
-  #schedule(inMs: number): void {
-    clearTimeout(this.#timer);
-    if (this.#hasEnded) this.#session.end();
-    else this.#timer = setTimeout(() => void this.#round(), inMs).unref();
-  }
-
-  async #round(): Promise<void> {
+  async run(): Promise<Next> {
     const { view, nodeName, ownConninfo, registry: readRegistry } = this.#options;
     const registry = readRegistry();
-    if (registry === null || /^(standby:electing|rejoining)$/.test(view().state))
-      return this.#schedule(soonMs);
-    this.#isTrying = true;
+    if (registry === null || parseState(view().state).isChanging) return soonMs;
     const only = performance.now() + 100 < this.#allAt ? this.#failingServers() : null;
     if (only === null) this.#allAt = performance.now() + everyMs;
     const serverEnvironment = await postmasterEnvironment(this.#options.dataDirectory).catch(() => ({}));
@@ -128,12 +122,11 @@ export class LoginWatch {
       only,
     });
     if (!this.#hasEnded) await this.#report(registry, attempts, only);
-    this.#isTrying = false;
     // Logins begin to fail at an end date.
     for (const { at } of this.#endDates)
       if (at > Date.now()) this.#allAt = Math.min(this.#allAt, performance.now() + at - Date.now() + 1000);
     const retryMs = this.#failingServers().size > 0 ? loginRetryMs : everyMs;
-    this.#schedule(Math.max(1000, Math.min(retryMs, this.#allAt - performance.now())));
+    return Math.max(1000, Math.min(retryMs, this.#allAt - performance.now()));
   }
 
   #failingServers(): ReadonlySet<string> {

@@ -11,6 +11,7 @@ import {
   showAnswer,
 } from '../../postgres/reports/restart-request.js';
 import { maskedMessageOf } from '../../text/error-text.js';
+import { parseState } from '../../text/worker-state.js';
 import type { WorkerView } from '../../worker/worker.js';
 
 export interface RestartServiceOptions {
@@ -36,11 +37,10 @@ export function restartRefusal(
   if (kind === 'probe' || kind === 'probe-stop') return null;
   if (view.masterLeaves) return 'a switchover is under way';
   if (kind === 'stop' || kind === 'stop-resume') return null;
+  const { name, role, isChanging } = parseState(view.state);
   // A standby whose program was replaced may be unable to stream until it is restarted.
-  const isStandby = isReplaced
-    ? /^standby:(?!electing)/.test(view.state)
-    : view.state === 'standby:connected';
-  const fits = kind === 'master' ? view.state.startsWith('master:') : isStandby;
+  const isStandby = isReplaced ? role === 'standby' && !isChanging : name === 'standby:connected';
+  const fits = kind === 'master' ? role === 'master' : isStandby;
   return fits ? null : `its state is ${view.state} now`;
 }
 

@@ -19,23 +19,20 @@ import {
   type WalDisk,
   worthwhileBytes,
 } from '../../core/replication/wal-room.js';
-import type { Logger } from '../../logging.js';
 import { queryWithDeadline } from '../../postgres/client/connect.js';
 import { KeptSession } from '../../postgres/client/kept-session.js';
 import { roomSession, showRoom, type WalRoom } from '../../postgres/reports/room-notice.js';
 import type { SeenSlots, SlotMemoryStore } from '../../postgres/upkeep/slots.js';
 import { giveUpSlot, pollWal, type WalPoll } from '../../postgres/upkeep/wal-room.js';
 import { freeBytes } from '../../process/disk/free-space.js';
-import { untilTickMs } from '../../process/tick.js';
 import type { Settings } from '../../settings/settings.js';
 import { formatBytes } from '../../text/bytes.js';
 import { messageOf } from '../../text/error-text.js';
 import { obstacleText } from '../../text/wal-obstacle.js';
 import type { LogicalUpkeep } from './logical-upkeep.js';
+import type { Next, WithSession } from './scheduler.js';
+import type { Warnings } from './warnings.js';
 
-const tickMs = 1000;
-/** The interval while the room is not ample, unless the worker has found that it can free none. */
-const quickTickMs = 250;
 const deadlineMs = 3000;
 const checkpointBoundMs = 600_000;
 /** A lack of room that the worker cannot cure is reported again after this time. */
@@ -43,13 +40,12 @@ const remindMs = 3_600_000;
 
 export interface RoomWatchOptions {
   readonly settings: () => Settings;
-  readonly logger: Logger;
+  readonly warnings: Warnings;
   readonly note: (note: Note) => void;
   readonly memory: SlotMemoryStore;
   readonly logical: Pick<LogicalUpkeep, 'copied' | 'endCopy'>;
   /** False on a replica, and while an election is near. */
   readonly mayRun: () => boolean;
-  readonly withSession: (work: (client: pg.Client) => Promise<void>) => Promise<void>;
   /** Advances the slots. Null if they could not be polled. */
   readonly reconcile: (client: pg.Client) => Promise<SeenSlots | null>;
   readonly masterConninfo: () => string | null;
@@ -61,13 +57,11 @@ export class RoomWatch {
   readonly #local = new Checkpoints();
   readonly #onMaster = new Checkpoints();
   #samples: readonly { readonly at: number; readonly free: number }[] = [];
-  #timer: NodeJS.Timeout | null = null;
-  /** The last poll of the upkeep, until a tick has reported it. */
+  /** The last poll of the slots' upkeep, until a run has reported it. */
   #unreported: SeenSlots | null = null;
   #isShort = false;
   #hasObstacle = false;
   #remindAt = 0;
-  #lastFailure = '';
 
   constructor(options: RoomWatchOptions) {
     this.#options = options;
@@ -77,11 +71,7 @@ export class RoomWatch {
     return this.#isShort;
   }
 
-  start(afterMs: number = tickMs): void {
-    this.#timer = setTimeout(() => void this.#tick(), untilTickMs(afterMs));
-  }
-
-  /** The upkeep calls this after each of its runs. The next tick then renews the notice. */
+  /** The slots' upkeep calls this after each of its runs. The next run then renews the notice. */
   report(seen: SeenSlots | null): void {
     this.#unreported = seen;
   }
@@ -97,24 +87,24 @@ export class RoomWatch {
   }
 
   stop(): void {
-    if (this.#timer !== null) clearTimeout(this.#timer);
-    this.#timer = null;
     this.#notice.end();
     this.interrupt();
   }
 
-  /** One tick at a time, so that a hung disk occupies one thread at most. */
-  async #tick(): Promise<void> {
-    const { settings, mayRun, withSession } = this.#options;
+  /** It is busy while the room is not ample, unless the worker has found that it can free none. */
+  async run(withSession: WithSession): Promise<Next> {
+    const { settings, mayRun } = this.#options;
     const { dataDirectory, manageSlots } = settings();
     const free = dataDirectory === null ? null : await freeBytes(join(dataDirectory, 'pg_wal'));
     const rate = free === null ? 0 : this.#rateAt(free);
     const isLow = free !== null && free < ampleBytes(rate);
     if (free === null || !manageSlots) this.#notice.end();
     else if (mayRun() && (isLow || this.#isShort || this.#unreported !== null))
-      await withSession((client) => this.#tend(client, free, rate).catch((error) => this.#fail(error)));
-    if (this.#timer === null) this.stop();
-    else this.start(isLow && !this.#hasObstacle ? quickTickMs : tickMs);
+      await withSession(
+        (client) => this.#tend(client, free, rate).catch((error) => this.#fail(error)),
+        mayRun,
+      );
+    return isLow && !this.#hasObstacle ? 'busy' : 'idle';
   }
 
   #rateAt(free: number): number {
@@ -210,9 +200,7 @@ export class RoomWatch {
   }
 
   #fail(error: unknown): void {
-    const text = `could not look after the room for WAL: ${messageOf(error)}`;
-    if (text !== this.#lastFailure && this.#timer !== null) this.#options.logger.warn(text);
-    this.#lastFailure = text;
+    this.#options.warnings.warn('room', `could not look after the room for WAL: ${messageOf(error)}`);
   }
 }
 

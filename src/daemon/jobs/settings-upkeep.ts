@@ -18,7 +18,6 @@ import {
 } from '../../postgres/registry/cluster-settings.js';
 import { type DataDirectory, readDataDirectory } from '../../process/data-directory.js';
 import { replaceFileAsync } from '../../process/files/durable-async.js';
-import { untilTickMs } from '../../process/tick.js';
 import { standbyNames } from '../../settings/cluster/names.js';
 import { rowsForReplica, rowsWithoutSlotSync } from '../../settings/cluster/replica-values.js';
 import { reportFileName, type SetReport, type Verdict } from '../../settings/cluster/report.js';
@@ -37,11 +36,9 @@ import { tryChanges, type WorkerSources } from '../../settings/cluster/trial.js'
 import type { Settings } from '../../settings/settings.js';
 import { messageOf } from '../../text/error-text.js';
 import { HbaUpkeep } from './hba-upkeep.js';
+import type { Next } from './scheduler.js';
+import type { Warnings } from './warnings.js';
 
-const idleMs = 2000;
-/** The interval for `busyForMs` after a change, because the next step of the command follows at once. */
-const busyMs = 250;
-const busyForMs = 10_000;
 /** How soon a change that failed is tried again, and how soon missing tables are looked for again. */
 const retryMs = 10_000;
 
@@ -49,64 +46,49 @@ export interface SettingsUpkeepOptions {
   readonly settings: () => Settings;
   readonly sources: WorkerSources;
   readonly logger: Logger;
-  /** False while an election is near. */
-  readonly mayRun: () => boolean;
+  readonly warnings: Warnings;
   readonly isReplica: () => boolean;
-  /** Waits until the session is free. Never rejects. */
-  readonly withSession: (work: (client: pg.Client) => Promise<void>) => Promise<void>;
   readonly onReload: () => void;
 }
 
 export class SettingsUpkeep {
   readonly #options: SettingsUpkeepOptions;
   readonly #hba: HbaUpkeep;
-  #timer: NodeJS.Timeout | null = null;
   #hasTables = false;
   #lookForTablesAt = 0;
   /** What the last run acted on. */
   #handled = '';
   #tables = '';
-  #busyUntil = 0;
+  /** This run has found a table changed. */
+  #hasChanged = false;
   #retryAt = Number.POSITIVE_INFINITY;
   #trial: SetReport['trial'] = null;
-  #problemsSaid = '';
 
   constructor(options: SettingsUpkeepOptions) {
     this.#options = options;
     const onChange = (): void => {
-      this.#busyUntil = performance.now() + busyForMs;
+      this.#hasChanged = true;
     };
     this.#hba = new HbaUpkeep({ ...options, directory: () => this.#directory(), onChange });
   }
 
-  start(): void {
-    this.#schedule(idleMs);
+  /** False for a while after the tables were found missing. */
+  isDue(): boolean {
+    return performance.now() >= this.#lookForTablesAt;
   }
 
-  stop(): void {
-    if (this.#timer !== null) clearTimeout(this.#timer);
-    this.#timer = null;
+  /** The settings and the rules take turns, so that neither reloads a file that the other is still checking. */
+  async run(client: pg.Client): Promise<Next> {
+    this.#hasChanged = false;
+    await this.#followTables(client).catch((error: unknown) => {
+      this.#hasTables = false;
+      this.#options.logger.debug(`could not follow pgkeeper.settings: ${messageOf(error)}`);
+    });
+    await this.#hba.run(client);
+    return this.#hasChanged ? 'busy' : 'idle';
   }
 
-  #schedule(everyMs: number): void {
-    this.#timer = setTimeout(() => void this.#tick(), untilTickMs(everyMs));
-  }
-
-  async #tick(): Promise<void> {
-    const { mayRun, withSession, logger } = this.#options;
-    const work = async (client: pg.Client): Promise<void> => {
-      await this.#run(client).catch((error: unknown) => {
-        this.#hasTables = false;
-        logger.debug(`could not follow pgkeeper.settings: ${messageOf(error)}`);
-      });
-      await this.#hba.run(client);
-    };
-    if (mayRun() && performance.now() >= this.#lookForTablesAt) await withSession(work);
-    if (this.#timer === null) return;
-    this.#schedule(performance.now() < this.#busyUntil ? busyMs : idleMs);
-  }
-
-  async #run(client: pg.Client): Promise<void> {
+  async #followTables(client: pg.Client): Promise<void> {
     this.#hasTables ||= await canReadSettings(client);
     if (!this.#hasTables) {
       this.#lookForTablesAt = performance.now() + retryMs;
@@ -120,7 +102,7 @@ export class SettingsUpkeep {
     const safe = stored.isLogical ? stored.rows : rowsWithoutSlotSync(stored.rows);
     const rows = isReplica() || isRemoved ? rowsForReplica(safe, stored.isDelayed) : safe;
     const tables = JSON.stringify([rows, stored.trial]);
-    if (tables !== this.#tables) this.#busyUntil = performance.now() + busyForMs;
+    if (tables !== this.#tables) this.#hasChanged = true;
     this.#tables = tables;
     if (this.#handled === tables + stored.loadedAt && performance.now() < this.#retryAt) return;
     this.#handled = tables + stored.loadedAt;
@@ -146,7 +128,8 @@ export class SettingsUpkeep {
     const before = await readLines();
     const due = unappliedRows(rows, before, replayedUntil);
     const problems = await this.#apply(client, before, due).catch((error: unknown) => [messageOf(error)]);
-    this.#sayProblems(problems);
+    const warning = `the settings of pgkeeper set are not applied on this node: ${problems.join('; ')}`;
+    this.#options.warnings.warn('settings', problems.length > 0 ? warning : '');
     if (trial !== null && trial.id !== this.#trial?.id) {
       const changes = { ...(problems.length > 0 ? changesOf(due) : {}), ...trial.changes };
       this.#trial = { id: trial.id, ...(await this.#try(client, changes)) };
@@ -222,13 +205,6 @@ export class SettingsUpkeep {
     this.#options.logger.info(message);
     await reloadServer(client);
     this.#options.onReload();
-  }
-
-  #sayProblems(problems: readonly string[]): void {
-    const text = problems.join('; ');
-    if (text !== '' && text !== this.#problemsSaid)
-      this.#options.logger.warn(`the settings of pgkeeper set are not applied on this node: ${text}`);
-    this.#problemsSaid = text;
   }
 }
 

@@ -9,10 +9,11 @@ import { queryWithDeadline, withClient } from '../../postgres/client/connect.js'
 import { KeptSession } from '../../postgres/client/kept-session.js';
 import { readReceiver, tryReceiver } from '../../postgres/client/receiver-trial.js';
 import { showStreamingError, streamingErrorSession } from '../../postgres/reports/streaming-error.js';
-import { untilTickMs } from '../../process/tick.js';
 import { oneLine } from '../../text/one-line.js';
+import { parseState } from '../../text/worker-state.js';
+import type { Next } from './scheduler.js';
+import type { Warnings } from './warnings.js';
 
-const tickMs = 1000;
 const deadlineMs = 3000;
 /** A change of the upstream server or of the slot interrupts the stream for less than this. */
 const firstTrialTicks = 3;
@@ -24,15 +25,16 @@ const recoveryTicks = 2;
 
 export type WatchedView = Pick<NodeView, 'state' | 'server'>;
 
-/** Decides, once a tick, whether to make a trial or to withdraw the error. */
+/** Decides, once a tick of one second, whether to make a trial or to withdraw the error. */
 export class TrialSchedule {
   #failing = 0;
   #streaming = 0;
   #nextTrial = 0;
 
   next({ state, server }: WatchedView): 'try' | 'wait' | 'withdraw' {
+    const { role, isChanging, isSettled } = parseState(state);
     const isStandby = server?.inRecovery === true && !server.fenced;
-    const isBusy = /^(master:.*|standby:electing|rejoining)$/.test(state);
+    const isBusy = role === 'master' || isChanging;
     this.#streaming = server?.walReceiver?.status === 'streaming' ? this.#streaming + 1 : 0;
     if (!isStandby || isBusy || this.#streaming >= recoveryTicks) {
       this.#failing = 0;
@@ -41,8 +43,8 @@ export class TrialSchedule {
     }
     if (this.#streaming > 0) return 'wait';
     this.#failing += 1;
-    const isCalm = /^(standby:connected|replica:.*|maintenance)$/.test(state);
-    if (this.#failing < Math.max(this.#nextTrial, isCalm ? firstTrialTicks : uncertainTicks)) return 'wait';
+    if (this.#failing < Math.max(this.#nextTrial, isSettled ? firstTrialTicks : uncertainTicks))
+      return 'wait';
     this.#nextTrial = this.#failing + retryTicks;
     return 'try';
   }
@@ -52,7 +54,7 @@ export interface StreamingWatchOptions {
   readonly view: () => WatchedView;
   readonly ownConninfo: string;
   readonly dataDirectory: string;
-  readonly warn: (message: string) => void;
+  readonly warnings: Warnings;
 }
 
 export class StreamingWatch {
@@ -60,23 +62,14 @@ export class StreamingWatch {
   #schedule = new TrialSchedule();
   readonly #session = new KeptSession(streamingErrorSession);
   readonly #home: string | undefined;
-  #timer: NodeJS.Timeout | null = null;
   #trial: AbortController | null = null;
-  #logged: string | null = null;
 
   constructor(options: StreamingWatchOptions) {
     this.#options = options;
     this.#home = homeOfServer(options.dataDirectory);
   }
 
-  /** Does nothing if the watch runs already. */
-  start(): void {
-    this.#timer ??= setTimeout(() => this.#tick(), untilTickMs(tickMs));
-  }
-
   stop(): void {
-    if (this.#timer !== null) clearTimeout(this.#timer);
-    this.#timer = null;
     this.#schedule = new TrialSchedule();
     this.#withdraw();
   }
@@ -86,28 +79,28 @@ export class StreamingWatch {
     this.#trial?.abort();
   }
 
-  #tick(): void {
-    this.#timer = null;
-    this.start();
+  /** It does not wait for a trial, because a later tick may have to end that. */
+  run(): Next {
     const action = this.#schedule.next(this.#options.view());
     if (action === 'withdraw') this.#withdraw();
-    if (action !== 'try' || this.#trial !== null) return;
+    if (action !== 'try' || this.#trial !== null) return 'idle';
     this.#trial = new AbortController();
     void this.#try(this.#trial.signal)
       .catch(() => undefined)
       .finally(() => {
         this.#trial = null;
       });
+    return 'idle';
   }
 
   #withdraw(): void {
     this.interrupt();
     this.#session.end();
-    this.#logged = null;
+    this.#options.warnings.clear('streaming');
   }
 
   async #try(signal: AbortSignal): Promise<void> {
-    const { ownConninfo, warn } = this.#options;
+    const { ownConninfo, warnings } = this.#options;
     const login = { applicationName: 'pgkeeper trial', connectTimeoutMs: deadlineMs };
     const receiver = await withClient(ownConninfo, login, readReceiver);
     if (receiver === null || signal.aborted) return;
@@ -129,8 +122,7 @@ export class StreamingWatch {
     )
       return this.#session.end();
     const error = oneLine(found);
-    if (error !== this.#logged) warn(`this standby does not stream: ${error}`);
-    this.#logged = error;
+    warnings.warn('streaming', `this standby does not stream: ${error}`);
     await this.#session.run(ownConninfo, deadlineMs, (client) => showStreamingError(client, error));
     if (signal.aborted) this.#session.end();
   }

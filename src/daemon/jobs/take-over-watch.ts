@@ -2,38 +2,40 @@
  * Finds out whether a replica has taken over while this site was down. The nodes have no session on a replica, and
  * they are a majority of their own cluster, so they would otherwise elect a second master.
  */
-import { setTimeout as delay } from 'node:timers/promises';
 import { pollServer } from '../../cluster/polls/server-poll.js';
 import { everybody } from '../../core/links/links.js';
 import { replicasOf } from '../../core/model/replicas.js';
 import { isDrill, type Registry } from '../../core/model/types.js';
 import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
+import type { Next } from './scheduler.js';
 
 const deadlineMs = 3000;
 const options = { applicationName: 'pgkeeper take-over watch', connectTimeoutMs: deadlineMs };
-/** A server grants no vote for lease_ttl after its start. The first answer should come before that. */
-const localRetryMs = 250;
-const replicaRetryMs = 5000;
 
 export interface TakeOverWatchOptions {
   readonly nodeName: string;
   readonly ownConninfo: string;
-  readonly isStopping: () => boolean;
   readonly onTakeOver: (registry: Registry) => void;
 }
 
 /** Asks from the worker's start until every replica has answered, because the link may return after the hosts. */
-export async function watchForTakeOver(watch: TakeOverWatchOptions): Promise<void> {
-  const answered = new Set<string>();
-  while (!watch.isStopping()) {
+export class TakeOverWatch {
+  readonly #options: TakeOverWatchOptions;
+  readonly #answered = new Set<string>();
+
+  constructor(watch: TakeOverWatchOptions) {
+    this.#options = watch;
+  }
+
+  /** It is busy until the local server answers. */
+  async run(): Promise<Next> {
+    const watch = this.#options;
     const ours = await registryAt(watch.ownConninfo);
-    if (ours === null) return;
-    if (ours !== undefined) {
-      if (!everybody(ours).has(watch.nodeName)) return;
-      const conninfos = replicasOf(ours).map(({ conninfo }) => conninfo);
-      if (await askRemaining(conninfos, answered, (conninfo) => askReplica(conninfo, ours, watch))) return;
-    }
-    await delay(ours === undefined ? localRetryMs : replicaRetryMs, undefined, { ref: false });
+    if (ours === undefined) return 'busy';
+    if (ours === null || !everybody(ours).has(watch.nodeName)) return 'asleep';
+    const conninfos = replicasOf(ours).map(({ conninfo }) => conninfo);
+    const ask = (conninfo: string): Promise<boolean> => askReplica(conninfo, ours, watch);
+    return (await askRemaining(conninfos, this.#answered, ask)) ? 'asleep' : 'idle';
   }
 }
 

@@ -3,7 +3,6 @@
  * and of the master's worker, and follows the journal. It does nothing unless an upgrade is under way.
  */
 import { join } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
 import type { Logger } from '../../logging.js';
 import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
@@ -31,6 +30,7 @@ import {
 } from '../../process/upgrade-journal.js';
 import type { Settings } from '../../settings/settings.js';
 import { maskedMessageOf } from '../../text/error-text.js';
+import type { WorkerState } from '../../text/worker-state.js';
 import { type MasterState, tellMaster } from '../host/channel.js';
 import { checkFolderOf, removeTablespaceFolders, spareFolderOf } from '../host/folders.js';
 import { type CheckInput, checkInputVariable, reportName } from '../host/host-report.js';
@@ -41,8 +41,6 @@ import { outcomeOf, upgradeSession } from './outcome.js';
 import { channelOf } from './standby.js';
 import { resumeArchiving } from './switch-configuration.js';
 
-const pollMs = 150;
-const finishPollMs = 500;
 /** How long a standby that has all WAL may take to replay it. Otherwise it is copied. */
 const replayBoundMs = 30_000;
 
@@ -50,8 +48,7 @@ export interface UpgradeServiceOptions {
   readonly settings: () => Settings;
   /** The flag or variable that sets bin_directory for this worker, or null. */
   readonly binDirectoryFrom: string | null;
-  /** The worker's state, or '' before it has a role. */
-  readonly state: () => string;
+  readonly state: () => WorkerState;
   /** Without the lease, the commit gate refuses every write. */
   readonly holdsLease: () => boolean;
   readonly masterConninfo: () => string | null;
@@ -59,6 +56,8 @@ export interface UpgradeServiceOptions {
   readonly leave: () => void;
   /** Ends the pause that the data directory's mark asks to end. */
   readonly endPause: () => void;
+  /** Asks for a call of `run`. */
+  readonly onTask: () => void;
   readonly logger: Pick<Logger, 'info' | 'warn' | 'debug'>;
 }
 
@@ -66,10 +65,11 @@ export class UpgradeService {
   readonly #options: UpgradeServiceOptions;
   readonly #stopped = new AbortController();
   readonly #handled = new Set<string>();
-  /** One job runs at a time: a check, its clean-up, or the beginning of an upgrade. */
-  #jobs: Promise<void> = Promise.resolve();
+  /** One task runs at a time: a check, its clean-up, or the beginning of an upgrade. */
+  readonly #tasks: (() => Promise<void>)[] = [() => this.#recover()];
+  /** The journal after the last task or step. */
+  #followed: Journal | null = null;
   #check: { readonly token: string; readonly withdrawn: AbortController } | null = null;
-  #waitingJobs = 0;
   #finish: Finish | null = null;
   #linkingSince: number | null = null;
   #hasCheckpointed = false;
@@ -86,13 +86,29 @@ export class UpgradeService {
     return this.#options.settings().dataDirectory ?? '';
   }
 
-  start(): void {
-    this.#queue(async () => {
-      const journal = this.#journal();
-      if (journal?.phase === 'announced')
-        await this.#abort(journal, 'the worker of the master was interrupted');
-      await this.#removeCheck();
-    });
+  /** Runs the waiting tasks, and then one step of the journal. It is busy while a standby follows the master's upgrade. */
+  async run(): Promise<'busy' | 'idle' | 'asleep'> {
+    const { logger } = this.#options;
+    const attempt = async (work: () => Promise<void>): Promise<void> => {
+      if (this.#stopped.signal.aborted) return;
+      await work().catch((error: unknown) => logger.warn(`upgrade: ${maskedMessageOf(error)}`));
+    };
+    for (let task = this.#tasks.shift(); task !== undefined; task = this.#tasks.shift()) {
+      this.#followed = null;
+      await attempt(task);
+      await attempt(async () => this.#follow(this.#journal()));
+    }
+    const before = this.#followed;
+    if (before !== null)
+      await attempt(async () => {
+        const after = await this.#step(before).catch((error: unknown) => {
+          logger.debug(`upgrade: ${maskedMessageOf(error)}`);
+          return before;
+        });
+        await this.#follow(after);
+      });
+    if (this.#followed === null) return 'asleep';
+    return this.#followed.phase === 'following' ? 'busy' : 'idle';
   }
 
   stop(): void {
@@ -112,22 +128,21 @@ export class UpgradeService {
     }
   }
 
-  /** Between two jobs, the worker follows the journal. */
-  #queue(job: () => Promise<void>): void {
-    const run = async (work: () => Promise<void>): Promise<void> => {
-      if (this.#stopped.signal.aborted) return;
-      await work().catch((error: unknown) => this.#options.logger.warn(`upgrade: ${maskedMessageOf(error)}`));
-    };
-    this.#waitingJobs += 1;
-    this.#jobs = this.#jobs.then(async () => {
-      await run(job);
-      this.#waitingJobs -= 1;
-      await run(() => this.#followJournal());
-    });
+  #queue(task: () => Promise<void>): void {
+    this.#tasks.push(task);
+    this.#options.onTask();
+  }
+
+  /** Cleans up after the previous worker. */
+  async #recover(): Promise<void> {
+    const journal = this.#journal();
+    if (journal?.phase === 'announced')
+      await this.#abort(journal, 'the worker of the master was interrupted');
+    await this.#removeCheck();
   }
 
   #isMaster(): boolean {
-    return this.#options.state().startsWith('master:');
+    return this.#options.state().role === 'master';
   }
 
   #journal(): Journal | null {
@@ -230,19 +245,8 @@ export class UpgradeService {
     [this.#linkingSince, this.#hasCheckpointed, this.#hasChannel] = [null, false, false];
   }
 
-  /** Returns when the journal is gone, when a job waits, or when the worker leaves the cluster. */
-  async #followJournal(): Promise<void> {
-    const { logger } = this.#options;
-    let journal = this.#journal();
-    while (journal !== null && this.#waitingJobs === 0 && !this.#stopped.signal.aborted) {
-      const before: Journal = journal;
-      journal = await this.#step(before).catch((error: unknown) => {
-        logger.debug(`upgrade: ${maskedMessageOf(error)}`);
-        return before;
-      });
-      if (journal !== null)
-        await delay(journal.phase === 'following' ? pollMs : finishPollMs, null, { ref: false });
-    }
+  async #follow(journal: Journal | null): Promise<void> {
+    this.#followed = journal;
     if (journal === null) await removeWorkplace(spareFolderOf(this.#data));
   }
 
@@ -253,7 +257,7 @@ export class UpgradeService {
         ? writeJournal(this.#data, { ...journal, phase: 'aborted' })
         : journal;
     // A rewind or a copy would put the journal back.
-    if (!/^(master:|standby:connected|replica:|maintenance)/.test(this.#options.state())) return journal;
+    if (!this.#options.state().isSettled) return journal;
     if (phase === 'finishing' && !(await this.#isFinished(journal))) return journal;
     if (phase === 'aborted' && node === upgrade.master) await this.#recordAbort(upgrade.id, reason);
     await removeJournal(this.#data);

@@ -3,12 +3,12 @@ import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe } from 'node:test';
-import { watchForTakeOver } from '../../../src/daemon/jobs/take-over-watch.js';
 import { keeperRole } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import { type Outcome, pgkeeper } from '../../support/command-line.js';
 import { FailoverCluster, stepsOn } from '../../support/failover-cluster.js';
 import { ReleasedProgram } from '../../support/released-program.js';
+import { watchForTakeOver } from '../../support/take-over-watch.js';
 
 describe('a declared drill', { concurrency: false }, () => {
   const released = ReleasedProgram.build('0.4.0');
@@ -106,7 +106,6 @@ describe('a declared drill', { concurrency: false }, () => {
     await watchForTakeOver({
       nodeName: 'n2',
       ownConninfo: conninfo('n2'),
-      isStopping: () => false,
       onTakeOver: () => assert.fail('the drill was taken for a take-over'),
     });
     for (const { worker } of site)

@@ -3,7 +3,6 @@ import assert from 'node:assert/strict';
 import { existsSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { after, describe } from 'node:test';
-import { watchForTakeOver } from '../../../src/daemon/jobs/take-over-watch.js';
 import { runShell } from '../../../src/process/run-command.js';
 import { freePort } from '../../../src/testbed/free-port.js';
 import { freshFolder } from '../../../src/testbed/owned-folder.js';
@@ -12,6 +11,7 @@ import { type Outcome, program } from '../../support/command-line.js';
 import { LoopbackCluster, succeeds } from '../../support/loopback-cluster.js';
 import { PgBackRest, whyNoPgBackRest } from '../../support/pgbackrest.js';
 import { installation, SetupHost } from '../../support/setup-host.js';
+import { watchForTakeOver } from '../../support/take-over-watch.js';
 
 describe('a restore and its archive', { concurrency: false, skip: whyNoPgBackRest() }, () => {
   const cluster = new LoopbackCluster();
@@ -160,7 +160,6 @@ describe('a restore and its archive', { concurrency: false, skip: whyNoPgBackRes
     await watchForTakeOver({
       nodeName: 'n1',
       ownConninfo: cluster.conninfoOf(n1),
-      isStopping: () => false,
       onTakeOver: () => assert.fail('the source would be fenced'),
     });
     await n2.switchOff();

@@ -4,13 +4,13 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
-import { watchForTakeOver } from '../../../src/daemon/jobs/take-over-watch.js';
 import { requestPromotion, writeTakeOver } from '../../../src/postgres/voting/take-over.js';
 import { keeperRole } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import { type Outcome, pgkeeper } from '../../support/command-line.js';
 import { FailoverCluster, failoverTimeMs, leaseTtlMs, stepsOn } from '../../support/failover-cluster.js';
 import { startKilled } from '../../support/start-killed.js';
+import { watchForTakeOver } from '../../support/take-over-watch.js';
 
 describe('a second site', { concurrency: false }, () => {
   let sites: FailoverCluster;
@@ -204,7 +204,6 @@ describe('a second site', { concurrency: false }, () => {
     await watchForTakeOver({
       nodeName: 'n1',
       ownConninfo: conninfo('n1'),
-      isStopping: () => false,
       onTakeOver: (registry) => found.push(registry),
     });
     assert.deepEqual(found, []);

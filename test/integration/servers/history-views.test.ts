@@ -2,14 +2,14 @@
 import assert from 'node:assert/strict';
 import { after, before, beforeEach, describe, test } from 'node:test';
 import type pg from 'pg';
-import { LagSampler } from '../../../src/daemon/jobs/lag-sampler.js';
+import { sampleLag } from '../../../src/daemon/jobs/lag-sampler.js';
+import { Warnings } from '../../../src/daemon/jobs/warnings.js';
 import { type MasterChange, readHistory } from '../../../src/postgres/registry/history.js';
 import {
   maintainLagHistory,
   mostLagSamples,
   readLagHistory,
 } from '../../../src/postgres/upkeep/lag-history.js';
-import { until } from '../../../src/testbed/until.js';
 import { byHand } from '../../support/by-hand.js';
 import { pgkeeper } from '../../support/command-line.js';
 import { RegistryServers } from '../../support/registry-servers.js';
@@ -363,33 +363,20 @@ describe('the lag history', { concurrency: false }, () => {
     assert.equal(command.code, 1);
     assert.match(command.err, /pgkeeper\.history does not exist.*pgkeeper migrate/);
     const logged: unknown[] = [];
-    let runs = 0;
-    let isBusy = false;
     const log = (message: unknown) => void logged.push(message);
-    const sampler = new LagSampler({
+    const sampler = {
       settings: () => ({ lagHistoryIntervalMs: 10, lagHistoryRetentionMs: 60_000 }),
-      logger: { info: log, warn: log },
+      logger: { info: log },
+      warnings: new Warnings(log),
       mayWrite: () => true,
-      withSession: (work) => {
-        if (isBusy) return null;
-        isBusy = true;
-        return work(client).finally(() => {
-          isBusy = false;
-          runs += 1;
-        });
-      },
-    });
-    sampler.configure();
-    try {
-      await until('it has tried several times', () => runs > 3);
-      assert.equal(logged.length, 1);
-      assert.match(String(logged[0]), /lag_history does not exist/);
-      await servers.master.query(`alter table pgkeeper.hidden_samples rename to lag_samples;
-        alter view pgkeeper.hidden_history rename to lag_history`);
-      await until('it records again', () => logged.length === 2);
-      assert.ok((await count()) > 0);
-    } finally {
-      sampler.stop();
-    }
+    };
+    for (let run = 0; run < 4; run++) await sampleLag(client, sampler);
+    assert.equal(logged.length, 1);
+    assert.match(String(logged[0]), /lag_history does not exist/);
+    await servers.master.query(`alter table pgkeeper.hidden_samples rename to lag_samples;
+      alter view pgkeeper.hidden_history rename to lag_history`);
+    await sampleLag(client, sampler);
+    assert.equal(logged.length, 2);
+    assert.ok((await count()) > 0);
   });
 });

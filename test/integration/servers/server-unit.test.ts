@@ -12,6 +12,7 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
 import { HostWatch } from '../../../src/daemon/jobs/host-watch.js';
+import { Warnings } from '../../../src/daemon/jobs/warnings.js';
 import { serverProcesses } from '../../../src/process/processes.js';
 import { createServerControl } from '../../../src/process/server-control.js';
 import { ServerUnit } from '../../../src/process/systemd/server-unit.js';
@@ -112,15 +113,16 @@ test('the worker notices a program that is replaced, and a server outside its un
     ownConninfo: servers.master.conninfo(),
     otherConninfos: () => [],
     unit,
-    logger: { warn: (text: unknown) => void warnings.push(String(text)) },
+    warnings: new Warnings((text) => warnings.push(text)),
   });
   context.after(() => {
     watch.stop();
     postmaster.kill();
   });
-  await watch.start();
+  await watch.run();
   assert.deepEqual(watch.conditions, ['outside']);
   rmSync(program);
+  await watch.run();
   const sql = `select from pg_stat_activity where application_name = 'pgkeeper host replaced n1'`;
   await until('the server shows the notice', async () => (await servers.master.query(sql)).length === 1);
   assert.deepEqual([watch.conditions, warnings.length], [['replaced', 'outside'], 2]);

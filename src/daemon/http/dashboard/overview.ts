@@ -14,6 +14,7 @@ import { nodeOf } from '../../../cluster/polls/cluster-poll.js';
 import { maskConninfo } from '../../../core/formats/conninfo.js';
 import type { Cluster, Level, Member, Overview, Takeover } from '../../../http/dashboard/data.js';
 import { formatDuration } from '../../../text/duration.js';
+import { parseState } from '../../../text/worker-state.js';
 import { listenerUrlOf } from '../listener-url.js';
 import { healthOf } from './health.js';
 
@@ -70,7 +71,8 @@ function memberOf(poll: ClusterPoll, node: NodeStatus, isMasterAlive: boolean, i
     isReachable: node.reachable,
     address: node.address,
     ...stream,
-    isFormerMaster: !node.reachable && node.name !== poll.registry.master && reported.startsWith('master:'),
+    isFormerMaster:
+      !node.reachable && node.name !== poll.registry.master && parseState(reported).role === 'master',
     syncState: node.sync_state,
     lagBytes: isMasterAlive ? node.lag_bytes : null,
     timeline: node.timeline,
@@ -107,8 +109,9 @@ function levelOf(node: NodeStatus, master: string | null, keepsUp: boolean): Lev
   if (!node.reachable || node.disk !== null) return 'problem';
   if (node.role === 'witness') return 'ok';
   if ((node.role === 'master') !== (node.name === master)) return 'problem';
-  if (node.role === 'master') return node.state.startsWith('master:') ? 'ok' : 'warning';
-  return node.state === 'standby:connected' && keepsUp ? 'ok' : 'warning';
+  const state = parseState(node.state);
+  if (node.role === 'master') return state.role === 'master' ? 'ok' : 'warning';
+  return state.name === 'standby:connected' && keepsUp ? 'ok' : 'warning';
 }
 
 function takeoverOf(forecast: Forecast): Takeover {

@@ -1,0 +1,87 @@
+/** Creates the adapters through which the core reaches the servers, the guard and the disk. */
+import { failoverTimeMs, pollDeadlineMs, startupPolls } from '../core/model/types.js';
+import type { Emit, Ports } from '../ports.js';
+import { DiskNotices } from '../postgres/reports/disk-notices.js';
+import { GateLink } from '../postgres/voting/gate-link.js';
+import { PostgresNotifications } from '../postgres/voting/notifications.js';
+import { PostgresProbe } from '../postgres/voting/probe.js';
+import { PostgresVoterSessions } from '../postgres/voting/voter-sessions.js';
+import { systemClock } from '../process/clock.js';
+import { Disk } from '../process/disk/disk.js';
+import { DiskProbe } from '../process/disk/disk-probe.js';
+import { markBoundMs } from '../process/disk/frozen-fence.js';
+import { GuardLink } from '../process/guard/guard-link.js';
+import { LocalServer } from '../process/own-server.js';
+import { WalTail } from '../process/wal-tail.js';
+import type { LiveSettings } from './live-settings.js';
+import type { Host } from './worker-host.js';
+
+export interface Adapters {
+  readonly ports: Omit<Ports, 'hooks' | 'pools' | 'log'>;
+  readonly server: LocalServer;
+  readonly diskProbe: DiskProbe;
+}
+
+/** `isServing`: the server runs and is a node of a cluster, so the disk probe may write. */
+export function adaptersOf(
+  { control, logger }: Host,
+  live: LiveSettings,
+  isServing: () => boolean,
+  emit: Emit,
+): Adapters {
+  const { nodeName, ownConninfo } = live.settings;
+  const deadlineMs = (): number => pollDeadlineMs(live.core);
+  const dataDirectory = (): string => live.settings.dataDirectory ?? '';
+  const walTail = new WalTail(dataDirectory());
+  const disk = new Disk(dataDirectory(), true);
+  const server = new LocalServer(control, { nodeName, ownConninfo, disk }, emit);
+  const notices = new DiskNotices(nodeName, () =>
+    server.nodes().map(({ name, conninfo }) => (name === nodeName ? ownConninfo : conninfo)),
+  );
+  const diskProbe = new DiskProbe({
+    disk,
+    emit,
+    failoverMs: () => failoverTimeMs(live.core),
+    mayWrite: isServing,
+    warn: (message) => logger.warn(message),
+    onTroubles: (troubles) => notices.show(troubles),
+  });
+  const ports: Adapters['ports'] = {
+    clock: systemClock,
+    voters: new PostgresVoterSessions(
+      {
+        nodeName,
+        ownConninfo,
+        leaseTtlMs: () => live.settings.leaseTtlMs,
+        connectTimeoutMs: deadlineMs,
+        startupTimeoutMs: () => startupPolls * deadlineMs(),
+        endsWithinRecord: (poll) => walTail.endsWithinRecord(poll),
+      },
+      emit,
+    ),
+    probe: new PostgresProbe(ownConninfo, emit),
+    guard: new GuardLink({
+      dataDirectory,
+      command: [
+        process.execPath,
+        process.argv[1] ?? '',
+        'guard',
+        '-D',
+        dataDirectory(),
+        '--node-name',
+        nodeName,
+      ],
+      environment: () => ({ PGKEEPER_LOG_FORMAT: live.settings.logFormat }),
+      log: (message) => logger.warn(message),
+      isDiskStalled: () => disk.waitingMs('data') > markBoundMs,
+    }),
+    gate: new GateLink({
+      ownConninfo,
+      recompute: () => emit({ kind: 'wake' }),
+      warn: (message) => logger.warn(message),
+    }),
+    notifications: new PostgresNotifications(ownConninfo, deadlineMs, emit),
+    server,
+  };
+  return { ports, server, diskProbe };
+}

@@ -1,0 +1,289 @@
+/**
+ * The worker while it takes part in the cluster. It connects the core, the jobs, the hooks and the listener, and
+ * handles signals. It contains none of the worker's decisions.
+ */
+import { howToSee, seesServer, whyUnseen } from '../cluster/connection/unseen-server.js';
+import type { Note } from '../core/model/reasons.js';
+import { failoverTimeMs } from '../core/model/types.js';
+import { DecisionTally } from '../http/metrics/decision-tally.js';
+import { decisionLog, type Logger } from '../logging.js';
+import type { Emit } from '../ports.js';
+import type { DiskProbe } from '../process/disk/disk-probe.js';
+import { leaveSignal } from '../process/single-worker.js';
+import { markStopped } from '../process/stop-mark.js';
+import type { ServiceManager } from '../process/systemd/service-manager.js';
+import type { LoadedSettings, LoadRequest } from '../settings/load.js';
+import type { Settings } from '../settings/settings.js';
+import { type ExitCode, exitCodes } from '../terminal/exit-codes.js';
+import { programVersion } from '../terminal/version.js';
+import { parseState } from '../text/worker-state.js';
+import { Worker, type WorkerView } from '../worker/worker.js';
+import { adaptersOf } from './adapters.js';
+import { hooksOf, type NodeHooks } from './hooks/node-hooks.js';
+import { HttpService } from './http/http-service.js';
+import { JobList } from './job-list.js';
+import type { JobName } from './job-parts.js';
+import { Scheduler } from './jobs/scheduler.js';
+import { situationAtStart, situationOf } from './jobs/situation.js';
+import { LiveSettings, outerSourceOf } from './live-settings.js';
+import { shownSettings } from './shown-settings.js';
+import { handOver } from './switchover-at-stop.js';
+import { beforeHostStop, beforeUnitStop, type UnitStopOptions } from './unit-stop.js';
+import { shippedWatchdogMs, watchdogTimeMs } from './watchdog-time.js';
+import { type Host, stopSignals } from './worker-host.js';
+
+/** Closing the sessions takes a moment, but a hung server must not keep the worker from exiting. */
+const stopBoundMs = 3000;
+/**
+ * After this time the worker reports ready in any case, so that systemd does not wait for a server that is
+ * down.
+ */
+const readyBoundMs = 10_000;
+
+type Outcome = ExitCode | 'leaves-cluster';
+
+export class Daemon {
+  readonly #host: Host;
+  readonly #logger: Logger;
+  readonly #service: ServiceManager;
+  readonly #scheduler: Scheduler<JobName>;
+  readonly #live: LiveSettings;
+  readonly #hooks: NodeHooks;
+  readonly #diskProbe: DiskProbe;
+  readonly #worker: Worker;
+  readonly #jobs: JobList;
+  readonly #http: HttpService;
+  readonly #handover: boolean;
+  #situation = situationAtStart;
+  #stopping = false;
+  #told = false;
+  #end: (outcome: Outcome) => void = () => undefined;
+
+  constructor(
+    request: LoadRequest,
+    loaded: LoadedSettings,
+    host: Host,
+    settings: Settings,
+    handover: boolean,
+  ) {
+    const { logger } = host;
+    this.#host = host;
+    this.#logger = logger;
+    this.#service = host.service;
+    this.#handover = handover;
+    this.#scheduler = new Scheduler({
+      ownConninfo: settings.ownConninfo,
+      logger,
+      testPeriods: process.env['PGKEEPER_TEST_PERIODS'],
+    });
+    this.#live = new LiveSettings(loaded, settings, {
+      request,
+      logger,
+      warnings: this.#scheduler.warnings,
+      // The server was down when this worker started, so this check is still due.
+      onServerFound: () => void this.#endUnlessSeen(),
+      onReload: (hasChanged) => this.#takeSettings(hasChanged),
+    });
+    this.#hooks = hooksOf(
+      () => this.settings,
+      () => this.#worker,
+      logger,
+    );
+    const tally = new DecisionTally();
+    const log = decisionLog(logger, (record) => {
+      tally.add(record);
+      this.#hooks.event.take(record);
+    });
+    // The adapters send no event before the worker has started.
+    let toWorker: Emit = () => undefined;
+    const emit: Emit = (event) => toWorker(event);
+    const { ports, server, diskProbe } = adaptersOf(host, this.#live, () => this.#situation.isServing, emit);
+    this.#diskProbe = diskProbe;
+    this.#worker = new Worker(
+      this.#live.core,
+      (receive) => {
+        toWorker = receive;
+        return { ...ports, ...this.#hooks.portsFor(emit), log };
+      },
+      (view) => this.#show(view),
+      () => this.#hooks.role.check(),
+    );
+    this.#jobs = new JobList({
+      scheduler: this.#scheduler,
+      host,
+      worker: this.#worker,
+      server,
+      settings: () => this.settings,
+      situation: () => this.#situation,
+      sources: request,
+      binDirectoryFrom: outerSourceOf(loaded, 'bin_directory'),
+      listenerDates: () => this.#http.endDates(),
+      onAnswer: (reloaded) => this.#live.onAnswer(reloaded),
+      onTakeOver: (registry) => emit({ kind: 'taken-over', registry }),
+      onCopy: ({ message, hints }) => this.#refuse(`${message}. ${hints.join(' ')}`),
+      leave: () => this.#end('leaves-cluster'),
+      stopForCluster: (endsPause) => this.#stopForCluster(endsPause),
+    });
+    this.#http = new HttpService(
+      {
+        view: () => this.#worker.view(),
+        // A request must not run a turn: the listener would catch the error of a broken invariant.
+        isLive: () => !this.#stopping,
+        clusterName: () => this.settings.clusterName || 'pgkeeper',
+        version: programVersion(),
+        tally,
+        settings: () => this.settings,
+        otherNodes: () => this.#worker.otherNodes(),
+        hostConditions: () => this.#jobs.parts.hostWatch.conditions,
+        logins: () => this.#jobs.parts.logins.figures,
+      },
+      this.#logger,
+    );
+    const { watchdogMs } = this.#service;
+    if (watchdogMs !== null && watchdogMs !== shippedWatchdogMs && watchdogMs > settings.leaseTtlMs / 2)
+      this.#logger.warn(
+        `WatchdogSec (${watchdogMs} ms) is more than half of lease_ttl (${settings.leaseTtlMs} ms): a hung worker would cause a failover`,
+      );
+  }
+
+  get settings(): Settings {
+    return this.#live.settings;
+  }
+
+  note(note: Note): void {
+    this.#worker.note(note);
+  }
+
+  beforeUnitStop(): Promise<void> {
+    return beforeUnitStop(this.#stopOptions("systemd stops the server's unit")).catch((error: unknown) =>
+      this.#logger.warn(String(error)),
+    );
+  }
+
+  #stopOptions(cause: string): UnitStopOptions {
+    return {
+      ...this.#host,
+      cause,
+      settings: () => this.settings,
+      isMaster: () => this.#situation.isMaster,
+      watch: this.#jobs.parts.hostWatch,
+      log: (message) => this.#logger.info(message),
+    };
+  }
+
+  /** Without a pause, the guard would kill a master whose worker has left. */
+  #stopForCluster(endsPause: boolean): void {
+    if (this.#situation.isMaster && !this.#worker.view().isPaused)
+      throw new Error('the cluster is not paused');
+    markStopped(this.settings.dataDirectory ?? '', endsPause);
+    this.#end('leaves-cluster');
+  }
+
+  run(): Promise<Outcome> {
+    return new Promise((resolve) => {
+      const end = (outcome: Outcome) => {
+        if (this.#stopping) return;
+        this.#stopping = true;
+        this.#scheduler.stop();
+        this.#http.configure(null);
+        this.#diskProbe.stop();
+        const goesOn = outcome === 'leaves-cluster';
+        if (!goesOn) endWatch();
+        const ended = (): void => {
+          endWatch();
+          if (goesOn) for (const signal of stopSignals) process.off(signal, onSignal);
+          process.off('SIGHUP', onHangUp).off(leaveSignal, onLeave);
+          resolve(goesOn && this.#told ? exitCodes.done : outcome);
+        };
+        const bound = new Promise((done) => setTimeout(done, stopBoundMs).unref());
+        const stopped = Promise.all([this.#stopWorker(), goesOn || this.#service.stopping()]);
+        Promise.race([stopped, bound]).then(ended, ended);
+      };
+      this.#end = end;
+      const onSignal = (signal: NodeJS.Signals): void => {
+        this.#logger.info({ signal }, `worker stops: ${signal}`);
+        // A second signal does not wait.
+        const first = !this.#told;
+        this.#told = true;
+        if (this.#handover && first) void this.#handOver().then(() => end(exitCodes.done));
+        else end(exitCodes.done);
+      };
+      const onLeave = (): void => {
+        this.#told = true;
+        this.#host.control.keepStandbyDown();
+        void beforeHostStop(this.#stopOptions('this node stops')).then(() => end(exitCodes.done));
+      };
+      const onHangUp = (): void => {
+        this.#service.reloading();
+        this.#live.reload(() => this.#service.reloaded());
+      };
+      for (const signal of stopSignals) process.on(signal, onSignal);
+      process.on('SIGHUP', onHangUp).once(leaveSignal, onLeave);
+      this.#logger.info(shownSettings(this.settings), `settings: T = ${failoverTimeMs(this.#live.core)} ms`);
+      this.#worker.start();
+      this.#jobs.start();
+      this.#http.configure(this.settings.http);
+      this.#diskProbe.check();
+      const endWatch = this.#service.watch(() => this.#stopping || this.#worker.takesTurns());
+      setTimeout(() => this.#service.ready(), readyBoundMs).unref();
+    });
+  }
+
+  /** A master's worker does not wait for its hooks: the lease is running out until the next worker starts. */
+  async #stopWorker(): Promise<void> {
+    const isMaster = parseState(this.#worker.view().state).role === 'master';
+    const announced = this.#hooks.role.stop();
+    await this.#worker.stop();
+    if (!isMaster) await Promise.all([announced, this.#hooks.event.idle(), this.#jobs.parts.restarts.idle()]);
+  }
+
+  #handOver(): Promise<void> {
+    const log = (message: string) => this.#logger.info(message);
+    return handOver(this.settings, () => this.#situation.state, log);
+  }
+
+  /**
+   * Sets the process title as the original pg_keeper does: `pg_keeper: n1 (master:connected, 3)`. ps cuts it
+   * to the length of the command line.
+   */
+  #show(view: WorkerView): void {
+    const before = this.#situation;
+    this.#situation = situationOf(view);
+    this.#jobs.onSituation(before, this.#situation);
+    // Probe the disk at once: a full disk that crashed the server may have room again after the restart.
+    if (this.#situation.isServing !== before.isServing) this.#diskProbe.check();
+    const text = `${this.settings.nodeName} (${view.state}, ${view.nodes})`;
+    process.title = `pg_keeper: ${text}`;
+    this.#service.status(text);
+    if (view.hasRole) this.#service.ready();
+    this.#fitWatchdog();
+  }
+
+  #fitWatchdog(): void {
+    const { watchdogMs } = this.#service;
+    if (watchdogMs !== null)
+      this.#service.setWatchdog(
+        watchdogTimeMs(watchdogMs, this.settings.leaseTtlMs, this.#situation.isMaster),
+      );
+  }
+
+  #takeSettings(hasChanged: boolean): void {
+    if (!this.#stopping) this.#http.configure(this.settings.http);
+    // The reload may have changed pg_hba.conf or a certificate.
+    this.#jobs.parts.logins.soon();
+    if (!hasChanged) return;
+    this.#worker.changeSettings(this.#live.core);
+    this.#fitWatchdog();
+    this.#jobs.onSettings();
+  }
+
+  async #endUnlessSeen(): Promise<void> {
+    const { ownConninfo, dataDirectory } = this.settings;
+    if (!(await seesServer(ownConninfo, dataDirectory ?? ''))) this.#refuse(`${whyUnseen}. ${howToSee}`);
+  }
+
+  #refuse(reason: string): void {
+    this.#logger.fatal(reason);
+    this.#end(exitCodes.refused);
+  }
+}

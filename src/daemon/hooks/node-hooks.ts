@@ -1,0 +1,67 @@
+/** The operator's commands that a worker runs, with the settings that apply to them. */
+import type { Logger } from '../../logging.js';
+import type { Emit } from '../../ports.js';
+import { PgBouncerPools } from '../../postgres/upkeep/pools.js';
+import { CommandHooks, type HookContext, runHook } from '../../process/hook.js';
+import type { Settings } from '../../settings/settings.js';
+import type { Worker } from '../../worker/worker.js';
+import { EventHook } from './event-hook.js';
+import { RoleHook } from './role-hook.js';
+
+export interface NodeHooks {
+  readonly role: RoleHook;
+  readonly event: EventHook;
+  /** The ports through which the core runs commands and pauses PgBouncer. */
+  readonly portsFor: (emit: Emit) => { readonly hooks: CommandHooks; readonly pools: PgBouncerPools };
+}
+
+const noHooks = {
+  roleCommand: '',
+  eventCommand: '',
+  fencingCommand: '',
+  afterCommand: '',
+  asyncCommand: '',
+  pgbouncer: [],
+};
+
+export function hooksOf(settings: () => Settings, worker: () => Worker, logger: Logger): NodeHooks {
+  const { nodeName } = settings();
+  // A drill has the settings of production, whose hooks would move its addresses and pools.
+  const outward = (): Settings => (worker().isDrill() ? { ...settings(), ...noHooks } : settings());
+  const context: HookContext = {
+    nodeName,
+    deadlineMs: () => settings().commandTimeoutMs,
+    dataDirectory: () => settings().dataDirectory ?? '',
+    callersCommands: () => settings().callersCommands,
+    conninfoOf: (node) => worker().conninfoOf(node),
+    log: (outcome) => {
+      const result = `${outcome.ok ? 'succeeded' : 'failed'} after ${outcome.tookMs} ms`;
+      if (outcome.ok) logger.info(outcome, `${outcome.hook}_command ${result} (${outcome.event})`);
+      else logger.warn(outcome, `${outcome.hook}_command ${result} (${outcome.event}; ${outcome.detail})`);
+    },
+  };
+  const commands = () => ({
+    fencing: outward().fencingCommand,
+    after: outward().afterCommand,
+    async: outward().asyncCommand,
+  });
+  return {
+    role: new RoleHook({
+      command: () => outward().roleCommand,
+      view: () => worker().view(),
+      leaseTtlMs: () => settings().leaseTtlMs,
+      run: (command, run) => runHook(command, run, context),
+      note: (note) => worker().note(note),
+    }),
+    event: new EventHook({
+      command: () => outward().eventCommand,
+      view: () => worker().view(),
+      run: (command, run) => runHook(command, run, context),
+      warn: (message) => logger.warn(message),
+    }),
+    portsFor: (emit) => ({
+      hooks: new CommandHooks({ ...context, commands }, emit),
+      pools: new PgBouncerPools({ nodeName, consoles: () => outward().pgbouncer }, emit),
+    }),
+  };
+}

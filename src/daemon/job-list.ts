@@ -1,0 +1,197 @@
+/**
+ * The worker's periodic jobs, and the events that bring them forward. No job makes a failover decision. The lease, the
+ * guard, the disk probe and role_command have their own timers, so that a fault of the scheduler cannot affect them.
+ */
+import { rehearseEpoch } from '../postgres/voting/rehearsal.js';
+import { lookForOriginal } from './copied-node.js';
+import { type JobName, type JobOptions, type Parts, partsOf } from './job-parts.js';
+import { sampleLag } from './jobs/lag-sampler.js';
+import { loginPeriods } from './jobs/login-watch.js';
+import type { Job, Next } from './jobs/scheduler.js';
+import type { Situation } from './jobs/situation.js';
+
+const upkeepMs = 10_000;
+/** The delay after a change of the cluster. It is long enough to stay out of the way of a failover. */
+const soonMs = 1000;
+
+export class JobList {
+  readonly parts: Parts;
+  readonly #options: JobOptions;
+
+  constructor(options: JobOptions) {
+    this.#options = options;
+    this.parts = partsOf(options, () => this.#upkeepSoon());
+  }
+
+  start(): void {
+    this.#options.scheduler.start(jobsOf(this.#options, this.parts));
+  }
+
+  onSituation(before: Situation, now: Situation): void {
+    const { scheduler } = this.#options;
+    const { sessionOnMaster, slots, archive, logical, room, streaming } = this.parts;
+    const { masterLeaves, nodes } = now.view;
+    slots.show(before, now);
+    if (masterLeaves && !before.view.masterLeaves) {
+      sessionOnMaster.end();
+      if (now.isMaster) scheduler.endSession();
+    }
+    if (!now.isCalm) for (const part of [archive, logical, room]) part.interrupt();
+    if (now.isMaster) streaming.stop();
+    if (masterLeaves || now.state.name === 'standby:electing') streaming.interrupt();
+    if (now.isCalm && !before.isCalm) scheduler.wake('logical-slots', soonMs / 2);
+    if (now.takesRequests && !before.takesRequests) scheduler.wake('requests', soonMs / 4);
+    if (nodes !== before.view.nodes || now.isCalm !== before.isCalm) this.#upkeepSoon();
+  }
+
+  onSettings(): void {
+    this.#upkeepSoon();
+    this.#options.scheduler.resume('durability');
+  }
+
+  /**
+   * Standbys run after the master, which creates the slots that they need. Their delay is random, because each
+   * restarts its WAL receiver.
+   */
+  #upkeepSoon(): void {
+    const { scheduler, situation } = this.#options;
+    const inMs = situation().isMaster ? soonMs : (1.5 + Math.random()) * soonMs;
+    for (const name of ['housekeeping', 'slots', 'archive', 'rehearsal'] as const) scheduler.wake(name, inMs);
+  }
+}
+
+function jobsOf(options: JobOptions, parts: Parts): readonly Job<JobName>[] {
+  const { scheduler, host, worker, settings, situation, onCopy } = options;
+  const { takeOver, room, housekeeping, slots, logical, archive, restarts, clusterSettings } = parts;
+  const { durability, hostWatch, addresses, streaming, logins, clusterStart, upgrades } = parts;
+  const isCalmNode = (): boolean => situation().isCalm && situation().view.nodes > 0;
+  const isCalmMaster = (): boolean => isCalmNode() && situation().isMaster;
+  const lag = { settings, logger: host.logger, warnings: scheduler.warnings, mayWrite: isCalmMaster };
+  return [
+    {
+      name: 'take-over',
+      first: 0,
+      everyMs: 5000,
+      // A server grants no vote for lease_ttl after its start. The first answer should come before that.
+      busyMs: 250,
+      isFixed: true,
+      run: () => takeOver.run(),
+    },
+    {
+      name: 'copied-node',
+      first: 1000,
+      everyMs: 5000,
+      busyMs: 1000,
+      isFixed: true,
+      // The guard would kill a master whose worker leaves. Its lease shows that it is the node.
+      run: () => (worker.view().leaseLeftMs > 0 ? 'asleep' : lookForOriginal(settings(), onCopy)),
+    },
+    {
+      name: 'room',
+      everyMs: 1000,
+      busyMs: 250,
+      isFixed: true,
+      run: (withSession) => room.run((work, mayRun) => slots.alone(() => withSession(work, mayRun))),
+      stop: () => room.stop(),
+    },
+    {
+      name: 'housekeeping',
+      first: 0,
+      everyMs: upkeepMs,
+      run: (withSession) => withSession((client) => housekeeping.run(client)),
+    },
+    { name: 'log-file', first: 'asleep', everyMs: upkeepMs, run: () => housekeeping.noteLogFile() },
+    {
+      name: 'slots',
+      everyMs: upkeepMs,
+      when: () => slots.mayRun(),
+      run: (withSession) => slots.run(withSession),
+      stop: () => parts.sessionOnMaster.end(),
+    },
+    {
+      name: 'logical-slots',
+      first: 'asleep',
+      everyMs: 5000,
+      busyMs: 1000,
+      run: () => logical.run(),
+      stop: () => logical.interrupt(),
+    },
+    {
+      name: 'archive',
+      everyMs: upkeepMs,
+      busyMs: 1000,
+      when: () => slots.keepsSlots(),
+      run: (withSession) => withSession((client) => archive.tend(client)),
+      stop: () => archive.interrupt(),
+    },
+    // A segment that is completed after the last poll cannot be judged, so the master is polled often.
+    { name: 'master-archiver', first: 'asleep', everyMs: 500, run: () => archive.watchMaster() },
+    {
+      name: 'rehearsal',
+      everyMs: upkeepMs,
+      when: () => slots.keepsSlots() && !situation().isMaster,
+      run: async (): Promise<Next> => {
+        await rehearseEpoch();
+        return 'asleep';
+      },
+    },
+    {
+      name: 'requests',
+      everyMs: 3000,
+      // A command probes every worker before its real request.
+      busyMs: 500,
+      busyForMs: 60_000,
+      when: () => situation().takesRequests,
+      run: (withSession) => withSession(async (client) => ((await restarts.poll(client)) ? 'busy' : 'idle')),
+    },
+    {
+      name: 'settings',
+      everyMs: 2000,
+      // The next step of `pgkeeper set` or `pgkeeper hba` follows at once.
+      busyMs: 250,
+      busyForMs: 10_000,
+      when: () => isCalmNode() && clusterSettings.isDue(),
+      run: (withSession) => withSession((client) => clusterSettings.run(client)),
+    },
+    {
+      name: 'lag',
+      // Old samples are deleted also while sampling is off.
+      everyMs: () => settings().lagHistoryIntervalMs || 60_000,
+      when: isCalmMaster,
+      run: (withSession) => withSession((client) => sampleLag(client, lag)),
+    },
+    { name: 'durability', everyMs: 500, run: () => durability.run(), stop: () => durability.stop() },
+    { name: 'host', first: 0, everyMs: 2000, run: () => hostWatch.run(), stop: () => hostWatch.stop() },
+    {
+      name: 'addresses',
+      first: 0,
+      everyMs: 2000,
+      when: () => situation().state.name !== 'rejoining',
+      run: () => addresses.run(),
+      stop: () => addresses.stop(),
+    },
+    {
+      name: 'streaming',
+      everyMs: 1000,
+      when: () => !situation().isMaster,
+      run: () => streaming.run(),
+      stop: () => streaming.stop(),
+    },
+    {
+      name: 'logins',
+      first: loginPeriods.soonMs,
+      everyMs: loginPeriods.everyMs,
+      run: () => logins.run(),
+      stop: () => logins.stop(),
+    },
+    { name: 'cluster-start', first: 0, everyMs: 200, run: () => clusterStart.run() },
+    {
+      name: 'upgrade',
+      first: 0,
+      everyMs: 500,
+      busyMs: 150,
+      run: () => upgrades.run(),
+      stop: () => upgrades.stop(),
+    },
+  ];
+}

@@ -1,0 +1,189 @@
+/** Creates the objects that do the work of the jobs in job-list.ts, and connects them with the worker. */
+import { slotNameOf } from '../core/formats/slot-names.js';
+import type { Note } from '../core/model/reasons.js';
+import type { Registry } from '../core/model/types.js';
+import type { EndDate } from '../postgres/client/end-dates.js';
+import { logicalConsumers } from '../process/clean-stop.js';
+import type { KnownNode } from '../process/known-nodes.js';
+import type { LocalServer } from '../process/own-server.js';
+import { SlotMemoryFile } from '../process/slot-memory.js';
+import type { WorkerSources } from '../settings/cluster/trial.js';
+import type { Settings } from '../settings/settings.js';
+import type { CommandFailure } from '../terminal/exit-codes.js';
+import { UpgradeService } from '../upgrade/worker/service.js';
+import type { Worker } from '../worker/worker.js';
+import { AddressWatch } from './jobs/address-watch.js';
+import { ArchiveUpkeep } from './jobs/archive-upkeep.js';
+import { ClusterStart } from './jobs/cluster-start.js';
+import { DurabilityNotice } from './jobs/durability-notice.js';
+import { HostWatch } from './jobs/host-watch.js';
+import { Housekeeping } from './jobs/housekeeping.js';
+import { LogicalUpkeep } from './jobs/logical-upkeep.js';
+import { LoginWatch } from './jobs/login-watch.js';
+import { RestartService } from './jobs/restart-service.js';
+import { RoomWatch } from './jobs/room-watch.js';
+import type { Scheduler } from './jobs/scheduler.js';
+import { SettingsUpkeep } from './jobs/settings-upkeep.js';
+import { SharedSession } from './jobs/shared-session.js';
+import type { Situation } from './jobs/situation.js';
+import { SlotUpkeep } from './jobs/slot-upkeep.js';
+import { StreamingWatch } from './jobs/streaming-watch.js';
+import { TakeOverWatch } from './jobs/take-over-watch.js';
+import type { Host } from './worker-host.js';
+
+/** The longest wait for a server that is started for its new address. */
+const startBoundMs = 10_000;
+/** The longest wait for the stop, and for the start, of a server that `pgkeeper restart` restarts. */
+const restartBoundMs = 3_600_000;
+
+export type JobName =
+  | 'take-over'
+  | 'copied-node'
+  | 'room'
+  | 'housekeeping'
+  | 'log-file'
+  | 'slots'
+  | 'logical-slots'
+  | 'archive'
+  | 'master-archiver'
+  | 'rehearsal'
+  | 'requests'
+  | 'settings'
+  | 'lag'
+  | 'durability'
+  | 'host'
+  | 'addresses'
+  | 'streaming'
+  | 'logins'
+  | 'cluster-start'
+  | 'upgrade';
+
+export interface JobOptions {
+  readonly scheduler: Scheduler<JobName>;
+  readonly host: Host;
+  readonly worker: Worker;
+  readonly server: LocalServer;
+  readonly settings: () => Settings;
+  readonly situation: () => Situation;
+  readonly sources: WorkerSources;
+  /** The flag or variable that sets bin_directory for this worker, or null. */
+  readonly binDirectoryFrom: string | null;
+  readonly listenerDates: () => readonly EndDate[];
+  /** Called when the server has answered. `reloaded`: it has reloaded its files since the last call. */
+  readonly onAnswer: (reloaded: boolean) => void;
+  readonly onTakeOver: (registry: Registry) => void;
+  /** The local server is a copy of another node. */
+  readonly onCopy: (refusal: CommandFailure) => void;
+  /** Ends the worker's part in the cluster. It starts again when its data directory allows that. */
+  readonly leave: () => void;
+  /** Leaves the cluster and stops the server. Throws if it cannot. */
+  readonly stopForCluster: (endsPause: boolean) => void;
+}
+
+export interface Parts {
+  /** The upkeep of slots and of the archive share it. */
+  readonly sessionOnMaster: SharedSession;
+  readonly takeOver: TakeOverWatch;
+  readonly room: RoomWatch;
+  readonly housekeeping: Housekeeping;
+  readonly slots: SlotUpkeep;
+  readonly logical: LogicalUpkeep;
+  readonly archive: ArchiveUpkeep;
+  readonly restarts: RestartService;
+  readonly clusterSettings: SettingsUpkeep;
+  readonly durability: DurabilityNotice;
+  readonly hostWatch: HostWatch;
+  readonly addresses: AddressWatch;
+  readonly streaming: StreamingWatch;
+  readonly logins: LoginWatch;
+  readonly clusterStart: ClusterStart;
+  readonly upgrades: UpgradeService;
+}
+
+export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
+  const { scheduler, host, worker, settings, situation } = options;
+  const { control, unit, logger } = host;
+  const { nodeName, ownConninfo } = settings();
+  const sessionOnMaster = new SharedSession('pgkeeper upkeep');
+  const memory = new SlotMemoryFile(() => settings().dataDirectory);
+  const others = (nodes: readonly KnownNode[]): readonly string[] =>
+    nodes.flatMap(({ name, conninfo }) => (name === nodeName ? [] : [conninfo]));
+  const common = {
+    ...options,
+    nodeName,
+    ownConninfo,
+    dataDirectory: settings().dataDirectory ?? '',
+    logger,
+    warnings: scheduler.warnings,
+    memory,
+    sessionOnMaster,
+    view: () => worker.view(),
+    state: () => situation().state,
+    isReplica: () => situation().state.role === 'replica',
+    // A turn must not run inside a job: the scheduler would catch the error of a broken invariant.
+    note: (note: Note) => queueMicrotask(() => worker.note(note)),
+    onTakeOver: (registry: Registry) => queueMicrotask(() => options.onTakeOver(registry)),
+    masterConninfo: () => worker.conninfoOf(worker.view().master ?? ''),
+  };
+  const logical = new LogicalUpkeep({
+    ...common,
+    mayRun: () => situation().isCalm,
+    givenUp: async () => ((await memory.read()).givenUp ?? []).map(({ name }) => name),
+  });
+  const parts: Parts = {
+    sessionOnMaster,
+    logical,
+    takeOver: new TakeOverWatch(common),
+    room: new RoomWatch({
+      ...common,
+      logical,
+      mayRun: () => parts.slots.keepsSlots(),
+      reconcile: (client) => parts.slots.reconcile(client),
+    }),
+    housekeeping: new Housekeeping({ ...common, onLogFileDue: () => scheduler.resume('log-file') }),
+    slots: new SlotUpkeep({
+      ...common,
+      slotIsEverywhere: () => worker.slotIsEverywhere(slotNameOf(nodeName)),
+      room: () => parts.room,
+      onLogicalSlots: () => scheduler.resume('logical-slots'),
+      onPostponed: upkeepSoon,
+    }),
+    archive: new ArchiveUpkeep({ ...common, onMasterArchives: () => scheduler.resume('master-archiver') }),
+    restarts: new RestartService({
+      ...common,
+      view: () => situation().view,
+      restart: async () => control.restart(restartBoundMs, await logicalConsumers(ownConninfo)),
+      stop: options.stopForCluster,
+      upgrade: (requests) => parts.upgrades.take(requests),
+      isReplaced: () => parts.hostWatch.conditions.includes('replaced'),
+      ownConninfo: () => ownConninfo,
+      otherConninfos: () => others(options.server.nodes()),
+    }),
+    clusterSettings: new SettingsUpkeep({ ...common, onReload: () => options.onAnswer(true) }),
+    durability: new DurabilityNotice(() => ({
+      ...settings(),
+      blockingLag: settings().maxFailoverLagBytes === null ? null : (worker.view().blockingLag ?? null),
+    })),
+    hostWatch: new HostWatch({ ...common, unit, otherConninfos: () => others(control.nodes()) }),
+    addresses: new AddressWatch({
+      ...common,
+      startOver: options.leave,
+      startAsStandby: () => control.start(startBoundMs, 'standby'),
+      restartServer: () => control.restart(restartBoundMs),
+    }),
+    streaming: new StreamingWatch(common),
+    logins: new LoginWatch({
+      ...common,
+      registry: () => (situation().view.masterLeaves ? null : worker.registry),
+      wake: (inMs) => scheduler.wake('logins', inMs),
+    }),
+    clusterStart: new ClusterStart(common),
+    upgrades: new UpgradeService({
+      ...common,
+      holdsLease: () => worker.view().leaseLeftMs > 0,
+      endPause: () => scheduler.resume('cluster-start'),
+      onTask: () => scheduler.resume('upgrade'),
+    }),
+  };
+  return parts;
+}

@@ -1,0 +1,42 @@
+/** Keeps the session that shows sync_mode and max_failover_lag (postgres/reports/durability-notice.ts). */
+import type pg from 'pg';
+import { queryWithDeadline } from '../../postgres/client/connect.js';
+import { KeptSession } from '../../postgres/client/kept-session.js';
+import { type Durability, noticeOf } from '../../postgres/reports/durability-notice.js';
+import type { Next } from './scheduler.js';
+
+const deadlineMs = 3000;
+
+export class DurabilityNotice {
+  readonly #read: () => Durability & { readonly ownConninfo: string };
+  readonly #session = new KeptSession('pgkeeper');
+  #shown: { readonly client: pg.Client; readonly notice: string } | null = null;
+
+  constructor(read: () => Durability & { readonly ownConninfo: string }) {
+    this.#read = read;
+  }
+
+  /** Sleeps with the defaults. Resume it after a change of the settings. */
+  async run(): Promise<Next> {
+    const now = this.#read();
+    const notice = noticeOf(now);
+    if (notice === null) {
+      this.stop();
+      return 'asleep';
+    }
+    await this.#session
+      .run(now.ownConninfo, deadlineMs, (client) => this.#rename(client, notice))
+      .catch(() => undefined);
+    return 'idle';
+  }
+
+  stop(): void {
+    this.#session.end();
+  }
+
+  async #rename(client: pg.Client, notice: string): Promise<void> {
+    if (this.#shown?.client === client && this.#shown.notice === notice) return;
+    await queryWithDeadline(client, "select set_config('application_name', $1, false)", [notice], deadlineMs);
+    this.#shown = { client, notice };
+  }
+}

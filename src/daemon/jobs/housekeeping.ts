@@ -1,0 +1,94 @@
+/**
+ * Detects configuration reloads, checks the installed objects, deletes old events, and locates the server log. It
+ * also shows the worker's settings in the name of the shared session.
+ */
+import type pg from 'pg';
+import type { Logger } from '../../logging.js';
+import { type InstalledSchema, judgeSchema } from '../../postgres/registry/schema-version.js';
+import { eventBatch, runUpkeep } from '../../postgres/upkeep/housekeeping.js';
+import { nameThatShows } from '../../postgres/voting/worker-settings.js';
+import { learnLogFile } from '../../process/log-file.js';
+import type { Settings } from '../../settings/settings.js';
+import { programVersion } from '../../terminal/version.js';
+import { messageOf } from '../../text/error-text.js';
+import type { Next } from './scheduler.js';
+import type { Situation } from './situation.js';
+import type { Warnings } from './warnings.js';
+
+/** The pause after a deletion of old events that found less than a full batch. */
+const retentionPauseMs = 600_000;
+const deadlineMs = 3000;
+
+export interface HousekeepingOptions {
+  readonly settings: () => Settings;
+  readonly situation: () => Situation;
+  readonly logger: Logger;
+  readonly warnings: Warnings;
+  /** Called when the server has answered. `reloaded`: it has reloaded its files since the last call. */
+  readonly onAnswer: (reloaded: boolean) => void;
+  /** Asks for a call of `noteLogFile`. That is a job of its own, because the disk may hang. */
+  readonly onLogFileDue: () => void;
+}
+
+export class Housekeeping {
+  readonly #options: HousekeepingOptions;
+  readonly #programVersion = programVersion();
+  /** Every start of the server changes it too. */
+  #confLoadedAt: string | null = null;
+  /** The value of #confLoadedAt for which the log file was noted. */
+  #logFileNotedFor: string | null = null;
+  #retentionAt = 0;
+
+  constructor(options: HousekeepingOptions) {
+    this.#options = options;
+  }
+
+  async run(client: pg.Client): Promise<undefined> {
+    const { situation, onAnswer, onLogFileDue } = this.#options;
+    const settings = this.#options.settings();
+    const { eventRetentionMs } = settings;
+    const tidies = situation().isMaster && eventRetentionMs > 0 && performance.now() >= this.#retentionAt;
+    const found = await runUpkeep(
+      client,
+      tidies ? eventRetentionMs : null,
+      nameThatShows(settings),
+      deadlineMs,
+    );
+    if (tidies) this.#takeDeleted(found.deletedEvents);
+    this.#judge(found.schema);
+    const reloaded = this.#confLoadedAt !== null && this.#confLoadedAt !== found.confLoadedAt;
+    this.#confLoadedAt = found.confLoadedAt;
+    onAnswer(reloaded);
+    if (this.#confLoadedAt !== this.#logFileNotedFor) onLogFileDue();
+  }
+
+  async noteLogFile(): Promise<Next> {
+    const { settings, logger } = this.#options;
+    const [{ dataDirectory }, loadedAt] = [settings(), this.#confLoadedAt];
+    try {
+      if (dataDirectory !== null) await learnLogFile(dataDirectory);
+      this.#logFileNotedFor = loadedAt;
+    } catch (error) {
+      logger.debug(`could not note the log file: ${messageOf(error)}`);
+    }
+    return 'asleep';
+  }
+
+  #takeDeleted(deletedEvents: number): void {
+    this.#retentionAt = performance.now() + (deletedEvents < eventBatch ? retentionPauseMs : 0);
+    if (deletedEvents > 0)
+      this.#options.logger.debug({ deletedEvents }, `${deletedEvents} old events deleted`);
+  }
+
+  /** A missing schema is reported elsewhere, and may be intended. */
+  #judge(schema: InstalledSchema | null): void {
+    if (schema === null || schema.kind === 'missing') return;
+    const { logger, warnings } = this.#options;
+    const verdict = judgeSchema(schema, this.#programVersion);
+    if (verdict.kind !== 'usable') {
+      const effect = verdict.kind === 'differs' ? '; the worker continues to use them' : '';
+      warnings.warn('schema', `${verdict.reason}; ${verdict.mend}${effect}`);
+    } else if (warnings.clear('schema'))
+      logger.info(`the installed objects have version ${verdict.version} now`);
+  }
+}
