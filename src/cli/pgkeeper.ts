@@ -14,6 +14,9 @@ if (major < 20 || (major === 20 && minor < 19)) {
   process.exit(2);
 }
 
+// Node.js 20 has no navigator. Without one, `pg` loads all of fetch to find out where it runs.
+if (!('navigator' in globalThis)) Object.assign(globalThis, { navigator: { userAgent: `Node.js/${major}` } });
+
 // The form in which a worker starts its guard.
 const [command, first, dataDirectory = '', second, nodeName, surplus] = process.argv.slice(2);
 const isGuard = command === 'guard' && first === '-D' && second === '--node-name' && surplus === undefined;

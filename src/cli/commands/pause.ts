@@ -7,7 +7,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { call } from '../../cluster/connection/call.js';
 import { type ConnectionOptions, conninfoOf } from '../../cluster/connection/connection-options.js';
-import { type Session, withSession } from '../../cluster/connection/session.js';
+import { type Session, withReusedSession } from '../../cluster/connection/session.js';
 import { pollCluster } from '../../cluster/polls/cluster-poll.js';
 import { onMaster } from '../../cluster/polls/on-master.js';
 import { pauseCluster } from '../../cluster/requests/pause.js';
@@ -84,6 +84,6 @@ async function isOver(session: Session): Promise<boolean> {
   try {
     return await poll(session);
   } catch {
-    return withSession(session.conninfo, poll).catch(() => false);
+    return withReusedSession(session.conninfo, poll).catch(() => false);
   }
 }

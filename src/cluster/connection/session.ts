@@ -11,6 +11,7 @@ import {
   type Failure,
   type FailureKind,
 } from '../../postgres/client/failure.js';
+import { borrowClient, useBorrowed } from '../../postgres/client/reused-sessions.js';
 import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
 import { oneLine } from '../../text/one-line.js';
 import { failureText } from './failure-text.js';
@@ -138,11 +139,15 @@ function attemptsOf(conninfo: string): readonly Attempt[] {
 }
 
 /** Connects to the first host that meets target_session_attrs. Throws a CommandFailure if none does. */
-export async function connect(conninfo: string): Promise<Session> {
+export function connect(conninfo: string): Promise<Session> {
+  return connectBy(openClient, conninfo);
+}
+
+async function connectBy(open: typeof borrowClient, conninfo: string): Promise<Session> {
   const byHost = new Map<string, CommandFailure>();
   for (const [one, attrs] of attemptsOf(conninfo)) {
     try {
-      const client = await openClient(one, {
+      const client = await open(one, {
         applicationName: 'pgkeeper',
         connectTimeoutMs: connectTimeoutMs(one),
       });
@@ -189,4 +194,13 @@ export async function withSession<T>(conninfo: string, run: (session: Session) =
   } finally {
     await session.client.end().catch(() => undefined);
   }
+}
+
+/** Like withSession, for a poll that is repeated (postgres/client/reused-sessions.ts). */
+export async function withReusedSession<T>(
+  conninfo: string,
+  run: (session: Session) => Promise<T>,
+): Promise<T> {
+  const session = await connectBy(borrowClient, conninfo);
+  return useBorrowed(session.client, () => run(session));
 }

@@ -14,8 +14,9 @@ import {
   type Replica,
   type Voter,
 } from '../../core/model/types.js';
-import { discardClient, openClient, queryWithDeadline } from '../../postgres/client/connect.js';
+import { queryWithDeadline } from '../../postgres/client/connect.js';
 import { classifyFailure, type Failure, type FailureKind } from '../../postgres/client/failure.js';
+import { withReusedClient } from '../../postgres/client/reused-sessions.js';
 import { type Judged, judge } from '../../settings/check.js';
 import { definitionOf } from '../../settings/settings.js';
 import { mergeEntries, type SettingEntry } from '../../settings/sources.js';
@@ -79,6 +80,7 @@ type AskedNode = Omit<Stranger, 'removedAt'>;
 
 /** The timeout for one server. All servers are polled in parallel. */
 export const serverPollDeadlineMs = 2000;
+export const pollSession = { applicationName: 'pgkeeper', connectTimeoutMs: serverPollDeadlineMs } as const;
 
 /** Polls a server through its registered conninfo. Returns failures instead of throwing. */
 export async function pollDirectly(
@@ -86,17 +88,12 @@ export async function pollDirectly(
   voter: Voter,
   withRegistry: boolean,
 ): Promise<Answered | Silent> {
-  let client: pg.Client | null = null;
   try {
-    client = await openClient(voter.conninfo, {
-      applicationName: 'pgkeeper',
-      connectTimeoutMs: serverPollDeadlineMs,
-    });
-    return await pollServer(client, withRegistry, witnessKeyOf(registry, voter), serverPollDeadlineMs);
+    return await withReusedClient(voter.conninfo, pollSession, (client) =>
+      pollServer(client, withRegistry, witnessKeyOf(registry, voter), serverPollDeadlineMs),
+    );
   } catch (error) {
     return { kind: 'silent', failure: classifyFailure(error) };
-  } finally {
-    if (client !== null) discardClient(client);
   }
 }
 
@@ -239,18 +236,10 @@ async function unregisteredNode(
 }
 
 /** Asks the master, because the events of a removed node may end before its latest removal. */
-async function removedAtBy(master: Voter, name: string): Promise<string | null> {
-  try {
-    const options = { applicationName: 'pgkeeper', connectTimeoutMs: serverPollDeadlineMs };
-    const client = await openClient(master.conninfo, options);
-    try {
-      return await removalIn(client, name);
-    } finally {
-      discardClient(client);
-    }
-  } catch {
-    return null;
-  }
+function removedAtBy(master: Voter, name: string): Promise<string | null> {
+  return withReusedClient(master.conninfo, pollSession, (client) => removalIn(client, name)).catch(
+    () => null,
+  );
 }
 
 /** Returns null if the events show no removal, or show that the node was registered again. */
@@ -282,6 +271,16 @@ async function pollOrAsked(
  * start. Values that the running worker reports take precedence.
  */
 export function settingsOfNode(poll: Answered, name: string): Judged {
+  const byName = judgedSettings.get(poll) ?? new Map<string, Judged>();
+  const judged = byName.get(name) ?? judgeSettings(poll, name);
+  judgedSettings.set(poll, byName.set(name, judged));
+  return judged;
+}
+
+/** One diagnosis asks for the settings of each node dozens of times. */
+const judgedSettings = new WeakMap<Answered, Map<string, Judged>>();
+
+function judgeSettings(poll: Answered, name: string): Judged {
   const entries = settingNames.flatMap((spelling) => {
     const text = poll.keeperSettings[spelling];
     const definition = definitionOf(spelling);

@@ -3,10 +3,10 @@
 import type pg from 'pg';
 import type { AwaitedSetting } from '../../core/replication/awaited-slots.js';
 import type { LogicalPoll } from '../../core/replication/logical-slots.js';
-import { withClient } from '../../postgres/client/connect.js';
+import { withReusedClient } from '../../postgres/client/reused-sessions.js';
 import { pollLogicalSlots, readAwaitedSlots } from '../../postgres/upkeep/logical-slots.js';
 import type { ClusterPoll } from './cluster-poll.js';
-import { answered, serverPollDeadlineMs, settingsOfNode } from './cluster-poll.js';
+import { answered, pollSession, serverPollDeadlineMs, settingsOfNode } from './cluster-poll.js';
 
 export interface LogicalNode {
   readonly name: string;
@@ -38,8 +38,7 @@ export async function pollLogical(cluster: ClusterPoll): Promise<LogicalCluster 
       const awaited = poll.major < 17 ? null : await readAwaitedSlots(client, serverPollDeadlineMs);
       return { name, poll, managesSlots, givenUp: seen?.walRoom?.givenUp ?? [], awaited };
     };
-    const options = { applicationName: 'pgkeeper', connectTimeoutMs: serverPollDeadlineMs };
-    return withClient(conninfo, options, read).catch(() => null);
+    return withReusedClient(conninfo, pollSession, read).catch(() => null);
   };
   const standbys = await Promise.all(nodes.filter((node) => node !== masterNode).map(ask));
   const master = await ask(masterNode);

@@ -1,11 +1,12 @@
 /** What `check` adds to the workers' reports on their logins, which may be a minute old. */
+
 import { setTimeout as delay } from 'node:timers/promises';
 import { keywordOf } from '../../core/formats/conninfo.js';
-import { withClient } from '../../postgres/client/connect.js';
 import { type EndDate, passwordEndDates, tlsEndDates } from '../../postgres/client/end-dates.js';
+import { withReusedClient } from '../../postgres/client/reused-sessions.js';
 import { loginRetryMs } from '../../postgres/reports/login-report.js';
 import type { Session } from '../connection/session.js';
-import { answered, type ClusterPoll, pollWithReplicas, serverPollDeadlineMs } from './cluster-poll.js';
+import { answered, type ClusterPoll, pollSession, pollWithReplicas } from './cluster-poll.js';
 
 /** The end dates that this command has seen itself, by the server that it logged in to. */
 export type SeenEndDates = ReadonlyMap<string, readonly EndDate[]>;
@@ -16,9 +17,8 @@ export async function pollEndDates(cluster: ClusterPoll): Promise<SeenEndDates> 
     .filter(({ voter }) => voter.kind === 'node')
     .flatMap((one) => [one.voter.conninfo, answered(one)?.observation.primaryConninfo ?? ''])
     .flatMap((conninfo) => keywordOf(conninfo, 'user') ?? []);
-  const options = { applicationName: 'pgkeeper check', connectTimeoutMs: serverPollDeadlineMs };
   const seen = servers.map(({ voter: { name, kind, conninfo } }) =>
-    withClient(conninfo, options, async (client) => {
+    withReusedClient(conninfo, pollSession, async (client) => {
       const dates = [...(await tlsEndDates(client, conninfo, name))];
       // A delayed replica has the roles of the past.
       if (name === cluster.registry.master) dates.push(...(await passwordEndDates(client, roles)));

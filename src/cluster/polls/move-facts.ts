@@ -1,14 +1,14 @@
 /** Reads what may not survive a change of master: slots, client rules, settings, and the databases' contents. */
 
 import type { Voter } from '../../core/model/types.js';
-import { withClient } from '../../postgres/client/connect.js';
+import { withReusedClient } from '../../postgres/client/reused-sessions.js';
 import { readFileRules, readMemberships } from '../../postgres/registry/hba.js';
 import type { Surroundings } from '../../settings/hba/matching.js';
 import type { Rule } from '../../settings/hba/rules.js';
 import { placeText, ruleOfRow } from '../../settings/hba/rules.js';
-import { withSession } from '../connection/session.js';
+import { withReusedSession } from '../connection/session.js';
 import type { ClusterPoll } from './cluster-poll.js';
-import { answeringNodes, masterOf, pollCluster, serverPollDeadlineMs } from './cluster-poll.js';
+import { answeringNodes, masterOf, pollCluster, pollSession } from './cluster-poll.js';
 import { type Contents, readContents } from './database-contents.js';
 import type { LogicalCluster } from './logical-poll.js';
 import { pollLogical } from './logical-poll.js';
@@ -57,8 +57,7 @@ export async function pollMoveFacts(
 }
 
 function rulesOf({ conninfo }: Voter): Promise<ServerRules | null> {
-  const options = { applicationName: 'pgkeeper', connectTimeoutMs: serverPollDeadlineMs };
-  return withClient(conninfo, options, async (client) => ({
+  return withReusedClient(conninfo, pollSession, async (client) => ({
     rules: (await readFileRules(client)).rules.map((row) => ruleOfRow(row, placeText(row))),
     memberships: await readMemberships(client),
   })).catch(() => null);
@@ -69,6 +68,6 @@ function rulesOf({ conninfo }: Voter): Promise<ServerRules | null> {
  * role that may request a switchover but may not poll.
  */
 export async function readMoveFacts(conninfo: string, searchMs?: number): Promise<MoveFacts | null> {
-  const cluster = await withSession(conninfo, pollCluster).catch(() => null);
+  const cluster = await withReusedSession(conninfo, pollCluster).catch(() => null);
   return cluster === null ? null : pollMoveFacts(cluster, searchMs);
 }

@@ -3,9 +3,10 @@
 import type pg from 'pg';
 import type { Voter } from '../../core/model/types.js';
 import type { Slot } from '../../core/replication/slot-plan.js';
-import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
+import { queryWithDeadline } from '../../postgres/client/connect.js';
+import { withReusedClient } from '../../postgres/client/reused-sessions.js';
 import { pollSlots } from '../../postgres/upkeep/slots.js';
-import { serverPollDeadlineMs, settingsOfNode } from './cluster-poll.js';
+import { pollSession, serverPollDeadlineMs, settingsOfNode } from './cluster-poll.js';
 import { type ValueInForce, valuesInForceSql } from './server-facts.js';
 import type { Answered } from './server-poll.js';
 
@@ -43,8 +44,7 @@ const collationsSql = `select json_strip_nulls(json_object_agg(datname, pg_datab
 
 export function readEquipment({ name, conninfo }: Voter, poll: Answered): Promise<EquippedNode> {
   const managesSlots = settingsOfNode(poll, name).settings?.manageSlots !== false;
-  const options = { applicationName: 'pgkeeper', connectTimeoutMs: serverPollDeadlineMs };
-  return withClient(conninfo, options, async (client) => {
+  return withReusedClient(conninfo, pollSession, async (client) => {
     const { userSlots = [], isBounded = false } = await pollSlots(client, serverPollDeadlineMs);
     const [row] = (await queryWithDeadline(client, equipmentSql, [], serverPollDeadlineMs)).rows;
     const own = row as Pick<EquippedNode, 'values' | 'freeSlots' | 'segmentBytes' | 'logicalSlots'>;

@@ -23,14 +23,7 @@ import { say } from '../../terminal/output.js';
 import { messageOf } from '../../text/error-text.js';
 import { howTo } from '../../text/platform-advice.js';
 import { placesInEnvironment, placesOnHost } from '../connection/local-places.js';
-import {
-  ConnectionFailure,
-  connect,
-  describeTarget,
-  hostsOf,
-  type Session,
-  withSession,
-} from '../connection/session.js';
+import { ConnectionFailure, describeTarget, hostsOf, withReusedSession } from '../connection/session.js';
 import { isAddressHere } from '../connection/this-host.js';
 import { type ClusterPoll, pollCluster, pollWithReplicas } from './cluster-poll.js';
 import { latestLogOf } from './latest-log.js';
@@ -47,9 +40,8 @@ const connectSeconds = '3';
 
 /** Polls through the requested server. If that is a local server and down, uses another node that it knew. */
 export async function pollFromAnywhere(conninfo: string): Promise<PollFrom> {
-  let asked: Session;
   try {
-    asked = await connect(conninfo);
+    return { cluster: await withReusedSession(conninfo, pollWithReplicas), notes: [] };
   } catch (error) {
     // A server that rejects the login is not down.
     if (!(error instanceof ConnectionFailure) || !isSilence(error.kind)) throw error;
@@ -59,11 +51,6 @@ export async function pollFromAnywhere(conninfo: string): Promise<PollFrom> {
       throw new CommandFailure(error.exitCode, error.message, [...error.hints, unknownDirectory]);
     if (serverProcesses(directory.path).length > 0) throw error;
     return await pollFromElsewhere(directory, error);
-  }
-  try {
-    return { cluster: await pollWithReplicas(asked), notes: [] };
-  } finally {
-    await asked.client.end().catch(() => undefined);
   }
 }
 
@@ -151,7 +138,7 @@ async function answering(nodes: readonly KnownNode[]): Promise<readonly KnownNod
     conninfo: withKeywords(node.conninfo, { connect_timeout: connectSeconds }),
   }));
   const found = await Promise.all(
-    bounded.map((node) => withSession(node.conninfo, async () => node).catch(() => null)),
+    bounded.map((node) => withReusedSession(node.conninfo, async () => node).catch(() => null)),
   );
   return found.filter((node) => node !== null);
 }
@@ -160,7 +147,7 @@ function pollThrough(
   { conninfo }: KnownNode,
   own: Parameters<typeof pollCluster>[1],
 ): Promise<ClusterPoll | null> {
-  return withSession(conninfo, (session) => pollCluster(session, own, true)).catch(() => null);
+  return withReusedSession(conninfo, (session) => pollCluster(session, own, true)).catch(() => null);
 }
 
 /** Describes how the server stopped, and in which role it would start. */

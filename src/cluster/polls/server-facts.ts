@@ -321,6 +321,8 @@ async function failureOf(client: pg.Client, conninfo: string): Promise<string | 
   return (rows[0] as { readonly failure: string | null }).failure;
 }
 
+export const factsSession = { applicationName: 'pgkeeper', connectTimeoutMs: factsDeadlineMs } as const;
+
 export function openFor(conninfo: string): Promise<pg.Client> {
   return openClient(conninfo, { applicationName: 'pgkeeper check', connectTimeoutMs: factsDeadlineMs });
 }

@@ -1,15 +1,18 @@
 /** The connections of a restart or a stop. Every server goes down at some point, so none of them is relied on. */
+
 import { randomBytes } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
 import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
 import { KeptSession } from '../../postgres/client/kept-session.js';
+import { withReusedClient } from '../../postgres/client/reused-sessions.js';
 import { type RestartAnswer, readAnswer, sendRequest } from '../../postgres/reports/restart-request.js';
 import { restartLockClass } from '../../postgres/voting/operator-lock.js';
 import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
 import { type ClusterPoll, pollCluster } from '../polls/cluster-poll.js';
 
 const deadlineMs = 3000;
+const options = { applicationName: 'pgkeeper', connectTimeoutMs: deadlineMs };
 /** A worker looks for requests at least every 3 s, unless its upkeep is busy. */
 export const answerWithinMs = 10_000;
 const answerPollMs = 100;
@@ -35,8 +38,8 @@ export class Nodes {
     return conninfo;
   }
 
+  /** Runs `work` on a new session. */
   on<T>(name: string, work: (client: pg.Client) => Promise<T>): Promise<T> {
-    const options = { applicationName: 'pgkeeper', connectTimeoutMs: deadlineMs };
     return withClient(this.conninfoOf(name), options, work);
   }
 
@@ -50,7 +53,7 @@ export class Nodes {
   }): Promise<{ cluster: ClusterPoll | null; answer: RestartAnswer | null }> {
     const isAsked = (name: string) => Number(name === request?.node);
     for (const [name, conninfo] of [...this.#conninfos].sort(([a], [b]) => isAsked(b) - isAsked(a))) {
-      const found = await this.on(name, async (client) => ({
+      const found = await withReusedClient(conninfo, options, async (client) => ({
         answer: request === undefined ? null : await readAnswer(client, request.token),
         cluster: await pollCluster({ client, conninfo }),
       })).catch(() => null);

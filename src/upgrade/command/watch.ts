@@ -1,10 +1,11 @@
 /** Shows the progress of an upgrade, and waits for its outcome. The workers go on if this command ends. */
+
 import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
 import { masterProblem, standbyProblem } from '../../cluster/diagnosis/moves/readiness.js';
 import { answered, type ClusterPoll, pollWithReplicas, syncOf } from '../../cluster/polls/cluster-poll.js';
 import { pauseOf } from '../../core/model/plan.js';
-import { withClient } from '../../postgres/client/connect.js';
+import { withReusedClient } from '../../postgres/client/reused-sessions.js';
 import { ask } from '../../postgres/registry/cluster-settings.js';
 import {
   type PendingStep,
@@ -97,7 +98,7 @@ export class Watch {
     const nodes = members.filter(({ isReplica }) => !isReplica);
     const sights = await Promise.all(
       nodes.map(({ conninfo }) =>
-        withClient(conninfo, commandSession, (client) => this.#ofServer(client, conninfo)).catch(
+        withReusedClient(conninfo, commandSession, (client) => this.#ofServer(client, conninfo)).catch(
           (error: unknown) => {
             if (error instanceof CommandFailure && error.hints === archiveHints) throw error;
             return null;

@@ -1,4 +1,5 @@
 /** Finds collations whose library has changed on the master since the indexes were built. */
+
 import pg from 'pg';
 import { about, type Finding } from '../../../cluster/diagnosis/finding.js';
 import { type ClusterPoll, masterOf, nodeOf } from '../../../cluster/polls/cluster-poll.js';
@@ -15,6 +16,7 @@ import {
 } from '../../../cluster/polls/text-indexes.js';
 import { withKeywords } from '../../../core/formats/conninfo.js';
 import { queryWithDeadline, withClient } from '../../../postgres/client/connect.js';
+import { withReusedClient } from '../../../postgres/client/reused-sessions.js';
 
 type Changed = Collation & { readonly actual: string };
 
@@ -40,7 +42,9 @@ export async function collationFindings(cluster: ClusterPoll): Promise<readonly 
     const session = { applicationName: 'pgkeeper', connectTimeoutMs: leftMs };
     const rowsOf = async (client: pg.Client): Promise<Row[]> =>
       (await queryWithDeadline(client, sql, [], leftMs)).rows;
-    return leftMs <= 0 ? null : withClient(conninfo, session, rowsOf).catch(() => null);
+    // No session stays in another database, where it would hold up CREATE DATABASE or DROP DATABASE.
+    const withOne = conninfo === master.conninfo ? withReusedClient : withClient;
+    return leftMs <= 0 ? null : withOne(conninfo, session, rowsOf).catch(() => null);
   };
   const actual = poll.serverVersion >= 150_000 ? 'pg_database_collation_actual_version(d.oid)' : 'null::text';
   type Database = { name: string; isOpen: boolean; changed: readonly Changed[] | null };

@@ -6,8 +6,9 @@ import { about } from '../../../cluster/diagnosis/finding.js';
 import { isReplaced } from '../../../cluster/diagnosis/subjects/hosts.js';
 import type { ClusterPoll } from '../../../cluster/polls/cluster-poll.js';
 import type { Reach, ServerFacts } from '../../../cluster/polls/server-facts.js';
-import { factsOf, openFor, reachFrom } from '../../../cluster/polls/server-facts.js';
+import { factsOf, factsSession, reachFrom } from '../../../cluster/polls/server-facts.js';
 import { classifyFailure } from '../../../postgres/client/failure.js';
+import { withReusedClient } from '../../../postgres/client/reused-sessions.js';
 
 export interface Peers {
   readonly facts: readonly ServerFacts[];
@@ -23,16 +24,13 @@ export async function askPeers(cluster: ClusterPoll): Promise<Peers> {
       .filter(({ voter, poll }) => voter.kind === 'node' && poll.kind === 'answered')
       .map(async ({ voter }): Promise<Peers> => {
         try {
-          const client = await openFor(voter.conninfo);
-          try {
+          return await withReusedClient(voter.conninfo, factsSession, async (client) => {
             const facts = await factsOf(client, voter.name);
             const others = nodes.map((node) => node.voter).filter((other) => other.name !== voter.name);
             // The test needs PL/pgSQL and dblink. If they do not load, it would blame the network.
             const reach = isReplaced(cluster, voter.name) ? [] : await reachFrom(client, voter.name, others);
             return { facts: [facts], reach, failed: [] };
-          } finally {
-            client.end().catch(() => undefined);
-          }
+          });
         } catch (error) {
           const { kind, message } = classifyFailure(error);
           const text = `could not be examined: ${message}`;

@@ -1,4 +1,5 @@
 /** `pgkeeper rejoin`: polls both servers for their history, and waits until the local one streams. */
+
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
@@ -9,6 +10,7 @@ import { replicasOf } from '../../../core/model/replicas.js';
 import type { Observation, Registry } from '../../../core/model/types.js';
 import { openClient, queryWithDeadline } from '../../../postgres/client/connect.js';
 import { classifyFailure } from '../../../postgres/client/failure.js';
+import { withReusedClient } from '../../../postgres/client/reused-sessions.js';
 import { observeBy } from '../../../postgres/voting/poll.js';
 import { lastValue, readConfigurationFile } from '../../../process/configuration-file.js';
 import { CommandFailure, exitCodes } from '../../../terminal/exit-codes.js';
@@ -22,6 +24,7 @@ export interface Past {
 
 const askBoundMs = 5000;
 const pollMs = 200;
+const ownSession = { applicationName: 'pgkeeper rejoin', connectTimeoutMs: askBoundMs };
 
 async function poll(client: pg.Client): Promise<Past> {
   const ask = (withRegistry: boolean) => observeBy(client, 'pgkeeper rejoin', withRegistry, askBoundMs);
@@ -56,10 +59,7 @@ export async function comesUpFenced(conninfo: string, dataDirectory: string): Pr
   const { entries } = readConfigurationFile(join(dataDirectory, 'postgresql.auto.conf'));
   if (lastValue(entries, 'pg_keeper.fenced') !== 'on') return false;
   try {
-    const client = await openClient(conninfo, {
-      applicationName: 'pgkeeper rejoin',
-      connectTimeoutMs: askBoundMs,
-    });
+    const client = await openClient(conninfo, ownSession);
     client.end().catch(() => undefined);
     return false;
   } catch (error) {
@@ -78,18 +78,10 @@ export async function ownPast({ conninfo, onHeldUp, ...patience }: OwnServer): P
   let last = 'no answer';
   const past = await whileItGetsOn(patience, pollMs, async () => {
     try {
-      const client = await openClient(conninfo, {
-        applicationName: 'pgkeeper rejoin',
-        connectTimeoutMs: askBoundMs,
-      });
-      try {
-        const seen = await poll(client);
-        if (!seen.observation.inRecovery || isSettled(seen.observation)) return seen;
-        last = 'it has not replayed all of its WAL';
-        if (seen.observation.replayHeldUp) await onHeldUp?.();
-      } finally {
-        client.end().catch(() => undefined);
-      }
+      const seen = await withReusedClient(conninfo, ownSession, poll);
+      if (!seen.observation.inRecovery || isSettled(seen.observation)) return seen;
+      last = 'it has not replayed all of its WAL';
+      if (seen.observation.replayHeldUp) await onHeldUp?.();
     } catch (error) {
       last = failureText(classifyFailure(error));
     }

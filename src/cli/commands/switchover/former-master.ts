@@ -2,8 +2,9 @@
 
 import { setTimeout as delay } from 'node:timers/promises';
 import { failureText } from '../../../cluster/connection/failure-text.js';
-import { queryWithDeadline, withClient } from '../../../postgres/client/connect.js';
+import { queryWithDeadline } from '../../../postgres/client/connect.js';
 import { classifyFailure } from '../../../postgres/client/failure.js';
+import { withReusedClient } from '../../../postgres/client/reused-sessions.js';
 import { streamingErrorIn, streamingErrorSql } from '../../../postgres/reports/streaming-error.js';
 import { messageOf } from '../../../text/error-text.js';
 
@@ -43,7 +44,7 @@ export async function untilBack({ name, conninfo }: FormerMaster, boundMs: numbe
 /** Returns null if the server streams as a standby, or else what is wrong. */
 async function pollServer(conninfo: string): Promise<string | null> {
   try {
-    return await withClient(
+    return await withReusedClient(
       conninfo,
       { applicationName: 'pgkeeper', connectTimeoutMs: answerMs },
       async (client) => {
