@@ -4,11 +4,11 @@
  */
 
 import { Command, Option } from 'commander';
-import { addConnectionOptions, addWaitOptions } from '../cluster/connection/connection-options.js';
 import { addSettingsOptions, loadRequestOf } from '../cluster/connection/settings-options.js';
 import { useRightsOfUsers } from '../process/files/user-rights.js';
 import type { Finish } from '../terminal/exit-codes.js';
 import { programVersion } from '../terminal/version.js';
+import { addConnectionOptions, addWaitOptions } from './connection-flags.js';
 import { addCompletion, addHelp, addMan, addVersion, configureHelp } from './help.js';
 import { addPlannedWork } from './planned-commands.js';
 import { addReplicas, addTakeOver } from './replica-commands.js';

@@ -1,8 +1,9 @@
 /** The commands that make a server a standby, with their options. */
+
 import { type Command, Option } from 'commander';
-import { addConnectionOptions } from '../cluster/connection/connection-options.js';
 import { addSettingsOptions, loadRequestOf } from '../cluster/connection/settings-options.js';
 import { CommandFailure, exitCodes, type Finish } from '../terminal/exit-codes.js';
+import { addConnectionOptions } from './connection-flags.js';
 
 export const collected = (value: string, before: readonly string[] | undefined) => [...(before ?? []), value];
 
