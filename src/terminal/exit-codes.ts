@@ -18,7 +18,9 @@ export type FailureCode =
   /** The standby's WAL has left the master's history, or the master has removed the WAL that it needs next. */
   | 'own-data-cannot-stream'
   /** The node that asks for a copy is the master in the registry, until a failover replaces it. */
-  | 'still-master';
+  | 'still-master'
+  /** The cluster has been upgraded, but its new archive does not work. */
+  | 'archive-fails';
 
 /** Ends a command with a message for the operator, not with a stack trace. */
 export class CommandFailure extends Error {

@@ -23,7 +23,7 @@ export async function runRole(options: RoleOptions): Promise<ExitCode> {
     if (options.is === undefined || isUsage) throw error;
     return { role: 'unknown', node: null, reason: maskConninfo(messageOf(error)) };
   });
-  if (options.json === true) printJson(found);
+  if (options.json === true) printJson({ role: found.role, node: found.node, reason: found.reason });
   else print(found.role);
   if (found.reason !== null) say(`the role of ${found.node ?? 'this server'} is unknown: ${found.reason}`);
   return options.is === undefined || options.is === found.role ? exitCodes.done : exitCodes.failed;

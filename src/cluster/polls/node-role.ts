@@ -13,6 +13,8 @@ export interface NodeRole {
   readonly node: string | null;
   /** Why the role is unknown. */
   readonly reason: string | null;
+  /** The server is the master in all but this: its commits are held. */
+  readonly isHeld?: true;
 }
 
 export interface Vote {
@@ -30,8 +32,6 @@ export interface Votes {
   readonly isMasterSilent: boolean;
 }
 
-export const commitsHeld = 'its commits are held';
-
 export function standbyRole({ observation }: Answered): NodeRole {
   return { role: observation.fenced ? 'fenced' : 'standby', node: observation.nodeName, reason: null };
 }
@@ -41,11 +41,12 @@ export function writableRole(asked: Answered, votes: Votes): NodeRole {
   const reason = doubtAbout(asked, votes);
   const { nodeName, registry } = asked.observation;
   if (reason !== null) return { role: 'unknown', node: nodeName, reason };
+  if (isHeld(asked)) return { role: 'unknown', node: nodeName, reason: 'its commits are held', isHeld: true };
   return { role: 'master', node: registry?.master ?? null, reason };
 }
 
 function doubtAbout(asked: Answered, votes: Votes): string | null {
-  const { registry, nodeName, names } = asked.observation;
+  const { registry, nodeName } = asked.observation;
   if (registry === null || registry.master === null) return 'no node is registered';
   const { master } = registry;
   // A standby that was promoted by hand, or a copy of the master, has the same registry as the master.
@@ -67,10 +68,15 @@ function doubtAbout(asked: Answered, votes: Votes): string | null {
   const needed = neededOf(registry, settings.quorum);
   if (held < needed)
     return `its worker is seen to hold ${held} of ${registry.voters.length} votes, and needs ${needed}`;
-  // A master that waits for a standby in strict mode stays the master for clients, as at /primary.
-  const awaitsStandby =
-    (asked.durability ?? settings).syncMode === 'strict' && syncOf(registry) === 'degraded';
-  return names === holdNames && !awaitsStandby ? commitsHeld : null;
+  return null;
+}
+
+/** A master that waits for a standby in strict mode stays the master for clients, as at /primary. */
+function isHeld(asked: Answered): boolean {
+  const { registry, names } = asked.observation;
+  if (registry === null || names !== holdNames) return false;
+  const { syncMode } = asked.durability ?? settingsOfNode(asked, registry.master ?? '').settings ?? {};
+  return syncMode !== 'strict' || syncOf(registry) !== 'degraded';
 }
 
 function holds(worker: WorkerSession | null, name: string): boolean {

@@ -8,7 +8,7 @@ import { queryWithDeadline, withClient } from '../../postgres/client/connect.js'
 import { isWorkerSessionSql } from '../../postgres/client/worker-role.js';
 import type { Session } from '../connection/session.js';
 import { pollAsked, serverPollDeadlineMs } from './cluster-poll.js';
-import { commitsHeld, type NodeRole, standbyRole, type Vote, writableRole } from './node-role.js';
+import { type NodeRole, standbyRole, type Vote, writableRole } from './node-role.js';
 import { isVoteLockSql } from './obstacle-facts.js';
 import { workerOf } from './server-poll.js';
 
@@ -19,7 +19,7 @@ const retryMs = 100;
 export async function pollRole(session: Session): Promise<NodeRole> {
   let found = await pollOnce(session);
   const until = performance.now() + briefHoldMs;
-  while (found.reason === commitsHeld && performance.now() < until) {
+  while (found.isHeld && performance.now() < until) {
     await delay(retryMs);
     found = await pollOnce(session);
   }
@@ -43,7 +43,7 @@ async function pollOnce(session: Session): Promise<NodeRole> {
       if (vote !== null) votes.voters.set(name, vote);
       else if (name === registry?.master) votes.isMasterSilent = true;
       const found = writableRole(server, votes);
-      if (found.role === 'master' || found.reason === commitsHeld) resolve(found);
+      if (found.role === 'master' || found.isHeld) resolve(found);
     });
     Promise.all(polls).then(() => resolve(writableRole(server, votes)), reject);
   });

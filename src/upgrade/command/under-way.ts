@@ -1,4 +1,5 @@
 /** Finds an upgrade that the workers are carrying out, also while the servers are down. */
+
 import { setTimeout as delay } from 'node:timers/promises';
 import { conninfoOf } from '../../cluster/connection/connection-options.js';
 import { ownCall, strangersHint } from '../../cluster/connection/server-owner.js';
@@ -6,13 +7,12 @@ import { hostsOf } from '../../cluster/connection/session.js';
 import { isAddressHere } from '../../cluster/connection/this-host.js';
 import { localDirectory } from '../../cluster/polls/server-down.js';
 import { targetOf, withClient } from '../../postgres/client/connect.js';
+import { isRefusal } from '../../postgres/client/refuse-client.js';
 import { readServerFile } from '../../postgres/registry/cluster-settings.js';
 import { readDataDirectory } from '../../process/data-directory.js';
 import { type Journal, journalName, parseJournal, readJournal } from '../../process/upgrade-journal.js';
 import { wrongUsage } from '../../terminal/exit-codes.js';
 import { say } from '../../terminal/output.js';
-import { messageOf } from '../../text/error-text.js';
-import { upgradeRefusal } from '../host/channel.js';
 import type { UpgradeOptions } from './options.js';
 
 export const commandSession = { applicationName: 'pgkeeper', connectTimeoutMs: 2000 } as const;
@@ -50,14 +50,12 @@ export async function findUnderWay(options: UpgradeOptions, conninfo: string): P
   if (local !== null) return local.phase === 'aborted' ? null : { journal: local, dataDirectory };
   let journal: Journal | null = null;
   for (let heardAt = performance.now() - silenceMs, isTold = false; ; await delay(500)) {
-    const answers = await Promise.all(hostsOf(conninfo).map((one) => journalOn(one).catch(messageOf)));
-    journal =
-      answers.find(
-        (one): one is Journal => typeof one !== 'string' && one !== null && one.phase !== 'aborted',
-      ) ?? null;
-    if (answers.some((one) => typeof one === 'string' && one.includes(upgradeRefusal)))
+    const answers = await Promise.allSettled(hostsOf(conninfo).map(journalOn));
+    const journals = answers.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []));
+    journal = journals.find((one) => one !== null && one.phase !== 'aborted') ?? null;
+    if (answers.some((one) => one.status === 'rejected' && isRefusal(one.reason, 'pgkeeper-upgrade')))
       heardAt = performance.now();
-    const isSilent = answers.every((one) => typeof one === 'string');
+    const isSilent = journals.length === 0;
     if (!isSilent || options.abort === true || performance.now() > heardAt + silenceMs) break;
     if (!isTold)
       say('that server is being upgraded; waiting for it (with -D DIR on its host, this shows the progress)');

@@ -45,6 +45,15 @@ const copiesSql = `select (100 * backup_streamed / nullif(backup_total, 0))::int
 
 const waiting = (text: string, isBusy: boolean): Sight => ({ kind: 'waiting', text, isBusy });
 
+/** What the cluster has not regained yet, and the server that lacks it. */
+interface Lack {
+  readonly node: string | null;
+  readonly text: string;
+}
+
+const lackOn = (node: string | null, text: string | null): Lack | null =>
+  text === null ? null : { node, text };
+
 export class Watch {
   readonly #upgrade: Upgrade;
   readonly #since = performance.now();
@@ -100,7 +109,7 @@ export class Watch {
       nodes.map(({ conninfo }) =>
         withReusedClient(conninfo, commandSession, (client) => this.#ofServer(client, conninfo)).catch(
           (error: unknown) => {
-            if (error instanceof CommandFailure && error.hints === archiveHints) throw error;
+            if (error instanceof CommandFailure && error.failureCode === 'archive-fails') throw error;
             return null;
           },
         ),
@@ -115,10 +124,10 @@ export class Watch {
       : this.#ofMastersWorker(state);
   }
 
-  #ofMastersWorker({ step, prepared }: MasterState): Sight {
+  #ofMastersWorker({ step, hasFailed, prepared }: MasterState): Sight {
     for (const [name, why] of Object.entries(prepared))
       this.#show(why === null ? `${name} has linked its files` : `${name} will be copied: ${why}`);
-    return waiting(`${this.#upgrade.master}: ${step}`, !step.startsWith('failed'));
+    return waiting(`${this.#upgrade.master}: ${step}`, hasFailed !== true);
   }
 
   /** Null on a standby. */
@@ -142,40 +151,42 @@ export class Watch {
     const lack = this.#lackOf(cluster, isUpgraded);
     if (!isUpgraded) {
       const reason = String(aborted?.details['reason'] ?? `${cluster.registry.master} has become master`);
-      return lack === null || isReplaced ? { kind: 'aborted', reason, cluster } : waiting(lack, false);
+      return lack === null || isReplaced ? { kind: 'aborted', reason, cluster } : waiting(lack.text, false);
     }
     const failures = events.filter(({ code }) => code === 'upgrade-step-failed');
     for (const { sentence } of failures) this.#show(sentence);
     const [copy] = await ask<{ percent: number | null }>(client, copiesSql);
     if (copy !== undefined)
       return waiting(`copying the master: ${10 * Math.floor((copy.percent ?? 0) / 10)} %`, true);
-    const failure = failures.findLast(({ details }) => lack?.split(' ').includes(String(details['node'])));
-    if (lack !== null) return waiting(failure?.sentence ?? lack, false);
+    const failure = failures.findLast(({ details }) => details['node'] === lack?.node);
+    if (lack !== null) return waiting(failure?.sentence ?? lack.text, false);
     if (row?.id !== id) return { kind: 'upgraded', events, cluster };
     if (row.problem !== null)
       throw new CommandFailure(
         exitCodes.failed,
         `the cluster runs PostgreSQL ${toMajor}, but ${row.problem}`,
         archiveHints,
+        'archive-fails',
       );
     const [step] = row.pending ?? [];
     return waiting(step === undefined ? '' : stepTexts[step], step !== 'verify-archive');
   }
 
-  /** What the cluster has not regained yet, or null. */
-  #lackOf(cluster: ClusterPoll, isUpgraded: boolean): string | null {
+  #lackOf(cluster: ClusterPoll, isUpgraded: boolean): Lack | null {
     const { registry } = cluster;
     const master = registry.master ?? '';
     const problemOf = (name: string, kind: string): string | null =>
       (kind === 'node' && name !== master ? standbyProblem(cluster, name) : null) ??
       (registry.voters.some((voter) => voter.name === name) ? null : `${name} is not a voter yet`);
     const lack =
-      masterProblem(cluster, master) ??
-      registry.nodes.map(({ name, kind }) => problemOf(name, kind)).find((problem) => problem !== null) ??
+      lackOn(master, masterProblem(cluster, master)) ??
+      registry.nodes
+        .map(({ name, kind }) => lackOn(name, problemOf(name, kind)))
+        .find((one) => one !== null) ??
       (isUpgraded &&
       syncOf(registry) === 'degraded' &&
       registry.nodes.filter(({ kind }) => kind === 'node').length > 1
-        ? 'synchronous replication is degraded'
+        ? lackOn(null, 'synchronous replication is degraded')
         : null);
     if (lack !== null) return lack;
     const { absent = [] } = this.#upgrade.plan;
@@ -184,10 +195,10 @@ export class Watch {
         !absent.includes(one.voter.name) &&
         answered(one)?.observation.systemIdentifier !== registry.systemIdentifier,
     );
-    if (late !== undefined) return `the replica ${late.voter.name} is not back yet`;
+    if (late !== undefined) return lackOn(late.voter.name, `the replica ${late.voter.name} is not back yet`);
     this.#wholeSince ??= performance.now();
     return pauseOf(registry) !== null && performance.now() < this.#wholeSince + resumeBoundMs
-      ? 'the cluster is paused'
+      ? lackOn(null, 'the cluster is paused')
       : null;
   }
 }

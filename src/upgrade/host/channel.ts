@@ -22,6 +22,8 @@ export interface MasterState {
   readonly stage: 'upgrading' | 'linking' | 'committed' | 'aborting';
   /** What the master does now, for people. */
   readonly step: string;
+  /** The last step has failed, and is tried again. */
+  readonly hasFailed?: boolean;
   /** Null while it is unknown, and if no standby may link its files. */
   readonly shutdown: Shutdown | null;
   /** Why no standby may link its files. */
@@ -65,7 +67,7 @@ export async function openChannel(listening: Listening, key: string, routes: Rou
     socket.on('close', () => sockets.delete(socket)).on('error', () => socket.destroy());
     socket.setTimeout(silentPeerMs, () => socket.destroy());
     socket.once('data', (first: Buffer) => {
-      if (first[0] !== tlsHandshake) return refuseClient(socket, first, upgradeRefusal);
+      if (first[0] !== tlsHandshake) return refuseClient(socket, first, upgradeRefusal, 'pgkeeper-upgrade');
       socket.setTimeout(0).pause().unshift(first);
       https.emit('connection', socket);
     });
@@ -106,7 +108,7 @@ async function route(routes: Routes, question: IncomingMessage, answer: ServerRe
   else await pipeline(files.contents, answer);
 }
 
-export const upgradeRefusal = 'pgkeeper is upgrading this server to a new major version';
+const upgradeRefusal = 'pgkeeper is upgrading this server to a new major version';
 
 export interface ChannelAddress {
   readonly conninfo: string;

@@ -74,14 +74,18 @@ export class MasterUpgrade {
       else if (journal.phase === 'adopted') await this.#swap(journal);
       else await this.#start(journal);
     } catch (error) {
-      this.#state = { ...this.#state, step: `failed, and trying again: ${maskedMessageOf(error)}` };
+      this.#state = {
+        ...this.#state,
+        hasFailed: true,
+        step: `failed, and trying again: ${maskedMessageOf(error)}`,
+      };
       throw error;
     }
   }
 
   #show(step: string, changes: Partial<MasterState> = {}): void {
     if (step !== this.#state.step) this.#context.logger.info(`upgrade: ${step}`);
-    this.#state = { ...this.#state, ...changes, step };
+    this.#state = { ...this.#state, ...changes, step, hasFailed: false };
   }
 
   async #listen({ listening, upgrade }: Journal): Promise<void> {

@@ -1,6 +1,9 @@
 /** The password in the conninfo that `add-witness` or `add-node` registers. Every user can read a command line. */
+
 import { isatty } from 'node:tty';
+import type pg from 'pg';
 import { keywordOf, withKeywords } from '../../../core/formats/conninfo.js';
+import { queryWithDeadline } from '../../../postgres/client/connect.js';
 import { CommandFailure, exitCodes } from '../../../terminal/exit-codes.js';
 import { askPassword, passwordInFile } from '../../../terminal/given-password.js';
 
@@ -23,6 +26,7 @@ export function withPasswordOfFile(conninfo: string, { passwordFile }: PasswordO
 
 /** Asks for the password only on a terminal, and only after the new server has demanded one. */
 export async function registerWithPrompt(
+  client: pg.Client,
   name: string,
   conninfo: string,
   options: PasswordOptions,
@@ -31,10 +35,12 @@ export async function registerWithPrompt(
   try {
     await register(conninfo);
   } catch (error) {
-    // libpq does not translate its sentence, and the other one is the registry's.
-    const isMissing =
-      error instanceof CommandFailure && /fe_sendauth: no password|dblink asks a role/.test(error.message);
-    if (!isMissing || ['password', 'passfile'].some((keyword) => keywordOf(conninfo, keyword))) throw error;
+    const hasPassword = ['password', 'passfile'].some((keyword) => keywordOf(conninfo, keyword));
+    if (hasPassword || !(error instanceof CommandFailure) || error.exitCode !== exitCodes.cannotConnect)
+      throw error;
+    // libpq has no code for this, and does not translate its sentence.
+    if (!error.message.includes('fe_sendauth: no password') && !(await dblinkNeedsPassword(client, conninfo)))
+      throw error;
     if (options.password === false || !isatty(0))
       throw new CommandFailure(error.exitCode, error.message, [
         ...error.hints,
@@ -44,4 +50,13 @@ export async function registerWithPrompt(
     const password = await askPassword(user === undefined ? name : `user ${user} on ${name}`);
     await register(withKeywords(conninfo, { password }));
   }
+}
+
+/** dblink demands a password of a role that is no superuser. It says so before it connects. */
+function dblinkNeedsPassword(client: pg.Client, conninfo: string): Promise<boolean> {
+  const sql = `select from pgkeeper.ask($1, 'select 1::text', 1000) answer where answer ->> 'cause' = 'needs-password'`;
+  return queryWithDeadline(client, sql, [conninfo], 5000).then(
+    ({ rows }) => rows.length > 0,
+    () => false,
+  );
 }

@@ -37,7 +37,7 @@ export async function runAdd(
   const timeoutMs = timeoutOf(options);
   const add = async ({ client }: Session): Promise<ExitCode> => {
     showNotices(client);
-    await registerWithPrompt(name, conninfo, options, (whole) =>
+    await registerWithPrompt(client, name, conninfo, options, (whole) =>
       call(client, `select pgkeeper.add_${kind}($1, $2) as done`, [name, whole]),
     );
     const waited = options.wait ? await waitForVote(client, name, true, timeoutMs) : 'not-waited';
