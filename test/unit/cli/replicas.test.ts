@@ -106,7 +106,7 @@ test('check counts replicas in max_wal_senders, and accepts higher limits on the
     findingsOfServer(factsOfServer('n1'), { ...context, replicas }).find(
       ({ topic }) => topic === 'max_wal_senders',
     )?.level;
-  assert.deepEqual([6, 7, 9].map(levelWith), ['ok', 'warning', 'problem']);
+  assert.deepEqual([2, 3, 7, 9].map(levelWith), ['ok', 'warning', 'warning', 'problem']);
   const findingsWith = (value: string) =>
     replicaLimitFindings(
       factsOfServer('n1'),

@@ -112,7 +112,9 @@ const spareSenders = 2;
 function senderFindings(facts: ServerFacts, context: ServerContext): readonly Finding[] {
   const senders = Number(settingOf(facts, 'max_wal_senders'));
   const needed = Math.max(1, context.others.length + (context.replicas ?? 0));
-  const wanted = needed + spareSenders;
+  // When clients have used up max_connections, each node's worker and a command connect to a WAL sender.
+  const reserve = context.others.length + 2;
+  const wanted = needed + spareSenders + reserve;
   if (senders >= wanted)
     return [finding('ok', facts, 'max_wal_senders', `max_wal_senders is ${senders}, which is enough`)];
   const mend = `ALTER SYSTEM SET max_wal_senders = ${Math.max(10, wanted)}; then restart the server, the master last`;
@@ -131,7 +133,9 @@ function senderFindings(facts: ServerFacts, context: ServerContext): readonly Fi
       'warning',
       facts,
       'max_wal_senders',
-      `max_wal_senders is ${senders}: none to spare for a fresh copy of a node`,
+      senders < needed + spareSenders
+        ? `max_wal_senders is ${senders}: none to spare for a fresh copy of a node`
+        : `max_wal_senders is ${senders}: too few to spare for the workers when clients have used up max_connections`,
       mend,
     ),
   ];
