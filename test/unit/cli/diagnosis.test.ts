@@ -160,3 +160,12 @@ test('status tells the operator to wait for a node that is being rewound, and no
   assert.match(text, /commits on n1 wait.*n2 is being rewound or copied; wait until it streams/);
   assert.match(text, /n3 cannot be reached.*start that server/);
 });
+
+test('status blames a hold on missing streams only if a majority does not stream', () => {
+  const names = 'pgkeeper_hold';
+  const brief = warningsOf('status', clusterOf({ n1: { observation: { names } } }));
+  assert.match(brief, /commits on n1 wait: they are held until .* that takes a moment/);
+  assert.doesNotMatch(brief, /fewer than a majority|restore replication/);
+  const alone = warningsOf('status', clusterOf({ n1: { observation: { names, replication: [] } } }));
+  assert.match(alone, /commits on n1 wait: fewer than a majority .* restore replication/);
+});

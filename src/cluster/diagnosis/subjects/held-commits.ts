@@ -20,7 +20,11 @@ export function heldCommitsOf(cluster: ClusterPoll): readonly Advice[] {
   const strict = strictWaitOf(cluster) ?? degradeWaitOf(cluster);
   if (strict !== null) return [strict];
   if (!holdsCommits(cluster)) return [];
-  const text = `commits on ${cluster.registry.master} wait: fewer than a majority of the nodes stream from it`;
+  const { master } = cluster.registry;
+  const isFollowed = streamsToMajority(cluster);
+  const text = isFollowed
+    ? `commits on ${master} wait: they are held until its worker has changed the synchronous set or the epoch`
+    : `commits on ${master} wait: fewer than a majority of the nodes stream from it`;
   const rejoining = cluster.nodes
     .filter(
       ({ voter, poll }) => poll.kind === 'silent' && workerStateOf(cluster, voter.name)?.name === 'rejoining',
@@ -54,8 +58,20 @@ export function heldCommitsOf(cluster: ClusterPoll): readonly Advice[] {
   const errors = answeringNodes(cluster).flatMap(({ voter, poll }) =>
     poll.streamingError ? [`${voter.name}: ${poll.streamingError}`] : [],
   );
+  if (isFollowed && errors.length === 0)
+    return [{ text, mend: `that takes a moment; if it lasts, see the log of the worker of ${master}` }];
   const mend = `restore replication (${errors.join('; ') || 'no worker reports an error: see the PostgreSQL logs of the standbys'})`;
   return [{ text, mend }];
+}
+
+/** The master counts itself. It lists a host that has vanished until wal_sender_timeout, so a standby must answer. */
+function streamsToMajority(cluster: ClusterPoll): boolean {
+  const { master, voters } = cluster.registry;
+  const senders = answerOf(cluster, master)?.observation.replication ?? [];
+  const streams = (name: string) =>
+    answerOf(cluster, name) !== null && senders.some((row) => row.name === name && row.state === 'streaming');
+  const nodes = voters.filter(({ kind }) => kind === 'node');
+  return 2 * nodes.filter(({ name }) => name === master || streams(name)).length > nodes.length;
 }
 
 function awaitingRejoin({ nodes, registry }: ClusterPoll): readonly string[] {
