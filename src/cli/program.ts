@@ -13,7 +13,7 @@ import { addCompletion, addHelp, addMan, addVersion, configureHelp } from './hel
 import { addPlannedWork } from './planned-commands.js';
 import { addReplicas, addTakeOver } from './replica-commands.js';
 import { addSet } from './set-command.js';
-import { addSetup } from './setup-commands.js';
+import { addInstallation, addNewNode } from './setup-commands.js';
 import { addClone, addRejoin } from './standby-commands.js';
 
 export function createProgram(finish: Finish): Command {
@@ -31,6 +31,9 @@ export function createProgram(finish: Finish): Command {
 
 /** The help lists the commands in this order. */
 function addCommands(program: Command, finish: Finish): void {
+  program.commandsGroup('Set up a node:');
+  addNewNode(program, finish);
+
   program.commandsGroup('Inspect the cluster:');
   addStatus(program, finish);
   addRole(program, finish);
@@ -58,7 +61,7 @@ function addCommands(program: Command, finish: Finish): void {
   addReplicas(program, finish);
 
   program.commandsGroup('Installation and services:');
-  addSetup(program, finish);
+  addInstallation(program, finish);
   addMigrate(program, finish);
   addWorker(program, finish);
   addGuard(program, finish);

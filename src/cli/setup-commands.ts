@@ -6,10 +6,13 @@ import { collected } from './standby-commands.js';
 
 const directoryHelp = "data directory, or Debian's /etc/postgresql/VERSION/NAME";
 
-export function addSetup(program: Command, finish: Finish): void {
+export function addNewNode(program: Command, finish: Finish): void {
   addInit(program, finish);
   addJoin(program, finish);
   addRun(program, finish);
+}
+
+export function addInstallation(program: Command, finish: Finish): void {
   addUninstall(program, finish);
   addInstallUnits(program, finish);
   addBeforeStop(program, finish);

@@ -100,7 +100,8 @@ async function show(cluster: TestCluster, progress: Progress): Promise<void> {
     progress.end();
     report(failover, audit.acknowledged, audit.lost.length, rejoined?.msg ?? null);
     print();
-    await runStatus({ dbname: newMaster.server.conninfo() });
+    // The table for terminals, also in a pipe.
+    await runStatus({ dbname: newMaster.server.conninfo() }, 80);
     if (audit.lost.length > 0)
       throw new Error(`${audit.lost.length} acknowledged rows are missing on ${newMaster.name}`);
   } finally {

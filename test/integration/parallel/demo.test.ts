@@ -70,6 +70,7 @@ test('the demo', { concurrency: false }, async (suite) => {
     assert.equal(await demo.ended, 0, out);
     assert.match(out, /^acknowledged rows, counted on n[23] +[1-9]\d*$/m);
     assert.match(out, /^of these lost +0$/m);
+    assert.match(out, /^NODE +ADDRESS +STATE +SYNC +TL +LAG /m);
     assert.ok(!existsSync(folderIn(out)));
     leavesNoMemory(memory);
   });

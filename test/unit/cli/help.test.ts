@@ -30,6 +30,7 @@ test('--help lists every public command in a group, one line each, and fits 80 c
   assertFits(out);
   assert.deepEqual(out.match(/^\S.*:$/gm), [
     'Options:',
+    'Set up a node:',
     'Inspect the cluster:',
     'Planned work:',
     'Emergencies:',
@@ -39,6 +40,7 @@ test('--help lists every public command in a group, one line each, and fits 80 c
     'Other:',
     'Examples:',
   ]);
+  assert.match(out, /^Set up a node:\n {2}init .*\n {2}join .*\n {2}run .*\n\n/m);
   assert.doesNotMatch(out, /^ {3}/m, 'no summary is wrapped');
   for (const command of newProgram().commands)
     assert.equal(

@@ -29,7 +29,7 @@ function terminalWidth(): number | null {
   return process.stdout.isTTY ? process.stdout.columns || 80 : null;
 }
 
-export async function runStatus(options: StatusOptions): Promise<ExitCode> {
+export async function runStatus(options: StatusOptions, width = terminalWidth()): Promise<ExitCode> {
   const conninfo = conninfoOf(options);
   if (options.watch !== undefined) return watch(conninfo, intervalOf(options.watch), options.json === true);
   const { cluster, notes } = await pollFromAnywhere(conninfo);
@@ -41,7 +41,7 @@ export async function runStatus(options: StatusOptions): Promise<ExitCode> {
     return exitCodes.done;
   }
   if (options.json === true) printJson(status);
-  else print(statusLines(status, terminalWidth()).join('\n'));
+  else print(statusLines(status, width).join('\n'));
   return notes.length === 0 ? exitCodes.done : exitCodes.cannotConnect;
 }
 
