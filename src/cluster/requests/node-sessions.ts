@@ -52,7 +52,7 @@ export class Nodes {
     readonly token: string;
   }): Promise<{ cluster: ClusterPoll | null; answer: RestartAnswer | null }> {
     const isAsked = (name: string) => Number(name === request?.node);
-    for (const [name, conninfo] of [...this.#conninfos].sort(([a], [b]) => isAsked(b) - isAsked(a))) {
+    for (const [, conninfo] of [...this.#conninfos].sort(([a], [b]) => isAsked(b) - isAsked(a))) {
       const found = await withReusedClient(conninfo, options, async (client) => ({
         answer: request === undefined ? null : await readAnswer(client, request.token),
         cluster: await pollCluster({ client, conninfo }),
