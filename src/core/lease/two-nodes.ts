@@ -4,7 +4,7 @@ import { votersOf } from '../links/links.js';
 import { due, note, type Turn } from '../links/turn.js';
 import type { Keeper } from '../model/state.js';
 import { failoverTimeMs, type Voter } from '../model/types.js';
-import { majorityOf, neededVotes } from './lease.js';
+import { neededVotes } from './lease.js';
 
 export function areTwoNodes(voters: readonly Voter[]): boolean {
   return voters.length === 2 && voters.every((voter) => voter.kind === 'node');
@@ -13,14 +13,6 @@ export function areTwoNodes(voters: readonly Voter[]): boolean {
 /** Two nodes with quorum = auto, which gives up the guarantees. */
 export function isTwoNodeAuto(k: Keeper): boolean {
   return areTwoNodes(votersOf(k)) && neededVotes(k) === 1;
-}
-
-/** Null = there is a third voter. */
-export function twoNodesWarning(voters: readonly Voter[], quorum: 'auto' | 'strict'): string | null {
-  if (!areTwoNodes(voters)) return null;
-  return majorityOf(voters, quorum) === 1
-    ? 'two nodes without a witness: no majority is possible, a split can give two masters and lose data; add a third node or a witness'
-    : 'two nodes without a witness and quorum = strict: with one lost nobody takes writes; add a third node or a witness';
 }
 
 /** Warns once, after T. A cluster that is being built has two nodes for a moment. */
