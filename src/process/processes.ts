@@ -183,7 +183,7 @@ function fromPs(directory: string): readonly ServerProcess[] {
   });
 }
 
-function kill(pid: number, signal: NodeJS.Signals): void {
+export function signalProcess(pid: number, signal: NodeJS.Signals): void {
   try {
     process.kill(pid, signal);
   } catch (error) {
@@ -200,8 +200,8 @@ export async function endAllProcesses(dataDirectory: string, boundMs: number): P
     if (performance.now() > until) return false;
     // Stop all processes first, so that none reacts to the death of another. It would log that, and with the
     // log on a hung disk it would block there and keep its connection open.
-    for (const { pid } of left) kill(pid, 'SIGSTOP');
-    for (const { pid } of left) kill(pid, 'SIGKILL');
+    for (const { pid } of left) signalProcess(pid, 'SIGSTOP');
+    for (const { pid } of left) signalProcess(pid, 'SIGKILL');
     await delay(2);
   }
 }
@@ -253,7 +253,7 @@ export function endWalSenders(dataDirectory: string): void {
 /** A signal needs no grant, also if the standby streams as a superuser. */
 export function endWalSender(dataDirectory: string, pid: number): void {
   const sender = serverProcesses(dataDirectory).find((one) => one.pid === pid);
-  if (sender !== undefined && walSenderTitle.test(sender.title)) kill(pid, 'SIGTERM');
+  if (sender !== undefined && walSenderTitle.test(sender.title)) signalProcess(pid, 'SIGTERM');
 }
 
 /** Terminates the slot sync worker. The postmaster starts another, with the current primary_conninfo. */
@@ -268,9 +268,10 @@ export function endSlotSyncWorker(dataDirectory: string): void {
 export function endLogicalWalSenders(dataDirectory: string, known: readonly number[]): void {
   for (const { pid, title } of serverProcesses(dataDirectory))
     if (known.includes(pid) || /^postgres: .*\bwalsender \S+ \S.* \S+ START_REPLICATION\b/.test(title))
-      kill(pid, 'SIGTERM');
+      signalProcess(pid, 'SIGTERM');
 }
 
 function endThose(dataDirectory: string, titles: RegExp): void {
-  for (const { pid, title } of serverProcesses(dataDirectory)) if (titles.test(title)) kill(pid, 'SIGTERM');
+  for (const { pid, title } of serverProcesses(dataDirectory))
+    if (titles.test(title)) signalProcess(pid, 'SIGTERM');
 }

@@ -17,6 +17,9 @@ export interface CommandResult {
   /** Last lines of stdout and stderr together. */
   readonly output: string;
   readonly timedOut: boolean;
+  /** Null if a signal has ended the program, or if it could not be started. */
+  readonly exitCode: number | null;
+  /** How it has ended, for a message. */
   readonly exit: string;
 }
 
@@ -142,7 +145,7 @@ export function runProgram(
       detached: true,
     });
     if (typeof child === 'string') {
-      resolve({ ok: false, output: '', timedOut: false, exit: child });
+      resolve({ ok: false, output: '', timedOut: false, exitCode: null, exit: child });
       return;
     }
     const take = (chunk: Buffer) => {
@@ -162,17 +165,17 @@ export function runProgram(
     const abort = () => endGroup(child.pid);
     options.signal?.addEventListener('abort', abort);
     if (options.signal?.aborted === true) abort();
-    const finish = (ok: boolean, exit: string) => {
+    const finish = (exitCode: number | null, exit: string) => {
       clearTimeout(timer);
       options.signal?.removeEventListener('abort', abort);
       child.stdout?.destroy();
       child.stderr?.destroy();
-      resolve({ ok: ok && !timedOut, output: output.trim(), timedOut, exit });
+      resolve({ ok: exitCode === 0 && !timedOut, output: output.trim(), timedOut, exitCode, exit });
     };
-    child.on('error', (error) => finish(false, error.message));
+    child.on('error', (error) => finish(null, error.message));
     // The default is 'exit', because a server started by the command keeps the pipes open forever.
     child.on(options.readsAll === true ? 'close' : 'exit', (code: number | null, signal: string | null) =>
-      setImmediate(() => finish(code === 0, code === null ? `signal ${signal}` : `exit code ${code}`)),
+      setImmediate(() => finish(code, code === null ? `signal ${signal}` : `exit code ${code}`)),
     );
   });
 }

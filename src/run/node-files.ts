@@ -28,7 +28,7 @@ import { planGate } from '../setup/node/gate-setting.js';
 import { wrongUsage } from '../terminal/exit-codes.js';
 import { wordOf } from '../text/authentication-lines.js';
 import { maskedMessageOf } from '../text/error-text.js';
-import { officialVariable } from './first-start.js';
+import { officialVariable } from './official-variables.js';
 import type { RunOptions } from './options.js';
 
 /** The contents of --settings-file and --hba-file. */

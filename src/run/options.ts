@@ -2,6 +2,9 @@
 import { hostname } from 'node:os';
 import { resolve } from 'node:path';
 import { isLoopback } from '../core/formats/conninfo-rules.js';
+import { lastValue } from '../process/configuration-file.js';
+import { readUnfinished } from '../process/copy/unfinished-data.js';
+import { readDataDirectory } from '../process/data-directory.js';
 import { type ListenAddress, parseListenAddress } from '../settings/http.js';
 import { checkedNetwork } from '../setup/host/address.js';
 import { nodeRequestOf, type SettingValues } from '../setup/host/options.js';
@@ -11,7 +14,6 @@ import { passwordInFile } from '../terminal/given-password.js';
 import { parseDuration } from '../text/duration.js';
 import { parseBoolean } from '../text/setting-values.js';
 import { findSelf, labelOf, type Peer, parsePeers } from './peer-list.js';
-import { nameInVolume } from './volume.js';
 
 const textFlags = [
   ...[
@@ -79,6 +81,13 @@ function textsOf(flags: RunFlags, env: NodeJS.ProcessEnv): TextFlags {
 function required(value: string | undefined, flag: string, variable: string): string {
   if (!value) throw wrongUsage(`give ${flag}, or set ${variable}`);
   return value;
+}
+
+function nameInVolume(dataDirectory: string): string | undefined {
+  const directory = readDataDirectory(dataDirectory);
+  return typeof directory === 'string' || readUnfinished(dataDirectory) !== null
+    ? undefined
+    : lastValue(directory.contents.entries, 'pg_keeper.node_name');
 }
 
 export async function runOptionsOf(flags: RunFlags, env: NodeJS.ProcessEnv): Promise<RunOptions> {

@@ -15,9 +15,10 @@ import { planRestore, reportRestore } from '../setup/restore/init-from-backup.js
 import { prepareRestore } from '../setup/restore/preparation.js';
 import { readRestored } from '../setup/restore/restore.js';
 import { CommandFailure, exitCodes, type FailureCode, refused } from '../terminal/exit-codes.js';
-import { initdbArguments, runFirstStart } from './first-start.js';
+import { runFirstStart } from './first-start.js';
 import { firstStep, showsData } from './first-step.js';
 import { readNodeFiles, refuseBadFiles, settingsOf, writeNodeFiles } from './node-files.js';
+import { initdbArguments } from './official-variables.js';
 import type { RunOptions } from './options.js';
 import { type Peer, peerText } from './peer-list.js';
 import { answerEmpty, askPeers, othersOf } from './peers.js';

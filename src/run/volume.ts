@@ -33,13 +33,6 @@ export function forgetCreating(dataDirectory: string): void {
   removeEntry(markIn(dataDirectory));
 }
 
-export function nameInVolume(dataDirectory: string): string | undefined {
-  const directory = readDataDirectory(dataDirectory);
-  return typeof directory === 'string' || readUnfinished(dataDirectory) !== null
-    ? undefined
-    : lastValue(directory.contents.entries, 'pg_keeper.node_name');
-}
-
 const wrongVolume = 'Give this node its own volume, or an empty one: it then copies the master.';
 
 export function contentsOf(options: RunOptions): Contents {

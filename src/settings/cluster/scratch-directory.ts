@@ -4,15 +4,6 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describeFailure, runProgram } from '../../process/run-command.js';
 
-/** Options for messages that a program can read. */
-export const plainMessages = [
-  'lc_messages=C',
-  'log_line_prefix=',
-  'log_destination=stderr',
-  'log_min_messages=warning',
-  'log_error_verbosity=default',
-];
-
 /** A postmaster empties pg_notify before it reads pg_hba.conf. */
 const folders = ['global', 'pg_notify'];
 const copyScript = 'cp -- "$1/PG_VERSION" "$2" && cp -- "$1/global/pg_control" "$2/global"';

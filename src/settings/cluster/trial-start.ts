@@ -5,13 +5,14 @@
 import { totalmem } from 'node:os';
 import { resolve } from 'node:path';
 import { settingLine } from '../../process/configuration-change.js';
+import { plainMessages } from '../../process/private-server.js';
 import { bytesOfText } from '../../process/raw-text.js';
 import { type CommandResult, runProgram } from '../../process/run-command.js';
 import { serverEnvironment } from '../../process/start-configuration.js';
 import { formatBytes } from '../../text/bytes.js';
 import { parseList } from '../../text/setting-values.js';
 import { isOn } from './needs.js';
-import { plainMessages, withScratch } from './scratch-directory.js';
+import { withScratch } from './scratch-directory.js';
 import { textIfThere } from './set-file.js';
 
 export interface TrialStart {

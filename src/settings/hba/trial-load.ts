@@ -6,9 +6,10 @@
 
 import { join } from 'node:path';
 import type { HbaServer } from '../../postgres/registry/hba.js';
+import { plainMessages } from '../../process/private-server.js';
 import { bytesOfText } from '../../process/raw-text.js';
 import { describeFailure, runProgram } from '../../process/run-command.js';
-import { plainMessages, withScratch } from '../cluster/scratch-directory.js';
+import { withScratch } from '../cluster/scratch-directory.js';
 import { maskRuleError } from './secrets.js';
 import { blockTextOf } from './shared-block.js';
 

@@ -1,7 +1,11 @@
 /** Says from the server's log why the recovery of a backup has failed, and what to do. Pure. */
+
+import { complaintsIn } from '../../process/private-server.js';
 import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
 import { describeFetch, type Fetch } from './fetch-log.js';
-import { complaintsIn } from './private-server.js';
+
+/** restore_command writes this and a folder into the server's log, when it refuses a segment. */
+export const takenTablespaceMark = 'tablespace in use: ';
 
 /** The commit time of the last transaction that recovery has replayed. */
 export function lastCommitIn(log: readonly string[]): string | null {
@@ -68,7 +72,7 @@ export function recoveryFailure(
       ...archive,
     );
   }
-  const taken = log.flatMap((line) => /^tablespace in use: (.*)/.exec(line)?.[1] ?? []).at(0);
+  const taken = log.find((line) => line.startsWith(takenTablespaceMark))?.slice(takenTablespaceMark.length);
   if (taken !== undefined)
     return failed(
       `the WAL creates a tablespace in ${taken}, which holds the files of another server`,

@@ -9,14 +9,21 @@ import { ownHistory } from '../../process/copy/timelines.js';
 import { writtenSegments } from '../../process/copy/wal-files.js';
 import { removeEntry, replaceFile } from '../../process/files/durable.js';
 import { preloadSetting, withoutGate } from '../../process/gate-library.js';
+import { PrivateServer } from '../../process/private-server.js';
 import { limitsInControlFile } from '../../process/standby-limits.js';
 import { shellWord } from '../../terminal/command-advice.js';
 import { ageText } from '../../text/duration.js';
 import type { SettingValues } from '../host/options.js';
 import { type Fetch, FetchLog, fetchFunction, isSegment } from './fetch-log.js';
-import { type PrivatePlace, PrivateServer } from './private-server.js';
 import { judgeRecoveryEnd } from './recovery-end.js';
-import { incompleteRecovery, lastCommitIn, recoveryFailure, targetBeforeBackup } from './recovery-failure.js';
+import {
+  incompleteRecovery,
+  lastCommitIn,
+  recoveryFailure,
+  takenTablespaceMark,
+  targetBeforeBackup,
+} from './recovery-failure.js';
+import { type PrivatePlace, restoredServer } from './restored-server.js';
 import { type TargetTime, timeText } from './target-time.js';
 
 export interface Recovered {
@@ -70,11 +77,11 @@ function targetSettings(values: ReadonlyMap<string, string>, time: TargetTime | 
  * The replay of CREATE TABLESPACE uses the old master's folder, and would damage a server that runs there. So a
  * segment with such a record is refused. An exit code above 125 ends recovery with an error.
  */
-function wrapped(command: string, { home, binDirectory }: PrivatePlace): string {
+function wrapped(command: string, { sockets, binDirectory }: PrivatePlace): string {
   const word = (text: string): string => shellWord(text).replaceAll('%', '%%');
-  const segment = `${word(home)}/%f`;
+  const segment = `${word(sockets)}/%f`;
   return [
-    `case %f in *.history) cp global/pg_control ${word(savedControlOf(home))};; esac`,
+    `case %f in *.history) cp global/pg_control ${word(savedControlOf(sockets))};; esac`,
     fetchFunction(shellWord(command)),
     // The failure may be a passing error of the network. Most history files do not exist, so those get no pause.
     `fetch || { status=$?; test $status -lt 126 || exit $status; case %f in *.*) ;; *) sleep ${retrySeconds};; esac; fetch; } || exit`,
@@ -84,14 +91,14 @@ function wrapped(command: string, { home, binDirectory }: PrivatePlace): string 
     `sed -n 's/.* desc: CREATE \\([0-9]*\\) "\\(.*\\)"$/\\1 \\2/p' | while read -r oid place; do`,
     '  test -e "pg_tblspc/$oid" && continue',
     '  for part in "$place/PG_$(cat PG_VERSION)_"*; do',
-    '    test ! -e "$part" || { echo "tablespace in use: $place" >&2; exit 255; }',
+    `    test ! -e "$part" || { echo "${takenTablespaceMark}$place" >&2; exit 255; }`,
     '  done',
     'done',
     `status=$?; rm ${segment}; exit $status`,
   ].join('\n');
 }
 
-const savedControlOf = (home: string): string => join(home, 'last_control');
+const savedControlOf = (sockets: string): string => join(sockets, 'last_control');
 
 /** `values` are the settings of the backup, with those of --set. */
 export async function recover(
@@ -103,7 +110,7 @@ export async function recover(
   }: { readonly targetTime: TargetTime | null; readonly acceptsLoss: boolean },
   onProgress: (text: string) => void,
 ): Promise<Recovered> {
-  const { folder, home } = place;
+  const { folder, sockets } = place;
   const begunMs = Number(bytesAt(controlFileOf(folder), checkpointTimeAt, 8).readBigInt64LE()) * 1000;
   const targets = targetSettings(values, time);
   const [ofTool] = Object.entries(targets).filter(([name]) => !/_(timeline|inclusive)$/.test(name));
@@ -126,11 +133,12 @@ export async function recover(
       recovery_target_action: 'promote',
       restore_command: wrapped(command || 'exit 1', place),
     };
-    const server = new PrivateServer(place, settings, (line) => {
+    const onLine = (line: string): void => {
       progress.read(line);
       fetchLog.read(line);
-    });
-    if (await server.isUp(() => progress.show())) {
+    };
+    const server = new PrivateServer(restoredServer(place, settings, onLine));
+    if (await server.isUp(place.signal, () => progress.show())) {
       await server.shutDown();
       const lastCommit = lastCommitIn(server.log);
       // pg_control has whole seconds. Only a replayed commit proves that the backup has none after the target.
@@ -141,7 +149,7 @@ export async function recover(
         timeline: 1,
         end: 0n as Lsn,
       };
-      const found = { lastCommit, endLsn: formatLsn(end), ...mastersSettings(home) };
+      const found = { lastCommit, endLsn: formatLsn(end), ...mastersSettings(sockets) };
       if (!context.hasArchive)
         return {
           ...found,
@@ -184,7 +192,7 @@ async function fetchOnce(
 ): Promise<Fetch> {
   const path = 'pg_wal/RECOVERYXLOG';
   const filled = command.replaceAll(/%[r%]/g, (found) => (found === '%r' ? '0'.repeat(24) : found));
-  const { ok, exit, output } = await runArchiveCommand(
+  const { ok, exitCode, output } = await runArchiveCommand(
     folder,
     filled,
     { name, path },
@@ -193,15 +201,15 @@ async function fetchOnce(
   signal.throwIfAborted();
   const file = join(folder, path);
   const size = statSync(file, { throwIfNoEntry: false })?.size;
-  const status = ok ? Number(size === undefined) : Number(/^exit code (\d+)/.exec(exit)?.[1] ?? 255);
+  const status = ok ? Number(size === undefined) : (exitCode ?? 255);
   if (status === 0) await inspect?.(file);
   removeEntry(file);
   return { name, status, hasWritten: (size ?? 0) > 0, output };
 }
 
-function mastersSettings(home: string): Pick<Recovered, 'limits' | 'walSettings'> {
-  const file = savedControlOf(home);
-  if (!existsSync(file)) throw new Error(`restore_command could not copy pg_control to ${home}`);
+function mastersSettings(sockets: string): Pick<Recovered, 'limits' | 'walSettings'> {
+  const file = savedControlOf(sockets);
+  if (!existsSync(file)) throw new Error(`restore_command could not copy pg_control to ${sockets}`);
   return {
     limits: limitsInControlFile(file),
     walSettings: {

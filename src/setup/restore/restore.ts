@@ -13,12 +13,12 @@ import { forgetAside } from '../../process/copy/kept-files.js';
 import { clearUnfinished } from '../../process/copy/unfinished-data.js';
 import { removeEntry, replaceFile } from '../../process/files/durable.js';
 import { fillPlaceholders } from '../../process/hook.js';
+import { withPrivateServer, withSocketFolder } from '../../process/private-server.js';
 import { serverProcesses } from '../../process/processes.js';
 import { describeFailure, runShell } from '../../process/run-command.js';
 import { claimDataDirectory, releaseDataDirectory } from '../../process/single-worker.js';
 import { environmentBeside, writeFirstOptions } from '../../process/start-configuration.js';
 import { textOf } from '../../process/text-of.js';
-import { withScratch } from '../../settings/cluster/scratch-directory.js';
 import { CommandFailure, exitCodes, refused } from '../../terminal/exit-codes.js';
 import { ageText } from '../../text/duration.js';
 import { messageOf } from '../../text/error-text.js';
@@ -38,16 +38,10 @@ import {
   workName,
 } from './leftovers.js';
 import { refuseForeignParts } from './outside-parts.js';
-import {
-  complaintsIn,
-  firstSuperuser,
-  type PrivatePlace,
-  PrivateServer,
-  privateConninfo,
-} from './private-server.js';
 import { type Recovered, recover, replaySettings } from './recovery.js';
 import { type IsolatedFiles, isolateFiles, prepareFiles } from './restored-files.js';
 import { type RestoredRegistry, resetRegistry } from './restored-registry.js';
+import { firstSuperuser, type PrivatePlace, restoredServer } from './restored-server.js';
 import type { TargetTime } from './target-time.js';
 import { Warnings } from './warnings.js';
 
@@ -162,8 +156,8 @@ async function fill(request: RestoreRequest, control: RestoreControl, folder: st
     ...lines.map(({ name, value }) => [name, value] as const),
     ...Object.entries(given),
   ]);
-  const [recovered, { stored, ...registry }] = await withScratch(folder, {}, async (home) => {
-    const place = { folder, home, binDirectory, environment, signal: control.signal, warnings };
+  const [recovered, { stored, ...registry }] = await withSocketFolder(folder, 'restore', async (sockets) => {
+    const place = { folder, sockets, binDirectory, environment, signal: control.signal, warnings };
     const end = await recover(place, values, request, control.onProgress);
     control.onProgress('removing the old nodes');
     return [end, await detach(place, replaySettings(folder, values), request)] as const;
@@ -270,17 +264,8 @@ async function detach(
   { login, password }: RestoreRequest,
 ): Promise<RestoredRegistry> {
   const user = login.username ?? (await firstSuperuser(place, settings));
-  const server = new PrivateServer(place, settings);
-  if (!(await server.isUp()))
-    throw new Error(`the recovered server does not start: ${complaintsIn(server.log)}`);
-  const registry = await resetRegistry(
-    (dbname) => privateConninfo(place, user, dbname),
-    login,
-    password,
-  ).catch(async (error: unknown) => {
-    await server.stop('SIGQUIT');
-    throw error;
+  return withPrivateServer(restoredServer(place, settings), async (server) => {
+    await server.untilUp(place.signal);
+    return resetRegistry((dbname) => server.conninfo(user, dbname), login, password);
   });
-  await server.shutDown();
-  return registry;
 }

@@ -5,7 +5,7 @@ import { join, resolve } from 'node:path';
 import { moveEntryAsync, removeEntryAsync } from '../../process/files/durable-async.js';
 import { textOf } from '../../process/text-of.js';
 import { newIn } from './folders.js';
-import { privatePort, runAt, type Workplace, withSocketFolder } from './private-server.js';
+import { privatePort, runAt, type Workplace, withWorkSockets } from './private-server.js';
 import { type ProgramLog, readProgramLog } from './program-log.js';
 
 export interface PgUpgradeRun {
@@ -46,7 +46,7 @@ export async function runPgUpgrade(place: Workplace, run: PgUpgradeRun): Promise
     const step = lastStepOf(output.slice(-1000));
     if (step !== undefined) run.onStep?.(step);
   };
-  const { ok, exit } = await withSocketFolder(place, (sockets) => {
+  const { ok, exit } = await withWorkSockets(place, (sockets) => {
     const args = [
       // Without --retain, pg_upgrade removes the files that its warnings name.
       ...['--link', '--retain', `--username=${place.superuser}`, `--socketdir=${sockets}`, ...mode],

@@ -3,21 +3,20 @@
  * a socket that no other user can reach. None archives, and none waits for a standby.
  */
 import { existsSync, readdirSync, readlinkSync, realpathSync, statSync } from 'node:fs';
-import { mkdtemp } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
-import { formatConninfo } from '../../core/formats/conninfo.js';
+import { withKeywords } from '../../core/formats/conninfo.js';
 import { withClient } from '../../postgres/client/connect.js';
 import { settingLine } from '../../process/configuration-change.js';
 import { makeFolder } from '../../process/copy/kept-files.js';
-import { giveToOwner } from '../../process/copy/side-folder.js';
 import { readDataDirectory } from '../../process/data-directory.js';
 import { replaceFile } from '../../process/files/durable.js';
 import { removeEntryAsync } from '../../process/files/durable-async.js';
 import { preloadSetting, withoutGate } from '../../process/gate-library.js';
-import { endAllProcesses, serverProcesses } from '../../process/processes.js';
+import { PrivateServer, withSocketFolder } from '../../process/private-server.js';
+import { endAllProcesses, serverProcesses, signalProcess } from '../../process/processes.js';
 import { warningsIn } from '../../process/program-warnings.js';
 import { bytesOfText } from '../../process/raw-text.js';
 import {
@@ -170,25 +169,19 @@ export async function createNewCluster(place: Workplace, format: ClusterFormat):
 
 const socketRecordIn = (folder: string): string => join(folder, 'socket-folder');
 
-/** A socket's path must be short, so it lies in the temporary folder. Whoever cleans up finds it by the record. */
-export async function withSocketFolder<T>(
-  place: Workplace,
-  work: (sockets: string) => Promise<T>,
-): Promise<T> {
-  const sockets = await mkdtemp(join(tmpdir(), 'pgkeeper-upgrade-'));
-  try {
-    await giveToOwner(place.dataDirectory, sockets);
+/** Ends every program in the work folder after `work`. After a kill, the next worker finds the socket folder by its record. */
+export function withWorkSockets<T>(place: Workplace, work: (sockets: string) => Promise<T>): Promise<T> {
+  return withSocketFolder(place.dataDirectory, 'upgrade', (sockets) => {
     replaceFile(socketRecordIn(place.folder), sockets);
-    return await work(sockets);
-  } finally {
-    await endProgramsIn(place.folder);
-    await removeEntryAsync(sockets);
-  }
+    return work(sockets).finally(() => endProgramsIn(place.folder));
+  });
 }
 
 export const privateSession = { applicationName: 'pgkeeper upgrade', connectTimeoutMs: 60_000 } as const;
 
-export interface PrivateServer {
+const startBoundMs = 3_600_000;
+
+interface WorkServer {
   readonly cluster: string;
   readonly bin: string;
   /** For the command line of postgres. */
@@ -203,38 +196,29 @@ export function withNewServer<T>(
   return withPrivateServer(place, { cluster: newIn(place.folder), bin: place.newBin }, database, work);
 }
 
-/** Starts the server, and stops it cleanly when `work` is done. */
+/** Starts the server, and stops it cleanly when `work` is done. After a failure, endProgramsIn stops it. */
 export function withPrivateServer<T>(
   place: Workplace,
-  { cluster, bin, options = [] }: PrivateServer,
+  { cluster, bin, options = [] }: WorkServer,
   database: string,
   work: (client: pg.Client, conninfo: string) => Promise<T>,
 ): Promise<T> {
-  const log = join(place.folder, 'server.log');
-  const control = async (...args: readonly string[]): Promise<void> => {
-    const pgCtl = join(bin, 'pg_ctl');
-    const result = await runAt(place, pgCtl, [...args, '-D', cluster, '-s', '-w', '-t', '3600']);
-    const complaints =
-      textOf(log)
-        .match(/(FATAL|PANIC): .*/g)
-        ?.slice(-2) ?? [];
-    if (!result.ok)
-      throw new Error([describeFailure(`pg_ctl ${args[0]}`, result, null), ...complaints].join('; '));
-  };
-  return withSocketFolder(place, async (sockets) => {
-    const address = [`port = ${privatePort}`, settingLine('unix_socket_directories', `"${sockets}"`)];
-    replaceFile(join(cluster, 'postgresql.auto.conf'), `${address.join('\n')}\n`);
-    await control('start', '-l', log, ...options.flatMap((option) => ['-o', option]));
-    const keywords = { host: sockets, port: String(privatePort), user: place.superuser, dbname: database };
-    const conninfo = formatConninfo(
-      new Map(
-        Object.entries({ ...keywords, hostaddr: '', sslmode: 'disable', options: withoutTriggers(cluster) }),
-      ),
-    );
-    const result = await withClient(conninfo, privateSession, (client) => work(client, conninfo));
-    await control('stop', '-m', 'fast');
-    for (const text of warningsIn(textOf(log))) place.onWarning?.(`the new server: ${text}`);
+  return withWorkSockets(place, async (sockets) => {
+    const log: string[] = [];
     replaceFile(join(cluster, 'postgresql.auto.conf'), '');
+    const server = new PrivateServer({
+      name: `the server of PostgreSQL ${majorOf(cluster)}`,
+      ...{ folder: cluster, sockets, binDirectory: bin, port: privatePort, args: options },
+      run: (program, args, given) => runAt(place, program, args, given),
+      ...(place.onWarning === undefined ? {} : { onLine: (line: string) => log.push(line) }),
+    });
+    await server.untilUp(AbortSignal.timeout(startBoundMs));
+    const conninfo = withKeywords(server.conninfo(place.superuser, database), {
+      options: withoutTriggers(cluster),
+    });
+    const result = await withClient(conninfo, privateSession, (client) => work(client, conninfo));
+    await server.shutDown();
+    for (const text of warningsIn(log.join('\n'))) place.onWarning?.(`the new server: ${text}`);
     return result;
   });
 }
@@ -244,13 +228,13 @@ export async function endProgramsIn(folder: string): Promise<void> {
   if (!existsSync(folder)) return;
   // pg_upgrade goes first, or it would start another server.
   for (let pids = programsIn(folder); pids.length > 0; pids = programsIn(folder)) {
-    for (const pid of pids) signal(pid, 'SIGKILL');
+    for (const pid of pids) signalProcess(pid, 'SIGKILL');
     await delay(20);
   }
   if (existsSync(oldIn(folder))) await stopCleanly(oldIn(folder));
   for (const cluster of [oldIn(folder), newIn(folder)].filter((one) => existsSync(one))) {
     // An immediate shutdown frees the shared memory, and a kill does not.
-    for (const { pid } of serverProcesses(cluster)) signal(pid, 'SIGQUIT');
+    for (const { pid } of serverProcesses(cluster)) signalProcess(pid, 'SIGQUIT');
     for (let tries = 0; tries < 100 && serverProcesses(cluster).length > 0; tries++) await delay(20);
     if (!(await endAllProcesses(cluster, 60_000))) throw new Error(`a server still runs in ${cluster}`);
     await removeEntryAsync(join(cluster, 'postmaster.pid'));
@@ -266,7 +250,7 @@ const cleanStopMs = 30_000;
 async function stopCleanly(cluster: string): Promise<void> {
   const postmaster = Number.parseInt(textOf(join(cluster, 'postmaster.pid')), 10);
   const runs = (): boolean => serverProcesses(cluster).some(({ pid }) => pid === postmaster);
-  if (runs()) signal(postmaster, 'SIGINT');
+  if (runs()) signalProcess(postmaster, 'SIGINT');
   for (const until = performance.now() + cleanStopMs; runs() && performance.now() < until; ) await delay(20);
 }
 
@@ -286,14 +270,6 @@ function programsIn(folder: string): readonly number[] {
   return readdirSync('/proc')
     .filter((pid) => /^\d+$/.test(pid) && isOurs(pid))
     .map(Number);
-}
-
-function signal(pid: number, name: NodeJS.Signals): void {
-  try {
-    process.kill(pid, name);
-  } catch {
-    // The process has exited.
-  }
 }
 
 export async function removeWorkplace(folder: string): Promise<void> {

@@ -27,10 +27,10 @@ const spareBytes = 2 ** 30;
 /** With -b, no background worker and no subscription starts. The configuration has no archive and no TCP port. */
 const serverOptions = [
   '-b',
-  '-c fsync=off',
-  '-c full_page_writes=off',
-  '-c wal_keep_size=0',
-  '-c max_wal_size=64MB',
+  '--fsync=off',
+  '--full_page_writes=off',
+  '--wal_keep_size=0',
+  '--max_wal_size=64MB',
 ];
 
 /** A tablespace's folder belongs to the real server. */

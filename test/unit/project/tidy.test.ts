@@ -193,17 +193,15 @@ const otherWrites: Readonly<Record<string, string>> = {
   // These write nothing that is needed after a boot.
   'src/setup/install-units/install-units.ts': 'mkdir rm writeFile',
   'src/setup/host/server-settings.ts': 'mkdtemp rm writeFile',
-  'src/run/first-start.ts': 'mkdtemp',
   'src/run/server-log.ts': 'open',
   'src/terminal/password-prompt.ts': 'open',
   'src/postgres/client/server-stream.ts': 'appendFile',
   'src/process/archive/archive-pending.ts': 'rm symlink',
-  'src/process/copy/replay-backup.ts': 'chown mkdtemp rm',
+  'src/process/private-server.ts': 'mkdtemp',
   'src/process/secrets.ts': 'chown mkdtemp rm writeFile',
   'src/process/start-traces.ts': 'rm',
   'src/process/systemd/server-unit.ts': 'rm writeFile',
   'src/settings/cluster/scratch-directory.ts': 'chown copyFile mkdir mkdtemp rm writeFile',
-  'src/upgrade/host/private-server.ts': 'mkdtemp',
   // A kill or a stop must not wait for the disk. The fence flushes standby.signal afterwards.
   'src/process/configuration-change.ts': 'fchown open',
   // These fill a copy, which is flushed as a whole before it counts.

@@ -1,0 +1,67 @@
+/**
+ * The private server of a restored backup, which reaches nobody. It reads none of the backup's configuration files,
+ * archives nothing, and starts no background worker, so no subscription and no scheduler runs.
+ */
+import { join } from 'node:path';
+import { configurePrivateServer, type PrivateServerOptions } from '../../process/private-server.js';
+import { describeFailure, runProgram } from '../../process/run-command.js';
+import type { SettingValues } from '../host/options.js';
+import { isFetchMark } from './fetch-log.js';
+import type { Warnings } from './warnings.js';
+
+export interface PrivatePlace {
+  /** Holds the data. Its postgresql.auto.conf must be empty. */
+  readonly folder: string;
+  /** The private server's temporary folder. */
+  readonly sockets: string;
+  readonly binDirectory: string;
+  readonly environment: Readonly<Record<string, string>>;
+  readonly signal: AbortSignal;
+  readonly warnings: Warnings;
+}
+
+const isolation = {
+  // Without hot standby, recovery does not demand the limits of the old master.
+  hot_standby: 'off',
+  max_worker_processes: '0',
+  max_logical_replication_workers: '0',
+  autovacuum: 'off',
+  // A start without this would delete the commit times.
+  track_commit_timestamp: 'on',
+  log_timezone: 'GMT',
+  timezone: 'GMT',
+};
+
+export function restoredServer(
+  { folder, sockets, binDirectory, environment, warnings }: PrivatePlace,
+  settings: SettingValues,
+  onLine: (line: string) => void = () => undefined,
+): PrivateServerOptions {
+  return {
+    ...{ name: 'the restored server', folder, sockets, binDirectory, environment },
+    settings: { ...settings, ...isolation },
+    isNoise: isFetchMark,
+    onLine: (line) => {
+      warnings.ofServer(line);
+      onLine(line);
+    },
+  };
+}
+
+/** The role that initdb made. Single-user mode needs no role to find it. The server must be stopped. */
+export async function firstSuperuser(place: PrivatePlace, settings: SettingValues): Promise<string> {
+  const { folder, binDirectory, environment } = place;
+  const sql = `select pg_catalog.encode(pg_catalog.namesend(rolname), 'hex') as superuser from pg_catalog.pg_authid where oid operator(pg_catalog.=) 10`;
+  const single = ['--single', ...configurePrivateServer(restoredServer(place, settings)), 'template1'];
+  const args = ['-c', 'printf "%s\\n" "$0" | "$@"', sql, join(binDirectory, 'postgres'), ...single];
+  const result = await runProgram('/bin/sh', args, {
+    deadlineMs: null,
+    asOwnerOf: folder,
+    environment,
+    readsAll: true,
+  });
+  const name = /superuser = "([0-9a-f]+)"/.exec(result.output)?.[1];
+  if (name === undefined)
+    throw new Error(`${describeFailure('looking for a superuser', result, null)}; name one with -U`);
+  return Buffer.from(name, 'hex').toString();
+}
