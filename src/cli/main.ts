@@ -2,27 +2,32 @@
 import { CommanderError } from 'commander';
 import { maskConninfo } from '../core/formats/conninfo.js';
 import { ConninfoError } from '../postgres/client/failure.js';
-import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
+import { CommandFailure, type ExitCode, exitCodes, type FailureCode } from '../terminal/exit-codes.js';
 import { say, untilRead } from '../terminal/output.js';
+import { isSupervised, reportToSupervisor } from '../terminal/supervisor.js';
 import { helpNewcomer } from './help.js';
 import { createProgram } from './program.js';
 
-/** Prints the error on stderr and returns the exit code for it. */
+/** `lines` are the message and its hints. */
+function tell(lines: readonly string[], code: FailureCode | null): void {
+  const masked = lines.map((line) => maskConninfo(line));
+  if (isSupervised()) reportToSupervisor(masked, code);
+  else say(`pgkeeper: ${masked.join('\n  ')}`);
+}
+
+/** Tells the error, and returns the exit code for it. */
 function report(error: unknown): ExitCode {
   if (error instanceof CommanderError) {
     const isHelp = error.exitCode === 0;
     return isHelp ? exitCodes.done : exitCodes.usage;
   }
   if (error instanceof CommandFailure) {
-    say(`pgkeeper: ${maskConninfo(error.message)}`);
-    for (const hint of error.hints) say(`  ${maskConninfo(hint)}`);
-    // `pgkeeper run` starts `join` with a channel for this.
-    if (error.failureCode !== null && process.connected) process.send?.(error.failureCode);
+    tell([error.message, ...error.hints], error.failureCode);
     return error.exitCode;
   }
   const { PGKEEPER_DEBUG: debug } = process.env;
   const text = error instanceof Error ? ((debug ? error.stack : undefined) ?? error.message) : String(error);
-  say(`pgkeeper: ${maskConninfo(text)}`);
+  tell([text], null);
   return error instanceof ConninfoError ? exitCodes.usage : exitCodes.failed;
 }
 

@@ -37,6 +37,7 @@ const runningSql = `select 'runs' as kind, system_identifier::text as identifier
   array(select name from pgkeeper.node_info union all select name from pgkeeper.replica_info) as names
   from pg_control_system()`;
 
+/** This text is a protocol between nodes, which may run different releases. It must never change. */
 const emptyText = (name: string, peers: string): string =>
   `pgkeeper has no data for ${name} yet; its peers are ${peers}`;
 const emptyPattern = /pgkeeper has no data for (.*?) yet; its peers are (\S+)/;

@@ -14,7 +14,8 @@ import { type InitOptions, prepareInit, programsOf } from '../setup/init/prepara
 import { planRestore, reportRestore } from '../setup/restore/init-from-backup.js';
 import { prepareRestore } from '../setup/restore/preparation.js';
 import { readRestored } from '../setup/restore/restore.js';
-import { CommandFailure, exitCodes, type FailureCode, refused } from '../terminal/exit-codes.js';
+import { CommandFailure, exitCodes, refused } from '../terminal/exit-codes.js';
+import { type ReportedFailure, supervisedVariable } from '../terminal/supervisor.js';
 import { runFirstStart } from './first-start.js';
 import { firstStep, showsData } from './first-step.js';
 import { readNodeFiles, refuseBadFiles, settingsOf, writeNodeFiles } from './node-files.js';
@@ -113,11 +114,6 @@ export async function create({ options, logger, stop }: Run): Promise<void> {
   releaseDataDirectory(dataDirectory);
 }
 
-export interface JoinFailure {
-  readonly code: FailureCode | null;
-  readonly why: string;
-}
-
 /**
  * Runs `pgkeeper join`. Returns null on success, or else the reason for another attempt. With `replaces`, the data of
  * a removed node give way to a copy.
@@ -126,7 +122,7 @@ export async function joinAt(
   { options, stop }: Run,
   master: Peer,
   replaces: boolean,
-): Promise<JoinFailure | null> {
+): Promise<ReportedFailure | null> {
   const { dataDirectory, name, self, passwordFile, binDirectory } = options;
   const args = [
     ...[
@@ -147,27 +143,22 @@ export async function joinAt(
   stop.throwIfAborted();
   const child = spawn(process.execPath, [process.argv[1] ?? '', ...args], {
     stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
+    env: { ...process.env, [supervisedVariable]: 'on' },
   });
-  let code = null as FailureCode | null;
-  child.on('message', (sent: FailureCode) => {
-    code = sent;
+  let failure: ReportedFailure = { code: null, why: 'join was interrupted' };
+  child.on('message', (sent: ReportedFailure) => {
+    failure = sent;
   });
   const interrupt = (): boolean => child.kill('SIGTERM');
   stop.addEventListener('abort', interrupt);
-  const failure: string[] = [];
   createInterface({ input: child.stderr as Readable }).on('line', (line) => {
-    if (failure.length > 0 || line.startsWith('pgkeeper: '))
-      failure.push(line.replace(/^pgkeeper: /, '').trim());
-    else if (
-      !/^(Plan for| {2}\d+\. |Start its worker|Next: |Two nodes| {2}pgkeeper add-witness|$)/.test(line)
-    )
-      process.stdout.write(`${line}\n`);
+    if (line !== '') process.stdout.write(`${line}\n`);
   });
   const [exitCode] = (await once(child, 'close')) as [number | null];
   stop.removeEventListener('abort', interrupt);
   stop.throwIfAborted();
-  const why = failure.filter((line) => !line.startsWith('Fix the cause')).join(' ');
-  if (exitCode === exitCodes.usage) throw new CommandFailure(exitCode, why);
-  if (code === 'still-master') return { code, why: `${name} is still the master in the registry` };
-  return exitCode === 0 ? null : { code, why: why || 'join was interrupted' };
+  if (exitCode === exitCodes.usage) throw new CommandFailure(exitCode, failure.why);
+  if (failure.code === 'still-master')
+    return { ...failure, why: `${name} is still the master in the registry` };
+  return exitCode === 0 ? null : failure;
 }

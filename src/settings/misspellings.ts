@@ -17,7 +17,7 @@ export function misspeltLines(lines: readonly FileEntry[]): readonly string[] {
 
 /** A hook passes these on, or `pgkeeper run` reads them. The last three belong to debugging and to the test suite. */
 const otherVariables =
-  /^PGKEEPER_(?:EVENT|NODE|(?:OLD|NEW)_MASTER|HOST|PORT|EPOCH|SENTENCE|SUBJECT|SOURCE|NAME|PEERS|PASSWORD_FILE|PASSFILE|NO_CREATE|FROM_BACKUP|TARGET_TIME|NETWORK|SET|SETTINGS_FILE|HBA_FILE|INIT_SCRIPTS|STOP_TIMEOUT|DEBUG|TEST_.*|FAULT.*)$/;
+  /^PGKEEPER_(?:EVENT|NODE|(?:OLD|NEW)_MASTER|HOST|PORT|EPOCH|SENTENCE|SUBJECT|SOURCE|NAME|PEERS|PASSWORD_FILE|PASSFILE|NO_CREATE|FROM_BACKUP|TARGET_TIME|NETWORK|SET|SETTINGS_FILE|HBA_FILE|INIT_SCRIPTS|STOP_TIMEOUT|SUPERVISED|DEBUG|TEST_.*|FAULT.*)$/;
 
 export function misspeltVariables(env: NodeJS.ProcessEnv): readonly string[] {
   return Object.keys(env).flatMap((variable) => {

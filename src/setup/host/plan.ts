@@ -2,6 +2,7 @@
 
 import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
 import { say } from '../../terminal/output.js';
+import { isSupervised } from '../../terminal/supervisor.js';
 import { messageOf } from '../../text/error-text.js';
 
 /** A step must be safe to repeat, because an interrupted command is finished by running it again. */
@@ -13,10 +14,11 @@ export interface Step {
 }
 
 export function showPlan(title: string, steps: readonly Step[], notes: readonly string[] = []): void {
-  say(title);
-  for (const [i, { text }] of steps.entries()) say(`  ${i + 1}. ${text}`);
+  if (!isSupervised()) say([title, ...steps.map(({ text }, i) => `  ${i + 1}. ${text}`)].join('\n'));
   for (const note of notes) say(`note: ${note}`);
 }
+
+const againHint = 'Fix the cause and run the same command again. It continues from here.';
 
 export async function runSteps(steps: readonly Step[]): Promise<void> {
   for (const [i, { text, run }] of steps.entries()) {
@@ -28,7 +30,7 @@ export async function runSteps(steps: readonly Step[]): Promise<void> {
       throw new CommandFailure(
         failure?.exitCode ?? exitCodes.failed,
         `step ${i + 1} failed: ${messageOf(error)}`,
-        [...(failure?.hints ?? []), 'Fix the cause and run the same command again. It continues from here.'],
+        [...(failure?.hints ?? []), ...(isSupervised() ? [] : [againHint])],
         failure?.failureCode,
       );
     }

@@ -14,6 +14,7 @@ import { agrees } from '../../terminal/confirmation.js';
 import { CommandFailure, type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
 import { formatBytes, printJson, say } from '../../terminal/output.js';
 import { whileItGetsOn } from '../../terminal/patience.js';
+import { isSupervised } from '../../terminal/supervisor.js';
 import { backupEnding } from '../host/marked-block.js';
 import { makeDataDirectory } from '../host/new-server.js';
 import { storePassword } from '../host/password.js';
@@ -236,6 +237,7 @@ function report(
   if (replica !== null) say(`\n${name} has joined as a replica. It never votes, and is never promoted.`);
   else if (!voting) say(`\n${name} is registered. It gets a vote once a worker runs beside the master.`);
   else say(`\n${name} has joined: ${voters} voters; ${synchronous || 'synchronous replication is off'}.`);
+  if (isSupervised()) return;
   if (server.services === null)
     say(`Start its worker, and keep it running: pgkeeper worker -D ${shellWord(server.dataDirectory)}`);
   if (voters === 2)

@@ -1,0 +1,21 @@
+/**
+ * `pgkeeper run` starts `join` as a child process with an IPC channel. The child reports its failure there as data,
+ * and prints no plan and no advice that is meant for a person at a terminal.
+ */
+import type { FailureCode } from './exit-codes.js';
+
+export interface ReportedFailure {
+  readonly code: FailureCode | null;
+  /** The message and the hints, on one line. */
+  readonly why: string;
+}
+
+/** The channel alone proves nothing, because any Node.js program that forks this one opens it. */
+export const supervisedVariable = 'PGKEEPER_SUPERVISED';
+
+export const isSupervised = (): boolean => process.connected === true && supervisedVariable in process.env;
+
+export function reportToSupervisor(lines: readonly string[], code: FailureCode | null): void {
+  const failure: ReportedFailure = { code, why: lines.join(' ').replace(/\s*\n\s*/g, ' ') };
+  process.send?.(failure);
+}
