@@ -11,6 +11,7 @@ import { readDataDirectory } from '../process/data-directory.js';
 import { nearestExisting } from '../process/disk/free-space.js';
 import { replaceFile } from '../process/files/durable.js';
 import { preloadSetting } from '../process/gate-library.js';
+import { runSettingsName } from '../process/platform.js';
 import { bytesOfText } from '../process/raw-text.js';
 import { textOf } from '../process/text-of.js';
 import { reservedNameProblem } from '../settings/cluster/names.js';
@@ -42,7 +43,6 @@ export interface NodeFiles extends FileContents {
   readonly given: SettingValues;
 }
 
-const settingsName = 'pgkeeper.run.conf';
 /** The last `FileContents` that were valid. */
 const lastValidName = 'pgkeeper.run.json';
 const [begin, end] = ['# BEGIN pgkeeper run', '# END pgkeeper run'];
@@ -171,8 +171,8 @@ export function writeNodeFiles(
     settingLine(name, value),
   );
   const text = ['# Written by "pgkeeper run" at each start.', ...lines, ''].join('\n');
-  if (fileText(join(folder, settingsName)) !== text)
-    replaceFile(join(folder, settingsName), bytesOfText(text));
+  if (fileText(join(folder, runSettingsName)) !== text)
+    replaceFile(join(folder, runSettingsName), bytesOfText(text));
   replaceFile(join(folder, lastValidName), JSON.stringify({ inFile: files.inFile, rules: files.rules }));
   editFile(join(folder, 'postgresql.conf'), withInclude);
   const [user, method] = [officialVariable('POSTGRES_USER'), officialVariable('POSTGRES_HOST_AUTH_METHOD')];
@@ -192,10 +192,10 @@ export function withInclude(text: string): string {
   const lines = text
     .trimEnd()
     .split('\n')
-    .filter((line) => parseLine(line)?.value !== settingsName);
+    .filter((line) => parseLine(line)?.value !== runSettingsName);
   const at = lines.findLastIndex((line) => isIncludeLine(parseLine(line)));
   const afterBlock = lines.findLastIndex((line) => line.startsWith('# END pgkeeper')) + 1;
-  const line = settingLine('include_if_exists', settingsName);
+  const line = settingLine('include_if_exists', runSettingsName);
   return `${lines.toSpliced(at < afterBlock ? lines.length : at, 0, line).join('\n')}\n`;
 }
 

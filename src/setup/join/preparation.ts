@@ -13,6 +13,7 @@ import { type FileEntry, lastValue } from '../../process/configuration-file.js';
 import { readUnfinished } from '../../process/copy/unfinished-data.js';
 import { localConninfo } from '../../process/data-directory.js';
 import { preloadSetting } from '../../process/gate-library.js';
+import { localPlatform } from '../../process/platform.js';
 import { workerRuns } from '../../process/single-worker.js';
 import { lastBinDirectory } from '../../process/start-configuration.js';
 import { setFileName } from '../../settings/cluster/set-file.js';
@@ -25,6 +26,7 @@ import {
 } from '../../terminal/exit-codes.js';
 import { Refusals } from '../../terminal/refusals.js';
 import { oneLine } from '../../text/one-line.js';
+import { howTo } from '../../text/platform-advice.js';
 import {
   accepts,
   acceptsAtAll,
@@ -298,7 +300,9 @@ async function claimForCopy(
   const { dataDirectory, isEmpty, systemIdentifier } = target;
   if (existsSync(dirname(dataDirectory))) await found.gather(() => refuseFullDisk(target, origin.bytes));
   if (existsSync(dirname(dataDirectory)) && (await workerRuns(dataDirectory)))
-    throw refused(`a worker runs on ${dataDirectory}`, ['Stop it first: systemctl stop pgkeeper.']);
+    throw refused(`a worker runs on ${dataDirectory}`, [
+      `Stop it first: ${howTo('stop-worker', localPlatform(dataDirectory))}.`,
+    ]);
   if (isEmpty) return [];
   if (
     systemIdentifier !== null &&

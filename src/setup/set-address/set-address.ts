@@ -28,6 +28,7 @@ import { bareControl } from '../../process/bare-control.js';
 import { lastValue } from '../../process/configuration-file.js';
 import { conninfoOfServer, type DataDirectory, readDataDirectory } from '../../process/data-directory.js';
 import { knownNodes } from '../../process/known-nodes.js';
+import { localPlatform } from '../../process/platform.js';
 import { serverProcesses } from '../../process/processes.js';
 import { reloadBySignal } from '../../process/reload.js';
 import { workerRuns } from '../../process/single-worker.js';
@@ -36,6 +37,7 @@ import { CommandFailure, type ExitCode, exitCodes, refused, wrongUsage } from '.
 import { print, printJson, say } from '../../terminal/output.js';
 import { timeoutOf } from '../../terminal/timeout-option.js';
 import { messageOf } from '../../text/error-text.js';
+import { howTo } from '../../text/platform-advice.js';
 import { checkedNetwork } from '../host/address.js';
 import { changesFor, namesIn, type Wishes, wishesOf } from './arguments.js';
 import { addressesOf, type Edit, hbaEdits, listenEdits, oldMentions } from './local-files.js';
@@ -85,7 +87,7 @@ export async function runSetAddress(
   const { path } = local.directory;
   if (!(await workerRuns(path)))
     throw refused(`no worker runs for the server in ${path}`, [
-      'Start it (systemctl start pgkeeper), then run this again.',
+      `Start it (${howTo('start-worker', localPlatform(path))}), then run this again.`,
     ]);
   const corrected = serverProcesses(path).length === 0 ? await startServer(local, wishes) : [];
   const sight = await firstSight(local, corrected.length > 0);
@@ -195,7 +197,7 @@ async function firstSight(local: Local, wasCorrected: boolean): Promise<LocalSig
       if (performance.now() < Math.min(local.until, error.kind === 'starting-up' ? local.until : startBy))
         continue;
       throw new CommandFailure(error.exitCode, error.message, [
-        `Start the server${wasCorrected ? ' again' : ''}, for example with systemctl start postgresql. Then run this again.`,
+        `Start the server${wasCorrected ? ' again' : ''} (${howTo('start-server', localPlatform(local.directory.path))}). Then run this again.`,
       ]);
     }
   }

@@ -41,8 +41,12 @@ export class KeptWal {
     this.#dataDirectory = dataDirectory;
   }
 
-  /** Retains WAL until `end` is called. */
-  static async on(upstream: string, dataDirectory: string): Promise<KeptWal> {
+  /** Retains WAL until `end` is called. `otherWays` are the command's own hints for a server without a free slot. */
+  static async on(
+    upstream: string,
+    dataDirectory: string,
+    otherWays: readonly string[] = [],
+  ): Promise<KeptWal> {
     const kept = new KeptWal(upstream, dataDirectory);
     try {
       await kept.#tend();
@@ -53,7 +57,8 @@ export class KeptWal {
         `${host}:${port} cannot keep the WAL that the new standby will need: ${failureText(classifyFailure(error))}`,
         [
           'The copy needs a temporary slot there, besides that of pg_basebackup (max_replication_slots).',
-          'Drop a slot that is not needed. pgkeeper clone --no-slot needs none, and depends on wal_keep_size or an archive.',
+          'Drop a slot that is not needed, or raise that setting.',
+          ...otherWays,
         ],
       );
     }

@@ -15,11 +15,13 @@ import { dataDirectoryNamedIn, readDataDirectory } from '../../process/data-dire
 import { whyUnsafeForRoot } from '../../process/files/foreign-links.js';
 import { routeOf } from '../../process/files/route.js';
 import { installationIn, systemInstallations } from '../../process/find-postgres.js';
+import { localPlatform } from '../../process/platform.js';
 import { serverProcesses } from '../../process/processes.js';
 import { claimDataDirectory } from '../../process/single-worker.js';
 import { refused } from '../../terminal/exit-codes.js';
 import { say } from '../../terminal/output.js';
 import type { Refusals } from '../../terminal/refusals.js';
+import { howTo } from '../../text/platform-advice.js';
 
 export interface CloneTarget extends Identity {
   readonly dataDirectory: string;
@@ -100,7 +102,7 @@ export async function claimTarget(
   if (!(await claimDataDirectory(dataDirectory)))
     found.add(
       refused(`a worker, or another pgkeeper clone or rejoin, is running on ${dataDirectory}`, [
-        'Stop the worker first (systemctl stop pgkeeper).',
+        `Stop the worker first (${howTo('stop-worker', localPlatform(dataDirectory))}).`,
       ]),
     );
   const notes: string[] = [];

@@ -17,11 +17,15 @@ import type { CloneOptions } from './options.js';
 import { prepareClone } from './preparation.js';
 import { type Registered, registerClone } from './register.js';
 
+const noSlotHint = 'With --no-slot, the copy needs none, and depends on wal_keep_size or an archive.';
+
 export async function runClone(options: CloneOptions): Promise<ExitCode> {
   const ready = await prepareClone(options);
   const { target, source, name, plan, binDirectory, command } = ready;
   const keepsWal = options.register === true && options.slot === undefined;
-  const kept = keepsWal ? await KeptWal.on(upstreamOf(source, null), target.dataDirectory) : null;
+  const kept = keepsWal
+    ? await KeptWal.on(upstreamOf(source, null), target.dataDirectory, [noSlotHint])
+    : null;
   try {
     const display = new CopyDisplay();
     const { host, port } = targetOf(source.conninfo);
