@@ -10,9 +10,11 @@ const root = fileURLToPath(new URL('../../../../', import.meta.url));
 interface SourceFile {
   readonly path: string;
   readonly text: string;
-  /** The project files that this file imports. `typeOnly` marks an `import type`. */
-  readonly imports: readonly { readonly path: string; readonly typeOnly: boolean }[];
+  /** The project files that this file imports, also through `import type` and `import()`. */
+  readonly imports: readonly string[];
 }
+
+const importPattern = /(?:^(?:import|export)\s[^;]*?from |^import |\bimport\(\s*)'(\.[^']+)'/gms;
 
 function filesUnder(folder: string): readonly SourceFile[] {
   const names = readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' });
@@ -21,11 +23,8 @@ function filesUnder(folder: string): readonly SourceFile[] {
     .map((name) => {
       const path = `${folder}/${name}`;
       const text = readFileSync(join(root, path), 'utf8');
-      const imports = [...text.matchAll(/^(?:import|export)\s+(type\s)?[^;]*?from '(\.[^']+)'/gms)].map(
-        (found) => ({
-          path: normalize(join(dirname(path), found[2] ?? '')).replace(/\.js$/, '.ts'),
-          typeOnly: found[1] !== undefined,
-        }),
+      const imports = [...text.matchAll(importPattern)].map(([, target = '']) =>
+        normalize(join(dirname(path), target)).replace(/\.js$/, '.ts'),
       );
       return { path, text, imports };
     });
@@ -86,7 +85,7 @@ test('imports go in one direction only', () => {
     const allowed = mayImport[folderOf(path)];
     assert.ok(allowed !== undefined, `${path}: its folder is not listed in mayImport`);
     for (const imported of imports)
-      assert.ok(allowed.includes(folderOf(imported.path)), `${path} imports ${imported.path}`);
+      assert.ok(allowed.includes(folderOf(imported)), `${path} imports ${imported}`);
   }
 });
 
@@ -96,8 +95,8 @@ test('the layers of a folder import downwards only', () => {
     if (order === undefined) continue;
     const layerOf = (file: string) => order.indexOf(folderOf(file.replace('src/', '')));
     assert.ok(layerOf(path) >= 0, `${path}: its folder is not listed in layers`);
-    for (const imported of imports.filter((one) => folderOf(one.path) === folderOf(path)))
-      assert.ok(layerOf(imported.path) <= layerOf(path), `${path} imports ${imported.path}`);
+    for (const imported of imports.filter((one) => folderOf(one) === folderOf(path)))
+      assert.ok(layerOf(imported) <= layerOf(path), `${path} imports ${imported}`);
   }
 });
 
@@ -107,8 +106,8 @@ test('no command is a library for another', () => {
     .filter(({ path }) => commandOf(path) !== undefined)
     .flatMap(({ path, imports }) =>
       imports
-        .filter((one) => ![undefined, commandOf(path)].includes(commandOf(one.path)))
-        .map((one) => `${path} imports ${one.path}`),
+        .filter((one) => ![undefined, commandOf(path)].includes(commandOf(one)))
+        .map((one) => `${path} imports ${one}`),
     );
   // The demo runs `status` as a whole, as its reader would.
   assert.deepEqual(crossings, ['src/cli/commands/demo.ts imports src/cli/commands/status/status.ts']);
@@ -116,8 +115,7 @@ test('no command is a library for another', () => {
 
 test('only the demo uses the testbed', () => {
   const users = source.filter(
-    ({ path, imports }) =>
-      folderOf(path) !== 'testbed' && imports.some((one) => folderOf(one.path) === 'testbed'),
+    ({ path, imports }) => folderOf(path) !== 'testbed' && imports.some((one) => folderOf(one) === 'testbed'),
   );
   assert.deepEqual(
     users.map(({ path }) => path),
@@ -125,13 +123,8 @@ test('only the demo uses the testbed', () => {
   );
 });
 
-test('there are no import cycles at run time', () => {
-  const edges = new Map(
-    source.map(({ path, imports }) => [
-      path,
-      imports.filter(({ typeOnly }) => !typeOnly).map((found) => found.path),
-    ]),
-  );
+test('there are no import cycles, also through types and import()', () => {
+  const edges = new Map(source.map(({ path, imports }) => [path, imports]));
   const done = new Set<string>();
   const walk = (path: string, trail: readonly string[]): void => {
     assert.ok(!trail.includes(path), `cycle: ${[...trail.slice(trail.indexOf(path)), path].join(' -> ')}`);
