@@ -8,15 +8,20 @@ import { build } from 'esbuild';
 const root = fileURLToPath(new URL('..', import.meta.url));
 rmSync(`${root}/dist`, { recursive: true, force: true });
 
-/** pg-format requires its list of reserved words by a computed path, which a bundler cannot follow. */
-const literalRequires = {
-  name: 'literal-requires',
+/** Replaces one text in the bundled files that match `filter`. */
+const replacing = (filter, text, replacement) => ({
+  name: 'replace',
   setup: ({ onLoad }) => {
-    onLoad({ filter: /pg-format[\\/]lib[\\/]index\.js$/ }, ({ path }) => ({
-      contents: readFileSync(path, 'utf8').replace("__dirname + '/reserved.js'", "'./reserved.js'"),
-    }));
+    onLoad({ filter }, ({ path }) => ({ contents: readFileSync(path, 'utf8').replace(text, replacement) }));
   },
-};
+});
+
+const plugins = [
+  // pg-format requires its list of reserved words by a computed path, which a bundler cannot follow.
+  replacing(/pg-format[\\/]lib[\\/]index\.js$/, "__dirname + '/reserved.js'", "'./reserved.js'"),
+  // pg looks at Response to detect Cloudflare Workers. Node.js 20 then loads its whole HTTP client.
+  replacing(/[\\/]pg[\\/]lib[\\/]stream\.js$/, "typeof Response === 'function'", 'false'),
+];
 
 /** A file of the dashboard with its imports, as a string literal. The worker serves it from memory. */
 async function forBrowser(file) {
@@ -46,7 +51,7 @@ await build({
   sourcesContent: false,
   legalComments: 'none',
   logLevel: 'warning',
-  plugins: [literalRequires],
+  plugins,
   define: { DASHBOARD_SCRIPT: await forBrowser('main.ts'), DASHBOARD_STYLES: await forBrowser('styles.css') },
   external: ['node-pg-migrate', 'pino', 'pg-native'],
   // The bundled CommonJS packages load Node's modules with require.
