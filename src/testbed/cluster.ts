@@ -66,6 +66,11 @@ export interface TestNode {
 
 export const keeperRole = 'pgkeeper';
 
+/** The column `state` of pgkeeper.status for the node `n`. The whole view takes too long to plan for a poll. */
+const workerStateSql = `select split_part(a.application_name, ' ', 2) from pg_stat_get_activity(null) a
+  where a.application_name = left('pgk ' || split_part(a.application_name, ' ', 2) || ' ' || n.name, 63)
+  order by a.backend_start desc limit 1`;
+
 /** The name has a fixed prefix, so that a folder left by a killed process can be found. */
 export function makeTestFolder(): string {
   const folder = mkdtempSync(join(tmpdir(), 'pgkeeper-'));
@@ -222,15 +227,14 @@ export class TestCluster {
              and c.sync_needed = c.sync_wished and (not $1 or c.sync_wished > 0)
              and (c.sync_wished = 0 or current_setting('synchronous_standby_names') not like '%pgkeeper_hold%')
              and c.master = $2 and not pg_is_in_recovery()
-             and (select count(*) from pgkeeper.status where state like 'standby:connected%') >= (select count(*) from pgkeeper.node_info) - 1 as settled
+             and (select count(*) from pgkeeper.node_info n where (${workerStateSql}) like 'standby:connected%') >= (select count(*) from pgkeeper.node_info) - 1 as settled
            from pgkeeper.cluster_state c`,
           [wantsSync, masterName],
         );
         return row?.settled === true;
       },
       boundMs,
-      // The view connects to every node.
-      this.nodes.length > 5 ? 1000 : 50,
+      this.nodes.length > 5 ? 1000 : 100,
     );
   }
 

@@ -1,8 +1,14 @@
 /** Polls for a condition, with a timeout. */
 import { setTimeout as delay } from 'node:timers/promises';
 
-/** A probe that starts a program or a backend would otherwise take the CPU from what it is waiting for. */
-const pauseAfter = (probeMs: number): number => Math.min(500, Math.max(50, 3 * probeMs));
+/**
+ * A probe that starts a program or a backend would otherwise take the CPU from what it is waiting for. Its
+ * share of the time falls as the wait goes on.
+ */
+function pauseAfter(probeMs: number, waitedMs: number): number {
+  const factor = Math.min(12, 3 + waitedMs / 300);
+  return Math.min(500, Math.max(50, factor * probeMs));
+}
 
 /**
  * Waits until `probe` returns a value. The timeout error includes `what` and the last error of `probe`. Without
@@ -14,7 +20,7 @@ export async function until<T>(
   boundMs = 30_000,
   everyMs?: number,
 ): Promise<T> {
-  const end = performance.now() + boundMs;
+  const start = performance.now();
   let last = '';
   for (;;) {
     const began = performance.now();
@@ -24,8 +30,8 @@ export async function until<T>(
     } catch (error) {
       last = error instanceof Error ? `: ${error.message}` : '';
     }
-    if (performance.now() > end)
-      throw new Error(`timed out after ${boundMs} ms waiting until ${what}${last}`);
-    await delay(everyMs ?? pauseAfter(performance.now() - began));
+    const now = performance.now();
+    if (now - start > boundMs) throw new Error(`timed out after ${boundMs} ms waiting until ${what}${last}`);
+    await delay(everyMs ?? pauseAfter(now - began, now - start));
   }
 }

@@ -28,6 +28,8 @@ export class TestWorker {
   program: string;
   readonly #options: WorkerOptions;
   #child: ChildProcess | null = null;
+  /** The complete lines of the log that were last parsed, and their decisions. */
+  #parsed: { readonly text: string; readonly decisions: readonly Decision[] } = { text: '', decisions: [] };
 
   constructor(options: WorkerOptions) {
     this.#options = options;
@@ -114,10 +116,12 @@ export class TestWorker {
   }
 
   decisions(since = 0): readonly Decision[] {
-    return this.log()
-      .split('\n')
-      .flatMap((line) => decisionOf(line))
-      .filter(({ time }) => time >= since);
+    const log = this.log();
+    const text = log.slice(0, log.lastIndexOf('\n') + 1);
+    const known = text.startsWith(this.#parsed.text) ? this.#parsed : { text: '', decisions: [] };
+    const added = text.slice(known.text.length).split('\n').flatMap(decisionOf);
+    this.#parsed = { text, decisions: [...known.decisions, ...added] };
+    return this.#parsed.decisions.filter(({ time }) => time >= since);
   }
 
   async untilDecision(reason: string, since = 0, boundMs = 30_000): Promise<Decision> {

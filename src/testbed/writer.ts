@@ -35,6 +35,11 @@ export interface WriterOptions {
    * timeout.
    */
   readonly patienceMs?: number;
+  /**
+   * Multiplies both pauses, except after `hurry` and at the start of a session. A write costs CPU time on
+   * every server, and only the writes around a fault can expose one.
+   */
+  readonly slowdown?: number;
 }
 
 export const writesTable = 'pgkeeper_writes';
@@ -44,7 +49,9 @@ const connectBoundMs = 1000;
  * Pause after a failed connection. Every attempt forks a process, which would keep a stopping server busy.
  */
 const refusedPauseMs = 200;
-const defaults = { pollMs: 10, patienceMs: 1000 };
+const defaults = { pollMs: 10, patienceMs: 1000, slowdown: 1 };
+/** The length of the full pace after `hurry`. */
+const hurryMs = 1000;
 
 export async function createWritesTable(server: TestServer): Promise<void> {
   await server.query(
@@ -64,6 +71,7 @@ export class Writer {
   readonly #servers: WriteTarget[];
   #next: number;
   #stopped = false;
+  #hurriesUntil = 0;
   #sessions = new Set<pg.Client>();
   #done: Promise<void> | null = null;
 
@@ -82,6 +90,20 @@ export class Writer {
     this.#servers.push(server);
   }
 
+  /** Works at full pace for the next `ms`. */
+  hurry(ms = hurryMs): void {
+    this.#hurriesUntil = Math.max(this.#hurriesUntil, performance.now() + ms);
+  }
+
+  /** Ends the effect of `hurry`. */
+  relax(): void {
+    this.#hurriesUntil = 0;
+  }
+
+  #pause(ms: number): Promise<void> {
+    return delay(performance.now() < this.#hurriesUntil ? ms : ms * this.#options.slowdown);
+  }
+
   async stop(): Promise<void> {
     this.#stopped = true;
     for (const client of this.#sessions) discardClient(client);
@@ -90,13 +112,15 @@ export class Writer {
 
   /** The first write acknowledged after `since` by a server other than `except`; null = none yet. */
   firstSince(since: number, except: string | null = null): Acknowledged | null {
-    return this.acknowledged.find(({ at, server }) => at > since && server !== except) ?? null;
+    const earlier = this.acknowledged.findLastIndex(({ at }) => at <= since);
+    return this.acknowledged.slice(earlier + 1).find(({ server }) => server !== except) ?? null;
   }
 
   async #run(): Promise<void> {
     while (!this.#stopped) {
       const session = await this.#findMaster();
       if (session === null) return;
+      this.hurry();
       try {
         await this.#write(session);
       } catch {
@@ -116,7 +140,7 @@ export class Writer {
         this.#options.patienceMs,
       );
       this.acknowledged.push({ id, server: server.name, serverStart, sentAt, at: performance.now() });
-      await delay(this.#options.pauseMs);
+      await this.#pause(this.#options.pauseMs);
     }
   }
 
@@ -153,7 +177,7 @@ export class Writer {
             connectBoundMs,
           );
           if (rows[0]?.writable === true) return { server, serverStart: rows[0].start, client };
-          await delay(this.#options.pollMs);
+          await this.#pause(this.#options.pollMs);
         }
       } catch {
         // The connection was refused, lost or timed out. Retry.
@@ -184,18 +208,11 @@ export class Writer {
   }
 }
 
-async function withBound<T>(promise: Promise<T>, boundMs: number): Promise<T> {
-  const timer = new AbortController();
-  promise.catch(() => undefined);
-  try {
-    const late = delay(boundMs, undefined, { signal: timer.signal }).then(() => {
-      throw new Error(`no answer in ${boundMs} ms`);
-    });
-    late.catch(() => undefined);
-    return await Promise.race([promise, late]);
-  } finally {
-    timer.abort();
-  }
+function withBound<T>(promise: Promise<T>, boundMs: number): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const timer = setTimeout(() => reject(new Error(`no answer in ${boundMs} ms`)), boundMs);
+    void promise.then(resolve, reject).then(() => clearTimeout(timer));
+  });
 }
 
 export interface WriteAudit {

@@ -28,6 +28,11 @@ export const failoverTimeMs = 3 * keepaliveMs;
 export const leaseTtlMs = 2 * keepaliveMs;
 /** Client timing: frequent enough to observe a failover, yet leaving CPU time for servers and workers. */
 export const pace = { pauseMs: 10, pollMs: 10 };
+/** The client that follows the master is this many times slower while no fault is near. */
+const slowdown = 6;
+
+/** The clusters on which pinned clients run. */
+const withPinned = new Set<FailoverCluster>();
 
 export class FailoverCluster {
   readonly cluster: TestCluster;
@@ -37,7 +42,8 @@ export class FailoverCluster {
 
   private constructor(cluster: TestCluster) {
     this.cluster = cluster;
-    this.writer = new Writer({ servers: cluster.nodes.map(({ server }) => server), number: 1, ...pace });
+    const servers = cluster.nodes.map(({ server }) => server);
+    this.writer = new Writer({ servers, number: 1, ...pace, slowdown });
   }
 
   static async create(
@@ -84,13 +90,25 @@ export class FailoverCluster {
     return node;
   }
 
-  /** Starts a client that writes to this node only. */
+  /**
+   * Starts a client that writes to this node only, until the end of the step. The client that follows the
+   * master works at full pace until then, so that a short overlap shows.
+   */
   pin(node: TestNode): Writer {
+    this.writer.hurry(Number.POSITIVE_INFINITY);
     this.#writers += 1;
     const pinned = new Writer({ servers: [node.server], number: this.#writers, ...pace });
     pinned.start();
     this.#pinned.push(pinned);
+    withPinned.add(this);
     return pinned;
+  }
+
+  /** Their rows still count in `assertNothingLost`. */
+  async stopPinned(): Promise<void> {
+    for (const pinned of this.#pinned) await pinned.stop();
+    this.writer.relax();
+    withPinned.delete(this);
   }
 
   /** Waits until a server other than `old` acknowledges a write. Returns its node. */
@@ -99,7 +117,7 @@ export class FailoverCluster {
       'another server acknowledges a write',
       () => this.writer.firstSince(since, old.name),
       60_000,
-      5,
+      pace.pollMs,
     );
     return this.node(first.server);
   }
@@ -119,11 +137,12 @@ export class FailoverCluster {
 
   async untilWriting(): Promise<void> {
     const since = performance.now();
-    await until('the client writes again', () => this.writer.firstSince(since), 60_000, 5);
+    await until('the client writes again', () => this.writer.firstSince(since), 60_000, pace.pollMs);
   }
 
-  untilAllVote(masterName: string): Promise<void> {
-    return untilAllVote(this.cluster, masterName);
+  /** Tests call this before a fault, so the client writes at full pace when it returns. */
+  async untilAllVote(masterName: string): Promise<void> {
+    await untilAllVote(this.cluster, masterName, () => this.writer.hurry());
   }
 
   /**
@@ -192,7 +211,7 @@ export class FailoverCluster {
 
   async remove(): Promise<void> {
     await this.writer.stop();
-    for (const pinned of this.#pinned) await pinned.stop();
+    await this.stopPinned();
     await this.cluster.remove();
   }
 
@@ -204,39 +223,44 @@ export class FailoverCluster {
 
 /**
  * Waits until the master holds every vote. A restarted server votes only after lease_ttl, and until then a
- * second failure would leave too few voters.
+ * second failure would leave too few voters. `onHeld` is called at each check that finds all votes held.
  */
-export async function untilAllVote(cluster: TestCluster, masterName: string): Promise<void> {
+export async function untilAllVote(
+  cluster: TestCluster,
+  masterName: string,
+  onHeld?: () => void,
+): Promise<void> {
   await cluster.untilSettled(masterName);
-  const { server } = cluster.node(masterName);
   let streak = 0;
   await until(
     'every vote is held by the master',
     async () => {
-      const isHeld = (await doNodesVoteFor(cluster, masterName)) && (await areAllHeld(server));
-      // Check twice. A vote that is taken and released again, because its server started too recently, shows
+      const isHeld = await doAllVoteFor(cluster, masterName);
+      if (isHeld) onHeld?.();
+      // Check repeatedly. A vote that is taken and released again, because its server started too recently, shows
       // as held for a moment.
       streak = isHeld ? streak + 1 : 0;
-      return streak >= 2;
+      return streak >= (cluster.nodes.length > 5 ? 2 : 3);
     },
     10 * failoverTimeMs,
     cluster.nodes.length > 5 ? 1000 : 150,
   );
 }
 
-/** Whether every voting node reports the master as its vote holder. Ignores witnesses. */
-async function doNodesVoteFor(cluster: TestCluster, masterName: string): Promise<boolean> {
-  const [row] = await cluster
-    .node(masterName)
-    .server.poll<{ voters: string[] }>(
-      `select array(select v ->> 'name' from jsonb_array_elements(voters) v) as voters from pgkeeper.cluster_state`,
-    );
+/** Whether the master holds the vote of every voter. */
+async function doAllVoteFor(cluster: TestCluster, masterName: string): Promise<boolean> {
+  const { server: master } = cluster.node(masterName);
+  const [row] = await master.poll<{ voters: string[] }>(
+    `select array(select v ->> 'name' from jsonb_array_elements(voters) v) as voters from pgkeeper.cluster_state`,
+  );
   const nodes = cluster.nodes.filter(({ name }) => row?.voters.includes(name));
   const holders = nodes.map(async ({ server }) => {
     const [vote] = await server.poll<{ holder: string }>('select pgkeeper.vote_holder() as holder');
     return vote?.holder;
   });
-  return (await Promise.all(holders)).every((holder) => holder === masterName);
+  if (!(await Promise.all(holders)).every((holder) => holder === masterName)) return false;
+  // The other voters are witnesses.
+  return nodes.length === row?.voters.length || areAllHeld(master);
 }
 
 /**
@@ -301,6 +325,7 @@ export function stepsOn(
         throw cluster().explain(error);
       } finally {
         afterEach();
+        if (withPinned.size > 0) await cluster().stopPinned();
       }
     });
   };
