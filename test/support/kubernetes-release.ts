@@ -71,13 +71,9 @@ export class Release {
     const { status, stdout, stderr } = await this.tryHelm(verb, changes, ...flags);
     if (status !== 0) throw new Error(`helm ${verb} failed:\n${stdout}${stderr}`);
     this.#addresses.clear();
-    const encoded = await this.kubectl(
-      'get',
-      'secret',
-      this.name,
-      '-o',
-      'jsonpath={.data.postgres-password}',
-    );
+    // With auth.existingSecret, there is no such Secret.
+    const format = ['--ignore-not-found', '-o', 'jsonpath={.data.postgres-password}'];
+    const encoded = await this.kubectl('get', 'secret', this.name, ...format);
     if (encoded !== '') this.password = Buffer.from(encoded, 'base64').toString();
     await this.untilWhole();
   }
@@ -188,5 +184,15 @@ export class Release {
     await this.kubernetes.addVolumes(1);
     await this.kubectl('delete', 'pvc', `data-${node}`, '--wait=false');
     await this.kubectl('delete', 'pod', node);
+  }
+
+  /** All nodes come back with empty volumes. They stop first, so that no new pod sees the data of an old one. */
+  async deleteAllVolumes(): Promise<void> {
+    const nodes = (await this.pods()).map(({ metadata }) => metadata.name);
+    await this.kubectl('scale', `statefulset/${this.name}`, '--replicas=0');
+    await until('the pods are gone', async () => (await this.pods()).length === 0, 150_000, 1000);
+    await this.kubectl('delete', 'pvc', ...nodes.map((node) => `data-${node}`));
+    await this.kubernetes.addVolumes(nodes.length);
+    await this.kubectl('scale', `statefulset/${this.name}`, `--replicas=${nodes.length}`);
   }
 }

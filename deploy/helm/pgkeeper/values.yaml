@@ -17,7 +17,7 @@ fullnameOverride: ''
 # release, so --reuse-values cannot carry it over. A refused upgrade prints the number. true is for every revision.
 force: false
 
-# With false, empty volumes never become a new, empty cluster. Set that after the installation.
+# With false, empty volumes never become a new cluster, not even by `restore`. Set that after the installation.
 createCluster: true
 
 auth:

@@ -2,6 +2,9 @@
 # It refuses an unhealthy cluster, and removes the nodes beyond REPLICAS one at a time.
 set -euo pipefail
 
+# A Secret that was made from a file ends with a line break. The nodes take only the first line too.
+PGPASSWORD=${PGPASSWORD%%[$'\r\n']*}
+
 # A refused upgrade uses up its revision.
 override="--set force=$((REVISION + 1))"
 [ "$ACTION" = upgrade ] || override=--no-hooks

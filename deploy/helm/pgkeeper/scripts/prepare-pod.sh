@@ -1,6 +1,9 @@
 # Runs before the node NODE starts. PEERS names all nodes.
 set -euo pipefail
 
+# A Secret that was made from a file ends with a line break. The nodes take only the first line too.
+PGPASSWORD=${PGPASSWORD%%[$'\r\n']*}
+
 # Writes the pod's /etc/hosts, so that a failover needs no DNS. The pod's own name is there already.
 cat /etc/hosts > /mnt/hosts
 for peer in ${PEERS//,/ }; do

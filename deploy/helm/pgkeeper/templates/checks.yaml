@@ -8,6 +8,17 @@
 {{- if and .Values.backup.enabled (eq .Values.restore.stanza (include "pgkeeper.name" .)) (not .Values.backup.stanza) }}
 {{- fail "This release would archive into the stanza that it restores from, and expire its backups. Set backup.stanza to a new name, or to the same one if the old cluster is gone for good." }}
 {{- end }}
+{{- /* A Secret that does not exist yet is no mistake: the pods wait for it. */}}
+{{- with and .Values.auth.existingSecret (lookup "v1" "Secret" .Release.Namespace (include "pgkeeper.secret" .)) }}
+{{- $hasVolume := lookup "v1" "PersistentVolumeClaim" $.Release.Namespace (printf "data-%s-0" (include "pgkeeper.name" $)) }}
+{{- $runsInitdb := and $.Values.createCluster (not $.Values.restore.stanza) (not $hasVolume) }}
+{{- $data := .data | default dict }}
+{{- range list "pgkeeper-password" (ternary "postgres-password" "" $runsInitdb) | compact }}
+{{- if not (hasKey $data .) }}
+{{- fail (printf "The Secret %s of auth.existingSecret has no key %s. Add that key." $.Values.auth.existingSecret .) }}
+{{- end }}
+{{- end }}
+{{- end }}
 {{- range keys .Values.backup.options }}
 {{- if regexMatch "(s3-key-secret|s3-token|azure-key|cipher-pass|passphrase|customer-key)$" . }}
 {{- fail (printf "backup.options would put %s into a ConfigMap. Put it into a Secret as PGBACKREST_%s, and name that in backup.existingSecret." . (upper . | replace "-" "_")) }}
