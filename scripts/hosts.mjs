@@ -33,18 +33,18 @@ function buildDeb(checkout, release, ...options) {
   return file;
 }
 
-/** The package of the last release, from git history. It is built once. */
-function releasedDeb() {
+/** The package of a past release, from git history. It is built once. */
+function releasedDeb(release, commit) {
   const architecture = execFileSync('dpkg', ['--print-architecture'], { encoding: 'utf8' }).trim();
-  const file = join(folder, `pgkeeper_0.3.0_${architecture}.deb`);
+  const file = join(folder, `pgkeeper_${release}_${architecture}.deb`);
   if (existsSync(file)) return file;
   const checkout = mkdtempSync(join(tmpdir(), 'pgkeeper-released-'));
   try {
-    const input = execFileSync('git', ['-C', root, 'archive', 'dca8a8db'], { maxBuffer: 100_000_000 });
+    const input = execFileSync('git', ['-C', root, 'archive', commit], { maxBuffer: 100_000_000 });
     execFileSync('tar', ['x', '-C', checkout], { input });
     symlinkSync(join(root, 'node_modules'), join(checkout, 'node_modules'));
     execFileSync(process.execPath, [join(checkout, 'scripts', 'build.mjs')]);
-    return buildDeb(checkout, '0.3.0', '--no-build');
+    return buildDeb(checkout, release, '--no-build');
   } finally {
     rmSync(checkout, { recursive: true, force: true });
   }
@@ -63,7 +63,10 @@ mkdirSync(folder, { recursive: true });
 const environment = {
   PGKEEPER_HOSTS_IMAGE: baseImage(join(folder, 'image')),
   PGKEEPER_HOSTS_DEB: buildDeb(root, version, '--no-build'),
-  PGKEEPER_HOSTS_RELEASED_DEB: releasedDeb(),
+  PGKEEPER_HOSTS_RELEASED_DEBS: JSON.stringify({
+    '0.4.0': releasedDeb('0.4.0', 'dfc1c4ea'),
+    '0.3.0': releasedDeb('0.3.0', 'dca8a8db'),
+  }),
   PGKEEPER_HOSTS_NEW_BIN: newerServer(),
 };
 await round('hosts with systemd', withEnvironment(jobs, environment), {

@@ -1,64 +1,34 @@
-/** The upgrade from the .deb of release 0.3.0, on Debian's cluster and on a server with a unit of pgkeeper's. */
+/** The upgrade from the .deb of the last release, on Debian's cluster and on a server with a unit of pgkeeper's. */
 import assert from 'node:assert/strict';
 import { after } from 'node:test';
-import { until } from '../../src/testbed/until.js';
-import { asPostgres, debian, PackagedCluster, usrLocal } from '../support/packaged-cluster.js';
-import type { SystemdHost } from '../support/systemd-hosts.js';
+import { debian, PackagedCluster, usrLocal } from '../support/packaged-cluster.js';
 
 const cluster = new PackagedCluster();
 after(() => cluster.end());
 
-const check = async (host: SystemdHost) => (await host.attempt('pgkeeper check')).text.replace(/\s+/g, ' ');
+cluster.step('init and join of release 0.4.0', () => cluster.install('0.4.0', [debian, debian, usrLocal]));
 
-cluster.step(
-  'release 0.3.0 starts the servers outside their units',
-  async () => {
-    await cluster.install('released', [debian, debian, { ...usrLocal, data: '/var/lib/postgresql/own' }]);
-    const [first] = cluster.hosts as [SystemdHost];
-    await first.run(`${asPostgres} pgkeeper restart`);
-    assert.notEqual(
-      await first.run(`systemctl show -P MainPID ${debian.unit}`),
-      await cluster.postmaster(first),
-    );
-  },
-  { inUnits: false },
-);
-
-cluster.step('the package upgrade and one restart put them back, with no failover', async () => {
-  const { master, standbys } = await cluster.untilWhole();
+cluster.step('the package upgrade restarts every worker and no server', async () => {
+  const { master, standbys, epoch } = await cluster.untilWhole();
   const servers = await cluster.onAll((host) => cluster.postmaster(host));
   await master.run("sed -i '/^\\[Service/a Environment=EDITED=yes' /etc/systemd/system/pgkeeper.service");
+  await master.run('systemctl daemon-reload');
   for (const host of [...standbys, master]) {
+    const worker = await host.run('systemctl show -P MainPID pgkeeper');
     await host.run('apt-get -y install /srv/share/new.deb');
     await cluster.untilWhole();
+    assert.notEqual(await host.run('systemctl show -P MainPID pgkeeper'), worker);
   }
-  await cluster.hosts[2]?.run(`systemctl reload ${usrLocal.unit}; sleep 2`);
+  await master.run('pgkeeper migrate');
+  assert.equal((await cluster.untilWhole()).epoch, epoch);
   assert.deepEqual(await cluster.onAll((host) => cluster.postmaster(host)), servers);
   assert.match(await master.run('systemctl show -P Environment pgkeeper'), /EDITED=yes/);
-  for (const options of ['--dry-run', ''])
-    assert.match(await master.run(`pgkeeper install-units ${options}`), /up to date/);
-  await master.run('pgkeeper migrate');
-  for (const { name } of cluster.hosts)
-    assert.match(await check(master), new RegExp(`${name} runs outside its systemd unit`));
-  assert.match(await check(master), /pgkeeper set pg_keeper.handover_on_stop=on/);
-  await master.run('pgkeeper restart');
-  const reasons = await cluster.query(
-    (await cluster.untilWhole()).master,
-    'select reason from pgkeeper.history where epoch > 1',
-  );
-  assert.deepEqual(new Set(reasons.map(({ reason }) => reason)), new Set(['switchover']));
-  assert.doesNotMatch(await check(master), /outside/);
+  assert.match(await master.run('pgkeeper install-units --dry-run'), /up to date/);
 });
 
-cluster.step('the cluster opts in to the handover', async () => {
-  const [, , own] = cluster.hosts as [SystemdHost, SystemdHost, SystemdHost];
-  await own.run('pgkeeper set pg_keeper.handover_on_stop=on');
-  if ((await cluster.untilWhole()).master !== own) await own.run('pgkeeper switchover n3');
-  await cluster.untilWhole();
-  await until(
-    'check is content',
-    async () => assert.doesNotMatch(await check(own), /handover_on_stop/) ?? true,
-  );
-  await own.reboot();
-  assert.equal(await cluster.lastReason(), 'switchover');
+cluster.step('a reboot of the master is still a switchover', async () => {
+  const { master, epoch } = await cluster.untilWhole();
+  await master.reboot();
+  const now = await cluster.untilWhole();
+  assert.deepEqual([now.epoch, await cluster.lastReason()], [epoch + 1, 'switchover']);
 });

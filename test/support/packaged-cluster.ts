@@ -37,13 +37,14 @@ export class PackagedCluster {
     this.#layouts = this.#layouts.map((layout) => (layout === old ? next : layout));
   }
 
-  /** Follows the README. `deb` is `new` or `released`; both are in /srv/share. */
-  async install(deb: 'new' | 'released', layouts: readonly Layout[]) {
+  /** Follows the README. Afterwards, the package under test is /srv/share/new.deb. */
+  async install(deb: 'new' | '0.4.0' | '0.3.0', layouts: readonly Layout[]) {
     const { hosts, share } = await bootHosts(layouts.length);
     this.hosts = hosts;
     this.#layouts = layouts;
     copyFileSync(process.env['PGKEEPER_HOSTS_DEB'] ?? '', join(share, 'new.deb'));
-    copyFileSync(process.env['PGKEEPER_HOSTS_RELEASED_DEB'] ?? '', join(share, 'released.deb'));
+    const released = JSON.parse(process.env['PGKEEPER_HOSTS_RELEASED_DEBS'] ?? '{}');
+    if (deb !== 'new') copyFileSync(released[deb], join(share, `${deb}.deb`));
     await this.onAll(async (host) => {
       if (this.layoutOf(host) === debian)
         await host.run('pg_createcluster 15 main && systemctl daemon-reload && systemctl restart postgresql');
