@@ -7,14 +7,8 @@
 import { join } from 'node:path';
 import type pg from 'pg';
 import type { Logger } from '../../logging.js';
-import { reloadServer } from '../../postgres/registry/cluster-settings.js';
-import {
-  canReadHba,
-  readHbaServer,
-  readHbaVersion,
-  readStoredRules,
-  type StoredRules,
-} from '../../postgres/registry/hba.js';
+import { reloadServer, type StoredSettings } from '../../postgres/registry/cluster-settings.js';
+import { canReadHba, readHbaServer, readStoredRules, type StoredRules } from '../../postgres/registry/hba.js';
 import type { DataDirectory } from '../../process/data-directory.js';
 import { replaceFileAsync } from '../../process/files/durable-async.js';
 import { textOfBytes } from '../../process/raw-text.js';
@@ -63,21 +57,23 @@ export class HbaUpkeep {
     this.#options = options;
   }
 
-  /** Never rejects. */
-  async run(client: pg.Client): Promise<void> {
-    try {
-      if (performance.now() < this.#lookForTableAt) return;
-      this.#hasTable ||= await canReadHba(client);
-      if (this.#hasTable) await this.#runIfDue(client);
-      else this.#lookForTableAt = performance.now() + retryMs;
-    } catch (error) {
-      this.#hasTable = false;
-      this.#options.logger.debug(`could not follow pgkeeper.hba: ${messageOf(error)}`);
-    }
+  /** False while the table is missing. */
+  async canRead(client: pg.Client): Promise<boolean> {
+    if (this.#hasTable || performance.now() < this.#lookForTableAt) return this.#hasTable;
+    this.#hasTable = await canReadHba(client);
+    if (!this.#hasTable) this.#lookForTableAt = performance.now() + retryMs;
+    return this.#hasTable;
   }
 
-  async #runIfDue(client: pg.Client): Promise<void> {
-    const { rows, loadedAt, replayedUntil } = await readHbaVersion(client);
+  /** After a failed read, the table may be gone. */
+  forgetTable(): void {
+    this.#hasTable = false;
+  }
+
+  async follow(
+    client: pg.Client,
+    { hbaVersion: rows = null, loadedAt, replayedUntil }: StoredSettings,
+  ): Promise<void> {
     if (rows === null) return;
     if (rows !== this.#rows) this.#options.onChange();
     this.#rows = rows;

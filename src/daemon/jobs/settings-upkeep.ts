@@ -79,22 +79,29 @@ export class SettingsUpkeep {
 
   /** The settings and the rules take turns, so that neither reloads a file that the other is still checking. */
   async run(client: pg.Client): Promise<Next> {
-    this.#hasChanged = false;
-    await this.#followTables(client).catch((error: unknown) => {
+    const failed = (table: string) => (error: unknown) => {
       this.#hasTables = false;
-      this.#options.logger.debug(`could not follow pgkeeper.settings: ${messageOf(error)}`);
-    });
-    await this.#hba.run(client);
+      this.#hba.forgetTable();
+      this.#options.logger.debug(`could not follow pgkeeper.${table}: ${messageOf(error)}`);
+      return null;
+    };
+    const stored = await this.#read(client).catch(failed('settings'));
+    if (stored === null) return 'idle';
+    this.#hasChanged = false;
+    await this.#followSettings(client, stored).catch(failed('settings'));
+    await this.#hba.follow(client, stored).catch(failed('hba'));
     return this.#hasChanged ? 'busy' : 'idle';
   }
 
-  async #followTables(client: pg.Client): Promise<void> {
+  /** Null if the tables are missing. No release has pgkeeper.hba without them. */
+  async #read(client: pg.Client): Promise<StoredSettings | null> {
     this.#hasTables ||= await canReadSettings(client);
-    if (!this.#hasTables) {
-      this.#lookForTablesAt = performance.now() + retryMs;
-      return;
-    }
-    const stored = await readStoredSettings(client);
+    if (this.#hasTables) return readStoredSettings(client, await this.#hba.canRead(client));
+    this.#lookForTablesAt = performance.now() + retryMs;
+    return null;
+  }
+
+  async #followSettings(client: pg.Client, stored: StoredSettings): Promise<void> {
     if (stored.rows.length === 0 && stored.trial === null) return;
     const { isReplica, settings } = this.#options;
     // A delayed replica keeps its delay when it is removed, so its feedback must stay off.

@@ -32,6 +32,8 @@ export interface StoredSettings {
   readonly isLogical: boolean;
   /** The names of the registered nodes. */
   readonly nodes: readonly string[];
+  /** Changes with every write of pgkeeper.hba. Null if that table is empty, and missing if it was not read. */
+  readonly hbaVersion?: string | null;
 }
 
 const deadlineMs = 5000;
@@ -55,6 +57,9 @@ export async function canReadSettings(client: pg.Client): Promise<boolean> {
   return (await ask(client, sql)).length === 2;
 }
 
+/** Cheap enough for every poll, because it leaves out the rules. */
+const hbaVersionSql = `(select string_agg(concat_ws(' ', stage, xmin, set_at), ' ' order by stage) from pgkeeper.hba)`;
+
 const storedSql = `select coalesce((select json_agg(json_build_object('name', name, 'value', value,
     'setAt', ${timeSql('set_at')}, 'setBy', set_by) order by name) from pgkeeper.settings), '[]') as rows,
   (select to_json(t) from pgkeeper.settings_trial t limit 1) as trial, pg_conf_load_time()::text as "loadedAt",
@@ -62,8 +67,10 @@ const storedSql = `select coalesce((select json_agg(json_build_object('name', na
   current_setting('wal_level') = 'logical' as "isLogical",
   case when pg_is_in_recovery() then coalesce(${timeSql('pg_last_xact_replay_timestamp()')}, '') end as "replayedUntil"`;
 
-export async function readStoredSettings(client: pg.Client): Promise<StoredSettings> {
-  return (await ask<StoredSettings>(client, storedSql))[0] as StoredSettings;
+/** `withHba` needs the table pgkeeper.hba. It saves a worker's poll a second query. */
+export async function readStoredSettings(client: pg.Client, withHba = false): Promise<StoredSettings> {
+  const sql = withHba ? `${storedSql}, ${hbaVersionSql} as "hbaVersion"` : storedSql;
+  return (await ask<StoredSettings>(client, sql))[0] as StoredSettings;
 }
 
 /**

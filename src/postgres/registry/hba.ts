@@ -37,23 +37,6 @@ export async function removeRulesTrial(client: pg.Client): Promise<void> {
   await ask(client, "delete from pgkeeper.hba where stage = 'trial'");
 }
 
-export interface HbaVersion {
-  /** Changes with every write of the table. Null if the table is empty. */
-  readonly rows: string | null;
-  /** Changes with every reload. */
-  readonly loadedAt: string;
-  /** On a standby, the commit time of the last replayed transaction, or '' if there is none. */
-  readonly replayedUntil: string | null;
-}
-
-/** Cheap enough for every poll, because it leaves out the rules. */
-export async function readHbaVersion(client: pg.Client): Promise<HbaVersion> {
-  const sql = `select (select string_agg(concat_ws(' ', stage, xmin, set_at), ' ' order by stage) from pgkeeper.hba) as rows,
-    pg_conf_load_time()::text as "loadedAt",
-    case when pg_is_in_recovery() then coalesce(${timeSql('pg_last_xact_replay_timestamp()')}, '') end as "replayedUntil"`;
-  return (await ask<HbaVersion>(client, sql))[0] as HbaVersion;
-}
-
 /** A row of pg_hba_file_rules. */
 export interface HbaRule {
   readonly type: string;
