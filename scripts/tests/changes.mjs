@@ -1,9 +1,8 @@
 // Finds the test files for `npm test -- --changed`.
 import { execFileSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
-import { basename, join } from 'node:path';
+import { basename } from 'node:path';
 import { root } from '../setup.mjs';
-import { jobsIn } from './jobs.mjs';
+import { jobsIn, sourceOf } from './jobs.mjs';
 import { mainPaths } from './plan.mjs';
 
 const parallel = (...names) => names.map((name) => `integration/parallel/${name}`);
@@ -79,8 +78,8 @@ export function changedPaths() {
 function usersOf(path) {
   const imported = `/support/${basename(path, '.ts')}.js'`;
   const names = [...jobsIn('integration'), ...jobsIn('faults')]
-    .map(({ name }) => name)
-    .filter((name) => readFileSync(join(root, 'test', `${name}.test.ts`), 'utf8').includes(imported));
+    .filter((job) => sourceOf(job).includes(imported))
+    .map(({ name }) => name);
   return names.length > 4 ? [...mainPaths.failover, ...mainPaths.switchover] : names;
 }
 

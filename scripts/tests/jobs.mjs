@@ -21,6 +21,8 @@ export function jobsIn(folder, pattern = '') {
     });
 }
 
+export const sourceOf = ({ name }) => readFileSync(join(root, 'test', `${name}.test.ts`), 'utf8');
+
 /** The same jobs with more environment variables. */
 export function withEnvironment(jobs, environment) {
   return jobs.map((job) => ({

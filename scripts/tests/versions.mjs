@@ -1,4 +1,5 @@
 // Says which test files run on which installations of PostgreSQL. Every file runs on the main one.
+import { sourceOf } from './jobs.mjs';
 
 /**
  * These files depend on the major version: SQL, views and functions, votes, the gate, logical slots, rewind
@@ -64,17 +65,6 @@ const moreCopyingFiles = [
   'parallel/switchover-exceptions',
 ];
 
-/** These files also use the newest version's programs: as the target of an upgrade, and as the reference libpq. */
-const filesWithNewest = [
-  'parallel/major-upgrade',
-  'parallel/run-life',
-  'parallel/upgrade-by-copies',
-  'parallel/upgrade-contents',
-  'parallel/upgrade-rehearsal',
-  'parallel/upgrade-fallbacks',
-  'servers/libpq',
-];
-
 export const newestMajor = 18;
 
 /** The upgrade tests go from these versions to another than the newest. */
@@ -93,4 +83,5 @@ export const appliesTo = (job, major) => limits[keyOf(job)]?.(major) ?? true;
 export const copiesData = (job, all) =>
   [...copyingFiles, ...(all ? moreCopyingFiles : [])].includes(keyOf(job));
 
-export const needsNewest = (job) => filesWithNewest.includes(keyOf(job));
+/** Whether a file also uses the newest version's programs: as the target of an upgrade, or as the reference libpq. */
+export const needsNewest = (job) => /PGKEEPER_TEST_NEWEST_BIN|\/upgrade-scene\.js'/.test(sourceOf(job));
