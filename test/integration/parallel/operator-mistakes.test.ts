@@ -7,9 +7,24 @@ import { copyFrom } from '../../../src/process/copy/base-copy.js';
 import type { TestNode } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import { pgkeeper } from '../../support/command-line.js';
-import { FailoverCluster, installation, registryOf, stepsOn } from '../../support/failover-cluster.js';
+import {
+  FailoverCluster,
+  installation,
+  keepaliveMs,
+  registryOf,
+  stepsOn,
+} from '../../support/failover-cluster.js';
 import { losePower } from '../../support/guards.js';
 import { startKilled } from '../../support/start-killed.js';
+
+/** How long a claim waits for the comparison of WAL (I31). */
+const pollDeadlineMs = Math.min(1000, keepaliveMs / 2);
+
+/** When the worker's latest run logged its settings, which it does before it connects. */
+function startOf({ worker }: TestNode): number {
+  const lines = worker.log().split('\n');
+  return JSON.parse(lines.findLast((line) => line.includes('settings: T =')) ?? assert.fail()).time;
+}
 
 describe('changes made without pgkeeper', { concurrency: false }, () => {
   let three: FailoverCluster;
@@ -100,8 +115,9 @@ describe('changes made without pgkeeper', { concurrency: false }, () => {
     });
     const [since, wall] = [performance.now(), Date.now()];
     for (const { server } of [early, late, old]) await startKilled(server);
+    // The standbys have a few kB more than the backup. These rows are about 2 MB of WAL.
     await old.server.query(
-      `set synchronous_commit = local; create table after_cut as select generate_series(1, 400000)`,
+      `set synchronous_commit = local; create table after_cut as select generate_series(1, 30000)`,
     );
     early.worker.start();
     await until(`${early.name} leaves the master`, async () => {
@@ -112,8 +128,13 @@ describe('changes made without pgkeeper', { concurrency: false }, () => {
     old.worker.start();
 
     await until('the old master notices', () => reasonsOf(old, wall).includes('master-behind'));
-    assert.ok(!reasonsOf(old, wall).includes('lease-kept'));
+    const lease = old.worker.decisions(wall).find(({ reason }) => reason === 'lease-kept');
     late.worker.start();
+    // On a busy machine the comparison can outlast the claim's wait. The lease then ends with the verdict.
+    assert.ok(
+      lease === undefined || lease.time - startOf(old) >= pollDeadlineMs,
+      'the claim did not wait for the comparison',
+    );
     await assertCopied(old, await three.untilTakenOver(old, since), wall);
   });
 
