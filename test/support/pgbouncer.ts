@@ -151,7 +151,7 @@ export class PooledWriter {
         this.errors.push(error instanceof Error ? error.message : String(error));
         client = null;
       }
-      await delay(5);
+      await delay(25);
     }
     await client?.end().catch(() => undefined);
   }

@@ -8,9 +8,10 @@ import { keeperRole, TestCluster } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import { formatDuration } from '../../../src/text/duration.js';
 import { pgkeeper, program, start, startOnTerminal } from '../../support/command-line.js';
-import { installation, keepaliveMs } from '../../support/failover-cluster.js';
+import { installation, keepaliveMs, untilAllVote } from '../../support/failover-cluster.js';
 import { failed, parsed } from '../../support/outcomes.js';
 import { preparedServers } from '../../support/prepared-servers.js';
+import { sideBySide } from '../../support/side-by-side.js';
 
 interface StatusJson {
   readonly cluster_name: string | null;
@@ -44,11 +45,7 @@ describe('commands on a cluster of three', { concurrency: false }, () => {
 
   before(async () => {
     await cluster.create();
-    // A server grants no vote until it has run for lease_ttl.
-    await until('all votes are held', async () => {
-      const outcome = await pgkeeper(['status', '--json', ...at('n1')]);
-      return parsed<StatusJson>(outcome).quorum.held === 3;
-    });
+    await untilAllVote(cluster, 'n1');
   });
   after(() => cluster.remove());
 
@@ -104,8 +101,9 @@ describe('commands on a cluster of three', { concurrency: false }, () => {
 
   test('a command in the wrong database names the database of the registry', async () => {
     const elsewhere = server('n2').conninfo(keeperRole).replace('dbname=postgres', 'dbname=template1');
-    for (const command of ['status', 'explain', 'check'])
-      failed(await pgkeeper([command, '-d', elsewhere]), 1, /in database "template1"[\s\S]*-d postgres/);
+    await sideBySide(['status', 'explain', 'check'], async (command) =>
+      failed(await pgkeeper([command, '-d', elsewhere]), 1, /in database "template1"[\s\S]*-d postgres/),
+    );
   });
 
   test('check finds nothing wrong with a healthy cluster and shows each setting with its source', async () => {
@@ -337,24 +335,29 @@ describe('commands on a cluster of three', { concurrency: false }, () => {
   });
 
   test('an invalid registration is refused with a reason, and nothing is stored', async () => {
-    const add = (name: string, conninfo: string, on = 'n1') =>
-      pgkeeper(['add-node', name, conninfo, ...at(on)]);
     const n3 = server('n3').conninfo(keeperRole);
-    failed(await add('', n3), 2, /must not be empty/);
-    failed(await add('x'.repeat(64), n3), 2, /64 bytes long, at most 63/);
-    failed(await add('n4', ''), 2, /conninfo must not be empty/);
-    failed(await add('n4', "host=a password=hush it's"), 2, /single quotes/);
-    failed(
-      await add('n3', n3),
-      4,
-      /registered already[\s\S]*UPDATE pgkeeper\.node_info SET conninfo = '\.\.\.' WHERE name = 'n3'/,
+    const cases: readonly (readonly [args: readonly string[], on: string, code: number, message: RegExp])[] =
+      [
+        [['add-node', '', n3], 'n1', 2, /must not be empty/],
+        [['add-node', 'x'.repeat(64), n3], 'n1', 2, /64 bytes long, at most 63/],
+        [['add-node', 'n4', ''], 'n1', 2, /conninfo must not be empty/],
+        [['add-node', 'n4', "host=a password=hush it's"], 'n1', 2, /single quotes/],
+        [
+          ['add-node', 'n3', n3],
+          'n1',
+          4,
+          /registered already[\s\S]*UPDATE pgkeeper\.node_info SET conninfo = '\.\.\.' WHERE name = 'n3'/,
+        ],
+        [['add-node', 'it\'s "n4"', n3], 'n1', 4, /streams as "n3", not as "it's "n4""/],
+        [['add-node', 'n4', n3], 'n2', 4, /going to the master, n1 [\s\S]*streams as "n3"/],
+        [['add-node', 'n4', 'host=127.0.0.1 port=1'], 'n1', 3, /does not answer: Connection refused/],
+        [['del-node', 'n1'], 'n1', 4, /is the master and cannot be removed/],
+        [['del-node', '--seqno', '999'], 'n1', 2, /seqno 999/],
+        [['del-node'], 'n1', 2, /--seqno/],
+      ];
+    await sideBySide(cases, async ([args, on, code, message]) =>
+      failed(await pgkeeper([...args, ...at(on)]), code, message),
     );
-    failed(await add('it\'s "n4"', n3), 4, /streams as "n3", not as "it's "n4""/);
-    failed(await add('n4', n3, 'n2'), 4, /going to the master, n1 [\s\S]*streams as "n3"/);
-    failed(await add('n4', 'host=127.0.0.1 port=1'), 3, /does not answer: Connection refused/);
-    failed(await pgkeeper(['del-node', 'n1', ...at('n1')]), 4, /is the master and cannot be removed/);
-    failed(await pgkeeper(['del-node', '--seqno', '999', ...at('n1')]), 2, /seqno 999/);
-    failed(await pgkeeper(['del-node', ...at('n1')]), 2, /--seqno/);
     const rows = await server('n1').query<{ name: string }>(
       'select name from pgkeeper.node_info order by name',
     );
@@ -367,7 +370,8 @@ describe('commands on a cluster of three', { concurrency: false }, () => {
   test('all commands refuse the same mistake in the same way', async () => {
     const unknown = /no node is registered as "?nobody/;
     const onMaster = /is the master( |$)|is master |is the master already/m;
-    const cases: readonly (readonly [line: string, on: string, code: number, message: RegExp])[] = [
+    type Mistake = readonly [line: string, on: string, code: number, message: RegExp];
+    const cases: readonly Mistake[] = [
       ['del-node nobody', 'n1', 2, unknown],
       ['switchover nobody', 'n1', 2, unknown],
       ['switchover nobody --dry-run', 'n1', 2, unknown],
@@ -380,8 +384,6 @@ describe('commands on a cluster of three', { concurrency: false }, () => {
       ['add-witness n2 host=127.0.0.1', 'n1', 4, /registered already/],
       ['switchover n1', 'n1', 2, onMaster],
       ['switchover n1 --dry-run', 'n1', 2, onMaster],
-      ['failover n1 --yes', 'n1', 4, /n1 is master already/],
-      ['failover n2 --yes', 'n1', 4, /n1 is master of epoch[\s\S]*: pgkeeper switchover n2/],
       ['maintenance n1 on', 'n1', 4, /is the master[\s\S]*: pgkeeper switchover/],
       ['priority n2 9999999', 'n1', 2, /priority: 9999999 is out of range[\s\S]*default: the setting/],
       ...[
@@ -398,11 +400,20 @@ describe('commands on a cluster of three', { concurrency: false }, () => {
       ['add-witness n2 host=127.0.0.1', 'n3', 4, /going to the master, n1 [\s\S]*registered already/],
       [`worker -D ${server('n2').dataDirectory}`, 'n2', 4, /another worker runs for/],
     ];
-    for (const [line, on, code, message] of cases) {
+    const assertRefused = async ([line, on, code, message]: Mistake): Promise<void> => {
       const outcome = await pgkeeper([...line.split(' '), ...at(on)]);
       failed(outcome, code, message);
       assert.doesNotMatch(outcome.err, /SELECT pgkeeper|pgkeeper\.\w+\(/, line);
-    }
+    };
+    await sideBySide(cases, assertRefused);
+    // These run alone, because they depend on a timely answer of the master.
+    await assertRefused(['failover n1 --yes', 'n1', 4, /n1 is master already/]);
+    await assertRefused([
+      'failover n2 --yes',
+      'n1',
+      4,
+      /n1 is master of epoch[\s\S]*: pgkeeper switchover n2/,
+    ]);
   });
 
   test('a worker whose connection leads to another server than its data directory is refused', async () => {
@@ -445,7 +456,9 @@ describe('commands on a cluster of three', { concurrency: false }, () => {
   test("other nodes see a priority from a worker's environment", async () => {
     const { worker } = cluster.node('n3');
     await worker.stop();
+    const since = Date.now();
     worker.start([], { PGKEEPER_PRIORITY: '0' });
+    await worker.untilDecision('standby-connected', since);
     await until('n3 shows its priority', async () => {
       const { out } = await pgkeeper(['explain', ...at('n1')]);
       return /n3: not promoted, has priority 0/.test(out);

@@ -194,7 +194,9 @@ describe('standbys that fall behind', { concurrency: false }, () => {
     await until('status says why', async () => blocked.test(await outputOf(n2, 'status')));
     assert.match(await outputOf(n2, 'explain'), /No node can be promoted.*Blocked: n. is 12.. MB behind/);
     for (const { worker } of [n2, n3]) await worker.kill();
+    const restartedAt = Date.now();
     for (const { worker } of [n2, n3]) worker.start();
+    await n2.worker.untilDecision('election-lagging', restartedAt, 60_000);
     const unknown = /Blocked: .*does not know how much WAL n1 had/;
     await until('explain says why', async () => unknown.test(await outputOf(n2, 'explain')), 60_000);
     assert.equal(await three.cluster.master(), null);

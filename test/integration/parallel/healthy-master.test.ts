@@ -101,8 +101,7 @@ describe('a healthy master', { concurrency: false }, () => {
 
   step('may take longer than T to shut down for a restart in place', async () => {
     const wall = Date.now();
-    for (const { server } of three.cluster.nodes) await server.query('alter system set max_connections = 30');
-    const { code, err } = await withSlowShutdown(three.node('n3'), 'restart');
+    const { code, err } = await withSlowShutdown(three.node('n3'), 'restart', 'n3', '--in-place');
     assert.equal(code, 0, err);
     assert.equal((await three.master()).name, 'n3');
     assert.ok(

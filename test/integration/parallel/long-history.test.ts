@@ -3,11 +3,32 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import type { TestNode } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
-import { pgkeeper } from '../../support/command-line.js';
 import { FailoverCluster, registryOf } from '../../support/failover-cluster.js';
+import { requestSwitchover } from '../../support/requests.js';
 
 const changes = 12;
+
+/** Hands over to the next node in turn. Throws if the request does not succeed. */
+async function switchOver(three: FailoverCluster): Promise<void> {
+  const { nodes } = three.cluster;
+  const master = await three.master();
+  const target = nodes[(nodes.indexOf(master) + 1) % nodes.length] as TestNode;
+  const isHeld = 'select where pgkeeper.vote_holder() = $1';
+  for (const { name, server } of nodes)
+    await until(`${name} votes`, async () => (await server.poll(isHeld, [master.name])).length > 0);
+  const id = await requestSwitchover(master, target.name);
+  const finished = `select state, reason from pgkeeper.requests
+    where id = $1 and state in ('done', 'failed', 'refused', 'timed-out')`;
+  const { state, reason } = await until(
+    `request ${id} is finished`,
+    async () => (await target.server.poll<{ state: string; reason: string }>(finished, [id]))[0],
+    60_000,
+  );
+  assert.equal(state, 'done', reason);
+  await three.untilWriting();
+}
 
 test('after twelve switchovers, a crashed master is still replaced and rejoined', async () => {
   // A server votes only after it has run for lease_ttl. A short lease_ttl speeds up the switchovers.
@@ -18,23 +39,9 @@ test('after twelve switchovers, a crashed master is still replaced and rejoined'
   });
   try {
     const { epoch } = await registryOf(await three.master());
-    let done = 0;
-    await until(
-      'the last switchover is done',
-      async () => {
-        const master = await three.master();
-        const names = three.cluster.nodes.map(({ name }) => name);
-        const target = names[(names.indexOf(master.name) + 1) % names.length] ?? '';
-        const { code, err } = await pgkeeper(['switchover', target, '-d', master.server.conninfo()]);
-        // The switchover is refused until the former master has run long enough to vote.
-        if (code !== 0) throw new Error(err);
-        await three.untilWriting();
-        done += 1;
-        return done === changes;
-      },
-      180_000,
-      250,
-    );
+    // A request is refused while the target is between two WAL receivers, so it is repeated.
+    for (let done = 0; done < changes; done++)
+      await until(`switchover ${done + 1} is done`, () => switchOver(three).then(() => true), 90_000, 250);
     const old = await three.master();
     assert.ok((await registryOf(old)).epoch >= epoch + changes);
     await three.untilAllVote(old.name);

@@ -55,8 +55,8 @@ describe('a major upgrade by links', { concurrency: false, skip: whyNoUpgrade },
   const leftovers = (): readonly string[] =>
     hosts.flatMap((host) => [...readdirSync(host.data).filter((name) => /upgrade/.test(name))]);
 
-  async function assertOldClusterRuns(): Promise<void> {
-    master = await scene.untilSettled();
+  async function assertOldClusterRuns(formerMaster?: SetupHost): Promise<void> {
+    master = await scene.untilSettled(formerMaster);
     assert.deepEqual(
       await scene.majors(),
       hosts.map(() => installation.major),
@@ -166,8 +166,7 @@ describe('a major upgrade by links', { concurrency: false, skip: whyNoUpgrade },
       await succeeds(scene.run(slow, 'resume'));
       await assert.rejects(lost.boot());
       lost.startWorker();
-      await scene.untilSettled(lost);
-      await assertOldClusterRuns();
+      await assertOldClusterRuns(lost);
     },
   );
 

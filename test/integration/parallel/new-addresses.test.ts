@@ -50,7 +50,7 @@ async function bootAll(
   await witness.server.query(`alter system set listen_addresses = '127.0.0.1,127.0.${network}.9'`);
   await witness.server.stop();
   await witness.server.start();
-  for (const host of hosts) {
+  const boot = async (host: SetupHost): Promise<void> => {
     const addresses = [listens(host), ...(host === n1 ? [replicationHostIn(network)] : [])];
     const text = host
       .text('postgresql.conf')
@@ -58,7 +58,8 @@ async function bootAll(
     writeFileSync(join(host.data, 'postgresql.conf'), text);
     await host.boot();
     host.startWorker();
-  }
+  };
+  await Promise.all(hosts.map(boot));
 }
 
 async function untilWholeIn(network: number, rows: number): Promise<void> {

@@ -10,6 +10,7 @@ import { until } from '../../../src/testbed/until.js';
 import { pgkeeper, start } from '../../support/command-line.js';
 import { FailoverCluster, failoverTimeMs, registryOf, stepsOn } from '../../support/failover-cluster.js';
 import { holdBackend } from '../../support/held-backend.js';
+import { sideBySide } from '../../support/side-by-side.js';
 
 async function versionOf(node: TestNode): Promise<string | undefined> {
   const [row] = await node.server.query<{ version: string }>('select version from pgkeeper.cluster_state');
@@ -45,11 +46,11 @@ describe('planned work on three servers', { concurrency: false }, () => {
       [['priority', standby.name, '-1'], 2, /priority|unknown option/],
       [['priority', standby.name, 'high'], 2, /a whole number, 0 or more/],
     ];
-    for (const [args, code, text] of cases) {
+    await sideBySide(cases, async ([args, code, text]) => {
       const outcome = await run(master, ...args);
       assert.match(outcome.err, text, args.join(' '));
       assert.equal(outcome.code, code, args.join(' '));
-    }
+    });
     const onStandby = await run(standby, 'maintenance', master.name, 'on');
     assert.equal(onStandby.code, 4);
     assert.match(onStandby.err, new RegExp(`going to the master, ${master.name} [\\s\\S]*is the master`));
@@ -176,6 +177,11 @@ describe('planned work on three servers', { concurrency: false }, () => {
       await one.server.stop();
       await one.worker.untilDecision('server-lost', wall);
       await one.server.start();
+      const isHeld = 'select where pgkeeper.vote_holder() = $1';
+      await until(
+        'the node grants its vote',
+        async () => (await one.server.poll(isHeld, [master.name])).length > 0,
+      );
       await until('status shows the maintenance, and the node votes again', async () => {
         const { out } = await run(master, 'status', '--json');
         const shown = JSON.parse(out) as {
