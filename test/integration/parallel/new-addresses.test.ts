@@ -57,7 +57,9 @@ async function bootAll(
       .replace(/^listen_addresses = .*/gm, `listen_addresses = '${addresses}'`);
     writeFileSync(join(host.data, 'postgresql.conf'), text);
     await host.boot();
+    const logged = host.workerLog.length;
     host.startWorker();
+    await until(`the worker of ${host.name} runs`, () => host.workerLog.includes('settings: T =', logged));
   };
   await Promise.all(hosts.map(boot));
 }
