@@ -41,6 +41,7 @@ describe('the restart of three nodes', { concurrency: false }, () => {
     three = await FailoverCluster.create({ nodes: 3, syncNames: 'ANY 1 (n1, n2, n3)', settings });
     all = three.cluster.nodes;
     await three.untilAllVote('n1');
+    await three.untilStreamingBySlot();
   });
 
   after(() => three.remove());

@@ -31,6 +31,7 @@ for (const version of ['0.4.0', '0.3.0', '0.2.0', '0.1.0']) {
         syncNames: 'ANY 1 (n1, n2, n3)',
         program: released.path,
         release: released,
+        settings: { wal_retrieve_retry_interval: '500ms' },
       });
     });
 
@@ -145,8 +146,6 @@ for (const version of ['0.4.0', '0.3.0', '0.2.0', '0.1.0']) {
 
     step('after the last worker is upgraded, failover works and check reports one version', async () => {
       await upgradeWorker(three.node('n1'));
-      const master = await three.master();
-      await three.untilAllVote(master.name);
       const next = await failOver();
       await three.untilAllVote(next.name);
       const check = await passedCheck(next, '--verbose');

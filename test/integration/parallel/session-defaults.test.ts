@@ -91,6 +91,7 @@ describe('a cluster with unusual defaults', { concurrency: false }, () => {
         throw three.explain(error);
       });
     }
+    await three.untilStreamingBySlot();
   });
 
   after(async () => {
@@ -131,7 +132,6 @@ describe('a cluster with unusual defaults', { concurrency: false }, () => {
   });
 
   step('switchover works', async () => {
-    await three.untilStreamingBySlot();
     await command(three.node('n1'), 'switchover', 'n2');
     await three.untilAllVote('n2');
     await three.assertNothingLost(three.node('n2'));

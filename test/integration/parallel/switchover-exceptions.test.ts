@@ -38,12 +38,9 @@ for (const [title, syncNames] of syncModes) {
       const workers = three.cluster.nodes.map(({ worker }) => worker);
       const paused = await pgkeeper(['pause', '--json', '-d', server.conninfo()]);
       assert.equal(JSON.parse(paused.out).confirmed, true, paused.err);
-      // One at a time, so that the master keeps its majority.
-      for (const worker of workers.toReversed()) {
-        await worker.stop();
-        worker.start(['--handover']);
-        await three.untilAllVote('n1');
-      }
+      await Promise.all(workers.map((worker) => worker.stop()));
+      for (const worker of workers) worker.start(['--handover']);
+      await three.untilAllVote('n1');
       const wall = Date.now();
       await server.query('select pgkeeper.resume()');
       for (const worker of workers) await worker.untilDecision('cluster-resumed', wall);

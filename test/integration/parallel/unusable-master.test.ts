@@ -33,7 +33,6 @@ describe('a master that serves nobody', { concurrency: false }, () => {
 
   async function settledMaster(): Promise<TestNode> {
     const master = await three.master();
-    await three.cluster.untilSettled(master.name);
     await three.untilAllVote(master.name);
     return master;
   }

@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { after, before, describe, type TestContext, test } from 'node:test';
+import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
 import { writeFlags, writeSync } from '../../../src/postgres/voting/registry-writes.js';
 import { until } from '../../../src/testbed/until.js';
@@ -49,7 +50,7 @@ const invariantsSql = `select (select count(*)::integer from pgkeeper.node_info 
   (select count(*) from pgkeeper.node_info) = (select count(*) filter (where code = 'node-added') - count(*) filter (where code = 'node-removed')
     from pgkeeper.events) as accounted`;
 
-/** Polls continuously until `work` is done. */
+/** Polls until `work` is done. Without a pause, the polls would take a core from the work. */
 async function watched(work: Promise<unknown>): Promise<number> {
   let over = false;
   const done = work.finally(() => {
@@ -60,12 +61,14 @@ async function watched(work: Promise<unknown>): Promise<number> {
     let count = 0;
     let version = 0;
     while (!over) {
-      const [now] = (await session?.query<Invariants & pg.QueryResultRow>(invariantsSql))?.rows ?? [];
+      const prepared = { name: 'invariants', text: invariantsSql };
+      const [now] = (await session?.query<Invariants & pg.QueryResultRow>(prepared))?.rows ?? [];
       assert.ok(now !== undefined);
       assert.ok(now.masters <= 1 && now.nextMasters <= 1, JSON.stringify(now));
       assert.ok(now.copied && now.accounted && now.version >= version, JSON.stringify(now));
       version = now.version;
       count += 1;
+      await delay(5);
     }
     return count;
   });
