@@ -121,8 +121,9 @@ describe('a cluster with the commit gate', options, () => {
   step('the master’s server restarts cleanly', restartServer);
 
   step('a switchover', async (master, three) => {
-    await run(master, 'switchover', 'n2');
-    await untilWhole(three.node('n2'));
+    const standby = three.cluster.nodes.find((node) => node !== master) ?? assert.fail();
+    await run(master, 'switchover', standby.name);
+    await untilWhole(standby);
   });
 
   step('the master crashes', async (master, three) => {
