@@ -6,12 +6,14 @@ import { readFileSync } from 'node:fs';
 import { type TestContext, test } from 'node:test';
 import { quick } from '../support/part.js';
 import type { WorkerClass } from './model/host.js';
-import { mutatedCore } from './mutations/mutated-core.js';
+import { mutatedCore, optimizeLate } from './mutations/mutated-core.js';
 import type { Mutation } from './mutations/mutation.js';
 import { mutations, optionsFor, replacementsOf } from './mutations/mutations.js';
 import { run } from './runs/run.js';
 import { scenarioNamed } from './scenarios/all-scenarios.js';
 import { verdictOf } from './scenarios/scenario.js';
+
+optimizeLate();
 
 /**
  * How many seeds to search when a change of the model has made the known ones miss. Record the one that is

@@ -2,9 +2,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { quick } from '../support/part.js';
-import { mutatedCore } from './mutations/mutated-core.js';
+import { mutatedCore, optimizeLate } from './mutations/mutated-core.js';
 import { allScenarios } from './scenarios/all-scenarios.js';
 import { perform, seeds } from './scenarios/scenario.js';
+
+optimizeLate();
 
 // Each removal loads its own copy of the core, which takes too long for a quick run.
 if (quick) test('each scenario fails without its rule', { skip: 'not in a quick run' });

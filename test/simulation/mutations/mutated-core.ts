@@ -5,6 +5,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { setFlagsFromString } from 'node:v8';
 import { runInThisContext } from 'node:vm';
 import { build, type Plugin } from 'esbuild';
 import type { WorkerClass } from '../model/host.js';
@@ -31,6 +32,14 @@ function mutatedFiles(replacements: readonly Replacement[]): ReadonlyMap<string,
     texts.set(path, parts.join(replace));
   }
   return texts;
+}
+
+/**
+ * For a process that loads many cores and runs each briefly. V8 then optimizes only code that has run for a
+ * long time. Otherwise the optimizer takes half of the CPU time. Later versions of Node.js lack the flag.
+ */
+export function optimizeLate(): void {
+  if (process.versions.node.startsWith('20.')) setFlagsFromString('--interrupt-budget=2000000');
 }
 
 /** Returns the Worker class of the mutated core. */
