@@ -10,7 +10,7 @@ const servers = (...names) => names.map((name) => `integration/servers/${name}`)
 
 /** The files that test a folder beyond the unit tests. The longest matching beginning of a path decides. */
 export const testsOfFolders = {
-  'extension/src/': [...servers('gate'), ...mainPaths.gate],
+  'extension/src/': mainPaths.gate,
   'extension/': [...mainPaths.registry, ...servers('registry-upgrade', 'registry-rights')],
   'migrations/': servers('registry-install', 'registry-upgrade'),
   'src/core/': [...mainPaths.simulation, ...mainPaths.failover],
@@ -38,13 +38,13 @@ export const testsOfFolders = {
   'src/setup/': [...servers('setup'), ...mainPaths['init and join']],
   'src/daemon/http/': mainPaths.HTTP,
   'src/daemon/': [...mainPaths.failover, ...mainPaths.set, ...parallel('slots')],
-  'src/run/': mainPaths.run,
+  'src/run/': [...mainPaths.run, ...parallel('run-volume')],
   'src/cli/commands/clone/': parallel('clone'),
   'src/cli/commands/hba/': parallel('hba'),
-  'src/cli/commands/rejoin/': mainPaths.rejoin,
+  'src/cli/commands/rejoin/': [...mainPaths.rejoin, ...parallel('rejoin-failures')],
   'src/cli/commands/restart/': parallel('restart'),
   'src/cli/commands/set/': mainPaths.set,
-  'src/cli/commands/switchover/': mainPaths.switchover,
+  'src/cli/commands/switchover/': [...mainPaths.switchover, ...parallel('switchover-exceptions')],
   'src/cli/commands/take-over/': parallel('second-site'),
   'src/cli/': [...servers('commands-refused'), ...parallel('commands')],
   'test/simulation/': mainPaths.simulation,

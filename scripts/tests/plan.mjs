@@ -6,11 +6,11 @@ import { appliesTo, copiesData, dependsOnVersion, extraMajorOf, otherMajors } fr
 export const mainPaths = {
   simulation: ['simulation/mutation-texts', 'simulation/repeat', 'simulation/scenarios'],
   registry: ['integration/servers/registry-install', 'integration/servers/registry-functions'],
-  'init and join': ['integration/parallel/empty-hosts'],
+  'init and join': ['integration/parallel/gate-setup'],
   failover: ['integration/serial/failover'],
   rejoin: ['integration/parallel/rejoin'],
   switchover: ['integration/parallel/switchover'],
-  gate: ['integration/parallel/gate-setup'],
+  gate: ['integration/servers/gate', 'integration/parallel/gate-setup'],
   HTTP: ['integration/parallel/http'],
   set: ['integration/parallel/set'],
   run: ['integration/parallel/run'],
