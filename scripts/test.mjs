@@ -45,6 +45,8 @@ const [pattern = ''] = positionals;
 const given = ['rest', 'changed', 'quick', 'all'].filter((name) => values[name]);
 if (given.length > 1) wrongUsage(`--${given[0]} and --${given[1]} exclude each other`, usage);
 const [part = pattern === '' ? 'main' : 'pattern'] = given;
+if (values['save-durations'] && (values.quick || pattern !== ''))
+  wrongUsage('--save-durations needs the usual number of seeds: leave out --quick and the pattern', usage);
 
 const isIn = (folder) => (job) => job.name.startsWith(`${folder}/`);
 const [isUnit, isSimulation] = [isIn('unit'), isIn('simulation')];

@@ -35,7 +35,7 @@ export const testsOfFolders = {
   'src/upgrade/': parallel('major-upgrade'),
   'src/setup/restore/': parallel('from-backup'),
   'src/setup/set-address/': parallel('new-addresses'),
-  'src/setup/': [...servers('setup'), ...mainPaths['init and join']],
+  'src/setup/': [...mainPaths['init and join'], ...parallel('empty-hosts')],
   'src/daemon/http/': mainPaths.HTTP,
   'src/daemon/': [...mainPaths.failover, ...mainPaths.set, ...parallel('slots')],
   'src/run/': [...mainPaths.run, ...parallel('run-volume')],
@@ -74,13 +74,13 @@ export function changedPaths() {
   ];
 }
 
-/** The test files that import a file of test/support. For a file that many share, the main paths stand in. */
+/** The test files that import a file of test/support. If those are many, or none, two main paths stand in. */
 function usersOf(path) {
   const imported = `/support/${basename(path, '.ts')}.js'`;
   const names = [...jobsIn('integration'), ...jobsIn('faults')]
     .filter((job) => sourceOf(job).includes(imported))
     .map(({ name }) => name);
-  return names.length > 4 ? [...mainPaths.failover, ...mainPaths.switchover] : names;
+  return names.length === 0 || names.length > 4 ? [...mainPaths.failover, ...mainPaths.switchover] : names;
 }
 
 /** The names of the test files for a changed path, apart from the unit tests. */

@@ -6,7 +6,7 @@ import { appliesTo, copiesData, dependsOnVersion, extraMajorOf, otherMajors } fr
 export const mainPaths = {
   simulation: ['simulation/mutation-texts', 'simulation/repeat', 'simulation/scenarios'],
   registry: ['integration/servers/registry-install', 'integration/servers/registry-functions'],
-  'init and join': ['integration/parallel/gate-setup'],
+  'init and join': ['integration/servers/setup'],
   failover: ['integration/serial/failover'],
   rejoin: ['integration/parallel/rejoin'],
   switchover: ['integration/parallel/switchover'],

@@ -22,7 +22,7 @@ async function environmentOf(job, programs, main) {
   return {
     ...server.environment,
     PGKEEPER_TEST_NEWEST_BIN: await binOf(newestMajor),
-    PGKEEPER_TEST_UPGRADE_BIN: await binOf(upgradeTargets[major]),
+    PGKEEPER_TEST_UPGRADE_BIN: await binOf(upgradeTargets[server.major]),
   };
 }
 
