@@ -8,7 +8,7 @@ import { workersOverrides } from '../host/server-settings.js';
 import type { Limit } from '../standby/limits.js';
 import type { FileSetting } from './source.js';
 
-/** Names, addresses and paths of one host, and what its worker manages. join-protection.ts deals with some files. */
+/** Names, addresses and paths of one host, and what its worker manages. protection.ts deals with some files. */
 const ofOneNode =
   /^(port|listen_addresses|cluster_name|data_directory|\w+_file|\w+_dir|unix_socket_directories|stats_temp_directory|log_directory|primary_\w+|recovery_(target\w*|min_apply_delay)|pg_keeper\.(node_name|conninfo|data_directory|bin_directory|priority|start_command|stop_command|fenced|diverged|http_\w+_file))$/;
 

@@ -1,6 +1,6 @@
 /**
  * `pgkeeper set-address`: gives this host the new addresses of the cluster's servers. It needs no master. The
- * worker does the rest (daemon/address-watch.ts).
+ * worker does the rest (daemon/jobs/address-watch.ts).
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
