@@ -92,7 +92,10 @@ function jobsOf(options: JobOptions, parts: Parts): readonly Job<JobName>[] {
       busyMs: 250,
       isFixed: true,
       run: (withSession) => room.run((work, mayRun) => slots.alone(() => withSession(work, mayRun))),
-      stop: () => room.stop(),
+      stop: () => {
+        room.stop();
+        parts.sessionOnMaster.end();
+      },
     },
     {
       name: 'housekeeping',

@@ -19,7 +19,8 @@ export type Next = 'idle' | 'busy' | number | 'asleep';
 
 /**
  * Runs `work` in the shared session on the local server. Resolves with undefined if that fails, or if `mayRun` is
- * false when the turn has come, because an election may have begun meanwhile. The default is the job's `when`.
+ * false after the wait for the session or after connecting, because an election may have begun meanwhile. The
+ * default is the job's `when`.
  */
 export type WithSession = <T>(
   work: (client: pg.Client) => Promise<T>,
@@ -172,10 +173,10 @@ export class Scheduler<Name extends string = string> {
     mayRun: (() => boolean) | undefined,
   ): Promise<T | undefined> {
     const { ownConninfo, logger } = this.#options;
+    const isOff = (): boolean => this.#hasStopped || mayRun?.() === false;
+    const guarded = async (client: pg.Client) => (isOff() ? undefined : work(client));
     return this.#session
-      .use(async (session) =>
-        this.#hasStopped || mayRun?.() === false ? undefined : session.run(ownConninfo, connectMs, work),
-      )
+      .use(async (session) => (isOff() ? undefined : session.run(ownConninfo, connectMs, guarded)))
       .catch((error: unknown) => void logger.debug(`the job "${name}" failed: ${maskedMessageOf(error)}`));
   }
 }

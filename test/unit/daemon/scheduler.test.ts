@@ -160,6 +160,29 @@ test('the condition is asked again when the session is free, and a failure in it
   assert.deepEqual([done, warned], [['c'], []]);
 });
 
+test('a job does no work if its condition ends, or the scheduler stops, while it connects', async (context) => {
+  let isCalm = true;
+  let works = 0;
+  const work = async (): Promise<undefined> => {
+    works += 1;
+  };
+  const { scheduler, passUntil } = schedule(context, [
+    { name: 'a', everyMs: 1000, when: () => isCalm, run: (withSession) => withSession(work) },
+  ]);
+  context.mock.method(KeptSession.prototype, 'run', (_: string, __: number, connected: () => unknown) =>
+    takes(300).then(connected),
+  );
+  await passUntil(2100);
+  assert.equal(works, 1);
+  isCalm = false;
+  await passUntil(2500);
+  isCalm = true;
+  await passUntil(3100);
+  scheduler.stop();
+  await passUntil(3500);
+  assert.equal(works, 1);
+});
+
 test('after the stop nothing runs or warns, and a late run is cleaned up again', async (context) => {
   const stops: string[] = [];
   const { scheduler, runs, warned, passUntil } = schedule(context, [
