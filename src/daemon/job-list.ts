@@ -101,7 +101,8 @@ function jobsOf(options: JobOptions, parts: Parts): readonly Job<JobName>[] {
       name: 'housekeeping',
       first: 0,
       everyMs: upkeepMs,
-      run: (withSession) => withSession((client) => housekeeping.run(client)),
+      busyMs: 1000,
+      run: (withSession) => withSession((client, isSpare) => housekeeping.run(client, isSpare)),
     },
     { name: 'log-file', first: 'asleep', everyMs: upkeepMs, run: () => housekeeping.noteLogFile() },
     {

@@ -43,7 +43,11 @@ export class Housekeeping {
     this.#options = options;
   }
 
-  async run(client: pg.Client): Promise<undefined> {
+  /**
+   * A spare session keeps its name, and the job is then busy. `pgkeeper set` plans from the shown settings, which
+   * would return to older values when the spare ends.
+   */
+  async run(client: pg.Client, isSpare: boolean): Promise<Next> {
     const { situation, onAnswer, onLogFileDue } = this.#options;
     const settings = this.#options.settings();
     const { eventRetentionMs } = settings;
@@ -51,7 +55,7 @@ export class Housekeeping {
     const found = await runUpkeep(
       client,
       tidies ? eventRetentionMs : null,
-      nameThatShows(settings),
+      isSpare ? null : nameThatShows(settings),
       deadlineMs,
     );
     if (tidies) this.#takeDeleted(found.deletedEvents);
@@ -60,6 +64,7 @@ export class Housekeeping {
     this.#confLoadedAt = found.confLoadedAt;
     onAnswer(reloaded);
     if (this.#confLoadedAt !== this.#logFileNotedFor) onLogFileDue();
+    return isSpare ? 'busy' : 'idle';
   }
 
   async noteLogFile(): Promise<Next> {

@@ -23,7 +23,7 @@ export type Next = 'idle' | 'busy' | number | 'asleep';
  * default is the job's `when`.
  */
 export type WithSession = <T>(
-  work: (client: pg.Client) => Promise<T>,
+  work: (client: pg.Client, isSpare: boolean) => Promise<T>,
   mayRun?: () => boolean,
 ) => Promise<T | undefined>;
 
@@ -169,14 +169,16 @@ export class Scheduler<Name extends string = string> {
   /** A server that is down is reported elsewhere, so a failure is no warning. */
   #withSession<T>(
     { name }: Job,
-    work: (client: pg.Client) => Promise<T>,
+    work: (client: pg.Client, isSpare: boolean) => Promise<T>,
     mayRun: (() => boolean) | undefined,
   ): Promise<T | undefined> {
     const { ownConninfo, logger } = this.#options;
     const isOff = (): boolean => this.#hasStopped || mayRun?.() === false;
-    const guarded = async (client: pg.Client) => (isOff() ? undefined : work(client));
     return this.#session
-      .use(async (session) => (isOff() ? undefined : session.run(ownConninfo, connectMs, guarded)))
+      .use(async (session, isSpare) => {
+        const guarded = async (client: pg.Client) => (isOff() ? undefined : work(client, isSpare));
+        return isOff() ? undefined : session.run(ownConninfo, connectMs, guarded);
+      })
       .catch((error: unknown) => void logger.debug(`the job "${name}" failed: ${maskedMessageOf(error)}`));
   }
 }

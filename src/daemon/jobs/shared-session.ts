@@ -19,7 +19,7 @@ export class SharedSession {
     this.#applicationName = applicationName;
   }
 
-  async use<T>(work: (session: KeptSession) => Promise<T>): Promise<T> {
+  async use<T>(work: (session: KeptSession, isSpare: boolean) => Promise<T>): Promise<T> {
     const before = this.#lastTurn;
     let endTurn = (): void => undefined;
     this.#lastTurn = new Promise((resolve) => {
@@ -29,7 +29,7 @@ export class SharedSession {
     const timer = setTimeout(endTurn, patienceMs);
     const [session, ends] = [this.#take(), this.#ends];
     try {
-      return await work(session);
+      return await work(session, session !== this.#sessions[0]);
     } finally {
       // `end` cannot end a session that is still being opened.
       if (ends !== this.#ends) session.end();

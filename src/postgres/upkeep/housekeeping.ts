@@ -26,15 +26,16 @@ const deleteSql = `delete from pgkeeper.events e using (
 
 /**
  * Deletes at most one batch of events older than `retentionMs`, or none if that is null. `name` becomes the
- * session's application_name.
+ * session's application_name, unless it is null.
  */
 export async function runUpkeep(
   client: pg.Client,
   retentionMs: number | null,
-  name: string,
+  name: string | null,
   deadlineMs: number,
 ): Promise<Upkeep> {
-  const sql = `select pg_conf_load_time()::text as at, set_config('application_name', $1, false)`;
+  const sql = `select pg_conf_load_time()::text as at,
+    set_config('application_name', coalesce($1, current_setting('application_name')), false)`;
   const asked = await queryWithDeadline(client, sql, [name], deadlineMs);
   const schema = await installedSchema(
     async (sql) => (await queryWithDeadline(client, sql, [], deadlineMs)).rows as Record<string, unknown>[],

@@ -225,8 +225,9 @@ test('a use that hangs delays the next by a second, and a spare session serves u
   const sessions: KeptSession[] = [];
   const uses: (readonly [at: number, session: number])[] = [];
   const use = (ms: number): void =>
-    void shared.use((session) => {
+    void shared.use((session, isSpare) => {
       if (!sessions.includes(session)) sessions.push(session);
+      assert.equal(isSpare, session !== sessions[0]);
       uses.push([clock.now, sessions.indexOf(session)]);
       return takes(ms);
     });
