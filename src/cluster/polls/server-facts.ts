@@ -38,6 +38,8 @@ export interface ServerContext {
   readonly others: readonly string[];
   /** The number of replicas. Each of them may stream from this server. */
   readonly replicas?: number;
+  /** How many of `others` are witnesses, which do not stream and have no worker. */
+  readonly witnesses?: number;
   readonly registered: boolean;
   /** The conninfo that workers use to reach it holds a password. */
   readonly hasPassword: boolean;

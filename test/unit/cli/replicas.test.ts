@@ -100,6 +100,16 @@ test("/cluster describes a replica with Patroni's tags", () => {
   });
 });
 
+test('check counts no witness in max_wal_senders', () => {
+  const others = ['n2', 'n3', 'n4', 'fifth'];
+  const context = { programVersion: '0.1.0', others, registered: true, hasPassword: false };
+  const levelWith = (witnesses: number) =>
+    findingsOfServer(factsOfServer('n1'), { ...context, witnesses }).find(
+      ({ topic }) => topic === 'max_wal_senders',
+    )?.level;
+  assert.deepEqual([0, 1].map(levelWith), ['warning', 'ok']);
+});
+
 test('check counts replicas in max_wal_senders, and accepts higher limits on them', () => {
   const context = { programVersion: '0.1.0', others: ['n2', 'n3'], registered: true, hasPassword: false };
   const levelWith = (replicas: number) =>

@@ -110,6 +110,7 @@ async function serverFindings(
   const context = (facts: ServerFacts): ServerContext => ({
     ...contextOf(facts, session, registered, master),
     replicas: replicas.length,
+    witnesses: nodes.filter(({ kind, name }) => kind === 'witness' && name !== facts.name).length,
   });
   const isReplica = replicas.includes(local.name);
   const masterSlots = master?.slots.map(({ name }) => name) ?? [];

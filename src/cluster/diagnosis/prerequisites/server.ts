@@ -111,9 +111,10 @@ const spareSenders = 2;
 
 function senderFindings(facts: ServerFacts, context: ServerContext): readonly Finding[] {
   const senders = Number(settingOf(facts, 'max_wal_senders'));
-  const needed = Math.max(1, context.others.length + (context.replicas ?? 0));
+  const otherNodes = context.others.length - (context.witnesses ?? 0);
+  const needed = Math.max(1, otherNodes + (context.replicas ?? 0));
   // When clients have used up max_connections, each node's worker and a command connect to a WAL sender.
-  const reserve = context.others.length + 2;
+  const reserve = otherNodes + 2;
   const wanted = needed + spareSenders + reserve;
   if (senders >= wanted)
     return [finding('ok', facts, 'max_wal_senders', `max_wal_senders is ${senders}, which is enough`)];
