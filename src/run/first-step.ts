@@ -49,7 +49,10 @@ export function firstStep(facts: Facts, answers: readonly PeerAnswer[], hasSeenD
     );
   const [first = facts.self] = facts.peers;
   if (!facts.mayCreate)
-    return { kind: 'wait', why: 'no peer shows data, and --no-create forbids a new cluster' };
+    return {
+      kind: 'wait',
+      why: `no peer shows data, and --no-create forbids a new cluster. ${noCreateHint}`,
+    };
   if (first !== facts.self)
     return { kind: 'wait', why: `no peer shows data, and only ${peerText(first)} may create the cluster` };
   const silent = answers.filter(({ kind }) => kind === 'silent').map(({ peer }) => peer);
@@ -63,3 +66,6 @@ export function firstStep(facts: Facts, answers: readonly PeerAnswer[], hasSeenD
 
 export const wrongPasswordHint =
   'Give every node the same --password-file, and check that --peers names only nodes of this cluster.';
+
+const noCreateHint =
+  'Start a node that has the data. If all data are lost, start the nodes without --no-create (in the Helm chart, createCluster=true), to create an empty cluster or to restore a backup.';

@@ -273,7 +273,7 @@ test('createCluster false: a running cluster loses no row, and a node without da
 test('createCluster false: after the loss of all volumes the nodes wait, until it is true again', async () => {
   const nodes = [0, 1, 2].map((ordinal) => own.node(ordinal));
   await own.deleteAllVolumes();
-  const reason = /--no-create forbids a new cluster/;
+  const reason = /--no-create forbids a new cluster.*createCluster=true/;
   for (const node of nodes)
     await until(
       `${node} says why it waits`,

@@ -30,7 +30,7 @@ test('the two parts share no run, and have every test file that needs no command
   assert.deepEqual(new Set([...main, ...rest].map((title) => title.split(' ')[0])), new Set(files));
   assert.match(
     readFileSync(join(packageFolder, '.ci', 'run'), 'utf8'),
-    /^npm test\nexec npm test -- --rest$/m,
+    /^npm test -- "\$@"\nexec npm test -- --rest "\$@"$/m,
   );
 });
 
