@@ -18,7 +18,7 @@ import { due, note, send, type Turn } from '../links/turn.js';
 import { type Election, phases } from '../model/election-state.js';
 import type { KeeperEvent } from '../model/events.js';
 import type { Arrived, Keeper, Link } from '../model/state.js';
-import { holdNames } from '../model/types.js';
+import { failoverTimeMs, holdNames } from '../model/types.js';
 import { retire } from '../own-server/own-server.js';
 import { walkGather } from './candidacy.js';
 import { walkCatchUp } from './catch-up.js';
@@ -52,16 +52,9 @@ export function decideElection(k: Keeper, turn: Turn, e: Election): void {
     note(k, turn, 'election-aborted', { why: 'this server has left recovery' });
     return abandon(k, turn, e, 0);
   }
-  if (e.giveUpAt !== null && isUndecided(e) && due(k, turn, e.giveUpAt)) {
-    if (mayGoOn(k)) {
-      releaseVotes(k, turn);
-      k.role = newPausedMaster(k);
-      return;
-    }
-    // A restarted worker that is cut off cannot know whether the pause is over. Commits wait until it can.
-    const isHeld = own.obs?.names === holdNames && (e.holdProven || !needsProof(k));
-    if (isPausedMaster(k) && isHeld) return waitUnderHold(k, turn);
-    return failClaim(k, turn, 'it did not get a majority of the votes in time');
+  if (e.giveUpAt !== null && isUndecided(e)) {
+    if (isPausedMaster(k) && due(k, turn, e.giveUpAt - pauseLeadMs(k)) && outlastsClaim(k, turn, e)) return;
+    if (due(k, turn, e.giveUpAt)) return failClaim(k, turn, 'it did not get a majority of the votes in time');
   }
   if (e.cause === 'claim' && isUndecided(e) && isHopeless(k, turn)) return;
   if (e.cause === 'claim' && e.round > 0 && isUndecided(e)) holdMeanwhile(k, turn, e);
@@ -77,6 +70,27 @@ export function decideElection(k: Keeper, turn: Turn, e: Election): void {
     if (e.phase === before) break;
   }
   watchOthers(k, turn, e);
+}
+
+/**
+ * A paused master gives up its claim this long before the deadline. The guard acts a few milliseconds after that
+ * deadline, so a worker that is late on a busy host would lose its server. In a pause, nobody replaces it.
+ */
+function pauseLeadMs(k: Keeper): number {
+  return failoverTimeMs(k.settings) / 4;
+}
+
+/** Lets a paused master run on without a majority, if that is safe. Returns whether it does. */
+function outlastsClaim(k: Keeper, turn: Turn, e: Election): boolean {
+  if (mayGoOn(k)) {
+    releaseVotes(k, turn);
+    k.role = newPausedMaster(k);
+    return true;
+  }
+  // A restarted worker that is cut off cannot know whether the pause is over. Commits wait until it can.
+  const isHeld = ownLink(k).obs?.names === holdNames && (e.holdProven || !needsProof(k));
+  if (isHeld) waitUnderHold(k, turn);
+  return isHeld;
 }
 
 /**

@@ -1,10 +1,11 @@
 /** Operators stop and start the servers of a paused cluster (I29). */
 
+import { failoverTimeMs } from '../../../../src/core/model/types.js';
 import { barmanStreams } from '../5-joint-configuration/changed-settings.js';
 import { one, type Scenario } from '../scenario.js';
 import type { Stage } from '../stage.js';
 import { mustServe, writesOn } from '../steps/cluster.js';
-import { anySession, pausedAndAlone } from '../steps/pauses.js';
+import { anySession, pausedAndAlone, servesAfterCut } from '../steps/pauses.js';
 
 /** An operator stops the server of n1. */
 function stoppedInPause(stage: Stage, ...withIt: readonly string[]): void {
@@ -42,10 +43,39 @@ export const restartsInPause: readonly Scenario[] = [
     without: {
       rule: 'a claim in a pause waits under the commit hold',
       replacements: [
-        ...one('core/election/election.js', 'isPausedMaster(k) && isHeld', 'false'),
+        ...one(
+          'core/election/election.js',
+          'const isHeld = ownLink(k)',
+          'const isHeld = false && ownLink(k)',
+        ),
         ...one('core/election/election.js', 'if (e.holdProven)', 'if (false)'),
       ],
       shows: /^L1: /,
+    },
+  },
+  {
+    name: 'I25 a paused master starts before the other nodes, and its worker is late at the deadline of its claim',
+    why: 'the guard would kill the server, and nobody would start it during the pause',
+    setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
+    script(stage) {
+      const failoverMs = failoverTimeMs(stage.host('n1').settings);
+      pausedAndAlone(stage);
+      stage.host('n1').stopWorker();
+      stage.run(1000);
+      stage.forgetDecisions();
+      stage.host('n1').startWorker();
+      stage.untilDecided('n1', 'no-majority');
+      stage.run(failoverMs * 0.8);
+      stage.host('n1').stallWorker();
+      stage.run(failoverMs * 0.4);
+      stage.host('n1').resumeWorker();
+      stage.run(10_000);
+      servesAfterCut(stage);
+    },
+    without: {
+      rule: 'a paused master gives up its claim well before the guard acts',
+      replacements: one('core/election/election.js', 'e.giveUpAt - pauseLeadMs(k)', 'e.giveUpAt'),
+      shows: /server-retired|^L1: /,
     },
   },
   {

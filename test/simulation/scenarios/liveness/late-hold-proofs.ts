@@ -3,6 +3,7 @@
  * the hold late (I25, I29).
  */
 
+import { failoverTimeMs } from '../../../../src/core/model/types.js';
 import { one, type Scenario } from '../scenario.js';
 import { mustServe } from '../steps/cluster.js';
 import { paused, pausedAndAlone, servesAfterCut } from '../steps/pauses.js';
@@ -36,7 +37,7 @@ export const lateHoldProofs: readonly Scenario[] = [
     script(stage) {
       pausedAndAlone(stage);
       stage.server('n1').stop(() => undefined);
-      stage.run(2000);
+      stage.run(failoverTimeMs(stage.host('n1').settings) / 3);
       stage.server('n1').start();
       stage.until('n1 is up', () => stage.server('n1').life === 'up');
       stage.host('n1').stopWorker();
