@@ -5,8 +5,8 @@ import { isHeavyFault, slowestFirst, withEnvironment } from './jobs.mjs';
 import { minute, round } from './rounds.mjs';
 import { needsNewest, newestMajor, upgradeTargets } from './versions.mjs';
 
-/** Clusters mostly wait, so more of them run at once than there are cores. */
-const clustersAtOnce = Math.min(8, 2 * availableParallelism());
+/** Clusters often wait, so one more runs than there are cores. Four on two cores are no faster, and miss their leases. */
+const clustersAtOnce = Math.min(8, availableParallelism() + 1);
 /** The timeout applies to each file. */
 const onServers = { timeoutMs: 10 * minute, secondTry: true };
 
@@ -48,9 +48,9 @@ export async function runOnServers(jobs, paceOf) {
     const chosen = slowestFirst(jobs.filter((job) => roundOf(job) === name));
     return round(title, withEnvironment(chosen, paceOf(pace)), { ...onServers, ...options });
   };
-  // Clusters that run together slow each other down, so they get a longer T.
-  await run('real servers and clusters', 'together', 1.25, { concurrency: clustersAtOnce });
   await run('timing-sensitive clusters, and some faults on real hosts', 'pairs', 1, { concurrency: 2 });
   await run('faults that load the machine', 'alone', 1, { concurrency: 1 });
+  // Clusters that run together slow each other down, so they get a longer T.
+  await run('real servers and clusters', 'together', 1.25, { concurrency: clustersAtOnce });
   await run('packages', 'packages', 1, { concurrency: 1, timeoutMs: 20 * minute });
 }
