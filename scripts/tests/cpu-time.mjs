@@ -20,6 +20,8 @@ function readProcess(pid) {
   }
 }
 
+const ticksOf = (processes) => processes.reduce((sum, { ticks }) => sum + ticks, 0);
+
 function usesFolder(pid, folder) {
   try {
     return (
@@ -43,8 +45,10 @@ export class CpuMeter {
   #folder;
   /** Whether a process belongs to the file, by its key. */
   #belongs = new Map();
-  /** The ticks of the file's processes whose parent is none of them. A parent counts its other children. */
-  #ticks = new Map();
+  /** The file's processes in the last sample. */
+  #members = [];
+  /** The ticks of the processes that have exited, unless one of the members has waited for them. */
+  #exitedTicks = 0;
 
   /** `folder` is the file's TMPDIR. */
   constructor(folder) {
@@ -56,13 +60,17 @@ export class CpuMeter {
     for (const { key, pid } of processes)
       if (!this.#belongs.has(key)) this.#belongs.set(key, usesFolder(pid, this.#folder));
     const members = processes.filter(({ key }) => this.#belongs.get(key));
-    const pids = new Set(members.map(({ pid }) => pid));
-    for (const { key, parent, ticks } of members) if (!pids.has(parent)) this.#ticks.set(key, ticks);
+    const living = new Set(members.map(({ key }) => key));
+    const before = new Map(this.#members.map((one) => [one.pid, one]));
+    const isCounted = (one) =>
+      one !== undefined && (living.has(one.key) || isCounted(before.get(one.parent)));
+    this.#exitedTicks += ticksOf(this.#members.filter((one) => !isCounted(one)));
+    this.#members = members;
   }
 
-  /** Returns the seconds. The last second of a process that has no parent in the file can be missing. */
+  /** Returns the seconds. The time since the last sample is missing. */
   stop() {
     meters.delete(this);
-    return [...this.#ticks.values()].reduce((sum, one) => sum + one, 0) / ticksPerSecond;
+    return (this.#exitedTicks + ticksOf(this.#members)) / ticksPerSecond;
   }
 }
