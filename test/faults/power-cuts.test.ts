@@ -18,7 +18,7 @@ import { skipLoudly } from '../support/skip.js';
 
 interface Step {
   readonly command: string;
-  /** `npm test` runs only these steps, and cuts the power after the last of them. */
+  /** `npm test -- --rest` runs only these steps, and cuts the power after the last of them. */
   readonly quick?: boolean;
   readonly run: (scene: PowerScene) => Promise<unknown>;
   /** Brings the cluster back, if a boot does not. */

@@ -16,12 +16,12 @@ const silentMs = 500;
 
 type Options = Pick<OpenOptions, 'applicationName' | 'connectTimeoutMs'>;
 
-interface Lease {
+interface Reusable {
   readonly key: string;
   readonly endsAt: number;
 }
 
-const leases = new WeakMap<pg.Client, Lease>();
+const reusables = new WeakMap<pg.Client, Reusable>();
 /** At most one for each conninfo and application_name. */
 const idle = new Map<string, { readonly client: pg.Client; readonly timer: NodeJS.Timeout }>();
 
@@ -59,17 +59,17 @@ export async function borrowClient(conninfo: string, options: Options): Promise<
   }
   const client = await openClient(conninfo, options);
   // A WAL sender is the reserve of the workers and the standbys.
-  if (!usesWalSender(client)) leases.set(client, { key, endsAt: performance.now() + sessionLifeMs });
+  if (!usesWalSender(client)) reusables.set(client, { key, endsAt: performance.now() + sessionLifeMs });
   return client;
 }
 
 /** Keeps the session for the next poll, or closes it. An idle session does not keep the process alive. */
 function giveBack(client: pg.Client): void {
-  const lease = leases.get(client);
-  const leftMs = (lease?.endsAt ?? 0) - performance.now();
+  const reusable = reusables.get(client);
+  const leftMs = (reusable?.endsAt ?? 0) - performance.now();
   socketOf(client).unref();
-  if (lease === undefined || leftMs <= 0 || idle.has(lease.key)) return close(client);
-  idle.set(lease.key, { client, timer: setTimeout(() => close(takeIdle(lease.key)), leftMs).unref() });
+  if (reusable === undefined || leftMs <= 0 || idle.has(reusable.key)) return close(client);
+  idle.set(reusable.key, { client, timer: setTimeout(() => close(takeIdle(reusable.key)), leftMs).unref() });
 }
 
 /** Like withClient, on a reused session. If `work` throws, the session is closed. */
@@ -86,7 +86,7 @@ export async function useBorrowed<T>(client: pg.Client, work: (client: pg.Client
   try {
     return await work(client);
   } catch (error) {
-    leases.delete(client);
+    reusables.delete(client);
     throw error;
   } finally {
     giveBack(client);
