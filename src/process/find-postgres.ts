@@ -2,6 +2,7 @@
 
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
+import { isKnownMajor, newestMajor, oldestMajor } from '../core/formats/postgres-versions.js';
 import { askProgram } from './ask-program.js';
 import { ownerOfServers } from './default-owner.js';
 
@@ -14,9 +15,6 @@ export interface PostgresInstallation {
 
 const answerBoundMs = 60_000;
 
-export const oldestMajor = 14;
-export const newestMajor = 18;
-
 /** The installation in that folder, or why it cannot be used. */
 export function installationIn(binDirectory: string): PostgresInstallation | string {
   for (const program of ['postgres', 'initdb', 'pg_ctl']) {
@@ -26,7 +24,7 @@ export function installationIn(binDirectory: string): PostgresInstallation | str
   if (text === null) return whyOutOfReach(binDirectory) ?? `${binDirectory}/postgres --version fails`;
   const version = /\)\s+(\S+)/.exec(text)?.[1] ?? '';
   const major = Number.parseInt(version, 10);
-  if (!(major >= oldestMajor && major <= newestMajor))
+  if (!isKnownMajor(major))
     return `${binDirectory} holds PostgreSQL ${version}; ${oldestMajor} to ${newestMajor} are supported`;
   return { binDirectory, major, version };
 }

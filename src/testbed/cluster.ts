@@ -6,6 +6,7 @@
 import { chmodSync, chownSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { since } from '../core/formats/postgres-versions.js';
 import { grantsFor } from '../postgres/registry/grants.js';
 import { migrateUp } from '../postgres/registry/migrations.js';
 import { ownerOfServers } from '../process/default-owner.js';
@@ -182,7 +183,7 @@ export class TestCluster {
 
   /** Installs the role, its grants and the SQL objects, as the README describes. */
   async installRegistry(server: TestServer): Promise<void> {
-    const superuser = this.options.superuser ?? server.installation.major < 15;
+    const superuser = this.options.superuser ?? server.installation.major < since.parameterPrivileges;
     const connection = { host: server.host, port: server.port, user: 'postgres', database: 'postgres' };
     await server.query('create extension if not exists dblink');
     const { release } = this.options;

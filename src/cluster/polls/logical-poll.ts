@@ -1,6 +1,7 @@
 /** Reads the logical slots of the master and of its standbys. */
 
 import type pg from 'pg';
+import { since } from '../../core/formats/postgres-versions.js';
 import type { AwaitedSetting } from '../../core/replication/awaited-slots.js';
 import type { LogicalPoll } from '../../core/replication/logical-slots.js';
 import { withReusedClient } from '../../postgres/client/reused-sessions.js';
@@ -35,7 +36,8 @@ export async function pollLogical(cluster: ClusterPoll): Promise<LogicalCluster 
     const managesSlots = seen === null || settingsOfNode(seen, name).settings?.manageSlots !== false;
     const read = async (client: pg.Client) => {
       const poll = await pollLogicalSlots(client, serverPollDeadlineMs);
-      const awaited = poll.major < 17 ? null : await readAwaitedSlots(client, serverPollDeadlineMs);
+      const awaited =
+        poll.major < since.failoverSlots ? null : await readAwaitedSlots(client, serverPollDeadlineMs);
       return { name, poll, managesSlots, givenUp: seen?.walRoom?.givenUp ?? [], awaited };
     };
     return withReusedClient(conninfo, pollSession, read).catch(() => null);

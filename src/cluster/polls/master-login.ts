@@ -4,6 +4,7 @@
  * used only if the operator could take its role by SET ROLE, so nobody gains a right.
  */
 import { keywordOf, withKeywords } from '../../core/formats/conninfo.js';
+import { serverMajorSql, since } from '../../core/formats/postgres-versions.js';
 import { queryWithDeadline, targetOf } from '../../postgres/client/connect.js';
 import { resolveKeywords, withoutService } from '../../postgres/client/connection-parameters.js';
 import { wholeConninfo } from '../../postgres/client/node-address.js';
@@ -34,7 +35,7 @@ export function ownConninfoAt(own: string, registered: string): string {
 
 /** From PostgreSQL 16 on, membership alone does not allow SET ROLE. */
 const maySetRoleSql = `select from pg_roles where rolname = $1 and pg_has_role(oid,
-  case when current_setting('server_version_num')::int >= 160000 then 'set' else 'member' end)`;
+  case when ${serverMajorSql} >= ${since.setOptionOfMembership} then 'set' else 'member' end)`;
 
 async function maySetRole({ client, conninfo }: Session, role: string): Promise<boolean> {
   const { rows } = await queryWithDeadline(client, maySetRoleSql, [role], connectTimeoutMs(conninfo));

@@ -1,6 +1,7 @@
 /** Reads what a server has of its own, because replication does not carry it: slots, settings and libraries. */
 
 import type pg from 'pg';
+import { majorOfNumber, since } from '../../core/formats/postgres-versions.js';
 import type { Voter } from '../../core/model/types.js';
 import type { Slot } from '../../core/replication/slot-plan.js';
 import { queryWithDeadline } from '../../postgres/client/connect.js';
@@ -50,7 +51,7 @@ export function readEquipment({ name, conninfo }: Voter, poll: Answered): Promis
     const own = row as Pick<EquippedNode, 'values' | 'freeSlots' | 'segmentBytes' | 'logicalSlots'>;
     const extensions = await optional<readonly string[]>(client, extensionsSql);
     const collations =
-      poll.serverVersion >= 150_000
+      majorOfNumber(poll.serverVersion) >= since.databaseCollationVersions
         ? await optional<EquippedNode['collations']>(client, collationsSql)
         : null;
     return {

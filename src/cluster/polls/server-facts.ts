@@ -5,6 +5,7 @@
 
 import type pg from 'pg';
 import { keywordOf } from '../../core/formats/conninfo.js';
+import { majorOfNumber, since } from '../../core/formats/postgres-versions.js';
 import { openClient, queryWithDeadline, targetOf } from '../../postgres/client/connect.js';
 import { configuredStandbyNamesSql, fileSettingNameSql } from '../../postgres/client/file-settings.js';
 import {
@@ -228,7 +229,7 @@ export async function factsOf(client: pg.Client, name: string): Promise<ServerFa
   if (row === undefined) throw new Error('the server returned no row for the current role');
   const schema = await installedSchema((sql) => ask(sql));
   const missingRights = async () => {
-    if (row.superuser || row.version_num < 150_000) return [];
+    if (row.superuser || majorOfNumber(row.version_num) < since.parameterPrivileges) return [];
     if (judgeSchema(schema, programVersion()).kind === 'differs') return null;
     return (await ask(missingRightsSql)).map(({ missing }) => String(missing));
   };

@@ -1,5 +1,6 @@
 /** Finds the roles, other than superusers and the workers' role, that can change the tables that steer the workers. */
 import type pg from 'pg';
+import { majorOfNumber, since } from '../../core/formats/postgres-versions.js';
 import { queryWithDeadline } from '../../postgres/client/connect.js';
 
 export interface Writer {
@@ -57,7 +58,7 @@ where way is not null group by rolname, way order by rolname, way`;
 /** Reads only catalogs that every role may read. Null if the server does not answer. */
 export async function pollWriters(client: pg.Client, versionNum: number): Promise<readonly Writer[] | null> {
   const maySkipTriggers =
-    versionNum < 150_000
+    majorOfNumber(versionNum) < since.parameterPrivileges
       ? 'false'
       : `exists (select from pg_parameter_acl p, aclexplode(p.paracl) a where p.parname = 'session_replication_role'
           and a.privilege_type = 'SET' and case a.grantee when 0 then true else pg_has_role(r.oid, a.grantee, 'member') end)`;

@@ -6,6 +6,7 @@
  * after a promotion, without any error. So the draft gets that name only when the consumer has passed it.
  */
 import type { Lsn } from '../formats/lsn.js';
+import { since, workersCopyLogicalSlots } from '../formats/postgres-versions.js';
 import { draftNameOf } from '../formats/slot-names.js';
 import {
   isReady,
@@ -58,7 +59,9 @@ export function planLogicalSlots(own: LogicalPoll, master: LogicalPoll, memory: 
     return { drops: [], copied: [], actions: [], known: [], clashing: [], left: [], needsSnapshot: false };
   const portable = lastingSlots(master).filter((slot) => whyNeverCopied(slot, master) === null);
   const isAble = missingPrerequisites(own).length === 0;
-  const wanted = own.major === 16 ? portable.filter(({ name }) => !memory.givenUp?.includes(name)) : [];
+  const wanted = workersCopyLogicalSlots(own.major)
+    ? portable.filter(({ name }) => !memory.givenUp?.includes(name))
+    : [];
   const clashing = wanted.filter((original) => clashes(original, own, memory)).map(({ name }) => name);
   const copied = wanted.filter(({ name }) => !clashing.includes(name));
   const drops = unusedSlots(own).flatMap((slot): Drop[] => {
@@ -67,7 +70,7 @@ export function planLogicalSlots(own: LogicalPoll, master: LogicalPoll, memory: 
   });
   const actions = copied.flatMap((slot) => copyActions(slot, own, isAble));
   const isAwaited = (slot: LogicalSlot) =>
-    own.major === 16
+    workersCopyLogicalSlots(own.major)
       ? slotNamed(own, draftNameOf(slot.name))?.confirmed === null
       : slot.active && !isReady(slot, own, master);
   return {
@@ -109,7 +112,7 @@ function whyDropped(
   const original = lastingSlots(master).find(({ name }) => name === slot.name);
   if (original === undefined) return memory.copied.includes(slot.name) ? 'unwanted' : null;
   if (memory.givenUp?.includes(slot.name)) return 'unwanted';
-  if (own.major === 16 && !original.twoPhase) {
+  if (workersCopyLogicalSlots(own.major) && !original.twoPhase) {
     if (clashes(original, own, memory)) return null;
     return slot.invalid || !isSameKind(slot, original) ? 'unusable' : null;
   }
@@ -126,7 +129,7 @@ function clashes(original: LogicalSlot, own: LogicalPoll, { copied, asMaster }: 
 
 /** Only a master can create a failover slot, and before PostgreSQL 16 any logical slot. */
 function isFromTimeAsMaster(slot: LogicalSlot, own: LogicalPoll, { asMaster }: SlotMemory): boolean {
-  return own.major < 16 || slot.failover || asMaster.includes(slot.name);
+  return own.major < since.decodingOnStandbys || slot.failover || asMaster.includes(slot.name);
 }
 
 function copyActions(slot: LogicalSlot, own: LogicalPoll, isAble: boolean): readonly CopyAction[] {

@@ -3,6 +3,7 @@
  * synchronizes failover slots itself. On 16 the workers keep copies. A standby of 14 or 15 cannot have any.
  */
 import type { Lsn } from '../formats/lsn.js';
+import { since } from '../formats/postgres-versions.js';
 
 export interface LogicalSlot {
   readonly name: string;
@@ -63,10 +64,10 @@ export function isSameKind(a: LogicalSlot, b: LogicalSlot): boolean {
 
 /** A master needs primary_slot_name and dbname only as a standby, and its worker sets them then. */
 export function missingPrerequisites({ major, inRecovery, lacks }: LogicalPoll): readonly Prerequisite[] {
-  if (major < 16) return [];
+  if (major < since.decodingOnStandbys) return [];
   return lacks.filter(
     (name) =>
-      (major >= 17 || (name !== 'sync_replication_slots' && name !== 'dbname')) &&
+      (major >= since.failoverSlots || (name !== 'sync_replication_slots' && name !== 'dbname')) &&
       (inRecovery || (name !== 'primary_slot_name' && name !== 'dbname')),
   );
 }
@@ -84,8 +85,8 @@ export function whyNeverCopied(
   { major, hasOtherCopier }: LogicalPoll,
 ): 'version' | 'no-failover' | 'two-phase' | null {
   if (hasOtherCopier) return null;
-  if (major < 16) return 'version';
-  if (major >= 17) return slot.failover ? null : 'no-failover';
+  if (major < since.decodingOnStandbys) return 'version';
+  if (major >= since.failoverSlots) return slot.failover ? null : 'no-failover';
   // pg_copy_logical_replication_slot() does not copy two_phase.
   return slot.twoPhase ? 'two-phase' : null;
 }

@@ -4,6 +4,7 @@
  */
 import type pg from 'pg';
 import { frozenSlotsWarning } from '../../cluster/diagnosis/subjects/frozen-slots.js';
+import { since } from '../../core/formats/postgres-versions.js';
 import type { Note } from '../../core/model/reasons.js';
 import {
   awaitedSlots,
@@ -125,7 +126,7 @@ export class LogicalUpkeep {
     if (!own.inRecovery) this.#takeOver(own);
     const names = own.slots.map(({ name }) => name);
     this.#asMaster = own.inRecovery ? this.#asMaster.filter((name) => names.includes(name)) : names;
-    if (own.major >= 17) {
+    if (own.major >= since.failoverSlots) {
       const keep = () => this.#keepAwaitedSlots(client, own, around, isMember);
       await this.#attempt('set synchronized_standby_slots', keep, undefined);
     }

@@ -3,6 +3,7 @@
  * PGOPTIONS has as a default. synchronous_commit and track_activities are left alone: `check` reads them.
  */
 import type pg from 'pg';
+import { since } from '../../core/formats/postgres-versions.js';
 
 /** These could end the session. They come first, because they apply to the statements that follow. */
 const limits = {
@@ -75,9 +76,11 @@ function setWhere(values: Readonly<Record<string, string>>, condition: string): 
 }
 
 export function sessionSettingsSql(major: number, isWalSender = false): string {
-  const all = { ...(major >= 17 ? { transaction_timeout: '0' } : {}), ...settings };
+  const all = { ...(major >= since.transactionTimeout ? { transaction_timeout: '0' } : {}), ...settings };
   const maySet =
-    major >= 15 ? "has_parameter_privilege(name, 'set')" : "current_setting('is_superuser') = 'on'";
+    major >= since.parameterPrivileges
+      ? "has_parameter_privilege(name, 'set')"
+      : "current_setting('is_superuser') = 'on'";
   return [
     ...Object.entries(all).map(([name, value]) => `set ${name} = ${value}`),
     setWhere(whereKnown, 'true'),

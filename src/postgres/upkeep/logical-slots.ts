@@ -2,6 +2,7 @@
 import type pg from 'pg';
 import { keywordOf } from '../../core/formats/conninfo.js';
 import { parseLsn } from '../../core/formats/lsn.js';
+import { since } from '../../core/formats/postgres-versions.js';
 import { type AwaitedSetting, isWorkersValue, slotNamesIn } from '../../core/replication/awaited-slots.js';
 import type { LogicalPoll, LogicalSlot, Prerequisite } from '../../core/replication/logical-slots.js';
 import { queryWithDeadline } from '../client/connect.js';
@@ -127,7 +128,7 @@ export async function writeAwaitedSlots(
 /** Removes the worker's value, if there is one. Consumers would wait forever for slots that are dropped. */
 export async function resetAwaitedSlots(client: pg.Client, deadlineMs: number): Promise<void> {
   const { major } = await pollLogicalSlots(client, deadlineMs);
-  if (major >= 17 && isWorkersValue(await readAwaitedSlots(client, deadlineMs)))
+  if (major >= since.failoverSlots && isWorkersValue(await readAwaitedSlots(client, deadlineMs)))
     await writeAwaitedSlots(client, [], deadlineMs);
 }
 

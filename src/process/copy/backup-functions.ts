@@ -7,6 +7,7 @@
 import { chownSync, closeSync, ftruncateSync, openSync, statSync, writeSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type pg from 'pg';
+import { majorOfNumber, since } from '../../core/formats/postgres-versions.js';
 import { discardClient, openClient } from '../../postgres/client/connect.js';
 import { replaceFile } from '../files/durable.js';
 import type { FillOptions } from './fill-options.js';
@@ -90,7 +91,7 @@ async function functionNames(
   const { rows } = await client.query<{ version: number }>(
     `select current_setting('server_version_num')::int as version`,
   );
-  return (rows[0]?.version ?? 0) >= 150_000
+  return majorOfNumber(rows[0]?.version ?? 0) >= since.renamedBackupFunctions
     ? { start: `pg_backup_start('pgkeeper', ${fast})`, stop: 'pg_backup_stop(false)' }
     : { start: `pg_start_backup('pgkeeper', ${fast}, false)`, stop: 'pg_stop_backup(false, false)' };
 }

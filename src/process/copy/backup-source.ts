@@ -1,6 +1,7 @@
 /** What a copy made by clone_command needs from the running server that it is to follow. */
 
 import { join } from 'node:path';
+import { since } from '../../core/formats/postgres-versions.js';
 import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
 import { sqlStateOf } from '../../postgres/client/failure.js';
 import { replaceFile } from '../files/durable.js';
@@ -35,7 +36,10 @@ export function readBackupSource(source: string): Promise<BackupSource> {
     const { seesStandbys, ...facts } = rows[0] as BackupSource & { readonly seesStandbys: boolean };
     if (!seesStandbys)
       throw new Error('with clone_command, the role needs pg_monitor, to see when the copy has caught up');
-    const found = facts.major < 15 ? [] : (await queryWithDeadline(client, librariesSql, [], boundMs)).rows;
+    const found =
+      facts.major < since.customResourceManagers
+        ? []
+        : (await queryWithDeadline(client, librariesSql, [], boundMs)).rows;
     return { ...facts, replaySettings: { ...facts.replaySettings, ...(found[0] as object | undefined) } };
   });
 }

@@ -7,6 +7,7 @@ import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { formatLsn, parseLsn } from '../../core/formats/lsn.js';
+import { since } from '../../core/formats/postgres-versions.js';
 import { readsArchive } from '../../core/formats/restore-command.js';
 import { targetOf } from '../../postgres/client/connect.js';
 import { messageOf } from '../../text/error-text.js';
@@ -267,5 +268,5 @@ function restoreOption(dataDirectory: string, found: Archive | null): readonly s
   if (found === null) return [];
   if (dirname(found.configFile) === dataDirectory) return ['--restore-target-wal'];
   const major = Number.parseInt(textOf(join(dataDirectory, 'PG_VERSION')), 10);
-  return major >= 15 ? ['--restore-target-wal', `--config-file=${found.configFile}`] : [];
+  return major >= since.rewindConfigFile ? ['--restore-target-wal', `--config-file=${found.configFile}`] : [];
 }

@@ -1,5 +1,6 @@
 /** Finds out whether the source can read all of its own files. A copy fails at the first one that it cannot read. */
 import { join } from 'node:path';
+import { since } from '../../core/formats/postgres-versions.js';
 import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
 import { classifyFailure } from '../../postgres/client/failure.js';
 import { messageOf } from '../../text/error-text.js';
@@ -45,10 +46,11 @@ export async function refuseUnreadableSource(
       try {
         await withClient(options.source, session, async (client) => {
           const ask = (text: string) => queryWithDeadline(client, text, [], 2 * lookBoundMs);
-          if (major >= 15 || !isStreamed || (await ask(mayLookSql)).rows.length > 0) await ask(readFilesSql);
+          if (major >= since.backupTargets || !isStreamed || (await ask(mayLookSql)).rows.length > 0)
+            await ask(readFilesSql);
         });
       } catch (error) {
-        if (isStreamed && major >= 15) await tryBackup(options, dataDirectory, signal);
+        if (isStreamed && major >= since.backupTargets) await tryBackup(options, dataDirectory, signal);
         else if (!isStreamed || classifyFailure(error).kind === 'privilege') throw error;
       }
     });

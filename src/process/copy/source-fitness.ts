@@ -5,6 +5,7 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
+import { serverMajorSql, since } from '../../core/formats/postgres-versions.js';
 import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
 import { classifyFailure } from '../../postgres/client/failure.js';
 import { messageOf } from '../../text/error-text.js';
@@ -46,7 +47,7 @@ export async function hastenCheckpoint(source: string): Promise<void> {
   const options = { applicationName: 'pgkeeper rejoin', connectTimeoutMs: askBoundMs };
   await withClient(source, options, async (client) => {
     const ask: Ask = (text) => queryWithDeadline(client, text, [], askBoundMs);
-    const { rows } = await ask(`select where current_setting('server_version_num')::int < 160000`);
+    const { rows } = await ask(`select where ${serverMajorSql} < ${since.rewindWithoutCheckpoint}`);
     if (rows.length > 0) await settleTimeline(ask, { boundMs: 0, pauseMs: 0 });
   }).catch(() => undefined);
 }

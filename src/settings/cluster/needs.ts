@@ -1,5 +1,6 @@
 /** Values that PostgreSQL accepts, but that would stop a server later or take away what pgkeeper needs. Pure. */
 
+import { since } from '../../core/formats/postgres-versions.js';
 import type { ServerUse } from '../../postgres/registry/cluster-settings.js';
 import { namesGate, preloadSetting, withGate } from '../../process/gate-library.js';
 import { unitMs } from '../../text/duration.js';
@@ -153,7 +154,7 @@ export function useProblems({ changed, next }: Omit<Transition, 'now'>, use: Ser
     [['max_wal_senders'], 10, use.nodes + 1, 'each standby needs one, and a fresh copy needs two'],
     [['max_replication_slots'], 10, use.slots, 'the server needs that many slots'],
     [
-      [use.major < 18 ? 'max_replication_slots' : 'max_active_replication_origins'],
+      [use.major < since.ownLimitOfOrigins ? 'max_replication_slots' : 'max_active_replication_origins'],
       10,
       use.origins,
       'the server has that many replication origins',

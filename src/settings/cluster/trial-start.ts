@@ -4,6 +4,7 @@
  */
 import { totalmem } from 'node:os';
 import { resolve } from 'node:path';
+import { since } from '../../core/formats/postgres-versions.js';
 import { settingLine } from '../../process/configuration-change.js';
 import { plainMessages } from '../../process/private-server.js';
 import { bytesOfText } from '../../process/raw-text.js';
@@ -71,13 +72,14 @@ async function problemsIn(folder: string, trial: TrialStart): Promise<readonly s
   const warnings = warningsAbout(trial.changed, loaded.output);
   if (warnings.length > 0) return warnings;
   // PostgreSQL 14 loads its certificate only in a real start. That ends at the lack of a socket.
-  if (trial.major < 15 && isOn(trial.values, 'ssl')) {
+  if (trial.major < since.computedSharedMemorySize && isOn(trial.values, 'ssl')) {
     const started = await run(...smallServer.flatMap((one) => ['-c', one]));
     if (!started.output.includes('no socket created'))
       return [`the server would not start: ${failureText(started, folder)}`];
   }
   // PostgreSQL 14 cannot compute the whole size. There the buffers of 8 kB stand for it.
-  if (trial.major < 15) return memoryProblems(lastNumber(buffers) * 8192, trial.values);
+  if (trial.major < since.computedSharedMemorySize)
+    return memoryProblems(lastNumber(buffers) * 8192, trial.values);
   const size = await run('-C', 'shared_memory_size');
   if (!size.ok) return [`the server would not start: ${failureText(size, folder)}`];
   return memoryProblems(lastNumber(size) * 2 ** 20, trial.values);
@@ -94,7 +96,9 @@ function librariesOf({ values, major, changed }: TrialStart): string {
     ...local,
     ...listOf('archive_library'),
     // From PostgreSQL 18 on, the libraries of the registry's functions are found through this path too.
-    ...(major >= 18 && changed.includes('dynamic_library_path') ? ['plpgsql', 'dblink'] : []),
+    ...(major >= since.extensionsUseLibraryPath && changed.includes('dynamic_library_path')
+      ? ['plpgsql', 'dblink']
+      : []),
     lastLibrary,
   ];
   // The server's own list stays as it was written, so that a syntax error in it shows.

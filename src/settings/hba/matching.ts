@@ -1,5 +1,6 @@
 /** Finds the rule of pg_hba.conf that decides a login. Pure. */
 
+import { since } from '../../core/formats/postgres-versions.js';
 import type { Token } from '../../text/authentication-lines.js';
 import { type Address, contains, isLoopback, type Network } from './addresses.js';
 import type { Rule } from './rules.js';
@@ -44,7 +45,7 @@ function isMember(user: string, group: string, { memberships }: Surroundings): b
 
 /** Regular expressions exist since PostgreSQL 16. Only those that JavaScript reads alike are evaluated. */
 function matchesName({ text }: Token, name: string, { major }: Surroundings): Match {
-  if (text === name || major < 16 || !text.startsWith('/')) return text === name;
+  if (text === name || major < since.hbaRegularExpressions || !text.startsWith('/')) return text === name;
   if (/\\(?![dsw])[a-z0-9]|\[[:.=]|\[\^?\]|\(\?|\*\*\*/i.test(text)) return null;
   try {
     return new RegExp(text.slice(1)).test(name);

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import pg from 'pg';
 import type { Session } from '../../cluster/connection/session.js';
 import { withKeywords } from '../../core/formats/conninfo.js';
+import { majorOfNumber, since } from '../../core/formats/postgres-versions.js';
 import { grantsFor } from '../../postgres/registry/grants.js';
 import { migrateUp } from '../../postgres/registry/migrations.js';
 import { removeEntry, replaceFile } from '../../process/files/durable.js';
@@ -149,7 +150,7 @@ export async function createRegistry(
   if (outcome?.kind === 'refused') throw refused(outcome.reason, [outcome.mend]);
   // PostgreSQL 14 cannot grant ALTER SYSTEM. With pg_read_server_files, `join` can read a pg_hba.conf under /etc.
   const rights =
-    version < 150_000
+    majorOfNumber(version) < since.parameterPrivileges
       ? `alter role ${workerRole} superuser`
       : `grant pg_read_server_files to ${workerRole}; ${grantsFor(workerRole, { withoutPassword: true })}`;
   const verifier = pg.escapeLiteral(scramVerifier(password));

@@ -6,6 +6,7 @@ import { upgradeObstacles } from '../../cluster/diagnosis/moves/upgrade.js';
 import { answered, type ClusterPoll } from '../../cluster/polls/cluster-poll.js';
 import { answerWithinMs } from '../../cluster/requests/node-sessions.js';
 import { isSocketHost } from '../../core/formats/conninfo-rules.js';
+import { serverMajorSql, since } from '../../core/formats/postgres-versions.js';
 import type { Voter } from '../../core/model/types.js';
 import { targetOf, withClient } from '../../postgres/client/connect.js';
 import { ask, type Changes, readServerFile } from '../../postgres/registry/cluster-settings.js';
@@ -29,7 +30,7 @@ export interface Survey extends Findings {
 
 const versionSql = `select split_part(current_setting('server_version'), ' ', 1) as version,
   (select setting from pg_settings where name = 'max_replication_slots' and setting::int > 10
-    and current_setting('server_version_num')::int < 180000 and exists (select from pg_replication_origin)) as origins`;
+    and ${serverMajorSql} < ${since.ownLimitOfOrigins} and exists (select from pg_replication_origin)) as origins`;
 
 const checkBoundMs = 3_600_000;
 
@@ -62,7 +63,7 @@ export async function survey(
     .map(({ voter }) => voter.name);
   // Before version 18, max_replication_slots also sets the number of origins. Each subscription needs one.
   const origins =
-    facts.origins !== null && Number.parseInt(ofMaster?.version ?? '', 10) >= 18
+    facts.origins !== null && Number.parseInt(ofMaster?.version ?? '', 10) >= since.ownLimitOfOrigins
       ? { max_active_replication_origins: facts.origins }
       : {};
   const plan = { ...asked, ...archive, absent, changes: { ...archive.changes, ...blanks, ...origins } };

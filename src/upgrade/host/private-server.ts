@@ -8,6 +8,7 @@ import { basename, dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
 import { withKeywords } from '../../core/formats/conninfo.js';
+import { since } from '../../core/formats/postgres-versions.js';
 import { withClient } from '../../postgres/client/connect.js';
 import { settingLine } from '../../process/configuration-change.js';
 import { makeFolder } from '../../process/copy/kept-files.js';
@@ -95,7 +96,7 @@ const majorOf = (cluster: string): number => Number(textOf(join(cluster, 'PG_VER
 
 /** A login trigger would write to tables. As an option of the session, this overrides roles and databases. */
 export const withoutTriggers = (cluster: string): string =>
-  majorOf(cluster) >= 17 ? '-c event_triggers=off' : '';
+  majorOf(cluster) >= since.loginTriggers ? '-c event_triggers=off' : '';
 
 /** With `keepsWal`, segments stay marked for the archive, and the real server archives them later. */
 export function configure(dataDirectory: string, cluster: string, keepsWal: boolean): void {
@@ -111,10 +112,10 @@ export function configure(dataDirectory: string, cluster: string, keepsWal: bool
     ['max_worker_processes', '0'],
     ['max_logical_replication_workers', '0'],
     ['huge_pages', 'off'],
-    ...(majorOf(cluster) >= 17 ? [['event_triggers', 'off'] as const] : []),
+    ...(majorOf(cluster) >= since.loginTriggers ? [['event_triggers', 'off'] as const] : []),
   ]);
   // From version 18 on, the origins of subscriptions have a limit of their own.
-  if (majorOf(cluster) >= 18 && !settings.has('max_active_replication_origins'))
+  if (majorOf(cluster) >= since.ownLimitOfOrigins && !settings.has('max_active_replication_origins'))
     settings.set('max_active_replication_origins', real.get('max_replication_slots') ?? '10');
   const lines = [...settings].map(([name, value]) => settingLine(name, value));
   replaceFile(join(cluster, 'postgresql.conf'), bytesOfText(`${lines.join('\n')}\n`));
@@ -147,7 +148,11 @@ export async function createNewCluster(place: Workplace, format: ClusterFormat):
   makeFolder(place.folder);
   const version = await runAt(place, join(place.newBin, 'initdb'), ['--version'], { readsAll: true });
   const major = Number(/\) (\d+)/.exec(version.output)?.[1]);
-  const checksums = format.hasChecksums ? ['--data-checksums'] : major >= 18 ? ['--no-data-checksums'] : [];
+  const checksums = format.hasChecksums
+    ? ['--data-checksums']
+    : major >= since.checksumsByDefault
+      ? ['--no-data-checksums']
+      : [];
   const result = await runAt(
     place,
     join(place.newBin, 'initdb'),

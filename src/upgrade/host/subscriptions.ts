@@ -6,15 +6,13 @@ import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import pg from 'pg';
 import { withKeywords } from '../../core/formats/conninfo.js';
+import { since } from '../../core/formats/postgres-versions.js';
 import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
 import { replaceFileAsync } from '../../process/files/durable-async.js';
 import { textOf } from '../../process/text-of.js';
 import { maskedMessageOf } from '../../text/error-text.js';
 import { oldIn } from './folders.js';
 import { privateSession, type Workplace, withPrivateServer } from './private-server.js';
-
-/** From this version on, pg_upgrade does it. */
-export const firstMajorThatKeepsSubscriptions = 17;
 
 interface Subscription {
   readonly database: string;
@@ -51,7 +49,7 @@ export async function saveSubscriptions(place: Workplace, oldBin: string, major:
   const cluster = oldIn(place.folder);
   // An empty file of pg_subscription spares most clusters this start, during which clients cannot write.
   const hasNone = statSync(join(cluster, 'global', '6100'), { throwIfNoEntry: false })?.size === 0;
-  if (major >= firstMajorThatKeepsSubscriptions || hasNone) return;
+  if (major >= since.upgradeKeepsSubscriptions || hasNone) return;
   const found: Subscription[] = [];
   const read = async (client: pg.Client): Promise<void> => {
     const [copied] = await rowsOf<{ problem: string }>(client, copiedTablesSql);

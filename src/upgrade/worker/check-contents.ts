@@ -1,5 +1,6 @@
 /** Tests the cluster's contents for a major upgrade: pg_upgrade's own check, a rehearsal, the archive, and what will be lost. */
 import type pg from 'pg';
+import { since } from '../../core/formats/postgres-versions.js';
 import { isManagedSlot } from '../../core/formats/slot-names.js';
 import { withClient } from '../../postgres/client/connect.js';
 import { ask } from '../../postgres/registry/cluster-settings.js';
@@ -79,7 +80,7 @@ function findingOf(failure: string, superuser: string): Partial<Findings> {
 export function lossesOf({ major, slots, origins, hasCommitTimes, unarchived }: Contents): Findings {
   const physical = slots.filter(({ name, isLogical }) => !isLogical && !isManagedSlot(name));
   const logical = slots.filter(({ isLogical }) => isLogical);
-  const keepsLogical = major >= 17;
+  const keepsLogical = major >= since.upgradeKeepsLogicalSlots;
   return {
     problems: [
       ...(unarchived === null

@@ -3,6 +3,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import pg from 'pg';
 import { someOf } from '../../cluster/diagnosis/moves/loss.js';
+import { serverMajorSql, since } from '../../core/formats/postgres-versions.js';
 import { withClient } from '../../postgres/client/connect.js';
 import { ask } from '../../postgres/registry/cluster-settings.js';
 import type { PostgresInstallation } from '../../process/find-postgres.js';
@@ -175,7 +176,7 @@ interface LogicalSlot {
 }
 
 const slotsSql = `select slot_name as name, plugin, not pg_is_in_recovery()
-    and current_setting('server_version_num')::int >= 170000 as "isKept"
+    and ${serverMajorSql} >= ${since.upgradeKeepsLogicalSlots} as "isKept"
   from pg_replication_slots where plugin is not null and not temporary order by 1`;
 
 /** A standby needs the plugins of the master's slots after a failover. */

@@ -8,13 +8,11 @@ import {
   usesAny,
   versionChangeText,
 } from '../../cluster/polls/text-indexes.js';
+import { since } from '../../core/formats/postgres-versions.js';
 import { ask } from '../../postgres/registry/cluster-settings.js';
 import type { PostgresInstallation } from '../../process/find-postgres.js';
 import type { Findings } from '../host/host-report.js';
 import type { Use } from './database-uses.js';
-
-/** From this version on, text search folds the case by the database's provider, and no longer by the C library. */
-const firstMajorThatSearchesByProvider = 18;
 
 /** `fresh` is a superuser's session on the scratch server. */
 export async function checkIndexes(
@@ -62,8 +60,8 @@ function warningsOf(use: Use, major: number, versions: ReadonlyMap<Collation, st
     (one) => one.isUsers || indexes.some((index) => usesAny(index, [one])),
   );
   const searchChanges =
-    use.major < firstMajorThatSearchesByProvider &&
-    major >= firstMajorThatSearchesByProvider &&
+    use.major < since.textSearchByProvider &&
+    major >= since.textSearchByProvider &&
     collations.some(({ name, provider }) => name === null && provider !== 'c');
   const vectors = searchChanges ? use.vectors : [];
   // Nearly every major version has newer Unicode tables, and no collation version shows that.

@@ -7,10 +7,11 @@ import {
   textIndexesSql,
 } from '../../cluster/polls/text-indexes.js';
 import { withKeywords } from '../../core/formats/conninfo.js';
+import { serverMajorSql, since } from '../../core/formats/postgres-versions.js';
 import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
 import { ask } from '../../postgres/registry/cluster-settings.js';
 import type { Workplace } from '../host/private-server.js';
-import { copiedTablesSql, firstMajorThatKeepsSubscriptions } from '../host/subscriptions.js';
+import { copiedTablesSql } from '../host/subscriptions.js';
 import type { Login } from '../host/superuser-login.js';
 import { queryAsSuperuser } from '../host/superuser-query.js';
 import { upgradeSession } from './outcome.js';
@@ -68,8 +69,8 @@ const useSql = `select to_json(use) as use from (select current_database() as da
       (select pg_get_expr(adbin, adrelid) from pg_attrdef where (adrelid, adnum) = (attrelid, attnum) and attgenerated <> '') as expression
     from pg_attribute join pg_class c on c.oid = attrelid
     where atttypid = 'tsvector'::regtype and relkind in ('r', 'p', 'm') and attinhcount = 0 and relpersistence <> 't' and c.oid >= 16384 order by 1, 2`)} as vectors,
-  array(select problem from (${copiedTablesSql}) one where major < ${firstMajorThatKeepsSubscriptions}) as "copiedTables"
-  from (select current_setting('server_version_num')::int / 10000 as major) version) use`;
+  array(select problem from (${copiedTablesSql}) one where major < ${since.upgradeKeepsSubscriptions}) as "copiedTables"
+  from (select ${serverMajorSql} as major) version) use`;
 
 const boundMs = 600_000;
 

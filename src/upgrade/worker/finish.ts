@@ -5,6 +5,7 @@
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import type pg from 'pg';
+import { since } from '../../core/formats/postgres-versions.js';
 import { withClient } from '../../postgres/client/connect.js';
 import { ask, reloadServer } from '../../postgres/registry/cluster-settings.js';
 import {
@@ -169,7 +170,7 @@ export class Finish {
     }));
     const jobs = `--jobs=${Math.max(1, Math.min(4, availableParallelism() >> 1))}`;
     // From version 18 on, pg_upgrade keeps most statistics, and the first stages would replace them by worse ones.
-    const stages = upgrade.toMajor >= 18 ? '--analyze-only' : '--analyze-in-stages';
+    const stages = upgrade.toMajor >= since.upgradeKeepsStatistics ? '--analyze-only' : '--analyze-in-stages';
     const runs = [
       { program: 'vacuumdb', args: ['--all', stages, jobs], name: upgrade.database },
       ...databases.map(({ name }) => ({ program: 'psql', args: ['-X', '-c', partitionedSql], name })),

@@ -15,6 +15,7 @@ import {
   versionChangeText,
 } from '../../../cluster/polls/text-indexes.js';
 import { withKeywords } from '../../../core/formats/conninfo.js';
+import { majorOfNumber, since } from '../../../core/formats/postgres-versions.js';
 import { queryWithDeadline, withClient } from '../../../postgres/client/connect.js';
 import { withReusedClient } from '../../../postgres/client/reused-sessions.js';
 
@@ -46,7 +47,10 @@ export async function collationFindings(cluster: ClusterPoll): Promise<readonly 
     const withOne = conninfo === master.conninfo ? withReusedClient : withClient;
     return leftMs <= 0 ? null : withOne(conninfo, session, rowsOf).catch(() => null);
   };
-  const actual = poll.serverVersion >= 150_000 ? 'pg_database_collation_actual_version(d.oid)' : 'null::text';
+  const actual =
+    majorOfNumber(poll.serverVersion) >= since.databaseCollationVersions
+      ? 'pg_database_collation_actual_version(d.oid)'
+      : 'null::text';
   type Database = { name: string; isOpen: boolean; changed: readonly Changed[] | null };
   const findings: Finding[] = [];
   for (const database of (await read<Database>(master.conninfo, databasesSql(actual))) ?? []) {

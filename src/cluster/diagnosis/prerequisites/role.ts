@@ -1,5 +1,6 @@
 /** The rights and settings of the role that a server is reached with, and the commands that correct them. Pure. */
 
+import { majorOfNumber, since } from '../../../core/formats/postgres-versions.js';
 import { type ServerFacts, settingOf } from '../../polls/server-facts.js';
 import { type Finding, finding } from '../finding.js';
 
@@ -60,7 +61,7 @@ function rightFindings(facts: ServerFacts, context: RoleContext): readonly Findi
   if (facts.superuser) return [finding('ok', facts, 'rights', `role ${facts.role} is a superuser`)];
   const found: Finding[] = [];
   const grants = `psql -d ${facts.database} -v role=${facts.role} -f deploy/grants.sql, on the master`;
-  if (facts.versionNum < 150_000)
+  if (majorOfNumber(facts.versionNum) < since.parameterPrivileges)
     found.push(
       finding(
         'problem',

@@ -1,5 +1,6 @@
 /** Checks the prerequisites of one server. Each finding comes with its fix. Pure. */
 
+import { newestMajor, oldestMajor } from '../../../core/formats/postgres-versions.js';
 import { isSameName, parseStandbyNames } from '../../../core/formats/standby-names.js';
 import { judgeSchema } from '../../../postgres/registry/schema-version.js';
 import { counted } from '../../../terminal/output.js';
@@ -9,9 +10,6 @@ import { type Finding, finding } from '../finding.js';
 import { commitFindings } from './commits.js';
 import { roleFindings } from './role.js';
 import { connectionFindings, standbyFindings } from './standby.js';
-
-const oldestVersion = 140_000;
-const newestMajor = 18;
 
 export function findingsOfServer(facts: ServerFacts, context: ServerContext): readonly Finding[] {
   return [
@@ -39,7 +37,7 @@ const firstThatWaits: ReadonlyMap<number, number> = new Map([
 
 function versionFindings(facts: ServerFacts): readonly Finding[] {
   const major = Math.floor(facts.versionNum / 10_000);
-  if (facts.versionNum < oldestVersion)
+  if (major < oldestMajor)
     return [
       finding(
         'problem',

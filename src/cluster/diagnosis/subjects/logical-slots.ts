@@ -1,5 +1,6 @@
 /** Says which logical slots of the master would not survive a change of master, and why. Pure. */
 
+import { since, workersCopyLogicalSlots } from '../../../core/formats/postgres-versions.js';
 import { isOperatorsSetting } from '../../../core/replication/awaited-slots.js';
 import {
   isReady,
@@ -73,10 +74,13 @@ function riskOn(standby: LogicalNode, slot: LogicalSlot, master: LogicalPoll): S
       `${standby.name} lacks ${missing.join(', ')}`,
       `correct that on ${standby.name}; pgkeeper check has a warning with the fix for each setting`,
     );
-  if (master.major === 16 && !standby.managesSlots)
+  if (workersCopyLogicalSlots(master.major) && !standby.managesSlots)
     return risk('manage_slots is off there', 'pgkeeper set pg_keeper.manage_slots=on');
   const namesake = slotNamed(standby.poll, slot.name);
-  if (namesake !== undefined && !(master.major >= 17 ? namesake.failover : isSameKind(namesake, slot)))
+  if (
+    namesake !== undefined &&
+    !(master.major >= since.failoverSlots ? namesake.failover : isSameKind(namesake, slot))
+  )
     return risk('another slot has that name there', `drop that slot on ${standby.name}`);
   return slot.active
     ? risk('its copy is not ready yet', `wait a minute; if this lasts, see the logs of ${standby.name}`, true)

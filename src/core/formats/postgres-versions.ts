@@ -1,0 +1,78 @@
+/** What differs between the major versions of PostgreSQL. No other file compares a version with a number. */
+
+export const oldestMajor = 14;
+export const newestMajor = 19;
+
+export const isKnownMajor = (major: number): boolean => major >= oldestMajor && major <= newestMajor;
+
+/** The major version in a value of server_version_num. */
+export const majorOfNumber = (versionNum: number): number => Math.floor(versionNum / 10_000);
+
+/** The same in SQL, for the server that runs the statement. */
+export const serverMajorSql = `(current_setting('server_version_num')::int / 10000)`;
+
+/** The first major version that has each feature. */
+export const since = {
+  /** GRANT ... ON PARAMETER. Before that, the worker's role must be a superuser. */
+  parameterPrivileges: 15,
+  /** pg_database records the version of a database's collation. */
+  databaseCollationVersions: 15,
+  /** pg_backup_start() and pg_backup_stop() replace pg_start_backup() and pg_stop_backup(). */
+  renamedBackupFunctions: 15,
+  /** A walsender runs BASE_BACKUP with the target 'blackhole'. */
+  backupTargets: 15,
+  /** An extension can have WAL records of its own, and pg_get_wal_resource_managers() lists it. */
+  customResourceManagers: 15,
+  /** pg_rewind --config-file. */
+  rewindConfigFile: 15,
+  /** `postgres -C` computes shared_memory_size, and loads the certificate on its way there. */
+  computedSharedMemorySize: 15,
+
+  /** A standby can hold a logical slot. */
+  decodingOnStandbys: 16,
+  /** Membership alone does not allow SET ROLE. */
+  setOptionOfMembership: 16,
+  /** pg_hba.conf takes regular expressions for databases and roles. */
+  hbaRegularExpressions: 16,
+  /** pg_rewind knows the timeline of a promoted server that has not made a checkpoint yet. */
+  rewindWithoutCheckpoint: 16,
+
+  /** The server synchronizes logical slots that have `failover`, and has synchronized_standby_slots. */
+  failoverSlots: 17,
+  /** The setting transaction_timeout. */
+  transactionTimeout: 17,
+  /** Login triggers, and the setting event_triggers. */
+  loginTriggers: 17,
+  /** pg_upgrade from this version carries logical slots over. */
+  upgradeKeepsLogicalSlots: 17,
+  /** pg_upgrade from this version carries the state of subscriptions over. */
+  upgradeKeepsSubscriptions: 17,
+
+  /** max_active_replication_origins limits the origins, and no longer max_replication_slots. */
+  ownLimitOfOrigins: 18,
+  /** initdb turns data checksums on, unless it gets --no-data-checksums. */
+  checksumsByDefault: 18,
+  /** The libraries of plpgsql and dblink are found through dynamic_library_path. */
+  extensionsUseLibraryPath: 18,
+  /** Text search folds the case by the database's provider, and no longer by the C library. */
+  textSearchByProvider: 18,
+  /** pg_upgrade to this version carries most statistics over. */
+  upgradeKeepsStatistics: 18,
+
+  /** A logical slot raises effective_wal_level, so wal_level may stay `replica`. */
+  effectiveWalLevel: 19,
+  /** pg_stat_wal_receiver has a row while the receiver is still `connecting`. */
+  connectingWalReceiver: 19,
+  /** The setting wal_sender_shutdown_timeout. */
+  walSenderShutdownTimeout: 19,
+  /** A subscription with retain_dead_tuples makes the server keep the slot pg_conflict_detection. */
+  conflictDetectionSlot: 19,
+  /** max_locks_per_transaction needs twice the value for the same number of locks. */
+  halvedLockCapacity: 19,
+  /** standard_conforming_strings cannot be turned off. */
+  onlyStandardStrings: 19,
+} as const;
+
+/** In these versions a standby can hold a logical slot, but the server does not copy it there. */
+export const workersCopyLogicalSlots = (major: number): boolean =>
+  major >= since.decodingOnStandbys && major < since.failoverSlots;
