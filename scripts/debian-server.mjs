@@ -1,7 +1,7 @@
 // Installs a major version of PostgreSQL that only Debian's unstable or experimental suite has, into a folder.
 // This needs no root. The programs get the suite's own C library, so they run on an older Debian too.
 import { execFileSync, spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { machine } from 'node:os';
 import { basename, join } from 'node:path';
 import { downloadDebianPackages, downloadWithDependencies, unpackDebianPackages } from './debian-files.mjs';
@@ -61,13 +61,20 @@ function useOwnLibraries(programs, place, patchelf) {
   }
 }
 
+/** The folder with the programs that were fetched with the server in `bin`, and that belong first on PATH. */
+export const toolsOf = (bin) => join(bin, '..', 'test-tools');
+
 function install(major, place, bin) {
   const work = join(place, 'work');
   const isNeeded = (file) => /^(lib(?!perl|.*-perl_)|zlib|pgbackrest|postgresql-.*\d_)/.test(basename(file));
   for (const file of download(major, work).filter(isNeeded)) output('dpkg-deb', ['--extract', file, place]);
   if (!unpackDebianPackages(['patchelf'], work, { withDependencies: false }))
     throw new Error('patchelf is missing');
-  const programs = [...readdirSync(bin).map((name) => join(bin, name)), join(place, 'usr/bin/pgbackrest')];
+  mkdirSync(toolsOf(bin));
+  renameSync(join(place, 'usr/bin/pgbackrest'), join(toolsOf(bin), 'pgbackrest'));
+  const programs = [bin, toolsOf(bin)].flatMap((folder) =>
+    readdirSync(folder).map((name) => join(folder, name)),
+  );
   useOwnLibraries(programs, place, join(work, 'usr/bin/patchelf'));
   rmSync(work, { recursive: true });
   output(join(bin, 'postgres'), ['--version']);
