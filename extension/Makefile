@@ -51,8 +51,12 @@ include $(PGXS)
 
 ifeq ($(GATE_CC),cc)
 CC = cc
-# The other compiler may have known warnings that this one does not.
-override CFLAGS := $(filter-out -W%,$(CFLAGS)) -Wall -Wmissing-prototypes -Wdeclaration-after-statement $(COPT)
+endif
+ifndef LEFT_OUT
+# The compiler that built PostgreSQL may have been another one, or a newer release under the same name. Drop the flags that this one rejects.
+REJECTED_FLAGS := $(shell for flag in $(filter -W% -f% -m%,$(CFLAGS)); do \
+                    $(CC) -Werror -Wformat "$$flag" -fsyntax-only -x c /dev/null 2>/dev/null || echo "$$flag"; done)
+override CFLAGS := $(filter-out $(REJECTED_FLAGS),$(CFLAGS))
 endif
 $(OBJS): src/gate.h
 

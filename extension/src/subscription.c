@@ -23,6 +23,27 @@
 
 #include "gate.h"
 
+static bool
+has_origin(void)
+{
+#if PG_VERSION_NUM >= 190000
+	return replorigin_xact_state.origin != InvalidReplOriginId;
+#else
+	return replorigin_session_origin != InvalidRepOriginId;
+#endif
+}
+
+/* The caller must hold LogicalRepWorkerLock. */
+static LogicalRepWorker *
+find_leader(void)
+{
+#if PG_VERSION_NUM >= 190000
+	return logicalrep_worker_find(WORKERTYPE_APPLY, MyLogicalRepWorker->subid, InvalidOid, true);
+#else
+	return logicalrep_worker_find(MyLogicalRepWorker->subid, InvalidOid, true);
+#endif
+}
+
 /*
  * Returns true if the worker will confirm an earlier record after the present
  * transaction.  Call it once for each commit.
@@ -39,7 +60,7 @@ GateSubscriptionWillConfirm(void)
 	static bool has_started = false;
 	bool		is_first = !has_started;
 
-	if (!IsLogicalWorker() || replorigin_session_origin == InvalidRepOriginId)
+	if (!IsLogicalWorker() || !has_origin())
 		return false;
 	has_started = true;
 	return is_first || XactLastRecEnd != InvalidXLogRecPtr;
@@ -66,7 +87,7 @@ GateRestartSubscriptionOnError(void)
 	ExitOnAnyError = true;
 
 	LWLockAcquire(LogicalRepWorkerLock, LW_SHARED);
-	leader = logicalrep_worker_find(MyLogicalRepWorker->subid, InvalidOid, true);
+	leader = find_leader();
 	if (leader != NULL && leader != MyLogicalRepWorker)
 		kill(leader->proc->pid, SIGTERM);
 	LWLockRelease(LogicalRepWorkerLock);
