@@ -11,7 +11,7 @@ import { queryWithDeadline, withClient } from '../postgres/client/connect.js';
 import { formatDuration } from '../text/duration.js';
 import { createFile } from './configuration-change.js';
 import { lastValue, readConfigurationFile } from './configuration-file.js';
-import { isCleanEnd, readControlFile } from './control-file.js';
+import { isCleanEnd, readControlFile, readControlHead } from './control-file.js';
 import { forgetHandover, handoverMarkerOf } from './fence-files.js';
 import { flush, replaceFile } from './files/durable.js';
 import { endAllProcesses, endLogicalWalSenders, endWalSenders, serverProcesses } from './processes.js';
@@ -65,7 +65,7 @@ export function allowMasterAgain(dataDirectory: string): void {
   const signal = join(dataDirectory, 'standby.signal');
   const wasStarted = () =>
     serverProcesses(dataDirectory).length > 0 ||
-    ['archive-recovery', 'shut-down-in-recovery'].includes(readControlFile(dataDirectory).state);
+    ['archive-recovery', 'shut-down-in-recovery'].includes(readControlHead(dataDirectory).state);
   if (!wasStarted()) {
     rmSync(signal, { force: true });
     if (!wasStarted()) return flush(dataDirectory);
@@ -121,7 +121,7 @@ export async function stopCleanly(request: StopRequest): Promise<CleanStop> {
       };
     if (!alive)
       throw new Error(
-        `the server exited without a clean shutdown (pg_control state "${readControlFile(dataDirectory).state}")`,
+        `the server exited without a clean shutdown (pg_control state "${readControlHead(dataDirectory).state}")`,
       );
     if (performance.now() > until)
       throw new Error(`the server did not stop within shutdown_timeout (${formatDuration(deadlineMs)})`);

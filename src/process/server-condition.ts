@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { isMarkedFenced, wasHandingOver } from './clean-stop.js';
-import { isCleanEnd, readControlFile } from './control-file.js';
+import { isCleanEnd, readControlHead } from './control-file.js';
 import { restoreFromAside } from './copy/kept-files.js';
 import { finishSwap, readUnfinished } from './copy/unfinished-data.js';
 import { countsAsEnded, serverProcesses } from './processes.js';
@@ -29,7 +29,7 @@ export function inspectServer(data: string): ServerCondition {
   const handingOver = wasHandingOver(data);
   // The standby.signal of a handover does not mean that the server was a standby.
   const standbySignal = !handingOver && existsSync(join(data, 'standby.signal'));
-  const clean = isCleanEnd(readControlFile(data).state);
+  const clean = isCleanEnd(readControlHead(data).state);
   // Check again after reading the files, because the server may have been started meanwhile.
   if (isRunning(data)) return { kind: 'running' };
   const fenced = isMarkedFenced(data) || handingOver;

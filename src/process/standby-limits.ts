@@ -3,34 +3,28 @@
  * standby pauses replay, shuts down as soon as replay is resumed, and does not start again with its old
  * value.
  */
-import { existsSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { limitDefaults } from '../core/formats/postgres-versions.js';
 import type { Note } from '../core/model/reasons.js';
 import { parseInteger } from '../text/setting-values.js';
-import { bytesAt } from './bytes-at.js';
 import { changeConfiguration } from './configuration-change.js';
+import { type ControlFile, identityOf, limitNames, readControlFile } from './control-file.js';
 import { configuredSettings } from './start-configuration.js';
 
-/** In the order of ControlFileData (catalog/pg_control.h), with PostgreSQL's defaults. */
-const limits = [
-  ['max_connections', 100],
-  ['max_worker_processes', 8],
-  ['max_wal_senders', 10],
-  ['max_prepared_transactions', 0],
-  ['max_locks_per_transaction', 64],
-] as const;
+export const standbyLimits = limitNames;
 
-export const standbyLimits = limits.map(([name]) => name);
+export interface MasterLimit {
+  readonly name: string;
+  readonly value: number;
+  /** PostgreSQL's default. */
+  readonly initial: number;
+}
 
-/** Offset of MaxConnections in pg_control, the same in PostgreSQL 14 to 18. Each limit takes 4 bytes. */
-const firstOffset = 180;
-
-/** The master's limits, as far as replay has come. `controlFile` is a pg_control or a copy of it. */
-export function limitsInControlFile(
-  controlFile: string,
-): readonly { readonly name: string; readonly value: number; readonly initial: number }[] {
-  const stored = bytesAt(controlFile, firstOffset, 4 * limits.length);
-  return limits.map(([name, initial], i) => ({ name, initial, value: stored.readInt32LE(4 * i) }));
+/** The master's limits in a pg_control of the data in `dataDirectory`. */
+export function masterLimits({ limits }: ControlFile, dataDirectory: string): readonly MasterLimit[] {
+  const defaults = limitDefaults(Number(readFileSync(join(dataDirectory, 'PG_VERSION'), 'utf8')));
+  return limits.map(({ name, value }) => ({ name, value, initial: defaults[name] }));
 }
 
 /**
@@ -38,11 +32,10 @@ export function limitsInControlFile(
  * it checks them. Returns what to log, or null if nothing was changed.
  */
 export function raiseLimits(dataDirectory: string): Note | null {
-  const controlFile = join(dataDirectory, 'global', 'pg_control');
-  // The server's own error says better what is missing.
-  if (!existsSync(controlFile)) return null;
+  // The server's own error says better what is missing or damaged.
+  if (identityOf(dataDirectory).systemIdentifier === null) return null;
   const setting = configuredSettings(dataDirectory);
-  const tooLow = limitsInControlFile(controlFile)
+  const tooLow = masterLimits(readControlFile(dataDirectory), dataDirectory)
     .map(({ name, initial, value }) => ({
       name,
       present: parseInteger(setting(name) ?? '') ?? initial,

@@ -10,7 +10,7 @@ import { replicasOf } from '../../core/model/replicas.js';
 import { targetOf } from '../../postgres/client/connect.js';
 import { isSilence } from '../../postgres/client/failure.js';
 import { lastValue } from '../../process/configuration-file.js';
-import { readControlFile } from '../../process/control-file.js';
+import { readControlHead } from '../../process/control-file.js';
 import { type DataDirectory, localConninfo, readDataDirectory } from '../../process/data-directory.js';
 import { type KnownNode, knownNodes } from '../../process/known-nodes.js';
 import { localPlatform } from '../../process/platform.js';
@@ -160,7 +160,7 @@ function lastStateOf({ path, contents }: DataDirectory): string {
 
 function endOf(path: string): string {
   try {
-    const { state } = readControlFile(path);
+    const { state } = readControlHead(path);
     if (state === 'shut-down') return 'it was shut down as a master';
     if (state === 'shut-down-in-recovery') return 'it was shut down as a standby';
     if (state === 'in-production')

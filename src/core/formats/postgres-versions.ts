@@ -76,3 +76,54 @@ export const since = {
 /** In these versions a standby can hold a logical slot, but the server does not copy it there. */
 export const workersCopyLogicalSlots = (major: number): boolean =>
   major >= since.decodingOnStandbys && major < since.failoverSlots;
+
+/** Offsets in ControlFileData (catalog/pg_control.h) that no version has moved. */
+export const controlHead = { systemIdentifier: 0, version: 8, state: 16 } as const;
+
+/** The other offsets. `limits` is the first of five integers. `floatFormat` holds a constant, and comes last. */
+const controlLayoutOf14 = {
+  checkpoint: 32,
+  timeline: 48,
+  checkpointTime: 104,
+  minRecoveryEnd: 136,
+  minRecoveryTimeline: 144,
+  backupStart: 152,
+  walLevel: 172,
+  limits: 180,
+  commitTimestamps: 200,
+  floatFormat: 208,
+};
+
+export type ControlLayout = Readonly<typeof controlLayoutOf14>;
+
+const controlLayoutOf19: ControlLayout = {
+  checkpoint: 32,
+  timeline: 48,
+  checkpointTime: 112,
+  minRecoveryEnd: 144,
+  minRecoveryTimeline: 152,
+  backupStart: 160,
+  walLevel: 180,
+  limits: 188,
+  commitTimestamps: 208,
+  floatFormat: 216,
+};
+
+/**
+ * The layout for a PG_CONTROL_VERSION, which is 1300 in 14 to 16. The last two digits count the changes before a
+ * release, and most of those move none of our fields. So the reader must find `floatFormat` in its place.
+ */
+export function controlLayoutOf(controlVersion: number): ControlLayout | null {
+  if ([1300, 1700, 1800].includes(controlVersion)) return controlLayoutOf14;
+  return Math.floor(controlVersion / 100) === 19 ? controlLayoutOf19 : null;
+}
+
+/** The defaults of the settings of which a standby needs as much as its master, in the order of pg_control. */
+export const limitDefaults = (major: number) =>
+  ({
+    max_connections: 100,
+    max_worker_processes: 8,
+    max_wal_senders: 10,
+    max_prepared_transactions: 0,
+    max_locks_per_transaction: major >= since.halvedLockCapacity ? 128 : 64,
+  }) as const;

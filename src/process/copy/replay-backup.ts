@@ -15,7 +15,7 @@ import { withKeywords } from '../../core/formats/conninfo.js';
 import { formatLsn } from '../../core/formats/lsn.js';
 import { queryWithDeadline } from '../../postgres/client/connect.js';
 import { KeptSession } from '../../postgres/client/kept-session.js';
-import { bytesAt } from '../bytes-at.js';
+import { readControlFile } from '../control-file.js';
 import { removeEntry, replaceFile } from '../files/durable.js';
 import { readUsersFile } from '../files/user-rights.js';
 import { type PrivateServer, withPrivateServer, withSocketFolder } from '../private-server.js';
@@ -41,8 +41,6 @@ const askBoundMs = 10_000;
 const failingBoundMs = 30_000;
 /** The same without errors. Syncing a large data directory at the start can take minutes. */
 const silentBoundMs = 30 * 60_000;
-/** ControlFileData.backupStartPoint. It is cleared when replay reaches the end of the backup. */
-const backupStartAt = 152;
 
 export async function replayBackup(folder: string, replay: Replay): Promise<void> {
   const autoConf = join(folder, 'postgresql.auto.conf');
@@ -68,7 +66,7 @@ export async function replayBackup(folder: string, replay: Replay): Promise<void
       ),
     ),
   );
-  if (bytesAt(join(folder, 'global', 'pg_control'), backupStartAt, 8).readBigUInt64LE() !== 0n)
+  if (readControlFile(folder).awaitsBackupEnd)
     throw new Error(
       'clone_command restored a backup whose end is not in the WAL of the source, as after a failover during the backup; take a new backup',
     );

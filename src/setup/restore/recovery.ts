@@ -3,14 +3,13 @@ import { existsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { formatLsn, type Lsn } from '../../core/formats/lsn.js';
 import { runArchiveCommand } from '../../process/archive/archive-command.js';
-import { bytesAt } from '../../process/bytes-at.js';
-import { readControlFile } from '../../process/control-file.js';
+import { readControlFile, readControlFileAt } from '../../process/control-file.js';
 import { ownHistory } from '../../process/copy/timelines.js';
 import { writtenSegments } from '../../process/copy/wal-files.js';
 import { removeEntry, replaceFile } from '../../process/files/durable.js';
 import { preloadSetting, withoutGate } from '../../process/gate-library.js';
 import { PrivateServer } from '../../process/private-server.js';
-import { limitsInControlFile } from '../../process/standby-limits.js';
+import { type MasterLimit, masterLimits } from '../../process/standby-limits.js';
 import { shellWord } from '../../terminal/command-advice.js';
 import { ageText } from '../../text/duration.js';
 import type { SettingValues } from '../host/options.js';
@@ -33,18 +32,13 @@ export interface Recovered {
   /** What speaks against a complete recovery, and did not fail it. */
   readonly doubts?: readonly string[];
   /** What the WAL shows of the old master's settings at the end of recovery. */
-  readonly limits: ReturnType<typeof limitsInControlFile>;
+  readonly limits: readonly MasterLimit[];
   readonly walSettings: SettingValues;
   readonly notes: readonly string[];
 }
 
-/** Offsets in pg_control, the same in PostgreSQL 14 to 18. */
-const [checkpointTimeAt, walLevelAt, commitTimesAt] = [104, 172, 200];
-const logicalLevel = 2;
 const progressMs = 5000;
 const retrySeconds = 0.5;
-
-const controlFileOf = (folder: string): string => join(folder, 'global', 'pg_control');
 
 /** The settings that the private server takes from the backup. An extension may be needed to replay its WAL. */
 export function replaySettings(folder: string, values: ReadonlyMap<string, string>): SettingValues {
@@ -52,9 +46,7 @@ export function replaySettings(folder: string, values: ReadonlyMap<string, strin
     /^(shared_buffers|max_wal_size|dynamic_library_path|extension_control_path|(?!pg_keeper\.).*\..*)$/;
   return {
     ...Object.fromEntries([...values].filter(([name]) => needed.test(name))),
-    ...Object.fromEntries(
-      limitsInControlFile(controlFileOf(folder)).map(({ name, value }) => [name, String(value)]),
-    ),
+    ...Object.fromEntries(readControlFile(folder).limits.map(({ name, value }) => [name, String(value)])),
     [preloadSetting]: withoutGate(values.get(preloadSetting) ?? ''),
   };
 }
@@ -110,8 +102,9 @@ export async function recover(
   }: { readonly targetTime: TargetTime | null; readonly acceptsLoss: boolean },
   onProgress: (text: string) => void,
 ): Promise<Recovered> {
-  const { folder, sockets } = place;
-  const begunMs = Number(bytesAt(controlFileOf(folder), checkpointTimeAt, 8).readBigInt64LE()) * 1000;
+  const { folder } = place;
+  const before = readControlFile(folder);
+  const begunMs = before.checkpointTimeMs;
   const targets = targetSettings(values, time);
   const [ofTool] = Object.entries(targets).filter(([name]) => !/_(timeline|inclusive)$/.test(name));
   const target = time === null ? `the target ${ofTool?.join(' = ') ?? ''}` : `the target time ${time.text}`;
@@ -124,7 +117,6 @@ export async function recover(
   const end = ofTool === undefined ? 'the end of the WAL' : target;
   onProgress(`the backup of ${context.begun} is restored; replaying WAL up to ${end}`);
   const progress = new Progress(onProgress);
-  const before = readControlFile(folder);
   const fetchLog = new FetchLog((line) => place.warnings.ofTool('restore_command', line));
   for (;;) {
     const settings: SettingValues = {
@@ -149,7 +141,7 @@ export async function recover(
         timeline: 1,
         end: 0n as Lsn,
       };
-      const found = { lastCommit, endLsn: formatLsn(end), ...mastersSettings(sockets) };
+      const found = { lastCommit, endLsn: formatLsn(end), ...mastersSettings(place) };
       if (!context.hasArchive)
         return {
           ...found,
@@ -207,14 +199,15 @@ async function fetchOnce(
   return { name, status, hasWritten: (size ?? 0) > 0, output };
 }
 
-function mastersSettings(sockets: string): Pick<Recovered, 'limits' | 'walSettings'> {
+function mastersSettings({ folder, sockets }: PrivatePlace): Pick<Recovered, 'limits' | 'walSettings'> {
   const file = savedControlOf(sockets);
   if (!existsSync(file)) throw new Error(`restore_command could not copy pg_control to ${sockets}`);
+  const control = readControlFileAt(file);
   return {
-    limits: limitsInControlFile(file),
+    limits: masterLimits(control, folder),
     walSettings: {
-      ...(bytesAt(file, walLevelAt, 4).readInt32LE() === logicalLevel ? { wal_level: 'logical' } : {}),
-      ...(bytesAt(file, commitTimesAt, 1)[0] === 1 ? { track_commit_timestamp: 'on' } : {}),
+      ...(control.walLevel === 'logical' ? { wal_level: 'logical' } : {}),
+      ...(control.tracksCommitTimestamps ? { track_commit_timestamp: 'on' } : {}),
     },
   };
 }

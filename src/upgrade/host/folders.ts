@@ -8,7 +8,7 @@
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { chmod, copyFile, rename, rm, symlink } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { readControlFile } from '../../process/control-file.js';
+import { readControlHead } from '../../process/control-file.js';
 import { postgresFolders, upgradeFolder, walNames } from '../../process/copy/data-layout.js';
 import { makeFolder } from '../../process/copy/kept-files.js';
 import { tablespacesOf } from '../../process/copy/outside-places.js';
@@ -90,7 +90,7 @@ export async function putOldBack(dataDirectory: string, { toMajor, oldIdentifier
 export function holdsCluster(folder: string, systemIdentifier: string): boolean {
   return (
     existsSync(join(folder, 'global', 'pg_control')) &&
-    readControlFile(folder).systemIdentifier === systemIdentifier
+    readControlHead(folder).systemIdentifier === systemIdentifier
   );
 }
 

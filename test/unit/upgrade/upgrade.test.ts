@@ -35,8 +35,10 @@ test("only a standby that stopped cleanly at the master's checkpoint is linked",
   const folder = folderFor(context);
   const master = { systemIdentifier: '7', timeline: 2, checkpoint: '0/3000028', hasChecksums: true };
   const why = ({ state = 2, checkpoint = 0x3000028n, timeline = 2, checksums = true }) => {
-    const control = Buffer.alloc(148);
+    const control = Buffer.alloc(512);
     control.writeBigUInt64LE(7n, 0);
+    control.writeUInt32LE(1300, 8);
+    control.writeDoubleLE(1_234_567, 208);
     control.writeUInt32LE(state, 16);
     control.writeBigUInt64LE(checkpoint, 32);
     control.writeUInt32LE(timeline, 48);
