@@ -71,6 +71,16 @@ export const since = {
   halvedLockCapacity: 19,
   /** standard_conforming_strings cannot be turned off. */
   onlyStandardStrings: 19,
+  /** The name of a database, role or tablespace cannot have a line break. */
+  namesWithoutLineBreaks: 19,
+  /** pg_upgrade to this version refuses btree_gist's operator classes for inet and cidr. */
+  upgradeRefusesGistInet: 19,
+  /** json_array() of a query without rows is an empty array, and no longer null. */
+  emptyJsonArray: 19,
+  /** The server warns a client that logs in with an MD5 password. */
+  md5LoginWarnings: 19,
+  /** vacuumdb --analyze-only includes partitioned tables. */
+  vacuumdbAnalyzesPartitioned: 19,
 } as const;
 
 /** In these versions a standby can hold a logical slot, but the server does not copy it there. */
