@@ -19,6 +19,7 @@ import { readDataDirectory } from '../data-directory.js';
 import { makeFolder as makeFolderAs, moveEntry, removeEntry, replaceFile } from '../files/durable.js';
 import { removeEntryAsync } from '../files/durable-async.js';
 import { readUsersFile } from '../files/user-rights.js';
+import { hostEntriesHere } from '../hosts-file.js';
 import { endAllProcesses } from '../processes.js';
 import { configuredSettings } from '../start-configuration.js';
 import { isServerData } from './data-layout.js';
@@ -108,13 +109,16 @@ function filesInUse(dataDirectory: string): readonly string[] {
     ssl_cert_file: 'server.crt',
     ssl_key_file: 'server.key',
   };
-  const rules = Object.entries({ hba_file: 'pg_hba.conf', ident_file: 'pg_ident.conf' }).flatMap(
-    ([name, usual]) => {
-      const path = resolve(directory.configFile, '..', setting(name) ?? usual);
-      return [...authenticationFilesHere({ path, isFolder: false }).keys()];
-    },
-  );
-  const named = [...fileSettings.map((name) => setting(name) ?? defaults[name] ?? ''), ...rules];
+  const rules = Object.entries({
+    hba_file: 'pg_hba.conf',
+    ident_file: 'pg_ident.conf',
+    hosts_file: 'pg_hosts.conf',
+  }).flatMap(([name, usual]) => {
+    const path = resolve(directory.configFile, '..', setting(name) ?? usual);
+    return [...authenticationFilesHere({ path, isFolder: false }).keys()];
+  });
+  const ofHosts = hostEntriesHere(dataDirectory, setting('hosts_file')).flatMap(({ files }) => files);
+  const named = [...fileSettings.map((name) => setting(name) ?? defaults[name] ?? ''), ...rules, ...ofHosts];
   const tops = [resolve(dataDirectory), realpathSync(dataDirectory)];
   const isBehindLink = (name: string): boolean =>
     dirname(name) !== '.' && (isLink(join(dataDirectory, dirname(name))) || isBehindLink(dirname(name)));

@@ -12,7 +12,7 @@ const words = (text: string): ReadonlySet<string> => new Set(text.split(/\s+/));
 
 /** Addresses, names and paths of one host. */
 const perNode = words(`port listen_addresses unix_socket_directories cluster_name bonjour_name data_directory
-  config_file hba_file ident_file external_pid_file stats_temp_directory promote_trigger_file
+  config_file hba_file ident_file hosts_file external_pid_file stats_temp_directory promote_trigger_file
   recovery_min_apply_delay pg_keeper.node_name pg_keeper.conninfo pg_keeper.data_directory
   pg_keeper.bin_directory`);
 

@@ -6,8 +6,9 @@ import { type ConnectionOptions, connect, createServer, type Server } from 'node
 import { tlsVersionOf } from '../../core/formats/conninfo-rules.js';
 import type { Keywords } from '../../postgres/client/connection-parameters.js';
 import { tlsOptions } from '../../postgres/client/tls-options.js';
+import { entryFor, hostEntriesHere } from '../../process/hosts-file.js';
 import { messageOf } from '../../text/error-text.js';
-import type { Values } from './needs.js';
+import { isOn, type Values } from './needs.js';
 
 const deadlineMs = 5000;
 const defaultSuites = 'TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256:TLS_AES_128_GCM_SHA256';
@@ -33,6 +34,16 @@ async function serverWith(values: Values, dataDirectory: string): Promise<Server
     dhparam: 'auto',
     handshakeTimeout: deadlineMs,
   });
+}
+
+/** With ssl_sni, the entries of pg_hosts.conf replace the settings. Null if none of them is for `host`. */
+function valuesForHost(values: Values, dataDirectory: string, host: string | undefined): Values | null {
+  const entries = isOn(values, 'ssl_sni') ? hostEntriesHere(dataDirectory, values.get('hosts_file')) : [];
+  if (entries.length === 0) return values;
+  const files = entryFor(entries, host)?.files;
+  if (files === undefined) return null;
+  const names = ['ssl_cert_file', 'ssl_key_file', 'ssl_ca_file'];
+  return new Map([...values, ...names.map((name, i) => [name, files[i] ?? ''] as const)]);
 }
 
 function play(server: Server, options: ConnectionOptions): Promise<string | null> {
@@ -79,7 +90,9 @@ export async function handshakeFailure(
   if (most < least) return `they need ${least} or newer`;
   try {
     const options = tlsOptions(client);
-    return await play(await serverWith(values, dataDirectory), options);
+    const chosen = valuesForHost(values, dataDirectory, options.servername);
+    if (chosen === null) return `pg_hosts.conf has no entry for ${options.servername ?? '/no_sni/'}`;
+    return await play(await serverWith(chosen, dataDirectory), options);
   } catch {
     return null;
   }

@@ -6,6 +6,7 @@ import { totalmem } from 'node:os';
 import { resolve } from 'node:path';
 import { since } from '../../core/formats/postgres-versions.js';
 import { settingLine } from '../../process/configuration-change.js';
+import { hostEntriesHere, hostsText } from '../../process/hosts-file.js';
 import { plainMessages } from '../../process/private-server.js';
 import { bytesOfText } from '../../process/raw-text.js';
 import { type CommandResult, runProgram } from '../../process/run-command.js';
@@ -28,7 +29,14 @@ export interface TrialStart {
 
 const deadlineMs = 20_000;
 /** These would lead the trial to the files of the real server. */
-const leftOut = ['data_directory', 'config_file', 'hba_file', 'ident_file', 'external_pid_file'];
+const leftOut = [
+  'data_directory',
+  'config_file',
+  'hba_file',
+  'ident_file',
+  'hosts_file',
+  'external_pid_file',
+];
 /** The last library to load. It does not exist, so the start ends when all the others are loaded. */
 const lastLibrary = 'pgkeeper_end_of_trial';
 /** No socket, even if a run should get that far. */
@@ -38,7 +46,7 @@ const smallServer = ['shared_preload_libraries=', 'shared_buffers=1MB', 'huge_pa
 
 /** Returns the problems; none if the server would start. */
 export function tryStart(trial: TrialStart): Promise<readonly string[]> {
-  const files = { 'postgresql.conf': configurationOf(trial) };
+  const files = { 'postgresql.conf': configurationOf(trial), 'pg_hosts.conf': hostsOf(trial) };
   return withScratch(trial.dataDirectory, files, (folder) => problemsIn(folder, trial));
 }
 
@@ -54,6 +62,12 @@ function configurationOf({ dataDirectory, values }: TrialStart): Buffer {
       return settingLine(name, isPath ? resolve(dataDirectory, value) : value);
     });
   return bytesOfText(`${lines.join('\n')}\n`);
+}
+
+/** The server's pg_hosts.conf, with paths that are also valid in the scratch directory. */
+function hostsOf({ dataDirectory, values }: TrialStart): Buffer {
+  const entries = isOn(values, 'ssl_sni') ? hostEntriesHere(dataDirectory, values.get('hosts_file')) : [];
+  return bytesOfText(hostsText(entries, (path) => resolve(dataDirectory, path)));
 }
 
 async function problemsIn(folder: string, trial: TrialStart): Promise<readonly string[]> {

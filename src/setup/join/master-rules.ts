@@ -17,7 +17,7 @@ export interface MasterAccess {
 }
 
 /** Null if the role may not read one of them. */
-async function authenticationFiles(client: pg.Client, first: string): Promise<PathContents | null> {
+export async function authenticationFiles(client: pg.Client, first: string): Promise<PathContents | null> {
   const found = new Map<string, PathContent>();
   const waiting = [{ path: first, isFolder: false }];
   for (const next of waiting) {

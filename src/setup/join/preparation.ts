@@ -211,7 +211,15 @@ async function decide(
       ? ruleFilesOfCopy(situation, configFile)
       : { hba_file: hbaFileOf(adopted), ident_file: identFileOf(adopted) };
   const shared = takenSettings(situation, isNew);
-  const node = { source, owner, dataDirectory, copies, own: keptEntries(situation), given: request.settings };
+  const node = {
+    source,
+    owner,
+    dataDirectory,
+    configFile,
+    copies,
+    own: keptEntries(situation),
+    given: request.settings,
+  };
   const ready = found.complete(
     {
       binDirectory,

@@ -9,12 +9,14 @@ import { keywordOf } from '../../core/formats/conninfo.js';
 import { readFileRules } from '../../postgres/registry/hba.js';
 import { contentHere, type PathContent } from '../../process/authentication-files.js';
 import { type FileEntry, lastValue } from '../../process/configuration-file.js';
+import { hostsFileOf } from '../../process/hosts-file.js';
 import { parseListenAddress } from '../../settings/http.js';
 import { refused } from '../../terminal/exit-codes.js';
 import { parseBoolean, parseInteger } from '../../text/setting-values.js';
 import type { SettingValues } from '../host/options.js';
 import type { ServerOwner } from '../host/owner.js';
 import { contentOnMaster, pathWithin } from './files.js';
+import { planHostCertificates } from './host-certificates.js';
 import type { FilePlan } from './rules.js';
 import { clusterSettings, lastValues } from './settings.js';
 import type { JoinSource } from './source.js';
@@ -23,6 +25,7 @@ export interface NewNode {
   readonly source: JoinSource;
   readonly owner: ServerOwner;
   readonly dataDirectory: string;
+  readonly configFile: string;
   readonly copies: boolean;
   /** The configuration that this host keeps. */
   readonly own: readonly FileEntry[];
@@ -131,6 +134,19 @@ async function filesFor(node: NewNode, names: readonly string[]): Promise<readon
   return files.filter((file) => file !== null);
 }
 
+/** Null unless pg_hosts.conf will choose this node's certificates. */
+async function certificatesByHost(node: NewNode): Promise<Protection | null> {
+  const { source, configFile, own, given } = node;
+  const master = lastValues(source.settings);
+  const sni = clusterSettings(source.settings)['ssl_sni'] ?? given['ssl_sni'] ?? master['ssl_sni'];
+  if (parseBoolean(sni ?? 'off') !== true) return null;
+  const hostsFile = hostsFileOf(configFile, given['hosts_file'] ?? lastValue(own, 'hosts_file'));
+  const plan = await planHostCertificates({ ...node, hostsFile });
+  // A copy of the master's configuration would name the master's file.
+  const place = 'hosts_file' in master ? { hosts_file: hostsFile } : {};
+  return plan === null ? null : { ...plan, settings: { ssl_sni: 'on', ...place } };
+}
+
 /** Keeps TLS on if this node has the files for it. Refuses a node that would lack what the cluster relies on. */
 async function tls(node: NewNode): Promise<Protection> {
   const { source, owner, given } = node;
@@ -146,7 +162,9 @@ async function tls(node: NewNode): Promise<Protection> {
       `Put that there, for the user ${owner.name}, or give another path with ${flags.join(' ')}.`,
     ]);
   };
-  const identity = await filesFor(node, ['ssl_cert_file', 'ssl_key_file']);
+  const byHost = await certificatesByHost(node);
+  const usual = await filesFor(node, ['ssl_cert_file', 'ssl_key_file']);
+  const identity = byHost !== null && missingOf(usual) !== '' ? [] : usual;
   if (missingOf(identity) !== '') {
     if (isRequired) throw refusal('the nodes connect with TLS', identity);
     if ('ssl' in given || isOfCluster(node, 'ssl')) throw refusal('ssl is on', identity);
@@ -171,6 +189,7 @@ async function tls(node: NewNode): Promise<Protection> {
   const passphrase = Object.entries(master).filter(([name]) => getsKey && name.startsWith('ssl_passphrase_'));
   return merged([
     { ...nothing, settings: { ssl: 'on', ...Object.fromEntries(passphrase) } },
+    byHost ?? nothing,
     using(identity),
     allOrNone(trust),
     allOrNone(await filesFor(node, ['ssl_dh_params_file'])),

@@ -47,7 +47,7 @@ export function protectingSettings(shared: SettingValues): SettingValues {
 
 /** Nobody expects these to be taken over. */
 const identity =
-  /^(port|listen_addresses|cluster_name|data_directory|(hba|ident|external_pid)_file|unix_socket_directories|stats_temp_directory|primary_\w+|recovery_target\w*|pg_keeper\.(node_name|conninfo|data_directory|fenced|diverged))$/;
+  /^(port|listen_addresses|cluster_name|data_directory|(hba|ident|hosts|external_pid)_file|unix_socket_directories|stats_temp_directory|primary_\w+|recovery_target\w*|pg_keeper\.(node_name|conninfo|data_directory|fenced|diverged))$/;
 
 /** The names of the master's settings that have another value in `own`, apart from the `chosen` ones. */
 export function leftSettings(

@@ -48,7 +48,9 @@ export interface JoinSource {
   readonly password: string | undefined;
   /** The lines of the master's configuration files, in the order of reading. */
   readonly settings: readonly FileSetting[];
-  readonly paths: Readonly<Record<'data_directory' | 'hba_file' | 'ident_file', string>>;
+  readonly paths: Readonly<
+    Record<'data_directory' | 'hba_file' | 'ident_file', string> & { hosts_file?: string }
+  >;
   readonly standbyNames: string;
   readonly slots: readonly string[];
 }
@@ -159,7 +161,7 @@ async function masterConfiguration(
     `select pg_is_in_recovery() as standby, current_setting('synchronous_standby_names') as names,
       array(select slot_name::text from pg_replication_slots) as slots,
       (select json_object_agg(name, setting) from pg_settings
-        where name in ('data_directory', 'hba_file', 'ident_file')) as paths,
+        where name in ('data_directory', 'hba_file', 'ident_file', 'hosts_file')) as paths,
       (select json_agg(json_build_object('name', ${fileSettingNameSql}, 'value', ${valueBytesSql}, 'file', sourcefile) order by seqno)
         from pg_file_settings where name is not null) as settings`,
   );

@@ -33,7 +33,7 @@ export const offValueOf = (name: string): string =>
 export const mustBeUnset = (name: string): boolean => name.startsWith('synchron') && reachesOutside(name);
 
 const ofOneNode =
-  /^(port|listen_addresses|unix_socket_directories|data_directory|(config|hba|ident|external_pid|promote_trigger)_file|stats_temp_directory|primary_(conninfo|slot_name)|recovery_(target\w*|min_apply_delay)|pg_keeper\.(node_name|conninfo|data_directory|bin_directory|priority|fenced|diverged))$/;
+  /^(port|listen_addresses|unix_socket_directories|data_directory|(config|hba|ident|hosts|external_pid|promote_trigger)_file|stats_temp_directory|primary_(conninfo|slot_name)|recovery_(target\w*|min_apply_delay)|pg_keeper\.(node_name|conninfo|data_directory|bin_directory|priority|fenced|diverged))$/;
 
 /** The addresses, paths and state of the node from which the backup was taken. That node may run on this host. */
 export function isOfOldNode(name: string, value: string | null): boolean {

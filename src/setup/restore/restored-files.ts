@@ -153,7 +153,7 @@ function removeNodeFiles(folder: string, settings: readonly { readonly value: st
 
 /** A pg_hba.conf that the old node did not use may admit anybody, so it must not come into force. */
 function adoptRuleFiles(folder: string, entries: readonly FileEntry[]): readonly string[] {
-  const usualNames = { hba_file: 'pg_hba.conf', ident_file: 'pg_ident.conf' };
+  const usualNames = { hba_file: 'pg_hba.conf', ident_file: 'pg_ident.conf', hosts_file: 'pg_hosts.conf' };
   return Object.entries(usualNames).flatMap(([setting, usual]) => {
     const named = lastValue(entries, setting);
     if (named === undefined) return [];

@@ -23,6 +23,12 @@ import { runProgram } from '../../../src/process/run-command.js';
 import { freePort } from '../../../src/testbed/free-port.js';
 import { installation, SetupHost, setupFolder } from '../../support/setup-host.js';
 
+/** PostgreSQL 19 has no RADIUS. */
+const ruleWithSecret =
+  installation.major >= 19
+    ? 'ldap ldapserver=127.0.0.1 ldapbasedn="dc=a,dc=b" ldapbinddn=reader ldapbindpasswd="hunter2,hunter2"'
+    : 'radius radiusservers="127.0.0.1,127.0.0.2" radiussecrets="hunter2,hunter2"';
+
 describe("join keeps the meaning of the master's configuration", { concurrency: false }, () => {
   const folder = setupFolder();
   const hosts = ['n1', 'empty', 'debian', 'adopted', 'late'].map((name) => new SetupHost(folder, name));
@@ -153,7 +159,7 @@ host all former,@lists/admins,@../outside all trust
 host all \\\n  continued all trust
 ${installation.major >= 16 ? 'include_dir hba.d\ninclude_if_exists local.conf' : ''}
 hostssl all mapped all cert clientname=DN map=people
-host all nobody all radius radiusservers="127.0.0.1,127.0.0.2" radiussecrets="hunter2,hunter2"\n`,
+host all nobody all ${ruleWithSecret}\n`,
     );
     write(join(site, 'lists/admins'), 'listed\n@more\n');
     write(join(site, 'lists/more'), 'nested\n');
@@ -237,7 +243,7 @@ host all nobody all radius radiusservers="127.0.0.1,127.0.0.2" radiussecrets="hu
       '-d',
       `host=127.0.0.1 port=${port(n1)} user=pgkeeper dbname=postgres passfile=${passfile}`,
     ]);
-    assert.match(out, /radiussecrets=\*{8}/, err);
+    assert.match(out, /(radiussecrets|ldapbindpasswd)=\*{8}/, err);
     assert.doesNotMatch(out + err, /hunter2/);
   });
 
