@@ -15,8 +15,8 @@ declare
   integers constant text[] := '{connect_timeout, keepalives, keepalives_count, keepalives_idle, keepalives_interval, tcp_user_timeout}';
   secrets  constant text[] := '{password, sslpassword, oauth_client_secret, scram_client_key, scram_server_key}';
   free     constant text[] := '{application_name, client_encoding, dbname, fallback_application_name, gssdelegation, gsslib, host,
-    hostaddr, krbsrvname, oauth_client_id, oauth_issuer, oauth_scope, options, passfile, port, replication, require_auth, requirepeer,
-    service, ssl_max_protocol_version, ssl_min_protocol_version, sslcert, sslcompression, sslcrl, sslcrldir, sslkey,
+    hostaddr, krbsrvname, oauth_ca_file, oauth_client_id, oauth_issuer, oauth_scope, options, passfile, port, replication, require_auth,
+    requirepeer, service, servicefile, ssl_max_protocol_version, ssl_min_protocol_version, sslcert, sslcompression, sslcrl, sslcrldir, sslkey,
     sslkeylogfile, sslrootcert, sslsni, user}';
   method   constant text := '(password|md5|gss|sspi|scram-sha-256|oauth|none)';
   is_uri   constant boolean := conninfo ~ '^postgres(ql)?://';

@@ -7,7 +7,7 @@ language plpgsql volatile
 set search_path = pg_catalog, pg_temp
 as $$
 declare
-  address constant text[] := '{host,hostaddr,port,service}';
+  address constant text[] := '{host,hostaddr,port,service,servicefile}';
   was     jsonb := (select jsonb_object_agg(k.keyword, k.value) from pgkeeper.conninfo_keywords(before ->> 'conninfo') k where k.keyword = any (address));
   is_now  jsonb := (select jsonb_object_agg(k.keyword, k.value) from pgkeeper.conninfo_keywords(after ->> 'conninfo') k where k.keyword = any (address));
 begin

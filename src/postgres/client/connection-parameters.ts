@@ -52,7 +52,7 @@ function ownKeywords(conninfo: string): Keywords {
 
 function serviceKeywords(own: Keywords): Keywords {
   const name = own.get('service') ?? process.env['PGSERVICE'];
-  return name === undefined ? new Map() : readService(name);
+  return name === undefined ? new Map() : readService(name, own.get('servicefile'));
 }
 
 /**
@@ -135,9 +135,11 @@ export function passwordIn(found: Keywords, database?: string): string | undefin
  */
 export function withoutService(conninfo: string): string {
   const own = ownKeywords(conninfo);
-  if (!own.has('service') && process.env['PGSERVICE'] === undefined) return conninfo;
+  if (!own.has('service') && !own.has('servicefile') && process.env['PGSERVICE'] === undefined)
+    return conninfo;
   const found = withService(own);
   found.delete('service');
+  found.delete('servicefile');
   return formatConninfo(found);
 }
 

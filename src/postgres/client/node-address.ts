@@ -30,7 +30,8 @@ export function wholeConninfo(conninfo: string): string {
   if (parsed.kind === 'problem') return conninfo;
   const own = parsed.keywords;
   const name = own.get('service');
-  const service = name === undefined ? new Map<string, string>() : lastDefinition(name);
+  const service =
+    name === undefined ? new Map<string, string>() : lastDefinition(name, own.get('servicefile'));
   if (service === undefined) return conninfo;
   const given = (keyword: string): string => own.get(keyword) ?? service.get(keyword) ?? '';
   const port = given('port') || defaultPort;
@@ -48,13 +49,14 @@ const definitions = new Map<string, ReadonlyMap<string, string>>();
  * Falls back to the last definition that could be read. A node must keep its address while the service file
  * is being replaced, or it would count as a different voter.
  */
-function lastDefinition(service: string): ReadonlyMap<string, string> | undefined {
+function lastDefinition(service: string, file: string | undefined): ReadonlyMap<string, string> | undefined {
+  const key = JSON.stringify([service, file]);
   try {
-    definitions.set(service, readService(service));
+    definitions.set(key, readService(service, file));
   } catch {
     // The next connection to that node reports the reason.
   }
-  return definitions.get(service);
+  return definitions.get(key);
 }
 
 /** The server that a conninfo names, after libpq's defaults and the PG* variables are applied. */

@@ -18,8 +18,9 @@ export function inHome(path: string): string | undefined {
   }
 }
 
-function serviceFiles(): readonly string[] {
-  const { PGSERVICEFILE: named, PGSYSCONFDIR: directory } = process.env;
+function serviceFiles(given: string | undefined): readonly string[] {
+  const named = given ?? process.env['PGSERVICEFILE'];
+  const directory = process.env['PGSYSCONFDIR'];
   const firstPresent = (paths: readonly (string | undefined)[]): string | undefined =>
     paths.find((path) => path !== undefined && existsSync(path));
   const directories = directory === undefined ? systemDirectories : [directory];
@@ -29,16 +30,19 @@ function serviceFiles(): readonly string[] {
   ].filter((path) => path !== undefined);
 }
 
-/** The keywords of a service, from the first file that defines it. Throws ConninfoError. */
-export function readService(name: string): ReadonlyMap<string, string> {
-  const files = serviceFiles();
+/**
+ * The keywords of a service, from the first file that defines it. `servicefile` is that keyword of the conninfo,
+ * which replaces the user's file. Throws ConninfoError.
+ */
+export function readService(name: string, servicefile: string | undefined): ReadonlyMap<string, string> {
+  const files = serviceFiles(servicefile);
   for (const file of files) {
     const found = serviceIn(file, name);
     if (found !== null) return found;
   }
   const where = files.length === 0 ? ': there is no service file' : ` in ${files.join(' or ')}`;
   throw new ConninfoError(
-    `definition of service "${name}" not found${where}; define it in ~/.pg_service.conf or in PGSERVICEFILE`,
+    `definition of service "${name}" not found${where}; define it ${servicefile === undefined ? 'in ~/.pg_service.conf or in PGSERVICEFILE' : 'there'}`,
   );
 }
 
@@ -74,6 +78,7 @@ function entryOf(line: string, place: string): readonly [keyword: string, value:
     );
   const [, keyword = '', value = ''] = /^([^=]*)=(.*)$/s.exec(line) ?? [];
   if (keyword === 'service') throw new ConninfoError(`a service cannot name another service: ${place}`);
+  if (keyword === 'servicefile') throw new ConninfoError(`a service cannot name a service file: ${place}`);
   if (!isKeyword(keyword))
     throw new ConninfoError(`syntax error in ${place}; write keyword=value without blanks`);
   return [keyword, value];

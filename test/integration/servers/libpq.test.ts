@@ -23,11 +23,11 @@ import { installation } from '../../support/failover-cluster.js';
 import { skipLoudly } from '../../support/skip.js';
 
 const psql = join(process.env['PGKEEPER_TEST_NEWEST_BIN'] ?? installation.binDirectory, 'psql');
-const isPsql18 = /\) 18\./.test(String(spawnSync(psql, ['--version']).stdout));
+const psqlMajor = Number(/\) (\d+)/.exec(String(spawnSync(psql, ['--version']).stdout))?.[1]);
 const hasOpenssl3 = /^OpenSSL [3-9]/.test(String(spawnSync('openssl', ['version']).stdout));
-const why = isPsql18 && hasOpenssl3 ? null : 'psql 18 or OpenSSL 3 is missing';
+const why = psqlMajor >= 18 && hasOpenssl3 ? null : 'psql 18 or newer, or OpenSSL 3 is missing';
 
-test('psql 18 and openssl are installed', (context) => {
+test('a recent psql and openssl are installed', (context) => {
   if (why !== null) skipLoudly(context, why);
 });
 
@@ -50,6 +50,8 @@ host all postgres all trust
 `;
 
 const services = `# comment
+[file]
+servicefile=index
 [plain]
   host=127.0.0.1
 port=PORT
@@ -95,7 +97,7 @@ const inputs: Readonly<Record<string, readonly Input[]>> = {
     'SOCKET sslmode=verify-full',
     "TCP dbname = 'template1' options='-c work_mem=5MB'",
     'TCP user=by_scram password=secret\u00a0',
-    ...each('TCP', "dbname='' port=+PORT port=0 port=x port=PORT,1 servicefile=x hostaddr=localhost Host=x"),
+    ...each('TCP', "dbname='' port=+PORT port=0 port=x port=PORT,1 service_file=x hostaddr=localhost Host=x"),
     ...['sslmode=require&', 'ssl=true', 'ssl=false', 'sslmode=', '&', 'options=a=b', 'requiressl=1', ''].map(
       (query) => `postgresql://postgres@127.0.0.1:PORT/postgres?${query}`,
     ),
@@ -188,6 +190,15 @@ const inputs: Readonly<Record<string, readonly Input[]>> = {
     ...under('TCP', 'PGSERVICE=tls PGSERVICE=plain'),
     ['dbname=postgres', { PGSERVICE: 'plain' }],
     ['service=plain', { PGSERVICEFILE: 'index', PGSYSCONFDIR: '.' }],
+    ...(psqlMajor < 19
+      ? []
+      : [
+          ...under('service=plain servicefile=pg_service.conf', 'PGSERVICEFILE=missing'),
+          ...under('servicefile=pg_service.conf', 'PGSERVICE=plain'),
+          ...each('service=plain', "servicefile=missing servicefile=index servicefile=''"),
+          ...under('service=plain servicefile=index', 'PGSYSCONFDIR=.'),
+          ...each('TCP', 'servicefile=missing oauth_ca_file=missing service=file'),
+        ]),
   ],
 };
 
