@@ -3,13 +3,13 @@
  * standby pauses replay, shuts down as soon as replay is resumed, and does not start again with its old
  * value.
  */
-import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { limitDefaults } from '../core/formats/postgres-versions.js';
 import type { Note } from '../core/model/reasons.js';
 import { parseInteger } from '../text/setting-values.js';
 import { changeConfiguration } from './configuration-change.js';
 import { type ControlFile, identityOf, limitNames, readControlFile } from './control-file.js';
+import { majorOfData } from './data-version.js';
 import { configuredSettings } from './start-configuration.js';
 
 export const standbyLimits = limitNames;
@@ -23,7 +23,7 @@ export interface MasterLimit {
 
 /** The master's limits in a pg_control of the data in `dataDirectory`. */
 export function masterLimits({ limits }: ControlFile, dataDirectory: string): readonly MasterLimit[] {
-  const defaults = limitDefaults(Number(readFileSync(join(dataDirectory, 'PG_VERSION'), 'utf8')));
+  const defaults = limitDefaults(majorOfData(dataDirectory));
   return limits.map(({ name, value }) => ({ name, value, initial: defaults[name] }));
 }
 

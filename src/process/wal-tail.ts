@@ -3,20 +3,27 @@
  * or the start of one record whose rest never arrived.
  *
  * A busy master sends whole pages, so the WAL of a dead master's standby usually ends within a record. The
- * standby then waits forever to replay it. The page and record headers read here are the same in 14 to 18.
+ * standby then waits forever to replay it.
  */
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Lsn } from '../core/formats/lsn.js';
 import { hex8 } from '../core/formats/timeline-history.js';
+import {
+  continuesRecord,
+  formatOfPage,
+  pageBytes,
+  pageHeader,
+  recordHeader,
+} from '../postgres/voting/wal-page.js';
 import { bytesAt } from './bytes-at.js';
+import { segmentStart } from './copy/wal-files.js';
+import { majorOfData } from './data-version.js';
 
-const pageBytes = 8192n;
-/** The header sizes of a page, and of the first page of a segment. */
-const shortHeaderBytes = 24n;
-const longHeaderBytes = 40n;
-/** The header of a record, and XLogRecordMaxSize. */
-const leastRecordBytes = 24;
+const pageSize = BigInt(pageBytes);
+const shortHeaderBytes = BigInt(pageHeader.shortBytes);
+const longHeaderBytes = BigInt(pageHeader.longBytes);
+/** XLogRecordMaxSize */
 const longestRecordBytes = 1020 * 1024 * 1024;
 
 export interface Tail {
@@ -39,7 +46,7 @@ export class WalTail {
   /** True if no whole record is left to replay. False if the files do not show that. */
   endsWithinRecord({ timeline, replayed, received }: Tail): boolean {
     try {
-      this.#fileBytes ??= segmentBytes(this.#dataDirectory);
+      this.#fileBytes ??= knownSegmentBytes(this.#dataDirectory);
       const fileBytes = this.#fileBytes;
       if (fileBytes === null) return false;
       const begin = replayed + headerBytes(replayed, fileBytes);
@@ -47,24 +54,31 @@ export class WalTail {
       const read = (at: bigint, length: number) =>
         walAt(this.#dataDirectory, timeline, at, length, fileBytes);
       const length = read(begin, 4)?.readUInt32LE(0) ?? 0;
-      if (length < leastRecordBytes || length > longestRecordBytes) return false;
+      if (length < recordHeader.bytes || length > longestRecordBytes) return false;
       const { end, page, left } = extentOf(begin, BigInt(length), received, fileBytes);
       return end > received && (page === null || goesOn(read(page, Number(shortHeaderBytes)), left));
     } catch {
-      // The file was removed or replaced during the read.
+      // The file was removed or replaced during the read, or its format is unknown.
       return false;
     }
   }
 }
 
-function segmentBytes(dataDirectory: string): bigint | null {
+/** Null if there is no segment. Throws UnknownFormat, because a server writes all its WAL in one format. */
+function knownSegmentBytes(dataDirectory: string): bigint | null {
   const folder = join(dataDirectory, 'pg_wal');
-  const name = readdirSync(folder).find((candidate) => /^[0-9A-F]{24}$/.test(candidate));
-  return name === undefined ? null : BigInt(statSync(join(folder, name)).size);
+  const name = readdirSync(folder)
+    .sort()
+    .find((candidate) => /^[0-9A-F]{24}$/.test(candidate));
+  if (name === undefined) return null;
+  const path = join(folder, name);
+  const { size } = statSync(path);
+  formatOfPage(bytesAt(path, 0, pageHeader.shortBytes), segmentStart(name, size), majorOfData(dataDirectory));
+  return BigInt(size);
 }
 
 function headerBytes(at: bigint, fileBytes: bigint): bigint {
-  if (at % pageBytes !== 0n) return 0n;
+  if (at % pageSize !== 0n) return 0n;
   return at % fileBytes === 0n ? longHeaderBytes : shortHeaderBytes;
 }
 
@@ -81,7 +95,7 @@ function extentOf(begin: bigint, length: bigint, received: bigint, fileBytes: bi
   let left = length;
   let last: Pick<Extent, 'page' | 'left'> = { page: null, left };
   for (;;) {
-    const room = pageBytes - (at % pageBytes);
+    const room = pageSize - (at % pageSize);
     if (left <= room) return { end: at + left, ...last };
     left -= room;
     at += room;
@@ -90,18 +104,13 @@ function extentOf(begin: bigint, length: bigint, received: bigint, fileBytes: bi
   }
 }
 
-/** Page header fields that say whether a record continues on this page, and how many of its bytes remain. */
-const flagsAt = 2;
-const goesOnFlag = 1;
-const leftAt = 16;
-
 /**
  * Does this page continue the record? A server that crashed within a record overwrites its rest with new
  * records, from the next page on. Then there is more to replay.
  */
 function goesOn(header: Buffer | null, left: bigint): boolean {
   if (header === null) return false;
-  return (header.readUInt16LE(flagsAt) & goesOnFlag) !== 0 && BigInt(header.readUInt32LE(leftAt)) === left;
+  return continuesRecord(header) && BigInt(header.readUInt32LE(pageHeader.remainingAt)) === left;
 }
 
 /**

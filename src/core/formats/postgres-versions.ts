@@ -137,3 +137,27 @@ export const limitDefaults = (major: number) =>
     max_prepared_transactions: 0,
     max_locks_per_transaction: major >= since.halvedLockCapacity ? 128 : 64,
   }) as const;
+
+/** XLOG_PAGE_MAGIC of each version, and its XLP_FIRST_IS_OVERWRITE_CONTRECORD. The headers are otherwise the same. */
+const walFormats = [
+  { major: 14, magic: 0xd10d, overwritesRecord: 8 },
+  { major: 15, magic: 0xd110, overwritesRecord: 8 },
+  { major: 16, magic: 0xd113, overwritesRecord: 8 },
+  { major: 17, magic: 0xd116, overwritesRecord: 8 },
+  { major: 18, magic: 0xd118, overwritesRecord: 8 },
+  { major: 19, magic: 0xd122, overwritesRecord: 4 },
+] as const;
+
+export interface WalFormat {
+  readonly overwritesRecord: number;
+}
+
+/**
+ * `major` is the version of the server that wrote the page. The magic of 19 is that of its release candidate. A
+ * change of any one record raises it, and the next version counts on from there, so only `major` tells them apart.
+ */
+export function walFormatOf(magic: number, major: number): WalFormat | null {
+  const isRaised = (format: (typeof walFormats)[number]): boolean =>
+    format.major === 19 && major === 19 && magic > format.magic && magic < format.magic + 16;
+  return walFormats.find((format) => format.magic === magic || isRaised(format)) ?? null;
+}

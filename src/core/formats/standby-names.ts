@@ -1,5 +1,5 @@
 /**
- * The grammar of synchronous_standby_names (PostgreSQL 14 to 18): a plain list, `N (a, b)`, `FIRST N (a, b)`,
+ * The grammar of synchronous_standby_names: a plain list, `N (a, b)`, `FIRST N (a, b)`,
  * `ANY N (a, b)`, quoted names, `*`. Plain lists and `N (...)` mean FIRST.
  */
 

@@ -1,5 +1,6 @@
 /** Reads the changes of master from the view pgkeeper.history. It works on any node. */
 import type pg from 'pg';
+import { formatLsn, parseLsn } from '../../core/formats/lsn.js';
 import { isoTimeSql, queriesWithin, type Unavailable, unavailableBy } from '../client/optional-objects.js';
 
 /** The values of `history.reason`, each with its text for people. */
@@ -131,6 +132,8 @@ export async function readHistory(client: pg.Client, options: HistoryOptions): P
     const steps = options.steps === true ? await query<StepRow>(stepsSql, [JSON.stringify(wanted)]) : [];
     const changes = rows.map(({ firstEvent: _, lastEvent, ...change }) => ({
       ...change,
+      // Some versions pad a position with zeros.
+      lsn: change.lsn === null ? null : formatLsn(parseLsn(change.lsn)),
       steps: steps.filter((step) => step.lastEvent === lastEvent).map(({ lastEvent: _, ...step }) => step),
     }));
     return { kind: 'history', changes, hasOlder: found.length > limit };

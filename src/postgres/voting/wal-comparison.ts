@@ -5,6 +5,7 @@
 import type pg from 'pg';
 import { withKeywords } from '../../core/formats/conninfo.js';
 import { parseLsn } from '../../core/formats/lsn.js';
+import { serverMajorSql } from '../../core/formats/postgres-versions.js';
 import { hex8 } from '../../core/formats/timeline-history.js';
 import type { ComparedServer, WalComparisonRequest } from '../../core/model/effects.js';
 import type { WalVerdict } from '../../core/model/types.js';
@@ -14,6 +15,7 @@ import { pageBytes } from './wal-page.js';
 
 interface State {
   readonly started_at: string;
+  readonly major: number;
   readonly in_recovery: boolean;
   readonly position: string;
   readonly segment_bytes: number;
@@ -22,7 +24,7 @@ interface State {
 }
 
 const stateSql = `select (extract(epoch from pg_catalog.pg_postmaster_start_time()) * 1000)::bigint::text as started_at,
-  pg_catalog.pg_is_in_recovery() as in_recovery,
+  ${serverMajorSql} as major, pg_catalog.pg_is_in_recovery() as in_recovery,
   case when pg_catalog.pg_is_in_recovery() then pg_catalog.pg_last_wal_replay_lsn()
     else pg_catalog.pg_current_wal_flush_lsn() end::text as position,
   i.bytes_per_wal_segment as segment_bytes, i.wal_block_size as page_bytes,
@@ -33,7 +35,10 @@ const pageSql = `select pg_catalog.encode(pg_catalog.pg_read_binary_file($1, $2,
 
 type Query = (sql: string, values: unknown[]) => Promise<unknown>;
 
-/** Never rejects. The verdict is 'failed' if a server does not answer, refuses, or is not as it was polled. */
+/**
+ * Never rejects. The verdict is 'failed' if a server does not answer, refuses, is not as it was polled, or has WAL
+ * of an unknown format.
+ */
 export async function compareWal(request: WalComparisonRequest, ownConninfo: string): Promise<WalVerdict> {
   const { deadlineMs } = request;
   const until = performance.now() + deadlineMs;
@@ -71,6 +76,7 @@ async function compareOn(request: WalComparisonRequest, master: Query, standby: 
   return judgeWal({
     master: pageReader(master, request.timeline, segmentBytes),
     standby: pageReader(standby, request.timeline, segmentBytes),
+    major: ofMaster.major,
     segmentBytes,
     end,
     shutdownAt: ofStandby.shutdown_at === null ? null : parseLsn(ofStandby.shutdown_at),

@@ -4,7 +4,14 @@
  * standby.signal. The first records that differ show which.
  */
 import type { WalVerdict } from '../../core/model/types.js';
-import { abandonsRecord, continuesRecord, isWritten, pageBytes, recordAround, recordAt } from './wal-page.js';
+import {
+  abandonsRecord,
+  continuesRecord,
+  formatOfPage,
+  pageBytes,
+  recordAround,
+  recordAt,
+} from './wal-page.js';
 
 /** The page at an address. Null if the server does not have that segment. */
 export type PageReader = (address: bigint) => Promise<Buffer | null>;
@@ -12,6 +19,8 @@ export type PageReader = (address: bigint) => Promise<Buffer | null>;
 export interface WalPair {
   readonly master: PageReader;
   readonly standby: PageReader;
+  /** The major version of both servers. */
+  readonly major: number;
   readonly segmentBytes: bigint;
   /** The end of the last record that the standby has replayed. The master has flushed at least as much. */
   readonly end: bigint;
@@ -56,7 +65,8 @@ async function pagesAt(pair: WalPair, address: bigint): Promise<Found> {
   if (address >= pair.end) return 'unused';
   const [master, standby] = await Promise.all([pair.master(address), pair.standby(address)]);
   if (master === null || standby === null) return 'missing';
-  if (!isWritten(master, address) && !isWritten(standby, address)) {
+  const formats = [master, standby].map((one) => formatOfPage(one, address, pair.major));
+  if (formats.every((format) => format === null)) {
     const offset = address % pair.segmentBytes;
     return offset === 0n ? 'missing' : pagesAt(pair, address - offset + pair.segmentBytes);
   }
@@ -79,8 +89,9 @@ function isOverwritten({ end }: WalPair, found: Found): boolean {
 /** `followsCommon`: both servers have the WAL before this page, and it is the same. */
 function judgeFork(pair: WalPair, pages: Pages, followsCommon: boolean): WalVerdict {
   const { address, master, standby, differsAt } = pages;
-  if (!isWritten(master, address) || !isWritten(standby, address)) return 'same';
-  if (followsCommon && abandonsRecord(master) && continuesRecord(standby)) return 'restored';
+  const format = formatOfPage(master, address, pair.major);
+  if (format === null || formatOfPage(standby, address, pair.major) === null) return 'same';
+  if (followsCommon && abandonsRecord(master, format) && continuesRecord(standby)) return 'restored';
   const start = recordAround(master, differsAt);
   if (start === null) return 'differs';
   const [ofMaster, ofStandby] = [recordAt(master, start), recordAt(standby, start)];

@@ -1,10 +1,12 @@
-/** The record boundaries within one page of WAL. The headers read here are the same in versions 14 to 18. */
+/** The record boundaries within one page of WAL. */
+import { type WalFormat, walFormatOf } from '../../core/formats/postgres-versions.js';
+import { UnknownFormat } from '../../core/formats/unknown-format.js';
 
 export const pageBytes = 8192;
 
 /** XLogPageHeaderData. The first page of a segment has the long header. */
 export const pageHeader = { flagsAt: 2, addressAt: 8, remainingAt: 16, shortBytes: 24, longBytes: 40 };
-export const pageFlags = { continuesRecord: 1, longHeader: 2, overwritesRecord: 8 };
+export const pageFlags = { continuesRecord: 1, longHeader: 2 };
 /** XLogRecord. */
 export const recordHeader = { previousAt: 8, infoAt: 16, managerAt: 17, checksumAt: 20, bytes: 24 };
 /**
@@ -20,9 +22,21 @@ export interface RecordHeader {
   readonly mayEndRecovery: boolean;
 }
 
-/** False for the unused rest of a segment after a WAL switch, and for what is left in a recycled segment. */
-export function isWritten(page: Buffer, address: bigint): boolean {
-  return page.readUInt16LE(0) !== 0 && page.readBigUInt64LE(pageHeader.addressAt) === address;
+/** The first byte of XLOG_PAGE_MAGIC in every version. */
+const magicFamily = 0xd1;
+
+/**
+ * The format of a page that a server of version `major` has written at `address`. Null for the unused rest of a
+ * segment after a WAL switch, and for what is left in a recycled segment. Throws UnknownFormat.
+ */
+export function formatOfPage(page: Buffer, address: bigint, major: number): WalFormat | null {
+  const magic = page.readUInt16LE(0);
+  const isInPlace = magic !== 0 && page.readBigUInt64LE(pageHeader.addressAt) === address;
+  const format = walFormatOf(magic, major);
+  // An unknown format may have its address elsewhere, and must not pass for an unused page.
+  if (format === null && (isInPlace || magic >> 8 === magicFamily))
+    throw new UnknownFormat('the WAL', `0x${magic.toString(16).toUpperCase()}`);
+  return isInPlace ? format : null;
 }
 
 export function continuesRecord(page: Buffer): boolean {
@@ -30,8 +44,8 @@ export function continuesRecord(page: Buffer): boolean {
 }
 
 /** True if the server's recovery ended within the record that should continue on this page. */
-export function abandonsRecord(page: Buffer): boolean {
-  return hasFlag(page, pageFlags.overwritesRecord);
+export function abandonsRecord(page: Buffer, format: WalFormat): boolean {
+  return hasFlag(page, format.overwritesRecord);
 }
 
 function hasFlag(page: Buffer, flag: number): boolean {

@@ -11,9 +11,11 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { PastTimeline } from '../../core/formats/timeline-history.js';
 import type { Note } from '../../core/model/reasons.js';
+import { formatOfPage } from '../../postgres/voting/wal-page.js';
 import { maskedMessageOf } from '../../text/error-text.js';
 import { findSideFolder } from '../copy/side-folder.js';
 import { segmentStart } from '../copy/wal-files.js';
+import { majorOfData } from '../data-version.js';
 import { describeFailure } from '../run-command.js';
 import { type ArchiveSettings, runArchiveCommand } from './archive-command.js';
 import {
@@ -160,7 +162,7 @@ async function pathOf(request: ArchiveRequest, { name, hasCopy }: PendingFile): 
   return isInWal ? inWal : null;
 }
 
-/** The first page of a segment has its position at byte 8, and the system identifier at byte 24. */
+/** The first page of a segment has the system identifier at byte 24. */
 async function isIntact(request: ArchiveRequest, path: string, name: string): Promise<boolean> {
   const file = await open(path).catch(() => null);
   if (file === null) return false;
@@ -169,7 +171,8 @@ async function isIntact(request: ArchiveRequest, path: string, name: string): Pr
     const { buffer } = await file.read(Buffer.alloc(32), 0, 32, 0);
     return (
       (await file.stat()).size === request.segmentBytes &&
-      buffer.readBigUInt64LE(8) === segmentStart(name, request.segmentBytes) &&
+      formatOfPage(buffer, segmentStart(name, request.segmentBytes), majorOfData(request.dataDirectory)) !==
+        null &&
       BigInt.asUintN(64, BigInt(request.systemIdentifier)) === buffer.readBigUInt64LE(24)
     );
   } finally {

@@ -1,4 +1,4 @@
-/** The names that PostgreSQL itself uses in a data directory, in versions 14 to 18. */
+/** The names that PostgreSQL itself uses in a data directory. */
 
 const folders = `base global pg_commit_ts pg_dynshmem pg_logical pg_multixact pg_notify pg_replslot pg_serial
   pg_snapshots pg_stat pg_stat_tmp pg_subtrans pg_tblspc pg_twophase pg_wal pg_xact`;

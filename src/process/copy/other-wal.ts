@@ -5,10 +5,11 @@
  */
 import type { Lsn } from '../../core/formats/lsn.js';
 import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
+import { pageBytes } from '../../postgres/voting/wal-page.js';
 import { bytesAt } from '../bytes-at.js';
 import { readControlFile } from '../control-file.js';
 import { ownHistory, partingOf, sourceHistory } from './timelines.js';
-import { pageBytes, segmentName, writtenSegments } from './wal-files.js';
+import { segmentName, writtenSegments } from './wal-files.js';
 import { walContents } from './wal-records.js';
 
 const boundMs = 10_000;

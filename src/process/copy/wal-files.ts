@@ -3,10 +3,10 @@ import { existsSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Lsn } from '../../core/formats/lsn.js';
 import { hex8, parseHistory } from '../../core/formats/timeline-history.js';
+import { formatOfPage, pageBytes, pageHeader } from '../../postgres/voting/wal-page.js';
 import { bytesAt } from '../bytes-at.js';
+import { majorOfData } from '../data-version.js';
 import { textOf } from '../text-of.js';
-
-export const pageBytes = 8192;
 
 export interface Segment {
   readonly name: string;
@@ -14,6 +14,8 @@ export interface Segment {
   readonly timeline: number;
   readonly start: Lsn;
   readonly bytes: number;
+  /** The major version of the server that wrote it. */
+  readonly major: number;
 }
 
 export function segmentStart(name: string, segmentBytes: number): Lsn {
@@ -27,9 +29,10 @@ export function segmentName(timeline: number, position: bigint, segmentBytes: nu
   return hex8(timeline) + hex8(Number(position >> 32n)) + hex8(Number(low));
 }
 
-/** The segments that hold WAL, in order. Preallocated and recycled segments are left out. */
+/** The segments that hold WAL, in order. Preallocated and recycled segments are left out. Throws UnknownFormat. */
 export function writtenSegments(dataDirectory: string): readonly Segment[] {
   const folder = join(dataDirectory, 'pg_wal');
+  const major = majorOfData(dataDirectory);
   return readdirSync(folder)
     .filter((name) => /^[0-9A-F]{24}(\.partial)?$/.test(name))
     .sort()
@@ -38,8 +41,8 @@ export function writtenSegments(dataDirectory: string): readonly Segment[] {
       const bytes = statSync(path).size;
       if (bytes < pageBytes) return [];
       const timeline = Number.parseInt(name.slice(0, 8), 16);
-      const start = segmentStart(name, bytes);
-      return pageAt(path, 0) === start ? [{ name, path, timeline, start, bytes }] : [];
+      const segment = { name, path, timeline, start: segmentStart(name, bytes), bytes, major };
+      return isWrittenAt(segment, 0) ? [segment] : [];
     });
 }
 
@@ -64,17 +67,15 @@ export function missingFrom(dataDirectory: string, from: Lsn): Lsn | null {
   return null;
 }
 
-/** The address in the header of a WAL page. Null if the page was never written. */
-function pageAt(path: string, offset: number): Lsn | null {
-  const bytes = bytesAt(path, offset, 16);
-  return bytes.readUInt16LE(0) === 0 ? null : (bytes.readBigUInt64LE(8) as Lsn);
+function isWrittenAt({ path, start, major }: Segment, offset: number): boolean {
+  return formatOfPage(bytesAt(path, offset, pageHeader.shortBytes), start + BigInt(offset), major) !== null;
 }
 
 /** Start of the last written page: the end of WAL is within the page that begins there. */
 export function lastPage(segment: Segment): Lsn {
   let last = 0;
   for (let offset = 0; offset < segment.bytes; offset += pageBytes) {
-    if (pageAt(segment.path, offset) !== segment.start + BigInt(offset)) break;
+    if (!isWrittenAt(segment, offset)) break;
     last = offset;
   }
   return (segment.start + BigInt(last)) as Lsn;

@@ -1,12 +1,21 @@
 /**
  * Follows the records in WAL segments to find where they end and how many transactions committed. Only the
- * headers of pages and records are interpreted. Their layout is the same in versions 14 to 18.
+ * headers of pages and records are interpreted.
  */
 import { open } from 'node:fs/promises';
 import type { Lsn } from '../../core/formats/lsn.js';
-import { pageFlags, pageHeader, recordHeader } from '../../postgres/voting/wal-page.js';
+import type { WalFormat } from '../../core/formats/postgres-versions.js';
+import {
+  abandonsRecord,
+  continuesRecord,
+  formatOfPage,
+  pageBytes,
+  pageFlags,
+  pageHeader,
+  recordHeader,
+} from '../../postgres/voting/wal-page.js';
 import { crc32c } from '../crc32c.js';
-import { lastPage, pageBytes, type Segment } from './wal-files.js';
+import { lastPage, type Segment } from './wal-files.js';
 
 export interface WalContents {
   /** The end of the last record. Where `commits` is null, the start of the last written page. */
@@ -27,7 +36,7 @@ export async function walContents(
   const segments = allSegments.filter((segment) => segment.timeline === timeline);
   const last = segments.at(-1);
   if (last === undefined) return null;
-  const reader = new RecordReader(segments, from);
+  const reader = new RecordReader(segments, from, last.major);
   let to: bigint = from;
   let commits = 0;
   for (let header = await reader.next(); header !== null; header = await reader.next()) {
@@ -60,13 +69,15 @@ class RecordReader {
   /** The next byte to read. */
   position: bigint;
   readonly #segments: readonly Segment[];
+  readonly #major: number;
   #chunk = { start: 0n, bytes: Buffer.alloc(0) };
   #previous: bigint | null = null;
   /** The server crashed within the record being read, and wrote new records from `position` on. */
   #isOverwritten = false;
 
-  constructor(segments: readonly Segment[], from: bigint) {
+  constructor(segments: readonly Segment[], from: bigint, major: number) {
     this.#segments = segments;
+    this.#major = major;
     this.position = from;
   }
 
@@ -105,8 +116,8 @@ class RecordReader {
   async #read(length: number, take: (part: Buffer) => void): Promise<boolean> {
     for (let left = length; left > 0; ) {
       if (this.position % page === 0n && !(await this.#enterPage(true))) return false;
-      const bytes = await this.#page();
-      if (bytes === null) return false;
+      const bytes = (await this.#page())?.bytes;
+      if (bytes === undefined) return false;
       const offset = Number(this.position % page);
       const part = bytes.subarray(offset, Math.min(pageBytes, offset + left));
       take(part);
@@ -117,22 +128,23 @@ class RecordReader {
   }
 
   async #enterPage(isWithinRecord: boolean): Promise<boolean> {
-    const flags = (await this.#page())?.readUInt16LE(pageHeader.flagsAt);
-    if (flags === undefined) return false;
-    this.#isOverwritten = isWithinRecord && (flags & pageFlags.overwritesRecord) !== 0;
-    if (((flags & pageFlags.continuesRecord) !== 0) !== isWithinRecord) return false;
-    const isLong = (flags & pageFlags.longHeader) !== 0;
+    const found = await this.#page();
+    if (found === null) return false;
+    this.#isOverwritten = isWithinRecord && abandonsRecord(found.bytes, found.format);
+    if (continuesRecord(found.bytes) !== isWithinRecord) return false;
+    const isLong = (found.bytes.readUInt16LE(pageHeader.flagsAt) & pageFlags.longHeader) !== 0;
     this.position += BigInt(isLong ? pageHeader.longBytes : pageHeader.shortBytes);
     return true;
   }
 
   /** The page that contains `position`. Null if it was never written. */
-  async #page(): Promise<Buffer | null> {
+  async #page(): Promise<{ readonly bytes: Buffer; readonly format: WalFormat } | null> {
     const start = this.position - (this.position % page);
     if (start + page > this.#chunk.start + BigInt(this.#chunk.bytes.length)) await this.#load(start);
     const offset = Number(start - this.#chunk.start);
     const bytes = this.#chunk.bytes.subarray(offset, offset + pageBytes);
-    return bytes.length === pageBytes && bytes.readBigUInt64LE(pageHeader.addressAt) === start ? bytes : null;
+    const format = bytes.length === pageBytes ? formatOfPage(bytes, start, this.#major) : null;
+    return format === null ? null : { bytes, format };
   }
 
   async #load(start: bigint): Promise<void> {

@@ -25,6 +25,7 @@ export interface RecoveryEnd {
   readonly start: Lsn;
   readonly end: Lsn;
   readonly segmentBytes: number;
+  readonly major: number;
   /** Runs restore_command once more. `inspect` gets the path of a delivered file. */
   readonly fetch: (name: string, inspect?: (path: string) => Promise<void>) => Promise<Fetch>;
 }
@@ -136,11 +137,14 @@ const unreadable =
   /^LOG: {2}(invalid |incorrect |unexpected |record |there is no contrecord|contrecord |out-of-seq|WAL file is)/;
 
 /** True if the segment now has valid records from the end of recovery up to its last page. */
-async function hasGrown({ fetch, end, segmentBytes: bytes }: RecoveryEnd, name: string): Promise<boolean> {
+async function hasGrown(
+  { fetch, end, segmentBytes: bytes, major }: RecoveryEnd,
+  name: string,
+): Promise<boolean> {
   const [timeline, start] = [timelineOf(name), segmentStart(name, bytes)];
   let isValid = false;
   await fetch(name, async (path) => {
-    const contents = await walContents([{ name, path, timeline, start, bytes }], timeline, end).catch(
+    const contents = await walContents([{ name, path, timeline, start, bytes, major }], timeline, end).catch(
       () => null,
     );
     isValid = contents?.commits != null;

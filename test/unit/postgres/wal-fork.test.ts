@@ -1,11 +1,13 @@
 /** Forks of WAL that are hard to place on real servers. The pages hold record headers and nothing else. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { UnknownFormat } from '../../../src/core/formats/unknown-format.js';
 import type { WalVerdict } from '../../../src/core/model/types.js';
 import { judgeWal } from '../../../src/postgres/voting/wal-fork.js';
 import { pageBytes } from '../../../src/postgres/voting/wal-page.js';
 
 interface Page {
+  readonly magic?: number;
   readonly flags?: number;
   readonly previous?: bigint;
   /** The one record that fills the page. */
@@ -20,7 +22,7 @@ function read(wal: Wal, address: bigint): Buffer | null {
   if (page === 'missing') return null;
   const bytes = Buffer.alloc(pageBytes);
   if (page === 'unused') return bytes;
-  bytes.writeUInt16LE(0xd110, 0);
+  bytes.writeUInt16LE(page.magic ?? 0xd110, 0);
   bytes.writeUInt16LE(page.flags ?? 0, 2);
   bytes.writeBigUInt64LE(address, 8);
   bytes.writeUInt32LE(pageBytes - 24, 24);
@@ -30,10 +32,11 @@ function read(wal: Wal, address: bigint): Buffer | null {
   return bytes;
 }
 
-function judge(master: Wal, standby: Wal): Promise<WalVerdict> {
+function judge(master: Wal, standby: Wal, major = 15): Promise<WalVerdict> {
   return judgeWal({
     master: async (address) => read(master, address),
     standby: async (address) => read(standby, address),
+    major,
     segmentBytes: BigInt(4 * pageBytes),
     end: BigInt(standby.length * pageBytes),
     shutdownAt: null,
@@ -83,4 +86,16 @@ test('the server that abandoned a record has recovered there', async () => {
   const continued = [insert, { ...insert, flags: 1 }];
   assert.equal(await judge(abandoned, continued), 'restored');
   assert.equal(await judge(continued, abandoned), 'differs');
+});
+
+test('the flag of an overwritten record depends on the format', async () => {
+  const judgeFlag = (magic: number, major: number, flags: number): Promise<WalVerdict> => {
+    const common = { ...insert, magic };
+    return judge([common, { ...common, flags }], [common, { ...common, flags: 1 }], major);
+  };
+  assert.equal(await judgeFlag(0xd118, 18, 8), 'restored');
+  assert.equal(await judgeFlag(0xd118, 18, 4), 'differs');
+  assert.equal(await judgeFlag(0xd122, 19, 4), 'restored');
+  assert.equal(await judgeFlag(0xd123, 19, 4), 'restored');
+  await assert.rejects(judgeFlag(0xd123, 20, 4), UnknownFormat);
 });
