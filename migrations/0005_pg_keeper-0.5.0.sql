@@ -148,6 +148,62 @@ begin
 end
 $$;
 
+create or replace function pgkeeper.server_facts(conninfo text) returns jsonb
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+set standard_conforming_strings = on
+as $$
+declare
+  token    bigint := ('x' || left(replace(gen_random_uuid()::text, '-', ''), 16))::bit(64)::bigint;
+  own_wait integer := substring(conninfo from 'connect_timeout\s*=\s*''?(\d{1,4})')::integer;
+  answer   jsonb;
+begin
+  perform pg_advisory_xact_lock(token);
+  answer := pgkeeper.ask(conninfo, format($query$
+    select pg_catalog.json_build_object(
+      'identifier', (select c.system_identifier::text from pg_catalog.pg_control_system() c),
+      'in_recovery', pg_catalog.pg_is_in_recovery(),
+      'database', pg_catalog.current_database(),
+      'started', extract(epoch from pg_catalog.pg_postmaster_start_time())::text,
+      'port', pg_catalog.current_setting('port'),
+      'delay', pg_catalog.current_setting('recovery_min_apply_delay', true),
+      'version', pg_catalog.current_setting('server_version_num')::integer,
+      'timeline', case when not pg_catalog.pg_is_in_recovery()
+        then ('x' || pg_catalog.left(pg_catalog.pg_walfile_name(pg_catalog.pg_current_wal_lsn()), 8))::bit(32)::integer end,
+      'address', coalesce(pg_catalog.host(pg_catalog.inet_server_addr()) || ':' || pg_catalog.inet_server_port(), ''),
+      'sees_birth', exists (select from pg_catalog.pg_stat_activity a
+                            where a.backend_type = 'checkpointer' and a.backend_start is not null),
+      'may_keep', case when pg_catalog.to_regclass('pgkeeper_witness.kept') is null
+        then pg_catalog.has_database_privilege(pg_catalog.current_database(), 'create')
+        else pg_catalog.has_table_privilege('pgkeeper_witness.kept', 'select')
+          and pg_catalog.has_table_privilege('pgkeeper_witness.kept', 'insert')
+          and pg_catalog.has_table_privilege('pgkeeper_witness.kept', 'update')
+          and pg_catalog.has_table_privilege('pgkeeper_witness.kept', 'delete') end,
+      'by_gss', (select g.gss_authenticated from pg_catalog.pg_stat_gssapi g where g.pid = pg_catalog.pg_backend_pid()),
+      'same_server', exists (select from pg_catalog.pg_locks l
+                             where l.locktype = 'advisory' and l.granted and l.pid = %s and l.objsubid = 1
+                               and ((l.classid::bigint << 32) | l.objid::bigint) = %s),
+      'receiver', (select pg_catalog.json_build_object('status', r.status, 'conninfo', r.conninfo)
+                   from pg_catalog.pg_stat_wal_receiver r
+                   where r.status is null or (r.status <> 'connecting' and r.conninfo is not null)))::text
+    $query$, pg_backend_pid(), token),
+    case when own_wait between 1 and 60 then own_wait * 1000 else 5000 end);
+  if answer ? 'refused' then
+    raise exception 'the server refuses the connection: %', answer ->> 'failure'
+      using errcode = 'connection_failure',
+            hint = 'Check user, password and dbname in the conninfo, and pg_hba.conf there; it must accept connections from every node.';
+  elsif answer ? 'failure' then
+    raise exception 'the server does not answer: %', answer ->> 'failure'
+      using errcode = 'connection_failure',
+            hint = 'Check the conninfo with psql from the host of this server; it must be reachable from every node.';
+  elsif (answer ->> 'answer')::jsonb -> 'by_gss' = 'true' then
+    raise exception 'the server authenticates this conninfo by GSS, which the workers do not support'
+      using errcode = 'feature_not_supported', hint = 'In pg_hba.conf there, use scram-sha-256 or cert for this user.';
+  end if;
+  return (answer ->> 'answer')::jsonb;
+end
+$$;
+
 create or replace function pgkeeper.check_joining(node_name text, conninfo text) returns void
 language plpgsql stable
 set search_path = pg_catalog, pg_temp
@@ -166,6 +222,25 @@ begin
     raise exception 'node "%" was removed, and its old server is still a voter', node_name
       using errcode = 'object_in_use',
             hint = 'Try again in a moment. If the error persists, the running nodes are not a majority: start another node, or register this one under another name.';
+  end if;
+end
+$$;
+
+create or replace function pgkeeper.own_position(out timeline integer, out lsn pg_lsn, out lag_bytes bigint)
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+as $$
+begin
+  if pg_is_in_recovery() then
+    timeline := greatest((select r.received_tli from pg_stat_wal_receiver r where r.conninfo is not null),
+                         (select c.min_recovery_end_timeline from pg_control_recovery() c),
+                         (select c.timeline_id from pg_control_checkpoint() c));
+    lsn := pg_last_wal_replay_lsn();
+    lag_bytes := pg_wal_lsn_diff(greatest(pg_last_wal_receive_lsn(), lsn), lsn);
+  else
+    lsn := pg_current_wal_lsn();
+    timeline := ('x' || left(pg_walfile_name(lsn), 8))::bit(32)::integer;
+    lag_bytes := 0;
   end if;
 end
 $$;
@@ -231,6 +306,47 @@ begin
   return new;
 end
 $$;
+
+create or replace view pgkeeper.repl_status as
+  select n.name,
+         case when here.standby then coalesce(receiver.status, 'disconnected')
+              when n.name = here.name then 'master'
+              else coalesce(sender.state, 'disconnected') end as state,
+         -- greatest() ignores NULL, so test for unknown values first.
+         case when here.standby and receiver.latest_end_lsn is not null
+              then greatest(pg_catalog.pg_wal_lsn_diff(receiver.latest_end_lsn, here.received), 0)::bigint
+              when here.standby then null
+              when n.name = here.name then 0
+              when sender.flush_lsn is not null
+              then greatest(pg_catalog.pg_wal_lsn_diff(here.received, sender.flush_lsn), 0)::bigint end as replication_lag,
+         case when here.standby then pg_catalog.pg_wal_lsn_diff(here.received, here.replayed)::bigint
+              when n.name = here.name then 0
+              when sender.replay_lsn is not null
+              then greatest(pg_catalog.pg_wal_lsn_diff(sender.flush_lsn, sender.replay_lsn), 0)::bigint end as apply_lag,
+         case when here.standby and receiver.status = 'streaming' and here.replayed >= here.received then interval '0'
+              when here.standby then here.replayed_ago
+              when n.name = here.name or sender.replay_lsn >= here.received then interval '0'
+              else sender.replay_lag end as time_lag
+  from pgkeeper.node_info n
+  cross join (
+    select pgkeeper.own_name() as name,
+           r.standby,
+           case when r.standby
+                then greatest(pg_catalog.pg_last_wal_receive_lsn(), pg_catalog.pg_last_wal_replay_lsn())
+                else pg_catalog.pg_current_wal_lsn() end as received,
+           case when r.standby then pg_catalog.pg_last_wal_replay_lsn() end as replayed,
+           pg_catalog.clock_timestamp() - pg_catalog.pg_last_xact_replay_timestamp() as replayed_ago
+    from (select pg_catalog.pg_is_in_recovery() as standby offset 0) r offset 0) here
+  left join pg_catalog.pg_stat_wal_receiver receiver
+    on here.standby and receiver.status <> 'connecting' and receiver.conninfo is not null
+  left join lateral (
+    select r.state, r.flush_lsn, r.replay_lsn, r.replay_lag
+    from pg_catalog.pg_stat_replication r
+    where r.application_name = n.name and not here.standby
+    order by r.state = 'streaming' desc, r.replay_lsn desc
+    limit 1) sender on true
+  where not here.standby or n.name = here.name
+  order by n.seqno;
 
 create or replace view pgkeeper.history as
   select ready.at,
@@ -547,6 +663,61 @@ begin
 end
 $$;
 
+create or replace function pgkeeper.server_facts(conninfo text) returns jsonb
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+set standard_conforming_strings = on
+as $$
+declare
+  token    bigint := ('x' || left(replace(gen_random_uuid()::text, '-', ''), 16))::bit(64)::bigint;
+  own_wait integer := substring(conninfo from 'connect_timeout\s*=\s*''?(\d{1,4})')::integer;
+  answer   jsonb;
+begin
+  perform pg_advisory_xact_lock(token);
+  answer := pgkeeper.ask(conninfo, format($query$
+    select pg_catalog.json_build_object(
+      'identifier', (select c.system_identifier::text from pg_catalog.pg_control_system() c),
+      'in_recovery', pg_catalog.pg_is_in_recovery(),
+      'database', pg_catalog.current_database(),
+      'started', extract(epoch from pg_catalog.pg_postmaster_start_time())::text,
+      'port', pg_catalog.current_setting('port'),
+      'delay', pg_catalog.current_setting('recovery_min_apply_delay', true),
+      'version', pg_catalog.current_setting('server_version_num')::integer,
+      'timeline', case when not pg_catalog.pg_is_in_recovery()
+        then ('x' || pg_catalog.left(pg_catalog.pg_walfile_name(pg_catalog.pg_current_wal_lsn()), 8))::bit(32)::integer end,
+      'address', coalesce(pg_catalog.host(pg_catalog.inet_server_addr()) || ':' || pg_catalog.inet_server_port(), ''),
+      'sees_birth', exists (select from pg_catalog.pg_stat_activity a
+                            where a.backend_type = 'checkpointer' and a.backend_start is not null),
+      'may_keep', case when pg_catalog.to_regclass('pgkeeper_witness.kept') is null
+        then pg_catalog.has_database_privilege(pg_catalog.current_database(), 'create')
+        else pg_catalog.has_table_privilege('pgkeeper_witness.kept', 'select')
+          and pg_catalog.has_table_privilege('pgkeeper_witness.kept', 'insert')
+          and pg_catalog.has_table_privilege('pgkeeper_witness.kept', 'update')
+          and pg_catalog.has_table_privilege('pgkeeper_witness.kept', 'delete') end,
+      'by_gss', (select g.gss_authenticated from pg_catalog.pg_stat_gssapi g where g.pid = pg_catalog.pg_backend_pid()),
+      'same_server', exists (select from pg_catalog.pg_locks l
+                             where l.locktype = 'advisory' and l.granted and l.pid = %s and l.objsubid = 1
+                               and ((l.classid::bigint << 32) | l.objid::bigint) = %s),
+      'receiver', (select pg_catalog.json_build_object('status', r.status, 'conninfo', r.conninfo)
+                   from pg_catalog.pg_stat_wal_receiver r))::text
+    $query$, pg_backend_pid(), token),
+    case when own_wait between 1 and 60 then own_wait * 1000 else 5000 end);
+  if answer ? 'refused' then
+    raise exception 'the server refuses the connection: %', answer ->> 'failure'
+      using errcode = 'connection_failure',
+            hint = 'Check user, password and dbname in the conninfo, and pg_hba.conf there; it must accept connections from every node.';
+  elsif answer ? 'failure' then
+    raise exception 'the server does not answer: %', answer ->> 'failure'
+      using errcode = 'connection_failure',
+            hint = 'Check the conninfo with psql from the host of this server; it must be reachable from every node.';
+  elsif (answer ->> 'answer')::jsonb -> 'by_gss' = 'true' then
+    raise exception 'the server authenticates this conninfo by GSS, which the workers do not support'
+      using errcode = 'feature_not_supported', hint = 'In pg_hba.conf there, use scram-sha-256 or cert for this user.';
+  end if;
+  return (answer ->> 'answer')::jsonb;
+end
+$$;
+
 create or replace function pgkeeper.check_joining(node_name text, conninfo text) returns void
 language plpgsql stable
 set search_path = pg_catalog, pg_temp
@@ -563,6 +734,25 @@ begin
     raise exception 'node "%" was removed, and its old server is still a voter', node_name
       using errcode = 'object_in_use',
             hint = 'Try again in a moment. If the error persists, the running nodes are not a majority: start another node, or register this one under another name.';
+  end if;
+end
+$$;
+
+create or replace function pgkeeper.own_position(out timeline integer, out lsn pg_lsn, out lag_bytes bigint)
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+as $$
+begin
+  if pg_is_in_recovery() then
+    timeline := greatest((select r.received_tli from pg_stat_wal_receiver r),
+                         (select c.min_recovery_end_timeline from pg_control_recovery() c),
+                         (select c.timeline_id from pg_control_checkpoint() c));
+    lsn := pg_last_wal_replay_lsn();
+    lag_bytes := pg_wal_lsn_diff(greatest(pg_last_wal_receive_lsn(), lsn), lsn);
+  else
+    lsn := pg_current_wal_lsn();
+    timeline := ('x' || left(pg_walfile_name(lsn), 8))::bit(32)::integer;
+    lag_bytes := 0;
   end if;
 end
 $$;
@@ -628,6 +818,46 @@ begin
   return new;
 end
 $$;
+
+create or replace view pgkeeper.repl_status as
+  select n.name,
+         case when here.standby then coalesce(receiver.status, 'disconnected')
+              when n.name = here.name then 'master'
+              else coalesce(sender.state, 'disconnected') end as state,
+         -- greatest() ignores NULL, so test for unknown values first.
+         case when here.standby and receiver.latest_end_lsn is not null
+              then greatest(pg_catalog.pg_wal_lsn_diff(receiver.latest_end_lsn, here.received), 0)::bigint
+              when here.standby then null
+              when n.name = here.name then 0
+              when sender.flush_lsn is not null
+              then greatest(pg_catalog.pg_wal_lsn_diff(here.received, sender.flush_lsn), 0)::bigint end as replication_lag,
+         case when here.standby then pg_catalog.pg_wal_lsn_diff(here.received, here.replayed)::bigint
+              when n.name = here.name then 0
+              when sender.replay_lsn is not null
+              then greatest(pg_catalog.pg_wal_lsn_diff(sender.flush_lsn, sender.replay_lsn), 0)::bigint end as apply_lag,
+         case when here.standby and receiver.status = 'streaming' and here.replayed >= here.received then interval '0'
+              when here.standby then here.replayed_ago
+              when n.name = here.name or sender.replay_lsn >= here.received then interval '0'
+              else sender.replay_lag end as time_lag
+  from pgkeeper.node_info n
+  cross join (
+    select pgkeeper.own_name() as name,
+           r.standby,
+           case when r.standby
+                then greatest(pg_catalog.pg_last_wal_receive_lsn(), pg_catalog.pg_last_wal_replay_lsn())
+                else pg_catalog.pg_current_wal_lsn() end as received,
+           case when r.standby then pg_catalog.pg_last_wal_replay_lsn() end as replayed,
+           pg_catalog.clock_timestamp() - pg_catalog.pg_last_xact_replay_timestamp() as replayed_ago
+    from (select pg_catalog.pg_is_in_recovery() as standby offset 0) r offset 0) here
+  left join pg_catalog.pg_stat_wal_receiver receiver on here.standby
+  left join lateral (
+    select r.state, r.flush_lsn, r.replay_lsn, r.replay_lag
+    from pg_catalog.pg_stat_replication r
+    where r.application_name = n.name and not here.standby
+    order by r.state = 'streaming' desc, r.replay_lsn desc
+    limit 1) sender on true
+  where not here.standby or n.name = here.name
+  order by n.seqno;
 
 create or replace view pgkeeper.history as
   select ready.at,

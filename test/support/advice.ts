@@ -47,11 +47,12 @@ export async function sessionAfter(
 }
 
 /** `event`: a wait_event of the startup process. */
+/** `event` is a regular expression. */
 export async function untilReplayWaits({ name, server }: TestNode, event: string): Promise<void> {
-  const sql = `select from pg_stat_activity where backend_type = 'startup' and wait_event = $1`;
+  const sql = `select from pg_stat_activity where backend_type = 'startup' and wait_event ~ $1`;
   await until(
     `replay on ${name} waits for ${event}`,
-    async () => (await server.poll(sql, [event])).length > 0,
+    async () => (await server.poll(sql, [`^(${event})$`])).length > 0,
   );
 }
 

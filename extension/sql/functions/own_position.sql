@@ -8,7 +8,7 @@ set search_path = pg_catalog, pg_temp
 as $$
 begin
   if pg_is_in_recovery() then
-    timeline := greatest((select r.received_tli from pg_stat_wal_receiver r),
+    timeline := greatest((select r.received_tli from pg_stat_wal_receiver r where r.conninfo is not null),
                          (select c.min_recovery_end_timeline from pg_control_recovery() c),
                          (select c.timeline_id from pg_control_checkpoint() c));
     lsn := pg_last_wal_replay_lsn();

@@ -38,7 +38,8 @@ begin
                              where l.locktype = 'advisory' and l.granted and l.pid = %s and l.objsubid = 1
                                and ((l.classid::bigint << 32) | l.objid::bigint) = %s),
       'receiver', (select pg_catalog.json_build_object('status', r.status, 'conninfo', r.conninfo)
-                   from pg_catalog.pg_stat_wal_receiver r))::text
+                   from pg_catalog.pg_stat_wal_receiver r
+                   where r.status is null or (r.status <> 'connecting' and r.conninfo is not null)))::text
     $query$, pg_backend_pid(), token),
     case when own_wait between 1 and 60 then own_wait * 1000 else 5000 end);
   if answer ? 'refused' then

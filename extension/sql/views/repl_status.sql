@@ -39,7 +39,8 @@ create view pgkeeper.repl_status as
            case when r.standby then pg_catalog.pg_last_wal_replay_lsn() end as replayed,
            pg_catalog.clock_timestamp() - pg_catalog.pg_last_xact_replay_timestamp() as replayed_ago
     from (select pg_catalog.pg_is_in_recovery() as standby offset 0) r offset 0) here
-  left join pg_catalog.pg_stat_wal_receiver receiver on here.standby
+  left join pg_catalog.pg_stat_wal_receiver receiver
+    on here.standby and receiver.status <> 'connecting' and receiver.conninfo is not null
   left join lateral (
     select r.state, r.flush_lsn, r.replay_lsn, r.replay_lag
     from pg_catalog.pg_stat_replication r

@@ -2,6 +2,7 @@
 
 import { formatLsn } from '../../core/formats/lsn.js';
 import { pauseOf } from '../../core/model/plan.js';
+import { hasStream } from '../../core/model/types.js';
 import { failureText } from '../connection/failure-text.js';
 import { clusterNameOf } from '../polls/cluster-name.js';
 import type { ClusterPoll, NodePoll } from '../polls/cluster-poll.js';
@@ -64,7 +65,7 @@ function nodeStatus(cluster: ClusterPoll, node: NodePoll, master: Answered | nul
     is_nextmaster: registered?.is_nextmaster ?? false,
     is_sync: syncSetOf(cluster.registry).members.includes(voter.name),
     sync_state:
-      master?.observation.inRecovery === false && observation?.walReceiver !== null
+      master?.observation.inRecovery === false && (observation === null || hasStream(observation))
         ? (master.syncStates?.get(voter.name) ?? null)
         : null,
     timeline: isWitness ? null : (observation?.timeline ?? null),

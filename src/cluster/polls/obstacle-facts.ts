@@ -1,4 +1,5 @@
 /** Reads what can keep a server out of an election: held-up replay, and foreign sessions on its vote lock. */
+import { bufferPinWaitsSql } from '../../core/formats/postgres-versions.js';
 import { isCommandSessionSql, isWorkerSessionSql } from '../../postgres/client/worker-role.js';
 import { standbyLimits } from '../../process/standby-limits.js';
 
@@ -66,7 +67,7 @@ export const obstacleFactsSql = (key: string): string => `(
   with locks as materialized (select * from pg_locks),
     conflict as (select pid, case when wait_event_type = 'Lock' then 'lock'
         when wait_event = 'RecoveryConflictSnapshot' then 'snapshot'
-        when wait_event = 'BufferPin' then 'buffer-pin'
+        when wait_event in (${bufferPinWaitsSql}) then 'buffer-pin'
         when wait_event = 'RecoveryConflictTablespace' then 'tablespace' end as kind
       from pg_stat_activity where backend_type = 'startup')
   select json_build_object(

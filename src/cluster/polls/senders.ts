@@ -1,6 +1,6 @@
 /** The master's WAL senders that use a node's name, and whether they lead to that node. Pure. */
 import { isSameName } from '../../core/formats/standby-names.js';
-import type { Observation, ReplicationRow } from '../../core/model/types.js';
+import { hasStream, type Observation, type ReplicationRow } from '../../core/model/types.js';
 import { answered, type NodePoll } from './cluster-poll.js';
 
 /** A client that has only logged in is left out. A standby that finds its slot in use gets no further. */
@@ -8,9 +8,10 @@ export function sendersNamed(master: Observation, name: string): readonly Replic
   return master.replication.filter((sender) => isSameName(sender.name, name) && sender.state !== 'startup');
 }
 
-/** The node's sender. There is none if the node has no WAL receiver, whatever streams under its name. */
+/** The node's sender. There is none if the node has no stream, whatever streams under its name. */
 export function senderOf(master: Observation, node: NodePoll): ReplicationRow | undefined {
-  if (answered(node)?.observation.walReceiver === null) return undefined;
+  const own = answered(node)?.observation;
+  if (own !== undefined && !hasStream(own)) return undefined;
   return sendersNamed(master, node.voter.name)[0];
 }
 

@@ -84,6 +84,7 @@ export interface ServerFacts {
   /** May open a connection to another server without a password. */
   readonly dblinkWithoutPassword: boolean;
   readonly schema: InstalledSchema;
+  /** Null also while the receiver is only connecting. Its values are null for a role without pg_monitor. */
   readonly receiver: {
     readonly status: string | null;
     readonly host: string | null;
@@ -156,7 +157,7 @@ select current_setting('server_version') as version, current_setting('server_ver
     join pg_depend d on d.objid = p.oid and d.refobjid = e.oid and d.deptype = 'e'
     where p.proname = 'dblink_connect_u' and p.pronargs = 2), false) as dblink_without_password,
   (select json_build_object('status', w.status, 'host', w.sender_host, 'port', w.sender_port, 'conninfo', w.conninfo)
-   from pg_stat_wal_receiver w) as receiver,
+   from pg_stat_wal_receiver w where w.status is null or (w.status <> 'connecting' and w.conninfo is not null)) as receiver,
   (select json_agg(json_build_object('name', application_name, 'state', state)) from pg_stat_replication) as streaming,
   (select json_agg(json_build_object('name', slot_name, 'lost', ${lostSlot}, 'invalidation', to_jsonb(s) -> 'invalidation_reason', 'stranded', ${strandedSlot}, 'failover', to_jsonb(s) -> 'failover',
      'unusedBytes', ${unusedBytes}))

@@ -10,16 +10,11 @@ import { hasOwnWal } from '../history/own-wal.js';
 import { hasUnrecordedPromotion } from '../history/ranking.js';
 import { masterLink, seenSince } from '../links/links.js';
 import type { Keeper } from '../model/state.js';
-import type { Observation } from '../model/types.js';
+import { hasStream, type Observation } from '../model/types.js';
 
 /** `standby` has replayed WAL of `former` that `former` lacks, though it has read all that is on its disk. */
 export function showsLostWal(former: Observation, standby: Observation): boolean {
-  if (
-    !former.inRecovery ||
-    !former.waitsForWal ||
-    former.walReceiver !== null ||
-    hasUnrecordedPromotion(former)
-  )
+  if (!former.inRecovery || !former.waitsForWal || hasStream(former) || hasUnrecordedPromotion(former))
     return false;
   if (standby.replayed <= former.received || standby.timeline !== former.timeline) return false;
   const isSameHistory =

@@ -83,6 +83,9 @@ export const since = {
   vacuumdbAnalyzesPartitioned: 19,
 } as const;
 
+/** The wait event of a process that needs the only pin on a buffer. PostgreSQL 19 renamed it. */
+export const bufferPinWaitsSql = `'BufferPin', 'BufferCleanup'`;
+
 /** In these versions a standby can hold a logical slot, but the server does not copy it there. */
 export const workersCopyLogicalSlots = (major: number): boolean =>
   major >= since.decodingOnStandbys && major < since.failoverSlots;

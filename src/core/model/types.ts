@@ -106,11 +106,20 @@ export function compareRegistry(a: Registry, b: Registry): number {
   return a.epoch - b.epoch || a.version - b.version;
 }
 
+/** A WAL receiver that has logged in to its source. */
 export interface WalReceiver {
   readonly status: string;
   readonly host: string | null;
   readonly port: number | null;
   readonly lastMessageAgeMs: number | null;
+}
+
+/**
+ * False also for a receiver that has logged in and is still `connecting`, as while its source lacks the WAL
+ * that it asks for. Such a receiver can begin to stream at any time, so this does not show that a node has stopped.
+ */
+export function hasStream({ walReceiver }: Pick<Observation, 'walReceiver'>): boolean {
+  return walReceiver !== null && walReceiver.status !== 'connecting';
 }
 
 /** One row of pg_stat_replication. */

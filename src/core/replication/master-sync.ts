@@ -10,7 +10,14 @@ import type { Answer } from '../model/events.js';
 import type { Master, Wish } from '../model/master-state.js';
 import { isInMaintenance } from '../model/plan.js';
 import type { Arrived, Keeper } from '../model/state.js';
-import { failoverTimeMs, holdNames, isStrict, type Observation, type Registry } from '../model/types.js';
+import {
+  failoverTimeMs,
+  hasStream,
+  holdNames,
+  isStrict,
+  type Observation,
+  type Registry,
+} from '../model/types.js';
 import { holdAgain, takeAsWish } from './altered-names.js';
 import { mayHaveMissedBranch } from './archive-readers.js';
 import { isOnEarlierTimeline } from './earlier-timeline.js';
@@ -167,7 +174,7 @@ function isStillHere(k: Keeper, obs: Observation, name: string): boolean {
 function deniesStream(k: Keeper, turn: Turn, name: string): boolean {
   const link = linkOf(k, name);
   if (link?.session !== 'open') return false;
-  if (seenSince(link, link.openedAt) && link.obs?.walReceiver !== null) return false;
+  if (seenSince(link, link.openedAt) && (link.obs === null || hasStream(link.obs))) return false;
   observe(k, turn, link, 250);
   return true;
 }

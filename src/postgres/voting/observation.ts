@@ -2,6 +2,7 @@
 
 import { withReplicationHosts } from '../../core/detection/replication-host.js';
 import { parseLsn } from '../../core/formats/lsn.js';
+import { bufferPinWaitsSql } from '../../core/formats/postgres-versions.js';
 import { onlyForCopies } from '../../core/formats/restore-command.js';
 import { cutMark } from '../../core/formats/worker-names.js';
 import { ballotOf } from '../../core/history/ballot.js';
@@ -70,8 +71,13 @@ const replicationSql = `pg_stat_replication as materialized (select a.applicatio
 export const waitsForWalSql = `exists (select from pg_stat_activity where backend_type = 'startup'
     and wait_event in ('RecoveryRetrieveRetryInterval', 'RecoveryWalStream', 'RecoveryWalAll'))`;
 
+/**
+ * Leaves out a receiver that has not logged in to its source, as PostgreSQL 18 and older do (P22). A standby
+ * that follows nobody starts one again and again, and would never seem to be at rest.
+ */
 const walReceiverSql = `(select json_build_object('status', status, 'host', sender_host, 'port', sender_port, 'ageMs',
-    extract(epoch from clock_timestamp() - last_msg_receipt_time) * 1000) from pg_stat_wal_receiver)`;
+    extract(epoch from clock_timestamp() - last_msg_receipt_time) * 1000) from pg_stat_wal_receiver
+    where status is null or conninfo is not null)`;
 
 /**
  * The values that must be read before the rest of a poll. The order matters: first the upstream server and
@@ -114,7 +120,7 @@ select set_config('application_name', $1, false),
   case when r.recovering then pg_is_wal_replay_paused() else false end as replay_paused,
   case when r.recovering then ${waitsForWalSql} else true end as at_end,
   case when r.recovering then exists (select from pg_stat_activity where backend_type = 'startup'
-    and (wait_event in ('RecoveryPause', 'RecoveryApplyDelay', 'BufferPin') or wait_event like 'RecoveryConflict%'
+    and (wait_event in ('RecoveryPause', 'RecoveryApplyDelay', ${bufferPinWaitsSql}) or wait_event like 'RecoveryConflict%'
       or wait_event_type = 'Lock')) else false end as held_up,
   ${walReceiverSql} as wal_receiver,
   current_setting('restore_command') <> '' and not starts_with(current_setting('restore_command'), '${onlyForCopies}') as reads_archive,

@@ -134,7 +134,7 @@ describe('what keeps a node out of an election', { concurrency: false }, () => {
       ],
       // An aborted row is pruned without a snapshot conflict, but the page must not be pinned.
       [
-        'BufferPin',
+        'BufferPin|BufferCleanup',
         /a buffer pin/,
         'begin; insert into t values (0); rollback',
         'begin; declare c cursor for table t; fetch c',

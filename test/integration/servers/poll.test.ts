@@ -1,9 +1,15 @@
 /** Polling a real server, in situations that are hard to reach in a running cluster. */
+
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
+import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import pg from 'pg';
+import { untilBack } from '../../../src/cli/commands/switchover/former-master.js';
+import { standbyFindings } from '../../../src/cluster/diagnosis/prerequisites/standby.js';
+import { factsOf } from '../../../src/cluster/polls/server-facts.js';
 import type { Observation } from '../../../src/core/model/types.js';
 import { runCommand } from '../../../src/postgres/voting/commands.js';
 import { operatorLock, operatorLockClass } from '../../../src/postgres/voting/operator-lock.js';
@@ -104,7 +110,8 @@ describe('polling a server', { concurrency: false }, () => {
   test('on a standby, reports no WAL receiver that started after the positions were read', async () => {
     const standby = servers.get('n2');
     const client = await standby.connect();
-    const receivers = async () => (await standby.query('select from pg_stat_wal_receiver')).length;
+    const receivers = async () =>
+      (await standby.query('select from pg_stat_wal_receiver where conninfo is not null')).length;
     const [row] = await standby.query<{ now: string }>(`select current_setting('primary_conninfo') as now`);
     const follow = async (conninfo: string) => {
       await standby.query(`alter system set primary_conninfo = '${conninfo.replaceAll("'", "''")}'`);
@@ -121,6 +128,65 @@ describe('polling a server', { concurrency: false }, () => {
     } finally {
       await client.end();
     }
+  });
+
+  test('shows no WAL receiver while the source accepts the connection and never answers', async () => {
+    const standby = servers.get('n2');
+    await servers.add('n1', servers.master.conninfo());
+    await servers.add('n2', standby.conninfo());
+    await servers.untilStreaming('n2');
+    const accepted: Socket[] = [];
+    const source = createServer((socket) => accepted.push(socket.on('error', () => undefined)));
+    await once(source.listen(0, '127.0.0.1'), 'listening');
+    const { port } = source.address() as AddressInfo;
+    const client = await standby.connect();
+    const stranger = new pg.Client({
+      host: standby.host,
+      port: standby.port,
+      user: 'stranger',
+      database: 'postgres',
+    });
+    try {
+      await standby.query(
+        `alter system set primary_conninfo = 'host=127.0.0.1 port=${port} application_name=n2'`,
+      );
+      await standby.query('select pg_reload_conf()');
+      await until('the receiver has connected', async () => accepted.length > 0);
+      const answer = await runCommand(contextOf(client), { kind: 'observe' }, 5000);
+      assert.ok(answer.kind === 'observed');
+      assert.equal(answer.observation.walReceiver, null);
+      const context = { programVersion: '', others: [], registered: false, hasPassword: false };
+      const facts = await factsOf(client, 'n2');
+      assert.match(JSON.stringify(standbyFindings(facts, context)), /receives no WAL/);
+      assert.deepEqual(await standby.query('select state from pgkeeper.repl_status'), [
+        { state: 'disconnected' },
+      ]);
+      const sql = `select pgkeeper.server_facts($1) -> 'receiver' as receiver`;
+      assert.deepEqual(await servers.master.query(sql, [standby.conninfo()]), [{ receiver: null }]);
+
+      await stranger.connect();
+      const hidden = {
+        ...facts,
+        receiver: (await stranger.query('select status from pg_stat_wal_receiver')).rows[0] ?? null,
+      };
+      assert.doesNotMatch(JSON.stringify(standbyFindings(hidden, context)), /streams as/);
+      await stranger.end();
+      await client.end();
+      await standby.stop();
+      await standby.start();
+      await until('the receiver has connected again', async () => accepted.length > 1);
+      assert.match(
+        (await untilBack({ name: 'n2', conninfo: standby.conninfo('stranger') }, 0)).seen,
+        /does not stream yet/,
+      );
+    } finally {
+      await Promise.all([client.end(), stranger.end()]);
+      for (const socket of accepted) socket.destroy();
+      source.close();
+      await standby.follow(servers.master);
+    }
+    await servers.untilStreaming('n2');
+    assert.equal((await untilBack({ name: 'n2', conninfo: standby.conninfo('stranger') }, 5000)).seen, '');
   });
 
   test('ignores a session of another role that uses the application_name of a worker', async () => {

@@ -25,9 +25,13 @@ const longestMs = 10_000;
 const pollEveryMs = 100;
 const answerMs = 2000;
 
-/** A role without pg_monitor sees the WAL receiver's row, but its status is null. */
+/**
+ * A role without pg_monitor sees no status, so it cannot tell a receiver that is only connecting. The received
+ * position tells: after a start, it is behind the replayed one until WAL arrives (P18).
+ */
 const pollSql = `select pg_is_in_recovery() as standby,
-  exists (select from pg_stat_wal_receiver where coalesce(status, 'streaming') = 'streaming') as streams,
+  exists (select from pg_stat_wal_receiver
+    where coalesce(status = 'streaming', pg_last_wal_receive_lsn() >= pg_last_wal_replay_lsn())) as streams,
   ${streamingErrorSql} as error`;
 
 export async function untilBack({ name, conninfo }: FormerMaster, boundMs: number): Promise<Return> {

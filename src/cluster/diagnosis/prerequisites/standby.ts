@@ -17,7 +17,17 @@ export function standbyFindings(facts: ServerFacts, context: ServerContext): rea
     // With a master, subjects/streaming.ts reports a registered node, and has PostgreSQL's error.
     if (!context.registered || context.master === undefined)
       found.push(finding('problem', facts, 'streaming', 'the standby receives no WAL', mend));
-  } else if (receiver.name !== null && receiver.name !== facts.name && context.registered)
+  } else if (receiver.status === null)
+    found.push(
+      finding(
+        'warning',
+        facts,
+        'streaming',
+        `the role ${facts.role} cannot see whether the standby receives WAL`,
+        'grant it pg_monitor',
+      ),
+    );
+  else if (receiver.name !== null && receiver.name !== facts.name && context.registered)
     found.push(
       finding(
         'problem',

@@ -1,7 +1,7 @@
 /** Whether each standby streams from the master, and how stale its data is without one. Pure. */
 
 import { streamsFrom } from '../../../core/detection/suspicion.js';
-import { hasFlushed, type Registry } from '../../../core/model/types.js';
+import { hasFlushed, hasStream, type Registry } from '../../../core/model/types.js';
 import { ageText } from '../../../text/duration.js';
 import type { ClusterPoll } from '../../polls/cluster-poll.js';
 import { answeringNodes, masterOf } from '../../polls/cluster-poll.js';
@@ -61,7 +61,7 @@ function streamFindings(
     const text = `${streams.length} servers stream from ${source} as "${name}": ${addressesOf(streams)}`;
     return [findingOf(sharedName, name, text, stopCopy(name))];
   }
-  if (stream?.flushLsn != null && poll.observation.walReceiver === null) {
+  if (stream?.flushLsn != null && !hasStream(poll.observation)) {
     const text = `does not stream from ${source}, but ${addressesOf(streams)} streams under its name`;
     return [
       nodeFinding(notStreaming, name, text, `if that is no old connection of ${name}, ${stopCopy(name)}`),
