@@ -10,8 +10,8 @@ import { withClient } from '../postgres/client/connect.js';
 import { classifyFailure, isSilence } from '../postgres/client/failure.js';
 import { refuseClient } from '../postgres/client/refuse-client.js';
 import { ask } from '../postgres/registry/cluster-settings.js';
-import { portInUse } from '../setup/host/address.js';
 import { workerRole } from '../setup/host/password.js';
+import { portInUse } from '../setup/host/used-port.js';
 import { oneLine } from '../text/one-line.js';
 import type { RunOptions } from './options.js';
 import { type Peer, peersText } from './peer-list.js';
@@ -87,7 +87,7 @@ export async function answerEmpty({ name, peers, self }: RunOptions): Promise<()
     socket.once('data', (packet: Buffer) => refuseClient(socket, packet, emptyText(name, peersText(peers))));
   });
   server.listen({ port: self.port, ...(isLoopback(self.host) ? { host: self.host } : {}) });
-  await once(server, 'listening').catch(() => Promise.reject(portInUse(self.port)));
+  await once(server, 'listening').catch(() => Promise.reject(portInUse(self.host, self.port)));
   return async () => {
     for (const socket of sockets) socket.destroy();
     await new Promise((resolve) => server.close(resolve));

@@ -125,12 +125,6 @@ export function accepts(host: string, port: number): Promise<boolean> {
   });
 }
 
-export function portInUse(port: number): Error {
-  return refused(`port ${port} is in use on this host`, [
-    'Give another one with --port. If a PostgreSQL server uses it, stop that server, or adopt it with its -D.',
-  ]);
-}
-
 /** Whether the kernel lets a server bind this address, which proves that it is one of this host. */
 export async function isOwnAddress(address: string): Promise<boolean> {
   const standIn = await StandIn.at(address, 0).catch(() => null);

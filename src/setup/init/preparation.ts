@@ -22,7 +22,6 @@ import {
   isInNetwork,
   isOwnAddress,
   listenAddressesFor,
-  portInUse,
   replicationAddresses,
   StandIn,
 } from '../host/address.js';
@@ -49,6 +48,7 @@ import {
   workerConninfo,
 } from '../host/server-settings.js';
 import { type Login, withSuperuser } from '../host/superuser.js';
+import { portInUse } from '../host/used-port.js';
 import { gateAtRestartNote, planGate } from '../node/gate-setting.js';
 import { directoryAt, hbaFileOf, isRunning, isStandby, type LocalServer } from '../node/local-server.js';
 import { planServices } from '../units/services.js';
@@ -132,7 +132,7 @@ export function firstConninfo(
 export async function refuseUsedPort(listenAddresses: string, port: number): Promise<void> {
   for (const one of listenAddresses.split(',')) {
     const standIn = await StandIn.at(one, port);
-    if (standIn === null) throw portInUse(port);
+    if (standIn === null) throw portInUse(one, port);
     await standIn.close();
   }
 }

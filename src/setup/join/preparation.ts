@@ -33,7 +33,6 @@ import {
   addressOfHost,
   isOwnAddress,
   listenAddressesFor,
-  portInUse,
   replicationAddresses,
   StandIn,
 } from '../host/address.js';
@@ -44,6 +43,7 @@ import { refuseUnusablePassfile } from '../host/passfile-place.js';
 import { storedPassword } from '../host/password.js';
 import { refuseBadSettings, socketFolder, workerConninfo } from '../host/server-settings.js';
 import { isUnused } from '../host/unused-server.js';
+import { portInUse } from '../host/used-port.js';
 import { type GatePlan, gateAtRestartNote, planGate } from '../node/gate-setting.js';
 import {
   directoryAt,
@@ -390,7 +390,7 @@ async function refuseUnreachable(
 ): Promise<void> {
   const { host, port } = targetOf(conninfo);
   const standIn = isListening ? null : await StandIn.at((await isOwnAddress(address)) ? address : '*', port);
-  if (!isListening && standIn === null) throw portInUse(port);
+  if (!isListening && standIn === null) throw portInUse(address, port);
   try {
     for (const node of source.nodes) {
       const session = await connect(

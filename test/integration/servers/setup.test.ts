@@ -86,7 +86,9 @@ describe('init and join', { concurrency: false }, () => {
     const before = readdirSync(folder);
     const place = ['--port', port(solo)];
     const listener = createServer().listen(Number(port(solo)), '127.0.0.1');
-    await ends(init(solo, ...place), 4, /port \d+ is in use/).finally(() => listener.close());
+    await ends(init(solo, ...place), 4, /is in use on this host\n[\s\S]*--port/).finally(() =>
+      listener.close(),
+    );
     await ends(init(solo, ...place, '--set', 'work_mem=lots'), 2, /not valid: invalid value .*work_mem/);
     await ends(init(solo, ...place, '--network', '10.0.0.0/24'), 2, /127\.0\.0\.1 is not in the network/);
     await ends(init(solo, ...place, '--host', '192.0.2.1'), 4, /not an address of this host/);
@@ -147,6 +149,17 @@ describe('init and join', { concurrency: false }, () => {
     assert.deepEqual(await n1.query(rewindable), [{ yes: true }]);
   });
 
+  test('init and join name the data directory of the server that has the port', async () => {
+    for (const command of [init, joinN1]) {
+      const { code, err } = await command(n2, '--port', port(n1));
+      assert.equal(code, 4, err);
+      assert.ok(err.includes(`is in use on this host, by the PostgreSQL server in ${n1.data}\n`), err);
+      assert.ok(err.includes(`again with -D ${n1.data}\n`), err);
+      assert.doesNotMatch(err, /--port/);
+    }
+    assert.ok(!existsSync(n2.data));
+  });
+
   test('join refuses a wrong password, a name in use and a directory with other files', async () => {
     const from = ['--from', `127.0.0.1:${port(n1)}`, '--port', port(n2)];
     await ends(
@@ -156,7 +169,6 @@ describe('init and join', { concurrency: false }, () => {
     );
     await ends(joinN1(n2, '--port', port(n2), '--name', 'n1'), 4, /name n1 belongs to the node at/);
     await ends(joinN1(n2, '--port', port(n2), '-D', `${n1.data}-etc/..`), 4, /not empty/);
-    await ends(joinN1(n2, '--port', port(n1)), 4, /port \d+ is in use/);
     await start(solo);
     await ends(joinN1(n2, '--port', port(n2), '-D', solo.data, '--force'), 4, /another cluster/);
     await postgres('pg_ctl', 'stop', '-D', solo.data);

@@ -153,7 +153,7 @@ function refuseMissingConfiguration(source: CloneSource, target: CloneTarget): v
   throw refused(
     'the source keeps its configuration outside its data directory, and there is none for this one',
     [
-      'On Debian: pg_createcluster 15 main, then clone with -D /etc/postgresql/15/main --force.',
+      `On Debian: pg_createcluster ${source.major} main, then clone with -D /etc/postgresql/${source.major}/main --force.`,
       'Elsewhere: make a folder with a pg_hba.conf and a postgresql.conf that names data_directory and hba_file, and clone with -D FOLDER.',
     ],
   );
