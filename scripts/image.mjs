@@ -6,12 +6,12 @@ import { join } from 'node:path';
 import { readArguments, wrongUsage } from './arguments.mjs';
 import { copy } from './package/files.mjs';
 import { writePortableFiles } from './package/program-folder.mjs';
-import { version } from './package/project.mjs';
+import { newestMajor, oldestMajor, version } from './package/project.mjs';
 import { build, installDependencies, root } from './setup.mjs';
 
 const defaultTag = `localhost/pgkeeper:${version}`;
 const usage = `npm run image [-- options]
-  --base IMAGE        a Debian-based image with PostgreSQL 14 to 18 (default: postgres:18)
+  --base IMAGE        a Debian-based image with PostgreSQL ${oldestMajor} to ${newestMajor} (default: postgres:18)
   --packages LIST     more Debian packages to install, with commas
   --tag NAME          the name of the new image (default: ${defaultTag})
   --engine PROGRAM    docker or podman (default: the first that is installed)
@@ -47,6 +47,8 @@ function buildImage(context) {
   const buildArguments = Object.entries({
     BASE: values.base,
     NODE_IMAGE: values['node-image'],
+    OLDEST_MAJOR: oldestMajor,
+    NEWEST_MAJOR: newestMajor,
     PACKAGES: values.packages?.replaceAll(',', ' '),
   }).flatMap(([name, value]) => (value === undefined ? [] : ['--build-arg', `${name}=${value}`]));
   const args = ['build', '--file', join(context, 'Containerfile'), '--tag', values.tag, ...buildArguments];

@@ -12,7 +12,7 @@ import { buildTarball } from './package/tarball.mjs';
 import { build, installDependencies, root } from './setup.mjs';
 
 const usage = `npm run package [-- options]
-  --format LIST   deb, rpm or tar, or several with commas (default: all three)
+  --format LIST   deb, rpm or tar, or several with commas (default: all that this machine can build)
   --node FILE     the Node.js executable to bundle (default: the one that runs this script
                   if it still gets security fixes, or else one from conda-forge)
   --out DIR       where to write the packages (default: build/packages)
@@ -25,24 +25,28 @@ const formats = new Map([
 const { values } = readArguments({
   usage,
   options: {
-    format: { type: 'string', default: [...formats.keys()].join(',') },
+    format: { type: 'string' },
     node: { type: 'string' },
     out: { type: 'string', default: join(root, 'build', 'packages') },
     'no-build': { type: 'boolean' },
   },
 });
-const chosen = [...new Set(values.format.split(','))];
-for (const name of chosen)
+const wanted = [...new Set(values.format?.split(',') ?? formats.keys())];
+for (const name of wanted)
   if (!formats.has(name)) wrongUsage(`--format takes deb, rpm or tar, not "${name}"`, usage);
 
+const hasTool = (name) => spawnSync(formats.get(name).tool, ['--version']).status === 0;
+
+function whatItNeeds(name) {
+  const { tool, debianPackage } = formats.get(name);
+  return `the format ${name} needs ${tool} (on Debian: apt-get install ${debianPackage})`;
+}
+
 function buildPackages(work) {
-  for (const name of chosen) {
-    const { tool, debianPackage } = formats.get(name);
-    if (spawnSync(tool, ['--version']).status !== 0)
-      throw new Error(
-        `the format ${name} needs ${tool}. Install it (on Debian: apt-get install ${debianPackage}), or choose other formats with --format`,
-      );
-  }
+  const chosen = wanted.filter(hasTool);
+  const leftOut = wanted.filter((name) => !chosen.includes(name));
+  if (chosen.length === 0 || (values.format !== undefined && leftOut.length > 0))
+    throw new Error(leftOut.map(whatItNeeds).join('; '));
   const runtime = chooseRuntime(values.node === undefined ? undefined : resolve(values.node), work);
   if (values['no-build'] !== true) {
     installDependencies();
@@ -59,6 +63,7 @@ function buildPackages(work) {
     const file = formats.get(name).write({ program, runtime, work: join(work, name), out });
     console.log(`${file} (${Math.round(statSync(file).size / 1e6)} MB)`);
   }
+  for (const name of leftOut) console.log(`Not built: ${whatItNeeds(name)}`);
   const warning = supportWarning(runtime.version);
   if (warning !== null) console.error(`WARNING: ${warning}`);
 }

@@ -10,7 +10,7 @@ const isTemporaryClone = /[\\/]tmp[\\/]git-clone[^\\/]*[\\/]?$/.test(root);
 if (isGlobal && isTemporaryClone && npm_config_install_links !== 'true') {
   console.error(
     'pgkeeper: npm would leave a dead link instead of the program. Run the command again with --install-links:\n' +
-      '  npm install -g --install-links git+URL',
+      '  npm install -g --install-links --allow-git=all git+URL',
   );
   process.exit(1);
 }

@@ -9,7 +9,9 @@ import { chooseRuntime } from '../package/runtime.mjs';
 import { root } from '../setup.mjs';
 
 /** What the Containerfile installs. The build has no network, so the base has them in a local repository. */
-const packages = 'tini libnss-wrapper pgbackrest haproxy ca-certificates gcc make libc6-dev'.split(' ');
+const packages = 'tini libatomic1 libnss-wrapper pgbackrest haproxy ca-certificates gcc make libc6-dev'.split(
+  ' ',
+);
 /** Every import of the image would copy these. Without llvmjit.so, the server runs without JIT. */
 const needless = [
   './dev/*',

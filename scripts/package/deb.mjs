@@ -7,6 +7,8 @@ import { installGates } from './gate.mjs';
 import { description, maintainer, postgresMajors, summary, template, version } from './project.mjs';
 import { compressed, writeSystemTree } from './system-tree.mjs';
 
+const needrestartFile = '/etc/needrestart/conf.d/pgkeeper.conf';
+
 /** Puts the extension where each of Debian's PostgreSQL versions looks for it. */
 function installExtension(tree) {
   const source = join(tree, 'usr/lib/pgkeeper/extension');
@@ -36,13 +38,21 @@ function control(runtime, gates, sizeKiB) {
   const glibc = [runtime.glibc, ...gates.glibc]
     .sort((a, b) => a.localeCompare(b, 'en', { numeric: true }))
     .at(-1);
-  const servers = ['postgresql', ...postgresMajors.map((major) => `postgresql-${major}`)];
+  const libraries = [
+    `libc6 (>= ${glibc})`,
+    'libgcc-s1',
+    'libstdc++6',
+    ...runtime.hostLibraries.map(({ deb }) => deb),
+  ];
+  // The metapackage `postgresql` is left out. At an upgrade of Debian it offers pg_upgradecluster, which puts a
+  // writable copy without a worker at the node's address.
+  const servers = postgresMajors.map((major) => `postgresql-${major}`);
   return `Package: pgkeeper
 Version: ${version}
 Architecture: ${runtime.names.deb}
 Maintainer: ${maintainer}
 Installed-Size: ${sizeKiB}
-Depends: libc6 (>= ${glibc}), libgcc-s1, libstdc++6
+Depends: ${libraries.join(', ')}
 Recommends: ${servers.join(' | ')}
 Section: database
 Priority: optional
@@ -62,6 +72,7 @@ export function buildDeb({ program, runtime, work, out }) {
   installExtension(work);
   const gates = installGates(work);
   writeDocuments(work);
+  copy(join(program, 'deploy/needrestart.conf'), join(work, needrestartFile));
   const files = filesUnder(work);
   const sizeKiB = files.reduce((sum, name) => sum + Math.ceil(statSync(join(work, name)).size / 1024), 0);
   const md5 = (name) =>
@@ -69,6 +80,7 @@ export function buildDeb({ program, runtime, work, out }) {
       .update(readFileSync(join(work, name)))
       .digest('hex');
   write(join(work, 'DEBIAN/md5sums'), files.map((name) => `${md5(name)}  ${name}\n`).join(''));
+  write(join(work, 'DEBIAN/conffiles'), `${needrestartFile}\n`);
   write(join(work, 'DEBIAN/control'), control(runtime, gates, sizeKiB));
   // $2 is the previous version, and is empty at the first installation.
   const onUpgrade = 'if [ "$1" = configure ] && [ -n "$2" ]; then restart_workers deb-systemd-invoke; fi';

@@ -1,18 +1,19 @@
-// Builds the commit gate for each of Debian's PostgreSQL versions that is installed on this machine.
+// Builds the commit gate for each supported version of Debian's PostgreSQL that is installed on this machine.
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { debianServerHeaders } from '../debian-files.mjs';
 import { copy, output, write } from './files.mjs';
-import { postgresMajors } from './project.mjs';
+import { newestMajor, oldestMajor, postgresMajors } from './project.mjs';
 
 /** Returns null if this machine lacks that version, or if the Makefile leaves the module out. */
 function buildGate(source, major) {
   const programs = `/usr/lib/postgresql/${major}/bin`;
   const isInstalled = [`${programs}/postgres`, `/usr/include/postgresql/${major}/server`].some(existsSync);
-  const headers = isInstalled ? debianServerHeaders(major) : null;
-  if (headers === null || spawnSync('make', ['--version']).status !== 0) return null;
+  if (!isInstalled || spawnSync('make', ['--version']).status !== 0) return null;
+  const headers = debianServerHeaders(major);
+  if (headers === null) return null;
   const work = mkdtempSync(join(tmpdir(), 'pgkeeper-gate-'));
   try {
     copy(source, work);
@@ -39,7 +40,7 @@ export function installGates(tree) {
   console.log(
     built.majors.length > 0
       ? `The .deb has the commit gate for PostgreSQL ${built.majors.join(', ')}`
-      : 'The .deb has no commit gate: that needs make, gcc, and postgresql-NN or postgresql-server-dev-NN',
+      : `The .deb has no commit gate: that needs make, gcc, and postgresql-NN or postgresql-server-dev-NN of ${oldestMajor} to ${newestMajor}`,
   );
   return built;
 }

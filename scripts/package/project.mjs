@@ -13,8 +13,16 @@ export const description = [
   'locks on the servers themselves, so no other service is needed.',
   'This package includes its own Node.js runtime.',
 ];
+
+// The module is read as text, because a fresh clone has no compiler yet.
+const versionModule = readFileSync(join(root, 'src/core/formats/postgres-versions.ts'), 'utf8');
+const constant = (name) => Number(new RegExp(`^export const ${name} = (\\d+);$`, 'm').exec(versionModule)[1]);
+export const [oldestMajor, newestMajor] = ['oldestMajor', 'newestMajor'].map(constant);
 /** The major versions of PostgreSQL that pgkeeper supports, newest first. */
-export const postgresMajors = [18, 17, 16, 15, 14];
+export const postgresMajors = Array.from(
+  { length: newestMajor - oldestMajor + 1 },
+  (_, i) => newestMajor - i,
+);
 
 /** The text of a file in scripts/package. */
 export function template(name) {

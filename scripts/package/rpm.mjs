@@ -13,6 +13,7 @@ function scriptlet(functions, call) {
 
 /** In a scriptlet, $1 is the number of versions that are installed after the step. */
 function spec(runtime) {
+  const libraries = ['libgcc_s.so.1', 'libstdc++.so.6', ...runtime.hostLibraries.map(({ name }) => name)];
   return `%global __os_install_post %{nil}
 %global _build_id_links none
 %global _binary_payload w1.gzdio
@@ -24,7 +25,7 @@ Summary: ${summary}
 License: ${manifest.license}
 Packager: ${literal(maintainer)}
 AutoReqProv: no
-Requires: libc.so.6(GLIBC_${runtime.glibc})(64bit), libgcc_s.so.1()(64bit), libstdc++.so.6()(64bit)
+Requires: libc.so.6(GLIBC_${runtime.glibc})(64bit), ${libraries.map((name) => `${name}()(64bit)`).join(', ')}
 Requires: coreutils, grep, sed
 Provides: bundled(nodejs) = ${runtime.version}
 

@@ -21,6 +21,8 @@ const supportEnds = {
 const architectures = { x64: { deb: 'amd64', rpm: 'x86_64' }, arm64: { deb: 'arm64', rpm: 'aarch64' } };
 /** The libraries of glibc and GCC, which every supported host has. */
 const baseLibrary = /^lib(c|m|dl|rt|pthread|gcc_s|stdc\+\+)\.so\./;
+/** Libraries that a host may lack, and the packages that have them. The official Node.js 26 needs libatomic. */
+const declarableLibraries = [{ name: 'libatomic.so.1', deb: 'libatomic1', rpm: 'libatomic' }];
 /** Where the official archives and NodeSource's packages keep the licence, relative to bin/. */
 const licencePaths = ['../LICENSE', '../share/doc/nodejs/LICENSE', '../share/doc/node/LICENSE'];
 
@@ -31,12 +33,18 @@ export function supportWarning(version, day = new Date()) {
   return `Node.js ${version} has had no security fixes since ${end}. Before you use these packages, build them again with a supported release: install micromamba, mamba or conda, or pass the bin/node of an official build with --node.`;
 }
 
+export const libraryText = ({ name, deb, rpm }) =>
+  `${name} (the package ${deb} on Debian, ${rpm} on Red Hat)`;
+
 function identify(executable) {
   try {
     const facts = 'JSON.stringify([process.versions.node, process.platform, process.arch])';
     const [version, platform, arch] = JSON.parse(output(executable, ['-p', facts]));
     return { version, platform, arch };
-  } catch {
+  } catch (error) {
+    const missing = declarableLibraries.find(({ name }) => error.stderr?.includes(name));
+    if (missing !== undefined)
+      throw new Error(`${executable} does not run, because this machine lacks ${libraryText(missing)}`);
     throw new Error(`${executable} is not a Node.js that runs on this machine. ${advice}`);
   }
 }
@@ -57,7 +65,10 @@ function licencesBeside(executable, version) {
   return [{ title: `Node.js ${version}`, text }];
 }
 
-/** Throws if this Node.js, with the `libraries` that are bundled with it, is unfit for a package. */
+/**
+ * Throws if this Node.js, with the `libraries` that are bundled with it, is unfit for a package.
+ * A package must declare the `hostLibraries` of the result.
+ */
 function inspectRuntime({ executable: path, libraries = [], licences }) {
   const { version, platform, arch } = identify(path);
   const executable = realpathSync(path);
@@ -66,14 +77,17 @@ function inspectRuntime({ executable: path, libraries = [], licences }) {
     throw new Error(`${executable} is Node.js ${version}, and 20.19 or newer is needed. ${advice}`);
   if (platform !== 'linux' || architectures[arch] === undefined)
     throw new Error(`packages are built on Linux, on x64 or arm64. This is ${platform} on ${arch}`);
-  const lacking = [...output('ldd', [executable]).matchAll(/^\s*(lib\S+) =>/gm)]
+  const needed = [...output('ldd', [executable]).matchAll(/^\s*(lib\S+) =>/gm)]
     .map(([, name]) => name)
     .filter((name) => !baseLibrary.test(name) && !libraries.some((file) => basename(file) === name));
+  const hostLibraries = declarableLibraries.filter(({ name }) => needed.includes(name));
+  const lacking = needed.filter((name) => !hostLibraries.some((one) => one.name === name));
   if (lacking.length > 0)
     throw new Error(`${executable} needs ${lacking.join(', ')}, which a clean host lacks. ${advice}`);
   return {
     executable,
     libraries,
+    hostLibraries,
     version,
     licences: licences ?? licencesBeside(executable, version),
     arch,

@@ -2,6 +2,7 @@
 import { join } from 'node:path';
 import { copy, output } from './files.mjs';
 import { version } from './project.mjs';
+import { libraryText } from './runtime.mjs';
 
 export function buildTarball({ program, runtime, work, out }) {
   const folder = `pgkeeper-${version}`;
@@ -15,5 +16,7 @@ export function buildTarball({ program, runtime, work, out }) {
     '--use-compress-program=gzip -1',
   ];
   output('tar', ['--create', '--force-local', '--file', file, ...options, '-C', work, folder]);
+  for (const library of runtime.hostLibraries)
+    console.log(`A host of the tarball needs ${libraryText(library)}`);
   return file;
 }

@@ -1,12 +1,37 @@
 /** The quick checks of packaging. The tests in test/packages install the packages, and run with --all. */
 import assert from 'node:assert/strict';
-import { existsSync, symlinkSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
+import { newestMajor, oldestMajor } from '../../../src/core/formats/postgres-versions.js';
 import { programVersion } from '../../../src/terminal/version.js';
 import { packageFolder } from '../../support/extension-files.js';
-import { attempt, copySources, scratchFolder, succeed } from '../../support/packaging.js';
+import { attempt, copySources, isInstalled, scratchFolder, succeed } from '../../support/packaging.js';
+import { skipLoudly } from '../../support/skip.js';
+
+const packageScript = join(packageFolder, 'scripts', 'package.mjs');
+const knownMajors = Array.from({ length: newestMajor - oldestMajor + 1 }, (_, i) => newestMajor - i);
+
+/** A folder for PATH that has only these programs. */
+function pathWith(...programs: readonly string[]): string {
+  const folder = scratchFolder();
+  for (const name of programs)
+    symlinkSync(succeed('sh', ['-c', 'command -v "$0"', name]), join(folder, name));
+  return folder;
+}
+
+/** A small executable that needs libatomic, as the official Node.js 26 does. It runs this Node.js. */
+function nodeWithLibatomic(): string {
+  const folder = scratchFolder();
+  const [source, node] = [join(folder, 'node.c'), join(folder, 'bin', 'node')];
+  mkdirSync(join(folder, 'bin'));
+  writeFileSync(join(folder, 'LICENSE'), 'Node.js is licensed for use as follows:\n');
+  const main = `int main(int count, char **words) { return execv(${JSON.stringify(process.execPath)}, words); }`;
+  writeFileSync(source, `#include <unistd.h>\n${main}\n`);
+  succeed('cc', ['-o', node, source, '-Wl,--no-as-needed', '-l:libatomic.so.1']);
+  return node;
+}
 
 test('the step that npm runs for an install from git builds a program, and npm packs it', () => {
   const folder = scratchFolder();
@@ -28,11 +53,10 @@ test('the step that npm runs for an install from git builds a program, and npm p
 });
 
 test('npm run package rejects an unknown format, and a runtime that is not Node.js', () => {
-  const script = join(packageFolder, 'scripts', 'package.mjs');
-  const format = attempt(process.execPath, [script, '--format', 'deb,zip']);
+  const format = attempt(process.execPath, [packageScript, '--format', 'deb,zip']);
   assert.equal(format.status, 2);
   assert.match(format.text, /^--format takes deb, rpm or tar, not "zip"\n/);
-  const runtime = attempt(process.execPath, [script, '--format', 'tar', '--node', '/bin/true']);
+  const runtime = attempt(process.execPath, [packageScript, '--format', 'tar', '--node', '/bin/true']);
   assert.equal(runtime.status, 1);
   assert.match(runtime.text, /\/bin\/true is not a Node\.js .* with --node\n$/);
 });
@@ -48,4 +72,99 @@ test('the build warns of a Node.js that gets no security fixes any more', async 
   assert.match(supportWarning('25.1.0', new Date('2026-12-01')), /since 2026-06-01/);
   assert.equal(supportWarning('24.16.0', new Date('2026-12-01')), null);
   assert.equal(supportWarning('40.0.0', new Date('2026-12-01')), null);
+});
+
+test('npm run package on a machine without rpmbuild', async (t) => {
+  const missing = ['cc', 'dpkg-deb', 'perl'].filter((name) => !isInstalled(name));
+  if (missing.length > 0) return skipLoudly(t, `not installed: ${missing.join(', ')}`);
+  const out = scratchFolder();
+  const args = [packageScript, '--no-build', '--node', nodeWithLibatomic(), '--out', out];
+  const env = { PATH: pathWith('dpkg-deb', 'tar', 'gzip', 'ldd', 'dirname', 'readlink') };
+
+  await t.test('fails if --format names the .rpm, or if it can build nothing', () => {
+    for (const { status, text } of [
+      attempt(process.execPath, [...args, '--format', 'deb,rpm'], { env }),
+      attempt(process.execPath, args, { env: { PATH: pathWith() } }),
+    ]) {
+      assert.equal(status, 1, text);
+      assert.match(text, /were not built: .*the format rpm needs rpmbuild/);
+    }
+    assert.deepEqual(readdirSync(out), []);
+  });
+
+  const text = succeed(process.execPath, args, { env });
+  const built = readdirSync(out).sort();
+  const deb = join(out, built.find((name) => name.endsWith('.deb')) ?? '');
+  const field = (name: string): string => succeed('dpkg-deb', ['--field', deb, name]);
+
+  await t.test('builds the other formats, and names the .rpm', () => {
+    assert.match(built.join(' '), /^\S+\.tar\.gz \S+\.deb$/);
+    assert.match(text, /^Not built: the format rpm needs rpmbuild .*apt-get install rpm/m);
+  });
+
+  await t.test('declares libatomic if its Node.js needs it', () => {
+    assert.match(field('Depends'), /, libatomic1$/);
+    assert.match(text, /A host of the tarball needs libatomic\.so\.1/);
+  });
+
+  await t.test('the .deb has the extension for each known version, and recommends no metapackage', () => {
+    const folders = succeed('dpkg-deb', ['--contents', deb]).match(
+      /\d+(?=\/extension\/pg_keeper\.control$)/gm,
+    );
+    assert.deepEqual(folders?.map(Number).reverse(), knownMajors);
+    assert.equal(field('Recommends'), knownMajors.map((major) => `postgresql-${major}`).join(' | '));
+  });
+
+  await t.test("the .deb makes needrestart skip pgkeeper's units, and no server's", () => {
+    const file = '/etc/needrestart/conf.d/pgkeeper.conf';
+    assert.equal(succeed('dpkg-deb', ['--info', deb, 'conffiles']), file);
+    succeed('sh', ['-c', 'dpkg-deb --fsys-tarfile "$0" | tar -x ./etc', deb], { cwd: out });
+    // needrestart evaluates the file after its defaults, and takes the value of a pattern that matches.
+    const skippedUnits = `use strict; use warnings FATAL => 'all';
+      my %nrconf = (override_rc => { qr(^dbus) => 0 });
+      eval do { local (@ARGV, $/) = shift; <> }; die $@ if $@;
+      for my $unit (@ARGV) {
+        print "$unit\\n" if grep { $unit =~ /$_/ && !$nrconf{override_rc}{$_} } keys %{$nrconf{override_rc}};
+      }`;
+    const services = (names: string): string[] => names.split(' ').map((name) => `${name}.service`);
+    const skipped = services('dbus pgkeeper pgkeeper-n2 pgkeeper-db.1 pgkeeper-handover pgkeeper-n2-upgrade');
+    const restarted = services(
+      'postgresql@19-main postgresql@19-pgkeeper postgresql-pgkeeper postgresql-pgkeeper-n2',
+    );
+    const found = succeed('perl', ['-e', skippedUnits, join(out, file), ...skipped, ...restarted]);
+    assert.deepEqual(found.split('\n'), skipped);
+  });
+});
+
+test('the build of the image accepts the known versions of PostgreSQL, and refuses any other', () => {
+  const folder = scratchFolder();
+  // This engine prints the arguments that `npm run image` gives it.
+  const engine = join(folder, 'engine');
+  writeFileSync(engine, '#!/bin/sh\necho "$@"\n', { mode: 0o755 });
+  const script = join(packageFolder, 'scripts', 'image.mjs');
+  const call = succeed(process.execPath, [script, '--no-build', '--engine', engine]);
+  const env = Object.fromEntries(
+    [...call.matchAll(/--build-arg (\w+)=(\S+)/g)].map((found) => found.slice(1)),
+  );
+  const containerfile = readFileSync(join(packageFolder, 'deploy/container/Containerfile'), 'utf8');
+  const step = /^ARG OLDEST_MAJOR\nARG NEWEST_MAJOR\nRUN ((?:.*\\\n)*.*)/m.exec(containerfile)?.[1] ?? '';
+  const check = (...majors: readonly number[]) => {
+    const base = scratchFolder();
+    for (const major of majors) {
+      mkdirSync(join(base, `${major}/bin`), { recursive: true });
+      writeFileSync(join(base, `${major}/bin/postgres`), '', { mode: 0o755 });
+    }
+    return attempt('sh', ['-c', step.replace('/usr/lib/postgresql', base)], { env });
+  };
+  assert.deepEqual(check(...knownMajors), { status: 0, text: '' });
+  for (const [{ status, text }, reason] of [
+    [check(newestMajor, newestMajor + 1), `PostgreSQL ${newestMajor + 1}, and pgkeeper supports`],
+    [check(oldestMajor - 1), `supports ${oldestMajor} to ${newestMajor}`],
+    [check(), 'has no PostgreSQL'],
+  ] as const) {
+    assert.equal(status, 1);
+    assert.ok(text.includes(reason), text);
+  }
+  assert.match(containerfile, /^ARG BASE=\S+\/postgres:18$/m);
+  assert.match(containerfile, /apt-get install [^&]* libatomic1 /);
 });
