@@ -144,7 +144,7 @@ export function warningsAbout(names: readonly string[], output: string): readonl
     .filter((message) => names.some((name) => message.includes(`"${name}"`)));
 }
 
-function failureText(result: CommandResult, folder: string): string {
+export function failureText(result: CommandResult, folder: string): string {
   if (result.timedOut) return `postgres did not finish its check in ${deadlineMs / 1000} s`;
   const place = new RegExp(` in file "${folder.replace(/\W/g, '\\$&')}[^"]*" line \\d+`, 'g');
   return messagesOf(result.output).join('; ').replace(place, '') || `postgres ended with ${result.exit}`;

@@ -5,7 +5,7 @@
  */
 import { existsSync, lstatSync, readFileSync, readlinkSync, statSync, symlinkSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { isLink } from '../../process/copy/outside-places.js';
+import { isLink, tablespacesOf } from '../../process/copy/outside-places.js';
 import { readDataDirectory } from '../../process/data-directory.js';
 import { hasCode } from '../../process/files/access.js';
 import {
@@ -23,6 +23,7 @@ import {
   isWithin,
   namesIn,
   type RelocationPlan,
+  realOf,
   withNewNames,
 } from './relocation-plan.js';
 
@@ -39,6 +40,12 @@ export function obstacleTo({ major, data, config }: RelocationPlan): string | nu
   const isAhead = existsSync(join(config.from, 'postgresql.conf')) && !existsSync(join(config.to, moveMark));
   if (isAhead && existsSync(join(config.to, 'postgresql.conf')))
     return `Debian's cluster ${major}/${name} exists, and the upgraded server needs that name. If it has no data that you need, as when apt has just created it, run as root: pg_dropcluster --stop ${major} ${name}`;
+  // The link in pg_tblspc has an absolute path, which would lead nowhere after the move.
+  const enclosed = (data.to === data.from ? [] : tablespacesOf(data.from))
+    .map(realOf)
+    .find((place) => isWithin(place, realOf(data.from)));
+  if (enclosed !== undefined)
+    return `The tablespace in ${enclosed} lies inside the data directory, which becomes ${data.to}. Move the tablespace out of it.`;
   const needed = [
     ...(isAhead ? [config.to] : []),
     ...(data.to !== data.from && existsSync(data.from) ? [data.to] : []),

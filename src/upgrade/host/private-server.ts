@@ -8,7 +8,7 @@ import { basename, dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
 import { withKeywords } from '../../core/formats/conninfo.js';
-import { since } from '../../core/formats/postgres-versions.js';
+import { limitDefaults, since } from '../../core/formats/postgres-versions.js';
 import { withClient } from '../../postgres/client/connect.js';
 import { settingLine } from '../../process/configuration-change.js';
 import { makeFolder } from '../../process/copy/kept-files.js';
@@ -29,7 +29,7 @@ import {
 import { standbyLimits } from '../../process/standby-limits.js';
 import { commandLineSettings, serverEnvironment } from '../../process/start-configuration.js';
 import { textOf } from '../../process/text-of.js';
-import { parseBoolean } from '../../text/setting-values.js';
+import { parseBoolean, parseInteger } from '../../text/setting-values.js';
 import { newIn, oldIn, removeTree } from './folders.js';
 
 export interface Workplace {
@@ -92,11 +92,20 @@ const neededSettings: ReadonlySet<string> = new Set([
     output_plugin_libraries dynamic_shared_memory_type`.split(/\s+/),
 ]);
 
-const majorOf = (cluster: string): number => Number(textOf(join(cluster, 'PG_VERSION')));
+export const majorOf = (cluster: string): number => Number(textOf(join(cluster, 'PG_VERSION')));
 
 /** A login trigger would write to tables. As an option of the session, this overrides roles and databases. */
 export const withoutTriggers = (cluster: string): string =>
   majorOf(cluster) >= since.loginTriggers ? '-c event_triggers=off' : '';
+
+/** More than twice the server's own processes. */
+const spareSlots = 64;
+
+function sessionSlots(settings: ReadonlyMap<string, string>, major: number): number {
+  return (['max_connections', 'max_wal_senders', 'max_prepared_transactions'] as const)
+    .map((name) => parseInteger(settings.get(name) ?? '') ?? limitDefaults(major)[name])
+    .reduce((sum, slots) => sum + slots);
+}
 
 /** With `keepsWal`, segments stay marked for the archive, and the real server archives them later. */
 export function configure(dataDirectory: string, cluster: string, keepsWal: boolean): void {
@@ -117,6 +126,10 @@ export function configure(dataDirectory: string, cluster: string, keepsWal: bool
   // From version 18 on, the origins of subscriptions have a limit of their own.
   if (majorOf(cluster) >= since.ownLimitOfOrigins && !settings.has('max_active_replication_origins'))
     settings.set('max_active_replication_origins', real.get('max_replication_slots') ?? '10');
+  // pg_upgrade needs the old version's room for locks. A higher max_locks_per_transaction would reach the standbys
+  // through pg_control, so idle process slots enlarge the lock table instead.
+  if (majorOf(cluster) >= since.halvedLockCapacity && settings.has('max_locks_per_transaction'))
+    settings.set('autovacuum_worker_slots', String(spareSlots + sessionSlots(settings, majorOf(cluster))));
   const lines = [...settings].map(([name, value]) => settingLine(name, value));
   replaceFile(join(cluster, 'postgresql.conf'), bytesOfText(`${lines.join('\n')}\n`));
   replaceFile(join(cluster, 'pg_hba.conf'), 'local all all trust\n');

@@ -24,7 +24,7 @@ export async function checkFiles(fresh: pg.Client, host: Host, uses: readonly Us
   const { major } = host.target;
   return joinFindings([
     await checkDictionaries(fresh, host, uses),
-    { problems: [...(await settingProblems(fresh, major, uses)), ...(await localeProblems(fresh, uses))] },
+    { problems: [...(await libraryProblems(fresh, major, uses)), ...(await localeProblems(fresh, uses))] },
     await checkOutputPlugins(fresh, host),
   ]);
 }
@@ -120,18 +120,14 @@ async function checkDictionaries(
   return { problems, warnings };
 }
 
-/** Their values name a file or a locale. */
-const fileSettings = /^(timezone|timezone_abbreviations|lc_(messages|monetary|numeric|time))$/;
-
 function trialsOf({ name, value }: Use['settings'][number]): readonly string[] {
-  if (fileSettings.test(name)) return [`select set_config('${name}', ${pg.escapeLiteral(value)}, true)`];
   const libraries = parseList(value).filter((one) => one !== '');
   if (name === 'session_preload_libraries') return libraries.map(loadSql);
   if (name !== 'local_preload_libraries') return [];
   return libraries.map((one) => loadSql(one.includes('/') ? one : `$libdir/plugins/${one}`));
 }
 
-async function settingProblems(
+async function libraryProblems(
   fresh: pg.Client,
   major: number,
   uses: readonly Use[],
@@ -143,7 +139,7 @@ async function settingProblems(
       const error = await errorOf(fresh, sql);
       if (error !== null)
         problems.push(
-          `${setting.setter} sets ${setting.name} to ${setting.value}; install that for PostgreSQL ${major}, or reset the setting (${error})`,
+          `${setting.setters[0]} sets ${setting.name} to ${setting.value}; install that for PostgreSQL ${major}, or reset the setting (${error})`,
         );
     }
   return problems;

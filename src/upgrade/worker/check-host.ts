@@ -37,6 +37,7 @@ import {
   settingsOfServer,
 } from '../host/private-server.js';
 import { checkRelocation } from '../host/relocation.js';
+import { isWithin, realOf } from '../host/relocation-plan.js';
 import { checkContents } from './check-contents.js';
 import { checkCopy } from './check-copy.js';
 import { checkNewVersion } from './check-new-version.js';
@@ -128,10 +129,18 @@ function layoutProblems(dataDirectory: string, { major }: PostgresInstallation):
   const relative = tablespacesOf(dataDirectory).filter(
     (link) => !isLink(link) || !isAbsolute(readlinkSync(link)),
   );
+  const enclosed = tablespacesOf(dataDirectory)
+    .filter((link) => !relative.includes(link))
+    .map(realOf)
+    .filter((place) => movedFolders.some((name) => isWithin(place, realOf(join(dataDirectory, name)))));
   const taken = [...tablespaceFolders(dataDirectory, major), workFolderOf(dataDirectory)].filter(existsSync);
   return [
     ...elsewhere.map((path) => `${path} is a link or a mount point; make it a folder of the data directory`),
     ...relative.map((link) => `${link} must be a link with an absolute path`),
+    ...enclosed.map(
+      (place) =>
+        `the tablespace in ${place} lies in a folder that the upgrade replaces; move it out of the data directory`,
+    ),
     ...taken.map((path) => `${path} exists already; if no server uses it, remove it`),
   ];
 }
@@ -170,11 +179,14 @@ async function settingProblems(
   return problems;
 }
 
-/** pg_upgrade writes the catalogs of each database, as tables and as WAL, and copies the transaction status. */
+/**
+ * pg_upgrade writes the catalogs of each database, as tables and as WAL, and copies the transaction status.
+ * The offsets of multixacts count twice, because it may widen them to 64 bits.
+ */
 const neededSql = `select 2 * (select count(*) from pg_database) * (select sum(pg_total_relation_size(oid)) from pg_class
     where relnamespace = 'pg_catalog'::regnamespace and relkind = 'r' and relname <> 'pg_largeobject')
   + (select coalesce(sum((pg_stat_file(folder || '/' || name, true)).size), 0)
-    from unnest(array['pg_xact', 'pg_multixact/members', 'pg_multixact/offsets']) folder, pg_ls_dir(folder, true, false) name)
+    from unnest(array['pg_xact', 'pg_multixact/members', 'pg_multixact/offsets', 'pg_multixact/offsets']) folder, pg_ls_dir(folder, true, false) name)
   + 6 * pg_size_bytes(current_setting('wal_segment_size')) as bytes`;
 
 async function checkSpace(client: pg.Client, { dataDirectory }: CheckInput): Promise<Partial<Findings>> {

@@ -5,15 +5,22 @@ import { ask } from '../../postgres/registry/cluster-settings.js';
 import type { DataDirectory } from '../../process/data-directory.js';
 import type { PostgresInstallation } from '../../process/find-postgres.js';
 import { lacksNamedGate, preloadSetting } from '../../process/gate-library.js';
-import { setFileName } from '../../settings/cluster/set-file.js';
 import { tryStart } from '../../settings/cluster/trial-start.js';
+import { maskRuleError } from '../../settings/hba/secrets.js';
 import { messageOf } from '../../text/error-text.js';
 import { newIn } from '../host/folders.js';
 import { type CheckInput, type Findings, joinFindings } from '../host/host-report.js';
-import { runAt, settingsOfServer, type Workplace, withNewServer } from '../host/private-server.js';
+import { majorOf, runAt, settingsOfServer, type Workplace, withNewServer } from '../host/private-server.js';
 import { loginsOfSuperusers } from '../host/superuser-login.js';
+import { functionWarnings, passwordWarnings, refusedObjects } from './check-changes.js';
 import { checkFiles, functionProblems } from './check-files.js';
 import { checkIndexes } from './check-indexes.js';
+import {
+  configurationProblems,
+  defaultWarnings,
+  lockWarnings,
+  storedSettingProblems,
+} from './check-settings.js';
 import { oldBinOf } from './context.js';
 import { readUses, type Use } from './database-uses.js';
 import { droppedSetting } from './switch-configuration.js';
@@ -24,7 +31,7 @@ interface Trial extends CheckInput {
 }
 
 export interface TrialFindings extends Findings {
-  /** The new server starts and has every extension. Otherwise pg_upgrade would only repeat these problems. */
+  /** The new server starts, has every extension, and refuses no object. Otherwise pg_upgrade would only repeat these problems. */
   readonly isUsable: boolean;
 }
 
@@ -46,14 +53,18 @@ export async function checkNewVersion(
   const source = (isDelayed ? trial.masterConninfo : null) ?? trial.ownConninfo;
   const logins = source === trial.ownConninfo ? await loginsOfSuperusers(client, source, directory.path) : [];
   const { uses, unread } = await readUses(source, place, logins);
+  const versions = { from: majorOf(directory.path), to: target.major };
+  const rejected = await configurationProblems(place, directory, target.major, values);
   const found = await withNewServer(place, 'postgres', async (fresh) => {
+    const stored = await storedSettingProblems(fresh, target.major, uses);
     const basics = joinFindings([
-      { problems: await settingProblems(fresh, trial, [...values.keys()], uses) },
+      { problems: await refusedObjects(client, fresh, versions, uses) },
       await checkExtensions(fresh, target, uses),
       { problems: await optionProblems(fresh, target, uses) },
     ]);
     const isUsable = basics.problems.length === 0;
     const all = joinFindings([
+      { problems: stored, warnings: await defaultWarnings(client, fresh, target.major, values) },
       basics,
       await checkFiles(fresh, { ...trial, oldBin: oldBinOf(directory.path) }, uses),
       await checkIndexes(fresh, target, uses),
@@ -65,44 +76,25 @@ export async function checkNewVersion(
       `PostgreSQL ${target.major} does not start with this server's libraries and settings: ${messageOf(error)}`,
     ),
   );
-  const warnings = unread.map(
-    (name) =>
-      `neither the workers' role nor a superuser can read the database ${name}, so the files that it needs and its indexes are not checked`,
-  );
-  const problems = found.isUsable
-    ? [...(await startProblems(place, trial, values)), ...(await hbaProblems(client, place))]
-    : [];
+  const warnings = [
+    ...lockWarnings(versions.from, versions.to, values),
+    ...functionWarnings(versions, uses),
+    ...(await passwordWarnings(place, logins, versions)),
+    ...unread.map(
+      (name) =>
+        `neither the workers' role nor a superuser can read the database ${name}, so the files that it needs and its indexes are not checked`,
+    ),
+  ];
+  const problems = [
+    ...rejected,
+    ...(found.isUsable && rejected.length === 0 ? await startProblems(place, trial, values) : []),
+    ...(await hbaProblems(client, place, target)),
+  ];
   return { ...joinFindings([found, { problems, warnings }]), isUsable: found.isUsable };
 }
 
 function unusable(problem: string): TrialFindings {
   return { problems: [problem], warnings: [], isUsable: false };
-}
-
-async function settingProblems(
-  fresh: pg.Client,
-  { directory, target }: Trial,
-  configured: readonly string[],
-  uses: readonly Use[],
-): Promise<readonly string[]> {
-  const sql = `select name from unnest($1::text[]) name where name not like '%.%' and current_setting(name, true) is null`;
-  const unknown = async (names: readonly string[]): Promise<readonly string[]> =>
-    (await ask<{ name: string }>(fresh, sql, [[...new Set(names)]])).map(({ name }) => name);
-  const adviceFor = (name: string): string => {
-    const entry = directory.contents.entries.findLast((one) => one.name === name);
-    if (entry === undefined) return "remove it from the server's command line";
-    if (entry.path.endsWith(setFileName)) return `run pgkeeper set --reset ${name}`;
-    return entry.path.endsWith('.auto.conf')
-      ? `run ALTER SYSTEM RESET ${name}`
-      : `remove line ${entry.line} of ${entry.path}`;
-  };
-  const lacks = (name: string): string => `PostgreSQL ${target.major} has no setting ${name}`;
-  return [
-    ...(await unknown(configured)).map((name) => `${lacks(name)}; ${adviceFor(name)}`),
-    ...(await unknown(uses.flatMap(({ settings }) => settings.map(({ name }) => name)))).map(
-      (name) => `${lacks(name)}; reset it for the role, database or function that sets it`,
-    ),
-  ];
 }
 
 async function checkExtensions(
@@ -170,10 +162,17 @@ async function startProblems(
   return problems.map((problem) => `with PostgreSQL ${target.major}, ${problem}`);
 }
 
-/** The new programs may be built without a method of authentication, and a server does not start with such a rule. */
-async function hbaProblems(client: pg.Client, place: Workplace): Promise<readonly string[]> {
+/** The new programs may lack a method of authentication, and a server does not start with such a rule. */
+async function hbaProblems(
+  client: pg.Client,
+  place: Workplace,
+  { major }: PostgresInstallation,
+): Promise<readonly string[]> {
   const [{ file }] = (await ask(client, `select current_setting('hba_file') as file`)) as [{ file: string }];
-  const sql = `select 'line ' || line_number || ': ' || error as problem from pg_hba_file_rules where error !~ '^host'`;
+  // A rule may be in an included file, and only some versions have a column for that.
+  const sql =
+    `select concat(coalesce(to_json(r) ->> 'file_name', current_setting('hba_file')), ', line ', line_number, ': ', error) as problem
+    from pg_hba_file_rules r where error !~ '^host'`.replaceAll('\n', ' ');
   const script = 'echo "$0" | exec "$@"';
   const single = [
     join(place.newBin, 'postgres'),
@@ -187,6 +186,7 @@ async function hbaProblems(client: pg.Client, place: Workplace): Promise<readonl
     readsAll: true,
   });
   return [...output.matchAll(/problem = "(.*)"\s+\(typeid/g)].map(
-    ([, text]) => `the new version rejects ${file}, ${text}`,
+    ([, text = '']) =>
+      `PostgreSQL ${major} rejects ${maskRuleError(text)}; change that rule, with pgkeeper hba --file if pgkeeper hba prints it`,
   );
 }

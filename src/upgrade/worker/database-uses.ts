@@ -24,8 +24,12 @@ export interface Use {
   readonly functions: readonly { readonly name: string; readonly library: string; readonly symbol: string }[];
   /** One example of each, as name=value. */
   readonly columnOptions: readonly string[];
-  /** What roles, databases and functions set. `setter` is one of those that set this value. */
-  readonly settings: readonly { readonly name: string; readonly value: string; readonly setter: string }[];
+  /** What roles, databases and functions set. */
+  readonly settings: readonly {
+    readonly name: string;
+    readonly value: string;
+    readonly setters: readonly string[];
+  }[];
   /** `init` is the template's function that reads the options. */
   readonly dictionaries: readonly {
     readonly name: string;
@@ -34,6 +38,10 @@ export interface Use {
   }[];
   readonly collations: readonly Collation[];
   readonly indexes: readonly TextIndex[];
+  /** The indexes with btree_gist's operator classes for inet and cidr. */
+  readonly gistInetIndexes: readonly string[];
+  /** The users' functions whose bodies have something that a version changes. */
+  readonly bodies: Readonly<Record<'nonStandardStrings' | 'jsonArrays', readonly string[]>>;
   /** The columns of the type tsvector. The names are quoted for SQL. A generated column has an expression. */
   readonly vectors: readonly {
     readonly table: string;
@@ -46,12 +54,20 @@ export interface Use {
 
 const listOf = (sql: string): string => `(select coalesce(json_agg(one), '[]') from (${sql}) one)`;
 
-const settingsSql = `select lower(split_part(entry, '=', 1)) as name, substr(entry, strpos(entry, '=') + 1) as value, min(setter) as setter
+const settingsSql = `select lower(split_part(entry, '=', 1)) as name, substr(entry, strpos(entry, '=') + 1) as value, array_agg(setter order by setter) as setters
   from (select setconfig, coalesce(nullif(concat_ws(' in ', 'the role ' || rolname, 'the database ' || datname), ''), 'ALTER ROLE ALL')
       from pg_db_role_setting left join pg_roles r on r.oid = setrole left join pg_database d on d.oid = setdatabase
     union all select proconfig, format('the function %s in the database %s', oid::regprocedure, current_database())
       from pg_proc where oid >= 16384 and proconfig is not null) c (entries, setter), unnest(entries) entry
   group by 1, 2`;
+
+const gistInetSql = `select indexrelid::regclass::text from pg_index where indclass::oid[] && array(
+    select c.oid from pg_opclass c join pg_am a on a.oid = opcmethod
+    where amname = 'gist' and opcname in ('gist_inet_ops', 'gist_cidr_ops') and opcdefault) order by 1`;
+
+const bodiesWith = (pattern: string): string => `array(select oid::regprocedure::text from pg_proc p
+  where oid >= 16384 and prosrc ~* '${pattern}'
+    and not exists (select from pg_depend where (classid, objid, deptype) = (p.tableoid, p.oid, 'e')) order by 1)`;
 
 const useSql = `select to_json(use) as use from (select current_database() as database, major,
   ${listOf('select extname as name, extversion as version from pg_extension')} as extensions,
@@ -65,6 +81,10 @@ const useSql = `select to_json(use) as use from (select current_database() as da
     where d.oid >= 16384 and dictinitoption is not null`)} as dictionaries,
   ${listOf(collationsSql)} as collations,
   ${listOf(textIndexesSql)} as indexes,
+  array(${gistInetSql}) as "gistInetIndexes",
+  json_build_object(
+    'nonStandardStrings', ${bodiesWith('escape_string_warning|standard_conforming_strings\\W+(to\\W+)?(off|false|no|0)')},
+    'jsonArrays', ${bodiesWith('\\mjson_array\\s*\\(\\s*(select|with)\\M')}) as bodies,
   ${listOf(`select c.oid::regclass::text as "table", quote_ident(attname) as "column", 
       (select pg_get_expr(adbin, adrelid) from pg_attrdef where (adrelid, adnum) = (attrelid, attnum) and attgenerated <> '') as expression
     from pg_attribute join pg_class c on c.oid = attrelid

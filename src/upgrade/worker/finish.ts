@@ -158,7 +158,7 @@ export class Finish {
     }
   }
 
-  /** Returns null on success. vacuumdb leaves out partitioned tables, and so does autovacuum. */
+  /** Returns null on success. Autovacuum leaves out partitioned tables, and so does an older vacuumdb. */
   async #runAnalyze(): Promise<string | null> {
     const { upgrade, ownConninfo, dataDirectory, signal } = this.#options;
     const { logins, databases } = await withClient(ownConninfo, upgradeSession, async (client) => ({
@@ -173,7 +173,11 @@ export class Finish {
     const stages = upgrade.toMajor >= since.upgradeKeepsStatistics ? '--analyze-only' : '--analyze-in-stages';
     const runs = [
       { program: 'vacuumdb', args: ['--all', stages, jobs], name: upgrade.database },
-      ...databases.map(({ name }) => ({ program: 'psql', args: ['-X', '-c', partitionedSql], name })),
+      ...(upgrade.toMajor >= since.vacuumdbAnalyzesPartitioned ? [] : databases).map(({ name }) => ({
+        program: 'psql',
+        args: ['-X', '-c', partitionedSql],
+        name,
+      })),
     ];
     const failures: string[] = [];
     for (const login of logins) {

@@ -13,7 +13,7 @@ import { assertSafe } from '../../support/safety.js';
 import { installation, type SetupHost } from '../../support/setup-host.js';
 import { target, UpgradeScene, whyNoUpgrade } from '../../support/upgrade-scene.js';
 
-const tables = ['plain', 'spaced', 'parted', 'summary'];
+const tables = ['plain', 'spaced', 'parted', 'summary', 'locked'];
 
 const schema = `create extension amcheck; create extension pg_visibility;
   create table plain (id int primary key, text text);
@@ -26,7 +26,23 @@ const schema = `create extension amcheck; create extension pg_visibility;
   insert into parted select generate_series(1, 1000);
   create unlogged table scratch (id int primary key); insert into scratch values (1);
   create materialized view summary as select count(*) from plain;
-  select lo_from_bytea(4711, 'a large object')`;
+  select lo_from_bytea(4711, 'a large object'); comment on large object 4711 is 'kept';
+  grant select on large object 4711 to pg_monitor;
+  create table locked (id int primary key, version int default 0) with (autovacuum_enabled = off);
+  insert into locked select generate_series(1, 3000)`;
+
+/**
+ * A subtransaction that changes a row which its parent has locked makes a multixact. Only the multixact's members
+ * then tell which version of the row is visible. These fill several pages of offsets.
+ */
+const multixacts = `do $$ begin for i in 1..3000 loop
+    perform from locked where id = i for key share;
+    begin
+      update locked set version = 1 where id = i;
+      if i % 3 = 0 then raise exception 'undone'; end if;
+    exception when raise_exception then null;
+    end;
+  end loop; end $$`;
 
 /** pg_upgrade logs in too. The index is large enough for a lost entry to stay lost on a standby. */
 const loginAudit = `create table logins (id uuid primary key default gen_random_uuid());
@@ -180,9 +196,12 @@ describe('a major upgrade by links', { concurrency: false, skip: whyNoUpgrade },
     'the upgrade is finished after a kill of the command, and of the workers in each later phase',
     async () => {
       if (installation.major >= 17) await master.query(loginAudit);
+      await master.query(multixacts);
       for (const host of hosts) inodes.set(host, await inodeOf(host));
       await master.query('truncate scratch; insert into scratch values (2)');
       const [first, second] = standbys();
+      // This is the old default. The master's new default may be higher.
+      await second.query('alter system set max_locks_per_transaction = 64');
       const killIn = async (host: SetupHost, phases: readonly Phase[]): Promise<void> => {
         for (const i of phases.keys()) {
           await scene.untilPhase(host, ...phases.slice(i));
@@ -232,6 +251,8 @@ describe('a major upgrade by links', { concurrency: false, skip: whyNoUpgrade },
       (select count(*) > 0 from pg_stats where tablename = 'parted') as "isAnalyzed"`;
     const expected = { memory: '5MB', archive: copyTo('new'), clone: '', priority: 7, isAnalyzed: true };
     for (const host of hosts) assert.deepEqual(await host.query(kept), [expected]);
+    const locks = await master.query('show max_locks_per_transaction');
+    for (const host of hosts) assert.deepEqual(await host.query('show max_locks_per_transaction'), locks);
     assert.deepEqual(await master.query('table scratch'), [{ id: 2 }]);
     assert.match(readdirSync(archive('new')).join(), /^00000001/);
     assert.deepEqual(readdirSync(archive('old')), oldSegments);
@@ -259,6 +280,10 @@ describe('a major upgrade by links', { concurrency: false, skip: whyNoUpgrade },
       and (exists (select from pg_check_visible(oid)) or exists (select from pg_check_frozen(oid)))`;
       await master.query(`update plain set text = 'after' where id % 11 = 0`);
       const rows = await rowsOf(master);
+      const lockedSql = `select count(*)::int as count, sum(version)::int as changed,
+        sum(case version when 0 then (select count(*) from pg_get_multixact_members(xmax)) end)::int as members from locked`;
+      for (const host of hosts)
+        assert.deepEqual(await host.query(lockedSql), [{ count: 3000, changed: 2000, members: 2000 }]);
       for (const host of standbys()) {
         assert.equal(await inodeOf(host), inodes.get(host));
         assert.deepEqual(
@@ -277,7 +302,9 @@ describe('a major upgrade by links', { concurrency: false, skip: whyNoUpgrade },
       master = await scene.untilSettled(former);
       assert.deepEqual(await rowsOf(master), rows);
       assert.deepEqual(await master.query('insert into scratch values (2) returning id'), [{ id: 2 }]);
+      await master.query(multixacts);
       await scene.assertNothingLost(master);
+      await scene.assertAmcheckPasses();
       await succeeds(scene.run(master, 'stop', '--yes'));
       for (const host of hosts) {
         await until('the server is gone', () => !existsSync(join(host.data, 'postmaster.pid')));

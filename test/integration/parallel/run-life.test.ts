@@ -13,7 +13,12 @@ import { Hosts, whyNoHosts } from '../../support/hosts.js';
 import { succeeds } from '../../support/loopback-cluster.js';
 import { RunCluster } from '../../support/run-cluster.js';
 import { assertSafe } from '../../support/safety.js';
-import { assertAmcheckPasses, forgetColumnVersionsSql } from '../../support/upgrade-scene.js';
+import {
+  assertAmcheckPasses,
+  forgetColumnVersionsSql,
+  target,
+  whyNoUpgrade,
+} from '../../support/upgrade-scene.js';
 
 const whyNot = whyNoHosts();
 if (whyNot !== null) console.error(`!! NOT TESTED: the life of a cluster of pgkeeper run: ${whyNot}`);
@@ -160,11 +165,13 @@ describe('the life of a cluster of pgkeeper run', { concurrency: false, skip: wh
       );
       assert.equal(await n3.start({}, '--set', 'hot_standby=off'), 2);
       assert.match(n3.lastLog, /hot_standby/);
-      const newest = process.env['PGKEEPER_TEST_NEWEST_BIN'];
-      if (newest && textOf(join(n3.server.data, 'PG_VERSION')).trim() !== '18')
+      if (!whyNoUpgrade)
         await refuses(
-          { PGKEEPER_BIN_DIRECTORY: newest },
-          /holds data of PostgreSQL \d+, and the programs here are of 18.*pgkeeper upgrade/s,
+          { PGKEEPER_BIN_DIRECTORY: target.binDirectory },
+          new RegExp(
+            `holds data of PostgreSQL \\d+, and the programs here are of ${target.major}.*pgkeeper upgrade`,
+            's',
+          ),
         );
     },
   );
@@ -245,9 +252,8 @@ describe('the life of a cluster of pgkeeper run', { concurrency: false, skip: wh
 
   cluster.step('pgkeeper upgrade takes the running nodes to a new major version', async () => {
     const [n1, , n3] = cluster.nodes;
-    const newest = process.env['PGKEEPER_TEST_NEWEST_BIN'];
     const major = () => textOf(join(n3.server.data, 'PG_VERSION')).trim();
-    if (!newest || major() === '18') return console.error('!! NOT TESTED: there is no newer PostgreSQL');
+    if (whyNoUpgrade) return console.error(`!! NOT TESTED: ${whyNoUpgrade}`);
     for (const database of ['postgres', 'app'])
       await withClient(`host=${n1.host} port=${n1.port} user=postgres dbname=${database}`, login, (client) =>
         client.query(forgetColumnVersionsSql),
@@ -256,12 +262,14 @@ describe('the life of a cluster of pgkeeper run', { concurrency: false, skip: wh
     const connected = async () =>
       (await cluster.command(n1, 'status')).out.match(/(master|standby):connected/g);
     await until('every worker is connected', async () => (await connected())?.length === 3, 60_000, 300);
-    await succeeds(cluster.command(n1, 'upgrade', '--new-bin', newest, '-D', n1.server.data, '--yes'));
+    await succeeds(
+      cluster.command(n1, 'upgrade', '--new-bin', target.binDirectory, '-D', n1.server.data, '--yes'),
+    );
     await cluster.inService();
     await n3.stop();
     void n3.start({ PGKEEPER_BIN_DIRECTORY: '' });
     await n3.inService();
-    assert.equal(major(), '18');
+    assert.equal(major(), String(target.major));
     for (const { server } of cluster.nodes)
       assert.deepEqual(
         await server.query(

@@ -191,7 +191,7 @@ describe('the contents after a major upgrade', { concurrency: false, skip: whyNo
   cluster.step('check warns of the mismatch, and the printed commands repair every index', async () => {
     const ofShop = (await mismatches()).filter((advice) => advice.includes('database shop:'));
     assert.deepEqual(await follow(n1, ofShop), hasIcu ? ['shop'] : []);
-    const searchChanges = target.major >= 18;
+    const searchChanges = major < 18 && target.major >= 18;
     const followed = await follow(n1, warnings);
     for (const database of searchChanges ? databases : []) {
       assert.ok(followed.includes(database), warnings.join('\n'));

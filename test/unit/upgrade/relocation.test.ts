@@ -120,3 +120,17 @@ test('another cluster of the new name stops the move before any change', (contex
   assert.throws(() => moveCluster(plan), /17\/main exists.*Move it away/);
   assert.deepEqual([plan.data.from, plan.config.from, plan.config.to].map(existsSync), [true, true, false]);
 });
+
+test('a tablespace inside the data directory stops the move, and one beside it does not', (context) => {
+  const plan = oldCluster(context);
+  const link = `${plan.data.from}/pg_tblspc/16400`;
+  const [inside, beside] = [`${plan.data.from}/space`, `${plan.data.from}-space`];
+  for (const folder of [dirname(link), inside, beside]) mkdirSync(folder);
+  symlinkSync(inside, link);
+  assert.throws(() => moveCluster(plan), /tablespace in \S+main\/space lies inside the data directory/);
+  assert.ok(!existsSync(plan.config.to));
+  rmSync(link);
+  symlinkSync(beside, link);
+  moveCluster(plan);
+  assert.ok(existsSync(`${plan.data.to}/pg_tblspc/16400`));
+});
