@@ -164,3 +164,11 @@ export function walFormatOf(magic: number, major: number): WalFormat | null {
     format.major === 19 && major === 19 && magic > format.magic && magic < format.magic + 16;
   return walFormats.find((format) => format.magic === magic || isRaised(format)) ?? null;
 }
+
+/** Before these releases (May 2025) the first sessions after a start could miss that synchronous_standby_names is set. */
+export const firstReleaseThatWaits: ReadonlyMap<number, number> = new Map([
+  [14, 140_018],
+  [15, 150_013],
+  [16, 160_009],
+  [17, 170_005],
+]);

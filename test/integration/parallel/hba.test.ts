@@ -83,7 +83,8 @@ describe('pgkeeper hba', { concurrency: false }, () => {
   });
 
   step('a password is never printed, and survives when the printed rules are given back', async () => {
-    const secret = 'host all nobody all radius radiusservers=127.0.0.1 radiussecrets=hunter2\n';
+    const secret =
+      'host all nobody all ldap ldapserver=127.0.0.1 ldapbasedn=dc=a ldapbinddn=a ldapbindpasswd=hunter2\n';
     const outcomes = [await give(secret, '--json'), await run('hba')];
     const printed = outcomes[1]?.out ?? '';
     assert.doesNotMatch(JSON.stringify(outcomes), /hunter2/);

@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { after, before, describe } from 'node:test';
+import { standbyLimits } from '../../../src/process/standby-limits.js';
 import type { TestNode } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import { FailoverCluster, registryOf, stepsOn, syncModes } from '../../support/failover-cluster.js';
@@ -69,6 +70,12 @@ for (const [title, syncNames] of syncModes) {
       const request = await untilFinished(next, id);
       assert.match(request.state, /^(done|failed)$/);
       await three.assertNothingLost(next);
+    });
+
+    step('two switchovers and a crash have changed no limit', async () => {
+      const sql = `select name from pg_file_settings where name = any ($1) and sourcefile like '%auto.conf'`;
+      for (const { server } of three.cluster.nodes)
+        assert.deepEqual(await server.query(sql, [standbyLimits]), []);
     });
   });
 }

@@ -20,6 +20,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import pg from 'pg';
 import { saveConfiguration } from '../../../src/process/copy/kept-files.js';
 import { runProgram } from '../../../src/process/run-command.js';
+import { tryStart } from '../../../src/settings/cluster/trial-start.js';
 import { freePort } from '../../../src/testbed/free-port.js';
 import { installation, SetupHost, setupFolder } from '../../support/setup-host.js';
 
@@ -31,8 +32,18 @@ const ruleWithSecret =
 
 describe("join keeps the meaning of the master's configuration", { concurrency: false }, () => {
   const folder = setupFolder();
-  const hosts = ['n1', 'empty', 'debian', 'adopted', 'late'].map((name) => new SetupHost(folder, name));
-  const [n1, empty, debian, adopted, late] = hosts as [SetupHost, SetupHost, SetupHost, SetupHost, SetupHost];
+  const hosts = ['n1', 'empty', 'debian', 'adopted', 'late', 'named'].map(
+    (name) => new SetupHost(folder, name),
+  );
+  const hostAt = (index: number): SetupHost => hosts[index] as SetupHost;
+  const [n1, empty, debian, adopted, late, named] = [
+    hostAt(0),
+    hostAt(1),
+    hostAt(2),
+    hostAt(3),
+    hostAt(4),
+    hostAt(5),
+  ];
   const [site, etc, passfile] = [join(folder, 'site'), join(folder, 'etc'), join(folder, 'pgpass')];
   const ports = new Map<SetupHost, number>();
   const port = (host: SetupHost) => String(ports.get(host));
@@ -260,12 +271,46 @@ host all nobody all ${ruleWithSecret}\n`,
     assert.match(await dry(0), /lacks token, so the HTTP listener stays closed/);
   });
 
+  test('pg_hosts.conf comes along with its files, which are kept and tried', {
+    skip: installation.major < 19,
+  }, async () => {
+    for (const ending of ['crt', 'key']) {
+      rmSync(join(n1.data, `server.${ending}`));
+      write(join(n1.data, `tls/by-name-${ending}`), readFileSync(join(site, `server.${ending}`), 'utf8'));
+    }
+    const entry = (roots: string): string => `* tls/by-name-crt "${n1.data}/tls/by-name-key" "${roots}"\n`;
+    write(join(n1.data, 'pg_hosts.conf'), `include "${site}/hosts"\n`);
+    write(join(site, 'hosts'), entry(join(site, 'gone.crt')));
+    await n1.query('alter system set ssl_sni = on');
+    assert.match(await joins(named, 4), /lacks \S+gone\.crt, which the master's pg_hosts\.conf names/);
+    write(join(site, 'hosts'), entry(join(site, 'ca.crt')));
+    await joins(named, 0);
+    await actsAsMaster(named);
+    assert.doesNotMatch(named.text('pg_hosts.conf'), new RegExp(n1.data));
+    const kept = [...saveConfiguration(named.data).keys()];
+    for (const name of ['pg_hosts.conf', 'tls/by-name-crt', 'tls/by-name-key'])
+      assert.ok(kept.includes(name), name);
+
+    const trial = {
+      postgres: join(installation.binDirectory, 'postgres'),
+      major: installation.major,
+      dataDirectory: named.data,
+      values: new Map(Object.entries({ ssl: 'on', ssl_sni: 'on' })),
+      changed: ['ssl_sni'],
+    };
+    assert.deepEqual(await tryStart(trial), []);
+    rmSync(join(named.data, 'tls/by-name-key'));
+    assert.match((await tryStart(trial)).join(), /would not start.*by-name-key/);
+    await n1.query('alter system reset ssl_sni');
+    for (const name of ['server.crt', 'server.key']) symlinkSync(join(site, name), join(n1.data, name));
+  });
+
   if (installation.major >= 15)
     test('a role that may not read the files takes only the rules that the view shows in full', async () => {
       await n1.query('revoke pg_read_server_files from pgkeeper; drop role "all"');
       assert.match(await joins(late, 4), /GRANT pg_read_server_files TO "pgkeeper"/);
       const rules = readFileSync(join(site, 'pg_hba.conf'), 'utf8');
-      write(join(site, 'pg_hba.conf'), rules.replace(/^.*( cert | radius |"all").*\n/gm, ''));
+      write(join(site, 'pg_hba.conf'), rules.replace(/^.*( cert | radius | ldap |"all").*\n/gm, ''));
       // This time the copy has postgresql.conf, but not the link that it includes.
       rmSync(join(n1.data, 'postgresql.conf'));
       symlinkSync(join(site, 'postgresql.conf'), join(n1.data, 'site.conf'));

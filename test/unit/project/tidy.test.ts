@@ -159,6 +159,23 @@ test('one file reads the users of the host, and one changes the user of the proc
   assert.deepEqual(filesWith(/process\.set(e?[ug]id|groups)\b/), ['src/process/change-user.ts']);
 });
 
+test('only postgres-versions.ts compares a version of PostgreSQL with a number', () => {
+  const [version, number] = [
+    String.raw`(major|version)[\w')]*(::\w+)?( / 10_?000\)?)?`,
+    String.raw`[1-9]\d(_?\d{4}|\d_\d{3})?`,
+  ];
+  const comparison = new RegExp(
+    `${version} *([<>]=?|[!=]?==?|<>) *'?${number}\\b|\\b${number} *([<>]=?|[!=]==?) *[\\w.]*${version}`,
+    'i',
+  );
+  // The program's entry compares the version of Node.js.
+  const exempt = ['src/core/formats/postgres-versions.ts', 'src/cli/pgkeeper.ts'];
+  for (const sample of ['major >= 17', '150_000 > facts.versionNum', "('server_version_num')::int < 160000"])
+    assert.match(sample, comparison);
+  for (const { path, text } of source.filter((file) => !exempt.includes(file.path)))
+    assert.equal(comparison.exec(text)?.[0], undefined, path);
+});
+
 test('nothing silences the compiler', () => {
   for (const { path, text } of [...source, ...tests])
     assert.doesNotMatch(text, /\/\/ *@ts-\w|biome-ignore lint\/suspicious/, path);

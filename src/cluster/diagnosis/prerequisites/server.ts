@@ -1,6 +1,6 @@
 /** Checks the prerequisites of one server. Each finding comes with its fix. Pure. */
 
-import { newestMajor, oldestMajor } from '../../../core/formats/postgres-versions.js';
+import { firstReleaseThatWaits, newestMajor, oldestMajor } from '../../../core/formats/postgres-versions.js';
 import { isSameName, parseStandbyNames } from '../../../core/formats/standby-names.js';
 import { judgeSchema } from '../../../postgres/registry/schema-version.js';
 import { counted } from '../../../terminal/output.js';
@@ -27,14 +27,6 @@ export function findingsOfServer(facts: ServerFacts, context: ServerContext): re
   ];
 }
 
-/** Before these releases (May 2025) the first sessions after a start could miss that synchronous_standby_names is set. */
-const firstThatWaits: ReadonlyMap<number, number> = new Map([
-  [14, 140_018],
-  [15, 150_013],
-  [16, 160_009],
-  [17, 170_005],
-]);
-
 function versionFindings(facts: ServerFacts): readonly Finding[] {
   const major = Math.floor(facts.versionNum / 10_000);
   if (major < oldestMajor)
@@ -56,7 +48,7 @@ function versionFindings(facts: ServerFacts): readonly Finding[] {
         `PostgreSQL ${facts.version} is newer than the newest tested (${newestMajor})`,
       ),
     ];
-  const waits = firstThatWaits.get(major);
+  const waits = firstReleaseThatWaits.get(major);
   if (waits !== undefined && facts.versionNum < waits)
     return [
       finding(
