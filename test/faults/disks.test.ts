@@ -101,6 +101,8 @@ faultSuite(
 
       step(`${placeNames[place]} of the FIRST 1 standby frozen`, { whyNot }, async (scene) => {
         const standby = await synchronousStandby(scene);
+        const receiver = () => standby.server.query('select pid from pg_stat_wal_receiver');
+        const receiverBefore = await receiver();
         await diskOf(standby, place).whileFrozen(async () => {
           scene.strike();
           await assertReported(scene.master, standby, 'stalled', /accepts no writes/);
@@ -113,6 +115,7 @@ faultSuite(
           'status reports no disk problem',
           async () => (await diskInStatus(scene.master, standby)) === null,
         );
+        assert.deepEqual(await receiver(), receiverBefore, 'a slow disk keeps its stream');
         return { master: 'same', codes: [] };
       });
     }

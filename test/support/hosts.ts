@@ -13,6 +13,8 @@ export interface Place {
   readonly namespace: string;
 }
 
+export type Direction = 'input' | 'output' | 'both';
+
 /** Why this machine cannot create hosts; null = it can. */
 export function whyNoHosts(): string | null {
   if (process.platform !== 'linux') return 'network namespaces need Linux';
@@ -168,6 +170,39 @@ export class Hosts {
   }
 }`,
       );
+    }
+  }
+
+  /**
+   * Drops the packets of a host's present TCP connections with these client ports, as a firewall does that has
+   * forgotten them. New connections work.
+   */
+  dropConnections(name: string, clientPorts: readonly number[], direction: Direction = 'both'): void {
+    const ports = `{ ${clientPorts.join(', ')} }`;
+    const chain = (hook: string): string => `chain forgotten_${hook} {
+    type filter hook ${hook} priority 0
+    tcp sport ${ports} drop
+    tcp dport ${ports} drop
+  }`;
+    const hooks = direction === 'both' ? ['input', 'output'] : [direction];
+    this.#firewall(name, `table ip ${table} {\n  ${hooks.map(chain).join('\n  ')}\n}`);
+  }
+
+  /** Limits the rate at which a host sends to one client port. `work` runs under that limit. */
+  async whileThrottled(
+    name: string,
+    clientPort: number,
+    rate: string,
+    work: () => Promise<void>,
+  ): Promise<void> {
+    const tc = (args: string): void => ip('netns', 'exec', this.#namespace(name), 'tc', ...args.split(' '));
+    tc('qdisc add dev eth0 root handle 1: htb');
+    try {
+      tc(`class add dev eth0 parent 1: classid 1:4 htb rate ${rate}`);
+      tc(`filter add dev eth0 parent 1: protocol ip u32 match ip dport ${clientPort} 0xffff flowid 1:4`);
+      await work();
+    } finally {
+      tc('qdisc del dev eth0 root');
     }
   }
 

@@ -59,7 +59,7 @@ export function startElection(
     heldFrom: null,
     rivalsUntil: Number.NEGATIVE_INFINITY,
     sent: new Set(),
-    sentTo: { pointed: new Set(), stopped: new Set(), resumed: new Set() },
+    sentTo: { pointed: new Set(), stopped: new Set(), resumed: new Set(), slotless: new Set() },
     writtenLsn: null,
     flushedAt: null,
     sync: null,

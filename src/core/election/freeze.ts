@@ -43,6 +43,7 @@ import {
 } from './election-round.js';
 import { lagsTooFar } from './failover-lag.js';
 import { freezeOne } from './freeze-node.js';
+import { bypassHeldSlots } from './held-slots.js';
 import { won } from './new-master.js';
 import { hidesNewerRow, leadsNowhere, tellsOfEpochs } from './overtaken.js';
 import { firstOfPromotion } from './promotion.js';
@@ -74,6 +75,7 @@ export function walkFreeze(k: Keeper, turn: Turn, e: Election): void {
   if (followsUnfinished(k, turn, e, self)) return;
   const others = held.filter((voter) => voter.kind === 'node' && voter.name !== k.settings.name);
   const pointing = mayPoint(k, turn, e, others);
+  bypassHeldSlots(k, turn, e);
   for (const voter of others) freezeOne(k, turn, e, voter, self, pointing);
   for (const witness of ballotWitnesses(k, turn, e.epoch)) e.balloted.add(witness);
   // While the other nodes switch over, read the desired configuration, which the promotion needs.

@@ -30,6 +30,7 @@ import {
 } from '../replication/established.js';
 import { namesFor, namesNobody, noWish, resolveWish, syncRowOf } from '../replication/sync-plan.js';
 import { enterPhase, isUnderHold, waitUnderHold } from './election-round.js';
+import { bypassHeldSlots } from './held-slots.js';
 import { won } from './new-master.js';
 import { stopLostBranches } from './stopping.js';
 
@@ -243,6 +244,7 @@ export function walkEstablish(k: Keeper, turn: Turn, e: Election): void {
     enterPhase(k, e, 'names');
     return walkNames(k, turn, e);
   }
+  if (!isFlushed) bypassHeldSlots(k, turn, e);
   const isUnable = !canEstablish(k) || outvotedBy(k) !== undefined;
   if (isUnable && (needsRejoinFirst(k, e.frozen) || due(k, turn, e.phaseAt + unableBoundMs(k)))) {
     if (!mayWait(k, e) && !isHoldProven(k, turn, e)) return;

@@ -112,8 +112,11 @@ export interface Election extends Confirmation {
   rivalsUntil: number;
   /** Steps taken in this phase. */
   readonly sent: Set<ElectionStep>;
-  /** Nodes that, in this phase, were re-pointed or put under the commit hold; told to stop streaming; told to resume replay. */
-  readonly sentTo: Readonly<Record<'pointed' | 'stopped' | 'resumed', Set<string>>>;
+  /**
+   * Nodes that, in this phase, were re-pointed or put under the commit hold; told to stop streaming; told to
+   * resume replay; told to stream without their slot.
+   */
+  readonly sentTo: Readonly<Record<'pointed' | 'stopped' | 'resumed' | 'slotless', Set<string>>>;
   writtenLsn: Lsn | null;
   sync: SyncRow | null;
   /**

@@ -69,6 +69,8 @@ export function newKeeper(settings: CoreSettings, now: number): Keeper {
     seenMasterAt: Number.NEGATIVE_INFINITY,
     seenByPeerAt: Number.NEGATIVE_INFINITY,
     shortRetry: null,
+    stall: null,
+    endedReceivers: 0,
     nextId: 1,
     random: settings.seed >>> 0 || 1,
     listening: { voter: null, conninfo: null },

@@ -137,6 +137,8 @@ export const reasons = {
     'another server confirms commits as {voter} (streams from {addresses}); {voter} is no synchronous standby until only its own server streams',
   'name-restored': 'only its own server streams as {voter} again',
   'slot-freed': 'ended the stream to {address}: it held the slot {slot}, but did not lead to {voter}',
+  'stream-stalled':
+    'ended the WAL receiver, so that it connects again: WAL from {master} was outstanding for {forMs} ms, although both servers answer',
   'voter-added': '{voter} is a voter now; voters: {voters}, votes needed: {needed}',
   'voter-removed': '{voter} is no longer a voter; voters: {voters}, votes needed: {needed}',
   'node-following': '{voter} follows this node',
@@ -244,6 +246,7 @@ const warnings: ReadonlySet<ReasonCode> = new Set<ReasonCode>([
   'standby-behind',
   'name-disputed',
   'slot-freed',
+  'stream-stalled',
   'node-lost',
   'leftover-held',
   'two-nodes',

@@ -315,6 +315,10 @@ export interface Keeper {
    * streaming.
    */
   shortRetry: { readonly conninfo: string; readonly since: number } | null;
+  /** Since when this standby's stream has waited at this position (replication/stalled-receiver.ts). */
+  stall: { readonly position: string; readonly since: number } | null;
+  /** How many stalled WAL receivers this worker has ended since its server last had all of the master's WAL. */
+  endedReceivers: number;
   nextId: number;
   random: number;
   listening: { readonly voter: string | null; readonly conninfo: string | null };

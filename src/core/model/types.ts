@@ -112,6 +112,8 @@ export interface WalReceiver {
   readonly host: string | null;
   readonly port: number | null;
   readonly lastMessageAgeMs: number | null;
+  /** The process waits for the network, and not for its disk. */
+  readonly isIdle?: boolean;
 }
 
 /**
@@ -127,6 +129,7 @@ export interface ReplicationRow {
   readonly name: string;
   readonly state: string;
   readonly sentLsn: Lsn | null;
+  readonly writeLsn?: Lsn | null;
   readonly flushLsn: Lsn | null;
   readonly replayLsn: Lsn | null;
   readonly priority: number;
@@ -135,6 +138,8 @@ export interface ReplicationRow {
   readonly address?: string | null;
   /** The replication slot that the sender holds. */
   readonly slot?: string | null;
+  /** The process waits for the network or for new WAL, and not for its disk. */
+  readonly isIdle?: boolean;
 }
 
 /**

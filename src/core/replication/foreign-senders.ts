@@ -7,19 +7,21 @@
  */
 
 import { isPointedAt } from '../detection/following.js';
-import { hasOtherWal } from '../detection/wal-comparison.js';
+import { hasOtherWal, walVerdict } from '../detection/wal-comparison.js';
 import { slotNameOf } from '../formats/slot-names.js';
 import { isSameName } from '../formats/standby-names.js';
+import { mayBeOf } from '../formats/worker-names.js';
 import { isOtherHistory } from '../history/ranking.js';
 import { isReplaced } from '../history/same-voter.js';
 import { linkOf, observe, ownLink, voterNamed } from '../links/links.js';
 import { due, isIdle, note, send, type Turn } from '../links/turn.js';
 import type { Master, Sender } from '../model/master-state.js';
+import { openRequest } from '../model/plan.js';
 import type { Arrived, Keeper, Link } from '../model/state.js';
-import { isOnThisHistory, type Observation, type ReplicationRow } from '../model/types.js';
+import { failoverTimeMs, isOnThisHistory, type Observation, type ReplicationRow } from '../model/types.js';
 
-/** The positions of a disputed node come from its own polls, so it is polled more often. */
-const disputedPollMs = 250;
+/** Only a node's own polls show that it has lost its WAL receiver, or how much WAL it has if it is disputed. */
+const doubtfulPollMs = 250;
 const endAgainMs = 1000;
 
 /** Call this with each answer, before anything else reads the local server's WAL senders. */
@@ -159,8 +161,17 @@ export function decideSenders(k: Keeper, turn: Turn, m: Master): void {
     if (link === undefined) continue;
     if (sender.isForeign && keepsNodeOut(k, sender, link)) endSender(k, turn, pid, sender, link);
     else if (link.obsAt < sender.listedAt && link.obs?.walReceiver === null) observe(k, turn, link, 0);
-    if (m.disputed.has(sender.node)) observe(k, turn, link, disputedPollMs);
+    const isStalled = k.now - (m.streamingAt.get(sender.node) ?? k.now) >= failoverTimeMs(k.settings);
+    if (isStalled || m.disputed.has(sender.node)) observe(k, turn, link, doubtfulPollMs);
   }
+}
+
+/** False during a switchover, and while this server or the master is being stopped. Both need the last WAL sent. */
+export function mayEndStreams({ registry, settings, links }: Keeper): boolean {
+  const ends = [settings.name, registry?.master ?? ''];
+  const stopping = ends.flatMap((name) => links.get(name)?.obs?.stopping ?? []);
+  const isStopping = stopping.some((shown) => ends.some((name) => mayBeOf(shown, name)));
+  return openRequest(registry) === null && !isStopping;
 }
 
 /** True if the sender holds the slot through which the node tries to stream, and the node may stream from here. */
@@ -171,6 +182,7 @@ function keepsNodeOut(k: Keeper, { entry }: Sender, link: Link): boolean {
   if (!entry.slot || link.session !== 'open' || obs === null || local === null || self === undefined)
     return false;
   if (obs.slotName !== entry.slot || !obs.inRecovery || !isPointedAt(obs, self)) return false;
+  if (obs.received > local.received || walVerdict(link, local) === 'asking') return false;
   return !isOtherHistory(obs, local) && !hasOtherWal(link, local);
 }
 
@@ -179,7 +191,7 @@ function keepsNodeOut(k: Keeper, { entry }: Sender, link: Link): boolean {
  * wins the second race for its slot at the latest. A reload ends the node's own wait.
  */
 function endSender(k: Keeper, turn: Turn, pid: number, sender: Sender, link: Link): void {
-  if (!isIdle(link) || !due(k, turn, sender.endedAt + endAgainMs)) return;
+  if (!mayEndStreams(k) || !isIdle(link) || !due(k, turn, sender.endedAt + endAgainMs)) return;
   sender.endedAt = k.now;
   const { slot = null, address } = sender.entry;
   note(k, turn, 'slot-freed', { voter: sender.node, slot, address: address ?? 'a local socket' });

@@ -26,6 +26,7 @@ import { failoverTimeMs, holdNames, type Observation } from '../model/types.js';
 import { enterDown } from '../own-server/own-server.js';
 import { awaitFormerMaster } from '../replication/former-master.js';
 import { isVoter } from '../replication/membership.js';
+import { endStalledReceiver } from '../replication/stalled-receiver.js';
 import { comeBack } from './coming-back.js';
 import { endWrongReceiver, followsDeadEnd, leaveDeadEnd } from './leaving.js';
 import { avoidRestoredMaster } from './restored-master.js';
@@ -63,6 +64,7 @@ export function decideStandby(k: Keeper, turn: Turn, role: Standby): void {
     const leftAlone = isInMaintenance(k.registry, k.settings.name);
     if (!leftAlone && avoidRestoredMaster(k, turn, role, master)) return;
     if (!leftAlone && comeBack(k, turn, role, master, master.obs, obs)) return;
+    if (!leftAlone) endStalledReceiver(k, turn, master);
     if (own.vote !== null) releaseVotes(k, turn);
   } else if (followsDeadEnd(k, turn, role, obs)) {
     leaveDeadEnd(k, turn, role, obs);

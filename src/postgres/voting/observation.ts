@@ -64,7 +64,7 @@ const overruledSql = `case when r.recovering and exists (select from pgkeeper.cl
 
 /** Replaces the view pg_stat_replication, for the same reason as activitySql. */
 const replicationSql = `pg_stat_replication as materialized (select a.application_name, w.*,
-      host(a.client_addr) || ' port ' || a.client_port as address
+      host(a.client_addr) || ' port ' || a.client_port as address, a.wait_event_type = 'Activity' as is_idle
     from pg_stat_get_wal_senders() w join pg_stat_activity a using (pid))`;
 
 /** True if a standby has read all its WAL, so that its startup process waits for more. */
@@ -75,7 +75,8 @@ export const waitsForWalSql = `exists (select from pg_stat_activity where backen
  * Leaves out a receiver that has not logged in to its source, as PostgreSQL 18 and older do (P22). A standby
  * that follows nobody starts one again and again, and would never seem to be at rest.
  */
-const walReceiverSql = `(select json_build_object('status', status, 'host', sender_host, 'port', sender_port, 'ageMs',
+const walReceiverSql = `(select json_build_object('status', status, 'host', sender_host, 'port', sender_port,
+    'idle', pid in (select pid from pg_stat_activity where wait_event_type = 'Activity'), 'ageMs',
     extract(epoch from clock_timestamp() - last_msg_receipt_time) * 1000) from pg_stat_wal_receiver
     where status is null or conninfo is not null)`;
 
@@ -137,7 +138,7 @@ select set_config('application_name', $1, false),
     as birth_age_ms,
   current_setting('pg_keeper.priority', true) as priority, ${shownNameSql} as worker_shows,
   (select json_agg(json_build_object('name', application_name, 'state', state, 'sent', sent_lsn::text, 'flush', flush_lsn::text,
-    'replay', replay_lsn::text, 'priority', sync_priority, 'pid', pid, 'address', address,
+    'replay', replay_lsn::text, 'priority', sync_priority, 'pid', pid, 'address', address, 'write', write_lsn::text, 'idle', is_idle,
     'slot', (select min(slot_name::text) from pg_get_replication_slots() where active_pid = pid))) from pg_stat_replication) as replication,
   ${workersSql("'^pgk \\S+ (.*)$'")} as workers,
   ${stoppingSql} as stopping,
@@ -165,6 +166,7 @@ export interface ObservationRow {
     host: string | null;
     port: number | null;
     ageMs: number | null;
+    idle: boolean | null;
   } | null;
   readonly primary_conninfo: string;
   readonly slot_name: string;
@@ -182,12 +184,14 @@ export interface ObservationRow {
         name: string;
         state: string;
         sent: string | null;
+        write: string | null;
         flush: string | null;
         replay: string | null;
         priority: number;
         pid: number;
         address: string | null;
         slot: string | null;
+        idle: boolean | null;
       }[]
     | null;
   readonly workers: readonly WorkerTrace[] | null;
@@ -234,12 +238,14 @@ function replicationOf(rows: ObservationRow['replication']): readonly Replicatio
     name: row.name,
     state: row.state,
     sentLsn: row.sent === null ? null : parseLsn(row.sent),
+    writeLsn: row.write === null ? null : parseLsn(row.write),
     flushLsn: row.flush === null ? null : parseLsn(row.flush),
     replayLsn: row.replay === null ? null : parseLsn(row.replay),
     priority: row.priority,
     pid: row.pid,
     address: row.address,
     slot: row.slot,
+    isIdle: row.idle === true,
   }));
 }
 
@@ -270,6 +276,7 @@ export function observationOf(row: ObservationRow): Observation {
             host: receiver.host,
             port: receiver.port,
             lastMessageAgeMs: receiver.ageMs,
+            isIdle: receiver.idle === true,
           },
     primaryConninfo: row.primary_conninfo,
     slotName: row.slot_name,

@@ -1,14 +1,20 @@
-/** Three hosts with one network for votes and one for replication, of which one fails (docs/connections.md). */
+/**
+ * Three hosts with one network for votes and one for replication (docs/connections.md). A network fails, is slow,
+ * or loses its established connections.
+ */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { until } from '../../../src/testbed/until.js';
-import { Hosts, whyNoHosts } from '../../support/hosts.js';
+import { type Direction, Hosts, whyNoFirewall, whyNoHosts } from '../../support/hosts.js';
 import { succeeds } from '../../support/loopback-cluster.js';
 import { withLogs } from '../../support/safety.js';
 import { keepalive, SetupHost, setupFolder } from '../../support/setup-host.js';
+
+/** Half of wal_sender_timeout and wal_receiver_timeout, so that neither can be what ends a wait. */
+const withoutTimeoutMs = 30_000;
 
 describe('hosts on two networks', { concurrency: false, skip: whyNoHosts() ?? false }, () => {
   const names = ['n1', 'n2', 'n3'];
@@ -26,8 +32,8 @@ describe('hosts on two networks', { concurrency: false, skip: whyNoHosts() ?? fa
     execFileSync('ip', ['-n', network.placeOf(name).namespace, ...args], { stdio: 'pipe' });
   }
 
-  const step = (title: string, body: () => Promise<void>) =>
-    test(title, () =>
+  const step = (title: string, body: () => Promise<void>, whyNot: string | null = null) =>
+    test(title, { skip: whyNot ?? false }, () =>
       body().catch((error: unknown) => {
         throw withLogs(error, hosts.map((host) => host.workerLog).join(''));
       }),
@@ -38,6 +44,31 @@ describe('hosts on two networks', { concurrency: false, skip: whyNoHosts() ?? fa
     const sql = `select host(client_addr) as address from pg_stat_replication
       where state = 'streaming' and sync_state <> 'async' order by 1`;
     return (await host.query(sql).catch(() => [])).map(({ address }) => address).join();
+  }
+
+  /** The client ports of the streams to n2 and n3, once both are synchronous and have all WAL. */
+  function streamPorts(): Promise<readonly [number, number]> {
+    const sql = `select client_port as port from pg_stat_replication join pg_replication_slots on active_pid = pid
+      where sync_state <> 'async' and replay_lsn = pg_current_wal_flush_lsn() order by application_name`;
+    return until(
+      'both standbys stream through their slots',
+      async () => {
+        const [first, second] = await n1.query(sql);
+        return second === undefined ? null : ([first.port, second.port] as const);
+      },
+      withoutTimeoutMs,
+    );
+  }
+
+  const receiverOf = (host: SetupHost) => host.query('select pid from pg_stat_wal_receiver');
+
+  async function commitsSoon(): Promise<void> {
+    let isAcknowledged = false;
+    const commit = n1.query('insert into filler values (0)').then(() => {
+      isAcknowledged = true;
+    });
+    await until('the commit is acknowledged', () => isAcknowledged, withoutTimeoutMs);
+    await commit;
   }
 
   before(() => {
@@ -54,7 +85,7 @@ describe('hosts on two networks', { concurrency: false, skip: whyNoHosts() ?? fa
   step('init and join allow both networks, and WAL flows on the second', async () => {
     await succeeds(n1.setUp('init', ...addresses(n1), '--passfile', passfile, '--set', keepalive));
     n1.startWorker();
-    await n1.query('create table t (g int)');
+    await n1.query('create table t (g int); create table filler (g int)');
     for (const host of [n2, n3]) {
       await succeeds(
         host.setUp('join', '--from', voting(n1), '--password-file', passfile, ...addresses(host)),
@@ -70,6 +101,52 @@ describe('hosts on two networks', { concurrency: false, skip: whyNoHosts() ?? fa
   step('join can be run again while the node streams from its second address', async () => {
     await succeeds(n2.setUp('join', '--from', voting(n1), '--password-file', passfile, '--dry-run'));
   });
+
+  for (const [direction, what] of [
+    ['both', 'packets'],
+    ['input', 'confirmations'],
+  ] as const satisfies readonly (readonly [Direction, string])[])
+    step(
+      `commits go on after a firewall has begun to drop the ${what} of both streams`,
+      async () => {
+        network.dropConnections('n1', await streamPorts(), direction);
+        await commitsSoon();
+        await streamPorts();
+        network.heal();
+      },
+      whyNoFirewall(),
+    );
+
+  step(
+    'a slow link and paused or lagging replay keep their streams',
+    async () => {
+      const [slowPort, heldUpPort] = await streamPorts();
+      const receivers = await Promise.all([n2, n3].map(receiverOf));
+      await n3.query('select pg_wal_replay_pause()');
+      await commitsSoon();
+      await until(
+        'n3 has WAL to replay',
+        async () =>
+          (await n3.query('select where pg_last_wal_receive_lsn() > pg_last_wal_replay_lsn()')).length > 0,
+      );
+      // This stream may still recover. n3 would not start another one before it has replayed its WAL.
+      network.dropConnections('n1', [heldUpPort]);
+      await network.whileThrottled('n1', slowPort, '1mbit', async () => {
+        await n1.query('set synchronous_commit = local; insert into filler select generate_series(1, 50000)');
+        await n1.query('select pg_sleep(7)');
+        await n3.query(`alter system set recovery_min_apply_delay = '1h'`);
+        await n3.query('select pg_reload_conf(), pg_sleep(0.5), pg_wal_replay_resume()');
+        await n1.query('select pg_sleep(7)');
+        assert.deepEqual(await n2.query('select from filler where g = 1'), [], 'n2 still receives the rows');
+      });
+      assert.deepEqual(await Promise.all([n2, n3].map(receiverOf)), receivers);
+      await n3.query('alter system reset recovery_min_apply_delay');
+      await n3.query('select pg_reload_conf()');
+      assert.equal((await streamPorts())[0], slowPort, 'only the dead stream is replaced');
+      network.heal();
+    },
+    whyNoFirewall(),
+  );
 
   step('without its replication network the master stays, and commits wait for the operator', async () => {
     const epoch = await n1.query('select epoch from pgkeeper.cluster_state');

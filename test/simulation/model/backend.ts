@@ -61,6 +61,7 @@ export function* runCommand(session: Session, command: Command, context: Backend
       yield null;
       server.alterSystem({ shortRetry: true });
       yield null;
+      if (command.slots?.includes(server.recovery.slotName) === false) server.recovery.slotName = '';
       server.reload();
       return done;
     case 'reset-retry':

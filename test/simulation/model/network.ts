@@ -102,6 +102,8 @@ export class Connection {
   fatal: LinkFailure | null = null;
   /** A reset has ended the connection on the server's side. The client may not know. */
   wasResetOnServer = false;
+  /** For each end, whether a firewall drops all that it sends on this connection. */
+  readonly isDropped: [boolean, boolean] = [false, false];
   /** For each end, whether its process still holds the socket. */
   readonly open: [boolean, boolean] = [true, true];
   readonly onEnd: [((how: Ending) => void) | null, ((how: Ending) => void) | null] = [null, null];
@@ -132,6 +134,7 @@ export class Connection {
   }
 
   #transmit(side: 0 | 1, deliver: () => void): void {
+    if (this.isDropped[side]) return;
     const other = side === 0 ? 1 : 0;
     const from = this.ends[side];
     const to = this.ends[other];
@@ -177,6 +180,7 @@ export class Connection {
    */
   #refuse(side: 0 | 1, deliver: () => void): void {
     const other = side === 0 ? 1 : 0;
+    if (this.isDropped[other]) return;
     if (this.#network.path(this.ends[other], this.ends[side]) === 'up') this.#reset(side);
     else this.#enqueue(side, deliver);
   }

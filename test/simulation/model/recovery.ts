@@ -42,6 +42,10 @@ export class Recovery {
   hasOwnWal = false;
   /** A backup lacks the slots through which the standbys stream. */
   lacksSlots = false;
+  /** primary_slot_name; '' = none. A slot serves one walsender at a time. */
+  slotName = '';
+  /** wal_retrieve_retry_interval. */
+  retryIntervalMs = 5000;
   promoteRequested = false;
   /** The first WAL file of the coming timeline exists, and its timeline number is higher by this much. */
   nextFile = 0;
@@ -146,7 +150,8 @@ export class Recovery {
   receiverGone(receiver: WalReceiver): void {
     if (this.receiver !== receiver) return;
     this.receiver = null;
-    this.#retryAt = this.server.around.world.now + (this.configuration.shortRetry ? 40 : 5000);
+    this.#retryAt =
+      this.server.around.world.now + (this.configuration.shortRetry ? 40 : this.retryIntervalMs);
     this.startupStep();
   }
 

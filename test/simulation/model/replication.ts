@@ -25,6 +25,7 @@ export class WalReceiver {
   connection: Connection | null = null;
   sender: WalSender | null = null;
   lastMessageAt = 0;
+  waitsForDisk = false;
   #ended = false;
   #watching = false;
 
@@ -70,6 +71,7 @@ export class WalReceiver {
       return;
     }
     const sender = new WalSender(upstream, this, connection, targetOf(this.conninfo).applicationName);
+    sender.slot = standby.recovery.slotName || null;
     upstream.senders.push(sender);
     connection.onEnd[1] = () => upstream.receiveMessage(() => sender.end());
     connection.send(1, () =>
@@ -167,6 +169,8 @@ function refuseStart(standby: Server, upstream: Server): string | null {
   const theirs = upstream.branch.tli;
   const ours = standby.branch.tli;
   if (upstream.recovery.lacksSlots) return 'replication slot does not exist';
+  if (upstream.senders.some(({ slot }) => slot === standby.recovery.slotName))
+    return 'replication slot is active';
   if (standby.end < upstream.recovery.walFrom) return 'requested WAL segment has already been removed';
   if (theirs < ours) return `highest timeline ${theirs} of the primary is behind recovery timeline ${ours}`;
   if (theirs === ours && standby.end > upstream.end + fileBytes)
@@ -197,6 +201,7 @@ export class WalSender {
   readonly name: string;
   readonly pid: number;
   state: 'catchup' | 'streaming' = 'catchup';
+  slot: string | null = null;
   flushed = 0;
   priority = 0;
   setting: SyncSetting;

@@ -78,6 +78,7 @@ import { restoredMasters } from './7-separate-histories/restored-masters.js';
 import { timelineOrigins } from './7-separate-histories/timeline-origins.js';
 import { blockedElections } from './liveness/blocked-elections.js';
 import { brokenConfigurationFiles } from './liveness/broken-configuration-files.js';
+import { deadStreams } from './liveness/dead-streams.js';
 import { expiredPromotionRequests } from './liveness/expired-promotion-requests.js';
 import { fenceReports } from './liveness/fence-reports.js';
 import { lateHoldProofs } from './liveness/late-hold-proofs.js';
@@ -188,6 +189,7 @@ export const scenariosByFolder: Readonly<Record<string, readonly Scenario[]>> = 
     ...stoppedServers,
     ...secondFaults,
     ...slowRecovery,
+    ...deadStreams,
   ],
 };
 

@@ -94,14 +94,26 @@ test('a sender that holds the slot of a node without a WAL receiver is ended, wh
   }
 });
 
-test('it stays if the node uses no slot, follows another server, or has another history', () => {
-  for (const more of [{ slotName: '' }, { primaryConninfo: 'host=other' }, { timeline: 3 }]) {
+test('it stays if the node uses no slot, follows another server, or may have other WAL', () => {
+  const otherWal = [{ timeline: 3 }, { received: lsn(901) }];
+  for (const more of [{ slotName: '' }, { primaryConninfo: 'host=other' }, ...otherWal]) {
     const { log, lists, has } = cluster();
     lists(sender(1, 100));
     has(100, { walReceiver: null, ...more });
     lists(sender(1, 100));
-    assert.deepEqual(log, [], JSON.stringify(more));
+    assert.deepEqual(log, [], Object.keys(more).join());
   }
+});
+
+test('it stays during a switchover', () => {
+  const { keeper, log, lists, has } = cluster();
+  const request = { id: 1, kind: 'switchover', target: null, state: 'running', epoch: 1 } as const;
+  const registry = rowOf(1, 'n1');
+  keeper.registry = { ...registry, nodes: registry.nodes.map((node) => ({ ...node, request })) };
+  lists(sender(1, 100));
+  has(100, { walReceiver: null });
+  lists(sender(1, 100));
+  assert.deepEqual(log, []);
 });
 
 test('a name counts no longer once it has confirmed WAL that the node lacks, until the node streams', () => {

@@ -61,6 +61,7 @@ export class StalledStream {
     if (receiver === null) throw new Error(`${server.name} has no WAL receiver`);
     this.standby = server.name;
     this.#receiver = receiver;
+    receiver.waitsForDisk = true;
     receiver.message = (...message) => {
       receiver.lastMessageAt = server.world.now;
       this.#waiting.push(message);
@@ -68,6 +69,7 @@ export class StalledStream {
   }
 
   end(): void {
+    this.#receiver.waitsForDisk = false;
     Reflect.deleteProperty(this.#receiver, 'message');
     for (const message of this.#waiting) this.#receiver.message(...message);
   }
