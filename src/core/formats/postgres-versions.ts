@@ -63,6 +63,8 @@ export const since = {
   effectiveWalLevel: 19,
   /** pg_stat_wal_receiver has a row while the receiver is still `connecting`. */
   connectingWalReceiver: 19,
+  /** A promotion can wait until every process of the server has answered a signal. */
+  promotionBarrier: 19,
   /** The setting wal_sender_shutdown_timeout. */
   walSenderShutdownTimeout: 19,
   /** A subscription with retain_dead_tuples makes the server keep the slot pg_conflict_detection. */
