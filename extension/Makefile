@@ -12,7 +12,7 @@ SCRIPT     := pg_keeper--$(EXTVERSION).sql
 EXTENSION   = pg_keeper
 DATA_built  = $(SCRIPT)
 DATA        = $(wildcard upgrades/pg_keeper--*.sql)
-EXTRA_CLEAN = $(wildcard pg_keeper--*.sql)
+EXTRA_CLEAN = $(wildcard pg_keeper--*.sql src/.built-for)
 
 PGXS := $(shell $(PG_CONFIG) --pgxs 2>/dev/null)
 ifeq ($(wildcard $(PGXS)),)
@@ -28,10 +28,14 @@ GATE_CC    := $(firstword $(CC))
 endif
 # SERVER_HEADERS may name headers that were unpacked elsewhere.
 SERVER_HEADERS ?= $(shell $(PG_CONFIG) --includedir-server)
+# The text of the error in src/versions.h, if the headers raise it.
+UNKNOWN_VERSION = $(shell $(GATE_CC) -I'$(SERVER_HEADERS)' -E src/versions.h 2>&1 >/dev/null | sed -n 's/.*"the commit gate of \(.*\)".*/\1/p' | sed 1q)
 ifeq ($(shell command -v $(GATE_CC)),)
 LEFT_OUT = there is no C compiler (Debian: package gcc)
 else ifeq ($(shell test -f '$(SERVER_HEADERS)/postgres.h' && echo found),)
 LEFT_OUT = the server's headers are missing (Debian: package postgresql-server-dev-NN)
+else ifneq ($(UNKNOWN_VERSION),)
+LEFT_OUT = $(UNKNOWN_VERSION), and the headers are those of another major version
 else ifneq ($(shell $(GATE_CC) -I. -I'$(SERVER_HEADERS)' $(shell $(PG_CONFIG) --cppflags) -fsyntax-only -x c '$(SERVER_HEADERS)/postgres.h' 2>/dev/null && echo usable),usable)
 LEFT_OUT = $(GATE_CC) cannot compile the server's postgres.h (give CC= the compiler that built PostgreSQL)
 endif
@@ -58,7 +62,12 @@ REJECTED_FLAGS := $(shell for flag in $(filter -W% -f% -m%,$(CFLAGS)); do \
                     $(CC) -Werror -Wformat "$$flag" -fsyntax-only -x c /dev/null 2>/dev/null || echo "$$flag"; done)
 override CFLAGS := $(filter-out $(REJECTED_FLAGS),$(CFLAGS))
 endif
-$(OBJS): src/gate.h
+$(OBJS): src/gate.h src/versions.h src/.built-for
+
+# A server does not start with a module of another major version. So the objects of an earlier build for one are made again.
+.PHONY: always
+src/.built-for: always
+	@test "$$(cat $@ 2>/dev/null)" = '$(MAJORVERSION)' || echo '$(MAJORVERSION)' > $@
 
 $(SCRIPT): Makefile pg_keeper.control sql/parts.list $(PARTS) sql/extension_only.sql
 	@echo "joining $(words $(PARTS)) parts into $@"

@@ -8,6 +8,8 @@
 #ifndef PG_KEEPER_GATE_H
 #define PG_KEEPER_GATE_H
 
+#include "versions.h"
+
 /* The setting through which the worker gives its orders. */
 #define GATE_ORDER_NAME "pg_keeper.gate_order"
 
