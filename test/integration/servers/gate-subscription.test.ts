@@ -66,6 +66,7 @@ describe('the commit gate on a subscriber', { concurrency: false, skip }, () => 
     const options = ['copy_data = false', 'synchronous_commit = on'];
     if (major >= 15) options.push('disable_on_error', 'two_phase');
     if (major >= 16) options.push('streaming = parallel');
+    if (major >= 19) options.push('retain_dead_tuples');
     await subscribe('s', options.join());
     await insert(1);
     await untilApplied(1);
@@ -76,6 +77,7 @@ describe('the commit gate on a subscriber', { concurrency: false, skip }, () => 
   test('refuses to make or drop a slot on the publisher', async () => {
     await order(0, 20);
     await assert.rejects(subscribe('other', 'copy_data = false'), { code: '25006' });
+    await assert.rejects(run('alter subscription s refresh publication'), { code: '25006' });
     await assert.rejects(run('drop subscription s'), { code: '25006' });
     assert.deepEqual([await slots(), await slots(`slot_name = 's'`)], [1, 1]);
   });
@@ -176,5 +178,31 @@ describe('the commit gate on a subscriber', { concurrency: false, skip }, () => 
     await publish('insert into u values (2)');
     const ready = `select from u, pg_subscription_rel where srrelid = 'u'::regclass and srsubstate = 'r'`;
     await until('the table is ready, with both rows', async () => (await run(ready)).length === 2);
+  });
+
+  test('lets the synchronization of a sequence wait, and finish', since(19), async () => {
+    await publish(
+      `create sequence counter; select setval('counter', 7); create publication r for all sequences`,
+    );
+    await run('create sequence counter');
+    await subscribe('numbers', 'enabled = false', 'r');
+    const holder = await pair.standby.connect();
+    try {
+      // The worker then waits for the publisher, after its start and before its commit.
+      await holder.query('begin; alter sequence counter rename to locked');
+      await run('alter subscription numbers enable');
+      const blocked = `select from pg_locks where relation = 'counter'::regclass and not granted`;
+      await until('the worker reads the sequence', async () => (await publish(blocked)).length > 0);
+      await order(0);
+    } finally {
+      await holder.end();
+    }
+    const waits = `select from pg_stat_activity where backend_type ~ 'sequencesync' and wait_event = 'Extension'`;
+    await until('the worker waits for the gate', async () => (await run(waits)).length > 0);
+    const ready = `select last_value::int from counter, pg_subscription_rel
+      where srrelid = 'counter'::regclass and srsubstate = 'r'`;
+    assert.deepEqual(await run(ready), []);
+    await order('forever');
+    await until('the sequence is ready', async () => (await run(ready))[0]?.['last_value'] === 7);
   });
 });

@@ -14,6 +14,8 @@ const folder = gateFolder(installation);
 const skip = folder === null && 'the commit gate needs make, a C compiler and the headers of the server';
 if (skip) console.error(`!! NOT TESTED: ${skip}`);
 
+const from19 = { skip: installation.major < 19 && 'this needs PostgreSQL 19' };
+
 describe('the commit gate', { concurrency: false, skip }, () => {
   const pair = new ServerPair();
   const closed = { code: '25006', message: /commit gate of pgkeeper is closed/ };
@@ -117,6 +119,30 @@ describe('the commit gate', { concurrency: false, skip }, () => {
     await run('drop tablespace used');
   });
 
+  test(
+    'refuses REPACK and a row lock by DO SELECT, and leaves WAIT and CHECKPOINT alone',
+    from19,
+    async () => {
+      await run('create table packed (id int primary key); insert into packed values (1)');
+      const state = () => run(`select pg_relation_filenode('packed'), count(*) from pg_replication_slots`);
+      const before = await state();
+      const select = 'insert into packed values (1) on conflict (id) do select';
+      await order(0, 20);
+      for (const sql of [
+        'repack packed',
+        'repack (concurrently) packed',
+        `${select} for update returning id`,
+      ])
+        await assert.rejects(run(sql), closed, sql);
+      assert.deepEqual(await state(), before);
+      assert.deepEqual(await run(`${select} returning id`), [{ id: 1 }]);
+      await run(`wait for lsn '0/1' with (mode 'primary_flush')`);
+      await run('checkpoint (mode fast, flush_unlogged)');
+      await order('forever');
+      await run('repack (concurrently) packed');
+    },
+  );
+
   test('lets such a statement finish if it closes meanwhile, and gives no answer', async () => {
     const holder = await session();
     await holder.query(`begin; comment on database kept is 'locked'`);
@@ -198,9 +224,25 @@ describe('the commit gate', { concurrency: false, skip }, () => {
     const sql = 'insert into once values (1) on conflict do nothing';
     const first = await waiting(await session(), sql, 'SyncRep');
     await run(`select pg_cancel_backend(${first.pid})`);
-    const retry = await waiting(await session(), sql, 'transactionid');
+    const waits = [first, await waiting(await session(), sql, 'transactionid')];
+    const select = 'insert into once values (1) on conflict (id) do select returning id';
+    if (!from19.skip) waits.push(await waiting(await session(), select, 'transactionid'));
+    for (const wait of waits) await wait.untilWaiting();
+    assert.deepEqual(await run('table once'), []);
     await waitFor('');
-    assert.deepEqual([await first.outcome, await retry.outcome], ['success', 'success']);
+    for (const { outcome } of waits) assert.equal(await outcome, 'success');
+  });
+
+  test('does not let statement_timeout end a wait for standbys', async () => {
+    await waitFor('absent');
+    const [client, clock] = [await session(), await session()];
+    for (const one of [client, clock]) await one.query(`set statement_timeout = '1s'`);
+    const wait = await waiting(client, 'call twice(18)', 'SyncRep');
+    await assert.rejects(clock.query('select pg_sleep(60)'), { code: '57014' });
+    await wait.untilWaiting();
+    assert.equal(await has(18), false);
+    await waitFor('');
+    assert.equal(await wait.outcome, 'success');
   });
 
   test('lets a client cancel a commit that waits for a lock, and the statement after a commit', async () => {
@@ -290,6 +332,15 @@ describe('the commit gate', { concurrency: false, skip }, () => {
       ...closed,
       detail: /No pgkeeper worker has confirmed/,
     });
+  });
+
+  test('starts closed, in a new run, after a backend has crashed', async () => {
+    await order('forever');
+    const before = await show('gate_run');
+    const { pid } = await waiting(await session(), 'select pg_sleep(60)', 'PgSleep');
+    process.kill(pid, 'SIGKILL');
+    await until('the server has recovered', async () => (await show('gate_run')) !== before);
+    await assert.rejects(run('insert into t values (30)'), closed);
   });
 
   test('opens by the setting, without a worker, and frees every waiter', async () => {
