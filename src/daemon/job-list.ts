@@ -14,6 +14,10 @@ const upkeepMs = 10_000;
 /** The delay after a change of the cluster. It is long enough to stay out of the way of a failover. */
 const soonMs = 1000;
 
+/** An election promotes a standby. An operator promotes a replica whose upstream is lost. */
+const mayBePromoted = ({ state }: Situation): boolean =>
+  state.name === 'standby:electing' || state.name === 'replica:waiting';
+
 export class JobList {
   readonly parts: Parts;
   readonly #options: JobOptions;
@@ -38,6 +42,7 @@ export class JobList {
     }
     if (!now.isCalm) for (const part of [archive, logical, room]) part.interrupt();
     if (now.isMaster) streaming.stop();
+    if (!mayBePromoted(now)) this.parts.promotion.reset();
     if (masterLeaves || now.state.name === 'standby:electing') streaming.interrupt();
     if (now.isCalm && !before.isCalm) scheduler.wake('logical-slots', soonMs / 2);
     if (now.takesRequests && !before.takesRequests) scheduler.wake('requests', soonMs / 4);
@@ -180,6 +185,13 @@ function jobsOf(options: JobOptions, parts: Parts): readonly Job<JobName>[] {
       when: () => !situation().isMaster,
       run: () => streaming.run(),
       stop: () => streaming.stop(),
+    },
+    {
+      name: 'promotion',
+      everyMs: 1000,
+      isFixed: true,
+      when: () => mayBePromoted(situation()),
+      run: (withSession) => withSession((client) => parts.promotion.run(client)),
     },
     {
       name: 'logins',

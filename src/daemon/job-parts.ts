@@ -20,6 +20,7 @@ import { HostWatch } from './jobs/host-watch.js';
 import { Housekeeping } from './jobs/housekeeping.js';
 import { LogicalUpkeep } from './jobs/logical-upkeep.js';
 import { LoginWatch } from './jobs/login-watch.js';
+import { PromotionWatch } from './jobs/promotion-watch.js';
 import { RestartService } from './jobs/restart-service.js';
 import { RoomWatch } from './jobs/room-watch.js';
 import type { Scheduler } from './jobs/scheduler.js';
@@ -54,6 +55,7 @@ export type JobName =
   | 'host'
   | 'addresses'
   | 'streaming'
+  | 'promotion'
   | 'logins'
   | 'cluster-start'
   | 'upgrade';
@@ -95,6 +97,7 @@ export interface Parts {
   readonly hostWatch: HostWatch;
   readonly addresses: AddressWatch;
   readonly streaming: StreamingWatch;
+  readonly promotion: PromotionWatch;
   readonly logins: LoginWatch;
   readonly clusterStart: ClusterStart;
   readonly upgrades: UpgradeService;
@@ -171,6 +174,7 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
       startAsStandby: () => control.start(startBoundMs, 'standby'),
       restartServer: () => control.restart(restartBoundMs),
     }),
+    promotion: new PromotionWatch(common),
     streaming: new StreamingWatch(common),
     logins: new LoginWatch({
       ...common,

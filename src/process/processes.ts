@@ -256,6 +256,11 @@ export function endWalSender(dataDirectory: string, pid: number): void {
   if (sender !== undefined && walSenderTitle.test(sender.title)) signalProcess(pid, 'SIGTERM');
 }
 
+/** Terminates a child of the postmaster and the commands that it runs. Each such child leads a process group. */
+export function endWithChildren(dataDirectory: string, pid: number): void {
+  if (serverProcesses(dataDirectory).some((one) => one.pid === pid)) signalProcess(-pid, 'SIGTERM');
+}
+
 /** Terminates the slot sync worker. The postmaster starts another, with the current primary_conninfo. */
 export function endSlotSyncWorker(dataDirectory: string): void {
   endThose(dataDirectory, /^postgres: .*\bslotsync worker\s*$/);

@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict';
 import { after, before, describe } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
+import { since as features } from '../../../src/core/formats/postgres-versions.js';
 import type { TestNode } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import {
@@ -14,7 +15,9 @@ import {
   registryOf,
   stepsOn,
 } from '../../support/failover-cluster.js';
+import { installation } from '../../support/registry-servers.js';
 import { assertNoneAcknowledged, assertSafe } from '../../support/safety.js';
+import { stuckClient } from '../../support/stuck-client.js';
 
 describe('failover of three servers with synchronous replication', { concurrency: false }, () => {
   let three: FailoverCluster;
@@ -157,6 +160,50 @@ describe('failover of three servers with synchronous replication', { concurrency
       three.assertNoOverlap(since);
       const [bulk] = await next.server.query<{ rows: number }>('select count(*)::int as rows from bulk');
       assertSafe(bulk?.rows === 30_000, `${bulk?.rows} of 30000 acknowledged rows are on ${next.name}`);
+    },
+  );
+
+  step('a client that reads no answer does not hold up a promotion', async () => {
+    const old = await three.master();
+    await three.untilAllVote(old.name);
+    const standbys = three.cluster.nodes.filter(({ name }) => name !== old.name);
+    const sockets = await Promise.all(standbys.map(({ server }) => stuckClient(server)));
+    const next = await three.crash(old).finally(() => {
+      for (const socket of sockets) socket.destroy();
+    });
+    await three.cluster.untilSettled(next.name);
+    await three.assertNothingLost(next);
+  });
+
+  step(
+    'no commit is lost if a candidate is killed while a stalled process holds up its promotion',
+    async (t) => {
+      if (installation.major < features.promotionBarrier) return t.skip('this needs PostgreSQL 19');
+      const old = await three.master();
+      await three.untilAllVote(old.name);
+      const standbys = three.cluster.nodes.filter(({ name }) => name !== old.name);
+      const pidOf = async ({ server }: TestNode, condition: string): Promise<number | undefined> =>
+        (await server.poll<{ pid: number }>(`select pid from pg_stat_activity where ${condition}`))[0]?.pid;
+      for (const node of standbys)
+        process.kill((await pidOf(node, `backend_type = 'checkpointer'`)) ?? assert.fail(), 'SIGSTOP');
+      const since = performance.now();
+      old.worker.killNow();
+      old.server.kill();
+      // Not every build of PostgreSQL 19 waits here (P48).
+      await until('a promotion waits, or has ended', async () => {
+        for (const node of standbys) {
+          if ((await pidOf(node, `wait_event = 'ProcSignalBarrier'`)) === undefined) continue;
+          node.server.kill();
+          return true;
+        }
+        return three.writer.firstSince(since, old.name);
+      });
+      for (const { server } of standbys) server.thaw();
+      const next = await three.untilTakenOver(old, since);
+      old.worker.start();
+      await three.cluster.untilSettled(next.name);
+      await three.assertNothingLost(next);
+      three.assertNoOverlap(since);
     },
   );
 

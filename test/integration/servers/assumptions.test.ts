@@ -5,10 +5,11 @@
  */
 
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import type pg from 'pg';
+import { since } from '../../../src/core/formats/postgres-versions.js';
 import { discardClient } from '../../../src/postgres/client/connect.js';
 import { readControlFile } from '../../../src/process/control-file.js';
 import { replaceFile } from '../../../src/process/files/durable.js';
@@ -17,6 +18,7 @@ import { runProgram } from '../../../src/process/run-command.js';
 import type { TestServer } from '../../../src/testbed/server.js';
 import { until } from '../../../src/testbed/until.js';
 import { installation, RegistryServers } from '../../support/registry-servers.js';
+import { createLogicalSlot } from '../../support/standby-slot.js';
 
 const valueOn = async (client: pg.Client, sql: string): Promise<unknown> =>
   (await client.query<unknown[]>({ text: sql, rowMode: 'array' })).rows[0]?.[0];
@@ -134,8 +136,9 @@ describe('a master and its standby', { concurrency: false }, () => {
       join(standby.dataDirectory, 'pg_wal', '00000002.history'),
       '1\t0/1000000\tno recovery target\n',
     );
-    // For P16.
-    process.kill(await pidOf(standby, 'checkpointer'), 'SIGSTOP');
+    // For P16. From PostgreSQL 19 on, the promotion could wait for that process (P48).
+    if (installation.major < since.promotionBarrier)
+      process.kill(await pidOf(standby, 'checkpointer'), 'SIGSTOP');
     await standby.query('select pg_promote()');
     assert.ok(await isTrue(standby, `pg_walfile_name(pg_current_wal_lsn()) like '00000003%'`));
   });
@@ -182,6 +185,33 @@ describe('a chain of three servers', { concurrency: false }, () => {
     await second.query('select pg_promote()');
     const seemsAhead = `state = 'streaming' and least(sent_lsn, flush_lsn) > pg_current_wal_insert_lsn()`;
     assert.ok(await isTrue(second, `exists (select from pg_stat_replication where ${seemsAhead})`));
+  });
+
+  test('P48 from PostgreSQL 19 on, a stalled process holds up a promotion after its timeline has begun', async () => {
+    const [promoted, standby] = [servers.get('n2'), servers.get('n3')];
+    const hasBarrier = installation.major >= since.promotionBarrier;
+    standby.thaw();
+    await standby.stop('immediate');
+    rmSync(standby.dataDirectory, { recursive: true });
+    // With a logical slot and wal_level = replica, every build of PostgreSQL 19 waits.
+    if (hasBarrier) await promoted.query(`select pg_create_logical_replication_slot('p48', 'pgoutput')`);
+    await standby.copyOf(promoted, 'postgres');
+    await standby.start();
+    if (hasBarrier) await createLogicalSlot(standby, promoted);
+    const client = await standby.connect();
+    for (const name of ['checkpointer', 'background writer'])
+      process.kill(await pidOf(standby, name), 'SIGSTOP');
+    await client.query('select pg_promote(false), pg_reload_conf()');
+    if (hasBarrier) {
+      const waits = `exists (select from pg_stat_activity where backend_type = 'startup' and wait_event = 'ProcSignalBarrier')`;
+      await until('the startup process waits', () => isTrue(standby, waits));
+      await assert.rejects(client.query('create table early ()'), { code: '25006' });
+      const has = (file: string): boolean => existsSync(join(standby.dataDirectory, file));
+      assert.deepEqual([has('standby.signal'), has('pg_wal/00000003.history')], [false, true]);
+      standby.thaw();
+    }
+    await until('the server has left recovery', () => isTrue(standby, 'not pg_is_in_recovery()'));
+    await client.end();
   });
 });
 

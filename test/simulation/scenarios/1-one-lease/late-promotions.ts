@@ -133,6 +133,22 @@ export const latePromotions: readonly Scenario[] = [
     },
   },
   {
+    name: 'I21 a stalled process keeps the candidate in recovery',
+    why: 'the candidate holds the votes, so nobody is elected until it gives up (P48)',
+    setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
+    script(stage) {
+      stage.server('n1').startFails = true;
+      const goOn = waitsToPromote(stage.server('n2').recovery);
+      stage.server('n1').crash('kill -9');
+      stage.untilDecision('n2', 'promoting');
+      stage.run(295_000);
+      stage.untilDecision('n2', 'promotion-failed');
+      stage.untilDecided('n2', 'server-retired');
+      goOn();
+      stage.until('a standby has taken over', () => stage.isMaster('n2') || stage.isMaster('n3'));
+    },
+  },
+  {
     name: 'I21 a promotion is slow, and the restarted worker finds its server still in recovery',
     why: 'the new worker would stand down the guard, and only the guard stops that server in time',
     setting: { nodes: 3, names: '' },
