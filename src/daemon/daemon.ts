@@ -25,6 +25,7 @@ import { JobList } from './job-list.js';
 import type { JobName } from './job-parts.js';
 import { Scheduler } from './jobs/scheduler.js';
 import { situationAtStart, situationOf } from './jobs/situation.js';
+import { awaitJointStop } from './joint-stop.js';
 import { LiveSettings, outerSourceOf } from './live-settings.js';
 import { shownSettings } from './shown-settings.js';
 import { handOver } from './switchover-at-stop.js';
@@ -36,7 +37,7 @@ import { type Host, stopSignals } from './worker-host.js';
 const stopBoundMs = 3000;
 /**
  * After this time the worker reports ready in any case, so that systemd does not wait for a server that is
- * down.
+ * down, or for votes.
  */
 const readyBoundMs = 10_000;
 
@@ -57,6 +58,7 @@ export class Daemon {
   #situation = situationAtStart;
   #stopping = false;
   #told = false;
+  #preparesUnitStop = false;
   #end: (outcome: Outcome) => void = () => undefined;
 
   constructor(
@@ -154,10 +156,12 @@ export class Daemon {
     this.#worker.note(note);
   }
 
-  beforeUnitStop(): Promise<void> {
-    return beforeUnitStop(this.#stopOptions("systemd stops the server's unit")).catch((error: unknown) =>
+  async beforeUnitStop(): Promise<void> {
+    this.#preparesUnitStop = true;
+    await beforeUnitStop(this.#stopOptions("systemd stops the server's unit")).catch((error: unknown) =>
       this.#logger.warn(String(error)),
     );
+    this.#preparesUnitStop = false;
   }
 
   #stopOptions(cause: string): UnitStopOptions {
@@ -205,7 +209,7 @@ export class Daemon {
         // A second signal does not wait.
         const first = !this.#told;
         this.#told = true;
-        if (this.#handover && first) void this.#handOver().then(() => end(exitCodes.done));
+        if (first) void this.#beforeExit().then(() => end(exitCodes.done));
         else end(exitCodes.done);
       };
       const onLeave = (): void => {
@@ -237,9 +241,14 @@ export class Daemon {
     if (!isMaster) await Promise.all([announced, this.#hooks.event.idle(), this.#jobs.parts.restarts.idle()]);
   }
 
-  #handOver(): Promise<void> {
-    const log = (message: string) => this.#logger.info(message);
-    return handOver(this.settings, () => this.#situation.state, log);
+  async #beforeExit(): Promise<void> {
+    const log = (message: string): void => this.#logger.info(message);
+    await awaitJointStop({
+      ...this.#host,
+      settings: this.settings,
+      preparesUnitStop: () => this.#preparesUnitStop,
+    }).catch((error: unknown) => this.#logger.warn(String(error)));
+    if (this.#handover) await handOver(this.settings, () => this.#situation.state, log);
   }
 
   /**
@@ -255,7 +264,8 @@ export class Daemon {
     const text = `${this.settings.nodeName} (${view.state}, ${view.nodes})`;
     process.title = `pg_keeper: ${text}`;
     this.#service.status(text);
-    if (view.hasRole) this.#service.ready();
+    // systemd may restart the server as soon as the worker is ready. A master survives that only with its lease.
+    if (view.hasRole && !view.isClaiming) this.#service.ready();
     this.#fitWatchdog();
   }
 

@@ -41,6 +41,8 @@ export interface WorkerView {
   readonly nodes: number;
   /** The worker has polled the local server, or found it down. */
   readonly hasRole: boolean;
+  /** The local server is writable, and the worker is still collecting the votes for it. */
+  readonly isClaiming: boolean;
   /** The master is about to stop for a switchover. */
   readonly masterLeaves: boolean;
 }
@@ -54,7 +56,7 @@ export class Worker {
   #running = false;
   #stopped = false;
   #cancelWake: () => void = () => undefined;
-  #shown: WorkerView = { state: '', nodes: 0, hasRole: false, masterLeaves: false };
+  #shown: WorkerView = { state: '', nodes: 0, hasRole: false, isClaiming: false, masterLeaves: false };
   #recent: KeeperEvent[] = [];
   #offsetMs: number;
   #turns = 0;
@@ -244,12 +246,16 @@ export class Worker {
   }
 
   #show(state: string): void {
-    const nodes = votersOf(this.#keeper).length;
-    const hasRole = this.#keeper.role.kind !== 'starting';
-    const masterLeaves = isMasterLeaving(this.#keeper.registry);
-    const { state: before, nodes: count, hasRole: had, masterLeaves: left } = this.#shown;
-    if (state === before && nodes === count && hasRole === had && masterLeaves === left) return;
-    this.#shown = { state, nodes, hasRole, masterLeaves };
+    const { role, registry } = this.#keeper;
+    const view: WorkerView = {
+      state,
+      nodes: votersOf(this.#keeper).length,
+      hasRole: role.kind !== 'starting',
+      isClaiming: role.kind === 'electing' && role.cause === 'claim',
+      masterLeaves: isMasterLeaving(registry),
+    };
+    if ((Object.keys(view) as (keyof WorkerView)[]).every((key) => view[key] === this.#shown[key])) return;
+    this.#shown = view;
     this.#ports.voters.setState(state);
     this.#onView(this.#shown);
   }

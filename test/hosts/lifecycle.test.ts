@@ -91,6 +91,50 @@ cluster.step('systemctl restart is a restart in place', async () => {
   }
 });
 
+for (const command of [
+  `systemctl restart pgkeeper ${debianUnit}`,
+  `systemctl restart ${debianUnit} pgkeeper`,
+  'systemctl restart postgresql pgkeeper',
+  "systemctl try-restart 'pgkeeper*' postgresql",
+])
+  cluster.step(`a slow shutdown stays a restart in place: ${command}`, () =>
+    cluster.assertJointRestartInPlace(command),
+  );
+
+for (const units of ['pgkeeper postgresql', `${debianUnit} pgkeeper`])
+  cluster.step(`a slow shutdown stays a handover: systemctl stop ${units}`, async () => {
+    const { master, epoch } = await cluster.untilWhole();
+    await cluster.assertCleanJointRestart(
+      master,
+      `systemctl stop ${units} && ! pgrep -x postgres && systemctl start ${units}`,
+    );
+    const now = await cluster.untilWhole();
+    assert.deepEqual([now.epoch, await cluster.lastReason()], [epoch + 1, 'switchover']);
+  });
+
+cluster.step(
+  'a joint restart of a standby, and a restart of any worker, leave the master alone',
+  async () => {
+    const { master, standbys, epoch } = await cluster.untilWhole();
+    const server = await cluster.postmaster(master);
+    await cluster.assertCleanJointRestart(standbys[0], 'systemctl restart pgkeeper postgresql');
+    await cluster.onAll((host) => host.run('systemctl restart pgkeeper'));
+    assert.deepEqual([(await cluster.untilWhole()).epoch, await cluster.postmaster(master)], [epoch, server]);
+  },
+);
+
+cluster.step('the cluster comes back from a joint restart on all hosts at once', async (note) => {
+  for (const isSlow of [false, true]) {
+    const { master, epoch } = await cluster.untilWhole();
+    if (isSlow) await cluster.slowDownShutdown(master);
+    const outageMs = await cluster.outageOf(() =>
+      cluster.onAll((host) => host.run(`systemctl restart pgkeeper ${debianUnit}`)),
+    );
+    const epochs = (await cluster.untilWhole()).epoch - epoch;
+    note(`${isSlow ? 'slow' : 'quick'} shutdown: ${outageMs} ms without writes, ${epochs} new epochs`);
+  }
+});
+
 cluster.step('a power cut of the master is a silent master, also after a restart in place', async () => {
   const { master } = await cluster.untilWhole();
   master.cutPower();

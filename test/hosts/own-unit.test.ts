@@ -44,6 +44,11 @@ cluster.step('reload, restart and stop do what they say', async () => {
   assert.equal(await cluster.lastReason(), 'switchover');
 });
 
+for (const units of [`pgkeeper ${usrLocal.unit}`, `${usrLocal.unit} pgkeeper`])
+  cluster.step(`a slow shutdown stays a restart in place: systemctl restart ${units}`, () =>
+    cluster.assertJointRestartInPlace(`systemctl restart ${units}`),
+  );
+
 cluster.step('a reboot of the master is a switchover', async () => {
   const { master, epoch } = await cluster.untilWhole();
   await master.reboot();

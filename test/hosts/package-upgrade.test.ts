@@ -6,6 +6,8 @@ import { debian, PackagedCluster, usrLocal } from '../support/packaged-cluster.j
 const cluster = new PackagedCluster();
 after(() => cluster.end());
 
+const handoverUnit = '/etc/systemd/system/pgkeeper-handover.service';
+
 cluster.step('init and join of release 0.4.0', () => cluster.install('0.4.0', [debian, debian, usrLocal]));
 
 cluster.step('the package upgrade restarts every worker and no server', async () => {
@@ -13,6 +15,7 @@ cluster.step('the package upgrade restarts every worker and no server', async ()
   const servers = await cluster.onAll((host) => cluster.postmaster(host));
   await master.run("sed -i '/^\\[Service/a Environment=EDITED=yes' /etc/systemd/system/pgkeeper.service");
   await master.run('systemctl daemon-reload');
+  await master.run(`cp ${handoverUnit} /root/released.service`);
   for (const host of [...standbys, master]) {
     const worker = await host.run('systemctl show -P MainPID pgkeeper');
     await host.run('apt-get -y install /srv/share/new.deb');
@@ -25,6 +28,30 @@ cluster.step('the package upgrade restarts every worker and no server', async ()
   assert.match(await master.run('systemctl show -P Environment pgkeeper'), /EDITED=yes/);
   assert.match(await master.run('pgkeeper install-units --dry-run'), /up to date/);
 });
+
+cluster.step("check names 0.4.0's handover unit, which still hands over, until install-units", async () => {
+  const { master } = await cluster.untilWhole();
+  const check = async () => (await master.run('pgkeeper check')).replace(/\s+/g, ' ');
+  await master.run(`cp /root/released.service ${handoverUnit} && systemctl daemon-reload`);
+  assert.match(await check(), /units are of an earlier release.* pgkeeper install-units/);
+  await master.run('systemctl stop postgresql && systemctl start postgresql');
+  assert.equal(await cluster.lastReason(), 'switchover');
+  await master.run('pgkeeper install-units');
+  assert.doesNotMatch(await check(), /earlier release/);
+});
+
+cluster.step(
+  'the upgraded units restart worker and server in place, and stop them with a handover',
+  async () => {
+    const units = `pgkeeper ${usrLocal.unit}`;
+    const third = cluster.named('n3');
+    if ((await cluster.untilWhole()).master !== third) await third.run('pgkeeper switchover n3');
+    await cluster.assertJointRestartInPlace(`systemctl restart ${units}`);
+    await cluster.assertCleanJointRestart(third, `systemctl stop ${units} && systemctl start ${units}`);
+    assert.notEqual((await cluster.untilWhole()).master, third);
+    assert.equal(await cluster.lastReason(), 'switchover');
+  },
+);
 
 cluster.step('a reboot of the master is still a switchover', async () => {
   const { master, epoch } = await cluster.untilWhole();

@@ -165,6 +165,35 @@ export class PackagedCluster {
     return host.run(`head -1 ${this.layoutOf(host).data}/postmaster.pid`);
   }
 
+  /** Makes the next shutdown of this server take 8 s, by a backend that is stopped until then. */
+  async slowDownShutdown(host: SystemdHost) {
+    const pidFile = `${this.layoutOf(host).data}/postmaster.pid`;
+    await host.run(`${asPostgres} psql -c 'select pg_sleep(600)' >/dev/null 2>&1 &
+      until pid=$(${asPostgres} psql -Atc "select pid from pg_stat_activity where wait_event = 'PgSleep' and application_name = 'psql'") && [ -n "$pid" ]; do sleep 0.1; done
+      kill -STOP $pid
+      (while grep -q '^ready' ${pidFile}; do sleep 0.1; done; sleep 8; kill -CONT $pid) >/dev/null 2>&1 &`);
+  }
+
+  /** Runs `command` on `host` with a slow shutdown. It must replace the worker, and the server after a clean stop. */
+  async assertCleanJointRestart(host: SystemdHost, command: string) {
+    const pids = () => Promise.all([this.postmaster(host), host.run('systemctl show -P MainPID pgkeeper')]);
+    const [before, since] = [await pids(), await host.run('date +%s.%6N')];
+    await this.slowDownShutdown(host);
+    await host.run(command);
+    await this.untilWhole();
+    for (const pid of await pids()) assert.ok(!before.includes(pid), `process ${pid} was not restarted`);
+    const journal = await host.run(`journalctl --since @${since} -u pgkeeper`);
+    assert.doesNotMatch(journal, /guard-ends-server|server-crashed|server-frozen|lease-lapsed|timed out/);
+  }
+
+  /** Like `assertCleanJointRestart` on the master, which must stay master in the same epoch. */
+  async assertJointRestartInPlace(command: string) {
+    const { master, epoch } = await this.untilWhole();
+    await this.assertCleanJointRestart(master, command);
+    const now = await this.untilWhole();
+    assert.deepEqual([now.master.name, now.epoch], [master.name, epoch]);
+  }
+
   async lastReason(): Promise<string> {
     const { master } = await this.untilWhole();
     const rows = await this.query(master, 'select reason from pgkeeper.history order by epoch desc limit 1');

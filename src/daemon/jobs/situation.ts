@@ -32,4 +32,10 @@ export function situationOf(view: WorkerView): Situation {
   };
 }
 
-export const situationAtStart = situationOf({ state: '', nodes: 0, hasRole: false, masterLeaves: false });
+export const situationAtStart = situationOf({
+  state: '',
+  nodes: 0,
+  hasRole: false,
+  isClaiming: false,
+  masterLeaves: false,
+});

@@ -79,6 +79,18 @@ export function installedUnit(dataDirectory: string, folder = unitFolder): Insta
   return null;
 }
 
+/** The jobs of one systemctl command reach systemd within this time. */
+export const jointJobsMs = 250;
+
+/** With this option of systemctl, a queued job no longer waits for the jobs of other units. */
+export const aheadOfOrder = '--job-mode=ignore-dependencies';
+
+/** True for the handover unit of release 0.4.0. It lets the server restart while the worker is down. */
+export function hasOldHandoverUnit(dataDirectory: string, folder = unitFolder): boolean {
+  const paths = markedFiles(folder).get(dataDirectory) ?? [];
+  return paths.some((path) => path.endsWith('-handover.service') && !textOf(path).includes(aheadOfOrder));
+}
+
 /** The service that a process belongs to, from /proc/PID/cgroup of either version; null in a session. */
 export function unitInCgroup(cgroup: string): string | null {
   const lines = cgroup.split('\n');

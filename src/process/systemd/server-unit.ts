@@ -61,6 +61,10 @@ export class ServerUnit {
     return this.#installed;
   }
 
+  get isInstalled(): boolean {
+    return this.#unit !== null;
+  }
+
   /** Whether a stop job for the unit has come since its last start. */
   hasStopJob(): boolean {
     const unit = this.#unit;
@@ -89,6 +93,11 @@ export class ServerUnit {
 
   noteStopJob(): void {
     this.#sawStopJob = true;
+  }
+
+  /** Whether the unit seems to have a stop job that `pgkeeper before-stop` has not announced yet. */
+  expectsAnnouncement(): boolean {
+    return this.hasStopJob() && !this.#sawStopJob && !this.#isBypassed;
   }
 
   /** Whether the postmaster runs outside the unit that the server has. */

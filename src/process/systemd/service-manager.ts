@@ -100,6 +100,11 @@ export class ServiceManager {
     this.#say(['READY=1']);
   }
 
+  /** systemd waits at least this long from now for the worker's exit, whatever TimeoutStopSec says. */
+  extendTimeout(timeoutMs: number): void {
+    this.#say([`EXTEND_TIMEOUT_USEC=${Math.round(timeoutMs * 1000)}`]);
+  }
+
   /** Resolves when all messages have been sent. */
   async stopping(): Promise<void> {
     if (this.#statusTimer !== null) clearTimeout(this.#statusTimer);

@@ -3,7 +3,12 @@
  * worker's unit, so an upgrade can install them and keep what an operator has changed there.
  */
 import { unfinishedPlaces } from '../../process/copy/unfinished-data.js';
-import { runtimePathsOf, unitMark } from '../../process/systemd/installed-units.js';
+import {
+  aheadOfOrder,
+  jointJobsMs,
+  runtimePathsOf,
+  unitMark,
+} from '../../process/systemd/installed-units.js';
 import { command, oneLine, unitPath } from './unit-files.js';
 
 export interface Ownership {
@@ -81,7 +86,12 @@ StandardError=socket
 }
 
 function handoverService({ server, worker, program, dataDirectory }: Ownership, stem: string): string {
-  const script = 'systemctl list-jobs --no-legend -- "$0" | grep -q " stop " || exit 0; exec "$@"';
+  const hasJob = (unit: string, types: string): string =>
+    `systemctl list-jobs --no-legend -- "${unit}" | grep -qE " (${types}) "`;
+  const isActive = 'systemctl is-active --quiet -- "$0"';
+  const awaitJobs = `${isActive} || exit 0; sleep ${jointJobsMs / 1000}`;
+  const handOver = `${hasJob('$0', 'stop')} || exit 0; exec "$@"`;
+  const startWorker = `${isActive} && ${hasJob('$0', 'restart')} && ${hasJob('$1', 'start|restart')} || exit 0; exec systemctl start ${aheadOfOrder} -- "$1"`;
   return `[Unit]
 Description=pgkeeper: handover before ${server} stops
 # This unit stops with the server's unit, and before it and the worker. A crash does not stop it.
@@ -97,8 +107,13 @@ RemainAfterExit=yes
 ExecStart=/bin/true
 # This folder shows the worker that the start of the server has ended.
 RuntimeDirectory=${stem}-handover
-# A restart job stays a restart in place.
-ExecStop=-${command(['/bin/sh', '-c', script, server, ...program, 'before-stop', '-D', dataDirectory])}
+# systemctl queues the jobs of one command one after the other.
+ExecStop=-${command(['/bin/sh', '-c', awaitJobs, server])}
+# Only a stop job causes a handover. A restart job stays a restart in place.
+ExecStop=-${command(['/bin/sh', '-c', handOver, server, ...program, 'before-stop', '-D', dataDirectory])}
+# A worker that restarts too must be back before the shutdown begins, or its guard would kill a master.
+# systemd would start it after the server. This lets the worker's job run now, and waits for it.
+ExecStop=-${command(['/bin/sh', '-c', startWorker, server, worker])}
 # The worker ends the wait earlier. This allows for the longest shutdown_timeout.
 TimeoutStopSec=660s
 SyslogIdentifier=pgkeeper

@@ -13,8 +13,10 @@ import { after, before, test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
 import { HostWatch } from '../../../src/daemon/jobs/host-watch.js';
 import { Warnings } from '../../../src/daemon/jobs/warnings.js';
+import { awaitJointStop } from '../../../src/daemon/joint-stop.js';
 import { serverProcesses } from '../../../src/process/processes.js';
 import { createServerControl } from '../../../src/process/server-control.js';
+import { jointJobsMs } from '../../../src/process/systemd/installed-units.js';
 import { ServerUnit } from '../../../src/process/systemd/server-unit.js';
 import { until } from '../../../src/testbed/until.js';
 import { installation, RegistryServers } from '../../support/registry-servers.js';
@@ -66,6 +68,40 @@ test('a restart goes through the socket', async () => {
   await control.restart(boundMs);
   await startJob;
   assert.deepEqual([starts, await servers.master.query('select 1 as up')], [1, [{ up: 1 }]]);
+});
+
+/** Tells the worker to stop, and lists what it then does. */
+function stopWorker(preparesUnitStop: () => boolean) {
+  const steps: string[] = [];
+  const exited = awaitJointStop({
+    settings: { dataDirectory: dataDirectory(), shutdownTimeoutMs: boundMs },
+    unit,
+    service: { extendTimeout: () => steps.push('extends') },
+    preparesUnitStop,
+  }).then(() => steps.push('exits'));
+  return { steps, exited };
+}
+
+test('a worker that is told to stop does not wait for a server that keeps running', async () => {
+  const { steps, exited } = stopWorker(() => false);
+  await exited;
+  assert.deepEqual(steps, ['exits']);
+});
+
+test('a worker that is told to stop stays for the handover of a stop job that came later', async () => {
+  let isHandingOver = false;
+  const { steps, exited } = stopWorker(() => isHandingOver);
+  await once(socket.close(), 'close');
+  await delay(2 * jointJobsMs);
+  unit.noteStopJob();
+  isHandingOver = true;
+  await until('the worker asks systemd for time', () => steps.length > 0);
+  await delay(jointJobsMs);
+  assert.deepEqual(steps, ['extends']);
+  isHandingOver = false;
+  await exited;
+  await listen();
+  assert.equal(unit.stoppedByRoot(), null);
 });
 
 test("systemd's refusal is the reason of a failed start, and pg_ctl is not tried", async () => {

@@ -112,7 +112,13 @@ test('a step ends when the node votes again; a node that was down before is not 
 });
 
 test('a worker refuses a restart if its role has changed, or during a switchover', () => {
-  const view = (state: string, masterLeaves = false) => ({ state, nodes: 3, hasRole: true, masterLeaves });
+  const view = (state: string, masterLeaves = false) => ({
+    state,
+    nodes: 3,
+    hasRole: true,
+    isClaiming: false,
+    masterLeaves,
+  });
   assert.equal(restartRefusal('standby', view('standby:connected')), null);
   assert.equal(restartRefusal('master', view('master:connected')), null);
   for (const state of ['master:connected', 'standby:suspecting', 'maintenance'])

@@ -3,10 +3,15 @@ import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { after, test } from 'node:test';
 import { unitStopBoundMs } from '../../../src/daemon/unit-stop.js';
-import { debianUnit, installedUnit, markedFiles } from '../../../src/process/systemd/installed-units.js';
+import {
+  debianUnit,
+  hasOldHandoverUnit,
+  installedUnit,
+  markedFiles,
+} from '../../../src/process/systemd/installed-units.js';
 import { longestShutdownMs } from '../../../src/settings/settings.js';
 import { ownershipFiles } from '../../../src/setup/units/ownership-units.js';
 import { serverUnit, withTrackedServer } from '../../../src/setup/units/unit-files.js';
@@ -54,6 +59,16 @@ test('the worker finds the unit of its own server', () => {
 test('systemd waits for a handover with the longest shutdown_timeout', () => {
   const seconds = /^TimeoutStopSec=(\d+)s$/m.exec(files.get('pgkeeper-n2-handover.service') ?? '')?.[1];
   assert.ok(Number(seconds) * 1000 > unitStopBoundMs(longestShutdownMs));
+});
+
+test("the handover unit of release 0.4.0 is told from today's", (context) => {
+  const path = join(folder, 'pgkeeper-n2-handover.service');
+  const today = files.get(basename(path)) ?? '';
+  assert.equal(hasOldHandoverUnit(dataDirectory, folder), false);
+  context.after(() => writeFileSync(path, today));
+  writeFileSync(path, today.replace(/^ExecStop=(?!.*before-stop).*\n/gm, ''));
+  assert.equal(hasOldHandoverUnit(dataDirectory, folder), true);
+  assert.equal(hasOldHandoverUnit('/usr/local/other', folder), false);
 });
 
 test('the worker may write to its folders below /usr, and gets no mount elsewhere', () => {

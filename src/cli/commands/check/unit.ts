@@ -10,6 +10,7 @@ import { readDataDirectory } from '../../../process/data-directory.js';
 import { runProgram } from '../../../process/run-command.js';
 import {
   debianUnit,
+  hasOldHandoverUnit,
   installedUnit,
   isLeftStoppedByApt,
   systemdRuns,
@@ -41,8 +42,8 @@ export async function unitFindings(
 }
 
 function ownershipFindings(node: string, isInstalled: boolean, loaded: LoadedSettings): readonly Finding[] {
-  const warning = (text: string, mend: string): readonly Finding[] => [
-    about('warning', node, 'unit', text, mend),
+  const warning = (text: string, fix: string): readonly Finding[] => [
+    about('warning', node, 'unit', text, fix),
   ];
   if (!isInstalled && loaded.settings?.startCommand === '')
     return warning(
@@ -59,6 +60,11 @@ function ownershipFindings(node: string, isInstalled: boolean, loaded: LoadedSet
     return warning(
       'stop_command calls systemctl, so the worker can take a stop by root or apt for its own, and start the server',
       'remove start_command and stop_command; the worker starts the server in its unit without them',
+    );
+  if (hasOldHandoverUnit(loaded.dataDirectory ?? ''))
+    return warning(
+      'the units are of an earlier release, so one systemctl restart of both the worker and the server can cost a failover',
+      'as root on this host:\npgkeeper install-units',
     );
   // An operator who has written "off" has chosen.
   if (isInstalled && loaded.values.get('handover_on_stop')?.source.kind === 'default')

@@ -1,0 +1,46 @@
+/**
+ * Keeps a stopping worker for the handover, if systemd stops its server too. systemd orders only jobs that are
+ * queued together, and `systemctl stop pgkeeper postgresql` queues them one after the other.
+ */
+import { setTimeout as delay } from 'node:timers/promises';
+import { runningPostmaster } from '../process/postmaster.js';
+import { jointJobsMs } from '../process/systemd/installed-units.js';
+import type { ServerUnit } from '../process/systemd/server-unit.js';
+import type { ServiceManager } from '../process/systemd/service-manager.js';
+import type { Settings } from '../settings/settings.js';
+import { unitStopBoundMs } from './unit-stop.js';
+
+/** The time for `pgkeeper before-stop` to start and call. No call comes if root has stopped only the socket. */
+const announcementBoundMs = 5000;
+/** The time for the exit itself. */
+const exitMs = 10_000;
+const pollMs = 20;
+
+export interface JointStopOptions {
+  readonly settings: Pick<Settings, 'dataDirectory' | 'shutdownTimeoutMs'>;
+  readonly unit: ServerUnit;
+  readonly service: Pick<ServiceManager, 'extendTimeout'>;
+  /** Whether systemd waits for the worker in `pgkeeper before-stop`. */
+  readonly preparesUnitStop: () => boolean;
+}
+
+/** The worker does all its work meanwhile, so the guard's deadline still follows the lease. */
+export async function awaitJointStop(options: JointStopOptions): Promise<void> {
+  const { settings, unit, service, preparesUnitStop } = options;
+  if (!unit.isInstalled) return;
+  await delay(jointJobsMs);
+  await waitWhile(
+    async () =>
+      unit.expectsAnnouncement() && (await runningPostmaster(settings.dataDirectory ?? '')) !== null,
+    announcementBoundMs,
+  );
+  if (!preparesUnitStop()) return;
+  const boundMs = unitStopBoundMs(settings.shutdownTimeoutMs);
+  service.extendTimeout(boundMs + exitMs);
+  await waitWhile(preparesUnitStop, boundMs);
+}
+
+async function waitWhile(holds: () => boolean | Promise<boolean>, boundMs: number): Promise<void> {
+  const until = performance.now() + boundMs;
+  while (performance.now() < until && (await holds())) await delay(pollMs);
+}
