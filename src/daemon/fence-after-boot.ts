@@ -10,6 +10,7 @@ import { ownCall, strangersHint } from '../cluster/connection/server-owner.js';
 import { holdNames } from '../core/model/types.js';
 import { bareControl } from '../process/bare-control.js';
 import { keptInBoot } from '../process/boot-mark.js';
+import { removeConflictSlot } from '../process/conflict-slot.js';
 import { readUnfinished } from '../process/copy/unfinished-data.js';
 import { readDataDirectory } from '../process/data-directory.js';
 import { serverProcesses } from '../process/processes.js';
@@ -26,6 +27,7 @@ export async function runFenceAfterBoot(options: FenceAfterBootOptions): Promise
   const path = readableDirectory(options.dataDirectory);
   const untouched = whyUntouched(path);
   if (untouched === null) fence(path);
+  removeConflictSlot(path);
   if (options.json === true) printJson({ fenced: untouched === null, reason: untouched });
   say(
     untouched === null

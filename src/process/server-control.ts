@@ -19,6 +19,7 @@ import {
 } from './clean-stop.js';
 import { changeConfiguration, tryToCreateFile, tryToCreateFileInThread } from './configuration-change.js';
 import { lastValue, readConfigurationFile } from './configuration-file.js';
+import { removeConflictSlot } from './conflict-slot.js';
 import { type CopyRequest, copyFrom, prepareCopy } from './copy/base-copy.js';
 import type { CloneCommand } from './copy/fill-options.js';
 import { restoreFromAside } from './copy/kept-files.js';
@@ -239,6 +240,8 @@ class LocalServerControl implements ServerControl {
   }
 
   async start(boundMs: number, as: 'standby' | 'master' = 'standby'): Promise<void> {
+    // Also before a wait, because somebody else may make the next start.
+    if (as === 'standby') removeConflictSlot(this.#data);
     if (as === 'standby' && this.#keepsStandbyDown) return new Promise(() => undefined);
     const fencings = this.#fencings;
     const logFile = await logFileForStart(this.#data);
@@ -301,6 +304,7 @@ class LocalServerControl implements ServerControl {
   /** Returns null if the server is running, or else the reason. */
   async #startOnce(boundMs: number, logFile: string): Promise<string | null> {
     await this.#refuseStoppedUnit();
+    removeConflictSlot(this.#data);
     const command = this.#options.startCommand();
     const log = new ServerLog(this.#data, logFile);
     if (command === '' && this.#unit.canStart()) {

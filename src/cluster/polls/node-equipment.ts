@@ -1,7 +1,7 @@
 /** Reads what a server has of its own, because replication does not carry it: slots, settings and libraries. */
 
 import type pg from 'pg';
-import { majorOfNumber, since } from '../../core/formats/postgres-versions.js';
+import { isRepackSlotSql, majorOfNumber, since } from '../../core/formats/postgres-versions.js';
 import type { Voter } from '../../core/model/types.js';
 import type { Slot } from '../../core/replication/slot-plan.js';
 import { queryWithDeadline } from '../../postgres/client/connect.js';
@@ -22,6 +22,8 @@ export interface EquippedNode {
   readonly givenUp?: readonly string[];
   readonly freeSlots: number;
   readonly segmentBytes: number;
+  /** The WAL level in effect is logical. From PostgreSQL 19 on, a logical slot of the master raises it. */
+  readonly isLogical: boolean;
   /** The usable logical slots. */
   readonly logicalSlots: readonly string[];
   readonly values: Readonly<Record<string, ValueInForce>>;
@@ -32,7 +34,9 @@ export interface EquippedNode {
 }
 
 const equipmentSql = `select (${valuesInForceSql}) as "values",
-  current_setting('max_replication_slots')::int - (select count(*)::int from pg_replication_slots) as "freeSlots",
+  current_setting('max_replication_slots')::int
+    - (select count(*)::int from pg_replication_slots where not ${isRepackSlotSql}) as "freeSlots",
+  coalesce(current_setting('effective_wal_level', true), current_setting('wal_level')) = 'logical' as "isLogical",
   pg_size_bytes(current_setting('wal_segment_size'))::int as "segmentBytes",
   array(select slot_name::text from pg_replication_slots
     where slot_type = 'logical' and not temporary and wal_status <> 'lost' order by 1) as "logicalSlots"`;
@@ -48,7 +52,10 @@ export function readEquipment({ name, conninfo }: Voter, poll: Answered): Promis
   return withReusedClient(conninfo, pollSession, async (client) => {
     const { userSlots = [], isBounded = false } = await pollSlots(client, serverPollDeadlineMs);
     const [row] = (await queryWithDeadline(client, equipmentSql, [], serverPollDeadlineMs)).rows;
-    const own = row as Pick<EquippedNode, 'values' | 'freeSlots' | 'segmentBytes' | 'logicalSlots'>;
+    const own = row as Pick<
+      EquippedNode,
+      'values' | 'freeSlots' | 'segmentBytes' | 'isLogical' | 'logicalSlots'
+    >;
     const extensions = await optional<readonly string[]>(client, extensionsSql);
     const collations =
       majorOfNumber(poll.serverVersion) >= since.databaseCollationVersions

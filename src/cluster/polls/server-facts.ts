@@ -6,6 +6,7 @@
 import type pg from 'pg';
 import { keywordOf } from '../../core/formats/conninfo.js';
 import { majorOfNumber, since } from '../../core/formats/postgres-versions.js';
+import { senderTimeoutSetting } from '../../core/switchover/sender-timeout.js';
 import { openClient, queryWithDeadline, targetOf } from '../../postgres/client/connect.js';
 import { configuredStandbyNamesSql, fileSettingNameSql } from '../../postgres/client/file-settings.js';
 import {
@@ -94,6 +95,8 @@ export interface ServerFacts {
   readonly streaming: readonly Streaming[];
   /** Replication slots of every kind. */
   readonly slots: readonly ServerSlot[];
+  /** The disabled subscriptions that have retain_dead_tuples, as quoted identifiers. */
+  readonly retainingSubscriptions?: readonly string[];
   readonly replayPaused: boolean;
   /** The desired synchronous_standby_names from the operator's files, if this role may read them. */
   readonly syncWish: string | null;
@@ -138,6 +141,7 @@ const settingNames = [
   'log_transaction_sample_rate',
   'auto_explain.log_nested_statements',
   'track_activities',
+  senderTimeoutSetting,
 ] as const;
 
 /** The column `synced` exists from PostgreSQL 17 on. */
@@ -169,6 +173,13 @@ select current_setting('server_version') as version, current_setting('server_ver
 from pg_roles r where r.rolname = current_user`;
 
 const wishSql = configuredStandbyNamesSql('pg_file_settings');
+
+const retainingSql = `select quote_ident(subname) as name from pg_subscription where subretaindeadtuples and not subenabled`;
+
+const configuredSql = `select setting from pg_file_settings where ${fileSettingNameSql} = $1 order by seqno desc limit 1`;
+
+/** The sources of a value that hides the server's from this session. */
+const sessionSources: readonly unknown[] = ['global', 'database', 'user', 'database user', 'client'];
 
 const afterRestartSql = `select s.name, coalesce(f.setting, s.boot_val) as value from pg_settings s
   left join lateral (select setting from pg_file_settings where ${fileSettingNameSql} = s.name order by seqno desc limit 1) f on true
@@ -237,7 +248,16 @@ export async function factsOf(client: pg.Client, name: string): Promise<ServerFa
   const wish = await ask(wishSql).catch(() => []);
   const mistake = await ask(fileMistakeSql).catch(() => []);
   const clientRules = await ask(clientRulesSql).catch(() => null);
+  const retaining =
+    majorOfNumber(row.version_num) < since.conflictDetectionSlot
+      ? []
+      : await ask(retainingSql).catch(() => []);
   const settings = { ...row.settings };
+  // A physical WAL sender has the server's value, whatever its role has.
+  if (sessionSources.includes(settings[senderTimeoutSetting]?.source)) {
+    const [configured] = await ask(configuredSql, [senderTimeoutSetting]).catch(() => []);
+    settings[senderTimeoutSetting] = { value: String(configured?.['setting'] ?? '-1'), source: null };
+  }
   for (const { name, value } of await ask(afterRestartSql, [settingNames]).catch(() => [])) {
     const setting = settings[String(name)];
     if (setting !== undefined) settings[String(name)] = { ...setting, afterRestart: String(value) };
@@ -260,6 +280,7 @@ export async function factsOf(client: pg.Client, name: string): Promise<ServerFa
     receiver: row.receiver === null ? null : { ...row.receiver, name: receiverName(row.receiver.conninfo) },
     streaming: row.streaming ?? [],
     slots: row.slots ?? [],
+    retainingSubscriptions: retaining.map(({ name }) => String(name)),
     replayPaused: row.replay_paused,
     syncWish: (wish[0]?.['setting'] as string | null | undefined) ?? null,
     fileMistake: (mistake[0]?.['mistake'] as string | undefined) ?? null,

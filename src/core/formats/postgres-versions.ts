@@ -69,6 +69,8 @@ export const since = {
   walSenderShutdownTimeout: 19,
   /** A subscription with retain_dead_tuples makes the server keep the slot pg_conflict_detection. */
   conflictDetectionSlot: 19,
+  /** REPACK (CONCURRENTLY) has temporary slots, which do not count against max_replication_slots. */
+  repackSlots: 19,
   /** max_locks_per_transaction needs twice the value for the same number of locks. */
   halvedLockCapacity: 19,
   /** standard_conforming_strings cannot be turned off. */
@@ -87,6 +89,16 @@ export const since = {
 
 /** The wait event of a process that needs the only pin on a buffer. PostgreSQL 19 renamed it. */
 export const bufferPinWaitsSql = `'BufferPin', 'BufferCleanup'`;
+
+/** The master's first logical slot raises effective_wal_level, and its standbys get that level with the WAL. */
+export const hasEffectiveWalLevelSql = `(${serverMajorSql} >= ${since.effectiveWalLevel})`;
+
+/** The slot for retain_dead_tuples. In older versions a user's slot may have this name. */
+export const conflictSlot = 'pg_conflict_detection';
+
+/** Conditions on pg_replication_slots, for the slots that the server makes for itself. */
+export const isConflictSlotSql = `(slot_name = '${conflictSlot}' and ${serverMajorSql} >= ${since.conflictDetectionSlot})`;
+export const isRepackSlotSql = `(temporary and slot_name ~ '^pg_repack_[0-9]+$' and ${serverMajorSql} >= ${since.repackSlots})`;
 
 /** In these versions a standby can hold a logical slot, but the server does not copy it there. */
 export const workersCopyLogicalSlots = (major: number): boolean =>

@@ -195,6 +195,8 @@ export interface Observation {
   readonly replayHeldUp: boolean;
   /** recovery_min_apply_delay is set. */
   readonly isDelayed?: boolean;
+  /** The server's wal_sender_shutdown_timeout, if it has one. */
+  readonly senderTimeout?: string;
   /** restore_command is set: as a standby it takes WAL from an archive, too. */
   readonly readsArchive: boolean;
   readonly walReceiver: WalReceiver | null;

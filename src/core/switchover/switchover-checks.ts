@@ -8,6 +8,12 @@ import { isOtherHistory } from '../history/ranking.js';
 import { neededOf } from '../lease/lease.js';
 import { isInMaintenance, priorityOf } from '../model/plan.js';
 import type { Observation, Registry } from '../model/types.js';
+import {
+  leastSenderTimeoutMs,
+  senderTimeoutIn,
+  senderTimeoutMs,
+  senderTimeoutSetting,
+} from './sender-timeout.js';
 
 export interface SwitchoverFacts {
   readonly registry: Registry;
@@ -101,6 +107,19 @@ export function switchoverChecks(facts: SwitchoverFacts): readonly SwitchoverChe
     'synchronous replication is not degraded',
     'synchronous replication is degraded: no node could take over until the old master is back; retry a few seconds after a standby streams again',
   );
+  const requested = senderTimeoutIn(standby?.primaryConninfo ?? '');
+  const senderTimeout = requested ?? master.senderTimeout ?? '';
+  if (senderTimeoutMs(senderTimeout) < leastSenderTimeoutMs) {
+    const [place, fix] =
+      requested === undefined
+        ? [`on ${registry.master}`, `pgkeeper set ${senderTimeoutSetting}=-1`]
+        : [`in the primary_conninfo of ${target}`, 'remove it there'];
+    check(
+      false,
+      '',
+      `${senderTimeoutSetting} is ${senderTimeout} ${place}, so the master would stop before ${target} has all WAL; first: ${fix}`,
+    );
+  }
   // Judge by the sent position. Clients like pg_receivewal report their flush position only every 10 s, but
   // at once when the server stops.
   const others = master.replication.filter(({ name }) => name !== target);

@@ -106,7 +106,7 @@ export class SettingsUpkeep {
     const { isReplica, settings } = this.#options;
     // A delayed replica keeps its delay when it is removed, so its feedback must stay off.
     const isRemoved = stored.isDelayed && !stored.nodes.includes(settings().nodeName);
-    const safe = stored.isLogical ? stored.rows : rowsWithoutSlotSync(stored.rows);
+    const safe = stored.maySyncSlots ? stored.rows : rowsWithoutSlotSync(stored.rows);
     const rows = isReplica() || isRemoved ? rowsForReplica(safe, stored.isDelayed) : safe;
     const tables = JSON.stringify([rows, stored.trial]);
     if (tables !== this.#tables) this.#hasChanged = true;

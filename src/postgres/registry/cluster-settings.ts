@@ -1,5 +1,7 @@
 /** The SQL of `pgkeeper set`: its two tables, and what a server knows about its own settings. */
+
 import type pg from 'pg';
+import { hasEffectiveWalLevelSql } from '../../core/formats/postgres-versions.js';
 import { queryWithDeadline } from '../client/connect.js';
 
 /** New values by setting name. Null resets a setting. */
@@ -28,8 +30,8 @@ export interface StoredSettings {
   readonly replayedUntil: string | null;
   /** recovery_min_apply_delay is set. */
   readonly isDelayed: boolean;
-  /** wal_level = logical is in force. */
-  readonly isLogical: boolean;
+  /** The server runs on with sync_replication_slots: wal_level = logical is in force, or is not needed. */
+  readonly maySyncSlots: boolean;
   /** The names of the registered nodes. */
   readonly nodes: readonly string[];
   /** Changes with every write of pgkeeper.hba. Null if that table is empty, and missing if it was not read. */
@@ -64,7 +66,7 @@ const storedSql = `select coalesce((select json_agg(json_build_object('name', na
     'setAt', ${timeSql('set_at')}, 'setBy', set_by) order by name) from pgkeeper.settings), '[]') as rows,
   (select to_json(t) from pgkeeper.settings_trial t limit 1) as trial, pg_conf_load_time()::text as "loadedAt",
   current_setting('recovery_min_apply_delay') <> '0' as "isDelayed", array(select name::text from pgkeeper.node_info) as nodes,
-  current_setting('wal_level') = 'logical' as "isLogical",
+  current_setting('wal_level') = 'logical' or ${hasEffectiveWalLevelSql} as "maySyncSlots",
   case when pg_is_in_recovery() then coalesce(${timeSql('pg_last_xact_replay_timestamp()')}, '') end as "replayedUntil"`;
 
 /** `withHba` needs the table pgkeeper.hba. It saves a worker's poll a second query. */
@@ -124,6 +126,7 @@ export interface ServerUse {
   /** Nodes and replicas. */
   readonly nodes: number;
   readonly slots: number;
+  /** Those that need wal_level = logical. From PostgreSQL 19 on, only one that was made on a standby does. */
   readonly logicalSlots: number;
   readonly origins: number;
   readonly preparedTransactions: number;
@@ -133,7 +136,8 @@ export interface ServerUse {
 /** The columns of ServerUse that need no registry. */
 export const ownUseSql = `current_setting('server_version_num')::int / 10000 as major,
   (select count(*)::int from pg_replication_slots where not temporary) as slots,
-  (select count(*)::int from pg_replication_slots where slot_type = 'logical' and not temporary) as "logicalSlots",
+  (select count(*)::int from pg_replication_slots s where slot_type = 'logical' and not temporary
+    and (not ${hasEffectiveWalLevelSql} or (pg_is_in_recovery() and to_jsonb(s) ->> 'failover' = 'false'))) as "logicalSlots",
   (select count(*)::int from pg_replication_origin) as origins,
   (select count(*)::int from pg_prepared_xacts) as "preparedTransactions"`;
 

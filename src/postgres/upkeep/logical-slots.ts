@@ -2,7 +2,7 @@
 import type pg from 'pg';
 import { keywordOf } from '../../core/formats/conninfo.js';
 import { parseLsn } from '../../core/formats/lsn.js';
-import { since } from '../../core/formats/postgres-versions.js';
+import { hasEffectiveWalLevelSql, isRepackSlotSql, since } from '../../core/formats/postgres-versions.js';
 import { type AwaitedSetting, isWorkersValue, slotNamesIn } from '../../core/replication/awaited-slots.js';
 import type { LogicalPoll, LogicalSlot, Prerequisite } from '../../core/replication/logical-slots.js';
 import { queryWithDeadline } from '../client/connect.js';
@@ -10,7 +10,7 @@ import { fileSettingNameSql } from '../client/file-settings.js';
 import { lostSlot } from '../voting/observation.js';
 
 /** A condition: the server has logical slots, or is set up for failover slots. */
-export const usesLogicalSlotsSql = `(exists (select from pg_replication_slots where slot_type = 'logical')
+export const usesLogicalSlotsSql = `(exists (select from pg_replication_slots where slot_type = 'logical' and not ${isRepackSlotSql})
   or coalesce(current_setting('sync_replication_slots', true) = 'on'
     or current_setting('synchronized_standby_slots', true) <> '', false))`;
 
@@ -28,7 +28,7 @@ select current_setting('server_version_num')::int / 10000 as major, pg_is_in_rec
     where state = 'streaming' and sent_lsn >= flush_lsn
       and pid not in (select active_pid from pg_replication_slots where slot_type = 'logical' and active)) as streams,
   array_remove(array[
-    case when current_setting('wal_level') <> 'logical' then 'wal_level' end,
+    case when current_setting('wal_level') <> 'logical' and not ${hasEffectiveWalLevelSql} then 'wal_level' end,
     case when current_setting('hot_standby_feedback') <> 'on' then 'hot_standby_feedback' end,
     case when current_setting('sync_replication_slots', true) is distinct from 'on' then 'sync_replication_slots' end,
     case when current_setting('primary_slot_name') = '' then 'primary_slot_name' end], null) as lacks,

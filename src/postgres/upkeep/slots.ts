@@ -3,8 +3,10 @@
  * user-slot-plan.ts in core/replication. This is part of the upkeep and must not delay anything else. So every
  * statement is short and has a deadline, and failures are only reported.
  */
+
 import type pg from 'pg';
 import { formatLsn, parseLsn } from '../../core/formats/lsn.js';
+import { isConflictSlotSql } from '../../core/formats/postgres-versions.js';
 import { isManagedSlot } from '../../core/formats/slot-names.js';
 import {
   type OwnSlotPoll,
@@ -69,7 +71,7 @@ select pg_is_in_recovery() as in_recovery, c.redo_lsn::text as redo, c.checkpoin
       'holdsRows', xmin is not null, 'restart', restart_lsn::text, 'invalidation', to_jsonb(s) ->> 'invalidation_reason',
       'consumer', (select application_name from pg_stat_replication where pid = active_pid)))
     from pg_replication_slots s
-    where slot_type = 'physical' and not temporary) as slots,
+    where slot_type = 'physical' and not temporary and not ${isConflictSlotSql}) as slots,
   (select json_agg(json_build_object('name', application_name, 'flush', flush_lsn::text))
     from pg_stat_replication where state = 'streaming' and sent_lsn >= flush_lsn) as streams,
   array(select application_name from pg_stat_replication where state = 'catchup'

@@ -15,6 +15,7 @@ import {
   type Voter,
   type WorkerTrace,
 } from '../../core/model/types.js';
+import { senderTimeoutSetting } from '../../core/switchover/sender-timeout.js';
 import { wholeConninfo } from '../client/node-address.js';
 import { isWorkerSql } from '../client/worker-role.js';
 import { activitySql } from './activity.js';
@@ -126,6 +127,8 @@ select set_config('application_name', $1, false),
   ${walReceiverSql} as wal_receiver,
   current_setting('restore_command') <> '' and not starts_with(current_setting('restore_command'), '${onlyForCopies}') as reads_archive,
   current_setting('recovery_min_apply_delay') <> '0' as is_delayed,
+  case when current_setting('${senderTimeoutSetting}', true) <> '-1' then (select setting from pg_settings
+    where name = '${senderTimeoutSetting}' and source in ('configuration file', 'command line')) end as sender_timeout,
   current_setting('pg_keeper.gate_state', true) as gate_state, current_setting('pg_keeper.gate_run', true) as gate_run,
   current_setting('primary_conninfo') as primary_conninfo, current_setting('primary_slot_name') as slot_name,
   current_setting('synchronous_standby_names') as names,
@@ -159,6 +162,7 @@ export interface ObservationRow {
   readonly held_up: boolean;
   readonly reads_archive: boolean;
   readonly is_delayed: boolean;
+  readonly sender_timeout: string | null;
   readonly gate_state: GateState | null;
   readonly gate_run: string | null;
   readonly wal_receiver: {
@@ -268,6 +272,7 @@ export function observationOf(row: ObservationRow): Observation {
     replayHeldUp: row.replay_paused || row.held_up,
     readsArchive: row.reads_archive,
     isDelayed: row.is_delayed,
+    ...(row.sender_timeout ? { senderTimeout: row.sender_timeout } : {}),
     walReceiver:
       receiver === null
         ? null

@@ -1,6 +1,11 @@
 /** Values that PostgreSQL accepts, but that would stop a server later or take away what pgkeeper needs. Pure. */
 
 import { since } from '../../core/formats/postgres-versions.js';
+import {
+  safeSenderTimeoutMs,
+  senderTimeoutMs,
+  senderTimeoutSetting,
+} from '../../core/switchover/sender-timeout.js';
 import type { ServerUse } from '../../postgres/registry/cluster-settings.js';
 import { namesGate, preloadSetting, withGate } from '../../process/gate-library.js';
 import { unitMs } from '../../text/duration.js';
@@ -21,6 +26,7 @@ export interface Transition {
 
 /** What no reload can change. */
 export interface RunningServer {
+  readonly major: number;
   readonly hasChecksums: boolean;
   /** wal_level = logical is in force. */
   readonly isLogical: boolean;
@@ -79,8 +85,10 @@ const needs: readonly Need[] = [
   ),
   {
     names: ['sync_replication_slots', 'wal_level'],
-    isUnmet: (values, { isLogical }) =>
-      isOn(values, 'sync_replication_slots') && !(isLogical && wordOf(values, 'wal_level') === 'logical'),
+    isUnmet: (values, { major, isLogical }) =>
+      major < since.effectiveWalLevel &&
+      isOn(values, 'sync_replication_slots') &&
+      !(isLogical && wordOf(values, 'wal_level') === 'logical'),
     text: 'sync_replication_slots may be on only while wal_level = logical is in force, or PostgreSQL 17.5 and older shut down; set wal_level=logical and restart before you switch it on, and switch it off before you lower wal_level',
   },
   {
@@ -115,6 +123,11 @@ const needs: readonly Need[] = [
   ),
   ...['wal_sender_timeout', 'wal_receiver_timeout', 'tcp_user_timeout'].map((name) =>
     leastTimeout(name, 1000, 'every short delay would break replication'),
+  ),
+  need(
+    senderTimeoutSetting,
+    (values) => senderTimeoutMs(values.get(senderTimeoutSetting) ?? '') < safeSenderTimeoutMs,
+    `must be -1 or at least ${safeSenderTimeoutMs / 1000}s: the master could stop before its standbys have all WAL, and then a switchover fails; give a logical consumer a shorter time in the options of its conninfo`,
   ),
 ];
 

@@ -46,6 +46,7 @@ export async function tryChanges(changes: Changes, node: TrialNode): Promise<Ver
   const values = new Map([...entries.map(({ name, value }) => [name, value] as const), ...commandLine]);
   const transition = { changed: Object.keys(changes), now, next: values };
   const server = {
+    major: use.major,
     hasChecksums: now.get('data_checksums') === 'on',
     isLogical: now.get('wal_level') === 'logical',
   };

@@ -1,10 +1,12 @@
 /** `pgkeeper init`: refuses a configuration with which the server would not start, or could not be a node. */
+
 import { lookup } from 'node:dns/promises';
 import { existsSync, realpathSync } from 'node:fs';
 import { isAbsolute, join } from 'node:path';
 import type { ServerUse } from '../../postgres/registry/cluster-settings.js';
 import { withRightsOfAsync } from '../../process/change-user.js';
 import { type DataDirectory, readDataDirectory } from '../../process/data-directory.js';
+import { installationIn } from '../../process/find-postgres.js';
 import { commandLineSettings, configuredSettings } from '../../process/start-configuration.js';
 import { textOf } from '../../process/text-of.js';
 import { hostProblems } from '../../settings/cluster/host-problems.js';
@@ -109,17 +111,20 @@ export interface GivenContext {
 
 /** Refuses the values of --set that `pgkeeper set` refuses, as far as that needs no data directory. */
 export async function refuseHarmfulValues(
-  { given, next }: InitTrial,
+  { given, next, binDirectory }: InitTrial,
   { facts, commandLine, addresses, starts }: GivenContext,
 ): Promise<void> {
   const changed = Object.keys(given);
   const current = (name: string): string | undefined => facts?.settings[name]?.setting;
   const walLevel = starts ? next.get('wal_level') : current('wal_level');
+  const installed = facts?.use ?? installationIn(binDirectory);
+  const major = typeof installed === 'string' ? 0 : installed.major;
   const server = {
+    major,
     hasChecksums: current('data_checksums') !== 'off',
     isLogical: walLevel?.toLowerCase() === 'logical',
   };
-  const had = facts?.use ?? { major: 0, slots: 0, logicalSlots: 0, preparedTransactions: 0, origins: 0 };
+  const had = facts?.use ?? { major, slots: 0, logicalSlots: 0, preparedTransactions: 0, origins: 0 };
   const use: ServerUse = { ...had, ...plannedUse, slots: Math.max(had.slots, plannedUse.slots) };
   // These values meet every need, so no fault of the present ones excuses a given value.
   const now = new Map([['wal_log_hints', 'on']]);

@@ -1,14 +1,20 @@
-/** What becomes of a node's synchronized slots and settings when it becomes a replica, or is removed. */
+/** What becomes of a node's slots and settings when it hands over, becomes a replica, or is removed. */
+
 import assert from 'node:assert/strict';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe } from 'node:test';
+import { withReusedSession } from '../../../src/cluster/connection/session.js';
+import { pollCluster } from '../../../src/cluster/polls/cluster-poll.js';
+import { pollMoveFacts } from '../../../src/cluster/polls/move-facts.js';
+import { since } from '../../../src/core/formats/postgres-versions.js';
 import { until } from '../../../src/testbed/until.js';
 import { pgkeeper } from '../../support/command-line.js';
 import { FailoverCluster, installation, stepsOn } from '../../support/failover-cluster.js';
 
 const boundMs = 40_000;
 const skip = installation.major < 17 && 'failover slots need PostgreSQL 17';
+const hasEffectiveLevel = installation.major >= since.effectiveWalLevel;
 const wayOut = /rm\s+-rf\s+pg_replslot\/feed/;
 
 describe('a node with a synchronized slot leaves', { concurrency: false, skip }, () => {
@@ -42,7 +48,8 @@ describe('a node with a synchronized slot leaves', { concurrency: false, skip },
     );
 
   before(async () => {
-    three = await FailoverCluster.create({ nodes: 3, settings: { wal_level: 'logical' } });
+    const settings = { wal_level: hasEffectiveLevel ? 'replica' : 'logical', max_slot_wal_keep_size: '1GB' };
+    three = await FailoverCluster.create({ nodes: 3, settings });
   });
 
   after(() => three.remove());
@@ -69,6 +76,98 @@ describe('a node with a synchronized slot leaves', { concurrency: false, skip },
     };
     await until('both have the slot', areSynced, boundMs, 500);
   });
+
+  if (hasEffectiveLevel)
+    step('a failover slot needs no wal_level = logical', async () => {
+      await succeed('set', 'wal_level=replica');
+      const report = await checkOn('n1');
+      assert.match(report, /logical slots are ready/);
+      assert.doesNotMatch(report, /wal_level is not|in force/);
+      const cluster = await withReusedSession(three.node('n1').server.conninfo(), pollCluster);
+      assert.ok(cluster !== null);
+      const { equipped = [] } = await pollMoveFacts(cluster);
+      assert.deepEqual(
+        equipped.map(({ isLogical }) => isLogical),
+        [true, true, true],
+      );
+    });
+
+  if (installation.major >= since.walSenderShutdownTimeout)
+    step('a short wal_sender_shutdown_timeout is refused, named, and stops no master', async () => {
+      const name = 'wal_sender_shutdown_timeout';
+      const [master, target] = [three.node('n1').server, three.node('n3').server];
+      const startedAt = () => master.query('select pg_postmaster_start_time()');
+      const started = await startedAt();
+      const alter = async (server: typeof master, change: string) => {
+        await server.query(`alter system ${change}`);
+        await server.query('select pg_reload_conf()');
+      };
+      const refused = await runOn('n1', 'set', `${name}=0`);
+      assert.equal(refused.code, 2);
+      assert.match(refused.err, /must be -1/);
+
+      await alter(master, `set ${name} = 0`);
+      assert.match(await checkOn('n1'), /wal_sender_shutdown_timeout is 0: /);
+      const { code, err } = await runOn('n1', 'switchover', 'n3', '--timeout', '20s');
+      assert.notEqual(code, 0);
+      assert.match(err, /wal_sender_shutdown_timeout\s+is\s+0\s+on\s+n1/);
+      assert.deepEqual(await startedAt(), started);
+      await alter(master, `reset ${name}`);
+
+      const conninfo = (await target.query('show primary_conninfo'))[0]?.['primary_conninfo'];
+      await alter(target, `set primary_conninfo = $$${conninfo} options=-c${name}=5ms$$`);
+      assert.match(await checkOn('n1'), /is 5ms in the options of primary_conninfo/);
+      assert.match(
+        (await runOn('n1', 'switchover', 'n3', '--dry-run', '--json')).out,
+        /is 5ms in the primary_conninfo of n3/,
+      );
+      await alter(target, `set primary_conninfo = $$${conninfo}$$`);
+
+      // A physical WAL sender ignores the settings of its role. The switchovers below have this one.
+      await master.query(`alter role all set ${name} = 0`);
+      assert.doesNotMatch(await checkOn('n1'), /wal_sender_shutdown_timeout/);
+    });
+
+  if (installation.major >= since.conflictDetectionSlot)
+    step(
+      'a switchover keeps the failover slot, and leaves pg_conflict_detection only on the master',
+      async () => {
+        const holders = async (slot: string) => {
+          const sql = `select from pg_replication_slots where slot_name = $1 and invalidation_reason is null`;
+          const names = ['n1', 'n2', 'n3'];
+          const found = await Promise.all(names.map((name) => three.node(name).server.query(sql, [slot])));
+          return names.filter((_, i) => found[i]?.length === 1).join();
+        };
+        const untilOnlyOn = (name: string) =>
+          until(
+            `only ${name} has the slot`,
+            async () => (await holders('pg_conflict_detection')) === name,
+            boundMs,
+            200,
+          );
+        await three
+          .node('n1')
+          .server.query(
+            `create subscription kept connection '' publication none_yet with (connect = false, slot_name = none, retain_dead_tuples)`,
+          );
+        await untilOnlyOn('n1');
+        for (const [from, to] of [
+          ['n1', 'n3'],
+          ['n3', 'n1'],
+        ] as const) {
+          await three.untilAllVote(from);
+          await three.untilStreamingBySlot();
+          const { code, out, err } = await runOn(from, 'switchover', to);
+          assert.equal(code, 0, err);
+          assert.doesNotMatch(out + err, /would not survive/);
+          await untilOnlyOn(to);
+          assert.equal(await holders('feed'), 'n1,n2,n3');
+          await three.node(to).server.query(`select from pg_logical_slot_peek_changes('feed', null, 1)`);
+        }
+        await three.node('n1').server.query('drop subscription kept');
+        await three.untilAllVote('n1');
+      },
+    );
 
   step('make-replica, the worker and check name the way out, and it works', async () => {
     assert.match(await succeed('make-replica', 'n3'), wayOut);

@@ -2,12 +2,16 @@
  * After a cancelled switchover the server restarts as the master, unless something else has started it in the
  * meantime (I28).
  */
+
 import assert from 'node:assert/strict';
 import { EventEmitter, once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
+import { deadRowFindings } from '../../../src/cluster/diagnosis/prerequisites/dead-rows.js';
+import { factsOf } from '../../../src/cluster/polls/server-facts.js';
+import { since } from '../../../src/core/formats/postgres-versions.js';
 import { Disk } from '../../../src/process/disk/disk.js';
 import { LocalServer } from '../../../src/process/own-server.js';
 import { serverProcesses } from '../../../src/process/processes.js';
@@ -47,6 +51,36 @@ test('an untouched server restarts as the master', async () => {
   await stopForHandover();
   await control.start(boundMs, 'master');
   assert.equal(await isStandby(), false);
+});
+
+test('pg_conflict_detection stays on a master, and check names it on a standby until a restart', {
+  skip: installation.major < since.conflictDetectionSlot,
+}, async () => {
+  const { master } = servers;
+  const slots = () =>
+    master.query(`select from pg_replication_slots where slot_name = 'pg_conflict_detection'`);
+  const advice = async () => {
+    const client = await master.connect();
+    const facts = await factsOf(client, 'n1').finally(() => client.end());
+    return JSON.stringify(deadRowFindings(facts));
+  };
+  await master.query(
+    `create subscription kept connection '' publication none_yet with (connect = false, slot_name = none, retain_dead_tuples)`,
+  );
+  await until('the master has the slot', async () => (await slots()).length === 1);
+  await stopForHandover();
+  await control.start(boundMs, 'master');
+  assert.equal((await slots()).length, 1);
+  assert.match(await advice(), /subscription kept is disabled/);
+  await stopForHandover();
+  await startAgain();
+  assert.match(await advice(), /pg_conflict_detection.*VACUUM.*pgkeeper restart n1/);
+  await control.restart(boundMs);
+  assert.deepEqual(await slots(), []);
+  assert.doesNotMatch(await advice(), /pg_conflict_detection/);
+  await master.query('select pg_promote()');
+  await until('the new master has the slot', async () => (await slots()).length === 1);
+  await master.query('drop subscription kept');
 });
 
 test('a silent connection does not block the next start of the stopped server', async () => {

@@ -22,7 +22,14 @@ function factsOf(
 ): MoveFacts {
   const equipped = ['n1', 'n2', 'n3'].map((name) => ({
     ...{ name, managesSlots: true, isBounded: true, freeSlots: 5, segmentBytes: 100 },
-    ...{ userSlots: [], logicalSlots: [], values: {}, extensions: ['postgis'], collations: { shop: '2.36' } },
+    ...{
+      isLogical: false,
+      userSlots: [],
+      logicalSlots: [],
+      values: {},
+      extensions: ['postgis'],
+      collations: { shop: '2.36' },
+    },
     ...changes[name],
   }));
   const none = { subscriptions: [], overrides: [], databases: [], unread: [] };
@@ -148,7 +155,7 @@ test('a target that lacks an extension, a library, archiving or the same collati
 });
 
 test('without the master, a failover names what the standby knows', () => {
-  const n2 = { ...set({ wal_level: 'logical' }), logicalSlots: ['feed'] };
+  const n2 = { isLogical: true, logicalSlots: ['feed'] };
   const facts = factsOf({ n2 }, withUnlogged, clusterOf({ n1: { failure: gone } }));
   assert.match(textOf(failoverLosses(facts, 'n2')), /public\.cart.*\nany logical slot.*except for feed/);
 });

@@ -1,14 +1,16 @@
 /** The values that `set` and `init --set` refuse, complete or warn of. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { keepingGate } from '../../../src/cli/commands/set/keep-gate.js';
+import { senderTimeoutIn, senderTimeoutMs } from '../../../src/core/switchover/sender-timeout.js';
 import { gateProblems, unmetNeeds, useProblems } from '../../../src/settings/cluster/needs.js';
 import { riskWarnings } from '../../../src/settings/cluster/risks.js';
 import { handshakeFailure } from '../../../src/settings/cluster/tls-handshake.js';
 
 type Settings = Readonly<Record<string, string>>;
 const mapOf = (settings: Settings) => new Map(Object.entries(settings));
-const plain = { hasChecksums: false, isLogical: false };
+const plain = { major: 17, hasChecksums: false, isLogical: false };
 
 function unmet(changes: Settings, now: Settings = { wal_log_hints: 'on' }, server = plain): string {
   const transition = { changed: Object.keys(changes), now: mapOf(now), next: mapOf({ ...now, ...changes }) };
@@ -26,12 +28,24 @@ test('a value that takes away what pgkeeper needs is refused, and its neighbour 
     ['idle_session_timeout', '5', '5s'],
     ['statement_timeout', '1ms', '0'],
     ['wal_receiver_timeout', '60', '1min'],
+    ['wal_sender_shutdown_timeout', '0', '-1'],
+    ['wal_sender_shutdown_timeout', '5 s', '1min'],
   ] as const) {
     assert.match(unmet({ [name]: bad }), new RegExp(`^${name} must`));
     assert.equal(unmet({ [name]: good }), '');
   }
   assert.match(unmet({ shared_memory_type: 'sysv' }, { huge_pages: 'on' }), /needs shared_memory_type/);
   assert.equal(unmet({ wal_log_hints: 'off' }, undefined, { ...plain, hasChecksums: true }), '');
+});
+
+test('wal_sender_shutdown_timeout is found in each spelling of a conninfo', () => {
+  for (const options of [
+    '-c wal_sender_shutdown_timeout=5s',
+    '-cwal_sender_shutdown_timeout=-1 -cWAL_SENDER_SHUTDOWN_TIMEOUT=5000',
+    '-c work_mem=1MB --wal-sender-shutdown-timeout=5\\\\ s',
+  ])
+    assert.equal(senderTimeoutMs(senderTimeoutIn(`host=a options='${options}'`) ?? ''), 5000);
+  assert.equal(senderTimeoutIn(`options='-c wal_sender_timeout=0'`), undefined);
 });
 
 test('a fault that the server has already blocks no change', () => {
@@ -43,6 +57,7 @@ test('sync_replication_slots needs wal_level = logical, in force and in the file
   const logical = { ...plain, isLogical: true };
   assert.match(unmet(both), /is in force/);
   assert.equal(unmet(both, {}, logical), '');
+  assert.equal(unmet({ sync_replication_slots: 'on' }, {}, { ...plain, major: 19 }), '');
   assert.match(unmet({ wal_level: 'replica' }, both, logical), /is in force/);
   assert.equal(unmet({ wal_level: 'replica', sync_replication_slots: 'off' }, both, logical), '');
 });

@@ -91,7 +91,7 @@ function uncomparedSlots(facts: MoveFacts, target: string): readonly Loss[] {
   const node = equippedNode(facts, target);
   if (node === null || masterOf(facts.cluster) !== null) return [];
   const doubts = [
-    ['logical', node.values['wal_level']?.value === 'logical', node.logicalSlots],
+    ['logical', node.isLogical, node.logicalSlots],
     ['physical', !node.isBounded || !node.managesSlots, node.userSlots.map(({ name }) => name)],
   ] as const;
   const mend = 'afterwards, create each missing slot again and resynchronize its consumer';

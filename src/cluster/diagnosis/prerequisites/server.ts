@@ -8,7 +8,9 @@ import type { ServerContext } from '../../polls/server-facts.js';
 import { type ServerFacts, settingOf } from '../../polls/server-facts.js';
 import { type Finding, finding } from '../finding.js';
 import { commitFindings } from './commits.js';
+import { deadRowFindings } from './dead-rows.js';
 import { roleFindings } from './role.js';
+import { senderTimeoutFindings } from './sender-timeout.js';
 import { connectionFindings, standbyFindings } from './standby.js';
 
 export function findingsOfServer(facts: ServerFacts, context: ServerContext): readonly Finding[] {
@@ -17,12 +19,14 @@ export function findingsOfServer(facts: ServerFacts, context: ServerContext): re
     ...fileFindings(facts),
     ...walFindings(facts),
     ...senderFindings(facts, context),
+    ...senderTimeoutFindings(facts),
     ...(facts.syncWish === null ? [] : unknownNames(facts, facts.syncWish, context)),
     ...commitFindings(facts),
     ...schemaFindings(facts, context),
     ...roleFindings(facts, context),
     ...overrideFindings(facts),
     ...(facts.inRecovery ? standbyFindings(facts, context) : []),
+    ...deadRowFindings(facts),
     ...connectionFindings(facts, context),
   ];
 }

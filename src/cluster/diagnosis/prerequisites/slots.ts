@@ -52,12 +52,12 @@ function strandedFindings(server: ServerFacts, master: ServerFacts | undefined):
     master?.slots.some((slot) => slot.name === name && slot.failover !== false) === true;
   return server.slots
     .filter(({ stranded, name }) => stranded === true && !isLookedAfter(name))
-    .map(({ name }) =>
+    .map(({ name, lost }) =>
       about(
         'warning',
         server.name,
         'slots',
-        `the logical slot "${name}" of this standby is unused, and keeps all WAL since it was last used`,
+        `the logical slot "${name}" of this standby is ${lost ? 'invalid' : 'unused, and keeps all WAL since it was last used'}`,
         `if it is left over from when this node was master: SELECT pg_drop_replication_slot('${name.replaceAll("'", "''")}');`,
       ),
     );

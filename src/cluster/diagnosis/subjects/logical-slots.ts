@@ -90,10 +90,7 @@ function riskOn(standby: LogicalNode, slot: LogicalSlot, master: LogicalPoll): S
 const prerequisites: Readonly<Record<Prerequisite, readonly [text: string, mend: string]>> = {
   wal_level: ['wal_level is not logical', 'pgkeeper set wal_level=logical; then pgkeeper restart --pending'],
   hot_standby_feedback: ['hot_standby_feedback is off', 'pgkeeper set hot_standby_feedback=on'],
-  sync_replication_slots: [
-    'sync_replication_slots is off',
-    'once wal_level = logical is in force: pgkeeper set sync_replication_slots=on',
-  ],
+  sync_replication_slots: ['sync_replication_slots is off', 'pgkeeper set sync_replication_slots=on'],
   primary_slot_name: [
     'primary_slot_name is empty',
     'the worker sets it within a minute, if pg_keeper.manage_slots is on for every node',
@@ -133,9 +130,10 @@ export function logicalFindings(logical: LogicalCluster | null): readonly Findin
 }
 
 function settingRisks({ poll, awaited, managesSlots }: LogicalNode): readonly Advice[] {
+  const afterRestart = poll.lacks.includes('wal_level') ? 'once wal_level = logical is in force: ' : '';
   const missing = missingPrerequisites(poll).map((name) => ({
     text: `${prerequisites[name][0]}: as a standby, this node cannot keep the master's logical slots`,
-    mend: prerequisites[name][1],
+    mend: (name === 'sync_replication_slots' ? afterRestart : '') + prerequisites[name][1],
   }));
   if (awaited === null || (managesSlots && !isOperatorsSetting(awaited))) return missing;
   const effect =
