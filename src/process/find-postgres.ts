@@ -3,6 +3,7 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { isKnownMajor, newestMajor, oldestMajor } from '../core/formats/postgres-versions.js';
+import { unknownVersionText } from '../text/unknown-version.js';
 import { askProgram } from './ask-program.js';
 import { ownerOfServers } from './default-owner.js';
 
@@ -15,8 +16,16 @@ export interface PostgresInstallation {
 
 const answerBoundMs = 60_000;
 
-/** The installation in that folder, or why it cannot be used. */
+/** The installation in that folder, or why no new node can use it. */
 export function installationIn(binDirectory: string): PostgresInstallation | string {
+  const found = anyInstallationIn(binDirectory);
+  return typeof found === 'string'
+    ? found
+    : (unknownVersionText(`${binDirectory} holds`, found.version) ?? found);
+}
+
+/** Also accepts an unknown major version, because a registered node must keep running. */
+export function anyInstallationIn(binDirectory: string): PostgresInstallation | string {
   for (const program of ['postgres', 'initdb', 'pg_ctl']) {
     if (!existsSync(join(binDirectory, program))) return `${binDirectory} holds no ${program}`;
   }
@@ -24,8 +33,7 @@ export function installationIn(binDirectory: string): PostgresInstallation | str
   if (text === null) return whyOutOfReach(binDirectory) ?? `${binDirectory}/postgres --version fails`;
   const version = /\)\s+(\S+)/.exec(text)?.[1] ?? '';
   const major = Number.parseInt(version, 10);
-  if (!isKnownMajor(major))
-    return `${binDirectory} holds PostgreSQL ${version}; ${oldestMajor} to ${newestMajor} are supported`;
+  if (Number.isNaN(major)) return `${binDirectory}/postgres --version prints no version`;
   return { binDirectory, major, version };
 }
 
@@ -48,13 +56,18 @@ function systemFolders(): readonly string[] {
   ];
 }
 
-/** Packaged installations come first, newest first, and then those on PATH. */
-export function systemInstallations(): readonly PostgresInstallation[] {
+/** Those of any version. Packaged installations come first, newest first, and then those on PATH. */
+export function allSystemInstallations(): readonly PostgresInstallation[] {
   return [...new Set(systemFolders())].flatMap((folder) => {
     if (!existsSync(join(folder, 'initdb'))) return [];
-    const found = installationIn(folder);
+    const found = anyInstallationIn(folder);
     return typeof found === 'string' ? [] : [found];
   });
+}
+
+/** Those of a known version. */
+export function systemInstallations(): readonly PostgresInstallation[] {
+  return allSystemInstallations().filter(({ major }) => isKnownMajor(major));
 }
 
 /**
@@ -81,11 +94,12 @@ export function findPostgres(given: string | null, flag = '--bin'): PostgresInst
 }
 
 function firstInstallation(flag: string): PostgresInstallation | string {
+  const found = [...new Set(systemFolders())]
+    .filter((folder) => existsSync(join(folder, 'initdb')))
+    .map(installationIn);
   return (
-    systemInstallations()[0] ??
-    systemFolders()
-      .filter((folder) => existsSync(join(folder, 'initdb')))
-      .map(installationIn)[0] ??
+    found.find((one) => typeof one !== 'string') ??
+    found[0] ??
     `no PostgreSQL ${oldestMajor} to ${newestMajor} found: install one (Debian: apt-get install postgresql), ` +
       `or give the folder of its initdb with ${flag}`
   );

@@ -3,6 +3,7 @@
 import { existsSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Lsn } from '../core/formats/lsn.js';
+import { UnknownFormat } from '../core/formats/unknown-format.js';
 import type { RejoinMode } from '../core/model/effects.js';
 import type { LostWal } from '../core/model/events.js';
 import type { Note } from '../core/model/reasons.js';
@@ -15,6 +16,7 @@ import type { Disk } from './disk/disk.js';
 import { markAfterThaw, markBoundMs } from './disk/frozen-fence.js';
 import { isRemembered, type KnownNode } from './known-nodes.js';
 import { isKilled, killServer, serverProcesses } from './processes.js';
+import { unknownControlFormat } from './readable-formats.js';
 import { copyReasons, finishUnfinished, rejoinServer } from './rejoin-server.js';
 import type { ServerControl } from './server-control.js';
 
@@ -165,7 +167,9 @@ export class LocalServer implements OwnServer {
     checkpointNow(this.#ownConninfo, deadlineMs).then(
       (consumers) => {
         this.#consumers = consumers;
-        this.#emit({ kind: 'own-checkpoint', ok: true, detail: '' });
+        // Only pg_control shows where the WAL of the stopped master ends, so the switchover must fail before the stop.
+        const unknown = unknownControlFormat(this.#disk.dataDirectory);
+        this.#emit({ kind: 'own-checkpoint', ok: unknown === null, detail: unknown?.message ?? '' });
       },
       (error: unknown) => this.#emit({ kind: 'own-checkpoint', ok: false, detail: maskedMessageOf(error) }),
     );
@@ -242,6 +246,7 @@ export class LocalServer implements OwnServer {
           ok: false,
           detail: maskedMessageOf(error),
           lost,
+          isRefused: error instanceof UnknownFormat,
         }),
     );
   }

@@ -43,7 +43,8 @@ export interface RejoinRequest {
 /** Resolves with a description of what was done. */
 export async function rejoinServer(control: ServerControl, request: RejoinRequest): Promise<string> {
   const { follow, source } = request;
-  // Check first, so that a running server is not stopped for a copy that cannot be made.
+  // Check first, so that a running server is not stopped for a rejoin that cannot be made.
+  control.refuseUnknownFormat();
   if (request.copyBecause !== null || control.unfinished() !== null)
     await control.prepareCopy(source, request.mayEmpty);
   await control.prepareRejoin();

@@ -39,6 +39,7 @@ import {
   endWalSender,
   serverProcesses,
 } from './processes.js';
+import { unknownFormatIn } from './readable-formats.js';
 import { type CommandResult, describeFailure, runnerFor, runProgram, runShell } from './run-command.js';
 import { inspectServer, type ServerCondition } from './server-condition.js';
 import { raiseLimits } from './standby-limits.js';
@@ -123,6 +124,11 @@ export interface ServerControl {
    * `consumers` has the pids of the logical walsenders, which are terminated if they delay the stop.
    */
   restart(boundMs: number, consumers?: readonly number[]): Promise<void>;
+  /**
+   * Throws UnknownFormat if pg_control or the WAL cannot be read. A rewind or copy would then discard WAL that is
+   * neither archived nor set aside, and could miss that the histories differ.
+   */
+  refuseUnknownFormat(): void;
   /** Does the local WAL differ from the source's before their fork? No rewind can fix that. */
   hasOtherWal(source: string): Promise<boolean>;
   rewind(source: string): Promise<RewindOutcome>;
@@ -441,6 +447,12 @@ class LocalServerControl implements ServerControl {
         `cannot find PostgreSQL's programs: ${this.#data} has no postmaster.opts; set --bin-directory`,
       );
     }
+  }
+
+  refuseUnknownFormat(): void {
+    // Half rewound or half copied data are replaced without being read.
+    const unknown = this.unfinished() === null ? unknownFormatIn(this.#data) : null;
+    if (unknown !== null) throw unknown;
   }
 
   hasOtherWal(source: string): Promise<boolean> {

@@ -10,6 +10,7 @@ import { parseInteger } from '../text/setting-values.js';
 import { changeConfiguration } from './configuration-change.js';
 import { type ControlFile, identityOf, limitNames, readControlFile } from './control-file.js';
 import { majorOfData } from './data-version.js';
+import { unknownControlFormat } from './readable-formats.js';
 import { configuredSettings } from './start-configuration.js';
 
 export const standbyLimits = limitNames;
@@ -34,6 +35,8 @@ export function masterLimits({ limits }: ControlFile, dataDirectory: string): re
 export function raiseLimits(dataDirectory: string): Note | null {
   // The server's own error says better what is missing or damaged.
   if (identityOf(dataDirectory).systemIdentifier === null) return null;
+  // The server starts unless a limit is too low, and then its error names the value that it needs.
+  if (unknownControlFormat(dataDirectory) !== null) return null;
   const setting = configuredSettings(dataDirectory);
   const tooLow = masterLimits(readControlFile(dataDirectory), dataDirectory)
     .map(({ name, initial, value }) => ({

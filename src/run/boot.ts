@@ -8,6 +8,7 @@ import { changeConfiguration } from '../process/configuration-change.js';
 import { lastValue, readConfigurationFile } from '../process/configuration-file.js';
 import { endOrphanedRewind } from '../process/copy/unfinished-data.js';
 import { replaceFile } from '../process/files/durable.js';
+import { unknownControlFormat } from '../process/readable-formats.js';
 import { standbyLimits } from '../process/standby-limits.js';
 import { lastBinDirectory, writeFirstOptions } from '../process/start-configuration.js';
 import { isMarkedStopped } from '../process/stop-mark.js';
@@ -39,9 +40,11 @@ export function keepPassword({ dataDirectory, password }: RunOptions, owner: Ser
 
 /**
  * A standby starts with at least the limits of its master, which go into postgresql.auto.conf for that. There they
- * would override the given values for good.
+ * would override the given values for good. They stay if pg_control has an unknown format, because no start could raise
+ * them again.
  */
 export function raisedLimits(dataDirectory: string, { given }: NodeFiles): readonly string[] {
+  if (unknownControlFormat(dataDirectory) !== null) return [];
   const { entries } = readConfigurationFile(join(dataDirectory, 'postgresql.auto.conf'));
   return standbyLimits.filter((name) => name in given && lastValue(entries, name) !== undefined);
 }

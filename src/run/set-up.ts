@@ -40,6 +40,8 @@ const mistakeMs = 15_000;
 /** `hasSeenData`: the directory itself shows that a cluster exists. */
 export async function createOrJoin(run: Run, hasSeenData: boolean): Promise<void> {
   const { options, logger, stop } = run;
+  // Before this node answers its peers: they would count it as one of a new cluster.
+  programsOf(options.binDirectory);
   let endAnswer: (() => Promise<void>) | null = null;
   let last = { why: '', since: 0 };
   try {

@@ -6,7 +6,7 @@ import { identityOf } from '../process/control-file.js';
 import { readUnfinished } from '../process/copy/unfinished-data.js';
 import { readDataDirectory } from '../process/data-directory.js';
 import { removeEntry, replaceFile } from '../process/files/durable.js';
-import { installationIn, systemInstallations } from '../process/find-postgres.js';
+import { allSystemInstallations, anyInstallationIn } from '../process/find-postgres.js';
 import { knownNodes } from '../process/known-nodes.js';
 import { lastBinDirectory } from '../process/start-configuration.js';
 import { textOf } from '../process/text-of.js';
@@ -57,15 +57,15 @@ export function contentsOf(options: RunOptions): Contents {
   return textOf(markIn(dataDirectory)) === name ? 'creating' : 'node';
 }
 
-/** The folder of the programs that can run these data. */
+/** The folder of the programs that can run these data, also if their version is unknown. */
 export function programsForData({ dataDirectory, binDirectory }: RunOptions): string {
   const major = Number.parseInt(textOf(join(dataDirectory, 'PG_VERSION')), 10);
-  const named = [binDirectory ?? lastBinDirectory(dataDirectory) ?? []].flat().map(installationIn);
+  const named = [binDirectory ?? lastBinDirectory(dataDirectory) ?? []].flat().map(anyInstallationIn);
   const [first] = named;
   if (typeof first === 'string' && binDirectory !== undefined) throw refused(`--bin-directory: ${first}`);
   if (typeof first === 'object' && first.major === major) return first.binDirectory;
   const found =
-    binDirectory === undefined ? systemInstallations() : named.filter((one) => typeof one !== 'string');
+    binDirectory === undefined ? allSystemInstallations() : named.filter((one) => typeof one !== 'string');
   const fit = found.find((one) => one.major === major);
   if (fit !== undefined) return fit.binDirectory;
   const here = found.map(({ version }) => version).join(', ') || 'none';

@@ -34,9 +34,10 @@ export function environment(extra: Readonly<Record<string, string>> = {}): NodeJ
 export function pgkeeper(
   args: readonly string[],
   extra: Readonly<Record<string, string>> = {},
+  path = program,
 ): Promise<Outcome> {
   return new Promise((resolve, reject) => {
-    const child = spawn(process.execPath, [program, ...args], {
+    const child = spawn(process.execPath, [path, ...args], {
       env: environment(extra),
       stdio: ['ignore', 'pipe', 'pipe'],
     });

@@ -4,6 +4,7 @@
 --   serialization failure.
 -- - default_transaction_read_only: it is obeyed only if the client has set it.
 -- - session_replication_role: "replica" would skip the triggers that notify the workers.
+-- It refuses to add a server on a major version that this release does not know (src/core/formats/postgres-versions.ts).
 -- Returns NULL if the caller must make the change. Otherwise a second session has made it, and this is its
 -- result.
 
@@ -15,8 +16,16 @@ as $$
 declare
   read_only boolean := current_setting('transaction_read_only')::boolean;
   answer    text;
+  major     integer := current_setting('server_version_num')::integer / 10000;
+  oldest    constant integer := 14;
+  newest    constant integer := 19;
 begin
   perform pgkeeper.refuse_on_standby(what);
+  if what in ('add_node', 'add_replica', 'add_witness', 'make_node') and major not between oldest and newest then
+    raise exception 'this server runs PostgreSQL %, but these objects of pgkeeper support only % to %', major, oldest, newest
+      using errcode = 'object_not_in_prerequisite_state',
+            hint = 'Use a supported version, or upgrade the objects to a release of pgkeeper that supports this one.';
+  end if;
   if (case when read_only
            then (select s.source not in ('client', 'session') from pg_settings s where s.name = 'default_transaction_read_only')
            else current_setting('transaction_isolation') in ('repeatable read', 'serializable') end) then

@@ -6,6 +6,7 @@
 import { call } from '../../cluster/connection/call.js';
 import { type ConnectionOptions, conninfoOf } from '../../cluster/connection/connection-options.js';
 import { onMaster } from '../../cluster/polls/on-master.js';
+import { refuseUnknownServer } from '../../cluster/requests/known-version.js';
 import {
   checkNewServer,
   finish,
@@ -35,7 +36,8 @@ export async function runAddReplica(
   const upstream = options.upstream ?? null;
   await onMaster(
     conninfoOf(options),
-    ({ client }) => {
+    async ({ client }) => {
+      await refuseUnknownServer(client, 'the master');
       showNotices(client);
       return call(client, 'select pgkeeper.add_replica($1, $2, $3) as done', [name, conninfo, upstream]);
     },
@@ -77,6 +79,7 @@ export async function runSetUpstream(
 export function runMakeNode(name: string, options: NodeOptions): Promise<ExitCode> {
   const timeoutMs = timeoutOf(options);
   return onMaster(conninfoOf(options), async ({ client }) => {
+    await refuseUnknownServer(client, 'the master');
     showNotices(client);
     await call(client, 'select pgkeeper.make_node($1) as done', [name]);
     const waited = options.wait ? await waitForVote(client, name, true, timeoutMs) : 'not-waited';

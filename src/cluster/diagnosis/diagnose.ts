@@ -31,6 +31,7 @@ import { registryFindings } from './subjects/registry.js';
 import { replicaTroubles } from './subjects/replicas.js';
 import { streamingFindings } from './subjects/streaming.js';
 import { syncFindings } from './subjects/sync.js';
+import { versionFindings } from './subjects/versions.js';
 import { walRoomFindings } from './subjects/wal-room.js';
 import { witnessFindings } from './subjects/witnesses.js';
 import { workerFindings } from './subjects/workers.js';
@@ -69,6 +70,7 @@ export function diagnose({
     ...walRoomFindings(cluster),
     ...archiveFindings(cluster),
     ...hostFindings(cluster),
+    ...versionFindings(cluster),
     ...gateFindings(cluster),
     ...failoverFindings(cluster, forecast),
     ...streamingFindings(cluster),

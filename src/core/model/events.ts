@@ -144,6 +144,8 @@ export type KeeperEvent =
       readonly detail: string;
       /** WAL that only this server had. */
       readonly lost?: LostWal | null;
+      /** This release cannot read the server's files, so every further try would fail too. */
+      readonly isRefused?: boolean;
     }
   | {
       readonly kind: 'hook-done';

@@ -75,6 +75,7 @@ export function newKeeper(settings: CoreSettings, now: number): Keeper {
     random: settings.seed >>> 0 || 1,
     listening: { voter: null, conninfo: null },
     rejoinTries: 0,
+    isRejoinRefused: false,
     pausedAt: null,
     saidPaused: false,
     overruledIn: null,

@@ -114,6 +114,7 @@ export const reasons = {
     'the physical slot {slot} did not survive the change of master, because this node had given up its copy; create it again if its consumer still needs it',
   'logical-slot-left':
     'this standby still has logical slots that master {master} lacks: {slots}; they keep WAL until you drop them',
+  'rejoin-refused': 'this server is neither rewound nor copied, and keeps its data and its vote: {detail}',
   'rejoin-failed': 'rejoin failed: {detail}; retrying in {retryMs} ms',
   'sync-wish': 'synchronous_standby_names is configured as: {wish}',
   'sync-wish-unknown':
@@ -235,6 +236,7 @@ const warnings: ReadonlySet<ReasonCode> = new Set<ReasonCode>([
   'claim-failed',
   'wal-set-aside',
   'wal-thrown-away',
+  'rejoin-refused',
   'rejoin-failed',
   'not-streaming',
   'sync-wish-refused',

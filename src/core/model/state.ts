@@ -323,6 +323,8 @@ export interface Keeper {
   random: number;
   listening: { readonly voter: string | null; readonly conninfo: string | null };
   rejoinTries: number;
+  /** This worker cannot read its server's files. It tries no further rejoin, because each takes the server's vote away. */
+  isRejoinRefused: boolean;
   pausedAt: SeenPause | null;
   saidPaused: boolean;
   /** The epoch in which an operator overruled the pause on this server because the master was gone. */

@@ -76,6 +76,12 @@ export function ingestRejoin(k: Keeper, turn: Turn, role: Rejoining, event: Keep
     restartPolling(k);
     return;
   }
+  if (event.isRefused === true) {
+    k.isRejoinRefused = true;
+    role.pausedUntil = k.now;
+    note(k, turn, 'rejoin-refused', { detail: event.detail });
+    return;
+  }
   k.rejoinTries += 1;
   const retryMs = growingPauseMs(k.rejoinTries);
   role.pausedUntil = k.now + retryMs;

@@ -156,11 +156,12 @@ function repair(k: Keeper, turn: Turn, seen: Seen, lacksPromotion: boolean): boo
  */
 function rebuild(k: Keeper, turn: Turn, seen: Seen, mode: RejoinMode, why: string): boolean {
   const { role, master, ours } = seen;
-  if (ours.isDelayed !== true && !(ours.fenced && isManualPromotion(ours))) {
+  const isKept = ours.isDelayed === true || (ours.fenced && isManualPromotion(ours));
+  if (!isKept && !k.isRejoinRefused) {
     if (mayLeave(k, turn)) enterRejoin(k, turn, master, mode, why);
     return true;
   }
-  show(k, turn, role, 'diverged', why);
+  if (isKept) show(k, turn, role, 'diverged', why);
   role.saidStuck = true;
   // PostgreSQL compares only timeline numbers, and would stream the other history over this one.
   const mustLeave = mode === 'copy-other-history' && hasSource(ours);

@@ -7,6 +7,8 @@ import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import pg from 'pg';
+import { serverMajorSql } from '../../core/formats/postgres-versions.js';
+import { unknownVersion } from '../../text/unknown-version.js';
 import { sessionSettingsSql, watchVersion } from '../client/session-settings.js';
 import { type InstalledSchema, installedSchema } from './schema-version.js';
 
@@ -54,6 +56,10 @@ export function migrateUp(options: MigrationOptions): Promise<MigrationOutcome> 
     if (installed.kind === 'foreign')
       return refused(installed.detail, 'rename or drop that schema, or use another database');
     if (installed.kind === 'missing') {
+      // Only a first installation is refused. The workers of an existing cluster may need newer objects.
+      const { rows } = await client.query<{ major: number }>(`select ${serverMajorSql} as major`);
+      const unknown = unknownVersion(rows[0]?.major ?? 0);
+      if (unknown !== null) return refused(`this server runs ${unknown.text}`, unknown.advice);
       await dropBook(client);
       // The migrations run without the schema public on their search_path, because other roles may write to it.
       await client.query('create extension if not exists dblink schema public');

@@ -20,7 +20,8 @@ export async function protectPendingWal(dataDirectory: string, limitBytes: numbe
     if (configuredArchive(dataDirectory).mode !== 'on') return;
     // A diverged server's segments have the same names as the cluster's, but different contents.
     if (configuredSettings(dataDirectory)('pg_keeper.diverged') === 'on') return;
-    await restoreReadyFiles(dataDirectory);
+    // This reads pg_control and the WAL. The files that are .ready are held also if their format is unknown.
+    await restoreReadyFiles(dataDirectory).catch(() => undefined);
     await holdPendingFiles(dataDirectory, limitBytes);
   } catch {
     // The files are still in pg_wal, and most likely stay there until they are archived.

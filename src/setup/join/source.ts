@@ -2,6 +2,7 @@
 
 import { isatty } from 'node:tty';
 import { ConnectionFailure, connect, type Session, withSession } from '../../cluster/connection/session.js';
+import { refuseUnknownServer } from '../../cluster/requests/known-version.js';
 import { isUri, keywordOf, withKeywords } from '../../core/formats/conninfo.js';
 import { targetOf } from '../../postgres/client/connect.js';
 import { passwordIn, resolveKeywords, typedConninfo } from '../../postgres/client/connection-parameters.js';
@@ -114,7 +115,9 @@ async function registryRows<Row extends RegisteredNode>(
 /** The caller ends the session. */
 export async function openSource(options: JoinOptions, stored: string | undefined): Promise<JoinSource> {
   const first = await logIn(options, stored);
-  const nodes = await registeredNodes(first).finally(() => first.client.end());
+  const nodes = await refuseUnknownServer(first.client, 'that server')
+    .then(() => registeredNodes(first))
+    .finally(() => first.client.end());
   const master = nodes.find(({ is_master }) => is_master);
   if (master === undefined)
     throw refused(`that server has no registry in the database ${targetOf(first.conninfo).database}`, [

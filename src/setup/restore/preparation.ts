@@ -1,6 +1,7 @@
 /** `pgkeeper init --from-backup`: checks all that can be checked without the backup, before the first change. */
 import { existsSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
+import { refuseUnknownVersion } from '../../cluster/requests/known-version.js';
 import { lastValue, readConfigurationFile } from '../../process/configuration-file.js';
 import { canReplace } from '../../process/copy/replacement.js';
 import { dataPlaceOf } from '../../process/data-directory.js';
@@ -97,6 +98,7 @@ export async function prepareRestore(options: BackupOptions): Promise<PreparedRe
   if (!isRunning(dataDirectory) || port !== ownPort) await refuseUsedPort(listen, port);
   const asked = options.binDirectory === undefined ? undefined : programsOf(options.binDirectory);
   const major = debianMajor(target);
+  if (major !== null) refuseUnknownVersion(`${target.configFile} is for`, major);
   const binDirectory =
     earlier?.binDirectory ??
     asked ??

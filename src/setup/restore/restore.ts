@@ -6,6 +6,7 @@
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { refuseUnknownVersion } from '../../cluster/requests/known-version.js';
 import { historyName, listUnarchived, setArchiveStatus } from '../../process/archive/unarchived-timelines.js';
 import { readControlFile } from '../../process/control-file.js';
 import { flushTree } from '../../process/copy/flush-tree.js';
@@ -244,6 +245,7 @@ export function debianMajor({ configFile }: CloneTarget): number | null {
 
 function programsOfBackup({ target, binDirectory }: RestoreRequest, folder: string): string {
   const major = Number(textOf(join(folder, 'PG_VERSION')));
+  refuseUnknownVersion('the backup is of', major);
   const what = `the backup is of PostgreSQL ${major}`;
   if ((debianMajor(target) ?? major) !== major)
     throw refused(`${what}, and ${target.configFile} is for another version`, [

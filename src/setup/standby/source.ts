@@ -4,6 +4,7 @@ import type pg from 'pg';
 import { withOwnPassword } from '../../cluster/connection/connection-options.js';
 import { failureText } from '../../cluster/connection/failure-text.js';
 import { connectTimeoutMs, type Session } from '../../cluster/connection/session.js';
+import { refuseUnknownServer } from '../../cluster/requests/known-version.js';
 import { keywordOf, withKeywords } from '../../core/formats/conninfo.js';
 import { queryWithDeadline, targetOf, withClient } from '../../postgres/client/connect.js';
 import { classifyFailure } from '../../postgres/client/failure.js';
@@ -144,6 +145,7 @@ export async function cloneSource(
   slot: string | null,
   found: Refusals,
 ): Promise<CloneSource> {
+  await refuseUnknownServer(client, 'the source');
   const { rows } = await queryWithDeadline(client, factsSql, [name, slot, standbyLimits], boundMs);
   const facts = rows[0] as Facts;
   const mayCopy = refuseRights(facts, found);

@@ -14,7 +14,7 @@ import { copyFolderOf, finishSwap, readUnfinished } from '../../process/copy/unf
 import { dataDirectoryNamedIn, readDataDirectory } from '../../process/data-directory.js';
 import { whyUnsafeForRoot } from '../../process/files/foreign-links.js';
 import { routeOf } from '../../process/files/route.js';
-import { installationIn, systemInstallations } from '../../process/find-postgres.js';
+import { allSystemInstallations, installationIn } from '../../process/find-postgres.js';
 import { localPlatform } from '../../process/platform.js';
 import { serverProcesses } from '../../process/processes.js';
 import { claimDataDirectory } from '../../process/single-worker.js';
@@ -172,7 +172,7 @@ export function programsFor(target: CloneTarget, given: string | undefined, majo
       ]);
     return found.binDirectory;
   }
-  const all = systemInstallations();
+  const all = allSystemInstallations();
   const fit = all.find((one) => one.major === major);
   if (fit === undefined) {
     const others = all.map(({ version }) => version).join(', ') || 'none';

@@ -12,12 +12,13 @@ import { findSideFolder } from '../../process/copy/side-folder.js';
 import { type DataDirectory, readDataDirectory } from '../../process/data-directory.js';
 import { freeBytes } from '../../process/disk/free-space.js';
 import { replaceFile } from '../../process/files/durable.js';
-import { installationIn, type PostgresInstallation, whyOutOfReach } from '../../process/find-postgres.js';
+import { anyInstallationIn, type PostgresInstallation, whyOutOfReach } from '../../process/find-postgres.js';
 import { commandLineSettings } from '../../process/start-configuration.js';
 import { textOf } from '../../process/text-of.js';
 import { type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
 import { formatBytes } from '../../text/bytes.js';
 import { maskedMessageOf } from '../../text/error-text.js';
+import { unknownVersionText } from '../../text/unknown-version.js';
 import { checkFolderOf, movedFolders, tablespaceFolders, workFolderOf } from '../host/folders.js';
 import {
   type CheckInput,
@@ -81,9 +82,12 @@ function targetOf({
   if (provesLinks !== true)
     return 'the worker still runs pgkeeper 0.4.0, and a later release is installed; restart the worker';
   const advice = 'install the new version there on every host';
-  const target = installationIn(newBin);
+  const target = anyInstallationIn(newBin);
   if (typeof target === 'string') return `${target}; ${advice}`;
   const major = Number(textOf(join(dataDirectory, 'PG_VERSION')));
+  const unknown =
+    unknownVersionText(`${newBin} holds`, target.version) ?? unknownVersionText('the server runs', major);
+  if (unknown !== null) return unknown;
   if (target.major <= major)
     return `${newBin} has PostgreSQL ${target.version}, and the server is of version ${major}; --new-bin must name a later major version`;
   const missing = neededPrograms.filter((name) => !existsSync(join(newBin, name)));

@@ -67,6 +67,22 @@ describe('pgkeeper run', { concurrency: false }, () => {
     await cluster.whole();
   });
 
+  cluster.step('a volume of an unknown major version starts, and keeps the limits that it needs', async (context) => {
+    const older = olderProgram(installation.major);
+    context.after(() => older.end());
+    const master = await cluster.whole();
+    const node = cluster.nodes.find((one) => one !== master) ?? assert.fail();
+    await node.kill();
+    appendFileSync(join(node.server.data, 'postgresql.auto.conf'), "max_wal_senders = '40'\n");
+    node.program = older.path;
+    void node.start({}, '--set', 'max_wal_senders=5');
+    await node.inService();
+    assert.equal(await node.stop(), 0);
+    node.program = program;
+    void node.start();
+    await cluster.whole();
+  });
+
   cluster.step('all nodes stop at once', async () => {
     assert.deepEqual(await Promise.all(cluster.nodes.map((node) => node.stop())), [0, 0, 0]);
   });

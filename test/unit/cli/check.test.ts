@@ -8,6 +8,7 @@ import { forecastOf } from '../../../src/cluster/diagnosis/forecast/forecast.js'
 import { findingsOfServer } from '../../../src/cluster/diagnosis/prerequisites/server.js';
 import { verdictFindings } from '../../../src/cluster/diagnosis/subjects/failover.js';
 import type { Reach, ServerContext, ServerFacts } from '../../../src/cluster/polls/server-facts.js';
+import { newestMajor, oldestMajor } from '../../../src/core/formats/postgres-versions.js';
 import { judge } from '../../../src/settings/check.js';
 import { mergeEntries } from '../../../src/settings/sources.js';
 import { clusterOf, factsOfServer, gone, goodSettings, voterOf } from '../../support/cluster-polls.js';
@@ -148,9 +149,12 @@ test('a setting given on the command line of the server cannot be changed, and t
   assert.match(finding.text, /command line/);
 });
 
-test('a server too old is a problem, one too new a warning', () => {
-  assert.equal(judged({ versionNum: 130_001, superuser: true })[0]?.level, 'problem');
-  assert.equal(only(judged({ versionNum: 190_001 })).level, 'warning');
+test('an unknown major version is a problem, and an early minor version a warning', () => {
+  for (const major of [oldestMajor - 1, newestMajor + 1]) {
+    const [found] = judged({ versionNum: major * 10_000, superuser: true }, 'n2', { registered: false });
+    assert.equal(found?.level, 'problem');
+    assert.match(found.text, new RegExp(`PostgreSQL ${major}, .* only ${oldestMajor} to ${newestMajor}`));
+  }
   assert.match(only(judged({ versionNum: 150_012, version: '15.12' })).mend ?? '', /install 15\.13 or newer/);
 });
 

@@ -10,6 +10,7 @@ import { conninfoOf } from '../../../cluster/connection/connection-options.js';
 import type { Session } from '../../../cluster/connection/session.js';
 import { sqlFailure } from '../../../cluster/connection/sql-failure.js';
 import { onMaster } from '../../../cluster/polls/on-master.js';
+import { refuseUnknownServer } from '../../../cluster/requests/known-version.js';
 import {
   checkNewServer,
   finish,
@@ -36,6 +37,7 @@ export async function runAdd(
   const conninfo = withPasswordOfFile(given, options);
   const timeoutMs = timeoutOf(options);
   const add = async ({ client }: Session): Promise<ExitCode> => {
+    await refuseUnknownServer(client, 'the master');
     showNotices(client);
     await registerWithPrompt(client, name, conninfo, options, (whole) =>
       call(client, `select pgkeeper.add_${kind}($1, $2) as done`, [name, whole]),

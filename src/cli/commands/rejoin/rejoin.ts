@@ -28,6 +28,7 @@ import { standDownGuard } from '../../../process/guard/guard-stand-down.js';
 import { findMaster, knownNodes } from '../../../process/known-nodes.js';
 import { localPlatform } from '../../../process/platform.js';
 import { serverProcesses } from '../../../process/processes.js';
+import { unknownFormatIn } from '../../../process/readable-formats.js';
 import { copyReasons, rejoinServer } from '../../../process/rejoin-server.js';
 import { createServerControl, type ServerControl } from '../../../process/server-control.js';
 import { claimDataDirectory } from '../../../process/single-worker.js';
@@ -57,6 +58,8 @@ export async function runRejoin(request: LoadRequest, options: RejoinOptions): P
   if (unsafe !== null) throw refused(unsafe);
   const already = options.copy === true ? null : await streamingFrom(settings, dataDirectory, options);
   if (already !== null) return nothingToDo(settings.nodeName, already, options);
+  const unknown = readUnfinished(dataDirectory) === null ? unknownFormatIn(dataDirectory) : null;
+  if (unknown !== null) throw refused(unknown.message);
   const delay = delayAt(dataDirectory);
   if (!(await claimDataDirectory(dataDirectory))) throw workerRunsFor(dataDirectory, delay);
   await refuseWritable(settings, dataDirectory);

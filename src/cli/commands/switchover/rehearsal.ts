@@ -15,6 +15,8 @@ import { pollCluster } from '../../../cluster/polls/cluster-poll.js';
 import { pollMoveFacts } from '../../../cluster/polls/move-facts.js';
 import { isRefusal, onMaster } from '../../../cluster/polls/on-master.js';
 import { pollPools } from '../../../cluster/polls/pool-poll.js';
+import { controlLayoutOf } from '../../../core/formats/postgres-versions.js';
+import { UnknownFormat } from '../../../core/formats/unknown-format.js';
 import type { Registry } from '../../../core/model/types.js';
 import { loadSettings } from '../../../settings/load.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../../../terminal/exit-codes.js';
@@ -32,13 +34,16 @@ export async function rehearse(target: string | null, options: SwitchoverOptions
   const poll = async (session: Session) => ({
     cluster: await pollCluster(session),
     conninfo: session.conninfo,
+    unreadable: await unreadableControlFile(session),
   });
   // A dry run only reads, so it also serves a role that cannot log in on the master.
-  const { cluster, conninfo } = await onMaster(conninfoOf(options), poll).catch((error: unknown) => {
-    if (!isRefusal(error)) throw error;
-    say('warning: checking from this standby; the switchover itself needs a connection to the master');
-    return withSession(conninfoOf(options), poll);
-  });
+  const { cluster, conninfo, unreadable } = await onMaster(conninfoOf(options), poll).catch(
+    (error: unknown) => {
+      if (!isRefusal(error)) throw error;
+      say('warning: checking from this standby; the switchover itself needs a connection to the master');
+      return withSession(conninfoOf(options), poll);
+    },
+  );
   if (cluster === null)
     throw new CommandFailure(exitCodes.refused, 'no node is registered', [
       'On the master: pgkeeper add-node NAME CONNINFO',
@@ -49,10 +54,11 @@ export async function rehearse(target: string | null, options: SwitchoverOptions
     await loadSettings(loadRequestOf(conninfo === '' ? {} : { dbname: conninfo })),
   );
   const judged = rehearsalOf(cluster, target);
+  const further = [...pools, ...(unreadable === null ? [] : [{ ok: false, text: unreadable }])];
   const result: Rehearsal = {
     ...judged,
-    would_be_done: judged.would_be_done && pools.every(({ ok }) => ok),
-    checks: [...judged.checks, ...pools.map((poll) => ({ ...poll, node: null }))],
+    would_be_done: judged.would_be_done && further.every(({ ok }) => ok),
+    checks: [...judged.checks, ...further.map((check) => ({ ...check, node: null }))],
   };
   const warnings = lossesOf(await pollMoveFacts(cluster), result.target).map(warningText);
   if (options.json === true) printJson({ ...result, ...(warnings.length === 0 ? {} : { warnings }) });
@@ -63,6 +69,15 @@ export async function rehearse(target: string | null, options: SwitchoverOptions
     print(result.would_be_done ? `would hand over to ${result.target}` : 'would be refused');
   }
   return result.would_be_done ? exitCodes.done : exitCodes.refused;
+}
+
+/** Why the master's worker cannot read pg_control, or null. All nodes have the same format. */
+async function unreadableControlFile({ client }: Session): Promise<string | null> {
+  const { rows } = await client.query<{ format: number }>(
+    'select pg_control_version as format from pg_control_system()',
+  );
+  const unknown = rows.find(({ format }) => controlLayoutOf(format) === null);
+  return unknown === undefined ? null : new UnknownFormat('pg_control', String(unknown.format)).message;
 }
 
 /** Refuses the same targets as pgkeeper.switchover() does. */

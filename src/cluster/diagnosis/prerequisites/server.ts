@@ -1,9 +1,10 @@
 /** Checks the prerequisites of one server. Each finding comes with its fix. Pure. */
 
-import { firstReleaseThatWaits, newestMajor, oldestMajor } from '../../../core/formats/postgres-versions.js';
+import { firstReleaseThatWaits, majorOfNumber } from '../../../core/formats/postgres-versions.js';
 import { isSameName, parseStandbyNames } from '../../../core/formats/standby-names.js';
 import { judgeSchema } from '../../../postgres/registry/schema-version.js';
 import { counted } from '../../../terminal/output.js';
+import { unknownVersion } from '../../../text/unknown-version.js';
 import type { ServerContext } from '../../polls/server-facts.js';
 import { type ServerFacts, settingOf } from '../../polls/server-facts.js';
 import { type Finding, finding } from '../finding.js';
@@ -15,7 +16,7 @@ import { connectionFindings, standbyFindings } from './standby.js';
 
 export function findingsOfServer(facts: ServerFacts, context: ServerContext): readonly Finding[] {
   return [
-    ...versionFindings(facts),
+    ...versionFindings(facts, context),
     ...fileFindings(facts),
     ...walFindings(facts),
     ...senderFindings(facts, context),
@@ -31,27 +32,12 @@ export function findingsOfServer(facts: ServerFacts, context: ServerContext): re
   ];
 }
 
-function versionFindings(facts: ServerFacts): readonly Finding[] {
-  const major = Math.floor(facts.versionNum / 10_000);
-  if (major < oldestMajor)
-    return [
-      finding(
-        'problem',
-        facts,
-        'version',
-        `PostgreSQL ${facts.version} is too old`,
-        'upgrade to PostgreSQL 14 or newer',
-      ),
-    ];
-  if (major > newestMajor)
-    return [
-      finding(
-        'warning',
-        facts,
-        'version',
-        `PostgreSQL ${facts.version} is newer than the newest tested (${newestMajor})`,
-      ),
-    ];
+function versionFindings(facts: ServerFacts, { registered }: ServerContext): readonly Finding[] {
+  const major = majorOfNumber(facts.versionNum);
+  const unknown = unknownVersion(major);
+  // The diagnosis reports that of a registered server.
+  if (unknown !== null)
+    return registered ? [] : [finding('problem', facts, 'version', `runs ${unknown.text}`, unknown.advice)];
   const waits = firstReleaseThatWaits.get(major);
   if (waits !== undefined && facts.versionNum < waits)
     return [
