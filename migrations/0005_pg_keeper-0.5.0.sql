@@ -91,6 +91,47 @@ begin
 end
 $$;
 
+create or replace function pgkeeper.begin_change(what text, conninfo text) returns text
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+set exit_on_error = off
+as $$
+declare
+  read_only boolean := current_setting('transaction_read_only')::boolean;
+  answer    text;
+  major     integer := current_setting('server_version_num')::integer / 10000;
+  oldest    constant integer := 14;
+  newest    constant integer := 19;
+begin
+  perform pgkeeper.refuse_on_standby(what);
+  if what in ('add_node', 'add_replica', 'add_witness', 'make_node') and major not between oldest and newest then
+    raise exception 'this server runs PostgreSQL %, but these objects of pgkeeper support only % to %', major, oldest, newest
+      using errcode = 'object_not_in_prerequisite_state',
+            hint = 'Use a supported version, or upgrade the objects to a release of pgkeeper that supports this one.';
+  end if;
+  if (case when read_only
+           then (select s.source not in ('client', 'session') from pg_settings s where s.name = 'default_transaction_read_only')
+           else current_setting('transaction_isolation') in ('repeatable read', 'serializable') end) then
+    answer := pgkeeper.repeat_in_own_session(conninfo);
+  end if;
+  if answer is not null then
+    return answer;
+  elsif read_only then
+    raise exception '% writes, and this transaction is read-only', what
+      using errcode = 'read_only_sql_transaction', hint = 'Run SET default_transaction_read_only = off; then try again.';
+  elsif current_setting('session_replication_role') = 'replica' then
+    begin
+      perform set_config('session_replication_role', 'origin', true);
+    exception when insufficient_privilege then
+      raise exception '% needs the triggers of the registry, and session_replication_role = replica turns them off', what
+        using errcode = 'object_not_in_prerequisite_state',
+              hint = format('As a superuser: ALTER ROLE %I SET session_replication_role = origin; then connect again.', session_user);
+    end;
+  end if;
+  return null;
+end
+$$;
+
 create or replace function pgkeeper.refuse_edit_by_hand(kind text, operation text, before jsonb, after jsonb) returns void
 language plpgsql stable
 set search_path = pg_catalog, pg_temp
@@ -603,6 +644,39 @@ begin
     exit when problem is not null;
   end loop;
   return problem;
+end
+$$;
+
+create or replace function pgkeeper.begin_change(what text, conninfo text) returns text
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+set exit_on_error = off
+as $$
+declare
+  read_only boolean := current_setting('transaction_read_only')::boolean;
+  answer    text;
+begin
+  perform pgkeeper.refuse_on_standby(what);
+  if (case when read_only
+           then (select s.source not in ('client', 'session') from pg_settings s where s.name = 'default_transaction_read_only')
+           else current_setting('transaction_isolation') in ('repeatable read', 'serializable') end) then
+    answer := pgkeeper.repeat_in_own_session(conninfo);
+  end if;
+  if answer is not null then
+    return answer;
+  elsif read_only then
+    raise exception '% writes, and this transaction is read-only', what
+      using errcode = 'read_only_sql_transaction', hint = 'Run SET default_transaction_read_only = off; then try again.';
+  elsif current_setting('session_replication_role') = 'replica' then
+    begin
+      perform set_config('session_replication_role', 'origin', true);
+    exception when insufficient_privilege then
+      raise exception '% needs the triggers of the registry, and session_replication_role = replica turns them off', what
+        using errcode = 'object_not_in_prerequisite_state',
+              hint = format('As a superuser: ALTER ROLE %I SET session_replication_role = origin; then connect again.', session_user);
+    end;
+  end if;
+  return null;
 end
 $$;
 

@@ -9,6 +9,7 @@ import { existsSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Lsn } from '../core/formats/lsn.js';
 import { hex8 } from '../core/formats/timeline-history.js';
+import { UnknownFormat } from '../core/formats/unknown-format.js';
 import {
   continuesRecord,
   formatOfPage,
@@ -26,25 +27,35 @@ const longHeaderBytes = BigInt(pageHeader.longBytes);
 /** XLogRecordMaxSize */
 const longestRecordBytes = 1020 * 1024 * 1024;
 
+/** Longer than the default wal_retrieve_retry_interval, after which the startup process reads pg_wal again. */
+const restMs = 6000;
+
 export interface Tail {
   readonly timeline: number;
   /** End of the last record replayed. */
   readonly replayed: Lsn;
   /** The end of the WAL on disk. */
   readonly received: Lsn;
+  /** The startup process waits for more WAL. */
+  readonly waitsForWal?: boolean;
 }
 
 export class WalTail {
   readonly #dataDirectory: string;
   /** The segment size. It is cached because it never changes, and an election asks every few milliseconds. */
   #fileBytes: bigint | null = null;
+  readonly #now: () => number;
+  /** Since when the startup process has waited at these positions. */
+  #rest: { readonly positions: string; readonly since: number } | null = null;
 
-  constructor(dataDirectory: string) {
+  constructor(dataDirectory: string, now: () => number = () => performance.now()) {
     this.#dataDirectory = dataDirectory;
+    this.#now = now;
   }
 
   /** True if no whole record is left to replay. False if the files do not show that. */
-  endsWithinRecord({ timeline, replayed, received }: Tail): boolean {
+  endsWithinRecord(tail: Tail): boolean {
+    const { timeline, replayed, received } = tail;
     try {
       this.#fileBytes ??= knownSegmentBytes(this.#dataDirectory);
       const fileBytes = this.#fileBytes;
@@ -57,10 +68,21 @@ export class WalTail {
       if (length < recordHeader.bytes || length > longestRecordBytes) return false;
       const { end, page, left } = extentOf(begin, BigInt(length), received, fileBytes);
       return end > received && (page === null || goesOn(read(page, Number(shortHeaderBytes)), left));
-    } catch {
-      // The file was removed or replaced during the read, or its format is unknown.
-      return false;
+    } catch (error) {
+      // After any other error, the file was removed or replaced during the read.
+      return error instanceof UnknownFormat && this.#hasRested(tail);
     }
+  }
+
+  /**
+   * For WAL of an unknown format, where no election could end otherwise. A startup process that keeps waiting for
+   * more WAL has found no whole record.
+   */
+  #hasRested({ timeline, replayed, received, waitsForWal }: Tail): boolean {
+    if (waitsForWal !== true) return false;
+    const positions = [timeline, replayed, received].join();
+    if (this.#rest?.positions !== positions) this.#rest = { positions, since: this.#now() };
+    return this.#now() - this.#rest.since >= restMs;
   }
 }
 

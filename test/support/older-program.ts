@@ -17,6 +17,7 @@ export function olderProgram(major: number): RemovableProgram {
   for (const [pattern, replacement] of [
     [/var newestMajor = \d+;/, `var newestMajor = ${major - 1};`],
     [/function controlLayoutOf\(\w+\) \{/, '$& return null;'],
+    [/function walFormatOf\(.*\) \{/, '$& return null;'],
   ] as const) {
     assert.match(text, pattern);
     text = text.replace(pattern, replacement);

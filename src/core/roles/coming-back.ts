@@ -172,7 +172,7 @@ export const modeFor = (otherHistory: boolean): RejoinMode =>
 /** Starts the rejoin once the other voters are a majority and this worker holds the local vote. */
 function rejoin(k: Keeper, turn: Turn, standby: Returning, mode: RejoinMode, why: string): true {
   const { role, ours, masterVoter } = standby;
-  if (k.isRejoinRefused || mustStay(k, turn, role, masterVoter, standby.theirs)) {
+  if (mustStay(k, turn, role, masterVoter, standby.theirs) || k.isRejoinRefused) {
     // While this standby waits, the server that it follows may be copied before its turn comes.
     if (followsDeadEnd(k, turn, role, ours)) leaveDeadEnd(k, turn, role, ours);
     else if (ownLink(k).vote !== null) releaseVotes(k, turn);

@@ -12,6 +12,7 @@ import { join } from 'node:path';
 import type pg from 'pg';
 import type { Lsn } from '../../core/formats/lsn.js';
 import { hex8, type PastTimeline, parseHistory } from '../../core/formats/timeline-history.js';
+import { UnknownFormat } from '../../core/formats/unknown-format.js';
 import type { Note } from '../../core/model/reasons.js';
 import type { Logger } from '../../logging.js';
 import { wholeConninfo } from '../../postgres/client/node-address.js';
@@ -229,6 +230,13 @@ export class ArchiveUpkeep {
       limitBytes: lostWalLimitBytes,
       signal,
       onNote: this.#options.note,
+    }).catch(async (error: unknown) => {
+      if (!(error instanceof UnknownFormat)) throw error;
+      // No retry can succeed. The files stay pending for a worker that knows their format.
+      const names = (await pendingFiles(dataDirectory)).map(({ name }) => name);
+      const details = { segments: rangesOf(names, local.segmentBytes), why: error.message };
+      this.#options.note({ code: 'archive-gap', details });
+      return 0;
     });
     return late + left;
   }

@@ -5,11 +5,11 @@ import { join, resolve } from 'node:path';
 import { refuseUnknownVersion } from '../../cluster/requests/known-version.js';
 import { formatConninfo, keywordOf } from '../../core/formats/conninfo.js';
 import { type DataDirectory, dataPlaceOf } from '../../process/data-directory.js';
+import { majorOfData } from '../../process/data-version.js';
 import { findPostgres } from '../../process/find-postgres.js';
 import { namesGate, preloadSetting } from '../../process/gate-library.js';
 import { knownNodes } from '../../process/known-nodes.js';
 import { lastBinDirectory } from '../../process/start-configuration.js';
-import { textOf } from '../../process/text-of.js';
 import { isOn } from '../../settings/cluster/needs.js';
 import { riskWarnings } from '../../settings/cluster/risks.js';
 import { maskRuleError } from '../../settings/hba/secrets.js';
@@ -237,7 +237,7 @@ function existingServer(options: InitOptions, dataDirectory: string): DataDirect
     throw refused(`${dataDirectory} is not empty, and is not a PostgreSQL data directory`, [
       'Give an empty or new directory with -D, or that of the running master.',
     ]);
-  refuseUnknownVersion(`${dataDirectory} holds data of`, Number(textOf(join(dataDirectory, 'PG_VERSION'))));
+  refuseUnknownVersion(`${dataDirectory} holds data of`, majorOfData(dataDirectory));
   const directory = directoryAt(options.dataDirectory);
   if (isStandby(dataDirectory)) throw notMaster();
   const isOurs = settingsInBlock(directory.configFile)?.['pg_keeper.node_name'] === options.name;

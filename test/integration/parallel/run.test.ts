@@ -1,11 +1,16 @@
 /** The main path of `pgkeeper run`, with three plain processes on loopback. */
 import assert from 'node:assert/strict';
+import { appendFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { after, before, describe } from 'node:test';
 import { until } from '../../../src/testbed/until.js';
 import { writesTable } from '../../../src/testbed/writer.js';
+import { program } from '../../support/command-line.js';
 import { succeeds } from '../../support/loopback-cluster.js';
+import { olderProgram } from '../../support/older-program.js';
 import { RunCluster } from '../../support/run-cluster.js';
 import type { RunNode } from '../../support/run-node.js';
+import { installation } from '../../support/setup-host.js';
 
 describe('pgkeeper run', { concurrency: false }, () => {
   const cluster = new RunCluster();
@@ -67,21 +72,24 @@ describe('pgkeeper run', { concurrency: false }, () => {
     await cluster.whole();
   });
 
-  cluster.step('a volume of an unknown major version starts, and keeps the limits that it needs', async (context) => {
-    const older = olderProgram(installation.major);
-    context.after(() => older.end());
-    const master = await cluster.whole();
-    const node = cluster.nodes.find((one) => one !== master) ?? assert.fail();
-    await node.kill();
-    appendFileSync(join(node.server.data, 'postgresql.auto.conf'), "max_wal_senders = '40'\n");
-    node.program = older.path;
-    void node.start({}, '--set', 'max_wal_senders=5');
-    await node.inService();
-    assert.equal(await node.stop(), 0);
-    node.program = program;
-    void node.start();
-    await cluster.whole();
-  });
+  cluster.step(
+    'a volume of an unknown major version starts, and keeps the limits that it needs',
+    async (context) => {
+      const older = olderProgram(installation.major);
+      context.after(() => older.end());
+      const master = await cluster.whole();
+      const node = cluster.nodes.find((one) => one !== master) ?? assert.fail();
+      await node.kill();
+      appendFileSync(join(node.server.data, 'postgresql.auto.conf'), "max_wal_senders = '40'\n");
+      node.program = older.path;
+      void node.start({}, '--set', 'max_wal_senders=5');
+      await node.inService();
+      assert.equal(await node.stop(), 0);
+      node.program = program;
+      void node.start();
+      await cluster.whole();
+    },
+  );
 
   cluster.step('all nodes stop at once', async () => {
     assert.deepEqual(await Promise.all(cluster.nodes.map((node) => node.stop())), [0, 0, 0]);

@@ -9,6 +9,7 @@ import { standbyLimits } from '../../../src/process/standby-limits.js';
 import type { TestNode } from '../../../src/testbed/cluster.js';
 import { freePort } from '../../../src/testbed/free-port.js';
 import { until } from '../../../src/testbed/until.js';
+import { writesTable } from '../../../src/testbed/writer.js';
 import { pgkeeper, program } from '../../support/command-line.js';
 import { FailoverCluster, installation, isStreaming, stepsOn } from '../../support/failover-cluster.js';
 import { losePower } from '../../support/guards.js';
@@ -45,6 +46,20 @@ describe('an unknown major version', { concurrency: false }, () => {
     (await server.poll<{ at: string }>('select pg_postmaster_start_time()::text as at'))[0]?.at;
   const count = ({ worker }: TestNode, code: string) =>
     worker.decisions().filter(({ reason }) => reason === code).length;
+
+  /** The WAL writer flushes only whole pages of an open transaction, as a busy master does. */
+  async function leaveHalfRecord({ server }: TestNode): Promise<void> {
+    const client = await server.connect();
+    client.on('error', () => undefined);
+    await client.query(`begin; lock table ${writesTable} in exclusive mode`);
+    const standbys = three.cluster.nodes.filter((node) => node.server !== server);
+    const sql = 'select where pg_last_wal_receive_lsn() - pg_last_wal_replay_lsn() > 50000';
+    await until('the WAL of the standbys ends within a record', async () => {
+      await client.query(`select pg_logical_emit_message(true, 'test', repeat('x', 100000)), pg_sleep(0.5)`);
+      const answers = await Promise.all(standbys.map((standby) => standby.server.poll(sql)));
+      return answers.every((rows) => rows.length > 0);
+    });
+  }
 
   step('the commands that make or add a node refuse it, and leave nothing behind', async () => {
     const master = await three.master();
@@ -157,6 +172,7 @@ describe('an unknown major version', { concurrency: false }, () => {
     const old = await three.master();
     const [row] = await old.server.query<{ name: string }>('select pg_walfile_name(pg_switch_wal()) as name');
     await three.untilWriting();
+    await leaveHalfRecord(old);
     const since = performance.now();
     await losePower(old);
     const next = await three.untilTakenOver(old, since);

@@ -4,8 +4,8 @@ import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { anyInstallationIn, findPostgres } from '../../../src/process/find-postgres.js';
 import { newestMajor, oldestMajor } from '../../../src/core/formats/postgres-versions.js';
+import { anyInstallationIn, findPostgres } from '../../../src/process/find-postgres.js';
 
 test('root gets advice if the programs are in a folder that other users cannot enter', (context) => {
   if (process.getuid?.() !== 0) return context.skip('needs root: other users run PostgreSQL as themselves');
@@ -32,8 +32,17 @@ test('an unknown version is refused with the supported range and advice, and is 
     [`${newestMajor + 1}devel`, `a release of pgkeeper that supports ${newestMajor + 1}`],
   ] as const) {
     for (const name of ['postgres', 'initdb', 'pg_ctl'])
-      writeFileSync(join(folder, name), `#!/bin/sh\necho "postgres (PostgreSQL) ${version}"\n`, { mode: 0o755 });
-    assert.throws(() => findPostgres(folder), new RegExp(`${version}, .* ${oldestMajor} to ${newestMajor}; .*${advice}`));
-    assert.deepEqual(anyInstallationIn(folder), { binDirectory: folder, major: Number.parseInt(version, 10), version });
+      writeFileSync(join(folder, name), `#!/bin/sh\necho "postgres (PostgreSQL) ${version}"\n`, {
+        mode: 0o755,
+      });
+    assert.throws(
+      () => findPostgres(folder),
+      new RegExp(`${version}, .* ${oldestMajor} to ${newestMajor}; .*${advice}`),
+    );
+    assert.deepEqual(anyInstallationIn(folder), {
+      binDirectory: folder,
+      major: Number.parseInt(version, 10),
+      version,
+    });
   }
 });

@@ -113,3 +113,27 @@ test('the newest timeline that contains the position is used', () => {
   assert.equal(ends(page + 1000, page + 1100, 2), true);
   assert.equal(ends(page + 1000, page + 1100, 3), true);
 });
+
+test('WAL of an unknown format counts as replayed only when the startup process keeps waiting at its end', () => {
+  const other = join(folder, 'other');
+  mkdirSync(join(other, 'pg_wal'), { recursive: true });
+  const bytes = Buffer.alloc(fileBytes);
+  bytes.writeUInt16LE(0xd1ff);
+  writeFileSync(join(other, 'pg_wal', '000000010000000000000001'), bytes);
+  let now = 0;
+  const tail = new WalTail(other, () => now);
+  const endsAt = (ms: number, replayed: bigint, waitsForWal = true) => {
+    now = ms;
+    return tail.endsWithinRecord({
+      timeline: 1,
+      replayed: replayed as Lsn,
+      received: 900n as Lsn,
+      waitsForWal,
+    });
+  };
+  assert.equal(endsAt(0, 100n), false);
+  assert.equal(endsAt(7000, 200n), false, 'replay has moved');
+  assert.equal(endsAt(12_000, 200n), false);
+  assert.equal(endsAt(14_000, 200n, false), false, 'replay is held up');
+  assert.equal(endsAt(14_000, 200n), true);
+});
