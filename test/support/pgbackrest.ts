@@ -9,7 +9,7 @@ import type { LoopbackCluster } from './loopback-cluster.js';
 import { installation, type SetupHost } from './setup-host.js';
 
 /** The first release 2.N of pgBackRest that supports each major version of PostgreSQL. */
-const firstRelease: Readonly<Record<number, number>> = { 14: 35, 15: 41, 16: 46, 17: 53, 18: 55 };
+const firstRelease: Readonly<Record<number, number>> = { 14: 35, 15: 41, 16: 46, 17: 53, 18: 55, 19: 60 };
 
 /** For the option `skip` of a test. */
 export function whyNoPgBackRest(): string | false {

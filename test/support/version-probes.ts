@@ -57,6 +57,11 @@ const hasOption =
   async ({ master }) =>
     new RegExp(`${option}[= ]`).test((await runAs(master, program, '--help')).output);
 
+const programHas =
+  (program: string, text: string): Probe =>
+  async ({ master }) =>
+    readFileSync(join(master.installation.binDirectory, program)).includes(text);
+
 /** Without regular expressions, an invalid one is only an odd name. */
 const hbaRegularExpressions: Probe = async (pair) => {
   const { master } = pair;
@@ -152,10 +157,11 @@ export const probes: Readonly<Partial<Record<keyof typeof since, Probe>>> = {
   ),
   onlyStandardStrings: refuses('set standard_conforming_strings = off'),
   namesWithoutLineBreaks: refuses('create role "two\nlines"'),
-  upgradeRefusesGistInet: async ({ master }) =>
-    readFileSync(join(master.installation.binDirectory, 'pg_upgrade')).includes('gist_inet_ops'),
+  upgradeRefusesGistInet: programHas('pg_upgrade', 'gist_inet_ops'),
   emptyJsonArray: async ({ master }) =>
     (await attempt(master, 'select where json_array(select 1 where false) is not null'))?.length === 1,
+  // P48 in assumptions.test.ts shows the wait itself.
+  promotionBarrier: programHas('postgres', 'UpdateLogicalDecodingStatusEndOfRecovery'),
   md5LoginWarnings,
   vacuumdbAnalyzesPartitioned,
   rewindWithoutCheckpoint,

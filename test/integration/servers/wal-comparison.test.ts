@@ -160,7 +160,8 @@ describe('comparing WAL', { concurrency: false }, () => {
     await pair.standby.query(`alter system set primary_conninfo = ${conninfo}`);
     await pair.standby.query('select pg_reload_conf()');
     await until('the WAL is overwritten', async () => (await verdict()) === 'overwritten');
-    await pair.standby.query('select pg_promote(false)');
+    // The server may end before it has answered.
+    await pair.standby.query('select pg_promote(false)').catch(() => undefined);
     await until('the standby has ended', () => !pair.standby.isRunning());
     assert.match(pair.standby.log(), /PANIC/);
   });
