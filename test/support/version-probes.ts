@@ -162,6 +162,7 @@ export const probes: Readonly<Partial<Record<keyof typeof since, Probe>>> = {
     (await attempt(master, 'select where json_array(select 1 where false) is not null'))?.length === 1,
   // P48 in assumptions.test.ts shows the wait itself.
   promotionBarrier: programHas('postgres', 'UpdateLogicalDecodingStatusEndOfRecovery'),
+  repackSlots: hasSetting('max_repack_replication_slots'),
   md5LoginWarnings,
   vacuumdbAnalyzesPartitioned,
   rewindWithoutCheckpoint,

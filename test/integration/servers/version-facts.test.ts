@@ -26,7 +26,7 @@ const { major } = installation;
 test('every entry of the module has a test', () => {
   assert.deepEqual(Object.keys(probes).sort(), Object.keys(versions.since).sort());
   const tested = `since controlHead controlLayoutOf limitDefaults walFormatOf bufferPinWaitsSql isKnownMajor
-    majorOfNumber serverMajorSql`;
+    majorOfNumber serverMajorSql hasEffectiveWalLevelSql conflictSlot isConflictSlotSql isRepackSlotSql`;
   // These follow from other entries, or from PostgreSQL's release notes.
   const derived = 'oldestMajor newestMajor workersCopyLogicalSlots firstReleaseThatWaits';
   const known = `${tested} ${derived}`.split(/\s+/);
@@ -71,6 +71,10 @@ describe(`the facts of PostgreSQL ${major}`, { concurrency: false }, () => {
 
   test('the version is known', async () => {
     assert.ok(versions.isKnownMajor(major));
+    assert.equal(
+      await answerTo(versions.hasEffectiveWalLevelSql),
+      await answerTo(`current_setting('effective_wal_level', true) is not null`),
+    );
     assert.equal(Number(await answerTo(versions.serverMajorSql)), major);
     assert.equal(
       versions.majorOfNumber(Number(await answerTo(`current_setting('server_version_num')`))),
@@ -169,6 +173,33 @@ describe(`the facts of PostgreSQL ${major}`, { concurrency: false }, () => {
       await vacuumed;
       await vacuum.end();
     }
+  });
+
+  test('the slots that the server makes for itself are known', {
+    skip: major < versions.since.repackSlots,
+  }, async () => {
+    const { master } = pair;
+    const untilSlot = (condition: string): Promise<unknown> =>
+      until(
+        `a slot fits ${condition}`,
+        async () => (await master.query(`select from pg_replication_slots where ${condition}`)).length > 0,
+      );
+    await master.query('create table packed (id int primary key)');
+    const [writer, repack] = [await master.connect(), await master.connect()];
+    // The slot is not ready while an older transaction runs.
+    await writer.query('begin; select pg_current_xact_id()');
+    const repacked = repack.query('repack (concurrently) packed');
+    try {
+      await untilSlot(versions.isRepackSlotSql);
+    } finally {
+      await writer.end();
+      await repacked;
+      await repack.end();
+    }
+    await master.query(`create subscription s connection '${master.conninfo()}' publication p
+      with (connect = false, slot_name = none, retain_dead_tuples)`);
+    await untilSlot(versions.isConflictSlotSql);
+    await master.query('drop subscription s');
   });
 
   test('WAL is read beyond a record that a crash has cut off, and an unknown format is refused', async () => {
