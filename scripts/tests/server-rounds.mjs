@@ -46,7 +46,10 @@ function roundOf(job) {
 export async function runOnServers(jobs, paceOf) {
   const run = (title, name, pace, options) => {
     const chosen = slowestFirst(jobs.filter((job) => roundOf(job) === name));
-    return round(title, withEnvironment(chosen, paceOf(pace)), { ...onServers, ...options });
+    const environment = paceOf(pace);
+    // npm may need these certificates to reach its registry.
+    if (name === 'packages') environment.NODE_EXTRA_CA_CERTS = process.env.NODE_EXTRA_CA_CERTS;
+    return round(title, withEnvironment(chosen, environment), { ...onServers, ...options });
   };
   await run('timing-sensitive clusters, and some faults on real hosts', 'pairs', 1, { concurrency: 2 });
   await run('faults that load the machine', 'alone', 1, { concurrency: 1 });
