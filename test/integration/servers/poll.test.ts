@@ -185,6 +185,8 @@ describe('polling a server', { concurrency: false }, () => {
       source.close();
       await standby.follow(servers.master);
     }
+    // A new master always has WAL that the former one lacks.
+    await servers.master.query('create table after_return ()');
     await servers.untilStreaming('n2');
     assert.equal((await untilBack({ name: 'n2', conninfo: standby.conninfo('stranger') }, 5000)).seen, '');
   });

@@ -27,7 +27,7 @@ const answerMs = 2000;
 
 /**
  * A role without pg_monitor sees no status, so it cannot tell a receiver that is only connecting. The received
- * position tells: after a start, it is behind the replayed one until WAL arrives (P18).
+ * position tells: after a start, it is behind the replayed one until new WAL arrives (P18).
  */
 const pollSql = `select pg_is_in_recovery() as standby,
   exists (select from pg_stat_wal_receiver
