@@ -1,4 +1,5 @@
 /** `init` and `set` refuse what would stop a server or cut the workers off, and keep the operator's choices. */
+
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import {
@@ -15,6 +16,7 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
+import { since } from '../../../src/core/formats/postgres-versions.js';
 import { withClient } from '../../../src/postgres/client/connect.js';
 import { classifyFailure } from '../../../src/postgres/client/failure.js';
 import { runProgram } from '../../../src/process/run-command.js';
@@ -151,7 +153,12 @@ describe('harmful settings', { concurrency: false }, () => {
     await ends(set('ssl=off'), 0);
   });
 
-  if (installation.major >= 17)
+  if (installation.major >= since.effectiveWalLevel)
+    test('slots are synchronized with wal_level = replica', async () => {
+      await ends(set('sync_replication_slots=on'), 0);
+      assert.equal(await shown('sync_replication_slots'), 'on');
+    });
+  else if (installation.major >= since.failoverSlots)
     test('slots are synchronized only once wal_level = logical is in force', async () => {
       await ends(set('wal_level=logical'), 0);
       await ends(set('sync_replication_slots=on'), 2, /only while wal_level = logical is in force/);
