@@ -6,9 +6,10 @@ import { join } from 'node:path';
 /**
  * Installs `spec`, such as postgresql=18, into `place`, unless an earlier call has. Spaces separate several
  * packages. Returns the bin folder.
- * Returns null if micromamba, mamba and conda are all missing, or if the installation fails.
+ * Returns null if micromamba, mamba and conda are all missing, or if the installation fails. With `isOptional`,
+ * a failure prints nothing.
  */
-export function condaInstall(spec, place) {
+export function condaInstall(spec, place, { isOptional = false } = {}) {
   const programs = join(place, 'bin');
   const marker = join(place, 'complete');
   // An installation does not survive a move of its folder.
@@ -18,7 +19,9 @@ export function condaInstall(spec, place) {
   );
   if (installer === undefined) return null;
   rmSync(place, { recursive: true, force: true });
-  console.log(`Installing ${spec} from conda-forge with ${installer} into ${place}`);
+  console.log(
+    `${isOptional ? 'Trying to install' : 'Installing'} ${spec} from conda-forge with ${installer} into ${place}`,
+  );
   const source = ['--override-channels', '--channel', 'conda-forge', ...spec.split(' ')];
   const { status, stdout, stderr } = spawnSync(
     installer,
@@ -27,7 +30,7 @@ export function condaInstall(spec, place) {
   );
   if (status !== 0) {
     const lastLines = (stderr.trim() || stdout.trim()).split('\n').slice(-5).join('\n');
-    console.log(`!! ${installer} could not install ${spec}: ${lastLines}`);
+    if (!isOptional) console.log(`!! ${installer} could not install ${spec}: ${lastLines}`);
     return null;
   }
   writeFileSync(marker, place);

@@ -53,15 +53,15 @@ export async function loadSource(name) {
   return import(pathToFileURL(outfile).href);
 }
 
-/** The system's newest PostgreSQL 14 to 18 as `{ binDirectory, major }`, or null if there is none. */
-export async function systemServer() {
+/** The system's newest supported PostgreSQL, or that of `major`, as `{ binDirectory, major }`. Null if there is none. */
+export async function systemServer(major) {
   const { systemInstallations } = await loadSource('process/find-postgres');
-  return systemInstallations()[0] ?? null;
+  return systemInstallations().find((one) => major === undefined || one.major === major) ?? null;
 }
 
 /** The bin folder of this major version from conda-forge, or null. The first call installs it below `folder`. */
-export function condaServer(major, folder = join(root, 'build')) {
-  return condaInstall(`postgresql=${major}`, join(folder, 'servers', String(major)));
+export function condaServer(major, folder = join(root, 'build'), options = {}) {
+  return condaInstall(`postgresql=${major}`, join(folder, 'servers', String(major)), options);
 }
 
 /**

@@ -15,6 +15,7 @@ import { fallbackMajor, Programs } from './tests/programs.mjs';
 import { expectRuns, minute, round } from './tests/rounds.mjs';
 import { runOnServers, withServers } from './tests/server-rounds.mjs';
 import { durations, finish, recordFailure } from './tests/summary.mjs';
+import { needsNewest, newestMajor } from './tests/versions.mjs';
 
 const usage = `npm test [-- [PATTERN] [options]]
   (nothing)          lint, types, unit tests, a short simulation, and the main paths on real servers
@@ -70,19 +71,20 @@ const isChosen = {
   pattern: () => true,
 }[part];
 
-function runsOn(mainMajor) {
+function runsOn(mainMajor, newest) {
   const isFew = part === 'changed' || (part !== 'all' && pattern !== '');
   const versions = values.bin !== undefined ? 'main' : isFew ? 'one' : 'all';
   return allRuns({
     mainMajor,
+    newest,
     versions,
     all: part === 'all',
     packages: part === 'all' || part === 'pattern',
   });
 }
 
-const chosenOn = (mainMajor) =>
-  runsOn(mainMajor).filter((job) => isChosen(job) && `test/${job.name}.test.ts`.includes(pattern));
+const chosenOn = (mainMajor, newest) =>
+  runsOn(mainMajor, newest).filter((job) => isChosen(job) && `test/${job.name}.test.ts`.includes(pattern));
 
 function lint() {
   console.log('== lint');
@@ -108,6 +110,15 @@ function kindsOfPrograms(jobs) {
   ];
 }
 
+/** The newest version is fetched only if a chosen file runs on it or upgrades to it. */
+async function jobsOn({ major }, programs) {
+  const jobs = chosenOn(major);
+  const usesNewest = (job) => job.variant?.major === newestMajor || (needsServer(job) && needsNewest(job));
+  return major !== newestMajor && jobs.some(usesNewest)
+    ? chosenOn(major, await programs.newestMajor())
+    : jobs;
+}
+
 installDependencies();
 const expected = chosenOn((await systemServer())?.major ?? fallbackMajor);
 if (values.list) {
@@ -122,7 +133,7 @@ const programs = await Programs.prepare(kindsOfPrograms(expected));
 // An unusable PostgreSQL ends the run here, before any test starts.
 const main = expected.some(needsServer) ? await programs.mainServer(values.bin) : null;
 if (expected.some(needsServer) && main === null) recordFailure('there is no PostgreSQL to test with');
-const jobs = main === null ? expected.filter((job) => !needsServer(job)) : chosenOn(main.major);
+const jobs = main === null ? expected.filter((job) => !needsServer(job)) : await jobsOn(main, programs);
 const onServers = await withServers(jobs.filter(needsServer), programs, main);
 expectRuns(jobs.filter((job) => !needsServer(job)).length + onServers.length, { showsTests: pattern !== '' });
 await round('unit tests', slowestFirst(jobs.filter(isUnit)), {
@@ -139,4 +150,8 @@ if (values['save-durations']) saveDurations(durations);
 const advice = programs.advice();
 if (advice.length > 0 && process.env.CI === 'true') recordFailure('with CI=true, no program may be missing');
 const left = part === 'main' ? runsOn(main?.major ?? fallbackMajor).filter((job) => !isChosen(job)) : [];
-finish([...advice, ...(left.length > 0 ? ['Left to `npm test -- --rest`:', ...describeRuns(left)] : [])]);
+finish([
+  ...programs.substitutes(),
+  ...advice,
+  ...(left.length > 0 ? ['Left to `npm test -- --rest`:', ...describeRuns(left)] : []),
+]);

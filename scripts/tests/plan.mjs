@@ -1,6 +1,13 @@
 // Lists every run of a test file, and divides the runs between `npm test` and `npm test -- --rest`. Starts nothing.
 import { jobsIn } from './jobs.mjs';
-import { appliesTo, copiesData, dependsOnVersion, extraMajorOf, otherMajors } from './versions.mjs';
+import {
+  appliesTo,
+  copiesData,
+  dependsOnVersion,
+  extraMajorOf,
+  newestMajor,
+  otherMajors,
+} from './versions.mjs';
 
 /** The main path of each capability, and a short simulation. `npm test` runs these and the unit tests. */
 export const mainPaths = {
@@ -30,15 +37,15 @@ const onBareServer = (job) => ({
   variant: { isBare: true },
 });
 
-function integrationRuns(job, { mainMajor, all, versions }) {
-  const fitsMain = appliesTo(job, mainMajor);
+function integrationRuns(job, { mainMajor, newest, all, versions }) {
+  const fitsMain = appliesTo(job, mainMajor, newest);
   const isRepeated = versions === 'all' ? dependsOnVersion(job) : versions === 'one' && !fitsMain;
   const majors = [
-    ...(isRepeated ? otherMajors(all) : []),
-    ...(versions === 'main' ? [] : [extraMajorOf(job)]),
+    ...(isRepeated ? otherMajors(all, newest) : []),
+    ...(versions === 'all' || (versions === 'one' && !dependsOnVersion(job)) ? [extraMajorOf(job)] : []),
   ];
   const others = [...new Set(majors)].filter(
-    (one) => one !== undefined && one !== mainMajor && appliesTo(job, one),
+    (one) => one !== undefined && one !== mainMajor && appliesTo(job, one, newest),
   );
   return [
     // A file that fits no version still runs, so that the summary lists it as skipped.
@@ -50,13 +57,14 @@ function integrationRuns(job, { mainMajor, all, versions }) {
 
 /**
  * `versions` says on which versions of PostgreSQL a file runs: 'all' that it depends on, 'one' that fits it, or
- * only the 'main' one. With `all`, these are more versions. `packages` adds test/packages.
+ * only the 'main' one. With `all`, these are more versions. `newest` is the newest version that can be had.
+ * `packages` adds test/packages.
  */
-export function allRuns({ mainMajor, versions = 'all', all = false, packages = all }) {
+export function allRuns({ mainMajor, newest = newestMajor, versions = 'all', all = false, packages = all }) {
   return [
     ...jobsIn('unit'),
     ...jobsIn('simulation'),
-    ...jobsIn('integration').flatMap((job) => integrationRuns(job, { mainMajor, all, versions })),
+    ...jobsIn('integration').flatMap((job) => integrationRuns(job, { mainMajor, newest, all, versions })),
     ...jobsIn('faults'),
     ...(packages ? jobsIn('packages') : []),
   ];

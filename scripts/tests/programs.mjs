@@ -5,7 +5,9 @@ import { machine } from 'node:os';
 import { delimiter, dirname, join, resolve } from 'node:path';
 import { condaInstall } from '../conda.mjs';
 import { debianServerHeaders, unpackDebianPackages } from '../debian-files.mjs';
+import { debianUnstableServer, toolsOf } from '../debian-server.mjs';
 import { condaServer, loadSource, root, systemServer } from '../setup.mjs';
+import { newestMajor, previousMajor } from './versions.mjs';
 
 /**
  * `debian` has the packages that provide the program. They are unpacked if `path` says where the program is in
@@ -122,8 +124,8 @@ function removeBrokenLaunchers(programs, bin) {
 export class Programs {
   #folder;
   #missingPackages = new Set();
-  /** The result of `condaServer`, by major version. */
-  #condaServers = new Map();
+  /** The result of `server`, by major version. */
+  #servers = new Map();
 
   /** `kinds` has keys of `programsFor`. Sets PATH and PGKEEPER_TEST_PROGRAMS for all later child processes. */
   static async prepare(kinds) {
@@ -151,22 +153,47 @@ export class Programs {
     if (system !== null) return this.serverIn(system.binDirectory);
     // The tests of Debian's layout need the system's PostgreSQL.
     this.#missingPackages.add('postgresql');
-    return this.condaServer(fallbackMajor);
+    return this.server(fallbackMajor);
   }
 
   /** Returns what `serverIn` does, or null. */
-  async condaServer(major) {
-    if (!this.#condaServers.has(major)) {
-      const binDirectory = condaServer(major, this.#folder);
-      this.#condaServers.set(major, binDirectory === null ? null : await this.serverIn(binDirectory));
+  async server(major) {
+    if (!this.#servers.has(major)) {
+      const binDirectory =
+        major === newestMajor ? await this.#newestServer() : condaServer(major, this.#folder);
+      this.#servers.set(major, binDirectory === null ? null : await this.serverIn(binDirectory));
     }
-    return this.#condaServers.get(major);
+    return this.#servers.get(major);
+  }
+
+  /** A new major version reaches Debian's sid or experimental months before conda-forge. */
+  async #newestServer() {
+    return (
+      (await systemServer(newestMajor))?.binDirectory ??
+      condaServer(newestMajor, this.#folder, { isOptional: true }) ??
+      debianUnstableServer(newestMajor, join(this.#folder, 'servers', `debian-${newestMajor}`))
+    );
+  }
+
+  /** The newest major version that can be had. */
+  async newestMajor() {
+    return (await this.server(newestMajor)) === null ? previousMajor : newestMajor;
+  }
+
+  /** The lines that say which version took the place of the newest. That fails no run. */
+  substitutes() {
+    if (this.#servers.get(newestMajor) !== null) return [];
+    return [
+      `Not tested on PostgreSQL ${newestMajor}: neither this system, conda-forge nor Debian gave it. ${previousMajor} took its place.`,
+    ];
   }
 
   /** The installation in that folder, with the `environment` in which a test uses it. */
   async serverIn(binDirectory) {
     const installation = (await loadSource('process/find-postgres')).findPostgres(binDirectory);
     const environment = { PGKEEPER_TEST_BIN: binDirectory };
+    if (existsSync(toolsOf(binDirectory)))
+      environment.PATH = [toolsOf(binDirectory), process.env.PATH].join(delimiter);
     if (!binDirectory.startsWith('/usr/lib/postgresql/')) return { ...installation, environment };
     const headers = debianServerHeaders(installation.major);
     if (headers === null) this.#missingPackages.add(`postgresql-server-dev-${installation.major}`);
@@ -178,8 +205,8 @@ export class Programs {
   /** The lines that say how to get what is missing. Empty if nothing is. */
   advice() {
     const packages = [...this.#missingPackages].join(' ');
-    const majors = [...this.#condaServers]
-      .flatMap(([major, server]) => (server === null ? [major] : []))
+    const majors = [...this.#servers]
+      .flatMap(([major, server]) => (server === null && major !== newestMajor ? [major] : []))
       .join(', ');
     const lines = [];
     if (majors !== '')

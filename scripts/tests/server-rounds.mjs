@@ -14,14 +14,14 @@ const onServers = { timeoutMs: 10 * minute, secondTry: true };
 async function environmentOf(job, programs, main) {
   const { major, isBare = false } = job.variant ?? {};
   if (isBare) return { PGKEEPER_TEST_BIN: bareServer(main.binDirectory, process.env.PGKEEPER_TEST_PROGRAMS) };
-  const server = major === undefined ? main : await programs.condaServer(major);
+  const server = major === undefined ? main : await programs.server(major);
   if (server === null) return null;
-  const binOf = async (one) =>
-    one === undefined ? undefined : (await programs.condaServer(one))?.binDirectory;
+  const binOf = async (one) => (one === undefined ? undefined : (await programs.server(one))?.binDirectory);
   if (!needsNewest(job)) return server.environment;
   return {
     ...server.environment,
-    PGKEEPER_TEST_NEWEST_BIN: await binOf(newestMajor),
+    PGKEEPER_TEST_NEWEST_BIN:
+      main.major === newestMajor ? main.binDirectory : await binOf(await programs.newestMajor()),
     PGKEEPER_TEST_UPGRADE_BIN: await binOf(upgradeTargets[server.major]),
   };
 }

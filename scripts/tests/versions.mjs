@@ -1,6 +1,11 @@
 // Says which test files run on which installations of PostgreSQL. Every file runs on the main one.
 import { sourceOf } from './jobs.mjs';
 
+export const newestMajor = 19;
+/** It takes the place of the newest version if that cannot be had. */
+export const previousMajor = newestMajor - 1;
+export const oldestMajor = 14;
+
 /**
  * These files depend on the major version: SQL, views and functions, votes, the gate, logical slots, rewind
  * and the change of master. They also run on the other versions.
@@ -37,11 +42,16 @@ const versionFiles = [
   'servers/resignation',
   'servers/round-trips',
   'servers/schema-drift',
+  'servers/version-facts',
   'servers/vote-sessions',
 ];
 
-/** Besides the main installation, these files always run on this version, because some of their cases need it. */
+/** Besides the main installation, these files always run on this version. */
 const alsoOn = {
+  // The gate is compiled for each version, and most upgrades start from the version before the newest.
+  'parallel/major-upgrade': previousMajor,
+  'servers/gate': previousMajor,
+  'servers/gate-subscription': previousMajor,
   // The builtin collation provider, and subscriptions that pg_upgrade carries over.
   'parallel/upgrade-contents': 17,
   // Only there do the workers copy logical slots.
@@ -54,7 +64,7 @@ const limits = {
   'parallel/logical-leftovers': (major) => major >= 17,
   'parallel/wal-room-logical': (major) => major === 16,
   // The upgrade goes to the newest version.
-  'parallel/major-upgrade': (major) => major < newestMajor,
+  'parallel/major-upgrade': (major, newest) => major < newest,
 };
 
 /** These files copy data. They also run without pg_rewind and pg_basebackup, where other means are used. */
@@ -67,20 +77,19 @@ const moreCopyingFiles = [
   'parallel/switchover-exceptions',
 ];
 
-export const newestMajor = 18;
-
 /** The upgrade tests go from these versions to another than the newest. */
 export const upgradeTargets = { 16: 17 };
 
 const keyOf = ({ name }) => name.replace(/^integration\//, '');
 
-export const otherMajors = (all) => (all ? [18, 17, 16, 15, 14] : [18, 14]);
+export const otherMajors = (all, newest) =>
+  all ? Array.from({ length: newest - oldestMajor + 1 }, (_, back) => newest - back) : [newest, oldestMajor];
 
 export const dependsOnVersion = (job) => versionFiles.includes(keyOf(job));
 
 export const extraMajorOf = (job) => alsoOn[keyOf(job)];
 
-export const appliesTo = (job, major) => limits[keyOf(job)]?.(major) ?? true;
+export const appliesTo = (job, major, newest) => limits[keyOf(job)]?.(major, newest) ?? true;
 
 export const copiesData = (job, all) =>
   [...copyingFiles, ...(all ? moreCopyingFiles : [])].includes(keyOf(job));

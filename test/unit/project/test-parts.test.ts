@@ -5,6 +5,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
+import { newestMajor, oldestMajor } from '../../../src/core/formats/postgres-versions.js';
 import { packageFolder } from '../../support/extension-files.js';
 
 const script = (name: string) => import(pathToFileURL(join(packageFolder, 'scripts', 'tests', name)).href);
@@ -41,12 +42,23 @@ test('a file runs on the versions that it depends on, and only where it has some
       .map((job: { title: string }) =>
         job.title.replace(`integration/${name}`, 'main').replace('main on ', ''),
       );
-  assert.deepEqual(titles('servers/poll', {}), ['main', '18', '14']);
-  assert.deepEqual(titles('servers/poll', { all: true }), ['main', '18', '17', '16', '14']);
+  assert.deepEqual(titles('servers/poll', {}), ['main', '19', '14']);
+  assert.deepEqual(titles('servers/gate', {}), ['main', '19', '14', '18']);
+  assert.deepEqual(titles('parallel/major-upgrade', {}), ['main', '14', '18']);
+  assert.deepEqual(titles('servers/poll', { all: true }), ['main', '19', '18', '17', '16', '14']);
   assert.deepEqual(titles('servers/poll', { versions: 'one' }), ['main']);
-  assert.deepEqual(titles('parallel/logical-leftovers', { versions: 'one' }), ['18']);
+  assert.deepEqual(titles('parallel/logical-leftovers', { versions: 'one' }), ['19']);
   assert.deepEqual(titles('parallel/logical-leftovers', { versions: 'main' }), ['main']);
   assert.deepEqual(titles('parallel/wal-room-logical', {}), ['16']);
+  // Without the newest version, the one before takes its place, also as the target of the upgrade.
+  assert.deepEqual(titles('servers/poll', { newest: 18 }), ['main', '18', '14']);
+  assert.deepEqual(titles('servers/gate', { newest: 18 }), ['main', '18', '14']);
+  assert.deepEqual(titles('parallel/major-upgrade', { newest: 18 }), ['main', '14']);
+});
+
+test('the tests run on the versions that the program supports', async () => {
+  const tested = await script('versions.mjs');
+  assert.deepEqual([tested.oldestMajor, tested.newestMajor], [oldestMajor, newestMajor]);
 });
 
 test('the lists of main paths and of folders name only what exists', () => {
