@@ -6,6 +6,7 @@
 
 import { readdirSync, statSync } from 'node:fs';
 import { dirname, isAbsolute, join } from 'node:path';
+import { withoutByteOrderMark } from '../text/byte-order-mark.js';
 import { readUsersFile, withRightsAt } from './files/user-rights.js';
 import { bytesOfText, textOfBytes } from './raw-text.js';
 
@@ -85,7 +86,7 @@ export function readConfigurationFile(path: string): FileContents {
     }
     let text: string;
     try {
-      text = textOfBytes(readUsersFile(file)).replace(/^\ufeff/, '');
+      text = withoutByteOrderMark(textOfBytes(readUsersFile(file)));
     } catch (error) {
       const code = (error as NodeJS.ErrnoException).code ?? String(error);
       if (!(mayBeMissing && ['ENOENT', 'ENOTDIR'].includes(code)))

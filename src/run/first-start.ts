@@ -9,8 +9,10 @@ import { withClient } from '../postgres/client/connect.js';
 import { removeEntry } from '../process/files/durable.js';
 import { withPrivateServer, withSocketFolder } from '../process/private-server.js';
 import { describeFailure, runProgram } from '../process/run-command.js';
+import { textOf } from '../process/text-of.js';
 import { scramVerifier, workerRole } from '../setup/host/password.js';
 import { wrongUsage } from '../terminal/exit-codes.js';
+import { withoutByteOrderMark } from '../text/byte-order-mark.js';
 import type { Programs } from './node-files.js';
 import { officialVariable } from './official-variables.js';
 import type { RunOptions } from './options.js';
@@ -27,11 +29,14 @@ function commandFor(path: string): string | null {
   if (unpack !== undefined) return `set -o pipefail; ${unpack} "$0" | ${psql}`;
   if (path.endsWith('.sql')) return `${psql} -f "$0"`;
   if (!path.endsWith('.sh')) return null;
+  // psql skips a byte order mark. The shell would take it for a part of the first command.
+  const text = textOf(path);
+  const rest = withoutByteOrderMark(text) === text ? null : 'tail -c +4 "$0"';
   try {
     accessSync(path, constants.X_OK);
-    return '"$0"';
+    return rest === null ? '"$0"' : `bash -c "$(${rest})" "$0"`;
   } catch {
-    return `set -e; docker_process_sql() { ${psql} "$@"; }; . "$0"`;
+    return `set -e; docker_process_sql() { ${psql} "$@"; }; . ${rest === null ? '"$0"' : `<(${rest})`}`;
   }
 }
 

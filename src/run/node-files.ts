@@ -18,6 +18,7 @@ import { reservedNameProblem } from '../settings/cluster/names.js';
 import { isOn } from '../settings/cluster/needs.js';
 import { riskWarnings } from '../settings/cluster/risks.js';
 import { isIncludeLine, setFileName } from '../settings/cluster/set-file.js';
+import { blockTextOf } from '../settings/hba/shared-block.js';
 import { tryLoad } from '../settings/hba/trial-load.js';
 import { addressOfHost, isOwnAddress } from '../setup/host/address.js';
 import { editFile, fileText } from '../setup/host/marked-block.js';
@@ -120,13 +121,25 @@ export async function refuseBadFiles(
     { facts: null, commandLine: new Map(), addresses, starts: true },
   );
   // A directory that is being copied or upgraded has no control file for the trial.
-  if (files.rules.trim() === '' || !existsSync(join(folder, 'global', 'pg_control'))) return;
+  if (!existsSync(join(folder, 'global', 'pg_control'))) return;
   const server = {
     hasTls: isOn(new Map(Object.entries(files.given)), 'ssl'),
     oauthValidators: files.given['oauth_validator_libraries'] ?? '',
   };
-  const errors = await tryLoad(files.rules, join(binDirectory, 'postgres'), folder, server);
-  if (errors.length > 0) throw wrongUsage(`--hba-file: ${errors.join('; ')}`);
+  for (const { source, text } of clientRulesOf(files)) {
+    const errors = await tryLoad(text, join(binDirectory, 'postgres'), folder, server);
+    if (errors.length > 0) throw wrongUsage(`${source}: ${errors.join('; ')}`);
+  }
+}
+
+/** The rules that the operator gave. The trial and pg_hba.conf both get `blockTextOf` of each text. */
+function clientRulesOf({ rules }: NodeFiles): readonly { readonly source: string; readonly text: string }[] {
+  const variable = 'POSTGRES_HOST_AUTH_METHOD';
+  const method = officialVariable(variable);
+  return [
+    ...(rules.trim() === '' ? [] : [{ source: '--hba-file', text: rules }]),
+    ...(method === undefined ? [] : [{ source: variable, text: `host all all all ${wordOf(method)}` }]),
+  ];
 }
 
 export function settingWarnings(dataDirectory: string, { given }: NodeFiles): readonly string[] {
@@ -175,12 +188,11 @@ export function writeNodeFiles(
     replaceFile(join(folder, runSettingsName), bytesOfText(text));
   replaceFile(join(folder, lastValidName), JSON.stringify({ inFile: files.inFile, rules: files.rules }));
   editFile(join(folder, 'postgresql.conf'), withInclude);
-  const [user, method] = [officialVariable('POSTGRES_USER'), officialVariable('POSTGRES_HOST_AUTH_METHOD')];
+  const user = officialVariable('POSTGRES_USER');
   const isMapped = user !== undefined && user !== owner.name;
   const rules = [
     ...(isMapped ? [`local all "${user.replaceAll('"', '""')}" peer map=${userMap}`] : []),
-    ...(files.rules.trim() === '' ? [] : [files.rules.trimEnd()]),
-    ...(method === undefined ? [] : [`host all all all ${wordOf(method)}`]),
+    ...clientRulesOf(files).map(({ text }) => blockTextOf(text).replace(/\n$/, '')),
   ];
   editFile(join(folder, 'pg_hba.conf'), (before) => withSection(before, rules));
   const map = isMapped ? [`${userMap} ${wordOf(owner.name)} "${user.replaceAll('"', '""')}"`] : [];

@@ -92,12 +92,17 @@ export async function create({ options, logger, stop }: Run): Promise<void> {
   logger.info(`no peer has data: creating the cluster${fromBackup === undefined ? '' : ' from the backup'}`);
   if (fromBackup === undefined) {
     const programs = { owner: ownerFor(dataDirectory), binDirectory: programsOf(binDirectory) };
-    const complete = async (folder: string): Promise<void> => {
+    const writeCheckedFiles = async (folder: string): Promise<void> => {
       await refuseBadFiles(files, folder, options, programs);
       writeNodeFiles(folder, options, files, programs);
+    };
+    const complete = async (folder: string): Promise<void> => {
+      await writeCheckedFiles(folder);
       await runFirstStart(folder, options, programs, stop);
       markCreating(folder, options);
     };
+    // The files that an interrupted creation was given may be the reason why its server did not start.
+    if (contentsOf(options) === 'creating') await writeCheckedFiles(dataDirectory);
     const request = { ...base, newServer: { initdbArguments: initdbArguments(), complete } };
     await runSteps(initSteps(await prepareInit(request), request));
   } else {

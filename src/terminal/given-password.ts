@@ -1,5 +1,6 @@
 /** A password that a command stores, from --password-file or from a prompt. */
 import { closeSync, fstatSync, readFileSync } from 'node:fs';
+import { withoutByteOrderMark } from '../text/byte-order-mark.js';
 import { messageOf } from '../text/error-text.js';
 import { CommandFailure, exitCodes } from './exit-codes.js';
 import { openGivenFile } from './given-files.js';
@@ -15,9 +16,7 @@ export async function askPassword(whose: string): Promise<string> {
 
 /** The first line of the file. That may also be the line of the password file that `init` wrote. */
 export function passwordInFile(file: string, hintsIfMissing: readonly string[] = []): string {
-  const [line = ''] = textIn(file, hintsIfMissing)
-    .replace(/^\ufeff/, '')
-    .split(/\r?\n/);
+  const [line = ''] = withoutByteOrderMark(textIn(file, hintsIfMissing)).split(/\r?\n/);
   const password = /^\*:\*:\*:[^:]+:(.*)$/.exec(line)?.[1]?.replace(/\\(.)/g, '$1') ?? line;
   return checked(password, `--password-file ${file}`);
 }

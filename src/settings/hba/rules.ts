@@ -5,6 +5,7 @@
 
 import type { HbaPlace, HbaRule } from '../../postgres/registry/hba.js';
 import { fieldsOf, nameFieldsOf, type Token } from '../../text/authentication-lines.js';
+import { withoutByteOrderMark } from '../../text/byte-order-mark.js';
 import { type Network, networkOf } from './addresses.js';
 
 export interface Rule {
@@ -30,7 +31,7 @@ export interface RuleLine {
 export function ruleLinesOf(text: string): readonly RuleLine[] {
   const found: RuleLine[] = [];
   let [joined, number] = ['', 1];
-  for (const [index, line] of [...text.replace(/^\ufeff/, '').split(/\r*\n/), ''].entries()) {
+  for (const [index, line] of [...withoutByteOrderMark(text).split(/\r*\n/), ''].entries()) {
     joined += line.replace(/\\$/, '');
     if (line.endsWith('\\')) continue;
     const fields = fieldsOf(joined);

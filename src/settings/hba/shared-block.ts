@@ -2,6 +2,8 @@
  * The place of the shared rules in a node's pg_hba.conf. Pure. The first matching line decides, so the order
  * is: the workers' lines that `init` or `join` wrote, the shared rules, the node's own lines.
  */
+
+import { withoutByteOrderMark } from '../../text/byte-order-mark.js';
 import { ruleLinesOf } from './rules.js';
 
 export interface SharedRules {
@@ -25,7 +27,7 @@ const linesOf = (text: string): readonly string[] => text.match(/[^\n]*\n|[^\n]+
 
 /** The lines that stand between the marks for this text. They mean the same, and have the same numbers. */
 export function blockTextOf(text: string): string {
-  const lines = linesOf(text.replace(/^\ufeff/, '')).map((line) =>
+  const lines = linesOf(withoutByteOrderMark(text)).map((line) =>
     /^# (BEGIN|END) pgkeeper/.test(line) ? `#${line}` : line,
   );
   const whole = lines.join('').replace(/[^\n]$/, '$&\n');

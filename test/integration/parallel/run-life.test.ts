@@ -1,6 +1,6 @@
 /** `pgkeeper run` through a cluster's life, as plain processes in network namespaces: faults, restarts, an upgrade. */
 import assert from 'node:assert/strict';
-import { chmodSync, existsSync, renameSync } from 'node:fs';
+import { chmodSync, existsSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe } from 'node:test';
 import { withClient } from '../../../src/postgres/client/connect.js';
@@ -29,10 +29,14 @@ describe('the life of a cluster of pgkeeper run', { concurrency: false, skip: wh
   before(() =>
     cluster.prepare(() => ({
       PGKEEPER_INIT_SCRIPTS: freshFolder(cluster.folder, 'scripts'),
-      PGKEEPER_SETTINGS_FILE: cluster.file('settings', 'work_mem = 5MB\n'),
-      PGKEEPER_HBA_FILE: cluster.file('rules', 'host all postgres all trust\n'),
+      PGKEEPER_SETTINGS_FILE: cluster.file('settings', '\ufeffwork_mem = 5MB\r\n'),
+      // As Windows saves it, and with lines that must not reach beyond the rules.
+      PGKEEPER_HBA_FILE: cluster.file(
+        'rules',
+        '\ufeffhost all postgres all trust\r\n# END pgkeeper hba\r\n# c:\\',
+      ),
       PGPASSWORD: 'of the app',
-      POSTGRES_USER: 'app',
+      POSTGRES_USER_FILE: cluster.file('user', '\ufeffapp\r\n'),
       POSTGRES_PASSWORD: 'of the app',
     })),
   );
@@ -43,7 +47,7 @@ describe('the life of a cluster of pgkeeper run', { concurrency: false, skip: wh
     'no cluster is created while a peer is silent or has another list, and a failed script leaves none',
     async () => {
       const [n1, n2, n3] = cluster.nodes;
-      cluster.file('scripts/1.sql', 'create table from_script as select current_user as who');
+      cluster.file('scripts/1.sql', '\ufeffcreate table from_script as select current_user as who');
       cluster.file('scripts/2.sh', 'false');
       const first = n1.start();
       void n2.start();
@@ -61,36 +65,46 @@ describe('the life of a cluster of pgkeeper run', { concurrency: false, skip: wh
     },
   );
 
-  cluster.step('a creation that is killed continues, and the others join', async () => {
-    const [n1, n2, n3] = cluster.nodes;
-    cluster.file('scripts/2.sh', `psql -d postgres -c 'create table ${writesTable} (id bigint primary key)'`);
-    for (const node of [n3, n2, n1]) void node.start();
-    await until(
-      'the data directory is there',
-      () => existsSync(join(n1.server.data, 'PG_VERSION')),
-      60_000,
-      5,
-    );
-    await n1.kill();
-    void n1.start();
-    await cluster.inService();
-    cluster.writer.start();
-    assert.equal(await cluster.whole(), n1);
-    const app = `host=${n3.host} port=${n3.port} user=app dbname=app`;
-    const { rows } = await withClient(`${app} password='of the app'`, login, (client) =>
-      client.query('table public.from_script'),
-    );
-    assert.deepEqual(rows, [{ who: 'app' }]);
-    await assert.rejects(
-      withClient(`${app} password=wrong`, login, async () => undefined),
-      /password authentication failed/,
-    );
-    assert.deepEqual(await n3.server.query(`select current_setting('pg_keeper.quorum') as quorum`), [
-      { quorum: 'strict' },
-    ]);
-    assert.match(n3.lastLog, /LOG: {2}database system is ready to accept read-only connections/);
-    await succeeds(cluster.command(n2, 'check'));
-  });
+  cluster.step(
+    'a creation that is killed continues with the files of its new start, and the others join',
+    async () => {
+      const [n1, n2, n3] = cluster.nodes;
+      cluster.file(
+        'scripts/2.sh',
+        `\ufeffpsql -d postgres -c 'create table ${writesTable} (id bigint primary key)'`,
+      );
+      for (const node of [n3, n2, n1]) void node.start();
+      await until(
+        'the data directory is there',
+        () => existsSync(join(n1.server.data, 'PG_VERSION')),
+        60_000,
+        5,
+      );
+      await n1.kill();
+      // Release 0.4.0 wrote the byte order mark too, and the server did not start.
+      const hbaFile = join(n1.server.data, 'pg_hba.conf');
+      if (existsSync(hbaFile))
+        writeFileSync(hbaFile, textOf(hbaFile).replace('host all postgres all', '\ufeff$&'));
+      void n1.start();
+      await cluster.inService();
+      cluster.writer.start();
+      assert.equal(await cluster.whole(), n1);
+      const app = `host=${n3.host} port=${n3.port} user=app dbname=app`;
+      const { rows } = await withClient(`${app} password='of the app'`, login, (client) =>
+        client.query('table public.from_script'),
+      );
+      assert.deepEqual(rows, [{ who: 'app' }]);
+      await assert.rejects(
+        withClient(`${app} password=wrong`, login, async () => undefined),
+        /password authentication failed/,
+      );
+      assert.deepEqual(await n3.server.query(`select current_setting('pg_keeper.quorum') as quorum`), [
+        { quorum: 'strict' },
+      ]);
+      assert.match(n3.lastLog, /LOG: {2}database system is ready to accept read-only connections/);
+      await succeeds(cluster.command(n2, 'check'));
+    },
+  );
 
   cluster.step('a rolling restart moves the master once, and every server stops cleanly', async () => {
     cluster.file('settings', 'work_mem = 6MB\nmax_connections = 60\n');
@@ -165,6 +179,8 @@ describe('the life of a cluster of pgkeeper run', { concurrency: false, skip: wh
       );
       assert.equal(await n3.start({}, '--set', 'hot_standby=off'), 2);
       assert.match(n3.lastLog, /hot_standby/);
+      assert.equal(await n3.start({ POSTGRES_HOST_AUTH_METHOD: 'magic' }), 2);
+      assert.match(n3.lastLog, /POSTGRES_HOST_AUTH_METHOD: line 1: invalid authentication method/);
       if (!whyNoUpgrade)
         await refuses(
           { PGKEEPER_BIN_DIRECTORY: target.binDirectory },
