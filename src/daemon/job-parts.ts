@@ -147,6 +147,7 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
     slots: new SlotUpkeep({
       ...common,
       slotIsEverywhere: () => worker.slotIsEverywhere(slotNameOf(nodeName)),
+      standbysInDoubt: () => worker.standbysInDoubt(),
       room: () => parts.room,
       onLogicalSlots: () => scheduler.resume('logical-slots'),
       onPostponed: upkeepSoon,

@@ -3,6 +3,7 @@
  * decisions and does no I/O itself.
  */
 
+import { standbysInDoubt } from '../core/detection/wal-comparison.js';
 import { gateOrder } from '../core/gate-time.js';
 import { guardOrder } from '../core/guard-deadline.js';
 import { lapseVotes } from '../core/lease/lease.js';
@@ -101,6 +102,10 @@ export class Worker {
     return (registry?.nodes ?? [])
       .filter(({ kind, name }) => kind === 'node' && name !== settings.name)
       .sort((a, b) => isOpen(b) - isOpen(a));
+  }
+
+  standbysInDoubt(): readonly string[] {
+    return standbysInDoubt(this.#keeper);
   }
 
   /** Whether every other node was seen to have this replication slot. */

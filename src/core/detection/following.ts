@@ -10,7 +10,8 @@ import type { Observation, Voter } from '../model/types.js';
 import { replicationConninfo } from './replication-host.js';
 import { addressOf, isAddressOf } from './suspicion.js';
 
-const noServer = '/pgkeeper-no-server';
+/** The host in a conninfo that leads nowhere. */
+export const noServer = '/pgkeeper-no-server';
 
 /**
  * Combines the target's address, the node's name and the ballot with credentials. These are the node's own if

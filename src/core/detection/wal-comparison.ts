@@ -4,13 +4,16 @@
  */
 
 import { hasUnrecordedPromotion } from '../history/ranking.js';
+import { masterLink } from '../links/links.js';
 import { due, note, type Turn } from '../links/turn.js';
 import type { ComparedServer } from '../model/effects.js';
 import type { KeeperEvent } from '../model/events.js';
 import type { Keeper, Link } from '../model/state.js';
 import { type Observation, pollDeadlineMs, startupPolls, type WalVerdict } from '../model/types.js';
+import { followsNobody } from './following.js';
 
-const causes: Partial<Record<WalVerdict, string>> = {
+/** Why the master lacks WAL of a standby, for each verdict that says so. */
+export const otherWalCauses: Partial<Record<WalVerdict, string>> = {
   restored: 'the master was restored or lost writes',
   'cold-copy': 'one of them was started from a copy of the stopped master',
   differs: 'the master was restored, or the standby ran without standby.signal',
@@ -35,7 +38,23 @@ export function walVerdict({ obs, walComparison }: Link, master: Observation): W
 /** True if the master lacks WAL that this standby has replayed. Streaming would overwrite that WAL (P47). */
 export function hasOtherWal(standby: Link, master: Observation): boolean {
   const verdict = walVerdict(standby, master);
-  return verdict !== null && verdict in causes;
+  return verdict !== null && verdict in otherWalCauses;
+}
+
+/**
+ * The standbys whose WAL is being compared or differs, and that still follow a server. Only a missing slot keeps
+ * such a standby from streaming until it is pointed at nobody.
+ */
+export function standbysInDoubt(k: Keeper): readonly string[] {
+  const master = masterLink(k)?.obs ?? null;
+  if (master === null) return [];
+  const isInDoubt = (link: Link, standby: Observation): boolean =>
+    link.walComparison?.verdict === 'asking' ||
+    hasOtherWal(link, master) ||
+    (isSameSpan(standby, master) && standby.walReceiver === null && standby.received > master.received);
+  return [...k.links.values()]
+    .filter((link) => link.obs !== null && !followsNobody(link.obs) && isInDoubt(link, link.obs))
+    .map(({ voter }) => voter);
 }
 
 /** Starts a comparison, unless there is one for these polls. A failed one is repeated. */
@@ -76,7 +95,7 @@ export function ingestWalComparison(
   comparison.verdict = verdict;
   if (verdict === 'failed' || verdict === comparison.loggedVerdict) return;
   comparison.loggedVerdict = verdict;
-  const why = causes[verdict];
+  const why = otherWalCauses[verdict];
   if (why !== undefined) note(k, turn, 'wal-differs', { standby: voter, master: comparison.master, why });
 }
 

@@ -95,13 +95,15 @@ export interface SlotNode {
   readonly isLeftAlone: boolean;
   /** The disk of pg_wal is short of room. */
   readonly isShort?: boolean;
+  /** The standbys whose WAL may differ from the master's. A change that lets one stream would overwrite it (P47). */
+  readonly inDoubt?: readonly string[];
 }
 
 /** `master` is the poll of the master, on a standby that reaches it. */
 export function planSlots(
   own: OwnSlotPoll,
   master: SlotPoll | null,
-  { name, manages, isEverywhere, isLeftAlone, isShort = false }: SlotNode,
+  { name, manages, isEverywhere, isLeftAlone, isShort = false, inDoubt = [] }: SlotNode,
 ): readonly SlotAction[] {
   const isMember = takesPart(own.nodes, { name, manages });
   const others = isMember ? [...own.nodes.filter((node) => node !== name), ...(own.replicas ?? [])] : [];
@@ -111,8 +113,10 @@ export function planSlots(
     ...own.slots
       .filter((slot) => !wanted.has(slot.name) && !slot.active)
       .map((slot): SlotAction => ({ kind: 'drop', slot: slot.name })),
-    ...others.flatMap((node) => actionsFor(own, writable, node, isShort)),
-    ...(isLeftAlone ? [] : ownName(own, writable, name, isMember, isEverywhere)),
+    ...others
+      .filter((node) => own.inRecovery || !inDoubt.includes(node))
+      .flatMap((node) => actionsFor(own, writable, node, isShort)),
+    ...(isLeftAlone || inDoubt.includes(name) ? [] : ownName(own, writable, name, isMember, isEverywhere)),
   ];
 }
 

@@ -21,7 +21,7 @@ import type { Warnings } from './warnings.js';
 
 /**
  * How long slots are left alone after a role was taken or the master came back. A missing slot keeps a standby
- * from streaming from a restored master, and the comparison of their WAL needs this time (I31).
+ * from streaming from a restored master, and the comparison of their WAL begins within this time (I31).
  */
 const pauseMs = 900;
 const deadlineMs = 3000;
@@ -36,6 +36,8 @@ export interface SlotUpkeepOptions {
   readonly sessionOnMaster: SharedSession;
   /** Was every other node seen to have the replication slot of this one? */
   readonly slotIsEverywhere: () => boolean;
+  /** The standbys whose WAL may differ from the master's. */
+  readonly standbysInDoubt: () => readonly string[];
   /** The master's conninfo in the newest cluster state. A delayed replica's own registry is older. */
   readonly masterConninfo: () => string | null;
   readonly room: () => {
@@ -96,11 +98,18 @@ export class SlotUpkeep {
 
   /** Call it inside `alone`. Returns null if the slots could not be polled. */
   async reconcile(client: pg.Client): Promise<SeenSlots | null> {
-    const { settings, situation, slotIsEverywhere, room, memory, note } = this.#options;
+    const { settings, situation, slotIsEverywhere, standbysInDoubt, room, memory, note } = this.#options;
     const report = await this.#attempt((onMaster) => {
       const { nodeName: name, manageSlots: manages } = settings();
       const isLeftAlone = situation().state.name === 'maintenance';
-      const node = { name, manages, isEverywhere: slotIsEverywhere(), isLeftAlone, isShort: room().isShort };
+      const node = {
+        name,
+        manages,
+        isEverywhere: slotIsEverywhere(),
+        isLeftAlone,
+        isShort: room().isShort,
+        inDoubt: standbysInDoubt(),
+      };
       return reconcileSlots(client, onMaster, node, memory, deadlineMs);
     });
     for (const slot of report?.lostUserSlots ?? []) note({ code: 'user-slot-lost', details: { slot } });

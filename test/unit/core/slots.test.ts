@@ -228,3 +228,16 @@ test('a slot is not used until every node has it, because the next master might 
   assert.deepEqual(onStandby(without, there, true, false), []);
   assert.deepEqual(onStandby({}, {}, true, false), [], 'a standby that already uses its slot keeps it');
 });
+
+test('no change of slots lets a standby stream while its WAL may differ from the master’s', () => {
+  const node = { manages: true, isEverywhere: true, isLeftAlone: false };
+  const restored = master({ slots: [], streams: new Map() });
+  const onStandby = (inDoubt: string[]) =>
+    planSlots(standby({ receives: false }), restored, { ...node, name: 'n2', inDoubt });
+  assert.deepEqual(onStandby([]), [{ kind: 'stream-by', slot: '' }]);
+  assert.deepEqual(onStandby(['n2']), []);
+  assert.deepEqual(
+    planSlots(standby({ ...restored, streamsBy: '' }), null, { ...node, name: 'n1', inDoubt: ['n2'] }),
+    [{ kind: 'make', slot: slotNameOf('n3') }],
+  );
+});
