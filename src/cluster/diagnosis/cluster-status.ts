@@ -15,7 +15,7 @@ export interface NodeStatus {
   readonly reachable: boolean;
   /** The column of node_info. `would_promote` also accounts for WAL positions and obstacles. */
   readonly is_nextmaster: boolean;
-  /** True for a member of the current synchronous set. */
+  /** True for a member of the current synchronous set, unless its WAL differs. */
   readonly is_sync: boolean;
   /** sync_state in the master's pg_stat_replication. Null if the master does not list the node. */
   readonly sync_state: string | null;
@@ -30,6 +30,8 @@ export interface NodeStatus {
   readonly heard_of_master: string | null;
   /** True if a worker runs for this server. */
   readonly worker: boolean;
+  /** The node has WAL that the master lacks, so the workers keep it from streaming. */
+  readonly wal_differs: boolean;
   /** The worker's report on the disks of the data directory and pg_wal. Null if they are fine. */
   readonly disk: 'stalled' | 'full' | null;
   /** The worker's report on the server's program and systemd unit. Empty if they are fine. */

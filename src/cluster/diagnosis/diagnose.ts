@@ -24,6 +24,7 @@ import { identityFindings } from './subjects/identity.js';
 import { lagFindings } from './subjects/lag.js';
 import { logicalFindings } from './subjects/logical-slots.js';
 import { loginFindings } from './subjects/logins.js';
+import { otherWalFindings } from './subjects/other-wal.js';
 import { plannedFindings } from './subjects/planned-work.js';
 import { quorumFindings } from './subjects/quorum.js';
 import { reachabilityFindings } from './subjects/reachability.js';
@@ -63,6 +64,7 @@ export function diagnose({
   const forecast = forecastOf(cluster);
   const findings = [
     ...identityFindings(cluster),
+    ...otherWalFindings(cluster),
     ...reachabilityFindings(cluster, reach),
     ...loginFindings(cluster, endDates, Date.now()),
     ...workerFindings(cluster),

@@ -52,6 +52,7 @@ function nodeStatus(cluster: ClusterPoll, node: NodePoll, master: Answered | nul
   const observation = poll?.observation ?? null;
   const registered = cluster.registered.find((row) => row.name === voter.name);
   const state = shownState(cluster, node);
+  const walDiffers = cluster.otherWal?.has(voter.name) === true;
   const isWitness = voter.kind === 'witness';
   const isMaster = observation === null ? cluster.registry.master === voter.name : !observation.inRecovery;
   const contactMs = isWitness || poll === null ? null : contactAgeMs(cluster.registry, poll);
@@ -63,7 +64,7 @@ function nodeStatus(cluster: ClusterPoll, node: NodePoll, master: Answered | nul
     state: isWitness && poll !== null ? 'witness' : (state ?? 'unreachable'),
     reachable: poll !== null,
     is_nextmaster: registered?.is_nextmaster ?? false,
-    is_sync: syncSetOf(cluster.registry).members.includes(voter.name),
+    is_sync: syncSetOf(cluster.registry).members.includes(voter.name) && !walDiffers,
     sync_state:
       master?.observation.inRecovery === false && (observation === null || hasStream(observation))
         ? (master.syncStates?.get(voter.name) ?? null)
@@ -75,6 +76,7 @@ function nodeStatus(cluster: ClusterPoll, node: NodePoll, master: Answered | nul
     lease: poll?.voteHolder ?? null,
     heard_of_master: contactMs === null ? null : new Date(Date.now() - contactMs).toISOString(),
     worker: !isWitness && state !== null,
+    wal_differs: walDiffers,
     disk: diskTroubleOf(cluster, voter.name)?.kind ?? null,
     host_conditions: hostConditionsOf(cluster, voter.name),
     gate: isWitness ? null : (observation?.gate?.state ?? null),

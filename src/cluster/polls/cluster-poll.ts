@@ -24,6 +24,7 @@ import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
 import { parseState, type WorkerState } from '../../text/worker-state.js';
 import type { Session } from '../connection/session.js';
 import { grantsHint } from '../connection/sql-failure.js';
+import { type OtherWal, otherWalOf } from './other-wal.js';
 import {
   isMissingObject,
   missingObjects,
@@ -66,6 +67,8 @@ export interface ClusterPoll {
   readonly stranger?: Stranger | null;
   /** The name of the connected server, if it is known. */
   readonly asked?: string | null;
+  /** The standbys that have WAL which the master lacks, by name. */
+  readonly otherWal?: ReadonlyMap<string, OtherWal>;
 }
 
 export interface Stranger {
@@ -177,8 +180,25 @@ export async function pollCluster(
     stranger: await unregisteredNode(session, newest, onBehalfOf ?? namedBy(asked)),
     asked: nameOf(asked, nodes),
     nodes,
+    otherWal: await pollOtherWal(newest, nodes),
     replicas: await pollReplicas(newest),
   };
+}
+
+async function pollOtherWal(
+  registry: Registry,
+  nodes: readonly NodePoll[],
+): Promise<ReadonlyMap<string, OtherWal>> {
+  const observed = nodes.flatMap(({ voter, poll }) =>
+    voter.kind === 'node' && poll.kind === 'answered' ? [{ voter, observation: poll.observation }] : [],
+  );
+  const master = observed.find(({ voter }) => voter.name === registry.master);
+  if (master === undefined) return new Map();
+  const entries = observed.map(async (standby) => {
+    const kind = await otherWalOf(standby, master, serverPollDeadlineMs);
+    return kind === null ? [] : [[standby.voter.name, kind] as const];
+  });
+  return new Map((await Promise.all(entries)).flat());
 }
 
 export function pollWithReplicas(session: Session): Promise<ClusterPoll | null> {

@@ -5,6 +5,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type pg from 'pg';
+import { leadsNowhere } from '../../core/detection/following.js';
 import { isUri, keywordOf, withKeywords } from '../../core/formats/conninfo.js';
 import { formatLsn, type Lsn, parseLsn } from '../../core/formats/lsn.js';
 import { parseHistory } from '../../core/formats/timeline-history.js';
@@ -67,9 +68,13 @@ export async function readReceiver(client: pg.Client): Promise<Receiver | null> 
   return { conninfo: row.conninfo, slot: row.slot, wanted };
 }
 
-/** Returns the error without passwords, or null if the upstream server would send WAL. Never rejects. */
+/**
+ * Returns the error without passwords, or null if the upstream server would send WAL. A stream that the
+ * workers have stopped is no error. Never rejects.
+ */
 export async function tryReceiver(receiver: Receiver, options: TrialOptions = {}): Promise<string | null> {
   if (receiver.conninfo === '') return 'primary_conninfo is empty';
+  if (leadsNowhere(receiver.conninfo)) return null;
   let place = '';
   try {
     const conninfo = trialConninfo(receiver.conninfo, options.home);

@@ -4,6 +4,7 @@
  * The comment is in base64, which passes every server encoding.
  */
 import type pg from 'pg';
+import { noServer } from '../../core/detection/following.js';
 import { oneLine } from '../../text/one-line.js';
 import { queryWithDeadline } from '../client/connect.js';
 import { isWorkerSql } from '../client/worker-role.js';
@@ -22,7 +23,8 @@ export const streamingErrorSql = `(select substring(a.query from '^select -- ([A
     where a.application_name = '${streamingErrorSession}' and a.query like 'select -- %' and ${isWorkerSql}
     order by a.backend_start desc limit 1)`;
 
-/** track_activity_query_size may have cut the comment. */
+/** track_activity_query_size may have cut the comment. A worker of 0.4.0 also reports our dummy host as an error. */
 export function streamingErrorIn(comment: string | null): string | null {
-  return oneLine(Buffer.from(comment ?? '', 'base64').toString()) || null;
+  const error = oneLine(Buffer.from(comment ?? '', 'base64').toString());
+  return error === '' || error.includes(noServer) ? null : error;
 }

@@ -3,6 +3,8 @@ import assert from 'node:assert/strict';
 import { renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe } from 'node:test';
+import type { NodeStatus } from '../../../src/cluster/diagnosis/cluster-status.js';
+import { slotNameOf } from '../../../src/core/formats/slot-names.js';
 import { copyFrom } from '../../../src/process/copy/base-copy.js';
 import type { TestNode } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
@@ -184,7 +186,7 @@ describe('changes made without pgkeeper', { concurrency: false }, () => {
     'max_connections is raised on the master only: the standbys raise theirs, and one takes over',
     async () => {
       const [old, ...standbys] = await settled();
-      await old.server.changeSettings({ max_connections: '150', max_locks_per_transaction: '80' });
+      await old.server.changeSettings({ max_connections: '150', max_locks_per_transaction: '160' });
       await old.server.restart();
       for (const { name, server } of standbys)
         await until(`replay pauses on ${name}`, async () => {
@@ -207,9 +209,75 @@ describe('changes made without pgkeeper', { concurrency: false }, () => {
         const limits = await node.server.query(
           `select current_setting('max_connections') as connections, current_setting('max_locks_per_transaction') as locks`,
         );
-        assert.deepEqual(limits, [{ connections: '150', locks: '80' }]);
+        assert.deepEqual(limits, [{ connections: '150', locks: '160' }]);
         assert.ok(reasonsOf(node, wall).includes('limits-raised'), node.name);
       }
+    },
+  );
+
+  step(
+    'if a restored master stays, the commands name the standby with the commits, and the rescue',
+    async () => {
+      const [old, intact, overwritten] = await settled();
+      await three.untilStreamingBySlot();
+      const slot = slotNameOf(overwritten.name);
+      await restore(old, async () => {
+        for (const { worker } of [intact, overwritten]) worker.killNow();
+        await losePower(old);
+      });
+      const wall = Date.now();
+      await startKilled(old.server);
+      await old.server.query(
+        `set synchronous_commit = local; create table after_restore_by_hand as select repeat('x', 500) from generate_series(1, 4000)`,
+      );
+      const [before] = await overwritten.server.query<{ lsn: string }>(
+        'select pg_last_wal_replay_lsn() as lsn',
+      );
+      // With its slot, this standby streams before a worker can stop it.
+      await old.server.query(`select pg_create_physical_replication_slot('${slot}')`);
+      await until(`the WAL of ${overwritten.name} is overwritten`, async () => {
+        const rows = await old.server.poll(
+          `select from pg_replication_slots where restart_lsn > '${before?.lsn}'`,
+        );
+        return rows.length > 0;
+      });
+      for (const { worker } of [intact, overwritten, old]) worker.start();
+      const verdicts = () => old.worker.decisions(wall).filter(({ reason }) => reason === 'wal-differs');
+      await until(
+        'the master stays',
+        () => verdicts().length > 0 && reasonsOf(old, wall).includes('lease-kept'),
+      );
+
+      const run = (...args: string[]) => pgkeeper([...args, '-d', old.server.conninfo()]);
+      const shown = await until('status shows each standby that the workers keep away', async () => {
+        const { nodes } = JSON.parse((await run('status', '--json')).out);
+        const kept = nodes.filter((node: NodeStatus) => node.wal_differs);
+        return kept.length === new Set(verdicts().map(({ msg }) => msg.split(' ')[0])).size && kept;
+      });
+      assert.ok(shown.every((node: NodeStatus) => !node.is_sync));
+      assert.ok(shown.some((node: NodeStatus) => node.name === intact.name));
+      for (const command of ['status', 'check', 'explain']) {
+        const text = (await run(command)).out.replace(/\s+/g, ' ');
+        assert.match(
+          text,
+          new RegExp(
+            `the master was restored or lost writes. ${intact.name} has commits that ${old.name} lacks`,
+          ),
+        );
+        assert.match(
+          text,
+          new RegExp(`first rescue what you need from ${intact.name} .* only then .* clone`),
+        );
+        assert.doesNotMatch(text, /no-server|correct that|standby:connected.*standby:connected/);
+        // Rarely, the standby's replay ends just where a record of the master begins. Nothing shows the damage then.
+        if (shown.length === 2)
+          assert.match(
+            text,
+            new RegExp(`only in the running server.*do not restart or promote ${overwritten.name}`),
+          );
+      }
+      assert.doesNotMatch(intact.worker.log(), /no-server.*ENOENT/);
+      await three.assertNothingLost(intact);
     },
   );
 });

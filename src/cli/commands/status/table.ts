@@ -40,7 +40,11 @@ function headline(status: ClusterStatus, noMaster: string): string {
   return `${who}   epoch ${status.epoch}   sync ${syncText(status.sync, status.sync_set)}${status.sync_mode === 'strict' ? ' (strict)' : ''}   votes held ${quorum.held} of ${quorum.voters}, ${quorum.needed} needed${unknown > 0 ? `, ${unknown} unknown` : ''}`;
 }
 
+/** The worker of such a standby is `standby:connected`, which would pass for health. */
+const otherWalState = 'standby (WAL differs)';
+
 function pipeState(node: NodeStatus): string {
+  if (node.wal_differs) return otherWalState;
   if (node.disk !== null) return `${node.state} (disk ${node.disk})`;
   return lacksWorker(node) ? `${node.state} (no worker)` : node.state;
 }
@@ -73,6 +77,7 @@ export function pipeLines(status: ClusterStatus): readonly string[] {
 
 /** Without a worker the state is `unreachable` even if the server answers, so the role is shown instead. */
 function terminalState(node: NodeStatus): string {
+  if (node.wal_differs) return otherWalState;
   if (lacksWorker(node)) return `${node.role} (no worker)`;
   return node.disk === null ? node.state : `${node.state} (disk ${node.disk})`;
 }

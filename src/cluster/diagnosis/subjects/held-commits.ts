@@ -36,6 +36,7 @@ export function heldCommitsOf(cluster: ClusterPoll): readonly Advice[] {
       : [],
   );
   const causes = [
+    ...otherWalCause(cluster),
     ...replayObstacles(cluster),
     ...rejoining.map((name) => ({
       text: `${name} is being rewound or copied`,
@@ -62,6 +63,12 @@ export function heldCommitsOf(cluster: ClusterPoll): readonly Advice[] {
     return [{ text, mend: `that takes a moment; if it lasts, see the log of the worker of ${master}` }];
   const mend = `restore replication (${errors.join('; ') || 'no worker reports an error: see the PostgreSQL logs of the standbys'})`;
   return [{ text, mend }];
+}
+
+function otherWalCause({ otherWal, registry }: ClusterPoll): readonly Advice[] {
+  const names = [...(otherWal?.keys() ?? [])].join(' and ');
+  const text = `${registry.master} lacks WAL of ${names}`;
+  return names === '' ? [] : [{ text, mend: `rescue the commits on ${names} first, and clone afterwards` }];
 }
 
 /** The master counts itself. It lists a host that has vanished until wal_sender_timeout, so a standby must answer. */

@@ -1,5 +1,6 @@
 /** Whether each standby streams from the master, and how stale its data is without one. Pure. */
 
+import { followsNobody } from '../../../core/detection/following.js';
 import { streamsFrom } from '../../../core/detection/suspicion.js';
 import { hasFlushed, hasStream, type Registry } from '../../../core/model/types.js';
 import { ageText } from '../../../text/duration.js';
@@ -19,7 +20,7 @@ const lastContact = condition('last-contact', 'warning', 'streaming', ['status']
 export function streamingFindings(cluster: ClusterPoll): readonly Finding[] {
   const master = masterOf(cluster);
   return answeringNodes(cluster)
-    .filter(({ poll }) => poll.observation.inRecovery)
+    .filter(({ voter, poll }) => poll.observation.inRecovery && !cluster.otherWal?.has(voter.name))
     .flatMap(({ voter: { name }, poll }) =>
       master === null
         ? [contactFinding(cluster.registry, name, poll)]
@@ -89,7 +90,12 @@ function stopCopy(name: string): string {
 }
 
 /** `text` follows the words "does not stream". It has PostgreSQL's error, and never a guess. */
-export function streamingFailure(name: string, { streamingError: error }: Answered): Advice {
+export function streamingFailure(name: string, { streamingError: error, observation }: Answered): Advice {
+  if (followsNobody(observation))
+    return {
+      text: ': the workers have stopped its stream',
+      mend: `they start it again when that is safe, so leave its primary_conninfo alone; if it lasts, see the workers' logs, and where they have wal-differs, rescue the commits on ${name} before you restart or clone it`,
+    };
   return error
     ? { text: `: ${error}`, mend: `correct that, and ${name} streams again by itself` }
     : { text: '', mend: `its worker reports no error: see the PostgreSQL log of ${name}` };
