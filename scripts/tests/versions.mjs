@@ -22,6 +22,7 @@ const versionFiles = [
   'parallel/switchover-exceptions',
   'servers/assumptions',
   'servers/gate',
+  'servers/gate-build',
   'servers/gate-subscription',
   'servers/half-rewound',
   'servers/harmful-settings',
@@ -52,6 +53,9 @@ const alsoOn = {
   'parallel/major-upgrade': previousMajor,
   'servers/gate': previousMajor,
   'servers/gate-subscription': previousMajor,
+  // Only there can another process hold up a promotion.
+  'serial/failover': newestMajor,
+  'servers/promotion-watch': newestMajor,
   // The builtin collation provider, and subscriptions that pg_upgrade carries over.
   'parallel/upgrade-contents': 17,
   // Only there do the workers copy logical slots.
