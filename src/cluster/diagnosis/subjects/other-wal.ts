@@ -31,7 +31,8 @@ function placeOfCommits({ registry }: ClusterPoll, name: string, kind: OtherWal)
 function rescueAdvice(cluster: ClusterPoll, name: string, kind: OtherWal): string {
   const master = cluster.registry.master ?? '';
   const rescue = `first rescue what you need from ${name} with pg_dump, and only then copy the master there with pgkeeper clone`;
-  if (kind === 'overwritten') return `do not restart or promote ${name}, and keep ${master} running, because a failover could do that; ${rescue}`;
+  if (kind === 'overwritten')
+    return `do not restart or promote ${name}, and keep ${master} running, because a failover could do that; ${rescue}`;
   const keep = `do not let ${name} stream from ${master}`;
   return workerStateOf(cluster, master) === null
     ? `${keep}; start the worker of ${master} (${howTo('start-worker')}), which hands over to a standby if it can. If ${master} stays master, ${rescue}`
