@@ -3,7 +3,7 @@
  * PGOPTIONS has as a default. synchronous_commit and track_activities are left alone: `check` reads them.
  */
 import type pg from 'pg';
-import { since } from '../../core/formats/postgres-versions.js';
+import { oldestMajor, since } from '../../core/formats/postgres-versions.js';
 
 /** These could end the session. They come first, because they apply to the statements that follow. */
 const limits = {
@@ -75,14 +75,20 @@ function setWhere(values: Readonly<Record<string, string>>, condition: string): 
   where current_setting(name, true) <> value and ${condition}`;
 }
 
+/** An unsupported server may lack these. Its session must still open, so that a command can name the version. */
+const notInOlderVersions = ['idle_session_timeout', 'log_parameter_max_length_on_error', 'jit'];
+
 export function sessionSettingsSql(major: number, isWalSender = false): string {
+  const lacking = major > 0 && major < oldestMajor ? notInOlderVersions : [];
   const all = { ...(major >= since.transactionTimeout ? { transaction_timeout: '0' } : {}), ...settings };
   const maySet =
     major >= since.parameterPrivileges
       ? "has_parameter_privilege(name, 'set')"
       : "current_setting('is_superuser') = 'on'";
   return [
-    ...Object.entries(all).map(([name, value]) => `set ${name} = ${value}`),
+    ...Object.entries(all)
+      .filter(([name]) => !lacking.includes(name))
+      .map(([name, value]) => `set ${name} = ${value}`),
     setWhere(whereKnown, 'true'),
     setWhere({ ...wherePermitted, ...(isWalSender ? unlogged : {}) }, maySet),
   ].join('; ');
