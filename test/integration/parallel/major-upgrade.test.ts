@@ -280,10 +280,11 @@ describe('a major upgrade by links', { concurrency: false, skip: whyNoUpgrade },
       and (exists (select from pg_check_visible(oid)) or exists (select from pg_check_frozen(oid)))`;
       await master.query(`update plain set text = 'after' where id % 11 = 0`);
       const rows = await rowsOf(master);
-      const lockedSql = `select count(*)::int as count, sum(version)::int as changed,
-        sum(case version when 0 then (select count(*) from pg_get_multixact_members(xmax)) end)::int as members from locked`;
+      // pg_upgrade may drop the members that only held a lock.
+      const lockedSql = `select count(*)::int as count, sum(version)::int as changed, sum(case version when 0 then
+        (select count(*) from pg_get_multixact_members(xmax) where mode = 'nokeyupd') end)::int as undone from locked`;
       for (const host of hosts)
-        assert.deepEqual(await host.query(lockedSql), [{ count: 3000, changed: 2000, members: 2000 }]);
+        assert.deepEqual(await host.query(lockedSql), [{ count: 3000, changed: 2000, undone: 1000 }]);
       for (const host of standbys()) {
         assert.equal(await inodeOf(host), inodes.get(host));
         assert.deepEqual(
