@@ -4,6 +4,7 @@ import { mkdtempSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { packageFolder } from './extension-files.js';
+import { installation } from './registry-servers.js';
 
 /** The commit of each release. */
 const releases: Readonly<Record<string, string>> = {
@@ -12,6 +13,12 @@ const releases: Readonly<Record<string, string>> = {
   '0.3.0': 'dca8a8db',
   '0.4.0': 'dfc1c4ea',
 };
+
+/** On a newer PostgreSQL, these releases refuse to create a node, and misread pg_control when they start a standby. */
+const newestMajorOfReleases = 18;
+export const whyNoReleasedNodes =
+  installation.major > newestMajorOfReleases &&
+  `no earlier release supports PostgreSQL ${installation.major}`;
 
 export class ReleasedProgram {
   readonly #folder: string;

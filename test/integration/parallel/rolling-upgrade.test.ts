@@ -12,10 +12,14 @@ import { keeperRole, type TestNode } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import { type Outcome, pgkeeper, program } from '../../support/command-line.js';
 import { FailoverCluster, stepsOn } from '../../support/failover-cluster.js';
-import { ReleasedProgram } from '../../support/released-program.js';
+import { ReleasedProgram, whyNoReleasedNodes } from '../../support/released-program.js';
 import { skipLoudly } from '../../support/skip.js';
 
 for (const version of ['0.4.0', '0.3.0', '0.2.0', '0.1.0']) {
+  if (whyNoReleasedNodes) {
+    test(`a rolling upgrade from ${version}`, { skip: whyNoReleasedNodes });
+    continue;
+  }
   const released = ReleasedProgram.build(version);
   if (released === null) {
     test(`a rolling upgrade from ${version}`, (context) =>

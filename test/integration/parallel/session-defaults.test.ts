@@ -7,6 +7,7 @@ import assert from 'node:assert/strict';
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe } from 'node:test';
+import { since } from '../../../src/core/formats/postgres-versions.js';
 import { withClient } from '../../../src/postgres/client/connect.js';
 import { replaceFile } from '../../../src/process/files/durable.js';
 import { keeperRole, makeTestFolder, type TestNode } from '../../../src/testbed/cluster.js';
@@ -23,7 +24,7 @@ const defaults: Readonly<Record<string, string>> = {
   timezone: 'Pacific/Chatham',
   client_encoding: 'LATIN1',
   search_path: 'nowhere',
-  standard_conforming_strings: 'off',
+  ...(installation.major < since.onlyStandardStrings ? { standard_conforming_strings: 'off' } : {}),
   array_nulls: 'off',
   transform_null_equals: 'on',
   quote_all_identifiers: 'on',

@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import type { Finding } from '../../../src/cluster/diagnosis/finding.js';
 import { withKeywords } from '../../../src/core/formats/conninfo.js';
+import { since } from '../../../src/core/formats/postgres-versions.js';
 import { classifyFailure } from '../../../src/postgres/client/failure.js';
 import { nameThatShows, shownNameSql } from '../../../src/postgres/voting/worker-settings.js';
 import { until } from '../../../src/testbed/until.js';
@@ -62,7 +63,7 @@ const defaults: Readonly<Record<string, readonly string[]>> = {
   ],
   'read-only transactions': ['default_transaction_read_only = on'],
   'every other unusual default at once': [
-    'standard_conforming_strings = off',
+    ...(installation.major < since.onlyStandardStrings ? ['standard_conforming_strings = off'] : []),
     'backslash_quote = off',
     'array_nulls = off',
     'transform_null_equals = on',

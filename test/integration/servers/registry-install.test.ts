@@ -7,6 +7,7 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, type TestContext, test } from 'node:test';
+import { since } from '../../../src/core/formats/postgres-versions.js';
 import { type MigrationOutcome, migrateDown, migrateUp } from '../../../src/postgres/registry/migrations.js';
 import { findPostgres } from '../../../src/process/find-postgres.js';
 import { makeTestFolder } from '../../../src/testbed/cluster.js';
@@ -88,7 +89,8 @@ describe('installing the registry', { concurrency: false }, () => {
   });
 
   test('both ways make the same objects whatever the defaults of the database are', async (context) => {
-    const defaults = `standard_conforming_strings = off; backslash_quote = off; array_nulls = off; transform_null_equals = on;
+    const strings = installation.major < since.onlyStandardStrings ? 'off' : 'on';
+    const defaults = `standard_conforming_strings = ${strings}; backslash_quote = off; array_nulls = off; transform_null_equals = on;
       default_transaction_isolation = serializable; session_replication_role = replica; plpgsql.extra_errors = 'all'`;
     const ways: Record<string, (database: string) => Promise<unknown>> = {
       migration: async (database) => done(await migrateUp({ connection: connection(database) })),
