@@ -45,6 +45,7 @@ const versionFiles = [
   'servers/schema-drift',
   'servers/version-facts',
   'servers/vote-sessions',
+  'servers/wal-comparison',
 ];
 
 /** Besides the main installation, these files always run on this version. */

@@ -30,7 +30,7 @@ export interface NodeStatus {
   readonly heard_of_master: string | null;
   /** True if a worker runs for this server. */
   readonly worker: boolean;
-  /** The node has WAL that the master lacks, so the workers keep it from streaming. */
+  /** The node has WAL that the master lacks, so it must not stream. */
   readonly wal_differs: boolean;
   /** The worker's report on the disks of the data directory and pg_wal. Null if they are fine. */
   readonly disk: 'stalled' | 'full' | null;

@@ -1,4 +1,4 @@
-/** Compares the master's WAL with that of each standby which the workers keep from streaming, as they do (I31). */
+/** Compares the master's WAL with that of each standby that cannot stream, as the workers do (I31). */
 import { followsNobody } from '../../core/detection/following.js';
 import { isSameSpan } from '../../core/detection/wal-comparison.js';
 import { hasOwnWal } from '../../core/history/own-wal.js';
@@ -11,17 +11,19 @@ export type OtherWal = Exclude<WalVerdict, 'same' | 'failed'> | 'ahead';
 export interface ObservedNode {
   readonly voter: Voter;
   readonly observation: Observation;
+  /** Its worker reports why it does not stream. To correct that error could overwrite its WAL. */
+  readonly hasStreamingError: boolean;
 }
 
-/** Null if the master has the standby's WAL, or if that cannot be told. A standby that follows a server costs nothing. */
+/** Null if the master has the standby's WAL, or if that cannot be told. A standby that streams costs nothing. */
 export async function otherWalOf(
   standby: ObservedNode,
   master: ObservedNode,
   deadlineMs: number,
 ): Promise<OtherWal | null> {
   const [ofStandby, ofMaster] = [standby.observation, master.observation];
-  if (ofMaster.inRecovery || !followsNobody(ofStandby) || ofStandby.fenced) return null;
-  if (!isSameSpan(ofStandby, ofMaster)) return null;
+  const isStopped = followsNobody(ofStandby) || (standby.hasStreamingError && ofStandby.walReceiver === null);
+  if (!isStopped || ofStandby.fenced || ofMaster.inRecovery || !isSameSpan(ofStandby, ofMaster)) return null;
   const { timeline, received } = ofStandby;
   if (received > ofMaster.received) return hasOwnWal(ofStandby, ofMaster) ? null : 'ahead';
   const serverOf = ({ voter: { conninfo }, observation: { startedAt } }: ObservedNode) => ({

@@ -15,7 +15,7 @@ export function otherWalFindings(cluster: ClusterPoll): readonly Finding[] {
     const standby = answerOf(cluster, name)?.observation;
     if (standby === undefined) return [];
     const cause = otherWalCauses[kind === 'ahead' ? 'differs' : kind];
-    const text = `has replayed WAL up to ${formatLsn(standby.replayed)} that ${master} lacks, so the workers keep it from streaming: ${cause}. ${placeOfCommits(cluster, name, kind)}`;
+    const text = `has replayed WAL up to ${formatLsn(standby.replayed)} that ${master} lacks, so it cannot follow it: ${cause}. ${placeOfCommits(cluster, name, kind)}`;
     return [nodeFinding(walDiffers, name, text, rescueAdvice(cluster, name, kind))];
   });
 }
