@@ -190,7 +190,9 @@ async function pollOtherWal(
   nodes: readonly NodePoll[],
 ): Promise<ReadonlyMap<string, OtherWal>> {
   const observed = nodes.flatMap(({ voter, poll }) =>
-    voter.kind === 'node' && poll.kind === 'answered' ? [{ voter, observation: poll.observation, hasStreamingError: Boolean(poll.streamingError) }] : [],
+    voter.kind === 'node' && poll.kind === 'answered'
+      ? [{ voter, observation: poll.observation, hasStreamingError: Boolean(poll.streamingError) }]
+      : [],
   );
   const master = observed.find(({ voter }) => voter.name === registry.master);
   if (master === undefined) return new Map();
