@@ -11,7 +11,7 @@ import { freePort } from '../../../src/testbed/free-port.js';
 import { until } from '../../../src/testbed/until.js';
 import { writesTable } from '../../../src/testbed/writer.js';
 import { pgkeeper, program } from '../../support/command-line.js';
-import { FailoverCluster, installation, isStreaming, stepsOn } from '../../support/failover-cluster.js';
+import { FailoverCluster, installation, stepsOn } from '../../support/failover-cluster.js';
 import { losePower } from '../../support/guards.js';
 import { olderProgram } from '../../support/older-program.js';
 import { failed, parsed } from '../../support/outcomes.js';
@@ -227,13 +227,16 @@ describe('an unknown major version', { concurrency: false }, () => {
     },
   );
 
-  step('a worker that knows the version brings the node back, and uninstall works without one', async () => {
-    const node = three.node('n1');
-    await node.worker.stop();
-    node.worker.program = program;
-    node.worker.start();
-    await node.worker.untilDecision('rejoined', 0, 60_000);
-    await until('it streams', () => isStreaming(node).catch(() => false));
+  step('a worker that knows the version brings its node back, and uninstall works without one', async () => {
+    const master = await three.master();
+    const standbys = three.cluster.nodes.filter((one) => one !== master);
+    for (const { worker } of standbys) {
+      await worker.stop();
+      worker.program = program;
+      worker.start();
+    }
+    await three.untilAllVote(master.name);
+    const node = standbys[0] ?? assert.fail();
     const removed = await run('uninstall', '-D', node.server.dataDirectory, '-U', 'postgres', '--yes');
     assert.equal(removed.code, 0, removed.err);
     assert.ok(node.server.isRunning());
