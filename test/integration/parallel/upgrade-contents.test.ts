@@ -55,7 +55,8 @@ describe('the contents after a major upgrade', { concurrency: false, skip: whyNo
   const upgrade = (...more: readonly string[]) =>
     cluster.run(n1, 'upgrade', '--new-bin', target.binDirectory, '--json', ...more);
   const digestOf = (table: string): string => `select count(*) || ' ' || sum(id) as digest from ${table}`;
-  const positionSql = `select remote_lsn from pg_replication_origin_status, pg_subscription s
+  // The text of an LSN differs between versions, so this is a number.
+  const positionSql = `select remote_lsn - '0/0' from pg_replication_origin_status, pg_subscription s
     where external_id = 'pg_' || s.oid and subname = 'paused'`;
   let position = '';
 
