@@ -159,15 +159,15 @@ export class Programs {
   /** Returns what `serverIn` does, or null. */
   async server(major) {
     if (!this.#servers.has(major)) {
-      const binDirectory =
-        major === newestMajor ? await this.#newestServer() : condaServer(major, this.#folder);
+      const binDirectory = await this.fetchServer(major);
       this.#servers.set(major, binDirectory === null ? null : await this.serverIn(binDirectory));
     }
     return this.#servers.get(major);
   }
 
-  /** A new major version reaches Debian's sid or experimental months before conda-forge. */
-  async #newestServer() {
+  /** The bin folder, or null. A new major version reaches Debian's sid or experimental months before conda-forge. */
+  async fetchServer(major) {
+    if (major !== newestMajor) return condaServer(major, this.#folder);
     return (
       (await systemServer(newestMajor))?.binDirectory ??
       condaServer(newestMajor, this.#folder, { isOptional: true }) ??

@@ -83,3 +83,17 @@ test('--changed takes the tests of the innermost folder, a changed test, and the
   assert.ok(testsOf('test/support/small-wal-disks.ts').includes('integration/parallel/wal-room'));
   assert.deepEqual(testsOf('src/core/SPEC.md'), []);
 });
+
+test('a missing newest version is reported, and is the one missing program that does not fail CI', async () => {
+  const { Programs } = await script('programs.mjs');
+  const offline = Object.assign(new Programs(), { fetchServer: async () => null });
+  assert.equal(await offline.newestMajor(), newestMajor - 1);
+  assert.match(
+    offline.substitutes().join(),
+    new RegExp(`PostgreSQL ${newestMajor}: .* ${newestMajor - 1} took its place`),
+  );
+  // Any advice fails a run with CI=true.
+  assert.deepEqual(offline.advice(), []);
+  await offline.server(oldestMajor);
+  assert.match(offline.advice().join(), new RegExp(`Not tested on PostgreSQL ${oldestMajor}\\.`));
+});
