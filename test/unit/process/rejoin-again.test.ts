@@ -127,6 +127,7 @@ function controlOf(failing: keyof ServerControl, calls: string[]): ServerControl
     copy: done('copy', ''),
     setLostWalAside: done('setLostWalAside', null),
     hasOtherWal: async () => false,
+    refuseUnknownFormat: () => undefined,
     prepareRejoin: async () => undefined,
     archivePendingWal: async () => undefined,
     withoutStarts: (work: () => unknown) => work(),
