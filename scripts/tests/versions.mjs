@@ -20,6 +20,7 @@ const versionFiles = [
   'parallel/session-defaults',
   'parallel/switchover',
   'parallel/switchover-exceptions',
+  'serial/later-timeline',
   'servers/assumptions',
   'servers/gate',
   'servers/gate-build',

@@ -332,8 +332,10 @@ class LocalServerControl implements ServerControl {
     ];
     const result = await this.#run(command, 'pg_ctl', args, boundMs + 5000, serverEnvironment(this.#data));
     // A standby that is still replaying at the timeout counts as started.
-    if (result.ok || serverProcesses(this.#data).length > 0) return null;
-    return describeFailure('starting the server', result, boundMs) + log.complaints();
+    if (serverProcesses(this.#data).length > 0) return null;
+    if (!result.ok) return describeFailure('starting the server', result, boundMs) + log.complaints();
+    // start_command may return before the server is there. The exit code of pg_ctl proves nothing (P49).
+    return command === '' ? `starting the server: it has exited${log.complaints()}` : null;
   }
 
   async stopCleanly(deadlineMs: number, consumers: readonly number[] = []): Promise<CleanStop> {

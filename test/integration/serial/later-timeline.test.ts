@@ -119,7 +119,9 @@ describe('a standby with the history file of a timeline that forked before its p
       return rows.length === 1;
     });
     await third.stop();
-    await assert.rejects(third.start());
+    // Not every version's pg_ctl reports this failure (P49).
+    await third.start().catch(() => undefined);
+    assert.match(third.log(), /FATAL: {2}requested timeline 2/);
     await bareControl(() => third.dataDirectory).start(60_000, 'standby');
     const [row] = await third.query<{ standby: boolean }>('select pg_is_in_recovery() as standby');
     assert.equal(row?.standby, true);
