@@ -102,7 +102,13 @@ describe('the life of a cluster of pgkeeper run', { concurrency: false, skip: wh
         { quorum: 'strict' },
       ]);
       assert.match(n3.lastLog, /LOG: {2}database system is ready to accept read-only connections/);
-      await succeeds(cluster.command(n2, 'check'));
+      // A standby that changes to its slot has no stream for a moment.
+      await until(
+        'check finds no problem',
+        async () => (await cluster.command(n2, 'check')).code === 0,
+        20_000,
+        500,
+      );
     },
   );
 

@@ -168,7 +168,7 @@ describe('three nodes with 384 MB for WAL', { concurrency: false, skip: whyNoSma
     assert.equal((await next.worker.untilDecision('user-slot-lost', since)).fields['slot'], 'barman');
     assert.deepEqual(givenUpBy(n1, since), []);
     await until('the events name the slot', async () => {
-      const { out } = await pgkeeper(['events', '-d', next.server.conninfo()]);
+      const { out } = await pgkeeper(['events', '--limit', '1000', '-d', next.server.conninfo()]);
       return /slot-given-up|gave up the slot barman/.test(out);
     });
     await disks.writeDisks(1, next, [n2, n3]);
