@@ -7,16 +7,16 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { conflictSlot, since } from '../core/formats/postgres-versions.js';
+import { majorOfData } from './data-version.js';
 import { moveEntry, removeEntry } from './files/durable.js';
 import { serverProcesses } from './processes.js';
-import { textOf } from './text-of.js';
 
 /** Acts only on a stopped server that will start as a standby. A failure must not prevent that start. */
 export function removeConflictSlot(dataDirectory: string): void {
   const slot = join(dataDirectory, 'pg_replslot', conflictSlot);
   try {
     if (!existsSync(slot) || !existsSync(join(dataDirectory, 'standby.signal'))) return;
-    const isReserved = Number(textOf(join(dataDirectory, 'PG_VERSION'))) >= since.conflictDetectionSlot;
+    const isReserved = majorOfData(dataDirectory) >= since.conflictDetectionSlot;
     if (!isReserved || serverProcesses(dataDirectory).length > 0) return;
     // A server does not start with half a slot, but it removes a folder with this ending.
     const leftover = `${slot}.tmp`;

@@ -10,8 +10,8 @@ export function sendersNamed(master: Observation, name: string): readonly Replic
 
 /** The node's sender. There is none if the node has no stream, whatever streams under its name. */
 export function senderOf(master: Observation, node: NodePoll): ReplicationRow | undefined {
-  const own = answered(node)?.observation;
-  if (own !== undefined && !hasStream(own)) return undefined;
+  const standby = answered(node)?.observation;
+  if (standby !== undefined && !hasStream(standby)) return undefined;
   return sendersNamed(master, node.voter.name)[0];
 }
 

@@ -1,7 +1,7 @@
 /** The SQL of `pgkeeper set`: its two tables, and what a server knows about its own settings. */
 
 import type pg from 'pg';
-import { hasEffectiveWalLevelSql } from '../../core/formats/postgres-versions.js';
+import { hasEffectiveWalLevelSql, serverMajorSql } from '../../core/formats/postgres-versions.js';
 import { queryWithDeadline } from '../client/connect.js';
 
 /** New values by setting name. Null resets a setting. */
@@ -134,7 +134,7 @@ export interface ServerUse {
 }
 
 /** The columns of ServerUse that need no registry. */
-export const ownUseSql = `current_setting('server_version_num')::int / 10000 as major,
+export const ownUseSql = `${serverMajorSql} as major,
   (select count(*)::int from pg_replication_slots where not temporary) as slots,
   (select count(*)::int from pg_replication_slots s where slot_type = 'logical' and not temporary
     and (not ${hasEffectiveWalLevelSql} or (pg_is_in_recovery() and to_jsonb(s) ->> 'failover' = 'false'))) as "logicalSlots",

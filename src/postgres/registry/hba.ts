@@ -1,5 +1,6 @@
 /** The SQL of `pgkeeper hba`: its table, and what a server knows about its pg_hba.conf and its clients. */
 import type pg from 'pg';
+import { serverMajorSql } from '../../core/formats/postgres-versions.js';
 import { isWorkerSql } from '../client/worker-role.js';
 import { ask, timeSql } from './cluster-settings.js';
 
@@ -117,7 +118,7 @@ export interface HbaServer {
 
 const serverSql = `with members as (
     select name::text, conninfo from pgkeeper.node_info union all select name::text, conninfo from pgkeeper.replica_info)
-  select current_setting('server_version_num')::int / 10000 as major, current_setting('hba_file') as "hbaFile",
+  select ${serverMajorSql} as major, current_setting('hba_file') as "hbaFile",
     current_setting('ssl')::boolean as "hasTls", current_setting('oauth_validator_libraries', true) as "oauthValidators",
     current_setting('primary_conninfo') as "primaryConninfo", session_user as user, current_database() as database,
     exists (select from pg_proc p where p.proname = 'dblink_connect_u' and has_function_privilege(p.oid, 'execute'))

@@ -2,7 +2,12 @@
 import type pg from 'pg';
 import { keywordOf } from '../../core/formats/conninfo.js';
 import { parseLsn } from '../../core/formats/lsn.js';
-import { hasEffectiveWalLevelSql, isRepackSlotSql, since } from '../../core/formats/postgres-versions.js';
+import {
+  hasEffectiveWalLevelSql,
+  isRepackSlotSql,
+  serverMajorSql,
+  since,
+} from '../../core/formats/postgres-versions.js';
 import { type AwaitedSetting, isWorkersValue, slotNamesIn } from '../../core/replication/awaited-slots.js';
 import type { LogicalPoll, LogicalSlot, Prerequisite } from '../../core/replication/logical-slots.js';
 import { queryWithDeadline } from '../client/connect.js';
@@ -18,7 +23,7 @@ export const usesLogicalSlotsSql = `(exists (select from pg_replication_slots wh
 const flag = (column: string) => `coalesce((to_jsonb(s) ->> '${column}')::boolean, false)`;
 
 const pollSql = `
-select current_setting('server_version_num')::int / 10000 as major, pg_is_in_recovery() as in_recovery,
+select ${serverMajorSql} as major, pg_is_in_recovery() as in_recovery,
   (case when pg_is_in_recovery() then pg_last_wal_replay_lsn() else pg_current_wal_flush_lsn() end)::text as position,
   (select json_agg(json_build_object('name', slot_name, 'database', database, 'plugin', plugin, 'active', active,
       'temporary', temporary, 'invalid', ${lostSlot} or ${flag('conflicting')}, 'twoPhase', two_phase,

@@ -1,7 +1,7 @@
 /** What a copy made by clone_command needs from the running server that it is to follow. */
 
 import { join } from 'node:path';
-import { since } from '../../core/formats/postgres-versions.js';
+import { serverMajorSql, since } from '../../core/formats/postgres-versions.js';
 import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
 import { sqlStateOf } from '../../postgres/client/failure.js';
 import { replaceFile } from '../files/durable.js';
@@ -20,7 +20,7 @@ const boundMs = 10_000;
 const session = { applicationName: 'pgkeeper copy', connectTimeoutMs: boundMs };
 
 const factsSql = `select pg_has_role('pg_read_all_stats', 'usage') as "seesStandbys",
-  current_setting('server_version_num')::int / 10000 as major,
+  ${serverMajorSql} as major,
   (select setting::int from pg_settings where name = 'wal_segment_size') as "segmentBytes",
   array(select place from pg_tablespace, pg_tablespace_location(oid) place where place like '/%') as tablespaces,
   current_setting('restore_command') as "restoreCommand",

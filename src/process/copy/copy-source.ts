@@ -1,6 +1,7 @@
 /** Checks the source of a copy before any local data are removed. */
 import { randomBytes } from 'node:crypto';
 import type pg from 'pg';
+import { serverMajorSql } from '../../core/formats/postgres-versions.js';
 import { withClient } from '../../postgres/client/connect.js';
 import { classifyFailure } from '../../postgres/client/failure.js';
 import { refuseTablespaces } from './backup-functions.js';
@@ -37,7 +38,7 @@ async function withRoom<T>(source: string, ask: (client: pg.Client) => Promise<T
 export async function askSource({ source, binDirectory }: FillOptions): Promise<CopySource> {
   return withRoom(source, async (client) => {
     const { rows } = await client.query<{ may: boolean; major: number }>(
-      `select rolreplication or rolsuper as may, current_setting('server_version_num')::int / 10000 as major
+      `select rolreplication or rolsuper as may, ${serverMajorSql} as major
        from pg_roles where rolname = current_user`,
     );
     if (rows[0]?.may !== true) throw new Error('the role may not copy the master: it needs REPLICATION');

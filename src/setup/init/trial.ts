@@ -6,9 +6,9 @@ import { isAbsolute, join } from 'node:path';
 import type { ServerUse } from '../../postgres/registry/cluster-settings.js';
 import { withRightsOfAsync } from '../../process/change-user.js';
 import { type DataDirectory, readDataDirectory } from '../../process/data-directory.js';
+import { majorOfData } from '../../process/data-version.js';
 import { installationIn } from '../../process/find-postgres.js';
 import { commandLineSettings, configuredSettings } from '../../process/start-configuration.js';
-import { textOf } from '../../process/text-of.js';
 import { hostProblems } from '../../settings/cluster/host-problems.js';
 import { reservedNameProblem } from '../../settings/cluster/names.js';
 import { type Transition, unmetNeeds, useProblems, type Values } from '../../settings/cluster/needs.js';
@@ -153,7 +153,7 @@ export async function startProblems(
 ): Promise<readonly string[]> {
   const changed = Object.keys(given).filter((name) => !name.startsWith('pg_keeper.'));
   const transition: Transition = { changed, now, next };
-  const major = Number(textOf(join(dataDirectory, 'PG_VERSION')));
+  const major = majorOfData(dataDirectory);
   const postgres = join(binDirectory, 'postgres');
   const problems = [
     ...(await hostProblems(transition, dataDirectory)),

@@ -4,6 +4,7 @@
  */
 import { existsSync, mkdirSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
+import { majorOfData } from '../../process/data-version.js';
 import type { PostgresInstallation } from '../../process/find-postgres.js';
 import { runningPostmaster } from '../../process/postmaster.js';
 import {
@@ -119,7 +120,7 @@ async function planFor(
   const files = new Map(ownershipOf({ dataDirectory, configFile, server, worker, user, program }));
   if (installed.server !== null) files.set(installed.server, withTrackedServer(textOf(installed.server)));
   // An upgrade that waits for these files has changed PG_VERSION already.
-  const version = Number(textOf(join(dataDirectory, 'PG_VERSION')));
+  const version = majorOfData(dataDirectory);
   const isUpgrading = existsSync(join(dataDirectory, 'pgkeeper.upgrade'));
   const isOlder = target !== null && (version < target.major || (version === target.major && isUpgrading));
   const services = { worker, server, files };

@@ -6,6 +6,7 @@ import { existsSync, lstatSync, readdirSync, realpathSync, type Stats } from 'no
 import { join } from 'node:path';
 import { walNames } from '../../process/copy/data-layout.js';
 import { isLink, tablespacesOf, walPlaceOf } from '../../process/copy/outside-places.js';
+import { majorOfData } from '../../process/data-version.js';
 import { textOf } from '../../process/text-of.js';
 import { refused } from '../../terminal/exit-codes.js';
 
@@ -21,7 +22,7 @@ function placesOf(folder: string): readonly Place[] {
     const found = existsSync(path) ? readdirSync(path).filter((name) => names.test(name)) : [];
     return { what, path, parts: found.map((name) => [join(path, name), lstatSync(join(path, name))]) };
   };
-  const version = new RegExp(`^PG_${Number(textOf(join(folder, 'PG_VERSION')))}_\\d+$`);
+  const version = new RegExp(`^PG_${majorOfData(folder)}_\\d+$`);
   // Recovery replaces the links by those of tablespace_map.
   const mapped = textOf(join(folder, 'tablespace_map')).match(/(?<=^\d+ )\/.*/gm);
   const linked = tablespacesOf(folder)

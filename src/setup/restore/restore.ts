@@ -12,6 +12,7 @@ import { readControlFile } from '../../process/control-file.js';
 import { flushTree } from '../../process/copy/flush-tree.js';
 import { forgetAside } from '../../process/copy/kept-files.js';
 import { clearUnfinished } from '../../process/copy/unfinished-data.js';
+import { majorOfData } from '../../process/data-version.js';
 import { removeEntry, replaceFile } from '../../process/files/durable.js';
 import { fillPlaceholders } from '../../process/hook.js';
 import { withPrivateServer, withSocketFolder } from '../../process/private-server.js';
@@ -244,7 +245,7 @@ export function debianMajor({ configFile }: CloneTarget): number | null {
 }
 
 function programsOfBackup({ target, binDirectory }: RestoreRequest, folder: string): string {
-  const major = Number(textOf(join(folder, 'PG_VERSION')));
+  const major = majorOfData(folder);
   refuseUnknownVersion('the backup is of', major);
   const what = `the backup is of PostgreSQL ${major}`;
   if ((debianMajor(target) ?? major) !== major)

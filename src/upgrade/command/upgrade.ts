@@ -9,6 +9,7 @@ import { type ClusterPoll, nodeOf, pollWithReplicas } from '../../cluster/polls/
 import { onMaster } from '../../cluster/polls/on-master.js';
 import { beginChange } from '../../cluster/requests/node-answers.js';
 import { newToken } from '../../cluster/requests/node-sessions.js';
+import { serverMajorSql } from '../../core/formats/postgres-versions.js';
 import { pauseOf } from '../../core/model/plan.js';
 import { withClient } from '../../postgres/client/connect.js';
 import { unavailableBy } from '../../postgres/client/optional-objects.js';
@@ -113,7 +114,7 @@ async function isCurrent(
 ): Promise<boolean> {
   const target = installationIn(options.newBin);
   const sql = `select from pgkeeper.events where code = 'upgraded' and details ->> 'to' = $1
-    and (current_setting('server_version_num')::int / 10000)::text = $1`;
+    and ${serverMajorSql}::text = $1`;
   if (typeof target === 'string' || (await ask(client, sql, [String(target.major)])).length === 0)
     return false;
   if (options.json === true) printJson({ state: 'current', to: target.major });
@@ -241,7 +242,7 @@ async function abort(
   options: UpgradeOptions,
 ): Promise<ExitCode> {
   if (underWay === null) {
-    const sql = `select current_setting('server_version_num')::int / 10000 as major`;
+    const sql = `select ${serverMajorSql} as major`;
     const [server] = await withSession(conninfo, ({ client }) => ask<{ major: number }>(client, sql)).catch(
       withLocalHint,
     );

@@ -13,6 +13,7 @@ import { withClient } from '../../postgres/client/connect.js';
 import { settingLine } from '../../process/configuration-change.js';
 import { makeFolder } from '../../process/copy/kept-files.js';
 import { readDataDirectory } from '../../process/data-directory.js';
+import { majorOfData } from '../../process/data-version.js';
 import { replaceFile } from '../../process/files/durable.js';
 import { removeEntryAsync } from '../../process/files/durable-async.js';
 import { preloadSetting, withoutGate } from '../../process/gate-library.js';
@@ -92,11 +93,9 @@ const neededSettings: ReadonlySet<string> = new Set([
     output_plugin_libraries dynamic_shared_memory_type`.split(/\s+/),
 ]);
 
-export const majorOf = (cluster: string): number => Number(textOf(join(cluster, 'PG_VERSION')));
-
 /** A login trigger would write to tables. As an option of the session, this overrides roles and databases. */
 export const withoutTriggers = (cluster: string): string =>
-  majorOf(cluster) >= since.loginTriggers ? '-c event_triggers=off' : '';
+  majorOfData(cluster) >= since.loginTriggers ? '-c event_triggers=off' : '';
 
 /** More than twice the server's own processes. */
 const spareSlots = 64;
@@ -121,15 +120,18 @@ export function configure(dataDirectory: string, cluster: string, keepsWal: bool
     ['max_worker_processes', '0'],
     ['max_logical_replication_workers', '0'],
     ['huge_pages', 'off'],
-    ...(majorOf(cluster) >= since.loginTriggers ? [['event_triggers', 'off'] as const] : []),
+    ...(majorOfData(cluster) >= since.loginTriggers ? [['event_triggers', 'off'] as const] : []),
   ]);
   // From version 18 on, the origins of subscriptions have a limit of their own.
-  if (majorOf(cluster) >= since.ownLimitOfOrigins && !settings.has('max_active_replication_origins'))
+  if (majorOfData(cluster) >= since.ownLimitOfOrigins && !settings.has('max_active_replication_origins'))
     settings.set('max_active_replication_origins', real.get('max_replication_slots') ?? '10');
   // pg_upgrade needs the old version's room for locks. A higher max_locks_per_transaction would reach the standbys
   // through pg_control, so idle process slots enlarge the lock table instead.
-  if (majorOf(cluster) >= since.halvedLockCapacity && settings.has('max_locks_per_transaction'))
-    settings.set('autovacuum_worker_slots', String(spareSlots + sessionSlots(settings, majorOf(cluster))));
+  if (majorOfData(cluster) >= since.halvedLockCapacity && settings.has('max_locks_per_transaction'))
+    settings.set(
+      'autovacuum_worker_slots',
+      String(spareSlots + sessionSlots(settings, majorOfData(cluster))),
+    );
   const lines = [...settings].map(([name, value]) => settingLine(name, value));
   replaceFile(join(cluster, 'postgresql.conf'), bytesOfText(`${lines.join('\n')}\n`));
   replaceFile(join(cluster, 'pg_hba.conf'), 'local all all trust\n');
@@ -225,7 +227,7 @@ export function withPrivateServer<T>(
     const log: string[] = [];
     replaceFile(join(cluster, 'postgresql.auto.conf'), '');
     const server = new PrivateServer({
-      name: `the server of PostgreSQL ${majorOf(cluster)}`,
+      name: `the server of PostgreSQL ${majorOfData(cluster)}`,
       ...{ folder: cluster, sockets, binDirectory: bin, port: privatePort, args: options },
       run: (program, args, given) => runAt(place, program, args, given),
       ...(place.onWarning === undefined ? {} : { onLine: (line: string) => log.push(line) }),

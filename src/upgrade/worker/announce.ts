@@ -11,6 +11,7 @@ import { type ClusterPoll, pollWithReplicas } from '../../cluster/polls/cluster-
 import { answerWithinMs } from '../../cluster/requests/node-sessions.js';
 import { pauseCluster } from '../../cluster/requests/pause.js';
 import { replicationConninfo } from '../../core/detection/replication-host.js';
+import { serverMajorSql } from '../../core/formats/postgres-versions.js';
 import { pauseOf } from '../../core/model/plan.js';
 import { replicasOf } from '../../core/model/replicas.js';
 import type { Registry } from '../../core/model/types.js';
@@ -46,7 +47,7 @@ interface ServerFacts {
   readonly port: number;
 }
 
-const factsSql = `select current_setting('server_version_num')::int / 10000 as major, current_database() as database,
+const factsSql = `select ${serverMajorSql} as major, current_database() as database,
   current_setting('listen_addresses') as addresses, current_setting('unix_socket_directories') as sockets, current_setting('port')::int as port`;
 
 /** Leaves the journal in the phase `upgrading`. If it throws, the caller aborts the upgrade. */

@@ -4,7 +4,7 @@
  */
 import type pg from 'pg';
 import { someOf } from '../../cluster/diagnosis/moves/loss.js';
-import { since } from '../../core/formats/postgres-versions.js';
+import { conflictSlot, since } from '../../core/formats/postgres-versions.js';
 import { ask } from '../../postgres/registry/cluster-settings.js';
 import type { Workplace } from '../host/private-server.js';
 import type { Login } from '../host/superuser-login.js';
@@ -26,7 +26,7 @@ const encodingsSql =
   'select datname as name, pg_encoding_to_char(encoding) as encoding from pg_database order by 1';
 
 const reservedSlotSql = `select slot_name as name from pg_replication_slots
-  where slot_name = 'pg_conflict_detection' and slot_type = 'logical' and not temporary`;
+  where slot_name = '${conflictSlot}' and slot_type = 'logical' and not temporary`;
 
 /** `old` is a session on the running server, and `fresh` one on the scratch server. */
 export async function refusedObjects(

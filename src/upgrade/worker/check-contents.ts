@@ -1,6 +1,6 @@
 /** Tests the cluster's contents for a major upgrade: pg_upgrade's own check, a rehearsal, the archive, and what will be lost. */
 import type pg from 'pg';
-import { since } from '../../core/formats/postgres-versions.js';
+import { serverMajorSql, since } from '../../core/formats/postgres-versions.js';
 import { isManagedSlot } from '../../core/formats/slot-names.js';
 import { withClient } from '../../postgres/client/connect.js';
 import { ask } from '../../postgres/registry/cluster-settings.js';
@@ -28,7 +28,7 @@ export interface Contents {
   readonly unarchived: string | null;
 }
 
-const factsSql = `select pg_is_in_recovery() as "isStandby", current_setting('server_version_num')::int / 10000 as major,
+const factsSql = `select pg_is_in_recovery() as "isStandby", ${serverMajorSql} as major,
   current_setting('port')::int as port, current_setting('track_commit_timestamp')::boolean as "hasCommitTimes",
   (select coalesce(json_agg(json_build_object('name', slot_name, 'isLogical', slot_type = 'logical', 'isActive', active)
     order by slot_name), '[]') from pg_replication_slots where not temporary) as slots,

@@ -10,11 +10,11 @@ import { ask } from '../../postgres/registry/cluster-settings.js';
 import { isLink, isMountPoint, tablespacesOf } from '../../process/copy/outside-places.js';
 import { findSideFolder } from '../../process/copy/side-folder.js';
 import { type DataDirectory, readDataDirectory } from '../../process/data-directory.js';
+import { majorOfData } from '../../process/data-version.js';
 import { freeBytes } from '../../process/disk/free-space.js';
 import { replaceFile } from '../../process/files/durable.js';
 import { anyInstallationIn, type PostgresInstallation, whyOutOfReach } from '../../process/find-postgres.js';
 import { commandLineSettings } from '../../process/start-configuration.js';
-import { textOf } from '../../process/text-of.js';
 import { type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
 import { formatBytes } from '../../text/bytes.js';
 import { maskedMessageOf } from '../../text/error-text.js';
@@ -84,7 +84,7 @@ function targetOf({
   const advice = 'install the new version there on every host';
   const target = anyInstallationIn(newBin);
   if (typeof target === 'string') return `${target}; ${advice}`;
-  const major = Number(textOf(join(dataDirectory, 'PG_VERSION')));
+  const major = majorOfData(dataDirectory);
   const unknown =
     unknownVersionText(`${newBin} holds`, target.version) ?? unknownVersionText('the server runs', major);
   if (unknown !== null) return unknown;

@@ -3,6 +3,7 @@ import { join, resolve } from 'node:path';
 import pg from 'pg';
 import { ask } from '../../postgres/registry/cluster-settings.js';
 import type { DataDirectory } from '../../process/data-directory.js';
+import { majorOfData } from '../../process/data-version.js';
 import type { PostgresInstallation } from '../../process/find-postgres.js';
 import { lacksNamedGate, preloadSetting } from '../../process/gate-library.js';
 import { tryStart } from '../../settings/cluster/trial-start.js';
@@ -10,7 +11,7 @@ import { maskRuleError } from '../../settings/hba/secrets.js';
 import { messageOf } from '../../text/error-text.js';
 import { newIn } from '../host/folders.js';
 import { type CheckInput, type Findings, joinFindings } from '../host/host-report.js';
-import { majorOf, runAt, settingsOfServer, type Workplace, withNewServer } from '../host/private-server.js';
+import { runAt, settingsOfServer, type Workplace, withNewServer } from '../host/private-server.js';
 import { loginsOfSuperusers } from '../host/superuser-login.js';
 import { functionWarnings, passwordWarnings, refusedObjects } from './check-changes.js';
 import { checkFiles, functionProblems } from './check-files.js';
@@ -53,7 +54,7 @@ export async function checkNewVersion(
   const source = (isDelayed ? trial.masterConninfo : null) ?? trial.ownConninfo;
   const logins = source === trial.ownConninfo ? await loginsOfSuperusers(client, source, directory.path) : [];
   const { uses, unread } = await readUses(source, place, logins);
-  const versions = { from: majorOf(directory.path), to: target.major };
+  const versions = { from: majorOfData(directory.path), to: target.major };
   const rejected = await configurationProblems(place, directory, target.major, values);
   const found = await withNewServer(place, 'postgres', async (fresh) => {
     const stored = await storedSettingProblems(fresh, target.major, uses);

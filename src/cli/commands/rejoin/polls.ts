@@ -5,6 +5,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
 import { failureText } from '../../../cluster/connection/failure-text.js';
 import { connect, describeTarget } from '../../../cluster/connection/session.js';
+import { serverMajorSql } from '../../../core/formats/postgres-versions.js';
 import { isOtherHistory, isSettled } from '../../../core/history/ranking.js';
 import { replicasOf } from '../../../core/model/replicas.js';
 import type { Observation, Registry } from '../../../core/model/types.js';
@@ -34,12 +35,7 @@ async function poll(client: pg.Client): Promise<Past> {
     if (code === '42P01' || code === '3F000' || code === '42501') return ask(false);
     throw error;
   });
-  const version = await queryWithDeadline(
-    client,
-    `select current_setting('server_version_num')::int / 10000 as major`,
-    [],
-    askBoundMs,
-  );
+  const version = await queryWithDeadline(client, `select ${serverMajorSql} as major`, [], askBoundMs);
   const { major } = version.rows[0] as { readonly major: number };
   return { observation, major };
 }
