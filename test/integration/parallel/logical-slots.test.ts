@@ -118,7 +118,7 @@ describe(`logical slots on PostgreSQL ${major}`, { concurrency: false }, () => {
       `select pg_create_logical_replication_slot('plain', 'test_decoding', false, ${twoPhase})`,
     );
     // A standby polls the master's slots every 10 s at most.
-    const sql = `select from pg_stat_activity where application_name = 'pgkeeper upkeep' and query like '%10000 as major%'
+    const sql = `select from pg_stat_activity where application_name = 'pgkeeper upkeep' and query like '%confirmed_flush_lsn%'
       and query_start > $1::timestamptz`;
     const [created] = await master.server.query<{ at: string }>('select clock_timestamp()::text as at');
     await until(
