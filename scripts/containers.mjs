@@ -5,7 +5,7 @@ import { mkdirSync, realpathSync } from 'node:fs';
 import { join } from 'node:path';
 import { readArguments, wrongUsage } from './arguments.mjs';
 import { condaInstall } from './conda.mjs';
-import { imageArchive } from './containers/image-archive.mjs';
+import { imageArchives } from './containers/image-archive.mjs';
 import { unpackContainerPrograms } from './containers/programs.mjs';
 import { version } from './package/project.mjs';
 import { build, compile, installDependencies, root } from './setup.mjs';
@@ -16,7 +16,7 @@ import { finish } from './tests/summary.mjs';
 const usage = `npm run containers [-- PATTERN] [options]   (root only)
   PATTERN        run only the files of test/containers whose path contains it
   --no-build     take dist/ and the compiled tests as they are
-  --only-image   write build/containers/image.tar, and run no test`;
+  --only-image   write the images to build/containers, and run no test`;
 const { values, positionals } = readArguments({
   usage,
   options: { 'no-build': { type: 'boolean' }, 'only-image': { type: 'boolean' } },
@@ -51,6 +51,7 @@ if (!values['no-build']) {
 }
 unpackContainerPrograms(join(folder, 'debian'));
 const image = `localhost/pgkeeper:${version}`;
+const archives = await imageArchives(folder, image, '0.4.0');
 const environment = {
   PGKEEPER_CONTAINERS_COMPOSE_BIN: condaPrograms('compose', 'docker-compose'),
   // From 1.35 on, the kubelet refuses cgroup v1 by default.
@@ -58,7 +59,8 @@ const environment = {
     'kubernetes',
     'kubernetes-server=1.34 kubernetes-node=1.34 kubernetes-client=1.34 kubernetes-helm=4 etcd=3.4 coredns=1.8',
   ),
-  PGKEEPER_CONTAINERS_IMAGE: await imageArchive(folder, image),
+  PGKEEPER_CONTAINERS_IMAGE: archives.current,
+  PGKEEPER_CONTAINERS_RELEASED_IMAGE: archives.released,
   PGKEEPER_CONTAINERS_IMAGE_NAME: image,
 };
 if (jobs.length > 0) {

@@ -1,42 +1,71 @@
-// Runs `npm run image` against a Docker daemon in a sandbox, and saves the image as an archive.
+// Runs `npm run image` against a Docker daemon in a sandbox, and saves the images as archives.
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { root } from '../setup.mjs';
 import { nodeArchive, postgresArchive } from './base-archives.mjs';
 
+/** What the official image declares. Its volume is the first path from 18 on, and the second before. */
+const officialInstructions = [
+  'VOLUME /var/lib/postgresql /var/lib/postgresql/data',
+  'ENV PG_MAJOR=15 PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/usr/lib/postgresql/15/bin',
+];
+
 /** Imports a root file system, unless the daemon has it from an earlier run. Returns the image's name. */
-async function imported(box, archive) {
-  const name = `localhost/${basename(archive, '.tar')}:test`;
+async function imported(box, archive, instructions = []) {
+  const name = `localhost/${basename(archive, '.tar')}:stand-in`;
   if ((await box.run('docker', ['image', 'inspect', name])).status !== 0)
-    await box.output('docker', ['import', archive, name]);
+    await box.output('docker', ['import', ...instructions.map((one) => `--change=${one}`), archive, name]);
   return name;
 }
 
-/** Returns the archive's path. The layers stay in `folder`, so the next build repeats only what has changed. */
-export async function imageArchive(folder, name) {
+/** Builds the image of the sources in `checkout`, and writes `archive` if the image has changed. */
+async function buildArchive(box, bases, { checkout, name, archive }) {
+  console.log(`Building ${name}`);
+  const script = join(checkout, 'scripts', 'image.mjs');
+  await box.output(process.execPath, [script, '--no-build', '--tag', name, ...bases], {
+    timeoutMs: 1_200_000,
+  });
+  const idFile = archive.replace(/tar$/, 'id');
+  const id = await box.output('docker', ['image', 'inspect', '--format', '{{.Id}}', name]);
+  if ([archive, idFile].every(existsSync) && readFileSync(idFile, 'utf8') === id) return;
+  await box.output('docker', ['save', '--output', `${archive}.new`, name]);
+  renameSync(`${archive}.new`, archive);
+  writeFileSync(idFile, id);
+}
+
+async function buildReleasedArchive(box, bases, release, archive) {
+  const { ReleasedProgram } = await import('../../build/test/support/released-program.js');
+  const program = ReleasedProgram.build(release);
+  if (program === null)
+    throw new Error(`the image of ${release} needs the git history: git fetch --unshallow`);
+  try {
+    const checkout = join(program.path, '..', '..');
+    await buildArchive(box, bases, { checkout, name: `localhost/pgkeeper:${release}`, archive });
+  } finally {
+    program.end();
+  }
+}
+
+/**
+ * Returns the paths of two archives: the image `name`, and that of a past release, which is built once. The layers stay
+ * in `folder`, so the next build repeats only what has changed.
+ */
+export async function imageArchives(folder, name, release) {
   const [postgres, node] = [postgresArchive(folder), nodeArchive(folder)];
+  const [current, released] = [join(folder, 'image.tar'), join(folder, `image-${release}.tar`)];
   const { Sandbox } = await import('../../build/test/support/sandbox.js');
   const { startDocker } = await import('../../build/test/support/docker.js');
-  console.log(`Building ${name}`);
   const box = await Sandbox.start();
   try {
     const daemon = await startDocker(box, join(folder, 'docker'));
-    const bases = ['--base', await imported(box, postgres), '--node-image', await imported(box, node)];
-    const script = join(root, 'scripts', 'image.mjs');
-    await box.output(process.execPath, [script, '--no-build', '--tag', name, ...bases], {
-      timeoutMs: 1_200_000,
-    });
-    const [archive, idFile] = [join(folder, 'image.tar'), join(folder, 'image.id')];
-    const id = await box.output('docker', ['image', 'inspect', '--format', '{{.Id}}', name]);
-    if (![archive, idFile].every(existsSync) || readFileSync(idFile, 'utf8') !== id) {
-      await box.output('docker', ['save', '--output', `${archive}.new`, name]);
-      renameSync(`${archive}.new`, archive);
-      writeFileSync(idFile, id);
-    }
+    const base = await imported(box, postgres, officialInstructions);
+    const bases = ['--base', base, '--node-image', await imported(box, node)];
+    await buildArchive(box, bases, { checkout: root, name, archive: current });
+    if (!existsSync(released)) await buildReleasedArchive(box, bases, release, released);
     // A killed daemon could leave its cache damaged.
     await daemon.signal('SIGTERM');
     await box.run('sh', ['-c', 'while [ -e /run/docker.pid ]; do sleep 0.1; done'], { timeoutMs: 30_000 });
-    return archive;
+    return { current, released };
   } finally {
     box.stop();
   }
