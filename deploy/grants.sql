@@ -30,7 +30,7 @@ set search_path = pg_catalog, pg_temp;
   select set_config('pg_keeper.grant_without_password', 'on', false) \g /dev/null
 \endif
 
--- Plain SQL from here on. %1$s is the role, %2$s the schema of dblink, both quoted.
+-- Plain SQL from here on. %1$s is the role, %2$s the schema of dblink, %3$s this database, all quoted.
 do $do$
 declare
   given     pg_catalog.text;
@@ -58,6 +58,7 @@ begin
   foreach statement in array array[
     -- pg_basebackup, streaming replication and replication slots
     'alter role %1$s login replication',
+    'grant connect on database %3$s to %1$s',
 
     -- see the standbys, the workers' sessions and all settings
     'grant pg_monitor to %1$s',
@@ -123,13 +124,15 @@ begin
 
     -- copy a server without pg_basebackup
     'grant execute on function pg_catalog.pg_backup_start(text, boolean), pg_catalog.pg_backup_stop(boolean) to %1$s',
+    -- let pgBackRest log in as this role; the workers do not need these two
+    'grant execute on function pg_catalog.pg_switch_wal(), pg_catalog.pg_create_restore_point(text) to %1$s',
 
     -- be the source of pg_rewind
     'grant execute on function pg_catalog.pg_ls_dir(text, boolean, boolean), pg_catalog.pg_stat_file(text, boolean),
        pg_catalog.pg_read_binary_file(text), pg_catalog.pg_read_binary_file(text, bigint, bigint, boolean) to %1$s'
   ] loop
     continue when statement is null;
-    execute format(statement, quote_ident(given), dblink);
+    execute format(statement, quote_ident(given), dblink, quote_ident(current_database()));
   end loop;
 end
 $do$;

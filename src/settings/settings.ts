@@ -251,6 +251,12 @@ export const settingsTable = {
     '',
     'file with the bearer token that every path but the role checks then requires',
   ),
+  backupStatusFile: setting(
+    'backup_status_file',
+    anyText('FILE'),
+    '',
+    'file in which a backup job records its last backup, for the metrics',
+  ),
   ownConninfo: setting(
     'conninfo',
     anyText('CONNINFO'),

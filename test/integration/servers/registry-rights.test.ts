@@ -173,7 +173,11 @@ if (installation.major >= 15) {
     for (const { revoke, grant } of rights) {
       await servers.master.query(revoke);
       // These servers do not load the commit gate, so they do not need its right.
-      assert.equal((await missing()).length, revoke.includes('gate_order') ? 0 : 1, revoke);
+      assert.equal(
+        (await missing()).length,
+        /gate_order|switch_wal|restore_point/.test(revoke) ? 0 : 1,
+        revoke,
+      );
       await servers.master.query(grant);
     }
   });
