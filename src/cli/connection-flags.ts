@@ -14,9 +14,13 @@ export function addConnectionOptions(command: Command): Command {
     .optionsGroup('Options:')
     .hook('preAction', async (self) => {
       const { password } = self.opts<{ password?: boolean }>();
+      const { PGDATA } = process.env;
       if (password !== true && mayBecomeOwner(self)) {
         const { becomeOwnerIfNeeded } = await import('../cluster/connection/root-login.js');
         await becomeOwnerIfNeeded(self);
+      } else if (password !== true && PGDATA && process.getuid?.() !== 0 && self.name() !== 'worker') {
+        const { useWorkersLoginIfNeeded } = await import('../cluster/connection/root-login.js');
+        await useWorkersLoginIfNeeded(self, PGDATA);
       }
       // A script without a terminal must fail instead of waiting for input. So must a daemon.
       const mayPrompt = (isatty(0) || isatty(2)) && self.name() !== 'worker';

@@ -27,6 +27,8 @@ export function addRun(program: Command, finish: Finish): void {
     .option('--set <NAME=VALUE>', 'setting of this node; may be repeated', collected)
     .option('--settings-file <file>', 'settings in the syntax of postgresql.conf; reloaded on a change')
     .option('--hba-file <file>', 'client rules above the default ones; reloaded on a change')
+    .option('--peer-ca-file <file>', "CA with which the nodes verify each other's certificates")
+    .option('--slot-share <percent>', 'max_slot_wal_keep_size as a share of the volume')
     .option('--init-scripts <dir>', 'first-start scripts (default: /docker-entrypoint-initdb.d)')
     .option('--http-listen <address>', 'ADDRESS:PORT of the HTTP listener, or off (default: *:8008)')
     .option('--stop-timeout <duration>', 'time for the handover and the stop (default: 25s)')

@@ -1,7 +1,6 @@
 /** Starts and stops the server of `pgkeeper run`. Every start is a boot: the server comes up as a standby. */
 import { chmodSync, existsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { keywordOf } from '../core/formats/conninfo.js';
 import { holdNames } from '../core/model/types.js';
 import { bareControl } from '../process/bare-control.js';
 import { changeConfiguration } from '../process/configuration-change.js';
@@ -14,12 +13,15 @@ import { lastBinDirectory, writeFirstOptions } from '../process/start-configurat
 import { isMarkedStopped } from '../process/stop-mark.js';
 import { textOf } from '../process/text-of.js';
 import { isUpgrading } from '../process/upgrade-journal.js';
-import { makeFolderFor, type ServerOwner } from '../setup/host/owner.js';
-import { storePassword, workerRole } from '../setup/host/password.js';
 import { directoryAt, isRunning, isStandby } from '../setup/node/local-server.js';
 import { maskedMessageOf } from '../text/error-text.js';
-import { type NodeFiles, type Programs, settingWarnings, writeNodeFiles } from './node-files.js';
-import type { RunOptions } from './options.js';
+import {
+  makeSocketFolderOf,
+  type NodeFiles,
+  type Programs,
+  settingWarnings,
+  writeNodeFiles,
+} from './node-files.js';
 import type { Run } from './set-up.js';
 import { forgetCreating } from './volume.js';
 
@@ -30,12 +32,6 @@ const startBoundMs = 3000;
 export function correctMode(dataDirectory: string): void {
   const { mode } = statSync(dataDirectory);
   if ((mode & 0o027) !== 0) chmodSync(dataDirectory, 0o700);
-}
-
-export function keepPassword({ dataDirectory, password }: RunOptions, owner: ServerOwner): void {
-  const { entries } = directoryAt(dataDirectory).contents;
-  const passfile = keywordOf(lastValue(entries, 'pg_keeper.conninfo') ?? '', 'passfile');
-  if (passfile !== undefined) storePassword(owner, passfile, workerRole, password);
 }
 
 /**
@@ -61,11 +57,9 @@ export function prepareNode({ options, logger }: Run, files: NodeFiles, programs
       join(dataDirectory, 'postgresql.auto.conf'),
       Object.fromEntries(raised.map((name) => [name, null])),
     );
-  keepPassword(options, owner);
   forgetCreating(dataDirectory);
   const { entries } = directoryAt(dataDirectory).contents;
-  const sockets = lastValue(entries, 'unix_socket_directories') ?? '';
-  if (/^\/[^,]*$/.test(sockets)) makeFolderFor(owner, sockets);
+  makeSocketFolderOf(owner, lastValue(entries, 'unix_socket_directories'));
   const [file, last] = [join(dataDirectory, 'postmaster.opts'), lastBinDirectory(dataDirectory)];
   if (last === undefined)
     writeFirstOptions(dataDirectory, binDirectory, { dataDirectory, configFile: null, entries });

@@ -1,91 +1,100 @@
-/** Applies changes of the files that `pgkeeper run` was given. A faulty one is logged, and the former stays in force. */
-import { setTimeout as delay } from 'node:timers/promises';
+/** Applies changes of the files that `pgkeeper run` was given. While one is faulty, its former contents stay in force. */
 import { isDeepStrictEqual } from 'node:util';
 import { reloadBySignal } from '../process/reload.js';
-import type { ServerOwner } from '../setup/host/owner.js';
-import { withSuperuser } from '../setup/host/superuser.js';
-import { directoryAt, isRunning } from '../setup/node/local-server.js';
-import { passwordInFile } from '../terminal/given-password.js';
-import { maskedMessageOf } from '../text/error-text.js';
-import { keepPassword, raisedLimits } from './boot.js';
+import { ownerFor } from '../setup/host/owner.js';
+import { isRunning } from '../setup/node/local-server.js';
+import { raisedLimits } from './boot.js';
+import type { Duty } from './duties.js';
 import {
-  type NodeFiles,
-  readNodeFiles,
-  refuseBadFiles,
-  settingWarnings,
-  writeNodeFiles,
-} from './node-files.js';
-import { askPeers, runningIn } from './peers.js';
+  readRules,
+  readSettings,
+  type StartFiles,
+  type TrialPlace,
+  tryRules,
+  trySettings,
+} from './given-files.js';
+import { type NodeFiles, settingWarnings, volumeBytes, writeNodeFiles } from './node-files.js';
 import type { Run } from './set-up.js';
+import { asSuperuser } from './superuser.js';
 import { programsForData } from './volume.js';
 
-const watchMs = 2000;
+/** A trial starts programs, so a faulty file is tried again only this often. It may name a file that appears later. */
+const retryMs = 30_000;
+/** Some file systems report a size that varies a little with their use. */
+const leastGrowth = 1.05;
 
-export async function followFiles(
-  run: Run,
-  files: NodeFiles,
-  owner: ServerOwner,
-  ended: AbortSignal,
-): Promise<void> {
-  const followers = [settingsFollower(run, files, owner), passwordFollower(run, owner)];
-  const logged = followers.map(() => '');
-  for (; !ended.aborted; await delay(watchMs, null, { ref: false }))
-    for (const [i, follow] of followers.entries()) {
-      const problem = await follow().then(() => '', maskedMessageOf);
-      if (problem !== '' && problem !== logged[i])
-        run.logger.warn(`a changed file is not applied: ${problem}`);
-      logged[i] = problem;
-    }
+/** Returns a function that runs `trial`, unless that has just failed on the same input. */
+function sparingly(): (input: unknown, trial: () => Promise<void>) => Promise<void> {
+  let failed: { readonly input: unknown; readonly error: unknown; readonly until: number } | null = null;
+  return async (input, trial) => {
+    if (failed !== null && isDeepStrictEqual(failed.input, input) && performance.now() < failed.until)
+      throw failed.error;
+    await trial().catch((error: unknown) => {
+      failed = { input, error, until: performance.now() + retryMs };
+      throw error;
+    });
+  };
 }
 
-function settingsFollower(run: Run, files: NodeFiles, owner: ServerOwner): () => Promise<void> {
+export function fileDuties(run: Run, { files, refusedOption }: StartFiles): readonly Duty[] {
   const { options, logger } = run;
-  const { dataDirectory } = options;
-  let seen = files;
-  return async () => {
-    const next = readNodeFiles(options);
-    if (!isRunning(dataDirectory)) return;
-    if (isDeepStrictEqual(next, seen)) return resetRaisedLimits(run, next, owner);
-    seen = next;
-    const programs = { owner, binDirectory: programsForData(options) };
-    await refuseBadFiles(next, dataDirectory, options, programs);
-    writeNodeFiles(dataDirectory, options, next, programs);
-    await reloadBySignal(dataDirectory);
-    logger.info('the settings or the client rules have changed: the server has reloaded them');
-    for (const warning of settingWarnings(dataDirectory, next)) logger.warn(warning);
+  const { dataDirectory: folder } = options;
+  let [applied, volume] = [files, volumeBytes(folder)];
+  const apply = async (
+    what: string,
+    trial: (place: TrialPlace) => Promise<Partial<NodeFiles>>,
+  ): Promise<void> => {
+    const place = { folder, options, owner: ownerFor(folder), binDirectory: programsForData(options) };
+    const change = await trial(place);
+    writeNodeFiles(folder, options, { ...applied, ...change }, place);
+    [applied, volume] = [{ ...applied, ...change }, volumeBytes(folder)];
+    await reloadBySignal(folder);
+    logger.info(`the ${what} have changed: the server has reloaded them`);
+    for (const warning of settingWarnings(folder, applied)) logger.warn(warning);
   };
+  const [onSettings, onRules] = [sparingly(), sparingly()];
+  const settings: Duty = {
+    topic: 'settings',
+    fix: 'correct the file (in the Helm chart, the value settings); the former settings stay in force',
+    perform: async () => {
+      const next = readSettings(options);
+      if (!isRunning(folder)) return;
+      if (isDeepStrictEqual(next.inFile, applied.inFile) && volumeBytes(folder) <= volume * leastGrowth)
+        return resetRaisedLimits(run, applied);
+      await onSettings(next, () => apply('settings', (place) => trySettings(next, place)));
+    },
+  };
+  const rules: Duty = {
+    topic: 'rules',
+    fix: 'correct the file (in the Helm chart, the value hba); the former rules stay in force',
+    perform: async () => {
+      const next = readRules(options);
+      if (next === applied.rules || !isRunning(folder)) return;
+      await onRules([next, applied.given], () =>
+        apply('client rules', async (place) => ({ rules: await tryRules(next, applied, place) })),
+      );
+    },
+  };
+  const refused: Duty = {
+    topic: 'options',
+    fix: 'correct that, and start the node again; the former settings stay in force',
+    perform: () => Promise.reject(refusedOption),
+  };
+  return [refusedOption === null ? settings : refused, rules];
 }
 
 /** Makes the given limits pending. The worker writes postgresql.auto.conf too, so the server must do the change. */
 async function resetRaisedLimits(
   { options: { dataDirectory }, logger }: Run,
   files: NodeFiles,
-  owner: ServerOwner,
 ): Promise<void> {
   const raised = raisedLimits(dataDirectory, files);
   if (raised.length === 0) return;
-  const login = { owner, username: undefined, dbname: 'postgres' };
-  await withSuperuser(directoryAt(dataDirectory), login, async ({ client }) => {
+  await asSuperuser(dataDirectory, async ({ client }) => {
     for (const name of raised) await client.query(`alter system reset ${name}`);
     await client.query('select pg_catalog.pg_reload_conf()');
     logger.warn(
       `${raised.join(', ')}: the master must lower this first; when all nodes have the new value, run pgkeeper restart --pending`,
     );
   }).catch(() => undefined);
-}
-
-/** A new password waits until the role has it, so the file may change first. */
-function passwordFollower({ options, logger }: Run, owner: ServerOwner): () => Promise<void> {
-  let inUse = options.password;
-  return async () => {
-    const next = { ...options, password: passwordInFile(options.passwordFile) };
-    if (next.password === inUse) return;
-    if (runningIn(await askPeers(options.peers, next)).length === 0)
-      throw new Error(
-        'no server accepts the password of --password-file yet; give it to the role pgkeeper with ALTER ROLE',
-      );
-    keepPassword(next, owner);
-    inUse = next.password;
-    logger.info('the password has changed: new sessions use it');
-  };
 }

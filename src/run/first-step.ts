@@ -10,7 +10,10 @@ export type FirstStep =
   /** The options are wrong, unless this passes. */
   | { readonly kind: 'mistake'; readonly why: string; readonly hint: string };
 
-type Facts = Pick<RunOptions, 'name' | 'peers' | 'self' | 'mayCreate'>;
+type Facts = Pick<RunOptions, 'name' | 'peers' | 'self' | 'mayCreate'> & {
+  /** Why the backup repository forbids a new cluster, or null. */
+  readonly repository?: () => string | null;
+};
 
 /** A server that refuses the login has data too. */
 export const showsData = (answers: readonly PeerAnswer[]): boolean =>
@@ -53,6 +56,8 @@ export function firstStep(facts: Facts, answers: readonly PeerAnswer[], hasSeenD
       kind: 'wait',
       why: `no peer shows data, and --no-create forbids a new cluster. ${noCreateHint}`,
     };
+  const obstacle = facts.repository?.() ?? null;
+  if (obstacle !== null) return { kind: 'wait', why: obstacle };
   if (first !== facts.self)
     return { kind: 'wait', why: `no peer shows data, and only ${peerText(first)} may create the cluster` };
   const silent = answers.filter(({ kind }) => kind === 'silent').map(({ peer }) => peer);
@@ -64,8 +69,8 @@ export function firstStep(facts: Facts, answers: readonly PeerAnswer[], hasSeenD
       };
 }
 
-export const wrongPasswordHint =
-  'Give every node the same --password-file, and check that --peers names only nodes of this cluster.';
+const wrongPasswordHint =
+  'Give every node the same --password-file, with the password that the role pgkeeper has now, and check that --peers names only nodes of this cluster.';
 
 const noCreateHint =
   'Start a node that has the data. If all data are lost, start the nodes without --no-create (in the Helm chart, createCluster=true), to create an empty cluster or to restore a backup.';

@@ -1,13 +1,13 @@
 /** The options of `pgkeeper run`, from its flags and from the environment. */
 import { hostname } from 'node:os';
-import { resolve } from 'node:path';
+import { isAbsolute, resolve } from 'node:path';
 import { isLoopback } from '../core/formats/conninfo-rules.js';
 import { lastValue } from '../process/configuration-file.js';
 import { readUnfinished } from '../process/copy/unfinished-data.js';
 import { readDataDirectory } from '../process/data-directory.js';
 import { type ListenAddress, parseListenAddress } from '../settings/http.js';
 import { checkedNetwork } from '../setup/host/address.js';
-import { nodeRequestOf, type SettingValues } from '../setup/host/options.js';
+import { nodeRequestOf, type SettingValues, type SetupOptions } from '../setup/host/options.js';
 import { parseTargetTime } from '../setup/restore/target-time.js';
 import { wrongUsage } from '../terminal/exit-codes.js';
 import { passwordInFile } from '../terminal/given-password.js';
@@ -28,6 +28,7 @@ const textFlags = [
     'targetTime',
   ],
   ...['settingsFile', 'hbaFile', 'initScripts', 'httpListen', 'stopTimeout', 'binDirectory'],
+  ...['slotShare', 'peerCaFile'],
 ] as const;
 
 type TextFlags = { readonly [Flag in (typeof textFlags)[number]]?: string };
@@ -52,6 +53,8 @@ export interface RunOptions extends Omit<TextFlags, 'peers' | 'host' | 'port' | 
   readonly acceptDataLoss: boolean;
   readonly networks: readonly string[];
   readonly settings: SettingValues;
+  /** Why `settings` is empty although --set was given. A node that has data can start without it. */
+  readonly malformedSet: unknown;
   readonly httpListen: string;
   readonly http: ListenAddress | null;
   readonly stopTimeoutMs: number;
@@ -90,6 +93,14 @@ function nameInVolume(dataDirectory: string): string | undefined {
     : lastValue(directory.contents.entries, 'pg_keeper.node_name');
 }
 
+function settingsIn(request: SetupOptions): Pick<RunOptions, 'settings' | 'malformedSet'> {
+  try {
+    return { settings: nodeRequestOf(request).settings, malformedSet: null };
+  } catch (error) {
+    return { settings: {}, malformedSet: error };
+  }
+}
+
 export async function runOptionsOf(flags: RunFlags, env: NodeJS.ProcessEnv): Promise<RunOptions> {
   const texts = textsOf(flags, env);
   const listOf = (given: readonly string[] | undefined, variable: string): readonly string[] =>
@@ -103,15 +114,9 @@ export async function runOptionsOf(flags: RunFlags, env: NodeJS.ProcessEnv): Pro
   const hostName = givenName ?? hostname().replace(/\..*/, '');
   const peers = parsePeers(required(texts.peers, '--peers', 'PGKEEPER_PEERS'));
   const passwordFile = required(texts.passwordFile, '--password-file', 'PGKEEPER_PASSWORD_FILE');
-  const set = listOf(flags.set, 'PGKEEPER_SET');
-  const { settings, port } = nodeRequestOf({
-    ...texts,
-    dataDirectory,
-    name: hostName,
-    set,
-    service: false,
-    timeout: '60s',
-  });
+  const request = { ...texts, dataDirectory, name: hostName, service: false, timeout: '60s' };
+  const { port } = nodeRequestOf(request);
+  const { settings, malformedSet } = settingsIn({ ...request, set: listOf(flags.set, 'PGKEEPER_SET') });
   const self = await findSelf(peers, { name: hostName, host: texts.host, port });
   // The host name of a container changes whenever the container is made again.
   const name = givenName ?? nameInVolume(dataDirectory) ?? labelOf(self, peers) ?? hostName;
@@ -131,12 +136,17 @@ export async function runOptionsOf(flags: RunFlags, env: NodeJS.ProcessEnv): Pro
     throw wrongUsage(`--http-listen "${httpListen}": give ADDRESS:PORT, or off`);
   const stopTimeout = parseDuration(texts.stopTimeout ?? '25s');
   if (stopTimeout.kind === 'problem') throw wrongUsage(`--stop-timeout: ${stopTimeout.message}`);
+  if (texts.slotShare !== undefined && !/^([1-9]\d?|100)$/.test(texts.slotShare))
+    throw wrongUsage(`--slot-share "${texts.slotShare}": give a percentage from 1 to 100`);
+  if (texts.peerCaFile !== undefined && !isAbsolute(texts.peerCaFile))
+    throw wrongUsage('--peer-ca-file: give an absolute path, the same on every node');
   const networks = listOf(flags.network, 'PGKEEPER_NETWORK')
     .flatMap((text) => text.split(','))
     .map(checkedNetwork);
   return {
     ...{ ...texts, dataDirectory, name, peers, self, passwordFile, settings, httpListen, http },
     acceptDataLoss,
+    malformedSet,
     password: passwordInFile(passwordFile),
     superuserPassword: env['POSTGRES_PASSWORD'],
     mayCreate: flags.create && !noCreate,

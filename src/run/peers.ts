@@ -10,6 +10,7 @@ import { withClient } from '../postgres/client/connect.js';
 import { classifyFailure, isSilence } from '../postgres/client/failure.js';
 import { refuseClient } from '../postgres/client/refuse-client.js';
 import { ask } from '../postgres/registry/cluster-settings.js';
+import { type UnappliedComments, unappliedSql } from '../postgres/reports/run-report.js';
 import { workerRole } from '../setup/host/password.js';
 import { portInUse } from '../setup/host/used-port.js';
 import { oneLine } from '../text/one-line.js';
@@ -22,6 +23,7 @@ export interface Running {
   readonly isMaster: boolean;
   /** The registered nodes and replicas. */
   readonly names: readonly string[];
+  readonly unapplied?: UnappliedComments;
 }
 
 export type PeerAnswer = { readonly peer: Peer } & (
@@ -34,7 +36,8 @@ export type PeerAnswer = { readonly peer: Peer } & (
 const connectTimeoutMs = 2000;
 
 const runningSql = `select 'runs' as kind, system_identifier::text as identifier, not pg_is_in_recovery() as "isMaster",
-  array(select name from pgkeeper.node_info union all select name from pgkeeper.replica_info) as names
+  array(select name from pgkeeper.node_info union all select name from pgkeeper.replica_info) as names,
+  ${unappliedSql} as unapplied
   from pg_control_system()`;
 
 /** This text is a protocol between nodes, which may run different releases. It must never change. */
@@ -42,13 +45,15 @@ const emptyText = (name: string, peers: string): string =>
   `pgkeeper has no data for ${name} yet; its peers are ${peers}`;
 const emptyPattern = /pgkeeper has no data for (.*?) yet; its peers are (\S+)/;
 
-function askPeer(peer: Peer, password: string): Promise<PeerAnswer> {
+function askPeer(peer: Peer, { password, peerCaFile }: RunOptions): Promise<PeerAnswer> {
   const keywords = {
     host: peer.host,
     port: String(peer.port),
     user: workerRole,
     dbname: 'postgres',
     password,
+    // The certificates may not be valid yet. SCRAM gives a false server no password.
+    ...(peerCaFile === undefined ? {} : { require_auth: '!password,!md5' }),
   };
   const conninfo = formatConninfo(new Map(Object.entries({ ...keywords, hostaddr: '', sslmode: 'prefer' })));
   return withClient(conninfo, { applicationName: 'pgkeeper run', connectTimeoutMs }, async (client) => ({
@@ -66,8 +71,8 @@ function askPeer(peer: Peer, password: string): Promise<PeerAnswer> {
   });
 }
 
-export function askPeers(peers: readonly Peer[], { password }: RunOptions): Promise<readonly PeerAnswer[]> {
-  return Promise.all(peers.map((peer) => askPeer(peer, password)));
+export function askPeers(peers: readonly Peer[], options: RunOptions): Promise<readonly PeerAnswer[]> {
+  return Promise.all(peers.map((peer) => askPeer(peer, options)));
 }
 
 export const othersOf = ({ peers, self }: RunOptions): readonly Peer[] =>

@@ -9,20 +9,26 @@ import { createLogger } from '../logging.js';
 import { identityOf } from '../process/control-file.js';
 import { settleDataDirectory } from '../process/copy/kept-files.js';
 import { finishSwap, setAsideData } from '../process/copy/unfinished-data.js';
-import { reloadBySignal } from '../process/reload.js';
 import { claimRun, workerRuns } from '../process/single-worker.js';
 import { dropUnfinishedServer, finishNewServer } from '../setup/host/new-server.js';
 import { makeFolderFor, ownerFor, refuseUnusableFolder } from '../setup/host/owner.js';
 import { isRunning } from '../setup/node/local-server.js';
 import { type ExitCode, exitCodes, refused } from '../terminal/exit-codes.js';
+import { refusedOptionVariable } from '../terminal/supervisor.js';
 import { bootServer, correctMode, prepareNode, stopServer } from './boot.js';
-import { followFiles } from './changed-files.js';
-import { filesForStart, type NodeFiles } from './node-files.js';
+import { certificateDuty } from './certificate.js';
+import { fileDuties } from './changed-files.js';
+import { reasonOf, repeatDuty } from './duties.js';
+import { filesForStart, type StartFiles } from './given-files.js';
 import { dropVariables, type RunFlags, type RunOptions, runOptionsOf } from './options.js';
+import { NodePassword } from './password.js';
 import type { Peer } from './peer-list.js';
-import { askPeers, othersOf, runningIn } from './peers.js';
+import { prepareVerification, verificationDuty } from './peer-verification.js';
+import { askPeers, othersOf, type PeerAnswer, runningIn } from './peers.js';
 import { ServerLogCopy } from './server-log.js';
 import { create, createOrJoin, joinAt, type Run } from './set-up.js';
+import { sqlObjectsDuty } from './sql-objects.js';
+import { admitSuperuser } from './superuser.js';
 import * as volume from './volume.js';
 import { endOrphanedWorker, WorkerProcess } from './worker-process.js';
 
@@ -62,9 +68,9 @@ export async function runNode(flags: RunFlags): Promise<ExitCode> {
     for (const old of setAsideData(dataDirectory))
       logger.warn(`${old} holds data that a copy has replaced; remove it when you do not need it any more`);
     for (let master: Peer | null = null; !run.stop.aborted; ) {
-      const files = await withLivenessOnly(listener, 'this node is starting', () => bringUp(run, master));
+      const node = await withLivenessOnly(listener, 'this node is starting', () => bringUp(run, master));
       ownsServer = true;
-      master = await supervise(run, files);
+      master = await supervise(run, node);
     }
   } catch (error) {
     if (!run.stop.aborted) throw error;
@@ -77,8 +83,12 @@ export async function runNode(flags: RunFlags): Promise<ExitCode> {
   return exitCodes.done;
 }
 
+interface StartedNode extends StartFiles {
+  readonly password: NodePassword;
+}
+
 /** Leaves a server that runs, or that the worker will start. `removedBy` is the master that does not know this node. */
-async function bringUp(run: Run, removedBy: Peer | null): Promise<NodeFiles> {
+async function bringUp(run: Run, removedBy: Peer | null): Promise<StartedNode> {
   const { options } = run;
   const { dataDirectory } = options;
   finishSwap(dataDirectory);
@@ -88,28 +98,50 @@ async function bringUp(run: Run, removedBy: Peer | null): Promise<NodeFiles> {
     await settleDataDirectory(dataDirectory);
   const contents = volume.contentsOf(options);
   if (contents === 'empty' || contents === 'copying') await createOrJoin(run, contents === 'copying');
-  else await refuseWrongData(options);
+  else refuseWrongData(options);
   if (contents === 'creating') {
+    volume.refuseOtherCluster(options, await askPeers(othersOf(options), options));
     correctMode(dataDirectory);
     await create(run);
   }
+  const password = new NodePassword(options, run.logger);
+  const answers = (await password.choose()).filter(({ peer }) => peer !== options.self);
+  volume.refuseOtherCluster(options, answers);
   const programs = { owner: ownerFor(dataDirectory), binDirectory: volume.programsForData(options) };
-  const files = await filesForStart(options, programs, run.logger);
+  const { files, refusedOption } = await filesForStart(
+    { folder: dataDirectory, options, ...programs },
+    run.logger,
+  );
+  // A new copy has the master's settings, and none of this node to fall back on.
+  if (refusedOption !== null && (contents !== 'node' || isSpared(options, answers))) throw refusedOption;
+  if (refusedOption !== null)
+    run.logger.error(`starting with the last valid options: ${reasonOf(refusedOption)}`);
   run.stop.throwIfAborted();
   prepareNode(run, files, programs);
-  if (isRunning(dataDirectory)) await reloadBySignal(dataDirectory);
+  password.store();
+  await prepareVerification(run);
+  // The creation or a kill has left that rule. This also reloads a server that runs.
+  await admitSuperuser(dataDirectory, programs.owner, null);
   await bootServer(run);
-  if (removedBy !== null) await joinAgain(run, removedBy);
-  return files;
+  if (removedBy !== null)
+    await joinAgain({ ...run, options: { ...options, passwordFile: password.file } }, removedBy);
+  return { files, refusedOption, password };
 }
 
-async function refuseWrongData(options: RunOptions): Promise<void> {
+/** The other nodes work without this one and without its mistake. Its exit then ends a rolling change at once. */
+function isSpared(options: RunOptions, answers: readonly PeerAnswer[]): boolean {
+  const sound = runningIn(answers).filter(({ unapplied }) => unapplied?.options === undefined);
+  return (
+    sound.length === answers.length &&
+    volume.isMajority(sound, options) &&
+    sound.some(({ isMaster }) => isMaster)
+  );
+}
+
+function refuseWrongData(options: RunOptions): void {
   volume.programsForData(options);
   volume.refuseDamagedData(options);
   volume.refuseOtherAddress(options);
-  const answers = await askPeers(othersOf(options), options);
-  volume.refuseOtherCluster(options, answers);
-  volume.refuseWrongPassword(options, answers);
 }
 
 /** The node was removed, or its join was interrupted. Its data are copied again only if they can never stream. */
@@ -128,18 +160,26 @@ async function joinAgain(run: Run, master: Peer): Promise<void> {
 }
 
 /** Runs the worker until SIGTERM, which returns null, or until a master turns out not to know this node. */
-async function supervise(run: Run, files: NodeFiles): Promise<Peer | null> {
+async function supervise(run: Run, node: StartedNode): Promise<Peer | null> {
   const { options, logger, stop } = run;
-  const worker = new WorkerProcess(options.dataDirectory, logger);
+  const variables = node.refusedOption === null ? {} : { [refusedOptionVariable]: 'on' };
+  const worker = new WorkerProcess(options.dataDirectory, variables, logger);
   const ended = new AbortController();
   await endOrphanedWorker(options.dataDirectory);
   worker.start();
   const reload = (): void => worker.reload();
   process.on('SIGHUP', reload);
-  void followFiles(run, files, ownerFor(options.dataDirectory), ended.signal);
+  const duties = [
+    ...fileDuties(run, node),
+    node.password.duty(),
+    certificateDuty(run),
+    verificationDuty(run, ended.signal),
+    sqlObjectsDuty(run),
+  ];
+  for (const duty of duties) void repeatDuty(run, duty, ended.signal);
   try {
     const stopped = stop.aborted ? Promise.resolve(null) : once(stop, 'abort').then(() => null);
-    const unknown = untilMasterAnswers(options, ended.signal).then((master) => master ?? stopped);
+    const unknown = untilMasterAnswers(node.password, ended.signal).then((master) => master ?? stopped);
     return await Promise.race([stopped, unknown]);
   } finally {
     ended.abort();
@@ -149,12 +189,12 @@ async function supervise(run: Run, files: NodeFiles): Promise<Peer | null> {
 }
 
 /** Returns the master if it does not know this node. A node that is removed later stays out until its next start. */
-async function untilMasterAnswers(options: RunOptions, ended: AbortSignal): Promise<Peer | null> {
+async function untilMasterAnswers(password: NodePassword, ended: AbortSignal): Promise<Peer | null> {
   for (; !ended.aborted; await delay(watchMs)) {
+    const options = password.login;
     const answers = await askPeers(options.peers, options);
     if (ended.aborted) break;
     volume.refuseOtherCluster(options, answers);
-    volume.refuseWrongPassword(options, answers);
     const identifier = identityOf(options.dataDirectory).systemIdentifier;
     const master = runningIn(answers).find((one) => one.isMaster && one.identifier === identifier);
     if (master === undefined) continue;

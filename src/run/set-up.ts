@@ -6,6 +6,7 @@ import type { Readable } from 'node:stream';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Logger } from '../logging.js';
 import { releaseDataDirectory } from '../process/single-worker.js';
+import type { SettingValues } from '../setup/host/options.js';
 import { ownerFor } from '../setup/host/owner.js';
 import { storePassword, workerRole } from '../setup/host/password.js';
 import { runSteps } from '../setup/host/plan.js';
@@ -15,14 +16,18 @@ import { planRestore, reportRestore } from '../setup/restore/init-from-backup.js
 import { prepareRestore } from '../setup/restore/preparation.js';
 import { readRestored } from '../setup/restore/restore.js';
 import { CommandFailure, exitCodes, refused } from '../terminal/exit-codes.js';
+import { passwordInFile } from '../terminal/given-password.js';
 import { type ReportedFailure, supervisedVariable } from '../terminal/supervisor.js';
+import { watchRepository } from './backup-repository.js';
 import { runFirstStart } from './first-start.js';
 import { firstStep, showsData } from './first-step.js';
-import { readNodeFiles, refuseBadFiles, settingsOf, writeNodeFiles } from './node-files.js';
+import { readNodeFiles, readSettings, refuseBadFiles } from './given-files.js';
+import { settingsOf, writeNodeFiles } from './node-files.js';
 import { initdbArguments } from './official-variables.js';
 import type { RunOptions } from './options.js';
 import { type Peer, peerText } from './peer-list.js';
 import { answerEmpty, askPeers, othersOf } from './peers.js';
+import { admitSuperuser } from './superuser.js';
 import { contentsOf, forgetCreating, markCreating } from './volume.js';
 
 export interface Run {
@@ -42,13 +47,20 @@ export async function createOrJoin(run: Run, hasSeenData: boolean): Promise<void
   const { options, logger, stop } = run;
   // Before this node answers its peers: they would count it as one of a new cluster.
   programsOf(options.binDirectory);
+  if (options.malformedSet !== null) throw options.malformedSet;
+  const archiving = (): SettingValues =>
+    options.fromBackup === undefined ? readSettings(options).given : {};
+  const facts = { ...options, repository: watchRepository(archiving, options.dataDirectory) };
   let endAnswer: (() => Promise<void>) | null = null;
   let last = { why: '', since: 0 };
   try {
     for (let hasSeen = hasSeenData; ; await delay(pollMs, null, { signal: stop })) {
-      const answers = await askPeers(othersOf(options), options);
+      const answers = await askPeers(othersOf(options), {
+        ...options,
+        password: passwordInFile(options.passwordFile),
+      });
       hasSeen ||= showsData(answers);
-      const step = firstStep(options, answers, hasSeen);
+      const step = firstStep(facts, answers, hasSeen);
       // Once a cluster exists, this node must not help to create another. A closed port also lets the others fail over.
       if (!hasSeen && step.kind !== 'create') endAnswer ??= await answerEmpty(options);
       else {
@@ -93,16 +105,20 @@ export async function create({ options, logger, stop }: Run): Promise<void> {
   if (fromBackup === undefined) {
     const programs = { owner: ownerFor(dataDirectory), binDirectory: programsOf(binDirectory) };
     const writeCheckedFiles = async (folder: string): Promise<void> => {
-      await refuseBadFiles(files, folder, options, programs);
+      await refuseBadFiles(files, { folder, options, ...programs });
       writeNodeFiles(folder, options, files, programs);
     };
     const complete = async (folder: string): Promise<void> => {
       await writeCheckedFiles(folder);
       await runFirstStart(folder, options, programs, stop);
+      await admitSuperuser(folder, programs.owner, programs.owner.name);
       markCreating(folder, options);
     };
     // The files that an interrupted creation was given may be the reason why its server did not start.
-    if (contentsOf(options) === 'creating') await writeCheckedFiles(dataDirectory);
+    if (contentsOf(options) === 'creating') {
+      await writeCheckedFiles(dataDirectory);
+      await admitSuperuser(dataDirectory, programs.owner, programs.owner.name);
+    }
     const request = { ...base, newServer: { initdbArguments: initdbArguments(), complete } };
     await runSteps(initSteps(await prepareInit(request), request));
   } else {

@@ -14,7 +14,6 @@ import { readJournal } from '../process/upgrade-journal.js';
 import { hasNoData } from '../setup/restore/leftovers.js';
 import { readRestored } from '../setup/restore/restore.js';
 import { refused } from '../terminal/exit-codes.js';
-import { wrongPasswordHint } from './first-step.js';
 import type { RunOptions } from './options.js';
 import { peersText, peerText } from './peer-list.js';
 import { type PeerAnswer, runningIn } from './peers.js';
@@ -84,8 +83,8 @@ export function refuseDamagedData({ dataDirectory }: RunOptions): void {
     ]);
 }
 
-/** One peer proves nothing, because the wrong volume or password may be its own. */
-const isMajority = (some: readonly PeerAnswer[], { peers }: RunOptions): boolean =>
+/** One peer proves nothing, because the wrong volume may be its own. */
+export const isMajority = (some: readonly PeerAnswer[], { peers }: RunOptions): boolean =>
   some.length > peers.length / 2;
 
 export function refuseOtherCluster(options: RunOptions, answers: readonly PeerAnswer[]): void {
@@ -110,13 +109,4 @@ export function refuseOtherAddress({ dataDirectory, name, self }: RunOptions): v
       `${name} is registered at ${peerText({ host, port })}, and --peers has it at ${peerText(self)}`,
       ['Correct --peers, or give this node its own volume.'],
     );
-}
-
-/** The password is wrong if no server accepts it, and this node's server or a majority rejects it. */
-export function refuseWrongPassword(options: RunOptions, answers: readonly PeerAnswer[]): void {
-  const rejecting = answers.filter((answer) => answer.kind === 'rejects');
-  const [first] = rejecting;
-  const isProven = isMajority(rejecting, options) || rejecting.some(({ peer }) => peer === options.self);
-  if (first?.kind === 'rejects' && isProven && runningIn(answers).length === 0)
-    throw refused(`${peerText(first.peer)} refuses the login: ${first.detail}`, [wrongPasswordHint]);
 }

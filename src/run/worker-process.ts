@@ -17,11 +17,13 @@ export async function endOrphanedWorker(dataDirectory: string): Promise<void> {
 
 export class WorkerProcess {
   readonly #dataDirectory: string;
+  readonly #variables: NodeJS.ProcessEnv;
   readonly #logger: Logger;
   #child: ChildProcess | null = null;
   #isEnding = false;
 
-  constructor(dataDirectory: string, logger: Logger) {
+  constructor(dataDirectory: string, variables: NodeJS.ProcessEnv, logger: Logger) {
+    this.#variables = variables;
     this.#dataDirectory = dataDirectory;
     this.#logger = logger;
   }
@@ -33,6 +35,7 @@ export class WorkerProcess {
     // In a group of its own, the worker does not get the Ctrl-C that is meant for this process.
     const child = spawn(process.execPath, args, {
       stdio: ['ignore', 'inherit', 'inherit'],
+      env: { ...process.env, ...this.#variables },
       detached: true,
     });
     const again = (how: string): void => {

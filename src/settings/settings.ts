@@ -201,6 +201,12 @@ export const settingsTable = {
     'on',
     'keep a replication slot for every other node on this server, and stream through a slot as a standby',
   ),
+  replicationTls: setting(
+    'replication_tls',
+    oneOf(['manual', 'registered']),
+    'manual',
+    'registered: the master gives its standbys the sslmode and sslrootcert of its registered conninfo',
+  ),
   autoSync: setting(
     'auto_sync',
     onOff,
@@ -341,6 +347,7 @@ export function coreSettingsOf(settings: Settings, seed: number = randomInt(1, 2
     fastFailover: settings.fastFailover,
     autoSync: settings.autoSync,
     syncMode: settings.syncMode,
+    replicationTls: settings.replicationTls,
     maxFailoverLagBytes: settings.maxFailoverLagBytes ?? undefined,
     quorum: settings.quorum,
     priority: settings.priority,

@@ -13,6 +13,9 @@ export interface ReportedFailure {
 /** The channel alone proves nothing, because any Node.js program that forks this one opens it. */
 export const supervisedVariable = 'PGKEEPER_SUPERVISED';
 
+/** Tells the worker that `run` has started the node with its former options. */
+export const refusedOptionVariable = 'PGKEEPER_REFUSED_OPTION';
+
 export const isSupervised = (): boolean => process.connected === true && supervisedVariable in process.env;
 
 export function reportToSupervisor(lines: readonly string[], code: FailureCode | null): void {

@@ -91,7 +91,7 @@ export class RunCluster {
     }
     const acknowledged = [...this.writer.acknowledged];
     const present = new Set(
-      (await master.server.query(`select id from ${writesTable}`)).map(({ id }) => Number(id)),
+      (await master.sql(`select id from public.${writesTable}`)).map(({ id }) => Number(id)),
     );
     assertNoneLost(
       acknowledged.map(({ id }) => id).filter((id) => !present.has(id)),

@@ -4,6 +4,7 @@ import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { readdirSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
+import { withClient } from '../../src/postgres/client/connect.js';
 import { textOf } from '../../src/process/text-of.js';
 import { freshFolder } from '../../src/testbed/owned-folder.js';
 import { until } from '../../src/testbed/until.js';
@@ -122,6 +123,13 @@ export class RunNode {
     return createHash('sha256')
       .update(JSON.stringify([names, stats]))
       .digest('hex');
+  }
+
+  /** Logs in over TCP as the writer does, whatever the rules for the socket say. */
+  async sql(text: string) {
+    const conninfo = `host=${this.host} port=${this.port} user=postgres dbname=postgres`;
+    const options = { applicationName: 'test', connectTimeoutMs: 10_000 };
+    return (await withClient(conninfo, options, (client) => client.query(text))).rows;
   }
 
   async answers(path: string): Promise<number | null> {

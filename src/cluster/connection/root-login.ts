@@ -17,6 +17,8 @@ import { type Account, accountOwning } from '../../process/accounts.js';
 import { actingAs, become } from '../../process/change-user.js';
 import { lastValue } from '../../process/configuration-file.js';
 import { localConninfo, readDataDirectory } from '../../process/data-directory.js';
+import { localPlatform } from '../../process/platform.js';
+import { workerLogin } from '../../process/worker-login.js';
 import { openGivenFiles } from '../../terminal/given-files.js';
 import { firstConninfo, trialMs } from './ask-password.js';
 import { placesInEnvironment, placesOnHost } from './local-places.js';
@@ -49,6 +51,20 @@ export async function becomeOwnerIfNeeded(command: Command): Promise<void> {
   become(server.owner);
   // The keywords of -d override the other flags.
   command.setOptionValue('dbname', login);
+}
+
+/** Under `pgkeeper run`, a command that names no role takes that of the workers if the client rules refuse its own. */
+export async function useWorkersLoginIfNeeded(command: Command, dataDirectory: string): Promise<void> {
+  if (localPlatform(dataDirectory) !== 'run') return;
+  const given = await firstConninfo(command);
+  if (!isLocalWithoutRole(given) || (await tryLogin(given)).kind !== 'auth') return;
+  const worker = workerLogin(dataDirectory);
+  const login = withKeywords(given, {
+    user: keywordOf(worker, 'user') ?? null,
+    passfile: keywordOf(worker, 'passfile') ?? null,
+    dbname: resolveKeywords(given).get('dbname') ?? 'postgres',
+  });
+  if ((await tryLogin(login)).kind === 'logged-in') command.setOptionValue('dbname', login);
 }
 
 /** False for an invalid conninfo, which the command reports. */

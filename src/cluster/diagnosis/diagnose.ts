@@ -32,6 +32,7 @@ import { registryFindings } from './subjects/registry.js';
 import { replicaTroubles } from './subjects/replicas.js';
 import { streamingFindings } from './subjects/streaming.js';
 import { syncFindings } from './subjects/sync.js';
+import { unappliedFindings } from './subjects/unapplied.js';
 import { versionFindings } from './subjects/versions.js';
 import { walRoomFindings } from './subjects/wal-room.js';
 import { witnessFindings } from './subjects/witnesses.js';
@@ -72,6 +73,7 @@ export function diagnose({
     ...walRoomFindings(cluster),
     ...archiveFindings(cluster),
     ...hostFindings(cluster),
+    ...unappliedFindings(cluster),
     ...versionFindings(cluster),
     ...gateFindings(cluster),
     ...failoverFindings(cluster, forecast),

@@ -13,6 +13,12 @@ import {
 } from '../../postgres/reports/durability-notice.js';
 import { type LoginReport, loginReportIn, loginReportSql } from '../../postgres/reports/login-report.js';
 import { roomIn, roomNoticeSql, type WalRoom } from '../../postgres/reports/room-notice.js';
+import {
+  type Unapplied,
+  type UnappliedComments,
+  unappliedIn,
+  unappliedSql,
+} from '../../postgres/reports/run-report.js';
 import { streamingErrorIn, streamingErrorSql } from '../../postgres/reports/streaming-error.js';
 import { observeBy } from '../../postgres/voting/poll.js';
 import {
@@ -85,6 +91,8 @@ export interface Answered {
   readonly streamingError?: string | null;
   /** What the trial logins of this server's worker have found. */
   readonly logins?: LoginReport;
+  /** What `pgkeeper run` was given on this node, and has not applied. */
+  readonly unapplied?: readonly Unapplied[];
   /** Null while the worker has nothing to report on the room for WAL, and with one of an older release. */
   readonly walRoom?: WalRoom | null;
   /** The settings whose new values need a restart of the server. */
@@ -104,7 +112,7 @@ select current_setting('server_version_num')::int as server_version,
    from unnest($1::text[]) as n(name)) as keeper_settings,
   ${shownNameSql} as worker_shows, ${durabilityNoticeSql} as durability_notice,
   ${streamingErrorSql} as streaming_error, ${loginReportSql} as login_report,
-  ${roomNoticeSql} as room_notice,
+  ${roomNoticeSql} as room_notice, ${unappliedSql} as unapplied,
   array(select name from pg_settings where pending_restart order by name) as pending_restart,
   exists (select from pg_replication_slots where slot_type = 'logical') as has_logical_slots,
   (select json_build_object('failsOn', case when last_failed_time > coalesce(last_archived_time, '-infinity') then last_failed_wal end,
@@ -142,6 +150,7 @@ interface DetailsRow {
   readonly durability_notice: string | null;
   readonly streaming_error: string | null;
   readonly login_report: string | null;
+  readonly unapplied: UnappliedComments;
   readonly room_notice: string | null;
   readonly pending_restart: readonly string[];
   readonly has_logical_slots: boolean;
@@ -236,6 +245,7 @@ async function readDetails(
     durability: durabilityIn(details.durability_notice),
     streamingError: streamingErrorIn(details.streaming_error),
     logins: loginReportIn(details.login_report),
+    unapplied: unappliedIn(details.unapplied),
     walRoom: roomIn(details.room_notice),
     pendingRestart: details.pending_restart,
     hasLogicalSlots: details.has_logical_slots,

@@ -267,6 +267,8 @@ export interface CoreSettings {
   readonly autoSync?: boolean;
   /** strict: a master without a synchronous standby makes commits wait (replication/strict-mode.ts). */
   readonly syncMode?: 'auto' | 'strict' | undefined;
+  /** registered: primary_conninfo verifies the master as its registered conninfo does. */
+  readonly replicationTls?: 'manual' | 'registered';
   /** With sync off, the most WAL that a node may lack to be promoted automatically; missing = no limit. */
   readonly maxFailoverLagBytes?: number | undefined;
   readonly quorum: 'auto' | 'strict';

@@ -16,7 +16,7 @@ import {
 import { streamsFrom } from '../detection/suspicion.js';
 import { hasOtherWal, walVerdict } from '../detection/wal-comparison.js';
 import { hasComeToRest, noteNotStopped, stoppedPollMs } from '../election/stopping.js';
-import { keywordOf } from '../formats/conninfo.js';
+import { keywordOf, withKeywords } from '../formats/conninfo.js';
 import { ballotText } from '../history/ballot.js';
 import { isAskedToPromote, isOtherHistory, isSettled, originsToKeep } from '../history/ranking.js';
 import { isVoteGood } from '../lease/lease.js';
@@ -74,6 +74,7 @@ export function reconcileStandby(k: Keeper, turn: Turn, link: Link): void {
   } else if (
     !isPointedAt(obs, self) ||
     !usesReplicationHost(obs, self) ||
+    withRegisteredTls(k, obs.primaryConninfo, self) !== obs.primaryConninfo ||
     isPointedInVain(k, obs, self) ||
     goesByAnotherName(k, link, obs, self)
   ) {
@@ -89,6 +90,15 @@ export function reconcileStandby(k: Keeper, turn: Turn, link: Link): void {
  */
 function isRowEstablished({ role, registry }: Keeper): boolean {
   return role.kind === 'master' && role.establishedVersion === registry?.version;
+}
+
+/** Returns `conninfo` itself unless replication_tls calls for a change. */
+function withRegisteredTls(k: Keeper, conninfo: string, self: Voter): string {
+  if (k.settings.replicationTls !== 'registered') return conninfo;
+  const changes = ['sslmode', 'sslrootcert']
+    .filter((keyword) => keywordOf(conninfo, keyword) !== keywordOf(self.conninfo, keyword))
+    .map((keyword) => [keyword, keywordOf(self.conninfo, keyword) ?? null] as const);
+  return changes.length === 0 ? conninfo : withKeywords(conninfo, Object.fromEntries(changes));
 }
 
 /**
@@ -186,7 +196,11 @@ function pointHere(
   // Wait until the standby has left R, as any member does that has not streamed for T.
   if (!isPointedAt(obs, self) && mayConfirmFalsely(k, voter.name)) return;
   const ballot = ballotText(registry.epoch, originsToKeep(obs));
-  const conninfo = followConninfo(voter, obs.primaryConninfo, self, ballot, ours.primaryConninfo);
+  const conninfo = withRegisteredTls(
+    k,
+    followConninfo(voter, obs.primaryConninfo, self, ballot, ours.primaryConninfo),
+    self,
+  );
   const command: Command = { kind: 'follow', conninfo, slots: ours.slots ?? [] };
   const isToldAlready = isAskedAgain(link, command);
   if (change(k, turn, link, command) && !isToldAlready)

@@ -7,6 +7,7 @@ import { isStreaming } from '../../http/patroni-node.js';
 import { type Route, textAnswer } from '../../http/route.js';
 import { withClient } from '../../postgres/client/connect.js';
 import { ask } from '../../postgres/registry/cluster-settings.js';
+import { refusedOptionVariable } from '../../terminal/supervisor.js';
 import type { RouteSources } from './route-sources.js';
 
 const session = { applicationName: 'pgkeeper in-service', connectTimeoutMs: 2000 } as const;
@@ -18,6 +19,9 @@ const countedSql = `select pgkeeper.vote_holder() = c.master and jsonb_path_exis
 
 async function whyNot(view: NodeView, sources: RouteSources): Promise<string | null> {
   if (sources.hostConditions().includes('stopping')) return 'this node is stopping';
+  // Anybody may ask, and the reason may quote a secret.
+  if (refusedOptionVariable in process.env)
+    return 'its options are not applied; its log and pgkeeper status say why';
   if (view.isPrimary) return null;
   if (!view.isReplica || !isStreaming(view))
     return 'this node is neither a master nor a standby that streams';

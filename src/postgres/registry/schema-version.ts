@@ -84,7 +84,7 @@ export function judgeSchema(installed: InstalledSchema, programVersion: string):
 }
 
 /** Sign of a - b by major, then minor; a part that is no number counts as 0. */
-function compareMinor(a: string, b: string): number {
+export function compareMinor(a: string, b: string): number {
   const [majorA = 0, minorA = 0] = a.split('.').map((part) => Number.parseInt(part, 10) || 0);
   const [majorB = 0, minorB = 0] = b.split('.').map((part) => Number.parseInt(part, 10) || 0);
   return majorA - majorB || minorA - minorB;

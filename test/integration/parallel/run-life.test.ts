@@ -162,41 +162,34 @@ describe('the life of a cluster of pgkeeper run', { concurrency: false, skip: wh
     await cluster.whole();
   });
 
-  cluster.step(
-    'a wrong password, volume, peer list or version is named, and the data are not touched',
-    async () => {
-      const [n1, n2, n3] = cluster.nodes;
-      await n3.stop();
-      const before = n3.fingerprint();
-      const refuses = async (variables: Record<string, string>, pattern: RegExp): Promise<void> => {
-        assert.match(String(await n3.start(variables)), /^[24]$/, n3.lastLog);
-        assert.match(n3.lastLog, pattern);
-        assert.equal(n3.fingerprint(), before);
-      };
+  cluster.step('a wrong volume, peer list or version is named, and the data are not touched', async () => {
+    const [n1, n2, n3] = cluster.nodes;
+    await n3.stop();
+    const before = n3.fingerprint();
+    const refuses = async (variables: Record<string, string>, pattern: RegExp): Promise<void> => {
+      assert.match(String(await n3.start(variables)), /^[24]$/, n3.lastLog);
+      assert.match(n3.lastLog, pattern);
+      assert.equal(n3.fingerprint(), before);
+    };
+    await refuses({ PGKEEPER_NAME: 'n4' }, /holds the data of the node n3, and this is n4/);
+    await refuses({ PGKEEPER_PEERS: `${n1.address},${n2.address}` }, /--peers does not list this node/);
+    await refuses(
+      { PGKEEPER_PEERS: `${n1.address},${n3.host}:5433` },
+      new RegExp(`n3 is registered at .*:${n3.port}, and --peers has it at .*:5433`),
+    );
+    assert.equal(await n3.start({}, '--set', 'hot_standby=off'), 2);
+    assert.match(n3.lastLog, /hot_standby/);
+    assert.equal(await n3.start({ POSTGRES_HOST_AUTH_METHOD: 'magic' }), 2);
+    assert.match(n3.lastLog, /POSTGRES_HOST_AUTH_METHOD: line 1: invalid authentication method/);
+    if (!whyNoUpgrade)
       await refuses(
-        { PGKEEPER_PASSWORD_FILE: cluster.file('other', 'wrong') },
-        /refuses the login.*password authentication failed/,
+        { PGKEEPER_BIN_DIRECTORY: target.binDirectory },
+        new RegExp(
+          `holds data of PostgreSQL \\d+, and the programs here are of ${target.major}.*pgkeeper upgrade`,
+          's',
+        ),
       );
-      await refuses({ PGKEEPER_NAME: 'n4' }, /holds the data of the node n3, and this is n4/);
-      await refuses({ PGKEEPER_PEERS: `${n1.address},${n2.address}` }, /--peers does not list this node/);
-      await refuses(
-        { PGKEEPER_PEERS: `${n1.address},${n3.host}:5433` },
-        new RegExp(`n3 is registered at .*:${n3.port}, and --peers has it at .*:5433`),
-      );
-      assert.equal(await n3.start({}, '--set', 'hot_standby=off'), 2);
-      assert.match(n3.lastLog, /hot_standby/);
-      assert.equal(await n3.start({ POSTGRES_HOST_AUTH_METHOD: 'magic' }), 2);
-      assert.match(n3.lastLog, /POSTGRES_HOST_AUTH_METHOD: line 1: invalid authentication method/);
-      if (!whyNoUpgrade)
-        await refuses(
-          { PGKEEPER_BIN_DIRECTORY: target.binDirectory },
-          new RegExp(
-            `holds data of PostgreSQL \\d+, and the programs here are of ${target.major}.*pgkeeper upgrade`,
-            's',
-          ),
-        );
-    },
-  );
+  });
 
   cluster.step(
     'a removed node joins again with its data, and a faulty file does not keep it down',

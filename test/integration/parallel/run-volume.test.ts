@@ -6,6 +6,7 @@ import { after, before, describe } from 'node:test';
 import { readControlFile } from '../../../src/process/control-file.js';
 import { copyFolderOf, setAsideData } from '../../../src/process/copy/unfinished-data.js';
 import { runProgram } from '../../../src/process/run-command.js';
+import { programVersion } from '../../../src/terminal/version.js';
 import { until } from '../../../src/testbed/until.js';
 import { program } from '../../support/command-line.js';
 import { Hosts, whyNoHosts } from '../../support/hosts.js';
@@ -58,7 +59,7 @@ describe('the volume of pgkeeper run', { concurrency: false, skip: whyNot ?? fal
   });
 
   cluster.step(
-    'the volumes of 0.4.0 open, and the log says how to upgrade the SQL objects',
+    'the volumes of 0.4.0 open, and get the new SQL objects and grants while workers of 0.4.0 still run',
     async (context) => {
       if (whyNoReleasedNodes) return context.skip(whyNoReleasedNodes);
       if (released === null) return skipLoudly(context, 'the history of this repository is not here');
@@ -68,15 +69,23 @@ describe('the volume of pgkeeper run', { concurrency: false, skip: whyNot ?? fal
         node.program = program;
         void node.start();
         await node.inService();
+        if (node !== n3) continue;
+        await succeeds(command(master, 'switchover', 'n3'));
+        await n3.shows(/upgraded the SQL objects and grants from 0\.4\.0/);
+        await cluster.inService();
       }
       assert.deepEqual(
         cluster.nodes.map(({ server }) => inodeOf(server.data)),
         inodes,
       );
       if ((await master.answers('/primary')) !== 200) await succeeds(command(master, 'switchover', 'n1'));
-      await master.shows(/the installed objects have version 0\.4\.0.*on the master: pgkeeper migrate/);
-      await succeeds(command(master, 'migrate'));
-      for (const node of cluster.nodes) await node.shows(/the installed objects have version \S+ now/);
+      await master.server.query('revoke connect on database postgres from public');
+      assert.deepEqual(
+        await master.server.query(
+          `select pgkeeper.version(), has_database_privilege('pgkeeper', 'postgres', 'connect') as connects`,
+        ),
+        [{ version: programVersion(), connects: true }],
+      );
       await cluster.inService();
       await succeeds(command(master, 'check'));
     },

@@ -43,7 +43,7 @@ describe('pgkeeper run', { concurrency: false }, () => {
       const [n1, n2] = cluster.nodes;
       const memory = async (node: RunNode) => (await node.server.query('show work_mem'))[0].work_mem;
       cluster.file('settings', 'work_mem = much\n');
-      await n2.shows(/a changed file is not applied.*work_mem/);
+      await n2.shows(/has not applied its settings file.*work_mem/);
       assert.equal(await memory(n2), '5MB');
       cluster.file('settings', 'work_mem = 6MB\n');
       for (const node of cluster.nodes)

@@ -4,6 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { infoCommandOf } from '../../../src/run/backup-repository.js';
 import { firstStep, showsData } from '../../../src/run/first-step.js';
 import { settingWarnings, withInclude, withSection } from '../../../src/run/node-files.js';
 import { findSelf, labelOf, type Peer, parsePeers, peersText } from '../../../src/run/peer-list.js';
@@ -90,4 +91,18 @@ test("client rules go below the workers' rules, and leave nothing when they are 
   const changed = withSection(withSection(workers + rest, ['old']), ['new']);
   assert.equal(changed, `${workers}# BEGIN pgkeeper run\nnew\n# END pgkeeper run\n${rest}`);
   assert.equal(withSection(changed, []), workers + rest);
+});
+
+test("the repository is asked with archive_command's own options", () => {
+  const infoFor = (archive_command: string, archive_mode = 'on') =>
+    infoCommandOf({ archive_mode, archive_command });
+  assert.equal(infoFor('pgbackrest archive-push %p'), 'pgbackrest --output=json info');
+  assert.equal(
+    infoFor(
+      'cd / && A=1 /bin/pgbackrest --archive-async --stanza db --repo1-path="/a b" archive-push "%p" || exit 1',
+    ),
+    'A=1 /bin/pgbackrest --stanza db --repo1-path="/a b" --output=json info',
+  );
+  assert.equal(infoFor('pgbackrest archive-push %p', 'off'), null);
+  assert.equal(infoFor('cp %p /var/lib/pgbackrest'), null);
 });

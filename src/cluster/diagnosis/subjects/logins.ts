@@ -34,14 +34,17 @@ function failureFindings(node: NodePoll, isVoter: boolean): readonly Finding[] {
   });
 }
 
-function fixOf(name: string, { login, isRejected }: LoginFailure): string {
+function fixOf(name: string, { login, isRejected, error }: LoginFailure): string {
+  const rotation = /password authentication/.test(error)
+    ? '; if the role has a new password, write it into the password file of every node'
+    : '';
   const conninfo = {
     local: "its worker's conninfo",
     worker: 'the registered conninfo',
     replication: 'the user of primary_conninfo',
   };
   return isRejected
-    ? `correct what the error names, until psql works on the host of ${name} with ${conninfo[login]}`
+    ? `correct what the error names, until psql works on the host of ${name} with ${conninfo[login]}${rotation}`
     : 'look at the connection limits of the server and of the role, at the load, and at firewalls';
 }
 

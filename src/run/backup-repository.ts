@@ -1,0 +1,86 @@
+/**
+ * Asks pgBackRest whether a new cluster may archive into its repository. If the stanza has a cluster, all volumes were
+ * lost. An empty cluster would hide that from the applications, and could never archive.
+ */
+import { dirname } from 'node:path';
+import { runShell } from '../process/run-command.js';
+import type { SettingValues } from '../setup/host/options.js';
+import { oneLine } from '../text/one-line.js';
+import { parseBoolean } from '../text/setting-values.js';
+
+const deadlineMs = 30_000;
+/** pgBackRest's status for a stanza that has no folder. */
+const missingStanza = 1;
+
+const waysOn =
+  'No empty cluster is created. Either restore the backup with --from-backup (in the Helm chart, restore.stanza), or begin anew with a new stanza (backup.stanza)';
+
+/** The `info` command for the repository of archive_command. Null if that does not call pgBackRest. */
+export function infoCommandOf(settings: SettingValues): string | null {
+  if (parseBoolean(settings['archive_mode'] ?? 'off') === false) return null;
+  const command = settings['archive_command'] ?? '';
+  for (const call of command.match(/(?:"[^"]*"|'[^']*'|[^;&|"'])+/g) ?? []) {
+    const words: readonly string[] = call.match(/(?:"[^"]*"|'[^']*'|[^\s"'])+/g) ?? [];
+    const at = words.findIndex((word) => /^([^=]*\/)?pgbackrest["']?$/.test(word));
+    if (at < 0 || !words.includes('archive-push')) continue;
+    // `info` refuses most other options of archive-push. A value may follow its option as a word of its own.
+    const isKept = (word: string, i: number): boolean =>
+      i <= at ||
+      /^--(no-)?(config|stanza|repo)/.test(word) ||
+      /^--(config|stanza|repo)[^=]*$/.test(words[i - 1] ?? '');
+    return [...words.filter(isKept), '--output=json', 'info'].join(' ').replaceAll('%%', '%');
+  }
+  return null;
+}
+
+interface Status {
+  readonly status: { readonly code: number; readonly message: string };
+}
+
+interface Stanza extends Status {
+  readonly name: string;
+  readonly db: readonly unknown[];
+  readonly repo?: readonly Status[];
+}
+
+/** Null if a cluster may be created. `info` exits with 0 also if it cannot read the repository, so its output decides. */
+export async function repositoryObstacle(command: string, dataDirectory: string): Promise<string | null> {
+  let output = '';
+  const onOutput = (text: string): void => {
+    output += text;
+  };
+  const asOwnerOf = dirname(dataDirectory);
+  const { ok, timedOut, exit } = await runShell(command, { deadlineMs, asOwnerOf, readsAll: true, onOutput });
+  const unreadable = (why: string): string =>
+    `the backup repository cannot be read, and may have a cluster (${oneLine(why).slice(0, 300)}). Make it readable. ${waysOn}`;
+  const json = /^\[.*\]$/m.exec(output)?.[0];
+  if (!ok || json === undefined) return unreadable(timedOut ? 'no answer' : output || exit);
+  for (const stanza of JSON.parse(json) as readonly Stanza[]) {
+    if (stanza.db.length > 0)
+      return `no node has data, but the stanza ${stanza.name} of the backup repository has a cluster. ${waysOn}`;
+    const faulty = (stanza.repo ?? [stanza]).find(({ status }) => status.code !== missingStanza);
+    if (faulty !== undefined) return unreadable(faulty.status.message);
+  }
+  return null;
+}
+
+const againMs = 5000;
+
+/** Returns the latest verdict at once, because a repository that hangs must not keep a node from joining. */
+export function watchRepository(settings: () => SettingValues, dataDirectory: string): () => string | null {
+  let verdict: string | null = 'the backup repository is being read';
+  let dueAt = 0;
+  return () => {
+    const command = infoCommandOf(settings());
+    if (command === null) return null;
+    if (performance.now() >= dueAt) {
+      dueAt = Number.POSITIVE_INFINITY;
+      void repositoryObstacle(command, dataDirectory)
+        .catch(() => `the answer of pgbackrest info cannot be read. ${waysOn}`)
+        .then((found) => {
+          [verdict, dueAt] = [found, performance.now() + againMs];
+        });
+    }
+    return verdict;
+  };
+}

@@ -1,0 +1,58 @@
+/** Reloads the server when its TLS files have changed. PostgreSQL would serve the old certificate until it expires. */
+import { join, resolve } from 'node:path';
+import { resolveKeywords } from '../postgres/client/connection-parameters.js';
+import { readDataDirectory } from '../process/data-directory.js';
+import { majorOfData } from '../process/data-version.js';
+import { knownNodes } from '../process/known-nodes.js';
+import { reloadBySignal } from '../process/reload.js';
+import { textOf } from '../process/text-of.js';
+import { isOn } from '../settings/cluster/needs.js';
+import { handshakeFailure } from '../settings/cluster/tls-handshake.js';
+import { tryStart } from '../settings/cluster/trial-start.js';
+import { valuesWith } from '../setup/init/trial.js';
+import { isRunning } from '../setup/node/local-server.js';
+import type { Duty } from './duties.js';
+import type { Run } from './set-up.js';
+import { programsForData } from './volume.js';
+
+const defaults = {
+  ssl_cert_file: 'server.crt',
+  ssl_key_file: 'server.key',
+  ssl_ca_file: '',
+  ssl_crl_file: '',
+};
+
+export function certificateDuty({ options, logger }: Run): Duty {
+  const { dataDirectory, name } = options;
+  let loaded: string | null = null;
+  return {
+    topic: 'certificate',
+    fix: 'correct it soon, because the next reload or restart of the server reads it',
+    retryMs: 10_000,
+    perform: async () => {
+      const directory = readDataDirectory(dataDirectory);
+      const values = valuesWith(typeof directory === 'string' ? null : directory, {}, new Map());
+      if (!isOn(values, 'ssl')) return;
+      const present = Object.entries(defaults)
+        .map(([setting, usual]) => textOf(resolve(dataDirectory, values.get(setting) ?? usual)))
+        .join();
+      loaded ??= present;
+      if (present === loaded || !isRunning(dataDirectory)) return;
+      const postgres = join(programsForData(options), 'postgres');
+      const problems = await tryStart({
+        postgres,
+        major: majorOfData(dataDirectory),
+        dataDirectory,
+        values,
+        changed: [],
+      });
+      if (problems.length > 0) throw new Error(problems.join('; '));
+      const conninfo = knownNodes(dataDirectory).find((node) => node.name === name)?.conninfo ?? '';
+      const failure = await handshakeFailure(resolveKeywords(conninfo), values, dataDirectory);
+      if (failure !== null) throw new Error(`the other nodes could not connect with it: ${failure}`);
+      await reloadBySignal(dataDirectory);
+      loaded = present;
+      logger.info('the certificate has changed: the server has reloaded it');
+    },
+  };
+}

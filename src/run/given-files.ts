@@ -1,0 +1,171 @@
+/** Reads and tries the settings and client rules that `pgkeeper run` was given. The two are judged apart. */
+import { existsSync } from 'node:fs';
+import { basename, join } from 'node:path';
+import type { Logger } from '../logging.js';
+import { readConfigurationFile } from '../process/configuration-file.js';
+import { readDataDirectory } from '../process/data-directory.js';
+import { runSettingsName } from '../process/platform.js';
+import { reservedNameProblem } from '../settings/cluster/names.js';
+import { isOn } from '../settings/cluster/needs.js';
+import { tryLoad } from '../settings/hba/trial-load.js';
+import { addressOfHost, isOwnAddress } from '../setup/host/address.js';
+import { fileText } from '../setup/host/marked-block.js';
+import type { SettingValues } from '../setup/host/options.js';
+import { refuseBadSettings } from '../setup/host/server-settings.js';
+import { refuseHarmfulValues, startProblems } from '../setup/init/trial.js';
+import { exitCodes, wrongUsage } from '../terminal/exit-codes.js';
+import { refusal } from '../terminal/refusals.js';
+import { reasonOf } from './duties.js';
+import {
+  type GivenSettings,
+  lastValidFiles,
+  makeSocketFolderOf,
+  methodRule,
+  type NodeFiles,
+  type Programs,
+  writtenSettings,
+} from './node-files.js';
+import { officialVariable } from './official-variables.js';
+import type { RunOptions } from './options.js';
+
+const methodVariable = 'POSTGRES_HOST_AUTH_METHOD';
+const fixedNames =
+  /^(port|data_directory|(config|hba|ident)_file|pg_keeper\.(node_name|conninfo|quorum|data_directory))$/;
+
+export function readSettings(options: RunOptions): GivenSettings {
+  const { settingsFile } = options;
+  const { entries, problems } =
+    settingsFile === undefined ? { entries: [], problems: [] } : readConfigurationFile(settingsFile);
+  if (problems.length > 0) throw wrongUsage(`--settings-file: ${problems.join('; ')}`);
+  return withFlags(Object.fromEntries(entries.map(({ name, value }) => [name, value])), options);
+}
+
+function withFlags(inFile: SettingValues, { settings, malformedSet }: RunOptions): GivenSettings {
+  if (malformedSet !== null) throw malformedSet;
+  const given = { ...inFile, ...settings };
+  for (const name of Object.keys(given)) {
+    const problem = fixedNames.test(name)
+      ? `pgkeeper run decides ${name}; leave it out`
+      : reservedNameProblem(name);
+    if (problem !== null && !(name === 'pg_keeper.quorum' && given[name] === 'strict'))
+      throw wrongUsage(problem);
+  }
+  return { inFile, given };
+}
+
+export function readRules({ hbaFile }: RunOptions): string {
+  if (hbaFile !== undefined && !existsSync(hbaFile)) throw wrongUsage(`--hba-file ${hbaFile} does not exist`);
+  return hbaFile === undefined ? '' : fileText(hbaFile);
+}
+
+export function readNodeFiles(options: RunOptions): NodeFiles {
+  return { ...readSettings(options), rules: readRules(options), method: officialVariable(methodVariable) };
+}
+
+/** `folder` is a data directory of these programs. A trial changes nothing in it. */
+export interface TrialPlace extends Programs {
+  readonly folder: string;
+  readonly options: RunOptions;
+}
+
+/** A directory that is being copied or upgraded has no control file for a trial start. */
+const canStartTrial = (folder: string): boolean => existsSync(join(folder, 'global', 'pg_control'));
+
+export async function trySettings(settings: GivenSettings, place: TrialPlace): Promise<GivenSettings> {
+  const { folder, options, owner, binDirectory } = place;
+  if (Object.keys(settings.given).length > 0)
+    await refuseBadSettings({ ...settings.given, 'pg_keeper.node_name': 'trial' }, owner, binDirectory);
+  const { 'pg_keeper.quorum': _, ...given } = settings.given;
+  const directory = readDataDirectory(folder);
+  const others = (typeof directory === 'string' ? [] : directory.contents.entries)
+    .filter(({ path }) => basename(path) !== runSettingsName)
+    .map(({ name, value }) => [name, value] as const);
+  const trial = {
+    owner,
+    binDirectory,
+    given,
+    next: new Map([...others, ...Object.entries(given)]),
+    conninfo: '',
+  };
+  // A forwarded address is not one that the server listens on.
+  const address = given['listen_addresses'] === undefined ? null : await addressOfHost(options.self.host);
+  const addresses = address === null ? [] : [(await isOwnAddress(address)) ? address : '0.0.0.0'];
+  await refuseHarmfulValues(trial, { facts: null, commandLine: new Map(), addresses, starts: true });
+  const written = writtenSettings(folder);
+  const changed = Object.entries(given).filter(([name, value]) => written[name] !== value);
+  if (changed.length === 0 || !canStartTrial(folder)) return settings;
+  makeSocketFolderOf(owner, given['unix_socket_directories']);
+  const problems = await startProblems({ ...trial, given: Object.fromEntries(changed) }, folder);
+  if (problems.length > 0) throw refusal(exitCodes.usage, problems);
+  return settings;
+}
+
+export async function tryRules(
+  rules: string,
+  { given }: GivenSettings,
+  { folder, binDirectory }: TrialPlace,
+  source = '--hba-file',
+): Promise<string> {
+  if (rules.trim() === '' || !canStartTrial(folder)) return rules;
+  const errors = await tryLoad(rules, join(binDirectory, 'postgres'), folder, {
+    hasTls: isOn(new Map(Object.entries(given)), 'ssl'),
+    oauthValidators: given['oauth_validator_libraries'] ?? '',
+  });
+  if (errors.length > 0) throw wrongUsage(`${source}: ${errors.join('; ')}`);
+  return rules;
+}
+
+export async function refuseBadFiles(files: NodeFiles, place: TrialPlace): Promise<void> {
+  await trySettings(files, place);
+  await tryRules(files.rules, files, place);
+  await tryRules(methodRule(files.method), files, place, methodVariable);
+}
+
+export interface StartFiles {
+  readonly files: NodeFiles;
+  /** The mistake in a flag or variable, for which `files` has the former values. Null if there is none. */
+  readonly refusedOption: unknown;
+}
+
+/** Falls back on what was last valid. All nodes may get a mistake at once, and it must not keep them all down. */
+export async function filesForStart(place: TrialPlace, logger: Logger): Promise<StartFiles> {
+  const { options, folder } = place;
+  const last = lastValidFiles(folder);
+  if (last === null) {
+    const files = readNodeFiles(options);
+    await refuseBadFiles(files, place);
+    return { files, refusedOption: null };
+  }
+  let refusedOption: unknown = null;
+  const ofFile = <T>(what: string, read: () => Promise<T>, former: () => Promise<T>): Promise<T> =>
+    read().catch(async (error: unknown) => {
+      const value = await former();
+      logger.error(`starting with the last valid ${what}: ${reasonOf(error)}`);
+      return value;
+    });
+  const ofOption = <T>(read: () => Promise<T>, former: T): Promise<T> =>
+    read().catch((error: unknown) => {
+      refusedOption ??= error;
+      return former;
+    });
+  const settings = await ofOption(
+    () =>
+      ofFile(
+        'settings file',
+        async () => trySettings(readSettings(options), place),
+        async () => trySettings(withFlags(last.inFile, options), place),
+      ),
+    { inFile: last.inFile, given: writtenSettings(folder) },
+  );
+  const rules = await ofFile(
+    'client rules',
+    async () => tryRules(readRules(options), settings, place),
+    async () => last.rules,
+  );
+  const method = await ofOption(async () => {
+    const given = officialVariable(methodVariable);
+    await tryRules(methodRule(given), settings, place, methodVariable);
+    return given;
+  }, last.method);
+  return { files: { ...settings, rules, method }, refusedOption };
+}

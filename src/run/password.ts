@@ -1,0 +1,137 @@
+/**
+ * Chooses the password of the workers' role. A rotation changes --password-file and the role at different times, so
+ * the node remembers the passwords that have worked, and uses the one that the servers accept.
+ */
+import { statSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { keywordOf } from '../core/formats/conninfo.js';
+import type { Logger } from '../logging.js';
+import { besideOf, mayLieBeside } from '../process/copy/unfinished-data.js';
+import { replaceFile } from '../process/files/durable.js';
+import { workerLogin } from '../process/worker-login.js';
+import { fileText } from '../setup/host/marked-block.js';
+import { mayWrite, ownerFor } from '../setup/host/owner.js';
+import { storedPassword, storePassword, workerRole } from '../setup/host/password.js';
+import { passwordInFile } from '../terminal/given-password.js';
+import type { Duty } from './duties.js';
+import type { RunOptions } from './options.js';
+import { peerText } from './peer-list.js';
+import { askPeers, type PeerAnswer, runningIn } from './peers.js';
+
+interface Trial {
+  readonly password: string;
+  readonly answers: readonly PeerAnswer[];
+}
+
+const distinct = (values: readonly (string | undefined)[]): readonly string[] =>
+  [...new Set(values)].flatMap((one) => one || []);
+
+/** Beside the data directory if the volume has room there, so that no backup contains the password. */
+function memoryFileOf(dataDirectory: string): string {
+  const parent = dirname(dataDirectory);
+  const isOnVolume = statSync(parent).dev === statSync(dataDirectory).dev;
+  return isOnVolume && mayLieBeside(dataDirectory) && mayWrite(ownerFor(dataDirectory), parent)
+    ? besideOf(dataDirectory, 'pgkeeper-password')
+    : join(dataDirectory, 'pgkeeper.password.key');
+}
+
+export class NodePassword {
+  /** Has the passwords that have worked, one on each line. The first is in use. */
+  readonly file: string;
+  readonly #options: RunOptions;
+  readonly #logger: Logger;
+  #inUse: string;
+  /** The local server has an older password until it has replayed ALTER ROLE. */
+  #local: string | undefined;
+  /** The contents of --password-file, once a master and the local server have accepted them. */
+  #settled: string | null = null;
+
+  /** The node has data. Nothing is written. */
+  constructor(options: RunOptions, logger: Logger) {
+    const { dataDirectory } = options;
+    this.#options = options;
+    this.#logger = logger;
+    this.file = memoryFileOf(dataDirectory);
+    const passfile = keywordOf(workerLogin(dataDirectory), 'passfile');
+    const [last, earlier] = distinct(fileText(this.file).split('\n'));
+    // Release 0.4.0 has left only libpq's file.
+    this.#inUse =
+      last ?? (storedPassword(ownerFor(dataDirectory), passfile ?? '', workerRole) || options.password);
+    this.#local = earlier;
+  }
+
+  /** The options with the password in use. */
+  get login(): RunOptions {
+    return { ...this.#options, password: this.#inUse };
+  }
+
+  /** Tries every known password, and returns the answers to the chosen one. Nothing is written. */
+  async choose(given: string = this.#options.password): Promise<readonly PeerAnswer[]> {
+    const { self, peers } = this.#options;
+    const trials = await Promise.all(
+      distinct([given, this.#inUse, this.#local]).map(
+        async (password): Promise<Trial> => ({
+          password,
+          answers: await askPeers(peers, { ...this.#options, password }),
+        }),
+      ),
+    );
+    const ofMaster = trials.find(({ answers }) => runningIn(answers).some(({ isMaster }) => isMaster));
+    const ofSelf = trials.find(({ answers }) => runningIn(answers).some(({ peer }) => peer === self));
+    const [ofMost] = trials
+      .filter(({ answers }) => runningIn(answers).length > 0)
+      .toSorted((a, b) => runningIn(b.answers).length - runningIn(a.answers).length);
+    const password = (ofMaster ?? ofMost)?.password ?? this.#inUse;
+    if (password !== this.#inUse) this.#logger.info('the password has changed: new sessions use it');
+    this.#local = ofSelf?.password ?? this.#local ?? this.#inUse;
+    this.#inUse = password;
+    this.#settled = ofMaster?.password === given && ofSelf === ofMaster ? given : null;
+    return trials.find((one) => one.password === password)?.answers ?? [];
+  }
+
+  /** Writes the choice into the volume, and into the file that libpq and the worker read. */
+  store(): void {
+    const { dataDirectory, self } = this.#options;
+    const [owner, login] = [ownerFor(dataDirectory), workerLogin(dataDirectory)];
+    const passwords = distinct([this.#inUse, this.#local]);
+    const passfile = keywordOf(login, 'passfile');
+    if (passfile !== undefined) {
+      const escaped = (text: string): string => text.replace(/[\\:]/g, '\\$&');
+      // libpq calls its default socket directory localhost.
+      const starts = distinct([keywordOf(login, 'host'), 'localhost']).map(
+        (host) => `${escaped(host)}:${self.port}:*:${workerRole}:`,
+      );
+      if (storedPassword(owner, passfile, workerRole) !== this.#inUse)
+        storePassword(owner, passfile, workerRole, this.#inUse);
+      const before = fileText(passfile);
+      const after = [
+        ...passwords.slice(1).flatMap((older) => starts.map((start) => start + escaped(older))),
+        ...before.split('\n').filter((line) => !starts.some((start) => line.startsWith(start))),
+      ].join('\n');
+      if (after !== before) replaceFile(passfile, after, owner);
+    }
+    const text = `${passwords.join('\n')}\n`;
+    if (fileText(this.file) !== text) replaceFile(this.file, text, owner);
+  }
+
+  duty(): Duty {
+    const { passwordFile } = this.#options;
+    return {
+      topic: 'password',
+      fix: `give --password-file and the role ${workerRole} the same password: correct the file, or run ALTER ROLE on the master`,
+      perform: async () => {
+        const given = passwordInFile(passwordFile);
+        if (given === this.#settled) return;
+        const answers = await this.choose(given);
+        this.store();
+        const rejecting = answers.find(({ kind }) => kind === 'rejects');
+        if (rejecting?.kind === 'rejects')
+          throw new Error(`${peerText(rejecting.peer)} refuses the login: ${rejecting.detail}`);
+        if (given !== this.#inUse && runningIn(answers).length > 0)
+          throw new Error(
+            'no server accepts the password of --password-file yet, so the last one that worked stays in use',
+          );
+      },
+    };
+  }
+}
