@@ -13,7 +13,7 @@ const deadlineMs = 30_000;
 const missingStanza = 1;
 
 const waysOn =
-  'No empty cluster is created. Either restore the backup with --from-backup (in the Helm chart, restore.stanza), or begin anew with a new stanza (backup.stanza)';
+  'No empty cluster is created. Either restore the backup with --from-backup (in the Helm chart, restore.stanza with createCluster=true), or begin anew with a new stanza (backup.stanza)';
 
 /** The `info` command for the repository of archive_command. Null if that does not call pgBackRest. */
 export function infoCommandOf(settings: SettingValues): string | null {

@@ -4,6 +4,7 @@
  */
 import { statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import { keywordOf } from '../core/formats/conninfo.js';
 import type { Logger } from '../logging.js';
 import { besideOf, mayLieBeside } from '../process/copy/unfinished-data.js';
@@ -13,7 +14,7 @@ import { fileText } from '../setup/host/marked-block.js';
 import { mayWrite, ownerFor } from '../setup/host/owner.js';
 import { storedPassword, storePassword, workerRole } from '../setup/host/password.js';
 import { passwordInFile } from '../terminal/given-password.js';
-import type { Duty } from './duties.js';
+import { type Duty, reasonOf } from './duties.js';
 import type { RunOptions } from './options.js';
 import { peerText } from './peer-list.js';
 import { askPeers, type PeerAnswer, runningIn } from './peers.js';
@@ -22,6 +23,8 @@ interface Trial {
   readonly password: string;
   readonly answers: readonly PeerAnswer[];
 }
+
+const retryMs = 2000;
 
 const distinct = (values: readonly (string | undefined)[]): readonly string[] =>
   [...new Set(values)].flatMap((one) => one || []);
@@ -45,6 +48,7 @@ export class NodePassword {
   #local: string | undefined;
   /** The contents of --password-file, once a master and the local server have accepted them. */
   #settled: string | null = null;
+  #isLockedOut = false;
 
   /** The node has data. Nothing is written. */
   constructor(options: RunOptions, logger: Logger) {
@@ -85,6 +89,9 @@ export class NodePassword {
     if (password !== this.#inUse) this.#logger.info('the password has changed: new sessions use it');
     this.#local = ofSelf?.password ?? this.#local ?? this.#inUse;
     this.#inUse = password;
+    this.#isLockedOut = trials.every(({ answers }) =>
+      answers.some(({ peer, kind }) => peer === self && kind === 'rejects'),
+    );
     this.#settled = ofMaster?.password === given && ofSelf === ofMaster ? given : null;
     return trials.find((one) => one.password === password)?.answers ?? [];
   }
@@ -114,11 +121,24 @@ export class NodePassword {
     if (fileText(this.file) !== text) replaceFile(this.file, text, owner);
   }
 
+  /** A worker cannot start while its server refuses every known password. That happens if ALTER ROLE comes first. */
+  async untilAccepted(stop: AbortSignal): Promise<void> {
+    const [answer] = await askPeers([this.#options.self], this.login);
+    if (answer?.kind !== 'rejects') return;
+    const { fix, perform } = this.duty();
+    for (let isLogged = false; ; isLogged = true) {
+      const reason = await perform().then(() => '', reasonOf);
+      if (!this.#isLockedOut) return;
+      if (!isLogged) this.#logger.error(`waiting: ${reason}; ${fix}`);
+      await delay(retryMs, null, { signal: stop });
+    }
+  }
+
   duty(): Duty {
     const { passwordFile } = this.#options;
     return {
       topic: 'password',
-      fix: `give --password-file and the role ${workerRole} the same password: correct the file, or run ALTER ROLE on the master`,
+      fix: `put the password that the role ${workerRole} has into --password-file, or give the role that of the file with ALTER ROLE`,
       perform: async () => {
         const given = passwordInFile(passwordFile);
         if (given === this.#settled) return;

@@ -12,7 +12,7 @@ import { finishSwap, setAsideData } from '../process/copy/unfinished-data.js';
 import { claimRun, workerRuns } from '../process/single-worker.js';
 import { dropUnfinishedServer, finishNewServer } from '../setup/host/new-server.js';
 import { makeFolderFor, ownerFor, refuseUnusableFolder } from '../setup/host/owner.js';
-import { isRunning } from '../setup/node/local-server.js';
+import { isRunning, isStandby } from '../setup/node/local-server.js';
 import { type ExitCode, exitCodes, refused } from '../terminal/exit-codes.js';
 import { refusedOptionVariable } from '../terminal/supervisor.js';
 import { bootServer, correctMode, prepareNode, stopServer } from './boot.js';
@@ -123,6 +123,7 @@ async function bringUp(run: Run, removedBy: Peer | null): Promise<StartedNode> {
   // The creation or a kill has left that rule. This also reloads a server that runs.
   await admitSuperuser(dataDirectory, programs.owner, null);
   await bootServer(run);
+  if (isStandby(dataDirectory)) await password.untilAccepted(run.stop);
   if (removedBy !== null)
     await joinAgain({ ...run, options: { ...options, passwordFile: password.file } }, removedBy);
   return { files, refusedOption, password };

@@ -17,11 +17,11 @@ const countedSql = `select pgkeeper.vote_holder() = c.master and jsonb_path_exis
   c.sync_wished > 0 and n.is_sync and not $1 = any(c.sync_members) as "lacksSync"
   from pgkeeper.cluster_state c, pgkeeper.node_info n where n.name = $1`;
 
+/** Compose's health check and the chart's hook look for "not applied". The reason is left out, because it may quote a secret. */
+const notApplied = 'its options are not applied; its log and pgkeeper status say why';
+
 async function whyNot(view: NodeView, sources: RouteSources): Promise<string | null> {
   if (sources.hostConditions().includes('stopping')) return 'this node is stopping';
-  // Anybody may ask, and the reason may quote a secret.
-  if (refusedOptionVariable in process.env)
-    return 'its options are not applied; its log and pgkeeper status say why';
   if (view.isPrimary) return null;
   if (!view.isReplica || !isStreaming(view))
     return 'this node is neither a master nor a standby that streams';
@@ -47,7 +47,7 @@ export function inServiceRoute(sources: RouteSources): Route {
         .finally(() => {
           running = null;
         });
-      const why = await running;
+      const why = (await running) ?? (refusedOptionVariable in process.env ? notApplied : null);
       return why === null ? textAnswer(200, 'yes') : textAnswer(503, `no: ${why}`);
     },
   };

@@ -191,7 +191,7 @@ describe('routine changes under pgkeeper run', { concurrency: false }, () => {
       await master.sql(`set synchronous_commit = remote_apply; alter role pgkeeper password 'the: third'`);
       await standby.stop();
       void standby.start({ PGKEEPER_PEER_CA_FILE: '' });
-      await standby.shows(/has not applied its password file: .*refuses the login/);
+      await standby.shows(/waiting: .*refuses the login/);
       await until('it is live', async () => (await standby.answers('/liveness')) === 200);
       cluster.file('password', 'the: third\n');
       await untilVerifying(false);
