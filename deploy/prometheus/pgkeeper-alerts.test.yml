@@ -385,3 +385,74 @@ tests:
       - alertname: PgkeeperExpiresSoon
         eval_time: 13m
         exp_alerts: []
+
+  - name: an archive that keeps failing, also across a missed value, and one that is only slow
+    interval: 1m
+    input_series:
+      - series: 'pgkeeper_archive_failing{cluster_name="c", node_name="n1"}'
+        values: 0 1 1 stale 1x10
+      - series: 'pgkeeper_archive_delay_seconds{cluster_name="c", node_name="n1"}'
+        values: 600x14
+      - series: 'pgkeeper_archive_failing{cluster_name="c", node_name="n2"}'
+        values: 0 1 0x12
+      - series: 'pgkeeper_archive_delay_seconds{cluster_name="c", node_name="n2"}'
+        values: 600x14
+    alert_rule_test:
+      - alertname: PgkeeperArchiveFailing
+        eval_time: 2m
+        exp_alerts: []
+      - alertname: PgkeeperArchiveFailing
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: critical, cluster_name: 'c', node_name: 'n1' }
+            exp_annotations:
+              summary: 'n1 of cluster c cannot archive its WAL.'
+              description: 'A restore would lack the newest commits, and WAL fills the disk. The log of that server has the reason.'
+      - alertname: PgkeeperArchiveBehind
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster_name: 'c', node_name: 'n2' }
+            exp_annotations:
+              summary: 'WAL of cluster c waits more than 4 minutes to be archived.'
+              description: 'Archiving is slower than the writes. Check the repository and the network, or archive in parallel.'
+
+  - name: an overdue backup, until another node takes one
+    interval: 1m
+    input_series:
+      - series: 'pgkeeper_last_backup_time_seconds{cluster_name="c", node_name="n1"}'
+        values: 60x150
+      - series: 'pgkeeper_last_backup_time_seconds{cluster_name="c", node_name="n2"}'
+        values: 0x130 7800x19
+      - series: 'pgkeeper_backup_interval_seconds{cluster_name="c", node_name="n1"}'
+        values: 3600x150
+    alert_rule_test:
+      - alertname: PgkeeperBackupOverdue
+        eval_time: 100m
+        exp_alerts: []
+      - alertname: PgkeeperBackupOverdue
+        eval_time: 125m
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster_name: 'c' }
+            exp_annotations:
+              summary: 'Cluster c has no recent backup.'
+              description: 'Read the log of the backup job on the master. Check that the job writes pg_keeper.backup_status_file.'
+      - alertname: PgkeeperBackupOverdue
+        eval_time: 135m
+        exp_alerts: []
+
+  - name: no node knows of a backup
+    interval: 1m
+    input_series:
+      - series: 'pgkeeper_last_backup_time_seconds{cluster_name="c", node_name="n1"}'
+        values: 0x40
+    alert_rule_test:
+      - alertname: PgkeeperBackupOverdue
+        eval_time: 20m
+        exp_alerts: []
+      - alertname: PgkeeperBackupOverdue
+        eval_time: 35m
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster_name: 'c' }
+            exp_annotations:
+              summary: 'Cluster c has no recent backup.'
+              description: 'Read the log of the backup job on the master. Check that the job writes pg_keeper.backup_status_file.'

@@ -142,6 +142,37 @@ groups:
           summary: '{{ $labels.node_name }} of cluster {{ $labels.cluster_name }} reported {{ $labels.code }}.'
           description: 'Check the storage of that host. Never delete files from pg_wal.'
 
+      # last_over_time bridges a scrape for which a busy server answered too late.
+      - alert: PgkeeperArchiveFailing
+        expr: last_over_time(pgkeeper_archive_failing[2m]) == 1
+        for: 3m
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $labels.node_name }} of cluster {{ $labels.cluster_name }} cannot archive its WAL.'
+          description: 'A restore would lack the newest commits, and WAL fills the disk. The log of that server has the reason.'
+
+      - alert: PgkeeperArchiveBehind
+        expr: pgkeeper_archive_delay_seconds > 240 unless pgkeeper_archive_failing == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'WAL of cluster {{ $labels.cluster_name }} waits more than 4 minutes to be archived.'
+          description: 'Archiving is slower than the writes. Check the repository and the network, or archive in parallel.'
+
+      - alert: PgkeeperBackupOverdue
+        expr: |
+          time() - max by (cluster_name) (pgkeeper_last_backup_time_seconds)
+            > 1.5 * max by (cluster_name) (pgkeeper_backup_interval_seconds)
+          or max by (cluster_name) (pgkeeper_last_backup_time_seconds) == 0
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Cluster {{ $labels.cluster_name }} has no recent backup.'
+          description: 'Read the log of the backup job on the master. Check that the job writes pg_keeper.backup_status_file.'
+
       - alert: PgkeeperArchiveGap
         expr: increase(pgkeeper_decisions_total{code="archive-gap"}[1h]) > 0
         labels:

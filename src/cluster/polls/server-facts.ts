@@ -6,6 +6,7 @@
 import type pg from 'pg';
 import { keywordOf } from '../../core/formats/conninfo.js';
 import { majorOfNumber, since } from '../../core/formats/postgres-versions.js';
+import type { ArchiveFigures } from '../../core/model/server-figures.js';
 import { senderTimeoutSetting } from '../../core/switchover/sender-timeout.js';
 import { openClient, queryWithDeadline, targetOf } from '../../postgres/client/connect.js';
 import { configuredStandbyNamesSql, fileSettingNameSql } from '../../postgres/client/file-settings.js';
@@ -14,6 +15,7 @@ import {
   installedSchema,
   judgeSchema,
 } from '../../postgres/registry/schema-version.js';
+import { archiveFiguresSql } from '../../postgres/upkeep/archiver.js';
 import { lostSlot } from '../../postgres/voting/observation.js';
 import { pollThrough } from '../../postgres/voting/probe.js';
 import { programVersion } from '../../terminal/version.js';
@@ -97,6 +99,8 @@ export interface ServerFacts {
   readonly slots: readonly ServerSlot[];
   /** The disabled subscriptions that have retain_dead_tuples, as quoted identifiers. */
   readonly retainingSubscriptions?: readonly string[];
+  /** Null if the server is not meant to archive now, or if this role cannot see it. */
+  readonly archive?: ArchiveFigures | null;
   readonly replayPaused: boolean;
   /** The desired synchronous_standby_names from the operator's files, if this role may read them. */
   readonly syncWish: string | null;
@@ -129,6 +133,8 @@ const settingNames = [
   'synchronous_standby_names',
   'synchronous_commit',
   'primary_conninfo',
+  'archive_mode',
+  'archive_timeout',
   'restore_command',
   'recovery_min_apply_delay',
   'recovery_target_timeline',
@@ -247,6 +253,7 @@ export async function factsOf(client: pg.Client, name: string): Promise<ServerFa
   };
   const wish = await ask(wishSql).catch(() => []);
   const mistake = await ask(fileMistakeSql).catch(() => []);
+  const [archiving] = await ask(`select ${archiveFiguresSql} as figures`).catch(() => []);
   const clientRules = await ask(clientRulesSql).catch(() => null);
   const retaining =
     majorOfNumber(row.version_num) < since.conflictDetectionSlot
@@ -281,6 +288,7 @@ export async function factsOf(client: pg.Client, name: string): Promise<ServerFa
     streaming: row.streaming ?? [],
     slots: row.slots ?? [],
     retainingSubscriptions: retaining.map(({ name }) => String(name)),
+    archive: (archiving?.['figures'] ?? null) as ArchiveFigures | null,
     replayPaused: row.replay_paused,
     syncWish: (wish[0]?.['setting'] as string | null | undefined) ?? null,
     fileMistake: (mistake[0]?.['mistake'] as string | undefined) ?? null,

@@ -11,4 +11,17 @@ export interface ServerFigures {
   readonly slots: readonly { readonly name: string; readonly bytes: number }[];
   /** replay_lag of each row of pg_stat_replication. */
   readonly replayLags: readonly { readonly name: string; readonly seconds: number }[];
+  /** Null unless this server is meant to archive now. */
+  readonly archive: ArchiveFigures | null;
+}
+
+export interface ArchiveFigures {
+  /** The file of the last attempt, if that failed. */
+  readonly failsOn: string | null;
+  /** There is neither a command nor a library. */
+  readonly isSuspended: boolean;
+  /** A file has waited for a minute in which none was archived. */
+  readonly isStalled: boolean;
+  /** How long the oldest complete file has waited; 0 = none waits. */
+  readonly delaySeconds: number;
 }

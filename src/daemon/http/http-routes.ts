@@ -1,10 +1,13 @@
 /** Every path of the HTTP listener, wired to its source. */
 
+import { resolve } from 'node:path';
+import type { BackupStatus } from '../../http/metrics/backup-metrics.js';
 import { metricsRoute } from '../../http/metrics/metrics-route.js';
 import { roleChecks } from '../../http/role-checks.js';
 import type { Routes } from '../../http/route.js';
 import { serverFiguresReader } from '../../postgres/upkeep/server-figures.js';
 import type { NodeAddress } from './any-node.js';
+import { readBackupStatus } from './backup-status.js';
 import { clusterRoutes } from './cluster-routes.js';
 import { ClusterSnapshot } from './cluster-snapshot.js';
 import { dashboardRoutes } from './dashboard/routes.js';
@@ -17,12 +20,19 @@ export { listen } from '../../http/listener.js';
 export function routesOf(sources: RouteSources): Routes {
   const snapshot = new ClusterSnapshot(() => serversOf(sources));
   const figures = serverFiguresReader(() => sources.settings().ownConninfo);
+  const backup = async (): Promise<BackupStatus | null> => {
+    const { backupStatusFile, dataDirectory } = sources.settings();
+    return backupStatusFile === '' ? null : readBackupStatus(resolve(dataDirectory ?? '', backupStatusFile));
+  };
   return new Map([
     ...roleChecks(sources),
     ...clusterRoutes(sources, snapshot, () => serversOf(sources)),
     ...dashboardRoutes(sources, snapshot, () => serversOf(sources)),
     ['/in-service', inServiceRoute(sources)],
-    ['/metrics', metricsRoute(sources, sources.tally, figures, sources.hostConditions, sources.logins)],
+    [
+      '/metrics',
+      metricsRoute(sources, sources.tally, figures, sources.hostConditions, sources.logins, backup),
+    ],
     ['/metrics/cluster', findingMetricsRoute(sources, snapshot)],
   ]);
 }

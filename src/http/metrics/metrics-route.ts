@@ -2,6 +2,7 @@
 import type { ServerFigures } from '../../core/model/server-figures.js';
 import { type Answer, type NodeSource, type Route, textAnswer } from '../route.js';
 import { sharedRead } from '../shared-read.js';
+import { addArchiveMetrics, addBackupMetrics, type BackupStatus, unknownBackup } from './backup-metrics.js';
 import type { DecisionTally } from './decision-tally.js';
 import { addLoginMetrics, type LoginFigures } from './login-metrics.js';
 import { addHostMetrics, addNodeMetrics } from './node-metrics.js';
@@ -19,14 +20,19 @@ export function metricsRoute(
   readFigures: () => Promise<ServerFigures>,
   hostConditions: () => readonly string[] = () => [],
   logins: () => LoginFigures = () => ({ logins: [], endDates: [] }),
+  readBackup: () => Promise<BackupStatus | null> = async () => null,
 ): Route {
   const worker = new WorkerMetrics(tally, source.version);
   const latestFigures = sharedRead(readFigures, figuresKeepMs);
+  const latestBackup = sharedRead(readBackup, figuresKeepMs);
   const answer = async (query: URLSearchParams): Promise<Answer> => {
     const format = query.get('format') ?? 'pgkeeper';
     if (format !== 'pgkeeper' && format !== 'patroni')
       return textAnswer(400, 'unknown format; use format=patroni, or leave it out');
-    const figures = source.view().server === null ? null : await inTime(latestFigures());
+    const [figures, backup] = await Promise.all([
+      source.view().server === null ? null : inTime(latestFigures(), null),
+      inTime(latestBackup(), unknownBackup),
+    ]);
     // The role may have changed during that wait.
     const view = source.view();
     const cluster = source.clusterName();
@@ -44,6 +50,8 @@ export function metricsRoute(
         'Whether the local server answered the query of this scrape.',
         figures !== null,
       );
+      if (figures !== null) addArchiveMetrics(scrape, figures.archive);
+      if (backup !== null) addBackupMetrics(scrape, backup);
       addHostMetrics(scrape, hostConditions());
       addLoginMetrics(scrape, logins());
       worker.addTo(scrape);
@@ -53,10 +61,10 @@ export function metricsRoute(
   return { isOpen: false, answer };
 }
 
-/** Null if the read fails or is late. */
-function inTime<T>(read: Promise<T>): Promise<T | null> {
+/** Gives `fallback` if the read fails or is late. */
+function inTime<T>(read: Promise<T>, fallback: T): Promise<T> {
   return new Promise((resolve) => {
-    const timer = setTimeout(resolve, figuresWaitMs, null);
-    void read.then(resolve, () => resolve(null)).finally(() => clearTimeout(timer));
+    const timer = setTimeout(resolve, figuresWaitMs, fallback);
+    void read.then(resolve, () => resolve(fallback)).finally(() => clearTimeout(timer));
   });
 }

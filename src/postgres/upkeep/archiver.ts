@@ -5,6 +5,23 @@ import { queryWithDeadline } from '../client/connect.js';
 
 const timelineSql = `('x' || left(pg_walfile_name(pg_current_wal_flush_lsn()), 8))::bit(32)::int`;
 
+/** A subquery that any role may run. Null unless the server is meant to archive now. */
+export const archiverStateSql = `(select jsonb_build_object(
+    'failsOn', case when last_failed_time > coalesce(last_archived_time, '-infinity') then last_failed_wal end,
+    'isSuspended', (select bool_and(setting = '') from pg_settings where name in ('archive_command', 'archive_library')))
+  from pg_stat_archiver where current_setting('archive_mode') = 'always'
+    or current_setting('archive_mode') = 'on' and not pg_is_in_recovery())`;
+
+/**
+ * An expression for ArchiveFigures. It needs pg_monitor. It looks at the waiting files, because pg_stat_archiver
+ * counts no failure for a command that hangs, is killed or is not found.
+ */
+export const archiveFiguresSql = `${archiverStateSql} || (select jsonb_build_object(
+    'delaySeconds', greatest(0, extract(epoch from now() - w.since)),
+    'isStalled', w.since is not null and greatest(w.since, a.last_archived_time) < now() - interval '1 min')
+  from pg_stat_archiver a,
+    (select min(modification) as since from pg_ls_archive_statusdir() where name like '%.ready') w)`;
+
 async function rowOf<Row>(client: pg.Client, sql: string, deadlineMs: number): Promise<Row> {
   return (await queryWithDeadline(client, sql, [], deadlineMs)).rows[0] as Row;
 }

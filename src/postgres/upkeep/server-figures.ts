@@ -2,6 +2,7 @@
 import type { ServerFigures } from '../../core/model/server-figures.js';
 import { queryWithDeadline } from '../client/connect.js';
 import { KeptSession } from '../client/kept-session.js';
+import { archiveFiguresSql } from './archiver.js';
 
 const deadlineMs = 2000;
 /** The session is closed when nobody has scraped for this long. */
@@ -12,6 +13,7 @@ const figuresSql = `select json_build_object(
   'version', current_setting('server_version_num')::int,
   'pendingRestart', exists (select from pg_settings where pending_restart),
   'replayedAt', case when pg_is_in_recovery() then extract(epoch from pg_last_xact_replay_timestamp()) end,
+  'archive', ${archiveFiguresSql},
   'slots', (select coalesce(json_agg(json_build_object('name', slot_name, 'bytes', greatest(0, pg_wal_lsn_diff(
       case when pg_is_in_recovery() then greatest(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn())
         else pg_current_wal_lsn() end, restart_lsn)))), '[]') from pg_replication_slots),

@@ -1,11 +1,12 @@
 /** Metrics in a real Prometheus, role_command, event_command and log_format, on one cluster of three nodes. */
 import assert from 'node:assert/strict';
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe } from 'node:test';
 import type { TestNode } from '../../../src/testbed/cluster.js';
 import { freePort } from '../../../src/testbed/free-port.js';
 import { until } from '../../../src/testbed/until.js';
+import { pgkeeper } from '../../support/command-line.js';
 import { FailoverCluster, stepsOn } from '../../support/failover-cluster.js';
 import {
   assertPromtoolAccepts,
@@ -31,6 +32,9 @@ describe('monitoring a cluster of three nodes', { concurrency: false }, () => {
       nodes: 3,
       syncNames: 'ANY 1 (n1, n2, n3)',
       settings: {
+        archive_mode: 'on',
+        archive_command: 'true',
+        'pg_keeper.backup_status_file': '../last-backup',
         'pg_keeper.cluster_name': 'shop',
         'pg_keeper.role_command': 'echo %v >> %d/../roles',
         'pg_keeper.event_command': 'echo %v "$PGKEEPER_SENTENCE" >> %d/../events',
@@ -107,6 +111,56 @@ describe('monitoring a cluster of three nodes', { concurrency: false }, () => {
     if (!standby.server.isRunning()) await standby.server.start();
     await three.untilAllVote('n1');
     assert.deepEqual(reportersOf(/^node-lost n3 does not answer/).slice(known), ['n1']);
+  });
+
+  async function untilMetric(node: TestNode, name: string, value: number): Promise<void> {
+    await until(`${name} is ${value}`, async () => (await metricOf(node, name)) === value, 30_000, 250);
+  }
+
+  step('an archive command that fails, is empty or is not found is a metric', async () => {
+    const master = three.node('n1');
+    const { server } = master;
+    const archiveWith = async (command: string): Promise<void> => {
+      await server.changeSettings({ archive_command: command });
+      await server.query(`select pg_create_restore_point('test'), pg_switch_wal()`);
+    };
+    await untilMetric(master, 'archiving', 1);
+    await untilMetric(three.node('n2'), 'archiving', 0);
+    for (const command of ['false', '']) {
+      await archiveWith(command);
+      await untilMetric(master, 'archive_failing', 1);
+      await archiveWith('true');
+      await untilMetric(master, 'archive_failing', 0);
+    }
+    // PostgreSQL counts no failure for this command. The next lines make it look ten minutes old.
+    await archiveWith('no-such-program');
+    await until('the archiver has tried it', () => /exit code 127/.test(server.log()));
+    await server.query(`select pg_stat_reset_shared('archiver')`);
+    const folder = join(server.dataDirectory, 'pg_wal/archive_status');
+    const earlier = new Date(Date.now() - 600_000);
+    for (const name of readdirSync(folder)) utimesSync(join(folder, name), earlier, earlier);
+    await untilMetric(master, 'archive_failing', 1);
+    await until('the delay is shown', async () => (await metricOf(master, 'archive_delay_seconds')) >= 599);
+    const { code, out } = await pgkeeper(['check', '--json', '-d', server.conninfo()]);
+    assert.match(out, /has archived nothing for over a minute/);
+    assert.match(out, /pgkeeper set archive_timeout=60s/);
+    assert.equal(code, 0, out);
+    await archiveWith('true');
+    await untilMetric(master, 'archive_failing', 0);
+  });
+
+  step('the last backup is a metric, and a missing or malformed file counts as none', async () => {
+    const node = three.node('n2');
+    await untilMetric(node, 'last_backup_time_seconds', 0);
+    for (const [text, time] of [
+      ['1700000000 3600\n', 1_700_000_000],
+      ['1700000000000 3600\n', 0],
+      ['1700000001 86400', 1_700_000_001],
+    ] as const) {
+      writeFileSync(join(node.server.dataDirectory, '../last-backup'), text);
+      await untilMetric(node, 'last_backup_time_seconds', time);
+    }
+    await untilMetric(node, 'backup_interval_seconds', 86_400);
   });
 
   step('Prometheus scrapes every node, and sees a failover', async (context) => {

@@ -21,6 +21,7 @@ const figures: ServerFigures = {
   replayedAt: null,
   slots: [{ name: 'pgkeeper_node_n2', bytes: 700 }],
   replayLags: [{ name: 'n2', seconds: 0.25 }],
+  archive: { failsOn: null, isSuspended: false, isStalled: false, delaySeconds: 2 },
 };
 const logins = {
   logins: [{ server: 'n2', login: 'worker', fails: false }],
@@ -61,7 +62,14 @@ function tallyOf(records: readonly ReasonRecord[]): DecisionTally {
 
 function scraperOf(view: NodeView, read = () => Promise.resolve(figures), clusterName = 'shop') {
   const source = { view: () => view, clusterName: () => clusterName, isLive: () => true, version: '1.2.3' };
-  const route = metricsRoute(source, tallyOf(crashFailover), read, undefined, () => logins);
+  const route = metricsRoute(
+    source,
+    tallyOf(crashFailover),
+    read,
+    undefined,
+    () => logins,
+    async () => ({ endedAt: 1_800_000_000, intervalSeconds: 3600 }),
+  );
   return async (query = '') => {
     const { status, body } = await route.answer(new URLSearchParams(query), true);
     const text = String(body);

@@ -8,6 +8,7 @@ import { unknownVersion } from '../../../text/unknown-version.js';
 import type { ServerContext } from '../../polls/server-facts.js';
 import { type ServerFacts, settingOf } from '../../polls/server-facts.js';
 import { type Finding, finding } from '../finding.js';
+import { archivingFindings } from './archiving.js';
 import { commitFindings } from './commits.js';
 import { deadRowFindings } from './dead-rows.js';
 import { roleFindings } from './role.js';
@@ -19,6 +20,7 @@ export function findingsOfServer(facts: ServerFacts, context: ServerContext): re
     ...versionFindings(facts, context),
     ...fileFindings(facts),
     ...walFindings(facts),
+    ...archivingFindings(facts),
     ...senderFindings(facts, context),
     ...senderTimeoutFindings(facts),
     ...(facts.syncWish === null ? [] : unknownNames(facts, facts.syncWish, context)),
