@@ -91,6 +91,35 @@ begin
 end
 $$;
 
+create or replace function pgkeeper.connection_failure(state text, detail text) returns text
+language plpgsql immutable
+set search_path = pg_catalog, pg_temp
+set standard_conforming_strings = on
+as $$
+declare
+  -- The quotation marks of English and of PostgreSQL's translations, as code points so that they work in any
+  -- server encoding.
+  quotes constant text := '"\u00ab\u00bb\u201c-\u201e\u300c\u300d';
+  reason text;
+begin
+  if state = '2F003' then
+    return 'dblink asks a role that is not superuser for a password in the conninfo, and the other server must use password authentication';
+  end if;
+  reason := substring(detail from '(?n)^connection to server .* failed: FATAL:  ((?:permission denied for database|too many connections for (?:database|role)) ".*")$');
+  if reason is not null then
+    return reason;
+  end if;
+  select string_agg(distinct regexp_replace(masked.text, '^.* failed: (?:\S+:  )?|^.*:  ', ''), '; ')
+    into reason
+    from regexp_split_to_table(detail, '\n') as line(text),
+         regexp_replace(regexp_replace(line.text, 'from host "([0-9a-f.:]+)"', 'from host \1'),
+                        format('[%1$s][^%1$s]*[%1$s]', quotes), '"***"', 'g') as masked(text)
+    where line.text ~ '^connection to server .* failed: |^could not translate host name '
+       or masked.text ~ '\S:  \S' and line.text !~ '://';
+  return coalesce(nullif(reason, ''), 'libpq does not accept the connection string, or its message is withheld because it may contain the password');
+end
+$$;
+
 create or replace function pgkeeper.begin_change(what text, conninfo text) returns text
 language plpgsql volatile
 set search_path = pg_catalog, pg_temp
@@ -198,6 +227,7 @@ declare
   token    bigint := ('x' || left(replace(gen_random_uuid()::text, '-', ''), 16))::bit(64)::bigint;
   own_wait integer := substring(conninfo from 'connect_timeout\s*=\s*''?(\d{1,4})')::integer;
   answer   jsonb;
+  denied   text;
 begin
   perform pg_advisory_xact_lock(token);
   answer := pgkeeper.ask(conninfo, format($query$
@@ -229,7 +259,18 @@ begin
                    where r.status is null or (r.status <> 'connecting' and r.conninfo is not null)))::text
     $query$, pg_backend_pid(), token),
     case when own_wait between 1 and 60 then own_wait * 1000 else 5000 end);
-  if answer ? 'refused' then
+  denied := substring(answer ->> 'failure' from '^permission denied for database "(.*)"$');
+  if denied is not null then
+    raise exception 'the server refuses the connection: %', answer ->> 'failure'
+      using errcode = 'connection_failure',
+            hint = format('As a superuser on the master, or on the witness: GRANT CONNECT ON DATABASE %I TO %s;', denied, coalesce(
+              (select quote_ident(k.value) from pgkeeper.conninfo_keywords(conninfo) with ordinality as k(keyword, value, place)
+               where k.keyword = 'user' order by k.place desc limit 1), 'ROLE'));
+  elsif answer ->> 'failure' like '%SQLSTATE 42501' then
+    raise exception 'the user of the conninfo lacks a privilege on that server'
+      using errcode = 'connection_failure',
+            hint = 'Run deploy/grants.sql for that user on the master, or with -v witness=1 on the witness.';
+  elsif answer ? 'refused' then
     raise exception 'the server refuses the connection: %', answer ->> 'failure'
       using errcode = 'connection_failure',
             hint = 'Check user, password and dbname in the conninfo, and pg_hba.conf there; it must accept connections from every node.';
@@ -263,6 +304,25 @@ begin
     raise exception 'node "%" was removed, and its old server is still a voter', node_name
       using errcode = 'object_in_use',
             hint = 'Try again in a moment. If the error persists, the running nodes are not a majority: start another node, or register this one under another name.';
+  end if;
+end
+$$;
+
+create or replace function pgkeeper.warn_without_worker(node_name text, conninfo text) returns void
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+as $$
+begin
+  if pgkeeper.ask(conninfo, $query$
+    select (exists (select from pg_catalog.pg_stat_activity a
+                   where a.application_name like 'pgkeeper T=%'
+                     and (pg_catalog.pg_get_userbyid(a.usesysid) = current_user
+                          or pg_catalog.pg_has_role(a.usesysid, 'pg_monitor', 'member')))
+         or exists (select from pg_catalog.pg_settings s where s.sourcefile like '%/pgkeeper.run.conf'))::text
+    $query$, 2000) ->> 'answer' = 'false' then
+    raise warning 'no worker runs beside node "%", so automatic failover does not cover it yet', node_name
+      using hint = 'On the host of that node, run "systemctl enable --now pgkeeper" or "pgkeeper worker -D DATA_DIRECTORY". '
+                   'Then run "pgkeeper status".';
   end if;
 end
 $$;

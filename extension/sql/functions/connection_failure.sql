@@ -3,7 +3,7 @@
 -- Only two kinds of lines are kept, without the address that precedes the reason: libpq's own messages in
 -- English, and a server's message in any language, which follows its severity, a colon and two spaces.
 -- Everything in quotation marks is masked (user, database, host name), except the client address that
--- pg_hba.conf lacks.
+-- pg_hba.conf lacks, and a database or role that the server has found: its name is no part of a password.
 
 create function pgkeeper.connection_failure(state text, detail text) returns text
 language plpgsql immutable
@@ -18,6 +18,10 @@ declare
 begin
   if state = '2F003' then
     return 'dblink asks a role that is not superuser for a password in the conninfo, and the other server must use password authentication';
+  end if;
+  reason := substring(detail from '(?n)^connection to server .* failed: FATAL:  ((?:permission denied for database|too many connections for (?:database|role)) ".*")$');
+  if reason is not null then
+    return reason;
   end if;
   select string_agg(distinct regexp_replace(masked.text, '^.* failed: (?:\S+:  )?|^.*:  ', ''), '; ')
     into reason

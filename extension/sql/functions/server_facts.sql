@@ -11,6 +11,7 @@ declare
   token    bigint := ('x' || left(replace(gen_random_uuid()::text, '-', ''), 16))::bit(64)::bigint;
   own_wait integer := substring(conninfo from 'connect_timeout\s*=\s*''?(\d{1,4})')::integer;
   answer   jsonb;
+  denied   text;
 begin
   perform pg_advisory_xact_lock(token);
   answer := pgkeeper.ask(conninfo, format($query$
@@ -42,7 +43,18 @@ begin
                    where r.status is null or (r.status <> 'connecting' and r.conninfo is not null)))::text
     $query$, pg_backend_pid(), token),
     case when own_wait between 1 and 60 then own_wait * 1000 else 5000 end);
-  if answer ? 'refused' then
+  denied := substring(answer ->> 'failure' from '^permission denied for database "(.*)"$');
+  if denied is not null then
+    raise exception 'the server refuses the connection: %', answer ->> 'failure'
+      using errcode = 'connection_failure',
+            hint = format('As a superuser on the master, or on the witness: GRANT CONNECT ON DATABASE %I TO %s;', denied, coalesce(
+              (select quote_ident(k.value) from pgkeeper.conninfo_keywords(conninfo) with ordinality as k(keyword, value, place)
+               where k.keyword = 'user' order by k.place desc limit 1), 'ROLE'));
+  elsif answer ->> 'failure' like '%SQLSTATE 42501' then
+    raise exception 'the user of the conninfo lacks a privilege on that server'
+      using errcode = 'connection_failure',
+            hint = 'Run deploy/grants.sql for that user on the master, or with -v witness=1 on the witness.';
+  elsif answer ? 'refused' then
     raise exception 'the server refuses the connection: %', answer ->> 'failure'
       using errcode = 'connection_failure',
             hint = 'Check user, password and dbname in the conninfo, and pg_hba.conf there; it must accept connections from every node.';

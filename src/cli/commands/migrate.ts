@@ -26,12 +26,15 @@ export async function runMigrate(options: MigrateOptions): Promise<ExitCode> {
   }).catch((error: unknown) => {
     throw connectionFailure(conninfo, error);
   });
+  const granted: string[] = [];
   const run =
-    options.down === true ? migrateDown({ connection }, confirmed(options)) : migrateUp({ connection });
+    options.down === true
+      ? migrateDown({ connection }, confirmed(options))
+      : migrateUp({ connection, onGrant: (role) => granted.push(role) });
   const outcome = await run.catch((error: unknown) => {
     throw sqlFailure(error);
   });
-  return report(outcome, options);
+  return report(outcome, granted, options);
 }
 
 /**
@@ -68,10 +71,12 @@ export function nextSteps(migrations: readonly string[]): readonly string[] {
   ];
 }
 
-function report(outcome: MigrationOutcome, options: MigrateOptions): ExitCode {
+function report(outcome: MigrationOutcome, granted: readonly string[], options: MigrateOptions): ExitCode {
   if (outcome.kind === 'refused') throw new CommandFailure(exitCodes.refused, outcome.reason, [outcome.mend]);
   if (options.json === true) printJson(outcome);
-  if (outcome.kind === 'nothing-to-do') say('nothing to do');
+  for (const role of granted) say(`granted to ${role}: the rights for which it had relied on PUBLIC`);
+  if (outcome.kind === 'nothing-to-do')
+    say(granted.length === 0 ? 'nothing to do' : 'the objects are up to date');
   else if (options.down === true) say(`removed: ${outcome.migrations.join(', ')}`);
   else {
     say(`installed: ${outcome.migrations.join(', ')}`);

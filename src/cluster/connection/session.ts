@@ -15,6 +15,7 @@ import { borrowClient, useBorrowed } from '../../postgres/client/reused-sessions
 import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
 import { oneLine } from '../../text/one-line.js';
 import { failureText } from './failure-text.js';
+import { deniedPrivileges, grantStatement, grantsCommand } from './grant-advice.js';
 import { ownCall, ownerHint } from './server-owner.js';
 
 /** Returns no keywords for an invalid conninfo. The connection attempt reports the problem. */
@@ -104,12 +105,23 @@ export function unreachable(
   failure: Failure,
   dataDirectory: string | null = process.env['PGDATA'] || null,
 ): ConnectionFailure {
-  const hint = rootsHint(conninfo, failure, dataDirectory) ?? advice[failure.kind];
+  const hint =
+    rootsHint(conninfo, failure, dataDirectory) ?? privilegeHint(conninfo, failure) ?? advice[failure.kind];
   return new ConnectionFailure(
     failure.kind,
     `cannot connect to ${describeTarget(conninfo)}: ${oneLine(failureText(failure))}`,
     hint === undefined ? [] : [hint],
   );
+}
+
+function privilegeHint(conninfo: string, { kind, message }: Failure): string | null {
+  if (kind !== 'privilege') return null;
+  const target = targetOf(conninfo);
+  return [
+    'If this role is to be used, run as a superuser on the master:',
+    ...deniedPrivileges(target.database, message).map((one) => grantStatement(one, target.user)),
+    `-- Only for the workers' role, also while commits wait: ${grantsCommand(target)}`,
+  ].join('\n');
 }
 
 function rootsHint(conninfo: string, { kind }: Failure, dataDirectory: string | null): string | null {

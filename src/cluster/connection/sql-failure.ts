@@ -36,7 +36,7 @@ const missingObject: ReadonlySet<string> = new Set(['3F000', '42P01', '42883']);
 /** The work was refused because its server is a standby. The master would take it. */
 export class StandbyRefusal extends CommandFailure {}
 
-export function sqlFailure(error: unknown): CommandFailure {
+export function sqlFailure(error: unknown, privilegeHint: string = grantsHint): CommandFailure {
   if (error instanceof CommandFailure) return error;
   const { code, detail, hint, where } = error as Partial<
     Record<'code' | 'detail' | 'hint' | 'where', unknown>
@@ -54,7 +54,7 @@ export function sqlFailure(error: unknown): CommandFailure {
     ]);
   }
   // Functions that query another server bring their own hint about the privilege that is missing there.
-  if (kind === 'privilege' && hints.length === 0) hints.push(grantsHint);
+  if (kind === 'privilege' && hints.length === 0) hints.push(privilegeHint);
   const exitCode = kind === 'timeout' && sqlState === '' ? exitCodes.timeout : exitCodeOf(sqlState);
   // The context of an error names the function that raised it, in any language.
   const Kind = /\brefuse_on_standby\(/.test(String(where)) ? StandbyRefusal : CommandFailure;

@@ -21,7 +21,7 @@ import { pollThrough } from '../../postgres/voting/probe.js';
 import { programVersion } from '../../terminal/version.js';
 import { nameFieldsOf } from '../../text/authentication-lines.js';
 import { messageOf } from '../../text/error-text.js';
-import { missingRightsSql } from './missing-rights.js';
+import { rightsOf } from './missing-rights.js';
 
 export interface ServerSetting {
   readonly value: string;
@@ -64,6 +64,8 @@ export interface ServerSlot {
   readonly unusedBytes?: number | null;
 }
 
+type ConnectionLimits = Readonly<Record<'role' | 'database', number>>;
+
 export interface ServerFacts {
   /** The registered name, or else the name to use in messages. */
   readonly name: string;
@@ -79,10 +81,14 @@ export interface ServerFacts {
   readonly replication: boolean;
   /**
    * The rights from deploy/grants.sql that the role lacks. Empty for a superuser, and before PostgreSQL 15,
-   * where the role must be a superuser. Null if the installed objects are of another release, because
-   * grants.sql fits only its own.
+   * where the role must be a superuser. Null if none was found, but the installed objects are of another
+   * release, so that not all could be examined.
    */
   readonly missingRights: readonly string[] | null;
+  /** The rights that the role has only as long as PUBLIC has them. */
+  readonly rightsThroughPublic?: readonly string[];
+  /** CONNECTION LIMIT of the role and of the database; -1 = none. */
+  readonly connectionLimits?: ConnectionLimits;
   readonly dblink: boolean;
   /** May open a connection to another server without a password. */
   readonly dblinkWithoutPassword: boolean;
@@ -159,6 +165,7 @@ const factsSql = `
 select current_setting('server_version') as version, current_setting('server_version_num')::int as version_num,
   pg_is_in_recovery() as in_recovery, current_database() as database, current_user as role,
   r.rolsuper as superuser, r.rolreplication as replication,
+  (select json_build_object('role', r.rolconnlimit, 'database', datconnlimit) from pg_database where datname = current_database()) as connection_limits,
   (select json_object_agg(n.name, json_build_object('value', coalesce(current_setting(n.name, true), ''), 'source', s.source))
    from unnest($1::text[]) as n(name) left join pg_settings s using (name)
    where n.name <> 'primary_conninfo' or pg_has_role('pg_read_all_settings', 'usage')) as settings,
@@ -232,6 +239,7 @@ interface FactsRow {
   readonly streaming: readonly Streaming[] | null;
   readonly slots: readonly ServerSlot[] | null;
   readonly replay_paused: boolean;
+  readonly connection_limits: ConnectionLimits;
   readonly free_connections: number;
 }
 
@@ -246,11 +254,11 @@ export async function factsOf(client: pg.Client, name: string): Promise<ServerFa
   const [row] = (await ask(factsSql, [settingNames])) as unknown as readonly FactsRow[];
   if (row === undefined) throw new Error('the server returned no row for the current role');
   const schema = await installedSchema((sql) => ask(sql));
-  const missingRights = async () => {
-    if (row.superuser || majorOfNumber(row.version_num) < since.parameterPrivileges) return [];
-    if (judgeSchema(schema, programVersion()).kind === 'differs') return null;
-    return (await ask(missingRightsSql)).map(({ missing }) => String(missing));
-  };
+  const isComplete = row.superuser || judgeSchema(schema, programVersion()).kind !== 'differs';
+  const rights =
+    row.superuser || majorOfNumber(row.version_num) < since.parameterPrivileges
+      ? { missing: [], throughPublic: [] }
+      : await rightsOf(ask, row.role, isComplete);
   const wish = await ask(wishSql).catch(() => []);
   const mistake = await ask(fileMistakeSql).catch(() => []);
   const [archiving] = await ask(`select ${archiveFiguresSql} as figures`).catch(() => []);
@@ -280,7 +288,9 @@ export async function factsOf(client: pg.Client, name: string): Promise<ServerFa
     role: row.role,
     superuser: row.superuser,
     replication: row.replication,
-    missingRights: await missingRights(),
+    missingRights: isComplete || rights.missing.length > 0 ? rights.missing : null,
+    rightsThroughPublic: rights.throughPublic,
+    connectionLimits: row.connection_limits,
     dblink: row.dblink,
     dblinkWithoutPassword: row.superuser || row.dblink_without_password,
     schema,

@@ -10,6 +10,7 @@ import pg from 'pg';
 import { serverMajorSql } from '../../core/formats/postgres-versions.js';
 import { unknownVersion } from '../../text/unknown-version.js';
 import { sessionSettingsSql, watchVersion } from '../client/session-settings.js';
+import { grantPublicRights } from './public-rights.js';
 import { type InstalledSchema, installedSchema } from './schema-version.js';
 
 export type MigrationOutcome =
@@ -28,6 +29,8 @@ export interface MigrationOptions {
   readonly statementTimeoutMs?: number;
   /** Where the migrations are. Default: those of this package. */
   readonly folder?: string;
+  /** Receives each workers' role that got rights for which it had relied on PUBLIC. */
+  readonly onGrant?: (role: string) => void;
   /** Receives one line per step. By default nothing is logged. */
   readonly log?: (line: string) => void;
 }
@@ -61,8 +64,6 @@ export function migrateUp(options: MigrationOptions): Promise<MigrationOutcome> 
       const unknown = unknownVersion(rows[0]?.major ?? 0);
       if (unknown !== null) return refused(`this server runs ${unknown.text}`, unknown.advice);
       await dropBook(client);
-      // The migrations run without the schema public on their search_path, because other roles may write to it.
-      await client.query('create extension if not exists dblink schema public');
     }
     if (installed.kind === 'migration' && !(await hasBook(client))) {
       return refused(
@@ -70,8 +71,28 @@ export function migrateUp(options: MigrationOptions): Promise<MigrationOutcome> 
         'restore that schema from the same backup as the objects',
       );
     }
-    return runFiles(client, 'up', options);
+    await installDblink(client);
+    const outcome = await runFiles(client, 'up', options);
+    const roles = await grantPublicRights(
+      async (sql, values = []) => (await client.query(sql, [...values])).rows,
+    );
+    for (const role of roles) options.onGrant?.(role);
+    return outcome;
   });
+}
+
+/** Hardening may drop the schema public, and dblink with it. The session's search_path has no schema to create in. */
+async function installDblink(client: pg.Client): Promise<void> {
+  const { rows } = await client.query<{ schema: string | null }>(
+    `select coalesce(to_regnamespace('public'), to_regnamespace('pgkeeper_dblink'))::text as schema
+      where not exists (select from pg_extension where extname = 'dblink')`,
+  );
+  for (const { schema } of rows)
+    await client.query(
+      schema === null
+        ? 'create schema pgkeeper_dblink; create extension dblink schema pgkeeper_dblink'
+        : `create extension dblink schema ${schema}`,
+    );
 }
 
 /** `confirm` receives the registered nodes, the master first. It throws to keep the registry. */

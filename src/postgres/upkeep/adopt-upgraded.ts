@@ -3,6 +3,7 @@ import pg from 'pg';
 import type { Voter } from '../../core/model/types.js';
 import { ask, storeChanges } from '../registry/cluster-settings.js';
 import { grantsAfter } from '../registry/grants.js';
+import { grantPublicRights, workerRolesSql } from '../registry/public-rights.js';
 import { type PendingStep, recordEvent, type UpgradePlan } from '../registry/upgrade.js';
 
 export interface Adoption {
@@ -57,10 +58,6 @@ const identitySql = `update pgkeeper.cluster_state
     voters = $1, sync_members = $2, sync_needed = $3
   from (select gen_random_uuid() as id, system_identifier::text as identifier from pg_control_system()) p`;
 
-/** A grant on pg_promote identifies the workers' role. */
-const workerRolesSql = `select r.rolname as name from pg_proc p, aclexplode(p.proacl) a join pg_roles r on r.oid = a.grantee
-  where p.oid = 'pg_promote(boolean, integer)'::regprocedure and not r.rolsuper`;
-
 const slotsSql = `select pg_create_physical_replication_slot(name, true) from unnest($1::text[]) name
   where name not in (select slot_name from pg_replication_slots)`;
 
@@ -80,6 +77,7 @@ export async function adoptUpgraded(client: pg.Client, adoption: Adoption): Prom
         client,
         grant.replaceAll('%1$s', () => pg.escapeIdentifier(name)),
       );
+  await grantPublicRights((sql, values) => ask(client, sql, values));
   await ask(client, 'set local session_replication_role = origin');
   await storeChanges(client, plan.changes);
   await ask(client, 'update pgkeeper.upgrade set pending = $2 where id = $1', [id, stepsOf(plan)]);

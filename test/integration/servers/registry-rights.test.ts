@@ -4,11 +4,11 @@
  */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { existsSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, type TestContext, test } from 'node:test';
 import pg from 'pg';
-import { missingRightsSql } from '../../../src/cluster/polls/missing-rights.js';
+import { rightsOf as examine } from '../../../src/cluster/polls/missing-rights.js';
 import { grantsFile, grantsFor } from '../../../src/postgres/registry/grants.js';
 import { keeperRole } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
@@ -150,10 +150,10 @@ if (installation.major >= 15) {
     });
   });
 
-  /** Every privilege granted directly to a role, in the form that REVOKE and GRANT take. */
+  /** Every privilege granted directly to a role, in the form that REVOKE takes. */
   const rightsOf = (role: string) =>
-    servers.master.query<{ revoke: string; grant: string }>(
-      `select format('revoke %s from %I', what, $1) as revoke, format('grant %s to %I', what, $1) as grant from (
+    servers.master.query<{ revoke: string }>(
+      `select format('revoke %s from %I', what, $1) as revoke from (
          select a.privilege_type || ' on ' || o.object as what
            from (select 'schema ' || oid::regnamespace as object, nspacl as acl from pg_namespace
                  union all select case relkind when 'S' then 'sequence ' else 'table ' end || oid::regclass, relacl from pg_class
@@ -166,20 +166,54 @@ if (installation.major >= 15) {
 
   test('pgkeeper check reports each missing right of deploy/grants.sql, and nothing else', async () => {
     await servers.master.query(grantsFor('checked', { withoutPassword: false }));
-    const missing = () => servers.master.query(missingRightsSql, [], 'checked');
-    assert.deepEqual(await missing(), []);
-    const rights = await rightsOf('checked');
-    assert.ok(rights.length > 80, 'the rights were looked at');
-    for (const { revoke, grant } of rights) {
-      await servers.master.query(revoke);
-      // These servers do not load the commit gate, so they do not need its right.
-      assert.equal(
-        (await missing()).length,
-        /gate_order|switch_wal|restore_point/.test(revoke) ? 0 : 1,
-        revoke,
+    const client = await servers.master.connect();
+    const ask = async (sql: string, values: readonly unknown[] = []) =>
+      (await client.query(sql, [...values])).rows;
+    const ungranted = async (): Promise<readonly string[]> =>
+      Object.values(await examine(ask, 'checked', true)).flat();
+    try {
+      assert.deepEqual(await ungranted(), []);
+      // Only the commit gate and pgBackRest need these.
+      const rights = (await rightsOf('checked')).filter(
+        ({ revoke }) => !/gate_order|switch_wal|restore_point/.test(revoke),
       );
-      await servers.master.query(grant);
+      assert.ok(rights.length > 80, 'the rights were looked at');
+      // One query both grants and examines the rights of PUBLIC, so a sample of those is enough.
+      const listed = readFileSync(grantsFile(), 'utf8').split('$ungranted$')[1]?.split(/\W/) ?? [];
+      for (const [index, { revoke }] of rights.entries()) {
+        if (index % 20 !== 0 && listed.includes(/ on \w+ (\w+)/.exec(revoke)?.[1] ?? '')) continue;
+        await ask(revoke);
+        const found = await ungranted();
+        assert.equal(found.length, 1, `${revoke}: ${found}`);
+        await ask(`grant ${found[0]} to checked`);
+      }
+      assert.deepEqual(await ungranted(), []);
+    } finally {
+      await client.end();
     }
+  });
+
+  test('deploy/grants.sql covers every catalog and every pg_ function that the program names', async () => {
+    const words = ['src', 'extension/sql']
+      .flatMap((folder) =>
+        readdirSync(join(grantsFile(), '../..', folder), { recursive: true, withFileTypes: true }),
+      )
+      .filter((entry) => entry.isFile() && !entry.parentPath.endsWith('testbed'))
+      .flatMap((entry) => readFileSync(join(entry.parentPath, entry.name), 'utf8').split('\n'))
+      .filter((line) => !/^\s*(\/?\*|\/\/|--)/.test(line))
+      .flatMap((line) => line.match(/\bpg_\w+/g) ?? []);
+    // Only a superuser calls the first. The second is a type.
+    const known = new Set([
+      'pg_extension_config_dump',
+      'pg_lsn',
+      ...readFileSync(grantsFile(), 'utf8').split(/\W/),
+    ]);
+    const unlisted = await servers.master.query(
+      `select relname from pg_class where relname = any ($1) and has_table_privilege('public', oid, 'select')
+       union select proname from pg_proc where proname = any ($1) and has_function_privilege('public', oid, 'execute')`,
+      [words.filter((word) => !known.has(word))],
+    );
+    assert.deepEqual(unlisted, []);
   });
 
   describe('the role of the workers', { concurrency: false }, () => {

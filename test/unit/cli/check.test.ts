@@ -117,7 +117,10 @@ test('missing rights are listed, with the command that grants them all', () => {
   const rights = Array.from({ length: 8 }, (_, i) => `right ${i}`);
   const finding = only(judged({ missingRights: rights }));
   assert.match(finding.text, /right 0, .*right 5 and 2 more$/);
-  assert.match(finding.mend ?? '', /^psql -d \S+ -v role=pgkeeper -f deploy\/grants\.sql/);
+  assert.match(
+    finding.mend ?? '',
+    /^GRANT right 7 TO "pgkeeper";\n.*psql -d \S+ -v role=pgkeeper -f .*deploy\/grants\.sql/m,
+  );
   assert.match(only(judged({ replication: false })).mend ?? '', /ALTER ROLE "pgkeeper" REPLICATION/);
 });
 

@@ -1,5 +1,6 @@
 /** `pgkeeper check`: collects facts about this server and its peers, checks them, and prints the findings. */
 
+import { grantsCommand } from '../../../cluster/connection/grant-advice.js';
 import { connect, type Session } from '../../../cluster/connection/session.js';
 import { sqlFailure } from '../../../cluster/connection/sql-failure.js';
 import { diagnose, findingsFor } from '../../../cluster/diagnosis/diagnose.js';
@@ -23,11 +24,13 @@ import type { ServerContext } from '../../../cluster/polls/server-facts.js';
 import { conninfoReaders, factsOf, type ServerFacts } from '../../../cluster/polls/server-facts.js';
 import { pollWriters } from '../../../cluster/polls/writers.js';
 import { keywordOf } from '../../../core/formats/conninfo.js';
+import { targetOf } from '../../../postgres/client/connect.js';
 import { type LoadedSettings, type LoadRequest, loadSettings } from '../../../settings/load.js';
 import { type ExitCode, exitCodes } from '../../../terminal/exit-codes.js';
 import { print, printJson } from '../../../terminal/output.js';
 import { programVersion } from '../../../terminal/version.js';
 import { collationFindings } from './collations.js';
+import { deniedRoleFindings } from './denied-roles.js';
 import { gateLibraryFindings } from './gate-library.js';
 import { guardFindings } from './guard.js';
 import { postmasterHere } from './own-host.js';
@@ -72,7 +75,8 @@ interface Local {
 async function examine(session: Session, settings: LoadedSettings): Promise<Report> {
   const name = settings.values.get('node_name')?.text ?? 'this server';
   const facts = await factsOf(session.client, name).catch((error: unknown) => {
-    throw sqlFailure(error);
+    const command = grantsCommand(targetOf(session.conninfo));
+    throw sqlFailure(error, `Use a superuser. If this is the workers' role, run on the master: ${command}`);
   });
   const hasObjects = facts.schema.kind === 'extension' || facts.schema.kind === 'migration';
   if (!hasObjects) await refuseOtherDatabase(session);
@@ -85,6 +89,7 @@ async function examine(session: Session, settings: LoadedSettings): Promise<Repo
     ...settingFindings(settings, name),
     ...(await serverFindings(local, cluster, peers.facts)),
     ...peers.failed,
+    ...(cluster === null ? [] : await deniedRoleFindings(session, cluster, peers.facts)),
     ...(postmaster === null || dataDirectory === null
       ? []
       : [...(await fileFindings(name, dataDirectory)), ...gateLibraryFindings(name, dataDirectory)]),

@@ -34,7 +34,7 @@ export function unloggedLosses({ databases, unread }: Contents): readonly Loss[]
     ...unreadLosses(
       refused,
       "the workers' role may not connect",
-      'grant that role CONNECT on them, and admit it in pg_hba.conf',
+      'grant that role CONNECT on them, as pgkeeper migrate does, and admit it in pg_hba.conf',
     ),
     ...unreadLosses(
       late,

@@ -1,8 +1,10 @@
 /** The rights and settings of the role that a server is reached with, and the commands that correct them. Pure. */
 
+import pg from 'pg';
 import { majorOfNumber, since } from '../../../core/formats/postgres-versions.js';
+import { type Grantee, grantAdvice, grantsCommand } from '../../connection/grant-advice.js';
 import { type ServerFacts, settingOf } from '../../polls/server-facts.js';
-import { type Finding, finding } from '../finding.js';
+import { about, type Finding, finding } from '../finding.js';
 
 /** The list is cut short, because a role without any rights would fill the screen. */
 const listedRights = 6;
@@ -14,12 +16,14 @@ function listed(rights: readonly string[]): string {
 
 interface RoleContext {
   readonly hasPassword: boolean;
+  readonly master?: ServerFacts | undefined;
 }
 
 /** Checks the role of the session that read `facts`. */
 export function roleFindings(facts: ServerFacts, context: RoleContext): readonly Finding[] {
   return [
     ...rightFindings(facts, context),
+    ...limitFindings(facts),
     ...triggerFindings(facts),
     ...(context.hasPassword ? loggingFindings(facts) : []),
   ];
@@ -57,10 +61,39 @@ function loggingFindings(facts: ServerFacts): readonly Finding[] {
   });
 }
 
+/** No limit applies to a superuser. */
+function limitFindings(facts: ServerFacts): readonly Finding[] {
+  return (['role', 'database'] as const).flatMap((kind) => {
+    const limit = facts.connectionLimits?.[kind] ?? -1;
+    if (facts.superuser || limit < 0 || limit >= Number(settingOf(facts, 'max_connections'))) return [];
+    const text = `${kind} ${facts[kind]} has a limit of ${limit} connections: once it is reached, the servers cannot test each other, and the workers may be refused`;
+    const fix = `as a superuser, on the master: ALTER ${kind.toUpperCase()} ${pg.escapeIdentifier(facts[kind])} CONNECTION LIMIT ${settingOf(facts, 'max_connections')};`;
+    return [finding('warning', facts, 'connection limit', text, fix)];
+  });
+}
+
+export function missingRightFindings(
+  node: string | null,
+  grantee: Grantee,
+  missing: readonly string[],
+): readonly Finding[] {
+  if (missing.length === 0) return [];
+  const text = `role ${grantee.user} lacks rights that a worker needs: ${listed(missing)}`;
+  return [about('problem', node, 'rights', text, grantAdvice(grantee, missing).join('\n'))];
+}
+
+function publicRightFindings(facts: ServerFacts, grantee: Grantee): readonly Finding[] {
+  const rights = facts.rightsThroughPublic ?? [];
+  if (rights.length === 0) return [];
+  const text = `role ${facts.role} has some rights only through PUBLIC, so a REVOKE from PUBLIC would lock the workers out`;
+  return [finding('warning', facts, 'rights', text, grantAdvice(grantee, rights, listedRights).join('\n'))];
+}
+
 function rightFindings(facts: ServerFacts, context: RoleContext): readonly Finding[] {
   if (facts.superuser) return [finding('ok', facts, 'rights', `role ${facts.role} is a superuser`)];
   const found: Finding[] = [];
-  const grants = `psql -d ${facts.database} -v role=${facts.role} -f deploy/grants.sql, on the master`;
+  const port = Number((context.master ?? facts).valuesInForce?.['port']?.value ?? 5432);
+  const grantee = { user: facts.role, database: facts.database, port };
   if (majorOfNumber(facts.versionNum) < since.parameterPrivileges)
     found.push(
       finding(
@@ -81,17 +114,10 @@ function rightFindings(facts: ServerFacts, context: RoleContext): readonly Findi
         `ALTER ROLE "${facts.role}" REPLICATION;`,
       ),
     );
-  const missing = facts.missingRights ?? [];
-  if (missing.length > 0)
-    found.push(
-      finding(
-        'problem',
-        facts,
-        'rights',
-        `role ${facts.role} lacks rights that a worker needs: ${listed(missing)}`,
-        grants,
-      ),
-    );
+  found.push(
+    ...missingRightFindings(facts.name, grantee, facts.missingRights ?? []),
+    ...publicRightFindings(facts, grantee),
+  );
   if (!facts.dblinkWithoutPassword && !context.hasPassword)
     found.push(
       finding(
@@ -99,7 +125,7 @@ function rightFindings(facts: ServerFacts, context: RoleContext): readonly Findi
         facts,
         'rights',
         `role ${facts.role} is not a superuser, so dblink connects only with a password in the conninfo, and there is none`,
-        `register the node with password=... in its conninfo; or: psql -v role=${facts.role} -v without_password=1 -f deploy/grants.sql`,
+        `register the node with password=... in its conninfo; or: ${grantsCommand(grantee)} -v without_password=1`,
       ),
     );
   return found.length > 0 || facts.missingRights === null

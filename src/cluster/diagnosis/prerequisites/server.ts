@@ -176,7 +176,7 @@ function schemaFindings(facts: ServerFacts, context: ServerContext): readonly Fi
         facts,
         'dblink',
         'the extension dblink is not installed: the workers cannot ask a node whether it reaches the master',
-        'on the master: CREATE EXTENSION dblink; (package postgresql-contrib)',
+        'on the master: pgkeeper migrate; or CREATE EXTENSION dblink; (package postgresql-contrib)',
       ),
     );
   return found;

@@ -1,9 +1,12 @@
 /** Servers that this host, or another node, cannot reach. Pure. */
 
+import { keywordOf } from '../../../core/formats/conninfo.js';
 import type { Voter } from '../../../core/model/types.js';
+import { targetOf } from '../../../postgres/client/connect.js';
 import { type Failure, speaksProtocol } from '../../../postgres/client/failure.js';
 import { failureText } from '../../connection/failure-text.js';
-import { type ClusterPoll, masterOf, workerStateOf } from '../../polls/cluster-poll.js';
+import { deniedPrivileges, grantAdvice } from '../../connection/grant-advice.js';
+import { type ClusterPoll, masterOf, nodeOf, workerStateOf } from '../../polls/cluster-poll.js';
 import type { Reach } from '../../polls/server-facts.js';
 import type { Finding } from '../finding.js';
 import { about, condition, nodeFinding } from '../finding.js';
@@ -38,10 +41,19 @@ function fullFindings({ nodes }: ClusterPoll): readonly Finding[] {
 
 function silentFinding(
   cluster: ClusterPoll,
-  { name, kind }: Voter,
+  voter: Voter,
   failure: Failure,
   reach: readonly Reach[],
 ): Finding {
+  const { name, kind } = voter;
+  // The workers use the same role, so it does not help that other nodes reach the server.
+  if (failure.kind === 'privilege')
+    return nodeFinding(
+      unreachable,
+      name,
+      `runs, but refuses the workers' role: ${failure.message}`,
+      grantFix(cluster, voter, failure),
+    );
   if (failure.kind === 'too-many-connections')
     return nodeFinding(
       full,
@@ -63,6 +75,14 @@ function silentFinding(
     `cannot be reached from here${nor}: ${failureText(failure)}`,
     fixFor(cluster, name) ?? fixOf(cluster, kind, failure),
   );
+}
+
+function grantFix(cluster: ClusterPoll, { kind, conninfo }: Voter, { message }: Failure): string {
+  const isWitness = kind === 'witness';
+  const master = isWitness ? undefined : nodeOf(cluster, cluster.registry.master)?.voter.conninfo;
+  const target = targetOf(conninfo);
+  const grantee = { ...target, port: Number(keywordOf(master ?? '', 'port') || target.port), isWitness };
+  return grantAdvice(grantee, deniedPrivileges(grantee.database, message)).join('\n');
 }
 
 /** Null unless the node's worker shows why its server is down. */
