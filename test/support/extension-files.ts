@@ -15,7 +15,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { migrationsFolder } from '../../src/postgres/registry/migrations.js';
+import { migrationsFolder } from '../../src/postgres/registry/migrations-folder.js';
 import type { PostgresInstallation } from '../../src/process/find-postgres.js';
 
 export const packageFolder = dirname(migrationsFolder());

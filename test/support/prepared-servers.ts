@@ -9,7 +9,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync } 
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { grantsFile } from '../../src/postgres/registry/grants.js';
-import { migrationsFolder } from '../../src/postgres/registry/migrations.js';
+import { migrationsFolder } from '../../src/postgres/registry/migrations-folder.js';
 import type { PostgresInstallation } from '../../src/process/find-postgres.js';
 import { type ClusterOptions, keeperRole, TestCluster } from '../../src/testbed/cluster.js';
 import type { TestServer } from '../../src/testbed/server.js';

@@ -5,7 +5,7 @@
 import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import pg from 'pg';
-import { migrationsFolder } from './migrations.js';
+import { migrationsFolder } from './migrations-folder.js';
 
 /** Path of deploy/grants.sql in the package. */
 export function grantsFile(): string {

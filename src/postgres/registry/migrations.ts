@@ -3,13 +3,12 @@
  * scripts/make-migrations.mjs generates the migrations. The alternative is CREATE EXTENSION, and a database
  * can use only one of the two.
  */
-import { existsSync } from 'node:fs';
-import { dirname, join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+
 import pg from 'pg';
 import { serverMajorSql } from '../../core/formats/postgres-versions.js';
 import { unknownVersion } from '../../text/unknown-version.js';
 import { sessionSettingsSql, watchVersion } from '../client/session-settings.js';
+import { migrationsFolder } from './migrations-folder.js';
 import { grantPublicRights } from './public-rights.js';
 import { type InstalledSchema, installedSchema } from './schema-version.js';
 
@@ -221,20 +220,4 @@ async function runFiles(
   return run.length === 0
     ? { kind: 'nothing-to-do' }
     : { kind: 'done', migrations: run.map(({ name }) => name) };
-}
-
-/**
- * Finds `migrations/` in this package: two levels up from src, three from build/src, one from a bundle in
- * dist. The folder must be beside a package.json, so that no unrelated migrations are run.
- */
-export function migrationsFolder(start: string = dirname(fileURLToPath(import.meta.url))): string {
-  let folder = start;
-  for (let level = 0; level < 5; level += 1) {
-    const candidate = join(folder, 'migrations');
-    if (existsSync(candidate) && existsSync(join(folder, 'package.json'))) return candidate;
-    folder = dirname(folder);
-  }
-  throw new Error(
-    `the folder "migrations" of the pgkeeper package was not found above ${start}; reinstall the package`,
-  );
 }

@@ -9,6 +9,7 @@ import { freePort } from '../../../src/testbed/free-port.js';
 import { freshFolder } from '../../../src/testbed/owned-folder.js';
 import { until } from '../../../src/testbed/until.js';
 import type { Outcome } from '../../support/command-line.js';
+import { hardeningSql } from '../../support/hardening.js';
 import { LoopbackCluster, succeeds } from '../../support/loopback-cluster.js';
 import { PgBackRest, whyNoPgBackRest } from '../../support/pgbackrest.js';
 import { installation, SetupHost } from '../../support/setup-host.js';
@@ -82,6 +83,7 @@ describe('init --from-backup', { concurrency: false, skip: whyNoPgBackRest() }, 
     const nowhere = `host=${folder}/no-server`;
     await n1.query(`create subscription feed connection '${nowhere}' publication p with (connect = false)`);
     await n1.query('alter subscription feed enable');
+    await n1.query(hardeningSql);
     await backups.on(n1, 'backup');
 
     // Only the WAL has what follows.

@@ -8,6 +8,7 @@ import { runProgram } from '../../../src/process/run-command.js';
 import { textOf } from '../../../src/process/text-of.js';
 import { type Phase, readJournal } from '../../../src/process/upgrade-journal.js';
 import { until } from '../../../src/testbed/until.js';
+import { hardeningSql } from '../../support/hardening.js';
 import { succeeds } from '../../support/loopback-cluster.js';
 import { assertSafe } from '../../support/safety.js';
 import { installation, type SetupHost } from '../../support/setup-host.js';
@@ -95,6 +96,7 @@ describe('a major upgrade by links', { concurrency: false, skip: whyNoUpgrade },
     await n1.crash();
     master = await scene.untilSettled(n1);
     await master.query(schema);
+    await master.query(hardeningSql);
     await master.query('vacuum plain');
     await master.query('delete from plain where id % 7 = 0');
     await master.query('vacuum full spaced');
