@@ -20,6 +20,7 @@ import {
   unappliedSql,
 } from '../../postgres/reports/run-report.js';
 import { streamingErrorIn, streamingErrorSql } from '../../postgres/reports/streaming-error.js';
+import { archiverStateSql } from '../../postgres/upkeep/archiver.js';
 import { observeBy } from '../../postgres/voting/poll.js';
 import {
   type Neighbours,
@@ -115,10 +116,7 @@ select current_setting('server_version_num')::int as server_version,
   ${roomNoticeSql} as room_notice, ${unappliedSql} as unapplied,
   array(select name from pg_settings where pending_restart order by name) as pending_restart,
   exists (select from pg_replication_slots where slot_type = 'logical') as has_logical_slots,
-  (select json_build_object('failsOn', case when last_failed_time > coalesce(last_archived_time, '-infinity') then last_failed_wal end,
-      'isSuspended', (select bool_and(setting = '') from pg_settings where name in ('archive_command', 'archive_library')))
-   from pg_stat_archiver where current_setting('archive_mode') = 'always'
-     or current_setting('archive_mode') = 'on' and not pg_is_in_recovery()) as archiver,
+  ${archiverStateSql} as archiver,
   (select json_object_agg(coalesce(r.application_name, ''), r.sync_state) from pg_stat_replication r) as sync_states,
   (select json_agg(a.application_name) from pg_stat_activity a
    where a.application_name like 'pgkeeper disk %' and ${isWorkerSql}) as disk_notices,
