@@ -35,11 +35,8 @@ function writeDocuments(tree) {
 }
 
 function control(runtime, gates, sizeKiB) {
-  const glibc = [runtime.glibc, ...gates.glibc]
-    .sort((a, b) => a.localeCompare(b, 'en', { numeric: true }))
-    .at(-1);
   const libraries = [
-    `libc6 (>= ${glibc})`,
+    `libc6 (>= ${gates.glibc})`,
     'libgcc-s1',
     'libstdc++6',
     ...runtime.hostLibraries.map(({ deb }) => deb),
@@ -70,7 +67,7 @@ function maintainerScript(functions, call) {
 export function buildDeb({ program, runtime, work, out }) {
   writeSystemTree(work, program, 'vendor-completions');
   installExtension(work);
-  const gates = installGates(work);
+  const gates = installGates(work, 'deb', runtime);
   writeDocuments(work);
   copy(join(program, 'deploy/needrestart.conf'), join(work, needrestartFile));
   const files = filesUnder(work);

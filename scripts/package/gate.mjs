@@ -1,4 +1,4 @@
-// Builds the commit gate for each supported version of Debian's PostgreSQL that is installed on this machine.
+// Builds the commit gate for each supported version of PostgreSQL that is installed on this machine.
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -7,12 +7,32 @@ import { debianServerHeaders } from '../debian-files.mjs';
 import { copy, output, write } from './files.mjs';
 import { newestMajor, oldestMajor, postgresMajors } from './project.mjs';
 
+/** For each format: the folder of a major version, the folder of its headers or null, and what the build needs. */
+const layouts = {
+  deb: {
+    prefix: (major) => `/usr/lib/postgresql/${major}`,
+    headers: (prefix, major) =>
+      [`${prefix}/bin/postgres`, `/usr/include/postgresql/${major}/server`].some(existsSync)
+        ? debianServerHeaders(major)
+        : null,
+    needs: 'postgresql-NN or postgresql-server-dev-NN',
+  },
+  rpm: {
+    prefix: (major) => `/usr/pgsql-${major}`,
+    headers: (prefix) => {
+      if (!existsSync(`${prefix}/bin/pg_config`)) return null;
+      const named = output(`${prefix}/bin/pg_config`, ['--includedir-server']).trim();
+      return [`${prefix}/include/server`, named].find((path) => existsSync(join(path, 'postgres.h'))) ?? null;
+    },
+    needs: 'the headers in /usr/pgsql-NN (postgresqlNN-devel)',
+  },
+};
+
 /** Returns null if this machine lacks that version, or if the Makefile leaves the module out. */
-function buildGate(source, major) {
-  const programs = `/usr/lib/postgresql/${major}/bin`;
-  const isInstalled = [`${programs}/postgres`, `/usr/include/postgresql/${major}/server`].some(existsSync);
-  if (!isInstalled || spawnSync('make', ['--version']).status !== 0) return null;
-  const headers = debianServerHeaders(major);
+function buildGate(source, layout, major) {
+  if (spawnSync('make', ['--version']).status !== 0) return null;
+  const programs = `${layout.prefix(major)}/bin`;
+  const headers = layout.headers(layout.prefix(major), major);
   if (headers === null) return null;
   const work = mkdtempSync(join(tmpdir(), 'pgkeeper-gate-'));
   try {
@@ -27,20 +47,23 @@ function buildGate(source, major) {
   }
 }
 
-/** Puts the libraries into `tree`. Returns their major versions, and the versions of glibc that they need. */
-export function installGates(tree) {
-  const built = { majors: [], glibc: [] };
+/** Puts the libraries into `tree`. Returns their major versions, their paths, and the glibc that they and `runtime` need. */
+export function installGates(tree, format, runtime) {
+  const layout = layouts[format];
+  const built = { majors: [], files: [], glibc: [runtime.glibc] };
   for (const major of postgresMajors) {
-    const library = buildGate(join(tree, 'usr/lib/pgkeeper/extension'), major);
+    const library = buildGate(join(tree, 'usr/lib/pgkeeper/extension'), layout, major);
     if (library === null) continue;
-    write(join(tree, `usr/lib/postgresql/${major}/lib/pg_keeper.so`), library);
+    const file = `${layout.prefix(major)}/lib/pg_keeper.so`;
+    write(join(tree, file), library);
+    built.files.push(file);
     built.majors.push(major);
     built.glibc.push(...(library.toString('latin1').match(/(?<=GLIBC_)\d+\.\d+/g) ?? []));
   }
   console.log(
     built.majors.length > 0
-      ? `The .deb has the commit gate for PostgreSQL ${built.majors.join(', ')}`
-      : `The .deb has no commit gate: that needs make, gcc, and postgresql-NN or postgresql-server-dev-NN of ${oldestMajor} to ${newestMajor}`,
+      ? `The .${format} has the commit gate for PostgreSQL ${built.majors.join(', ')}`
+      : `The .${format} has no commit gate: that needs make, gcc, and ${layout.needs} of ${oldestMajor} to ${newestMajor}`,
   );
-  return built;
+  return { ...built, glibc: built.glibc.sort((a, b) => a.localeCompare(b, 'en', { numeric: true })).at(-1) };
 }

@@ -1,8 +1,8 @@
-# Prints the folders that may hold the configuration of a server of major version $1: Debian's, and the data
+# Prints the folders that may hold the configuration of a server of major version $1: the packages', and the data
 # directories of the servers that run with the library.
 configuration_folders() {
-  printf '%s\n' /etc/postgresql/"$1"/* /var/lib/postgresql/"$1"/*
-  grep -lsF "/usr/lib/postgresql/$1/lib/pg_keeper.so" /proc/[0-9]*/maps | while read -r maps; do
+  printf '%s\n' /etc/postgresql/"$1"/* /var/lib/postgresql/"$1"/* /var/lib/pgsql/"$1"/*
+  grep -lsE "/usr/(lib/postgresql/|pgsql-)$1/lib/pg_keeper.so" /proc/[0-9]*/maps | while read -r maps; do
     readlink "${maps%maps}cwd" || true
   done
 }

@@ -1,6 +1,7 @@
 // Builds the .rpm with rpmbuild, from files that are already laid out.
 import { join } from 'node:path';
 import { copy, output, write } from './files.mjs';
+import { installGates } from './gate.mjs';
 import { description, maintainer, manifest, summary, template, version } from './project.mjs';
 import { writeSystemTree } from './system-tree.mjs';
 
@@ -8,11 +9,11 @@ import { writeSystemTree } from './system-tree.mjs';
 const literal = (text) => text.replaceAll('%', '%%');
 
 function scriptlet(functions, call) {
-  return literal([template('worker-units.sh'), template(functions), call].join('\n'));
+  return literal([template('worker-units.sh'), ...functions.map(template), call].join('\n'));
 }
 
 /** In a scriptlet, $1 is the number of versions that are installed after the step. */
-function spec(runtime) {
+function spec(runtime, gates) {
   const libraries = ['libgcc_s.so.1', 'libstdc++.so.6', ...runtime.hostLibraries.map(({ name }) => name)];
   return `%global __os_install_post %{nil}
 %global _build_id_links none
@@ -25,7 +26,7 @@ Summary: ${summary}
 License: ${manifest.license}
 Packager: ${literal(maintainer)}
 AutoReqProv: no
-Requires: libc.so.6(GLIBC_${runtime.glibc})(64bit), ${libraries.map((name) => `${name}()(64bit)`).join(', ')}
+Requires: libc.so.6(GLIBC_${gates.glibc})(64bit), ${libraries.map((name) => `${name}()(64bit)`).join(', ')}
 Requires: coreutils, grep, sed
 Provides: bundled(nodejs) = ${runtime.version}
 
@@ -33,15 +34,16 @@ Provides: bundled(nodejs) = ${runtime.version}
 ${description.join('\n')}
 
 %post
-${scriptlet('restart-workers.sh', 'if [ "$1" -gt 1 ]; then restart_workers systemctl; fi')}
+${scriptlet(['restart-workers.sh'], 'if [ "$1" -gt 1 ]; then restart_workers systemctl; fi')}
 
 %preun
-${scriptlet('refuse-removal.sh', 'if [ "$1" -eq 0 ]; then refuse_removal; fi')}
+${scriptlet(['refuse-removal.sh', 'refuse-gate-removal.sh'], `if [ "$1" -eq 0 ]; then refuse_removal && refuse_gate_removal ${gates.majors.join(' ')}; fi`)}
 
 %files
 %defattr(-,root,root,-)
 /usr/bin/pgkeeper
 /usr/lib/pgkeeper
+${gates.files.join('\n')}
 /usr/share/pgkeeper
 /usr/share/bash-completion/completions/pgkeeper
 /usr/share/zsh/site-functions/_pgkeeper
@@ -58,7 +60,7 @@ export function buildRpm({ program, runtime, work, out }) {
   for (const name of ['LICENSE', 'THIRD-PARTY-LICENSES'])
     copy(join(program, name), join(tree, 'usr/share/licenses/pgkeeper', name));
   const specFile = join(work, 'pgkeeper.spec');
-  write(specFile, spec(runtime));
+  write(specFile, spec(runtime, installGates(tree, 'rpm', runtime)));
   const name = `pgkeeper-${version}-1.${runtime.names.rpm}.rpm`;
   const macros = { _topdir: work, _dbpath: join(work, 'db'), _rpmdir: out, _rpmfilename: name };
   const defines = Object.entries(macros).flatMap(([key, value]) => ['--define', `${key} ${literal(value)}`]);
