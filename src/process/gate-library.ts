@@ -1,12 +1,12 @@
 /** The commit gate's library on this host, and its entry in shared_preload_libraries. */
 
-import { existsSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Note } from '../core/model/reasons.js';
 import { parseList } from '../text/setting-values.js';
-import { askProgram } from './ask-program.js';
 import { changeConfiguration } from './configuration-change.js';
 import { lastValue, readConfigurationFile } from './configuration-file.js';
+import { libraryFolder } from './installation-folders.js';
 
 export const preloadSetting = 'shared_preload_libraries';
 
@@ -29,14 +29,6 @@ export function withoutGate(list: string): string {
   const quoted = (one: string): string => (/^[\w$/.-]+$/.test(one) ? one : `"${one.replaceAll('"', '""')}"`);
   const others = parseList(list).filter((one) => !isGate(one));
   return others.map(quoted).join(', ');
-}
-
-/** The server's $libdir. Not every package of the server has pg_config, but every one has PL/pgSQL. */
-function libraryFolder(binDirectory: string): string | undefined {
-  const hasPlpgsql = (folder: string): boolean => existsSync(join(folder, 'plpgsql.so'));
-  const usual = ['lib', 'lib/postgresql', 'lib64/pgsql'].map((one) => join(binDirectory, '..', one));
-  const asked = askProgram(join(binDirectory, 'pg_config'), ['--pkglibdir'], 1000);
-  return [...(asked === null ? [] : [asked.trim()]), ...usual].find(hasPlpgsql);
 }
 
 /**

@@ -1,6 +1,7 @@
 /** Finds the systemd unit of a server: from the files that pgkeeper has installed, by name, or by a process. */
-import { existsSync, readdirSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { pathsIn } from '../files/lookup.js';
 import { textOf } from '../text-of.js';
 
 export const unitFolder = '/etc/systemd/system';
@@ -26,15 +27,8 @@ export function markedDirectory(text: string): string | null {
 
 /** The paths of the units and drop-ins that pgkeeper has written, by data directory. */
 export function markedFiles(folder = unitFolder): ReadonlyMap<string, readonly string[]> {
-  const namesIn = (path: string): readonly string[] => {
-    try {
-      return readdirSync(path).map((name) => join(path, name));
-    } catch {
-      return [];
-    }
-  };
-  const paths = namesIn(folder)
-    .flatMap((path) => (path.endsWith('.d') ? namesIn(path) : path))
+  const paths = pathsIn(folder)
+    .flatMap((path) => (path.endsWith('.d') ? pathsIn(path) : path))
     .filter((path) => /\.(service|socket|conf)$/.test(path));
   const found = new Map<string, readonly string[]>();
   for (const path of paths) {

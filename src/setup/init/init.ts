@@ -36,7 +36,10 @@ export async function runInit(options: InitOptions): Promise<ExitCode> {
   const { server, directory, conninfo, restartFor } = ready;
   const steps = initSteps(ready, options);
   const what = directory === null ? 'a new server' : 'the server';
-  showPlan(`Plan for ${options.name}, ${what} in ${server.dataDirectory}:`, steps, ready.notes);
+  showPlan(`Plan for ${options.name}, ${what} in ${server.dataDirectory}:`, steps, [
+    ...ready.notes,
+    ...ready.gateAdvice,
+  ]);
   if (options.dryRun !== true) {
     if (restartFor.length > 0) await refuseRestartWithoutConsent(options, restartFor.join(', '));
     await runSteps(steps);

@@ -4,12 +4,14 @@ import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { refuseUnknownVersion } from '../../cluster/requests/known-version.js';
 import { formatConninfo, keywordOf } from '../../core/formats/conninfo.js';
+import { isKnownMajor } from '../../core/formats/postgres-versions.js';
 import { type DataDirectory, dataPlaceOf } from '../../process/data-directory.js';
 import { majorOfData } from '../../process/data-version.js';
 import { findPostgres } from '../../process/find-postgres.js';
 import { namesGate, preloadSetting } from '../../process/gate-library.js';
 import { knownNodes } from '../../process/known-nodes.js';
 import { lastBinDirectory } from '../../process/start-configuration.js';
+import { installationsOfUnits } from '../../process/systemd/starting-units.js';
 import { isOn } from '../../settings/cluster/needs.js';
 import { riskWarnings } from '../../settings/cluster/risks.js';
 import { maskRuleError } from '../../settings/hba/secrets.js';
@@ -27,6 +29,7 @@ import {
   replicationAddresses,
   StandIn,
 } from '../host/address.js';
+import { missingDblink, refuseMissingDblink } from '../host/contrib.js';
 import { finishNewServer, isVacant, type NewServerOptions } from '../host/new-server.js';
 import { type NodeRequest, nodeRequestOf, type SettingValues, type SetupOptions } from '../host/options.js';
 import { ownerFor, refuseUnusableFolder, type ServerOwner } from '../host/owner.js';
@@ -82,6 +85,7 @@ export interface PreparedInit extends ServerPart {
   readonly hbaFile: string;
   readonly hasTls: boolean;
   readonly trial: InitTrial;
+  readonly gateAdvice: readonly string[];
   readonly networks: readonly string[];
   readonly passfile: string;
   readonly password: string;
@@ -155,7 +159,11 @@ export async function prepareInit(options: InitOptions): Promise<PreparedInit> {
   if (facts !== null) refuseUnfitMaster(facts, options, earlier);
   if (facts !== null && directory !== null) refuseUnrepeatableStart(directory, facts);
   const place = await placeOf(options, facts);
-  const binDirectory = programsOf(options.binDirectory ?? lastBinDirectory(dataDirectory));
+  const binDirectory = programsOf(
+    options.binDirectory ?? lastBinDirectory(dataDirectory) ?? programsOfUnit(dataDirectory),
+  );
+  if (facts?.hasDblink === false) throw missingDblink(binDirectory);
+  if (facts === null) refuseMissingDblink(binDirectory);
   const part =
     facts === null
       ? await newServerPart(options, request, place, owner, earlier)
@@ -208,6 +216,7 @@ export async function prepareInit(options: InitOptions): Promise<PreparedInit> {
       ...part.notes,
       ...faults,
       ...riskWarnings(request.settings),
+      ...(services?.notes ?? []),
       ...gate.notes,
       ...(isGatePending && !restarts ? [gateAtRestartNote] : []),
     ],
@@ -218,6 +227,7 @@ export async function prepareInit(options: InitOptions): Promise<PreparedInit> {
     hbaFile: facts?.settings['hba_file']?.setting ?? ownHba,
     hasTls,
     trial,
+    gateAdvice: gate.advice,
     networks: place.networks,
     passfile,
     password,
@@ -261,8 +271,6 @@ function refuseUnfitMaster(facts: MasterFacts, { name }: InitOptions, earlier: S
     throw refused(facts.schema.detail, [
       'If pg_keeper 1.0 or 2.0 made it, see docs/from-pg-keeper.md. Otherwise give another database with -d.',
     ]);
-  if (!facts.hasDblink)
-    throw refused('the extension dblink is not available', ["Install PostgreSQL's contrib package."]);
   const names = facts.nodes.map((node) => node.name);
   if (names.length > 0 && !(names.includes(name) && earlier['pg_keeper.node_name'] === name))
     throw refused(`this server already has a registry, with the nodes ${names.join(', ')}`, [
@@ -289,6 +297,11 @@ export async function placeOf(options: InitOptions, facts: MasterFacts | null): 
   const addresses = [address, ...(await replicationAddresses(options.replicationHost))];
   const uncovered = addresses.filter((one) => !given.some((network) => isInNetwork(one, network)));
   return { host, addresses, networks: [...new Set([...given, ...uncovered.map(defaultNetwork)])] };
+}
+
+/** With two versions on a host, /var/lib/pgsql/15/data gets version 15, which its unit can start. */
+export function programsOfUnit(dataDirectory: string): string | undefined {
+  return installationsOfUnits(dataDirectory).find(({ major }) => isKnownMajor(major))?.binDirectory;
 }
 
 export function programsOf(given: string | undefined): string {

@@ -13,7 +13,9 @@ import {
   isLeftStoppedByApt,
   manualDataDirectory,
   markedFiles,
+  unitFolder,
 } from '../../process/systemd/installed-units.js';
+import { canRun, folderOfUnit, secondUnits, unitsStarting } from '../../process/systemd/starting-units.js';
 import { textOf } from '../../process/text-of.js';
 import { type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
 import { printJson, say } from '../../terminal/output.js';
@@ -21,6 +23,7 @@ import { isUpgradeUnit } from '../../upgrade/host/relocation-request.js';
 import { isRoot, ownerFor } from '../host/owner.js';
 import { dryRunEnd } from '../host/plan.js';
 import { directoryToRead } from '../node/local-server.js';
+import { oldSystemdNotes } from '../units/ownership-units.js';
 import {
   hasSystemd,
   installedServices,
@@ -29,9 +32,11 @@ import {
   runningUnit,
   type Services,
   systemctl,
+  systemdVersion,
   unitProperty,
 } from '../units/services.js';
-import { withTrackedServer } from '../units/unit-files.js';
+import { missingFences, unitsToDisable } from '../units/single-unit.js';
+import { withOomProtection, withTrackedServer } from '../units/unit-files.js';
 import { newInstallation, upgradeFiles } from './upgrade-unit.js';
 
 export interface InstallUnitsOptions {
@@ -52,23 +57,29 @@ export async function runInstallUnits(options: InstallUnitsOptions): Promise<Exi
   if (options.unit !== undefined && directories.length > 1)
     throw refused('--unit names the unit of one server, and this host has several', ['Add -D DIR.']);
   const target = options.newBin === undefined ? null : newInstallation(resolve(options.newBin));
-  const plans: (readonly [string, Services])[] = [];
-  for (const path of directories) plans.push([path, await planFor(path, options.unit, target)]);
-  const isPrepared = plans.some(([, { files }]) => [...files.keys()].some(isUpgradeUnit));
+  const plans: Services[] = [];
+  for (const path of directories) plans.push(await planFor(path, options.unit, target));
+  const isPrepared = plans.some(({ files }) => [...files.keys()].some(isUpgradeUnit));
   if (target !== null && directories.length > 0 && !isPrepared)
     throw refused(`no server here has a unit with an older version than ${target.major}`, [
       'Give the folder of the new programs as --new-bin.',
     ]);
   const written: string[] = [];
-  for (const [path, services] of plans) {
+  for (const services of plans) {
     const changed = [...services.files].filter(([file, text]) => textOf(file) !== text).map(([file]) => file);
     written.push(...changed);
     for (const file of changed) say(`${options.dryRun === true ? 'would write' : 'writing'} ${file}`);
-    if (options.dryRun !== true) await install(path, services);
+    for (const { name } of services.toDisable)
+      say(
+        `${options.dryRun === true ? 'would disable' : 'disabling'} ${name}, which starts the same server; use ${services.server}`,
+      );
+    for (const note of services.notes) say(`note: ${note}`);
+    if (options.dryRun !== true) await install(services);
   }
-  if (options.json === true) printJson({ written, dryRun: options.dryRun === true });
+  const disabled = plans.flatMap(({ toDisable }) => toDisable.map(({ name }) => name));
+  if (options.json === true) printJson({ written, disabled, dryRun: options.dryRun === true });
   if (directories.length === 0) say('this host has no worker unit; pgkeeper init and join install one');
-  else if (written.length === 0) say('the units are up to date');
+  else if (written.length + disabled.length === 0) say('the units are up to date');
   else if (options.dryRun === true) say(dryRunEnd);
   else if (isPrepared)
     say(`the units are prepared for PostgreSQL ${target?.major}; nothing changes until pgkeeper upgrade`);
@@ -96,18 +107,31 @@ async function planFor(
   const dropIn = installed.files.find((path) =>
     /\/postgresql[^/]*[^@]\.service\.d\/pgkeeper\.conf$/.test(path),
   );
+  const units = unitsStarting(dataDirectory);
+  const former = installedUnit(dataDirectory)?.name;
   const server =
     (givenUnit === undefined ? undefined : await existingUnit(givenUnit)) ??
-    installedUnit(dataDirectory)?.name ??
+    former ??
     (installed.server === null ? undefined : basename(installed.server)) ??
     (dropIn === undefined ? undefined : basename(dirname(dropIn), '.d')) ??
     debianUnit(configFile) ??
-    (await runningUnit(dataDirectory));
-  if (server === null)
+    (await runningUnit(dataDirectory)) ??
+    (units.length === 1 ? units[0]?.name : undefined);
+  if (server === undefined)
     throw refused(`the unit of the server in ${dataDirectory} is not known`, [
       'Name it: pgkeeper install-units -D DIR --unit postgresql-16.service',
     ]);
-  if (isLeftStoppedByApt(configFile))
+  const elsewhere = units.some(({ name }) => name === server) ? null : folderOfUnit(server);
+  if (givenUnit !== undefined && elsewhere !== null)
+    throw refused(`${server} starts the server of ${elsewhere}, and not that in ${dataDirectory}`, [
+      'Correct --unit.',
+    ]);
+  if (
+    givenUnit !== undefined &&
+    units.some((one) => one.name === server && !canRun(one, majorOfData(dataDirectory)))
+  )
+    throw refused(`${server} runs another major version than that of ${dataDirectory}`, ['Correct --unit.']);
+  if (server === debianUnit(configFile) && isLeftStoppedByApt(configFile))
     throw refused(`an upgrade of PostgreSQL's package would stop ${server}, and not start it again`, [
       `Write auto into ${dirname(configFile)}/start.conf, and run this again.`,
     ]);
@@ -117,13 +141,45 @@ async function planFor(
     ]);
   const program = [process.execPath, realpathSync(process.argv[1] ?? '')];
   const user = ownerFor(dataDirectory).name;
-  const files = new Map(ownershipOf({ dataDirectory, configFile, server, worker, user, program }));
-  if (installed.server !== null) files.set(installed.server, withTrackedServer(textOf(installed.server)));
-  // An upgrade that waits for these files has changed PG_VERSION already.
   const version = majorOfData(dataDirectory);
+  const facts = {
+    dataDirectory,
+    configFile,
+    server,
+    worker,
+    user,
+    program,
+    systemdVersion: await systemdVersion(),
+  };
+  const others = secondUnits(units, server, version);
+  const fences = missingFences([...units.filter(({ name }) => name === server), ...others], facts);
+  const files = new Map([...ownershipOf(facts), ...fences]);
+  if (installed.server !== null)
+    files.set(installed.server, withOomProtection(withTrackedServer(textOf(installed.server))));
+  const notes = [...oldSystemdNotes(facts.systemdVersion)];
+  if (former !== undefined && former !== server) {
+    const path = join(unitFolder, worker);
+    files.set(
+      path,
+      textOf(path).replace(/^After=.*$/m, (line) => line.replace(former, server)),
+    );
+    notes.push(
+      `to move the server into ${server}, run systemctl restart ${worker}, and then pgkeeper restart NODE`,
+    );
+  }
+  // An upgrade that waits for these files has changed PG_VERSION already.
   const isUpgrading = existsSync(join(dataDirectory, 'pgkeeper.upgrade'));
   const isOlder = target !== null && (version < target.major || (version === target.major && isUpgrading));
-  const services = { worker, server, files };
+  const toDisable = unitsToDisable(units, server);
+  const services = {
+    worker,
+    server,
+    files,
+    dataDirectory,
+    toDisable,
+    enablesServer: toDisable.length > 0,
+    notes,
+  };
   if (isOlder)
     for (const [path, text] of await upgradeFiles(dataDirectory, services, target, program))
       files.set(path, text);
@@ -142,10 +198,12 @@ async function existingUnit(given: string): Promise<string> {
     throw refused(`systemd has no unit ${JSON.stringify(unit)}`, [
       'systemctl list-unit-files shows the units.',
     ]);
-  return unit;
+  // An alias stands for the unit's real name.
+  return (await unitProperty(unit, 'Id')) || unit;
 }
 
-async function install(dataDirectory: string, services: Services): Promise<void> {
+async function install(services: Services): Promise<void> {
+  const { dataDirectory } = services;
   const isNew = installedUnit(dataDirectory) === null;
   const added = [...services.files.keys()].filter((path) => /-(start\.socket|handover\.service)$/.test(path));
   await keepUntrackedRun(services.server);

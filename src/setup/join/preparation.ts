@@ -25,6 +25,7 @@ import {
   wrongUsage,
 } from '../../terminal/exit-codes.js';
 import { Refusals } from '../../terminal/refusals.js';
+import { isSupervised } from '../../terminal/supervisor.js';
 import { oneLine } from '../../text/one-line.js';
 import { howTo } from '../../text/platform-advice.js';
 import {
@@ -36,6 +37,7 @@ import {
   replicationAddresses,
   StandIn,
 } from '../host/address.js';
+import { refuseMissingDblink } from '../host/contrib.js';
 import { refuseForeignFile } from '../host/foreign-file.js';
 import { nodeRequestOf, type SettingValues } from '../host/options.js';
 import { ownerFor, refuseUnusableFolder, type ServerOwner, succeedsAs } from '../host/owner.js';
@@ -163,6 +165,7 @@ async function decide(
   const binDirectory = await found.gather(() =>
     programsFor(target, options.binDirectory ?? lastUsed, origin.major),
   );
+  if (typeof binDirectory === 'string') await found.gather(() => refuseMissingDblink(binDirectory));
   const replicationHost = options.replicationHost ?? registered?.replicationHost;
   const addresses = [address, ...(await replicationAddresses(replicationHost))];
   await found.gather(() => refuseTakenName(options.name, source, copies, addresses));
@@ -249,7 +252,9 @@ async function decide(
       ...(replica?.notes ?? []),
       ...ready.rules.notes,
       ...ready.protection.notes,
+      ...(services?.notes ?? []),
       ...gate.notes,
+      ...(isSupervised() ? [] : gate.advice),
       ...(isGatePending ? [gateAtRestartNote] : []),
     ],
     server: { dataDirectory, binDirectory: ready.binDirectory, services, timeoutMs: request.timeoutMs },

@@ -16,6 +16,7 @@ import { setFileName } from '../../settings/cluster/set-file.js';
 import { parseList } from '../../text/setting-values.js';
 import { editFile } from '../host/marked-block.js';
 import type { SettingValues } from '../host/options.js';
+import { gateBuildAdvice } from './gate-build.js';
 import type { LocalServer } from './local-server.js';
 
 type Line = Pick<FileEntry, 'name' | 'value' | 'path'>;
@@ -26,6 +27,8 @@ export interface GatePlan {
   /** The server will load the module at its next start. */
   readonly loads: boolean;
   readonly notes: readonly string[];
+  /** How to build a missing module. It is for an operator on a host, and not for a container's log. */
+  readonly advice: readonly string[];
 }
 
 export const gateAtRestartNote =
@@ -44,22 +47,24 @@ export function planGate(
   const library = gateLibrary(binDirectory, setting);
   const wanted = { installed: withGate(present), missing: withoutGate(present), unknown: present }[library];
   const notes = library === 'missing' && wanted !== present ? [gateMissingNote] : [];
+  const advice = library === 'missing' ? [gateBuildAdvice(binDirectory, present)] : [];
   // Both of these override the block.
   const owner = textOf(join(dataDirectory, 'postmaster.opts')).includes(preloadSetting)
     ? "the server's command line"
     : lists.some(({ path }) => basename(path) === setFileName) && 'pgkeeper set';
   if (owner !== false) {
-    const advice = `${preloadSetting} comes from ${owner}; for the commit gate, add pg_keeper there`;
+    const note = `${preloadSetting} comes from ${owner}; for the commit gate, add pg_keeper there`;
     return {
       settings: {},
       loads: false,
-      notes: library === 'installed' && wanted !== present ? [advice] : notes,
+      notes: library === 'installed' && wanted !== present ? [note] : notes,
+      advice,
     };
   }
   // The block of an earlier run, or of the master, may have an older list. It must not come back into force.
   const hasOlderList = lists.slice(0, -1).some(({ value }) => namesGate(value));
   const settings = wanted !== present || hasOlderList ? { [preloadSetting]: wanted } : {};
-  return { settings, loads: library === 'installed', notes };
+  return { settings, loads: library === 'installed', notes, advice };
 }
 
 /** Removes a line that only repeats the list before it, because it would hide later changes of that list. */

@@ -13,9 +13,12 @@ import { type LocalServer, restartServer, startServer } from './local-server.js'
 
 export function installSteps({ services }: LocalServer): readonly Step[] {
   if (services === null) return [];
-  return [
-    { text: `install ${[...services.files.keys()].join(' and ')}`, run: () => installServices(services) },
+  const parts = [
+    `install ${[...services.files.keys()].join(' and ')}`,
+    ...(services.enablesServer ? [`enable ${services.server}`] : []),
+    ...services.toDisable.map(({ name }) => `disable ${name}, which would start the same server`),
   ];
+  return [{ text: parts.join('; '), run: () => installServices(services) }];
 }
 
 export function workerSteps({ services }: LocalServer): readonly Step[] {

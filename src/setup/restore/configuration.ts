@@ -24,6 +24,7 @@ import {
 import { sharedBlockIn, withSharedBlock } from '../../settings/hba/shared-block.js';
 import { exitCodes } from '../../terminal/exit-codes.js';
 import { refusal } from '../../terminal/refusals.js';
+import { isSupervised } from '../../terminal/supervisor.js';
 import { parseBoolean } from '../../text/setting-values.js';
 import { newServerRules, workerRules } from '../host/hba-rules.js';
 import { blockIn, editFile, withBlock, withoutBlock } from '../host/marked-block.js';
@@ -108,7 +109,7 @@ export async function configureNode(
   write({ ...completion(entries, restored, options), ...gate.settings });
   if (dropMissingGate(dataDirectory, binDirectory, settingsInFiles(dataDirectory, configFile)) !== null)
     notes.push(gateMissingNote);
-  notes.push(...gate.notes, ...writeRules(ready, restored));
+  notes.push(...gate.notes, ...(isSupervised() ? [] : gate.advice), ...writeRules(ready, restored));
   const next = valuesWith(directoryAt(dataDirectory), {}, new Map());
   const problems = await startProblems(
     { owner, binDirectory, given: chosen, next, conninfo: conninfoOf(ready, restored) },

@@ -5,10 +5,12 @@ import { refuseUnknownVersion } from '../../cluster/requests/known-version.js';
 import { lastValue, readConfigurationFile } from '../../process/configuration-file.js';
 import { canReplace } from '../../process/copy/replacement.js';
 import { dataPlaceOf } from '../../process/data-directory.js';
+import { systemInstallations } from '../../process/find-postgres.js';
 import { workerRuns } from '../../process/single-worker.js';
 import { riskWarnings } from '../../settings/cluster/risks.js';
 import { refused, wrongUsage } from '../../terminal/exit-codes.js';
 import { listenAddressesFor } from '../host/address.js';
+import { refuseMissingDblink } from '../host/contrib.js';
 import { refuseForeignFile } from '../host/foreign-file.js';
 import { finishNewServer } from '../host/new-server.js';
 import { nodeRequestOf, type SettingValues } from '../host/options.js';
@@ -29,6 +31,7 @@ import {
   type Place,
   placeOf,
   programsOf,
+  programsOfUnit,
   refuseUsedPort,
   settingsOfFlags,
 } from '../init/preparation.js';
@@ -102,7 +105,9 @@ export async function prepareRestore(options: BackupOptions): Promise<PreparedRe
   const binDirectory =
     earlier?.binDirectory ??
     asked ??
-    (major === null ? programsOf(undefined) : programsFor(target, undefined, major));
+    (major === null ? programsOf(programsOfUnit(dataDirectory)) : programsFor(target, undefined, major));
+  // With several installations, only the backup shows which one is needed.
+  if (asked !== undefined || systemInstallations().length === 1) refuseMissingDblink(binDirectory);
   const secret = await secretOf(options, owner, dataDirectory, earlier);
   // On a node, a restore_command can cost commits. So this one is only for the recovery.
   const { restore_command: _, ...lasting } = given;
@@ -133,6 +138,7 @@ export async function prepareRestore(options: BackupOptions): Promise<PreparedRe
     server: { dataDirectory, binDirectory, services, timeoutMs },
     ...{ configFile, place, port, chosen, earlier, replaces },
     notes: [
+      ...(services?.notes ?? []),
       ...riskWarnings(lasting),
       ...earlierAsidesOf(dataDirectory).map(
         (place) => `an earlier restore has moved a server to ${place}; it stays there`,

@@ -24,6 +24,7 @@ import { textOf } from '../../process/text-of.js';
 import { CommandFailure, exitCodes, refused } from '../../terminal/exit-codes.js';
 import { ageText } from '../../text/duration.js';
 import { messageOf } from '../../text/error-text.js';
+import { refuseMissingDblink } from '../host/contrib.js';
 import { makeDataDirectory, moveIntoPlace } from '../host/new-server.js';
 import type { SettingValues } from '../host/options.js';
 import { makePrivate } from '../host/owner.js';
@@ -150,6 +151,7 @@ async function fill(request: RestoreRequest, control: RestoreControl, folder: st
       ['Let it copy the files.'],
     );
   const binDirectory = programsOfBackup(request, folder);
+  refuseMissingDblink(binDirectory);
   refuseForeignParts(folder, begunAt(target.dataDirectory) ?? 0);
   makePrivate(login.owner, folder);
   const configuration = prepareFiles(folder);

@@ -18,6 +18,7 @@ import { allSystemInstallations, installationIn } from '../../process/find-postg
 import { localPlatform } from '../../process/platform.js';
 import { serverProcesses } from '../../process/processes.js';
 import { claimDataDirectory } from '../../process/single-worker.js';
+import { installationsOfUnits } from '../../process/systemd/starting-units.js';
 import { refused } from '../../terminal/exit-codes.js';
 import { say } from '../../terminal/output.js';
 import type { Refusals } from '../../terminal/refusals.js';
@@ -173,7 +174,7 @@ export function programsFor(target: CloneTarget, given: string | undefined, majo
     return found.binDirectory;
   }
   const all = allSystemInstallations();
-  const fit = all.find((one) => one.major === major);
+  const fit = [...installationsOfUnits(target.dataDirectory), ...all].find((one) => one.major === major);
   if (fit === undefined) {
     const others = all.map(({ version }) => version).join(', ') || 'none';
     throw refused(`PostgreSQL ${major}, which the source runs, is not installed here (found: ${others})`, [

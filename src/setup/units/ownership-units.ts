@@ -25,9 +25,18 @@ export interface Ownership {
    * that is its parent: a copy is renamed into its place, which fails on a mount point.
    */
   readonly writtenFolders: readonly string[];
+  readonly systemdVersion: number;
 }
 
-const dropInName = 'pgkeeper-host.conf';
+export const dropInName = 'pgkeeper-host.conf';
+
+/** An older systemd can drop a message of systemd-notify, and would then kill a healthy worker. */
+const reliableNotifySince = 246;
+
+export function oldSystemdNotes(version: number): readonly string[] {
+  const note = `systemd ${version} can lose the worker's messages, so its unit gets Type=simple and no watchdog; a hung worker is not restarted`;
+  return version < reliableNotifySince ? [note] : [];
+}
 
 /** The contents of each file, by its path below /etc/systemd/system. */
 export function ownershipFiles(facts: Ownership): ReadonlyMap<string, string> {
@@ -139,10 +148,13 @@ ${unfinished.join('\n')}
 /** ProtectSystem=full makes these read-only. */
 const protectedFolder = /^\/(usr|etc|boot|efi)\/./;
 
-function workerDropIn({ writtenFolders }: Ownership, stem: string): string {
+function workerDropIn({ writtenFolders, systemdVersion }: Ownership, stem: string): string {
   const writable = [...new Set(writtenFolders)].filter((folder) => protectedFolder.test(folder));
+  const withoutNotify = oldSystemdNotes(systemdVersion).map(
+    (note) => `# ${note}.\nType=simple\nWatchdogSec=0\n`,
+  );
   return `[Service]
-RuntimeDirectory=${stem}
+${withoutNotify.join('')}RuntimeDirectory=${stem}
 # A busy server must not starve its worker, or the watchdog would take it for hung.
 CPUWeight=1000
 ${writable.map((folder) => `ReadWritePaths=${unitPath(`-${folder}`)}\n`).join('')}`;

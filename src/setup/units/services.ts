@@ -4,23 +4,34 @@ import { existsSync, readdirSync, readFileSync, realpathSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { readDataDirectory } from '../../process/data-directory.js';
 import { flush, makeFolder, removeEntry, replaceFile, rewriteFile } from '../../process/files/durable.js';
+import { realOf } from '../../process/files/lookup.js';
+import { anyInstallationIn } from '../../process/find-postgres.js';
 import { runningPostmaster } from '../../process/postmaster.js';
 import { describeFailure, runProgram } from '../../process/run-command.js';
 import {
   debianUnit,
+  installedUnit,
   manualDataDirectory,
   markedFiles,
   unitFolder,
   unitInCgroup,
   unitMark,
 } from '../../process/systemd/installed-units.js';
+import {
+  canRun,
+  type StartingUnit,
+  secondUnits,
+  unitsStarting,
+} from '../../process/systemd/starting-units.js';
+import { enablingLinks } from '../../process/systemd/unit-definitions.js';
 import { textOf } from '../../process/text-of.js';
 import { refused } from '../../terminal/exit-codes.js';
 import { shippedFile } from '../../terminal/version.js';
 import { isUpgradeUnit } from '../../upgrade/host/relocation-request.js';
 import { isRoot, type ServerOwner, succeedsAs } from '../host/owner.js';
 import { lostOptions } from './lost-options.js';
-import { type Ownership, ownershipFiles } from './ownership-units.js';
+import { dropInName, type Ownership, oldSystemdNotes, ownershipFiles } from './ownership-units.js';
+import { fittingUnit, missingFences, unitsToDisable } from './single-unit.js';
 import { debianDropIn, plainDropIn, serverUnit, type UnitFacts, workerUnit } from './unit-files.js';
 
 const systemctlBoundMs = 600_000;
@@ -35,6 +46,15 @@ export async function unitProperty(unit: string, name: string): Promise<string> 
   return (await runProgram('systemctl', args, { deadlineMs: systemctlBoundMs, readsAll: true })).output;
 }
 
+/** NaN if systemctl does not print it. */
+export async function systemdVersion(): Promise<number> {
+  const { output } = await runProgram('systemctl', ['--version'], {
+    deadlineMs: systemctlBoundMs,
+    readsAll: true,
+  });
+  return Number(/^systemd (\d+)/.exec(output)?.[1]);
+}
+
 export function hasSystemd(): Promise<boolean> {
   return systemctl('show', '--property=Version').then(
     () => true,
@@ -46,7 +66,10 @@ export function hasSystemd(): Promise<boolean> {
 export async function runningUnit(dataDirectory: string): Promise<string | null> {
   const postmaster = await runningPostmaster(dataDirectory);
   const unit = postmaster === null ? null : unitInCgroup(textOf(`/proc/${postmaster.pid}/cgroup`));
-  return isRoot() && unit?.startsWith('postgresql') === true ? unit : null;
+  if (!isRoot() || unit === null) return null;
+  const isServers =
+    unit.startsWith('postgresql') || unitsStarting(dataDirectory).some(({ name }) => name === unit);
+  return isServers ? unit : null;
 }
 
 /** Debian's unit of this server, if the server runs outside it. */
@@ -60,6 +83,11 @@ export interface Services {
   readonly server: string;
   /** The contents of each file, by its path. */
   readonly files: ReadonlyMap<string, string>;
+  readonly dataDirectory: string;
+  /** The other units that start this server at boot. */
+  readonly toDisable: readonly StartingUnit[];
+  readonly enablesServer: boolean;
+  readonly notes: readonly string[];
 }
 
 type Server = Pick<UnitFacts, 'dataDirectory' | 'configFile' | 'binDirectory'>;
@@ -112,8 +140,16 @@ export async function planServices(server: Server, owner: ServerOwner, node: str
     freeName('postgresql-pgkeeper'),
     debianUnit(configFile),
   ];
-  const unit = debian ?? (await runningUnit(dataDirectory)) ?? own;
-  if (unit === own) await refuseLostOptions(dataDirectory, withoutUnit);
+  const installation = anyInstallationIn(server.binDirectory);
+  if (typeof installation === 'string') throw refused(installation);
+  const units = unitsStarting(dataDirectory);
+  // The data may be about to be replaced by those of another major version.
+  const ifUsable = (name: string | null): string | null =>
+    units.some((one) => one.name === name && !canRun(one, installation.major)) ? null : name;
+  const installed = units.find(({ name }) => name === installedUnit(dataDirectory)?.name)?.name ?? null;
+  const present = debian ?? ifUsable(installed) ?? ifUsable(await runningUnit(dataDirectory));
+  const unit = present ?? fittingUnit(units, facts) ?? own;
+  if (unit === own || present === null) await refuseLostOptions(dataDirectory, withoutUnit);
   const dropIn = join(unitFolder, `${unit}.d`, 'pgkeeper.conf');
   const files = new Map([[join(unitFolder, worker), workerUnit(template('pgkeeper.service'), facts, unit)]]);
   if (unit === own) files.set(join(unitFolder, own), serverUnit(facts));
@@ -122,8 +158,20 @@ export async function planServices(server: Server, owner: ServerOwner, node: str
       dropIn,
       debian === null ? plainDropIn(facts) : debianDropIn(template('postgresql-unit.conf'), facts),
     );
-  for (const [path, text] of ownershipOf({ ...facts, server: unit, worker })) files.set(path, text);
-  return { worker, server: unit, files };
+  const version = await systemdVersion();
+  const others = secondUnits(units, unit, installation.major);
+  const toDisable = unitsToDisable(units, unit);
+  const ownership = ownershipOf({ ...facts, server: unit, worker, systemdVersion: version });
+  return {
+    worker,
+    server: unit,
+    files: new Map([...files, ...ownership, ...missingFences(others, facts)]),
+    dataDirectory,
+    toDisable,
+    // Debian enables its unit through start.conf.
+    enablesServer: toDisable.length > 0 || (unit !== debian && unit !== own),
+    notes: oldSystemdNotes(version),
+  };
 }
 
 /** The files of ownership-units.ts, by their paths. */
@@ -131,14 +179,13 @@ export function ownershipOf(
   facts: Omit<Ownership, 'writtenFolders'> & { readonly configFile: string },
 ): ReadonlyMap<string, string> {
   const { dataDirectory, configFile } = facts;
-  const real = (path: string): string => (existsSync(path) ? realpathSync(path) : path);
   const tablespaces = join(dataDirectory, 'pg_tblspc');
   const links = existsSync(tablespaces)
     ? readdirSync(tablespaces).map((name) => join(tablespaces, name))
     : [];
-  const data = real(dataDirectory);
+  const data = realOf(dataDirectory);
   const elsewhere = [dirname(configFile), join(dataDirectory, 'pg_wal'), ...links]
-    .map(real)
+    .map(realOf)
     .filter((path) => !`${path}/`.startsWith(`${data}/`) && !`${path}/`.startsWith(`${dataDirectory}/`));
   const files = ownershipFiles({ ...facts, writtenFolders: [dirname(data), ...elsewhere] });
   return new Map([...files].map(([name, text]) => [join(unitFolder, name), text]));
@@ -146,16 +193,40 @@ export function ownershipOf(
 
 /** `enabled` has the paths of the units that are to start at boot. */
 export async function installServices(
-  { files }: Services,
-  enabled: readonly string[] = [...files.keys()],
+  services: Services,
+  enabled: readonly string[] = [...services.files.keys()],
 ): Promise<void> {
+  const { files, server, dataDirectory, enablesServer } = services;
+  // A unit that the server had before must no longer hold the start socket open.
+  for (const path of markedFiles().get(dataDirectory) ?? [])
+    if (basename(path) === dropInName && !files.has(path)) removeEntry(path);
   for (const [path, text] of files) {
     makeFolder(dirname(path), 0o755);
     replaceFile(path, text, { mode: 0o644 });
   }
   await systemctl('daemon-reload');
-  await systemctl('enable', ...unitsAmong(enabled.filter((path) => /^\[Install]$/m.test(textOf(path)))));
+  const units = unitsAmong(enabled.filter((path) => /^\[Install]$/m.test(textOf(path))));
+  await systemctl('enable', ...units);
+  // systemctl refuses to enable the unit that it has generated for an init script.
+  if (enablesServer && (await unitProperty(server, 'UnitFileState')) !== 'generated')
+    await systemctl('enable', '--', server);
   flushUnitLinks();
+  for (const unit of services.toDisable) await disableSecondUnit(unit, services);
+}
+
+/** A server that runs in this unit keeps running. */
+async function disableSecondUnit({ name, startConf }: StartingUnit, services: Services): Promise<void> {
+  if (startConf !== undefined)
+    replaceFile(startConf, `# ${services.server} starts this server.\nmanual\n`, { mode: 0o644 });
+  // "systemctl disable" would also remove the link that is a linked unit's only file, and its aliases.
+  for (const link of enablingLinks([unitFolder, '/run/systemd/system']))
+    if (basename(link) === name) removeEntry(link);
+  await systemctl('daemon-reload');
+  if (unitsStarting(services.dataDirectory).some((unit) => unit.name === name && unit.isEnabled))
+    throw refused(
+      `${name} still starts at boot beside ${services.server}, because a package has enabled it`,
+      [`Run systemctl mask ${name}.`],
+    );
 }
 
 /** systemctl does not flush the links that enable a unit. Without them, nothing starts after a power cut. */

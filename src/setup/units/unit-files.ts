@@ -33,7 +33,9 @@ export function unitPath(path: string): string {
   return `"${oneLine(path).replace(/[\\"]/g, '\\$&').replaceAll('%', '%%')}"`;
 }
 
-const fenceLine = ({ program, dataDirectory }: UnitFacts): string =>
+export type FenceFacts = Pick<UnitFacts, 'program' | 'dataDirectory'>;
+
+const fenceLine = ({ program, dataDirectory }: FenceFacts): string =>
   `ExecStartPre=-${command([...program, 'fence-after-boot', '-D', dataDirectory])}`;
 
 /** Fills in deploy/pgkeeper.service. */
@@ -57,9 +59,19 @@ export function debianDropIn(template: string, facts: UnitFacts): string {
   return `${unitMark(facts.dataDirectory)}\n\n${body}`;
 }
 
-export function plainDropIn(facts: UnitFacts): string {
-  return `${unitMark(facts.dataDirectory)}\n\n[Service]\n${fenceLine(facts)}\n`;
+export function plainDropIn(facts: FenceFacts): string {
+  return `${unitMark(facts.dataDirectory)}
+
+[Service]
+${fenceLine(facts)}
+# The worker starts a crashed server. systemd would also start one that the worker has just fenced.
+Restart=no
+`;
 }
+
+/** As in the units of the RPMs: the OOM killer spares the postmaster, and may choose any of its children. */
+const oomProtection = `OOMScoreAdjust=-1000
+Environment=PG_OOM_ADJUST_FILE=/proc/self/oom_score_adj PG_OOM_ADJUST_VALUE=0`;
 
 /** The arguments are pg_ctl, the data directory and the folder of postgresql.conf. */
 const runServer = unitWord('exec "$(dirname "$0")/postgres" -D "$2" >>"$1/pgkeeper-start.log" 2>&1');
@@ -101,10 +113,16 @@ ExecStop=-${command([control, 'stop', '-m', 'fast', '-t', '3600', '-D', dataDire
 TimeoutStopSec=1h
 TasksMax=infinity
 OOMPolicy=continue
+${oomProtection}
 
 [Install]
 WantedBy=multi-user.target
 `;
+}
+
+/** Upgrades the serverUnit of releases up to 0.4.0, unless an operator has chosen a value. */
+export function withOomProtection(text: string): string {
+  return text.includes('OOMScoreAdjust') ? text : text.replace(/^OOMPolicy=.*$/m, `$&\n${oomProtection}`);
 }
 
 /** Upgrades the serverUnit of release 0.3.0. Any other text is returned as it is. */

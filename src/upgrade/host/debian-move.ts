@@ -16,16 +16,9 @@ import {
   replaceFile,
   rewriteFile,
 } from '../../process/files/durable.js';
+import { namesIn, realOf } from '../../process/files/lookup.js';
 import { serverProcesses } from '../../process/processes.js';
-import {
-  type Change,
-  clusterOf,
-  isWithin,
-  namesIn,
-  type RelocationPlan,
-  realOf,
-  withNewNames,
-} from './relocation-plan.js';
+import { type Change, clusterOf, isWithin, type RelocationPlan, withNewNames } from './relocation-plan.js';
 
 /** Tells the new configuration folder from one that apt or an operator has made. */
 const moveMark = 'pgkeeper.moving';

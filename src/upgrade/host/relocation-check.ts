@@ -4,7 +4,9 @@ import { userInfo } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { isLink, isMountPoint } from '../../process/copy/outside-places.js';
 import { type DataDirectory, readDataDirectory } from '../../process/data-directory.js';
+import { majorOfData } from '../../process/data-version.js';
 import { hasCode } from '../../process/files/access.js';
+import { namesIn, realOf } from '../../process/files/lookup.js';
 import type { PostgresInstallation } from '../../process/find-postgres.js';
 import { knownNodes } from '../../process/known-nodes.js';
 import { workerPid } from '../../process/single-worker.js';
@@ -29,10 +31,8 @@ import {
   dropInsOf,
   fitsNewUnit,
   isWithin,
-  namesIn,
   planRelocation,
   type RelocationPlan,
-  realOf,
   withNewNames,
 } from './relocation-plan.js';
 import { type PreparedPlan, preparedPlan } from './relocation-request.js';
@@ -63,12 +63,21 @@ export function checkRelocation(dataDirectory: string, target: PostgresInstallat
   const parts = [
     report([needsRoot ? whyUnprepared(dataDirectory, target, prepared) : null]),
     commandsReport(plan),
+    report([], [plan.config === null ? oldPathNote(plan) : null]),
     ...(plan.config === null
       ? []
       : [debianReport(plan, plan.config, needsRoot), namesReport(plan, plan.config, directory)]),
     report([], plan.unit !== null ? unitNotes(plan) : needsRoot ? [] : [foreignUnitNote(plan, directory)]),
   ];
   return { problems: parts.flatMap(({ problems }) => problems), notes: parts.flatMap(({ notes }) => notes) };
+}
+
+/** A folder such as /var/lib/pgsql/15 looks like a leftover of the old version. */
+function oldPathNote({ data, major }: RelocationPlan): string | null {
+  const version = String(majorOfData(data.from));
+  return data.to.split('/').some((part) => part.replace(/^(pg|postgres)[a-z]*[-_]?/, '') === version)
+    ? `The data of PostgreSQL ${major} stay in ${data.to}, although that path names version ${version}. Do not remove that folder with the old version.`
+    : null;
 }
 
 /** Root can read more than the worker, so its choice of what to do with the unit stands. */

@@ -1,8 +1,9 @@
 /** Says which names and paths change when a server gets a new major version. It only reads. */
-import { existsSync, lstatSync, readdirSync, readlinkSync, realpathSync } from 'node:fs';
+import { existsSync, lstatSync, readlinkSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { isLink } from '../../process/copy/outside-places.js';
 import type { DataDirectory } from '../../process/data-directory.js';
+import { namesIn, realOf } from '../../process/files/lookup.js';
 import type { PostgresInstallation } from '../../process/find-postgres.js';
 import {
   debianUnit,
@@ -49,17 +50,7 @@ export function clusterOf(folder: string): { readonly version: string; readonly 
   return { version: basename(dirname(folder)), name: basename(folder) };
 }
 
-export function namesIn(folder: string): readonly string[] {
-  try {
-    return readdirSync(folder).sort();
-  } catch {
-    return [];
-  }
-}
-
 export const isWithin = (path: string, folder: string): boolean => `${path}/`.startsWith(`${folder}/`);
-
-export const realOf = (path: string): string => (existsSync(path) ? realpathSync(path) : path);
 
 /** The server's unit, and the worker's without ".service". */
 interface Units {

@@ -13,6 +13,7 @@ import { type DataDirectory, readDataDirectory } from '../../process/data-direct
 import { majorOfData } from '../../process/data-version.js';
 import { freeBytes } from '../../process/disk/free-space.js';
 import { replaceFile } from '../../process/files/durable.js';
+import { realOf } from '../../process/files/lookup.js';
 import { anyInstallationIn, type PostgresInstallation, whyOutOfReach } from '../../process/find-postgres.js';
 import { commandLineSettings } from '../../process/start-configuration.js';
 import { type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
@@ -38,7 +39,7 @@ import {
   settingsOfServer,
 } from '../host/private-server.js';
 import { checkRelocation } from '../host/relocation.js';
-import { isWithin, realOf } from '../host/relocation-plan.js';
+import { isWithin } from '../host/relocation-plan.js';
 import { checkContents } from './check-contents.js';
 import { checkCopy } from './check-copy.js';
 import { checkNewVersion } from './check-new-version.js';

@@ -13,6 +13,8 @@ import { dropMissingGate, settingsInFiles } from '../../../src/process/gate-libr
 import { changeProblems } from '../../../src/settings/cluster/names.js';
 import { setFileName } from '../../../src/settings/cluster/set-file.js';
 import { entriesOfFile } from '../../../src/settings/sources.js';
+import { missingDblink, refuseMissingDblink } from '../../../src/setup/host/contrib.js';
+import { gateBuildCommands } from '../../../src/setup/node/gate-build.js';
 import { planGate, removeGateFromFiles } from '../../../src/setup/node/gate-setting.js';
 import { clusterOf } from '../../support/cluster-polls.js';
 import { scratchFolder } from '../../support/packaging.js';
@@ -49,6 +51,28 @@ test('init and join add the module only where it is installed, and keep the othe
   assert.equal(planned(null, 'pg_keeper,"b,c"'), '"b,c"');
   assert.equal(planned(null, 'pg_keeper', 'a'), 'a', 'the older list of a block is replaced');
   assert.equal(planned('the library of pg_keeper 1.0'), undefined);
+});
+
+test('a host without the module gets the commands that build and load it', () => {
+  assert.deepEqual(planGate(hostWith(gateCode), [], {}).advice, []);
+  assert.match(
+    planGate(hostWith(null), [], { [name]: 'a' }).advice.join(),
+    /install-lib.*pgkeeper set 'shared_preload_libraries=a, pg_keeper'/s,
+  );
+  assert.match(gateBuildCommands('/usr/pgsql-17/bin')[0] ?? '', /^dnf install .* postgresql17-devel$/);
+  assert.match(
+    gateBuildCommands('/usr/lib/postgresql/16/bin')[0] ?? '',
+    /^apt-get .* postgresql-server-dev-16$/,
+  );
+});
+
+test('a host without dblink is refused, with the name of the package', () => {
+  const { dataDirectory, binDirectory } = hostWith(null);
+  assert.throws(() => refuseMissingDblink(binDirectory), /dblink is not available/);
+  writeFileSync(join(dataDirectory, 'lib/dblink.so'), '');
+  refuseMissingDblink(binDirectory);
+  assert.match(missingDblink('/usr/pgsql-17/bin').hints.join(), /dnf install postgresql17-contrib$/);
+  assert.match(missingDblink('/usr/bin').hints.join(), /dnf install postgresql-contrib$/);
 });
 
 test('a list from pgkeeper set is left alone, with a note', () => {

@@ -14,7 +14,7 @@ import {
 } from '../../../src/process/systemd/installed-units.js';
 import { longestShutdownMs } from '../../../src/settings/settings.js';
 import { ownershipFiles } from '../../../src/setup/units/ownership-units.js';
-import { serverUnit, withTrackedServer } from '../../../src/setup/units/unit-files.js';
+import { serverUnit, withOomProtection, withTrackedServer } from '../../../src/setup/units/unit-files.js';
 import { skipLoudly } from '../../support/skip.js';
 
 const dataDirectory = '/usr/local/pg 100%/"data"';
@@ -24,6 +24,7 @@ const facts = {
   binDirectory: '/bin',
   user: 'root',
   gid: 0,
+  systemdVersion: 246,
   program: ['/bin/true'],
 };
 const server = 'postgresql-pgkeeper.service';
@@ -83,6 +84,28 @@ test("a folder that the server's user has named cannot add a line to a unit", ()
     /control character/,
   );
   assert.equal(debianUnit('/etc/postgresql/15/x\nWants=evil/postgresql.conf'), null);
+});
+
+test('before systemd 246, the worker runs without notifications', () => {
+  const old = ownershipFiles({
+    ...facts,
+    server,
+    worker: 'pgkeeper-n2.service',
+    writtenFolders: [],
+    systemdVersion: 239,
+  });
+  const dropIn = 'pgkeeper-n2.service.d/pgkeeper-host.conf';
+  assert.match(old.get(dropIn) ?? '', /^Type=simple\nWatchdogSec=0$/m);
+  assert.doesNotMatch(files.get(dropIn) ?? '', /Type=|WatchdogSec=/);
+});
+
+test("an older unit of the server gets protection from the OOM killer, and keeps an operator's value", () => {
+  const today = serverUnit(facts);
+  const released = today.replace(/^OOMScoreAdjust=-1000\n.*\n/m, '');
+  assert.notEqual(released, today);
+  assert.equal(withOomProtection(released), today);
+  const chosen = today.replace('-1000', '-500');
+  assert.equal(withOomProtection(chosen), chosen);
 });
 
 test('systemd finds nothing wrong with the units', (context) => {

@@ -3,6 +3,7 @@
 import { about, type Finding } from '../../../cluster/diagnosis/finding.js';
 import { lacksNamedGate } from '../../../process/gate-library.js';
 import { configuredSettings, lastBinDirectory } from '../../../process/start-configuration.js';
+import { gateBuildCommands } from '../../../setup/node/gate-build.js';
 
 export function gateLibraryFindings(node: string, dataDirectory: string): readonly Finding[] {
   const binDirectory = lastBinDirectory(dataDirectory);
@@ -14,7 +15,10 @@ export function gateLibraryFindings(node: string, dataDirectory: string): readon
       node,
       'commit gate',
       'shared_preload_libraries names pg_keeper, but pg_keeper.so is not installed: the server would not start again',
-      'install the module (docs/packages.md), or take pg_keeper out of that list',
+      [
+        'take pg_keeper out of that list, or install the module, as root:',
+        ...gateBuildCommands(binDirectory),
+      ].join('\n'),
     ),
   ];
 }

@@ -7,6 +7,7 @@ import { dirname } from 'node:path';
 import { about, type Finding } from '../../../cluster/diagnosis/finding.js';
 import type { Registry } from '../../../core/model/types.js';
 import { readDataDirectory } from '../../../process/data-directory.js';
+import { majorOfData } from '../../../process/data-version.js';
 import { runProgram } from '../../../process/run-command.js';
 import {
   debianUnit,
@@ -16,6 +17,7 @@ import {
   systemdRuns,
   unitInCgroup,
 } from '../../../process/systemd/installed-units.js';
+import { type StartingUnit, secondUnits, unitsStarting } from '../../../process/systemd/starting-units.js';
 import { textOf } from '../../../process/text-of.js';
 import type { LoadedSettings } from '../../../settings/load.js';
 import { shippedFile } from '../../../terminal/version.js';
@@ -35,13 +37,46 @@ export async function unitFindings(
   if (process.platform !== 'linux' || !isKept || dataDirectory === null) return [];
   if (postmaster === null || !systemdRuns()) return [];
   const unit = await unitOf(postmaster, dataDirectory);
-  const isInstalled = installedUnit(dataDirectory) !== null;
-  // Without D-Bus, only root can ask systemd. The installed files can still be read.
-  if (unit === null) return isInstalled ? ownershipFindings(name, true, settings) : [];
-  return [judgeUnit(name, dataDirectory, unit), ...ownershipFindings(name, isInstalled, settings)];
+  const installed = installedUnit(dataDirectory)?.name;
+  const server = installed ?? unit?.name;
+  if (server === undefined) return [];
+  const others = secondUnits(unitsStarting(dataDirectory), server, majorOfData(dataDirectory));
+  return [
+    // Without D-Bus, only root can ask systemd. The installed files can still be read.
+    ...(unit === null || others.some((other) => other.name === unit.name)
+      ? []
+      : [judgeUnit(name, dataDirectory, unit)]),
+    ...others.map((other) => judgeSecondUnit(name, server, other)),
+    ...ownershipFindings(name, server, installed !== undefined, settings),
+  ];
 }
 
-function ownershipFindings(node: string, isInstalled: boolean, loaded: LoadedSettings): readonly Finding[] {
+export function judgeSecondUnit(
+  node: string,
+  server: string,
+  { name, isEnabled, isFenced }: StartingUnit,
+): Finding {
+  const fact = `${name} is a second unit for the data directory of ${server}`;
+  if (isFenced && !isEnabled)
+    return about('ok', node, 'unit', `${fact}; it is disabled, and runs fence-after-boot`);
+  const risk = isFenced
+    ? 'both start at boot, and systemctl controls the server only through the faster one'
+    : `it ${isEnabled ? 'starts at boot' : 'can be started'} without fence-after-boot, so a former master would be writable beside the new one`;
+  return about(
+    'warning',
+    node,
+    'unit',
+    `${fact}: ${risk}`,
+    'as root on this host; it stops no server:\npgkeeper install-units',
+  );
+}
+
+function ownershipFindings(
+  node: string,
+  server: string,
+  isInstalled: boolean,
+  loaded: LoadedSettings,
+): readonly Finding[] {
   const warning = (text: string, fix: string): readonly Finding[] => [
     about('warning', node, 'unit', text, fix),
   ];
@@ -51,7 +86,11 @@ function ownershipFindings(node: string, isInstalled: boolean, loaded: LoadedSet
       'as root on this host:\npgkeeper install-units',
     );
   const directory = readDataDirectory(loaded.dataDirectory ?? '');
-  if (typeof directory !== 'string' && isLeftStoppedByApt(directory.configFile))
+  if (
+    typeof directory !== 'string' &&
+    server === debianUnit(directory.configFile) &&
+    isLeftStoppedByApt(directory.configFile)
+  )
     return warning(
       "an upgrade of PostgreSQL's package would stop this server, and not start it again",
       `write auto into ${dirname(directory.configFile)}/start.conf; then, as root:\nsystemctl daemon-reload`,

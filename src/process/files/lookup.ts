@@ -1,0 +1,17 @@
+/** Looks at paths that may not exist. */
+import { existsSync, readdirSync, realpathSync } from 'node:fs';
+import { join } from 'node:path';
+
+/** Sorted. Empty if the folder cannot be read. */
+export function namesIn(folder: string): readonly string[] {
+  try {
+    return readdirSync(folder).sort();
+  } catch {
+    return [];
+  }
+}
+
+export const pathsIn = (folder: string): readonly string[] =>
+  namesIn(folder).map((name) => join(folder, name));
+
+export const realOf = (path: string): string => (existsSync(path) ? realpathSync(path) : path);
