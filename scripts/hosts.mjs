@@ -1,11 +1,12 @@
-// `npm run hosts [-- PATTERN]`: installs the .deb on Debian hosts with systemd as PID 1, and runs test/hosts.
+// `npm run hosts [-- PATTERN]`: installs the .deb or .rpm on Debian hosts with systemd as PID 1, and runs test/hosts.
 // The hosts are systemd-nspawn containers in network namespaces, so this needs root.
 import { execFileSync, spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { readArguments, wrongUsage } from './arguments.mjs';
 import { baseImage } from './hosts/base-image.mjs';
+import { redHatTools, withRedHatServer } from './hosts/red-hat.mjs';
 import { version } from './package/project.mjs';
 import { build, compile, condaServer, installDependencies, root } from './setup.mjs';
 import { jobsIn, withEnvironment } from './tests/jobs.mjs';
@@ -18,33 +19,49 @@ const [pattern = ''] = readArguments({ usage, options: {}, positionals: 1 }).pos
 const jobs = jobsIn('hosts', pattern);
 if (jobs.length === 0) wrongUsage(`no file of test/hosts has "${pattern}" in its path`, usage);
 if (process.getuid() !== 0) wrongUsage('only root can boot the hosts', usage);
-const needs = { debootstrap: 'debootstrap', 'systemd-nspawn': 'systemd-container', ip: 'iproute2' };
+const needs = {
+  debootstrap: 'debootstrap',
+  'systemd-nspawn': 'systemd-container',
+  ip: 'iproute2',
+  rpmbuild: 'rpm',
+};
 const missing = Object.entries(needs).filter(([program]) => spawnSync(program, ['--version']).error);
 if (missing.length > 0)
   wrongUsage(`install these first: apt-get install ${missing.map(([, name]) => name).join(' ')}`, usage);
 
 const folder = join(root, 'build', 'hosts');
 
-function buildDeb(checkout, release, ...options) {
-  const args = [join(checkout, 'scripts', 'package.mjs'), '--format', 'deb', '--out', folder, ...options];
-  const text = execFileSync(process.execPath, args, { encoding: 'utf8' });
-  const file = /^(\/.*\.deb) /m.exec(text)?.[1];
-  if (file === undefined) throw new Error(`the .deb of ${release} was not built:\n${text}`);
+function buildPackage(checkout, release, format) {
+  const script = [
+    join(checkout, 'scripts', 'package.mjs'),
+    '--format',
+    format,
+    '--out',
+    folder,
+    '--no-build',
+  ];
+  const [program, ...args] = [
+    ...(format === 'rpm' ? withRedHatServer(folder) : []),
+    process.execPath,
+    ...script,
+  ];
+  const text = execFileSync(program, args, { encoding: 'utf8' });
+  const file = /^(\/.*\.(deb|rpm)) /m.exec(text)?.[1];
+  if (file === undefined) throw new Error(`the .${format} of ${release} was not built:\n${text}`);
   return file;
 }
 
 /** The package of a past release, from git history. It is built once. */
-function releasedDeb(release, commit) {
-  const architecture = execFileSync('dpkg', ['--print-architecture'], { encoding: 'utf8' }).trim();
-  const file = join(folder, `pgkeeper_${release}_${architecture}.deb`);
-  if (existsSync(file)) return file;
+function releasedPackage(release, commit, format) {
+  const built = readdirSync(folder).find((name) => name.includes(release) && name.endsWith(`.${format}`));
+  if (built !== undefined) return join(folder, built);
   const checkout = mkdtempSync(join(tmpdir(), 'pgkeeper-released-'));
   try {
     const input = execFileSync('git', ['-C', root, 'archive', commit], { maxBuffer: 100_000_000 });
     execFileSync('tar', ['x', '-C', checkout], { input });
     symlinkSync(join(root, 'node_modules'), join(checkout, 'node_modules'));
     execFileSync(process.execPath, [join(checkout, 'scripts', 'build.mjs')]);
-    return buildDeb(checkout, release, '--no-build');
+    return buildPackage(checkout, release, format);
   } finally {
     rmSync(checkout, { recursive: true, force: true });
   }
@@ -52,7 +69,7 @@ function releasedDeb(release, commit) {
 
 /** Debian 12 has one version of PostgreSQL, so the target of the major upgrade comes from conda-forge. */
 function newerServer() {
-  if (!jobs.some(({ name }) => name.includes('major-upgrade'))) return '';
+  if (!jobs.some(({ name }) => /major-upgrade|red-hat(?!-)/.test(name))) return '';
   return condaServer(17) ?? wrongUsage('the major upgrade needs micromamba, mamba or conda', usage);
 }
 
@@ -60,13 +77,26 @@ installDependencies();
 compile();
 build();
 mkdirSync(folder, { recursive: true });
-const environment = {
-  PGKEEPER_HOSTS_IMAGE: baseImage(join(folder, 'image')),
-  PGKEEPER_HOSTS_DEB: buildDeb(root, version, '--no-build'),
+const image = baseImage(join(folder, 'image'));
+const isRedHat = ({ name }) => name.includes('red-hat');
+const forDebian = () => ({
+  PGKEEPER_HOSTS_DEB: buildPackage(root, version, 'deb'),
   PGKEEPER_HOSTS_RELEASED_DEBS: JSON.stringify({
-    '0.4.0': releasedDeb('0.4.0', 'dfc1c4ea'),
-    '0.3.0': releasedDeb('0.3.0', 'dca8a8db'),
+    '0.4.0': releasedPackage('0.4.0', 'dfc1c4ea', 'deb'),
+    '0.3.0': releasedPackage('0.3.0', 'dca8a8db', 'deb'),
   }),
+});
+const forRedHat = () => ({
+  PGKEEPER_HOSTS_TOOLS: redHatTools(folder, image),
+  PGKEEPER_HOSTS_RPMS: JSON.stringify({
+    new: buildPackage(root, version, 'rpm'),
+    '0.4.0': releasedPackage('0.4.0', 'dfc1c4ea', 'rpm'),
+  }),
+});
+const environment = {
+  PGKEEPER_HOSTS_IMAGE: image,
+  ...(jobs.every(isRedHat) ? {} : forDebian()),
+  ...(jobs.some(isRedHat) ? forRedHat() : {}),
   PGKEEPER_HOSTS_NEW_BIN: newerServer(),
 };
 await round('hosts with systemd', withEnvironment(jobs, environment), {

@@ -29,11 +29,7 @@ cluster.step('a cluster that has had a failover, a setting and changes to its un
     printf '[Service]\\nEnvironment=OPERATOR=${debian.data}\\n' > ${debian.unit}.d/operator.conf
     systemctl daemon-reload
     ${asPostgres} mkdir ${debian.data}.pgkeeper-old`);
-  // Debian's 15.20 stores this column option, which conda-forge's 17 may reject.
-  await cluster.query(
-    second,
-    "update pg_attribute set attoptions = null where attrelid >= 16384 and attoptions::text ~ '^[{]pg_attver=[0-9]+[}]$'",
-  );
+  await cluster.dropDebianColumnOptions(second);
 });
 
 cluster.step('--check prints what root must do, and that disturbs no server', async () => {
@@ -107,15 +103,9 @@ cluster.step('a purge of the old package leaves the data, and a reboot is a swit
     });
 });
 
-cluster.step('a master that has lost its power is fenced at the boot', async () => {
-  const [first] = hosts();
-  if ((await cluster.untilWhole()).master !== first) await first.run('pgkeeper switchover n1');
-  await cluster.untilWhole();
-  first.cutPower();
-  await cluster.untilWrites(first);
-  await first.powerOn();
-  assert.match(await first.run(`journalctl -b -u ${upgraded.unit}`), /it starts as a standby/);
-});
+cluster.step('a master that has lost its power is fenced at the boot', () =>
+  cluster.assertFencedAtBoot(cluster.named('n1')),
+);
 
 cluster.step('every node passes pg_amcheck', async () => {
   const { master, standbys } = await cluster.untilWhole();

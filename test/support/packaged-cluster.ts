@@ -1,4 +1,4 @@
-/** A cluster that the .deb, `init` and `join` have set up on hosts with systemd, and a client that writes to it. */
+/** A cluster that the .deb or .rpm, `init` and `join` have set up on hosts with systemd, and a client that writes to it. */
 import assert from 'node:assert/strict';
 import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -7,12 +7,15 @@ import pg from 'pg';
 import type { ClusterStatus } from '../../src/cluster/diagnosis/cluster-status.js';
 import { until } from '../../src/testbed/until.js';
 import { overlapOf, Writer, writesTable } from '../../src/testbed/writer.js';
+import { installRedHatLayout, redHat } from './red-hat-layout.js';
 import { assertNoneLost, assertNoOverlap, withLogs } from './safety.js';
 import { bootHosts, network, type SystemdHost } from './systemd-hosts.js';
 
 export const debianData = '/var/lib/postgresql/15/main';
 export const debianUnit = 'postgresql@15-main.service';
 export const asPostgres = 'cd / && sudo -u postgres';
+
+type Release = 'new' | '0.4.0' | '0.3.0';
 
 interface Layout {
   readonly data: string;
@@ -38,10 +41,22 @@ export class PackagedCluster {
   }
 
   /** Follows the README. Afterwards, the package under test is /srv/share/new.deb. */
-  async install(deb: 'new' | '0.4.0' | '0.3.0', layouts: readonly Layout[]) {
+  async install(release: Release, layouts: readonly Layout[]) {
+    await this.boot(release, layouts);
+    await this.initAndJoin();
+  }
+
+  /** Boots the hosts, and installs the package. */
+  async boot(release: Release, layouts: readonly Layout[]) {
     const { hosts, share } = await bootHosts(layouts.length);
     this.hosts = hosts;
     this.#layouts = layouts;
+    if (layouts.every(({ data }) => data === redHat.data))
+      await this.onAll((host) => installRedHatLayout(host, release));
+    else await this.#installDeb(release, share);
+  }
+
+  async #installDeb(deb: Release, share: string) {
     copyFileSync(process.env['PGKEEPER_HOSTS_DEB'] ?? '', join(share, 'new.deb'));
     const released = JSON.parse(process.env['PGKEEPER_HOSTS_RELEASED_DEBS'] ?? '{}');
     if (deb !== 'new') copyFileSync(released[deb], join(share, `${deb}.deb`));
@@ -51,6 +66,10 @@ export class PackagedCluster {
       else await host.run('install -d -o postgres -g postgres /usr/local/pgsql');
       await host.run(`apt-get -y install /srv/share/${deb}.deb`);
     });
+  }
+
+  async initAndJoin() {
+    const { hosts } = this;
     const [first, ...others] = hosts as [SystemdHost, ...SystemdHost[]];
     const { data } = this.layoutOf(first);
     await first.run(
@@ -192,6 +211,24 @@ export class PackagedCluster {
     await this.assertCleanJointRestart(master, command);
     const now = await this.untilWhole();
     assert.deepEqual([now.master.name, now.epoch], [master.name, epoch]);
+  }
+
+  /** Makes `host` the master, cuts its power, and boots it after the failover. */
+  async assertFencedAtBoot(host: SystemdHost) {
+    if ((await this.untilWhole()).master !== host) await host.run(`pgkeeper switchover ${host.name}`);
+    await this.untilWhole();
+    host.cutPower();
+    await this.untilWrites(host);
+    await host.powerOn();
+    assert.match(await host.run(`journalctl -b -u ${this.layoutOf(host).unit}`), /it starts as a standby/);
+  }
+
+  /** Debian's 15.20 stores this column option, which conda-forge's 17 may reject. */
+  async dropDebianColumnOptions(master: SystemdHost) {
+    await this.query(
+      master,
+      "update pg_attribute set attoptions = null where attrelid >= 16384 and attoptions::text ~ '^[{]pg_attver=[0-9]+[}]$'",
+    );
   }
 
   async lastReason(): Promise<string> {
