@@ -158,6 +158,7 @@ export class PackagedCluster {
 
   /** Waits for a write that is sent from now on, to a master other than `except`. */
   async untilWrites(except: SystemdHost | null = null) {
+    assert.ok(this.#writer !== null, 'the cluster was not set up');
     const since = performance.now();
     const isNew = ({ sentAt, server }: { sentAt: number; server: string }) =>
       sentAt > since && server !== except?.name;

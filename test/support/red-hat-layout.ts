@@ -36,7 +36,7 @@ const tools = (name: string): string => join(process.env['PGKEEPER_HOSTS_TOOLS']
 async function unpack(host: SystemdHost, name: 'rpm' | 'compiler'): Promise<void> {
   await host.receive(tools(name), `/srv/${name}`);
   await host.run(`for deb in /srv/${name}/*.deb; do
-    dpkg-deb --fsys-tarfile $deb | tar -x -C / --keep-directory-symlink; done; ldconfig`);
+    dpkg-deb --fsys-tarfile $deb | tar -x -C / --keep-directory-symlink --skip-old-files; done; ldconfig`);
 }
 
 /** The data directory is empty and the unit is disabled, as after the installation of the server's RPM. */

@@ -8,6 +8,7 @@ import { settingLine } from '../../process/configuration-change.js';
 import { parseLine } from '../../process/configuration-file.js';
 import { nearestExisting } from '../../process/disk/free-space.js';
 import { replaceFile } from '../../process/files/durable.js';
+import { realOf } from '../../process/files/lookup.js';
 import { bytesOfText } from '../../process/raw-text.js';
 import { runProgram } from '../../process/run-command.js';
 import { textOf } from '../../process/text-of.js';
@@ -67,7 +68,9 @@ export function workerConninfo(user: string, dbname: string, passfile: string | 
 export function socketFolder(owner: ServerOwner, dataDirectory: string, name: string, port: number): string {
   const isTaken = (folder: string): boolean => {
     const lock = join(folder, `.s.PGSQL.${port}.lock`);
-    return existsSync(lock) && existsSync(`/proc/${textOf(lock).split('\n')[0]}`);
+    const [pid, holder = ''] = textOf(lock).split('\n');
+    // A server that runs in this directory is about to be replaced.
+    return existsSync(lock) && existsSync(`/proc/${pid}`) && realOf(holder) !== realOf(dataDirectory);
   };
   const usual = ['/var/run/postgresql', '/tmp'].find((one) => mayWrite(owner, one) && !isTaken(one));
   return (
