@@ -40,6 +40,7 @@ const forServers = [
   { name: 'chromium', debian: ['chromium', 'fonts-dejavu-core'], path: 'usr/lib/chromium/chromium' },
   { name: 'ip', debian: ['iproute2'], path: 'bin/ip' },
   { name: 'perl', debian: ['perl'] },
+  { name: 'helm', debian: [], conda: 'kubernetes-helm=4' },
 ];
 const forFaults = [{ name: 'keepalived', debian: ['keepalived'], path: 'usr/sbin/keepalived' }];
 const forPackages = [
@@ -124,6 +125,8 @@ function removeBrokenLaunchers(programs, bin) {
 export class Programs {
   #folder;
   #missingPackages = new Set();
+  /** The missing programs that Debian does not have. */
+  #missingFromConda = [];
   /** The result of `server`, by major version. */
   #servers = new Map();
 
@@ -143,6 +146,7 @@ export class Programs {
     fetchPrograms(toFetch, bin);
     removeBrokenLaunchers(toFetch, bin);
     programs.#missingPackages = new Set(missing().flatMap(({ debian }) => debian));
+    programs.#missingFromConda = missing().filter(({ debian }) => debian.length === 0);
     return programs;
   }
 
@@ -213,6 +217,8 @@ export class Programs {
       lines.push(
         `Not tested on PostgreSQL ${majors}. That needs micromamba, mamba or conda, and access to conda-forge.`,
       );
+    for (const { name } of this.#missingFromConda)
+      lines.push(`Some tests lacked ${name}. Install it, or micromamba, mamba or conda.`);
     if (packages !== '')
       lines.push(
         'Some tests lacked a program. On Debian, install the rest as root:',

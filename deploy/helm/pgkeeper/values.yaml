@@ -3,7 +3,7 @@
 # The nodes, 3 to 9. Each has a vote. Change the number with `helm upgrade`, never with `kubectl scale`.
 replicas: 3
 
-# `npm run image` builds it. The tag defaults to the chart's appVersion.
+# `npm run image` builds it. The tag defaults to the chart's appVersion. Quote a tag such as '17.10', which YAML reads as 17.1.
 image:
   repository: localhost/pgkeeper
   tag: ''
@@ -27,7 +27,8 @@ auth:
   # A database to create at the first start.
   database: ''
 
-# postgresql.conf, such as `shared_buffers: 1GB`. max_slot_wal_keep_size defaults to a quarter of the volume.
+# postgresql.conf, such as `shared_buffers: 1GB`. max_slot_wal_keep_size defaults to a quarter of the real volume.
+# With backups, archive_timeout defaults to 60s.
 settings: {}
 
 # Lines of pg_hba.conf. They go above `host all all all scram-sha-256`. Clients have the address of a proxy.
@@ -36,6 +37,7 @@ hba: []
 # Files *.sql and *.sh by name. They run once, when the cluster is created.
 initScripts: {}
 
+# An upgrade with a larger size is refused, and prints the steps for a resize.
 persistence:
   size: 10Gi
   storageClass: ''
@@ -45,10 +47,15 @@ tls:
   existingSecret: ''
   # Refuses connections without TLS.
   required: false
+  # The nodes verify each other's certificates against ca.crt of that Secret. The certificate must name every
+  # node: RELEASE-pgkeeper-0 and so on.
+  verifyNodes: false
+  # For the container `certificate`. The default is a small request, and a small limit where `resources` has one.
+  resources: {}
 
 backup:
   enabled: false
-  # A backup is due at this time in UTC, and at each multiple of `every` from there. Units: s, m, h, d.
+  # A backup is due at this time in UTC, and at each multiple of `every` from there. Units: s, m, h, d, w.
   at: '02:00'
   every: 1d
   # The backups between two full ones are incremental.
@@ -69,7 +76,7 @@ backup:
     requests: {cpu: 10m, memory: 64Mi}
 
 restore:
-  # Creates the cluster from the backups of this stanza.
+  # Creates the cluster from the backups of this stanza, if all volumes are empty. It needs createCluster.
   stanza: ''
   # Such as '2026-03-01 12:00:00+01'. The default is the end of the archive.
   targetTime: ''
@@ -87,6 +94,17 @@ service:
   type: ClusterIP
   port: 5432
   annotations: {}
+  # The networks that a LoadBalancer admits. `hba` cannot do that, because it sees only the proxies.
+  loadBalancerSourceRanges: []
+  # PreferDualStack gives both Services an IPv4 and an IPv6 address.
+  ipFamilyPolicy: ''
+
+# The account of the pods, as for a cloud role. No pod gets a token for the API server.
+serviceAccount:
+  create: false
+  # Without `create`, an account that exists. With it, the default is the name of the StatefulSet.
+  name: ''
+  annotations: {}
 
 # Set no CPU limit: a throttled master can miss its lease, and is then replaced.
 resources:
@@ -99,10 +117,14 @@ nodeSelector: {}
 tolerations: []
 topologySpreadConstraints: []
 priorityClassName: ''
+# For all pods: the nodes, the proxies and the hook.
 podAnnotations: {}
 podLabels: {}
-# More variables for the nodes, such as POSTGRES_INITDB_ARGS.
+# More variables for the containers `postgres` and `backup`, such as POSTGRES_INITDB_ARGS.
 env: []
+# More volumes for the same two containers, as for the CA of an object store.
+extraVolumes: []
+extraVolumeMounts: []
 
 # A master needs this time for a checkpoint, the switchover and a clean stop.
 terminationGracePeriodSeconds: 120
@@ -128,3 +150,13 @@ proxy:
   maxConnections: 4000
   resources:
     requests: {cpu: 50m, memory: 64Mi}
+
+# The Job that checks the cluster before an upgrade or a rollback.
+hook:
+  # It fails after this time. Keep that below Helm's --timeout.
+  deadlineSeconds: 280
+  # The default is a small request, and a small limit where `resources` has one.
+  resources: {}
+  # These override podLabels and podAnnotations. Turn off a mesh's sidecar here if it keeps a Job from ending.
+  podLabels: {}
+  podAnnotations: {}

@@ -5,7 +5,7 @@ trap 'exit 0' TERM
 export TZ=UTC
 
 seconds() {
-  local -A unit=([s]=1 [m]=60 [h]=3600 [d]=86400)
+  local -A unit=([s]=1 [m]=60 [h]=3600 [d]=86400 [w]=604800)
   echo $((${1%?} * ${unit[${1: -1}]}))
 }
 
@@ -23,12 +23,37 @@ has_backup() {
   [[ ! $newest < $(date -d "@$2" +%Y%m%d-%H%M%S) ]]
 }
 
+# Tells the worker when the newest backup ended. While the repository cannot be read, the last known time stays.
+write_status() {
+  local info last
+  info=$(timeout 60 pgbackrest info --output=json 2> /dev/null)
+  last=$(grep -oE '"stop":[0-9]+' <<< "$info" | cut -d: -f2 | sort -n | tail -n 1)
+  # These codes mean that the repository was read, and that it has no stanza or no backup.
+  [[ -n $last || $info =~ \"code\":[123], || ! -e $STATUS_FILE ]] || return 0
+  echo "${last:-0} $(seconds "$EVERY")" > "$STATUS_FILE.new" && mv "$STATUS_FILE.new" "$STATUS_FILE"
+}
+
+query() { psql -XAtwc "$1" 2>&1; }
+
 back_up() {
   local type=incr
+  # An image of 0.4.0 does not give the role pgkeeper the rights for a backup.
+  [ "$(query "select has_function_privilege('pg_create_restore_point(text)', 'execute')")" != f ] || export PGBACKREST_PG1_USER=postgres
   pgbackrest stanza-create && info=$(pgbackrest info --output=json) || return 1
   has_backup FDI "$1" && return 0
   has_backup F "$(due_since "$FULL_EVERY")" || type=full
   pgbackrest backup --type=$type && echo "The $type backup is complete."
+}
+
+# Whether this node takes the backups. `problem` says why not, unless the node is a standby or has just started.
+is_master() {
+  problem=$(query 'select pg_is_in_recovery()')
+  case ${problem##*$'\n'} in
+    t) problem= ;;
+    f) problem="its server is a primary, but not the master. $(pgkeeper role --is master 2>&1)" && return 0 ;;
+    *) [ "$SECONDS" -gt 120 ] || [[ $problem = *'authentication failed'* ]] || problem= ;;
+  esac
+  return 1
 }
 
 # Bash runs a trap only between commands, so the long ones run in the background.
@@ -38,16 +63,28 @@ in_background() {
 }
 
 finished=
+logged=
+next_status=0
 while :; do
+  if [ "$SECONDS" -ge "$next_status" ]; then
+    in_background write_status
+    next_status=$((SECONDS + 300))
+  fi
   due=$(due_since "$EVERY")
-  if [ "$due" != "$finished" ] && [ "$(psql -XAtw -U postgres -c 'select pg_is_in_recovery()' 2> /dev/null)" = f ] &&
-    pgkeeper role -U postgres --is master > /dev/null 2>&1; then
-    if in_background back_up "$due"; then
-      finished=$due
-    else
-      echo 'The backup failed. The next try is in a minute.'
-      in_background sleep 50
+  if [ "$due" = "$finished" ]; then
+    logged=
+  elif ! is_master; then
+    read -r last _ < "$STATUS_FILE"
+    if [ -n "$problem" ] && [ "${last:-0}" -lt "$due" ] && [ "$logged" != "$due $problem" ]; then
+      echo "A backup is due since $(date -d "@$due" '+%F %T UTC'), and this node cannot take it: $problem"
+      logged="$due $problem"
     fi
+  elif in_background back_up "$due"; then
+    finished=$due
+    in_background write_status
+  else
+    echo 'The backup failed. The next try is in a minute.'
+    in_background sleep 50
   fi
   in_background sleep 10
 done

@@ -1,25 +1,44 @@
 # Runs before Helm's ACTION, an upgrade or a rollback, changes anything. The nodes are NAME-0, NAME-1 and so on.
 # It refuses an unhealthy cluster, and removes the nodes beyond REPLICAS one at a time.
+# With REPLACES_ALL, Helm stops all pods at once if this script succeeds.
 set -euo pipefail
 
-# A Secret that was made from a file ends with a line break. The nodes take only the first line too.
-PGPASSWORD=${PGPASSWORD%%[$'\r\n']*}
-
-# A refused upgrade uses up its revision.
+# A refused upgrade uses up its revision. Under `helm template`, as in Argo CD, the revision is always 1.
 override="--set force=$((REVISION + 1))"
+[ "$REVISION" != 1 ] || override='the value force=true for this one change'
 [ "$ACTION" = upgrade ] || override=--no-hooks
 
-has_service() {
-  local variable=${NAME^^}
-  variable=${variable//-/_}_$1_SERVICE_HOST
-  [ -n "${!variable:-}" ]
+# service NODE FIELD: the kubelet's variable for the node's Service.
+service() {
+  local variable=${1^^}
+  variable=${variable//-/_}_SERVICE_$2
+  echo "${!variable:-}"
 }
+
+has_service() { [ -n "$(service "$1" HOST)" ]; }
 
 query() { psql -XAtwc "$1"; }
 
+# A node whose settings were not applied serves its clients, and only an upgrade can correct them.
 is_in_service() {
-  timeout 3 bash -c 'exec 3<> "/dev/tcp/$0/8008" && printf "GET /in-service HTTP/1.0\r\n\r\n" >&3 &&
-    read -r _ status _ <&3 && [ "$status" = 200 ]' "$1" 2> /dev/null
+  local answer
+  answer=$(timeout 3 bash -c 'exec 3<> "/dev/tcp/$0/$1" && printf "GET /in-service HTTP/1.0\r\n\r\n" >&3 && cat <&3' \
+    "$(service "$1" HOST)" "$(service "$1" PORT_HTTP)" 2> /dev/null)
+  [[ $answer = HTTP/1.?' 200 '* || $answer = *'not applied'* ]]
+}
+
+# Whether each of these nodes answers that it has no data, or is one of STOPPED and still silent. Sets `has_empty_node`.
+runs_no_server() {
+  local node address
+  has_empty_node=false
+  for node in "$@"; do
+    address=(-h "$(service "$node" HOST)" -p "$(service "$node" PORT_POSTGRESQL)")
+    if [[ $(psql -Xw "${address[@]}" -c '' 2>&1) = *'pgkeeper has no data for'* ]]; then
+      has_empty_node=true
+    elif [[ " $STOPPED " != *" $node "* ]] || pg_isready -q "${address[@]}"; then
+      return 1
+    fi
+  done
 }
 
 # Fails unless all the given nodes are in service within 15 s. `missing` then names the others.
@@ -39,12 +58,33 @@ refuse() {
   exit 1
 }
 
-if ! nodes=$(query 'select name from pgkeeper.node_info order by name desc'); then
-  # Argo CD runs this hook before an installation too.
-  has_service 0 || exit 0
-  [ "$FORCE" = true ] || refuse "no node answers. Read the log of $NAME-0. To go on anyway, add $override."
-  ! has_service "$REPLICAS" || refuse "no node answers, so none can be removed. Keep the number of replicas."
+# Argo CD runs this hook before an installation too.
+has_service "$NAME-0" || exit 0
+
+deployed=()
+for node in "$NAME"-{8..0}; do ! has_service "$node" || deployed+=("$node"); done
+
+if runs_no_server "${deployed[@]}"; then
+  if $has_empty_node; then
+    [ -z "$RESTORE_PROBLEM" ] || [ "$FORCE" = true ] || refuse "$RESTORE_PROBLEM"
+  elif has_service "$NAME-$REPLICAS"; then
+    refuse 'no node answers, so none can be removed. Keep the number of replicas.'
+  fi
+  echo 'No node runs a server, so there are no writes to protect.'
+  [ "$REPLACES_ALL" = true ] || echo "Kubernetes replaces only the last pod. Afterwards, delete these: ${deployed[*]}"
   exit 0
+fi
+
+if [ "$REPLACES_ALL" = true ]; then
+  pgkeeper status || true
+  refuse "no node was in service when it began. Read the log of $NAME-0, and try again. To go on anyway, add $override, and then delete the pods that stay broken."
+fi
+
+# While the password is being changed, the Secret and the role differ. Only a removal needs the login.
+if ! nodes=$(query 'select name from pgkeeper.node_info order by name desc'); then
+  ! has_service "$NAME-$REPLICAS" ||
+    refuse 'no node accepts the login, so none can be removed. Keep the number of replicas, or give the Secret and the role pgkeeper the same password.'
+  nodes=${deployed[*]}
 fi
 
 kept=()

@@ -1,9 +1,6 @@
 # Runs before the node NODE starts. PEERS names all nodes.
 set -euo pipefail
 
-# A Secret that was made from a file ends with a line break. The nodes take only the first line too.
-PGPASSWORD=${PGPASSWORD%%[$'\r\n']*}
-
 # Writes the pod's /etc/hosts, so that a failover needs no DNS. The pod's own name is there already.
 cat /etc/hosts > /mnt/hosts
 for peer in ${PEERS//,/ }; do
@@ -18,6 +15,7 @@ for peer in ${PEERS//,/ }; do
 done
 
 # New nodes join one at a time. A registered node never waits, because the others may need its vote.
+# So a failed login ends the wait too, as it happens while the password is being changed.
 ordinal=${NODE##*-}
 previous=${NODE%-*}-$((ordinal - 1))
 registered="select count(*) from pgkeeper.node_info where name in ('$NODE', '$previous')"

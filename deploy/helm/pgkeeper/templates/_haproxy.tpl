@@ -1,3 +1,11 @@
+{{/* Takes a port. HAProxy does not start with an IPv6 address on a kernel without IPv6. */}}
+{{- define "pgkeeper.bind" -}}
+bind :{{ . }}
+.if !defined(NO_IPV6)
+    bind [::]:{{ . }} v6only
+.endif
+{{- end -}}
+
 {{- define "pgkeeper.haproxy" -}}
 {{- $addresses := dict -}}
 {{- range splitList "," (include "pgkeeper.peers" .) }}
@@ -53,7 +61,7 @@ frontend judge
     http-request return status 503
 
 listen write
-    bind :5000
+    {{ include "pgkeeper.bind" 5000 }}
     option httpchk HEAD /
     http-check disable-on-404
     {{- range $i, $node := $nodes }}
@@ -64,7 +72,7 @@ listen write
     use-server wait if { nbsrv(write) gt 1 }
 
 listen read
-    bind :5001
+    {{ include "pgkeeper.bind" 5001 }}
     balance leastconn
     option httpchk HEAD /replica
     {{- range $nodes }}
@@ -78,6 +86,6 @@ listen read
 
 frontend probe
     mode http
-    bind :8404
+    {{ include "pgkeeper.bind" 8404 }}
     monitor-uri /
 {{- end -}}

@@ -43,13 +43,55 @@ labels:
 {{- range $i := until (int .Values.replicas) }}{{ if $i }},{{ end }}{{ include "pgkeeper.name" $ }}-{{ $i }}{{ end -}}
 {{- end -}}
 
-{{/* Helm reads every number as a float, and would print 1000000 as 1e+06. */}}
-{{- define "pgkeeper.text" -}}
-{{- if kindIs "float64" . }}{{ toJson . }}{{ else }}{{ . }}{{ end -}}
+{{/* An image of 0.4.0 warns of the variables that came later. Under another tag, it works with those warnings. */}}
+{{- define "pgkeeper.isImage040" -}}
+{{- if regexMatch "^v?0\\.4(\\.0)?($|[-_@])" (.Values.image.tag | default "") }}true{{ end -}}
 {{- end -}}
 
-{{/* What all pods have in common. None of them uses the API server. */}}
+{{- define "pgkeeper.restoreProblem" -}}
+{{- if and .Values.restore.stanza (not .Values.createCluster) -}}
+createCluster=false forbids the restore of restore.stanza. To restore, set createCluster=true. If the restore is done, remove the values of restore.
+{{- end -}}
+{{- end -}}
+
+{{/* Takes a list of the context and a component. A hook runs before Helm creates the account, so it gets another. */}}
+{{- define "pgkeeper.serviceAccount" -}}
+{{- $account := (first .).Values.serviceAccount -}}
+{{- if $account.create -}}
+{{ $account.name | default (include "pgkeeper.name" (first .)) }}{{ if eq (last .) "hook" }}-hook{{ end }}
+{{- else -}}
+{{ $account.name | default "" }}
+{{- end -}}
+{{- end -}}
+
+{{/* Takes a list of the context, a component, and the chart's annotations. The values override all but the selector. */}}
+{{- define "pgkeeper.podMetadata" -}}
+{{- $values := (first .).Values -}}
+{{- $more := ternary $values.hook dict (eq (index . 1) "hook") -}}
+labels:
+  {{- include "pgkeeper.selector" (initial .) | fromYaml | mergeOverwrite dict $values.podLabels ($more.podLabels | default dict) | toYaml | nindent 2 }}
+annotations:
+  {{- mergeOverwrite (last .) $values.podAnnotations ($more.podAnnotations | default dict) | toYaml | nindent 2 }}
+{{- end -}}
+
+{{/*
+Takes a list of the context, the given resources, and default requests and limits. A default limit applies only if the
+nodes have one of its kind. A ResourceQuota may then demand it of every container.
+*/}}
+{{- define "pgkeeper.smallResources" -}}
+{{- $limits := dict -}}
+{{- range $kind, $limit := last . }}
+{{- if get ((first $).Values.resources.limits | default dict) $kind }}{{ $_ := set $limits $kind $limit }}{{ end }}
+{{- end -}}
+{{- index . 1 | default (dict "requests" (index . 2) "limits" $limits) | toJson -}}
+{{- end -}}
+
+{{/* Takes a list of the context and a component. No pod uses the API server. */}}
 {{- define "pgkeeper.pod" -}}
+{{- with include "pgkeeper.serviceAccount" . -}}
+serviceAccountName: {{ quote . }}
+{{ end -}}
+{{- with first . -}}
 automountServiceAccountToken: false
 securityContext: {{ toJson .Values.podSecurityContext }}
 imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
@@ -57,6 +99,7 @@ nodeSelector: {{ toJson .Values.nodeSelector }}
 tolerations: {{ toJson .Values.tolerations }}
 {{- with .Values.priorityClassName }}
 priorityClassName: {{ quote . }}
+{{- end }}
 {{- end }}
 {{- end -}}
 
@@ -66,16 +109,18 @@ imagePullPolicy: {{ .Values.image.pullPolicy }}
 securityContext: {{ toJson .Values.securityContext }}
 {{- end -}}
 
-{{/* Takes a list of the context and a file of scripts/. The script is part of the pod, so it changes only with it. */}}
+{{/* Takes a list of the context and files of scripts/. The script is part of the pod, so it changes only with it. */}}
 {{- define "pgkeeper.script" -}}
 args:
   - bash
   - -c
   - |
-    {{- (first .).Files.Get (printf "scripts/%s" (last .)) | trim | nindent 4 }}
+    {{- range rest . }}
+    {{- (first $).Files.Get (printf "scripts/%s" .) | trim | nindent 4 }}
+    {{- end }}
 {{- end -}}
 
-{{/* Lets psql and pgkeeper log in on the first three nodes, which every cluster has. */}}
+{{/* Lets psql and pgkeeper log in on the first three nodes, which every cluster has. A hook may run before the Secret exists. */}}
 {{- define "pgkeeper.login" -}}
 {{- $name := include "pgkeeper.name" . -}}
 - {name: PGHOST, value: '{{ $name }}-0,{{ $name }}-1,{{ $name }}-2'}
@@ -84,7 +129,7 @@ args:
 - {name: PGCONNECT_TIMEOUT, value: '3'}
 - name: PGPASSWORD
   valueFrom:
-    secretKeyRef: {name: {{ include "pgkeeper.secret" . | quote }}, key: pgkeeper-password}
+    secretKeyRef: {name: {{ include "pgkeeper.secret" . | quote }}, key: pgkeeper-password, optional: true}
 {{- end -}}
 
 {{/* Takes a list of the context, a component, and `preferred` or `required`. */}}

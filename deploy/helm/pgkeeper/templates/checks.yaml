@@ -1,16 +1,40 @@
+{{- include "pgkeeper.normalize" . -}}
 {{- /* The relations between values. The schema checks each value alone. */ -}}
 {{- if and .Values.tls.required (not .Values.tls.existingSecret) }}
 {{- fail "tls.required needs a certificate. Set tls.existingSecret." }}
 {{- end }}
+{{- if .Values.tls.verifyNodes }}
+{{- if not .Values.tls.existingSecret }}
+{{- fail "tls.verifyNodes needs a certificate and its CA. Set tls.existingSecret." }}
+{{- end }}
+{{- if include "pgkeeper.isImage040" . }}
+{{- fail "tls.verifyNodes needs an image of pgkeeper 0.5.0 or later. Change image.tag." }}
+{{- end }}
+{{- with lookup "v1" "Secret" .Release.Namespace .Values.tls.existingSecret }}
+{{- if not (dig "data" "ca.crt" "" .) }}
+{{- fail (printf "tls.verifyNodes needs the certificate of the CA. Add it to the Secret %s as ca.crt." .metadata.name) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- if and .Values.service.loadBalancerSourceRanges (ne .Values.service.type "LoadBalancer") }}
+{{- fail "service.loadBalancerSourceRanges restricts only a load balancer. Set service.type=LoadBalancer, or use a NetworkPolicy." }}
+{{- end }}
+{{- if and .Values.serviceAccount.annotations (not .Values.serviceAccount.create) }}
+{{- fail "serviceAccount.annotations are for an account that the chart creates. Set serviceAccount.create=true, or annotate your account." }}
+{{- end }}
+{{- $hasVolume := lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "data-%s-0" (include "pgkeeper.name" .)) }}
+{{- /* A release that was restored may keep both values. The hook refuses its upgrade if the nodes have no data. */}}
+{{- with and .Release.IsInstall (not $hasVolume) (include "pgkeeper.restoreProblem" .) }}
+{{- fail . }}
+{{- end }}
 {{- if and .Values.restore.targetTime (not .Values.restore.stanza) }}
 {{- fail "restore.targetTime needs a backup. Set restore.stanza." }}
 {{- end }}
-{{- if and .Values.backup.enabled (eq .Values.restore.stanza (include "pgkeeper.name" .)) (not .Values.backup.stanza) }}
+{{- if and .Values.backup.enabled (eq (get .Values.restore "stanza") (include "pgkeeper.name" .)) (not .Values.backup.stanza) }}
 {{- fail "This release would archive into the stanza that it restores from, and expire its backups. Set backup.stanza to a new name, or to the same one if the old cluster is gone for good." }}
 {{- end }}
 {{- /* A Secret that does not exist yet is no mistake: the pods wait for it. */}}
 {{- with and .Values.auth.existingSecret (lookup "v1" "Secret" .Release.Namespace (include "pgkeeper.secret" .)) }}
-{{- $hasVolume := lookup "v1" "PersistentVolumeClaim" $.Release.Namespace (printf "data-%s-0" (include "pgkeeper.name" $)) }}
 {{- $runsInitdb := and $.Values.createCluster (not $.Values.restore.stanza) (not $hasVolume) }}
 {{- $data := .data | default dict }}
 {{- range list "pgkeeper-password" (ternary "postgres-password" "" $runsInitdb) | compact }}
@@ -25,6 +49,18 @@
 {{- end }}
 {{- end }}
 {{- $isRemote := ne (get .Values.backup.options "repo1-type" | default "posix") "posix" | or (hasKey .Values.backup.options "repo1-host") }}
+{{- $volumes := list }}
+{{- range .Values.extraVolumes }}
+{{- if has .name (list "data" "tmp" "hosts" "shared-memory" "configuration" "passwords" "tls" "init-scripts" "backups") }}
+{{- fail (printf "The chart has a volume called %s. Choose another name in extraVolumes." .name) }}
+{{- end }}
+{{- $volumes = append $volumes .name }}
+{{- end }}
+{{- range .Values.extraVolumeMounts }}
+{{- if not (has .name $volumes) }}
+{{- fail (printf "extraVolumeMounts names the volume %s. Add it to extraVolumes." .name) }}
+{{- end }}
+{{- end }}
 {{- if and (include "pgkeeper.usesRepository" .) (not .Values.backup.existingClaim) (not $isRemote) }}
 {{- fail "Backups and restores need a repository that all pods reach. Set backup.existingClaim, or repo1-type in backup.options." }}
 {{- end }}
@@ -33,5 +69,12 @@
 {{- range keys .Values.settings }}
 {{- if has (lower .) $fixed }}
 {{- fail (printf "The chart sets %s itself. Remove it from settings." .) }}
+{{- end }}
+{{- end }}
+{{- /* Only a server can check a setting, but this mistake is plain. One that is deployed already holds up no upgrade. */}}
+{{- $deployed := lookup "v1" "ConfigMap" .Release.Namespace (include "pgkeeper.name" .) | dig "data" "postgresql.conf" "" }}
+{{- range $setting, $value := .Values.settings }}
+{{- if and (regexMatch "^[0-9.]+ ?[KMGT]iB?$" $value) (not (contains "." $setting)) (not (contains (printf "%s = '%s'" $setting $value) $deployed)) }}
+{{- fail (printf "settings.%s: PostgreSQL does not know the unit of %s. Write %s." $setting $value (regexReplaceAll "iB?$" $value "B" | replace "K" "k")) }}
 {{- end }}
 {{- end }}

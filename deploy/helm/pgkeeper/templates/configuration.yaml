@@ -1,8 +1,14 @@
+{{- include "pgkeeper.normalize" . -}}
 {{- $name := include "pgkeeper.name" . }}
-{{- $size := .Values.persistence.size }}
-{{- $megabytes := mul (regexFind "[0-9]+" $size) (get (dict "M" 1 "G" 1024 "T" 1048576) (regexFind "[MGT]" $size)) }}
-{{- $settings := dict "max_slot_wal_keep_size" (printf "%dMB" (div $megabytes 4)) "pg_keeper.cluster_name" $name }}
-{{- range $setting, $value := .Values.settings }}{{ $_ := set $settings $setting $value }}{{ end }}
+{{- $settings := dict "pg_keeper.cluster_name" $name }}
+{{- if .Values.backup.enabled }}{{ $_ := set $settings "archive_timeout" "60s" }}{{ end }}
+{{- /* Without this line, a node of 0.4.0 lowers its limit to 10 GB, which can invalidate slots. It also reads this file during an upgrade. */}}
+{{- $quarter := div (include "pgkeeper.bytes" .Values.persistence.size) (mul 4 1024 1024) }}
+{{- $versionBefore := lookup "v1" "ConfigMap" .Release.Namespace $name | dig "metadata" "labels" "app.kubernetes.io/version" "" }}
+{{- if or (include "pgkeeper.isImage040" .) (and (eq $versionBefore "0.4.0") (gt $quarter 10240)) }}
+{{- $_ := set $settings "max_slot_wal_keep_size" (printf "%dMB" $quarter) }}
+{{- end }}
+{{- range $setting, $value := .Values.settings }}{{ $_ := set (unset $settings (lower $setting)) $setting $value }}{{ end }}
 # Running pods reload these files. Whatever depends on a pod's mounts is in the StatefulSet instead.
 apiVersion: v1
 kind: ConfigMap
@@ -11,7 +17,7 @@ metadata:
 data:
   postgresql.conf: |
     {{- range $setting, $value := $settings }}
-    {{ $setting }} = '{{ include "pgkeeper.text" $value | replace "\\" "\\\\" | replace "'" "''" }}'
+    {{ $setting }} = '{{ $value | replace "\\" "\\\\" | replace "'" "''" }}'
     {{- end }}
   pg_hba.conf: |
     # From the value `hba`.
@@ -31,7 +37,7 @@ data:
     {{- if .Values.backup.existingClaim }}{{ $_ := set $options "repo1-path" "/backups" }}{{ end }}
     {{- range $option, $value := .Values.backup.options }}{{ $_ := set $options $option $value }}{{ end }}
     {{- range $option, $value := $options }}
-    {{ $option }}={{ if kindIs "bool" $value }}{{ ternary "y" "n" $value }}{{ else }}{{ include "pgkeeper.text" $value }}{{ end }}
+    {{ $option }}={{ $value }}
     {{- end }}
 
     [{{ include "pgkeeper.stanza" . }}]

@@ -1,3 +1,4 @@
+{{- include "pgkeeper.normalize" . -}}
 {{- range $suffix, $component := dict "" "node" "-proxy" "proxy" }}
 ---
 apiVersion: policy/v1

@@ -1,3 +1,4 @@
+{{- include "pgkeeper.normalize" . -}}
 {{- $name := include "pgkeeper.name" . }}
 {{- $tls := .Values.tls.existingSecret }}
 {{- $usesRepository := include "pgkeeper.usesRepository" . }}
@@ -9,11 +10,25 @@
 {{- if and (include "pgkeeper.usesRepository" .) .Values.backup.existingClaim }}
 - {name: backups, mountPath: /backups}
 {{- end }}
+{{- range .Values.extraVolumeMounts }}
+- {{ toJson . }}
+{{- end }}
 {{- end }}
 {{- define "pgkeeper.backupVariables" -}}
 - {name: PGBACKREST_CONFIG, value: /etc/pgkeeper/configuration/pgbackrest.conf}
 - {name: PGBACKREST_STANZA, value: {{ include "pgkeeper.stanza" . | quote }}}
 {{- end }}
+{{- /* No client rule can shut this login out, and the file has the password that works. */}}
+{{- define "pgkeeper.localLogin" -}}
+- {name: PGUSER, value: pgkeeper}
+- {name: PGDATABASE, value: postgres}
+- {name: PGPASSFILE, value: /tmp/pgkeeper/pgpass}
+{{- end }}
+{{- $statusFile := "/tmp/backup-status" }}
+{{- $annotations := dict "kubectl.kubernetes.io/default-container" "postgres" }}
+{{- /* A new repository needs its stanza and a first backup, which a new pod makes at once. */}}
+{{- if .Values.backup.enabled }}{{ $_ := set $annotations "checksum/backup-options" (toJson .Values.backup.options | sha256sum) }}{{ end }}
+{{- if .Values.metrics.annotations }}{{ $_ := merge $annotations (dict "prometheus.io/scrape" "true" "prometheus.io/port" "8008") }}{{ end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -37,29 +52,12 @@ spec:
         storageClassName: {{ quote . }}
         {{- end }}
         resources:
-          requests: {storage: {{ .Values.persistence.size }}}
+          requests: {storage: {{ quote .Values.persistence.size }}}
   template:
     metadata:
-      labels:
-        {{- include "pgkeeper.selector" (list . "node") | nindent 8 }}
-        {{- with .Values.podLabels }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
-      annotations:
-        kubectl.kubernetes.io/default-container: postgres
-        {{- if .Values.backup.enabled }}
-        # A new repository needs its stanza and a first backup, which a new pod makes at once.
-        checksum/backup-options: {{ toJson .Values.backup.options | sha256sum | quote }}
-        {{- end }}
-        {{- if .Values.metrics.annotations }}
-        prometheus.io/scrape: 'true'
-        prometheus.io/port: '8008'
-        {{- end }}
-        {{- with .Values.podAnnotations }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
+      {{- include "pgkeeper.podMetadata" (list . "node" $annotations) | nindent 6 }}
     spec:
-      {{- include "pgkeeper.pod" . | nindent 6 }}
+      {{- include "pgkeeper.pod" (list . "node") | nindent 6 }}
       {{- include "pgkeeper.affinity" (list . "node" .Values.antiAffinity) | nindent 6 }}
       topologySpreadConstraints: {{ toJson .Values.topologySpreadConstraints }}
       terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds }}
@@ -67,7 +65,7 @@ spec:
       initContainers:
         - name: prepare
           {{- include "pgkeeper.container" . | nindent 10 }}
-          {{- include "pgkeeper.script" (list . "prepare-pod.sh") | nindent 10 }}
+          {{- include "pgkeeper.script" (list . "read-password.sh" "prepare-pod.sh") | nindent 10 }}
           env:
             - {name: PEERS, value: {{ include "pgkeeper.peers" . | quote }}}
             - {name: NODE, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
@@ -87,6 +85,15 @@ spec:
             - {name: PGKEEPER_SETTINGS_FILE, value: /etc/pgkeeper/configuration/postgresql.conf}
             - {name: PGKEEPER_HBA_FILE, value: /etc/pgkeeper/configuration/pg_hba{{ if .Values.tls.required }}-tls-required{{ end }}.conf}
             - {name: PGKEEPER_STOP_TIMEOUT, value: {{ sub .Values.terminationGracePeriodSeconds 5 }}s}
+            {{- if not (include "pgkeeper.isImage040" .) }}
+            - {name: PGKEEPER_SLOT_SHARE, value: '25'}
+            {{- if .Values.backup.enabled }}
+            - {name: PGKEEPER_BACKUP_STATUS_FILE, value: {{ $statusFile }}}
+            {{- end }}
+            {{- end }}
+            {{- if .Values.tls.verifyNodes }}
+            - {name: PGKEEPER_PEER_CA_FILE, value: /etc/pgkeeper/tls/ca.crt}
+            {{- end }}
             - name: PGKEEPER_SET
               value: |-
                 ssl={{ if $tls }}on{{ else }}off{{ end }}
@@ -154,7 +161,16 @@ spec:
             - {name: AT, value: {{ quote .Values.backup.at }}}
             - {name: EVERY, value: {{ .Values.backup.every }}}
             - {name: FULL_EVERY, value: {{ .Values.backup.fullEvery }}}
+            - {name: STATUS_FILE, value: {{ $statusFile }}}
+            - {name: PGBACKREST_PG1_USER, value: pgkeeper}
+            {{- include "pgkeeper.localLogin" . | nindent 12 }}
             {{- include "pgkeeper.backupVariables" . | nindent 12 }}
+            {{- /* A variable that is meant for the user's psql must not change this login. */}}
+            {{- range .Values.env }}
+            {{- if not (regexMatch "^PG(HOST|HOSTADDR|PORT|USER|DATABASE|PASSWORD|PASSFILE|SERVICE|OPTIONS|TARGETSESSIONATTRS|BACKREST_PG1_USER)$" .name) }}
+            - {{ toJson . }}
+            {{- end }}
+            {{- end }}
           {{- with .Values.backup.existingSecret }}
           envFrom: [{secretRef: {name: {{ quote . }}}}]
           {{- end }}
@@ -166,8 +182,9 @@ spec:
         - name: certificate
           {{- include "pgkeeper.container" . | nindent 10 }}
           {{- include "pgkeeper.script" (list . "reload-certificate.sh") | nindent 10 }}
-          resources:
-            requests: {cpu: 1m, memory: 16Mi}
+          env:
+            {{- include "pgkeeper.localLogin" . | nindent 12 }}
+          resources: {{ include "pgkeeper.smallResources" (list . .Values.tls.resources (dict "cpu" "1m" "memory" "16Mi") (dict "cpu" "100m" "memory" "64Mi")) }}
           volumeMounts:
             - {name: tmp, mountPath: /tmp}
             - {name: tls, mountPath: /etc/pgkeeper/tls}
@@ -187,4 +204,7 @@ spec:
         {{- end }}
         {{- if and $usesRepository .Values.backup.existingClaim }}
         - {name: backups, persistentVolumeClaim: {claimName: {{ quote .Values.backup.existingClaim }}}}
+        {{- end }}
+        {{- range .Values.extraVolumes }}
+        - {{ toJson . }}
         {{- end }}

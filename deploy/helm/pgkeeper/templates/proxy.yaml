@@ -1,3 +1,4 @@
+{{- include "pgkeeper.normalize" . -}}
 {{- $configuration := include "pgkeeper.haproxy" . | trim }}
 apiVersion: v1
 kind: ConfigMap
@@ -20,18 +21,9 @@ spec:
       {{- include "pgkeeper.selector" (list . "proxy") | nindent 6 }}
   template:
     metadata:
-      labels:
-        {{- include "pgkeeper.selector" (list . "proxy") | nindent 8 }}
-        {{- with .Values.podLabels }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
-      annotations:
-        checksum/configuration: {{ sha256sum $configuration }}
-        {{- with .Values.podAnnotations }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
+      {{- include "pgkeeper.podMetadata" (list . "proxy" (dict "checksum/configuration" (sha256sum $configuration))) | nindent 6 }}
     spec:
-      {{- include "pgkeeper.pod" . | nindent 6 }}
+      {{- include "pgkeeper.pod" (list . "proxy") | nindent 6 }}
       {{- include "pgkeeper.affinity" (list . "proxy" "preferred") | nindent 6 }}
       enableServiceLinks: true
       containers:
@@ -39,7 +31,10 @@ spec:
           image: {{ .Values.proxy.image | default (include "pgkeeper.image" .) | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           securityContext: {{ toJson .Values.securityContext }}
-          command: [haproxy, -W, -db, -f, /etc/pgkeeper/proxy/haproxy.cfg]
+          command:
+            - sh
+            - -c
+            - test -e /proc/net/if_inet6 || export NO_IPV6=1; exec haproxy -W -db -f /etc/pgkeeper/proxy/haproxy.cfg
           ports:
             - {name: write, containerPort: 5000}
             - {name: read, containerPort: 5001}

@@ -1,3 +1,4 @@
+{{- include "pgkeeper.normalize" . -}}
 {{- if not .Values.auth.existingSecret }}
 {{- $name := include "pgkeeper.name" . }}
 {{- $kept := lookup "v1" "Secret" .Release.Namespace $name }}

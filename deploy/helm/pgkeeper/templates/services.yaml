@@ -1,3 +1,4 @@
+{{- include "pgkeeper.normalize" . -}}
 {{- $name := include "pgkeeper.name" . }}
 {{- range $suffix, $port := dict "" "write" "-read" "read" }}
 ---
@@ -8,6 +9,12 @@ metadata:
   annotations: {{ toJson $.Values.service.annotations }}
 spec:
   type: {{ $.Values.service.type }}
+  {{- with $.Values.service.loadBalancerSourceRanges }}
+  loadBalancerSourceRanges: {{ toJson . }}
+  {{- end }}
+  {{- with $.Values.service.ipFamilyPolicy }}
+  ipFamilyPolicy: {{ . }}
+  {{- end }}
   selector:
     {{- include "pgkeeper.selector" (list $ "proxy") | nindent 4 }}
   ports:
