@@ -10,6 +10,7 @@ const servers = (...names) => names.map((name) => `integration/servers/${name}`)
 
 /** The files that test a folder beyond the unit tests. The longest matching beginning of a path decides. */
 export const testsOfFolders = {
+  'deploy/helm/': parallel('chart-values', 'chart-scripts'),
   'extension/src/': mainPaths.gate,
   'extension/': [...mainPaths.registry, ...servers('registry-upgrade', 'registry-rights')],
   'migrations/': servers('registry-install', 'registry-upgrade'),

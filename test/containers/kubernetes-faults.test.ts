@@ -1,5 +1,6 @@
 /** The Helm chart on a real kubelet: its installation, and faults under a client that counts acknowledged rows. */
 import assert from 'node:assert/strict';
+import { statfsSync } from 'node:fs';
 import { after, before, test } from 'node:test';
 import { until } from '../../src/testbed/until.js';
 import { Kubernetes } from '../support/kubernetes.js';
@@ -13,10 +14,18 @@ let db: Release;
 before(async () => {
   kubernetes = await Kubernetes.start();
   await kubernetes.addNamespace(namespace);
-  await kubernetes.addVolumes(3);
+  await kubernetes.asRoot(['-n', namespace, 'create', 'quota', 'memory', '--hard=limits.memory=20Gi']);
+  const storageClass = {
+    apiVersion: 'storage.k8s.io/v1',
+    kind: 'StorageClass',
+    metadata: { name: 'growing' },
+    provisioner: 'kubernetes.io/no-provisioner',
+    allowVolumeExpansion: true,
+  };
+  await kubernetes.asRoot(['create', '-f', '-'], { input: JSON.stringify(storageClass) });
+  // Two of them replace deleted ones.
+  await kubernetes.addVolumes(5, 'ReadWriteOnce', 'growing');
   db = new Release(kubernetes, 'db');
-  // With this policy, every new pod finds its data directory group-writable.
-  await db.helm('install', { podSecurityContext: { fsGroupChangePolicy: 'Always' } });
 });
 after(() => kubernetes?.box.stop());
 
@@ -30,6 +39,44 @@ async function standby(): Promise<string> {
   return db.node((await db.master()) === db.node(1) ? 2 : 1);
 }
 
+test('an installation with a missing image is corrected by an upgrade, under a quota and with a new account', async () => {
+  const resources = { limits: { memory: '1Gi' } };
+  const values = {
+    resources,
+    proxy: { resources },
+    persistence: { size: '1.5Gi', storageClass: 'growing' },
+    // With this policy, every new pod finds its data directory group-writable.
+    podSecurityContext: { fsGroupChangePolicy: 'Always' },
+  };
+  const { status, stderr } = await db.tryHelm('install', values, '--set', 'image.tag=missing');
+  assert.equal(status, 0, stderr);
+  const isStuck = async () =>
+    (await db.kubectl('get', 'pods')).match(/Init:ErrImageNeverPull/g)?.length === 3;
+  await until('no node can start', isStuck, 120_000, 1000);
+  await db.helm('upgrade', { serviceAccount: { create: true } });
+});
+
+test('a new size is refused before anything changes, and the printed steps replace no pod', async () => {
+  const state = async () => [
+    await db.kubectl('get', 'configmap', db.name, '-o', 'json'),
+    (await db.pods()).map(({ metadata }) => metadata.uid),
+  ];
+  const former = await state();
+  for (const change of ['persistence.size=1Gi', 'persistence.storageClass=other'])
+    await assert.rejects(db.reuseValues(change), /cannot shrink or change its class/);
+  const refusal = await db.reuseValues('persistence.size=10Gi', 'settings.work_mem=9MB').catch(String);
+  assert.match(refusal, /cannot resize the volumes from 1536Mi/);
+  assert.deepEqual(await state(), former);
+  await kubernetes.box.output('sh', ['-ec', refusal.match(/kubectl .*/g)?.join('\n') ?? '']);
+  await db.helm('upgrade', { persistence: { size: '10Gi', storageClass: 'growing' } });
+  assert.deepEqual(await state(), former);
+  assert.equal(await db.kubectl('get', 'pvc', '-o', 'jsonpath={..requests.storage}'), '10Gi 10Gi 10Gi');
+  // Every volume here is a folder of the same file system.
+  const { blocks, bsize } = statfsSync(kubernetes.box.folder);
+  const limit = Number(await db.sql("select pg_size_bytes(current_setting('max_slot_wal_keep_size'))"));
+  assert.equal(Math.round((100 * limit) / (blocks * bsize)), 25);
+});
+
 test('the role admin of one namespace is enough, and the Services lead to the master and a standby', async () => {
   await assert.rejects(db.kubectl('get', 'nodes'), /Forbidden/);
   assert.equal(await db.sql('select pg_is_in_recovery()'), 'f');
@@ -37,7 +84,6 @@ test('the role admin of one namespace is enough, and the Services lead to the ma
     await db.sql('select pg_is_in_recovery()', `host=${await db.address(`${db.name}-read`)}`),
     't',
   );
-  assert.equal(await db.sql('show max_slot_wal_keep_size'), '2560MB');
   const allowed = async () =>
     (await db.kubectl('get', 'pdb', db.name, '-o', 'jsonpath={.status.disruptionsAllowed}')) === '1';
   await until('the budget allows one disruption', allowed);
@@ -47,12 +93,7 @@ test('kubectl port-forward reaches the master, the dashboard and the metrics', a
   const forward = (service: string, ports: string) =>
     kubernetes.box.daemon(service, 'kubectl', ['-n', namespace, 'port-forward', `service/${service}`, ports]);
   const forwards = [forward(db.name, '15432:5432'), forward(`${db.name}-nodes`, '8008')];
-  const get = (path: string) =>
-    kubernetes.box.output(process.execPath, [
-      '-e',
-      'fetch(process.argv[1]).then((r) => r.text()).then(console.log)',
-      `http://127.0.0.1:8008${path}`,
-    ]);
+  const get = (path: string) => kubernetes.get(`http://127.0.0.1:8008${path}`);
   const ask = () => db.sql('select pg_is_in_recovery()', 'host=127.0.0.1 port=15432');
   assert.equal(await until('the port is forwarded', ask), 'f');
   assert.equal(await ask(), 'f');

@@ -1,9 +1,8 @@
-/** The Helm chart on a real kubelet: upgrades, scaling, reinstallation, TLS, backups, a user's Secret, lost volumes. */
+/** The Helm chart on a real kubelet: upgrades, scaling, reinstallation, TLS, backups. */
 import assert from 'node:assert/strict';
 import { mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { setTimeout as delay } from 'node:timers/promises';
 import { until } from '../../src/testbed/until.js';
 import { makeCertificates } from '../support/certificates.js';
 import { Kubernetes } from '../support/kubernetes.js';
@@ -12,8 +11,6 @@ import { namespace, Release } from '../support/kubernetes-release.js';
 
 let kubernetes: Kubernetes;
 let db: Release;
-/** The release with the user's own Secret. */
-let own: Release;
 
 const backup = { enabled: true, existingClaim: 'backups', every: '1m' };
 
@@ -21,11 +18,8 @@ before(async () => {
   kubernetes = await Kubernetes.start();
   await kubernetes.addNamespace(namespace);
   await kubernetes.addVolumes(8);
-  await kubernetes.addVolumes(1, 'ReadWriteMany');
   db = new Release(kubernetes, 'db');
-  own = new Release(kubernetes, 'own');
-  const spec = { accessModes: ['ReadWriteMany'], resources: { requests: { storage: '10Gi' } } };
-  await db.apply({ apiVersion: 'v1', kind: 'PersistentVolumeClaim', metadata: { name: 'backups' }, spec });
+  await db.addSharedClaim('backups');
   await db.helm('install', {
     auth: { database: 'orders' },
     initScripts: { 'first.sql': 'create table notes as select 1 as id' },
@@ -39,24 +33,6 @@ after(() => kubernetes?.box.stop());
 const uids = async (): Promise<readonly string[]> => (await db.pods()).map(({ metadata }) => metadata.uid);
 const notes = (release: Release): Promise<string> =>
   release.sql("select string_agg(id::text, ' ' order by id) from notes", 'dbname=orders');
-
-test('wrong values are refused, with the reason', async () => {
-  for (const [values, reason] of [
-    [{ replicas: 2 }, /replicas/],
-    [{ replica: 5 }, /replica/],
-    [{ settings: { work_mem: '1MB\nfsync = off' } }, /work_mem/],
-    [{ settings: { port: 5433 } }, /The chart sets port itself/],
-    [{ tls: { required: true } }, /Set tls.existingSecret/],
-    [{ backup: { enabled: true } }, /need a repository/],
-    [{ backup, restore: { stanza: db.name } }, /would archive into the stanza that it restores from/],
-    [{ backup: { options: { 'repo1-cipher-pass': 'x' } } }, /PGBACKREST_REPO1_CIPHER_PASS/],
-    [{ settings: { 'pg_keeper.http_cert_file': 'x' } }, /The chart sets pg_keeper.http_cert_file itself/],
-  ] as const) {
-    const { status, stderr } = await db.tryHelm('upgrade', values);
-    assert.equal(status, 1);
-    assert.match(stderr, reason);
-  }
-});
 
 test('settings and client rules change without a new pod, and the passwords stay', async () => {
   assert.equal(await notes(db), '1');
@@ -216,86 +192,4 @@ test('backups follow the master, and a new release is restored to a point in tim
     90_000,
     3000,
   );
-});
-
-const auth = { existingSecret: 'passwords' };
-const passwords = { postgres: "it's $ecret", pgkeeper: 'a:b\\c d' };
-
-/** Each value ends with a line break, as it does after `kubectl create secret --from-file`. */
-function storePasswords(...roles: readonly (keyof typeof passwords)[]): Promise<void> {
-  const encoded = (text: string): string => Buffer.from(`${text}\n`).toString('base64');
-  const data = Object.fromEntries(roles.map((role) => [`${role}-password`, encoded(passwords[role])]));
-  return own.apply({ apiVersion: 'v1', kind: 'Secret', metadata: { name: auth.existingSecret }, data });
-}
-
-test('auth.existingSecret: a Secret that lacks a key is refused, and nothing is installed', async () => {
-  for (const [present, missing] of [
-    ['postgres', 'pgkeeper'],
-    ['pgkeeper', 'postgres'],
-  ] as const) {
-    await storePasswords(present);
-    const { status, stderr } = await own.tryHelm('install', { auth });
-    assert.equal(status, 1);
-    assert.match(stderr, new RegExp(`The Secret passwords .* has no key ${missing}-password`));
-  }
-  assert.equal(await own.kubectl('get', 'statefulset', own.name, '--ignore-not-found'), '');
-  // A restore takes the password of postgres from the backup.
-  const values = { auth, backup, restore: { stanza: db.name } };
-  const { status, stderr } = await new Release(kubernetes, 'trial').tryHelm(
-    'install',
-    values,
-    '--dry-run=server',
-  );
-  assert.equal(status, 0, stderr);
-});
-
-test('auth.existingSecret: the roles have its passwords, and the chart makes no Secret', async () => {
-  // A third cluster would overload a host with two cores.
-  await db.uninstall();
-  await kubernetes.addVolumes(3);
-  await storePasswords('postgres', 'pgkeeper');
-  own.password = passwords.postgres;
-  await own.helm('install', { auth });
-  assert.equal(await own.kubectl('get', 'secrets', '-l', 'app.kubernetes.io/instance=own', '-o', 'name'), '');
-  assert.equal(await own.sql('select current_user'), 'postgres');
-  const password = `password='${passwords.pgkeeper.replaceAll('\\', '\\\\')}'`;
-  assert.equal(await own.sql('select current_user', `user=pgkeeper ${password}`), 'pgkeeper');
-  await assert.rejects(own.sql('select', 'user=pgkeeper'), /password authentication failed/);
-  // The hook of an upgrade logs in too.
-  await own.helm('upgrade');
-});
-
-test('createCluster false: a running cluster loses no row, and a node without data still joins', async (context) => {
-  await whileWriting(context, own, () => own.helm('upgrade', { createCluster: false }));
-  await whileWriting(context, own, () => own.deleteVolume(own.node(0)));
-});
-
-test('createCluster false: after the loss of all volumes the nodes wait, until it is true again', async () => {
-  const nodes = [0, 1, 2].map((ordinal) => own.node(ordinal));
-  await own.deleteAllVolumes();
-  const reason = /--no-create forbids a new cluster.*createCluster=true/;
-  for (const node of nodes)
-    await until(
-      `${node} says why it waits`,
-      async () => reason.test(await own.kubectl('logs', node)),
-      120_000,
-      1000,
-    );
-  // A node asks its peers twice a second.
-  await delay(10_000);
-  for (const node of nodes) {
-    await assert.rejects(own.sql('select', `host=${await own.address(node)}`), /has no data/);
-    assert.equal(await own.exec(node, 'find', '/var/lib/pgkeeper', '-name', 'PG_VERSION'), '');
-  }
-
-  const { status, stderr } = await own.tryHelm('upgrade', { createCluster: true });
-  assert.equal(status, 1);
-  assert.match(stderr, /refused: no node answers/);
-  const force = Number(/--set force=(\d+)/.exec(stderr)?.[1]);
-  const forced = await own.tryHelm('upgrade', { createCluster: true, force });
-  assert.equal(forced.status, 0, forced.stderr);
-  // Kubernetes replaces only the last pod, because that one does not become ready alone.
-  await own.kubectl('delete', 'pod', ...nodes, '--ignore-not-found');
-  await own.untilWhole();
-  assert.equal(await own.sql("select count(*) from pg_tables where schemaname = 'public'"), '0');
 });

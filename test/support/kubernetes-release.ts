@@ -1,11 +1,10 @@
 /** A release of the Helm chart, handled by a user who has only the role `admin` of its namespace. */
-import { fileURLToPath } from 'node:url';
 import type { ClusterStatus } from '../../src/cluster/diagnosis/cluster-status.js';
 import { until } from '../../src/testbed/until.js';
 import { imageName, type Kubernetes } from './kubernetes.js';
+import { chart } from './kubernetes-chart.js';
 import type { Outcome } from './sandbox.js';
 
-export const chart = fileURLToPath(new URL('../../../deploy/helm/pgkeeper', import.meta.url));
 export const namespace = 'shop';
 
 export interface Pod {
@@ -33,7 +32,7 @@ export class Release {
   constructor(kubernetes: Kubernetes, release: string) {
     this.kubernetes = kubernetes;
     this.#release = release;
-    this.name = `${release}-pgkeeper`;
+    this.name = release.includes('pgkeeper') ? release : `${release}-pgkeeper`;
   }
 
   node(ordinal: number): string {
@@ -48,6 +47,24 @@ export class Release {
     await this.kubernetes.box.output('kubectl', ['-n', namespace, 'apply', '-f', '-'], {
       input: JSON.stringify(manifest),
     });
+  }
+
+  storeSecret(name: string, texts: Readonly<Record<string, string>>): Promise<void> {
+    const data = Object.fromEntries(Object.entries(texts).map(([key, text]) => [key, btoa(text)]));
+    return this.apply({ apiVersion: 'v1', kind: 'Secret', metadata: { name }, data });
+  }
+
+  /** A claim that all pods can mount. */
+  async addSharedClaim(name: string): Promise<void> {
+    await this.kubernetes.addVolumes(1, 'ReadWriteMany');
+    const spec = { accessModes: ['ReadWriteMany'], resources: { requests: { storage: '10Gi' } } };
+    await this.apply({ apiVersion: 'v1', kind: 'PersistentVolumeClaim', metadata: { name }, spec });
+  }
+
+  /** `helm upgrade --reuse-values`, with a --set for each assignment. Returns the notes, and waits for no pod. */
+  reuseValues(...assignments: string[]): Promise<string> {
+    const flags = ['--reuse-values', ...assignments.flatMap((one) => ['--set', one])];
+    return this.kubernetes.box.output('helm', ['-n', namespace, 'upgrade', this.#release, chart, ...flags]);
   }
 
   /** `changes` replace top-level keys of the values, and stay for later calls if Helm succeeds. */
@@ -109,15 +126,14 @@ export class Release {
     try {
       return await until(`${this.name} is whole`, isWhole, 300_000, 2000);
     } catch (error) {
-      const logs = await this.kubectl(
-        'logs',
-        '-l',
-        'app.kubernetes.io/component=node',
-        '--prefix',
-        '--tail=40',
-      ).catch(String);
-      throw new Error(`${error}\n${await this.kubectl('get', 'pods')}${logs}`);
+      throw new Error(`${error}\n${await this.logs()}`);
     }
+  }
+
+  /** The pods, and the last lines of the nodes' containers. */
+  async logs(): Promise<string> {
+    const flags = ['-l', 'app.kubernetes.io/component=node', '--all-containers', '--prefix', '--tail=40'];
+    return (await this.kubectl('get', 'pods')) + (await this.kubectl('logs', ...flags).catch(String));
   }
 
   exec(node: string, ...command: string[]): Promise<string> {

@@ -75,6 +75,20 @@ export class Kubernetes {
       await this.ctr('images', 'import', archive);
   }
 
+  /** localhost/pgkeeper:0.4.0. */
+  async importReleasedImage(): Promise<void> {
+    await this.ctr('images', 'import', variable('PGKEEPER_CONTAINERS_RELEASED_IMAGE'));
+  }
+
+  /** The body of an HTTP answer inside the sandbox. */
+  get(url: string): Promise<string> {
+    return this.box.output(process.execPath, [
+      '-e',
+      'fetch(process.argv[1]).then((r) => r.text()).then(console.log)',
+      url,
+    ]);
+  }
+
   startProgram(program: Program): void {
     this.#daemons.set(program, this.box.daemon(program, program, commandLines(this.box.folder)[program]));
   }
@@ -116,7 +130,7 @@ export class Kubernetes {
   }
 
   /** Empty volumes for the next claims. They are of the type `local`, to which the kubelet applies fsGroup. */
-  async addVolumes(count: number, accessMode = 'ReadWriteOnce'): Promise<void> {
+  async addVolumes(count: number, accessMode = 'ReadWriteOnce', storageClassName = ''): Promise<void> {
     const here = { key: 'kubernetes.io/hostname', operator: 'In', values: ['node1'] };
     const items = Array.from({ length: count }, () => {
       const name = `volume-${randomBytes(4).toString('hex')}`;
@@ -126,6 +140,7 @@ export class Kubernetes {
       const spec = {
         capacity: { storage: '10Gi' },
         accessModes: [accessMode],
+        storageClassName,
         local: { path },
         nodeAffinity,
       };

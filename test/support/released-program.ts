@@ -7,7 +7,7 @@ import { packageFolder } from './extension-files.js';
 import { installation } from './registry-servers.js';
 
 /** The commit of each release. */
-const releases: Readonly<Record<string, string>> = {
+export const releases: Readonly<Record<string, string>> = {
   '0.1.0': '7eb9db6',
   '0.2.0': '052a132',
   '0.3.0': 'dca8a8db',

@@ -47,6 +47,10 @@ export class RunNode {
     return `${this.host}:${this.port}`;
   }
 
+  get httpPort(): number {
+    return this.#place.httpPort;
+  }
+
   get lastLog(): string {
     return this.log.slice(this.#begin);
   }

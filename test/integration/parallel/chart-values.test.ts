@@ -1,0 +1,217 @@
+/** What Helm renders from the chart's values. test/containers has all that needs an API server. */
+import assert from 'node:assert/strict';
+import { cpSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, test } from 'node:test';
+import { misspeltVariables } from '../../../src/settings/misspellings.js';
+import {
+  chart,
+  RenderedChart,
+  releasedChart,
+  temporaryFolder,
+  whyNoHelm,
+} from '../../support/kubernetes-chart.js';
+import { skipLoudly } from '../../support/skip.js';
+
+const backup = 'backup: {enabled: true, existingClaim: backups}\n';
+const allContainers = `${backup}tls: {existingSecret: tls}\nauth: {existingSecret: passwords}\n`;
+const settingsOf = (values: string): string => new RenderedChart(values).file('postgresql.conf');
+
+describe('the values of the chart', { skip: whyNoHelm() }, () => {
+  test('wrong values are refused, with the reason', () => {
+    for (const [values, reason] of [
+      ['replicas: 2', /replicas/],
+      ['replica: 5', /replica/],
+      ['settings: {work_mem: "1MB\\nfsync = off"}', /work_mem/],
+      ['settings: {shop: {motto: ["a\\nfsync = off"]}}', /motto/],
+      ['settings: {port: 5433}', /The chart sets port itself/],
+      ['settings: {pg_keeper: {http_cert_file: x}}', /The chart sets pg_keeper.http_cert_file itself/],
+      ['settings: {shared_buffers: 2Gi}', /settings.shared_buffers: .* Write 2GB/],
+      ['persistence: {size: 100}', /100 bytes. Give a size with its unit/],
+      ['persistence: {size: 10GB}', /size/],
+      ['tls: {required: true}', /Set tls.existingSecret/],
+      ['tls: {verifyNodes: true}', /Set tls.existingSecret/],
+      ['{tls: {verifyNodes: true, existingSecret: a}, image: {tag: 0.4.0}}', /Change image.tag/],
+      ['backup: {enabled: true}', /need a repository/],
+      ['backup: {options: {repo1-cipher-pass: x}}', /PGBACKREST_REPO1_CIPHER_PASS/],
+      [`${backup}restore: {stanza: db-pgkeeper}`, /would archive into the stanza that it restores from/],
+      ['service: {loadBalancerSourceRanges: [10.0.0.0/8]}', /Set service.type=LoadBalancer/],
+      ['serviceAccount: {annotations: {a: b}}', /Set serviceAccount.create=true/],
+      ['extraVolumes: [{name: data, emptyDir: {}}]', /has a volume called data/],
+      ['extraVolumeMounts: [{name: ca, mountPath: /ca}]', /Add it to extraVolumes/],
+    ] as const)
+      assert.throws(() => new RenderedChart(values), reason, values);
+  });
+
+  test('createCluster false refuses a restore, but not the upgrade of a restored release', () => {
+    const values = `${backup}createCluster: false\nrestore: {stanza: production}`;
+    assert.throws(() => new RenderedChart(values), /To restore, set createCluster=true/);
+    assert.equal(
+      new RenderedChart(values, ['--is-upgrade']).variables('postgres')['PGKEEPER_NO_CREATE'],
+      '1',
+    );
+  });
+
+  test('values need no quotes', () => {
+    const rendered = new RenderedChart(`
+      image: {tag: 18}
+      imagePullSecrets: [registry]
+      auth: {database: 2026}
+      podLabels: {team: 20260301, audited: true}
+      podAnnotations: {prometheus.io/port: 9187}
+      nodeSelector: {database: true}
+      tolerations: [{key: database, value: true, tolerationSeconds: 5}]
+      service: {annotations: {internal: true}}
+      env: [{name: RETRIES, value: 0}]
+      hba: |
+        host a all all reject
+        host b all all reject
+      settings: {shared_preload_libraries: [a, b], work_mem: null, pg_keeper: {auto_rejoin: off}}
+      restore:
+        stanza: 20260301
+        targetTime: 2026-03-01 12:00:00+01
+      backup:
+        enabled: yes
+        at: 2:30
+        existingClaim: 1
+        options: {log-level-console: off, repo1-bundle: y, delta: n}`);
+    assert.equal(rendered.container('postgres').image, 'localhost/pgkeeper:18');
+    for (const { metadata, spec } of rendered.pods) {
+      assert.deepEqual([metadata.labels['team'], metadata.labels['audited']], ['20260301', 'true']);
+      assert.equal(metadata.annotations['prometheus.io/port'], '9187');
+      assert.deepEqual(spec['nodeSelector'], { database: 'true' });
+      assert.deepEqual(spec['tolerations'], [{ key: 'database', value: 'true', tolerationSeconds: 5 }]);
+      assert.deepEqual(spec['imagePullSecrets'], [{ name: 'registry' }]);
+    }
+    assert.deepEqual(rendered.manifest('Service').metadata.annotations, { internal: 'true' });
+    const { RETRIES, PGKEEPER_TARGET_TIME, PGKEEPER_FROM_BACKUP = '' } = rendered.variables('postgres');
+    assert.deepEqual([RETRIES, PGKEEPER_TARGET_TIME], ['0', '2026-03-01 12:00:00+01']);
+    assert.match(PGKEEPER_FROM_BACKUP, /--stanza=20260301 /);
+    assert.equal(rendered.variables('backup')['AT'], '2:30');
+    assert.match(rendered.file('pg_hba.conf'), /^host a .*\nhost b /m);
+    assert.match(rendered.file('postgresql.conf'), /pg_keeper.auto_rejoin = 'off'.*libraries = 'a, b'\n$/s);
+    assert.match(rendered.file('pgbackrest.conf'), /delta=n\n.*log-level-console=off\n.*repo1-bundle=y\n/s);
+  });
+
+  test('every map and list may be left empty', () => {
+    const keys = readFileSync(join(chart, 'values.yaml'), 'utf8').match(/^\w+:(?=$| \{\}| \[\])/gm) ?? [];
+    const [empty, usual] = [new RenderedChart(keys.join('\n')), new RenderedChart('')];
+    assert.deepEqual(empty.variables('postgres'), usual.variables('postgres'));
+    assert.equal(empty.container('postgres').image, usual.container('postgres').image);
+    assert.equal(empty.file('haproxy.cfg'), usual.file('haproxy.cfg'));
+    const claims = (one: RenderedChart): unknown =>
+      one.manifest('StatefulSet').spec?.['volumeClaimTemplates'];
+    assert.deepEqual(claims(empty), claims(usual));
+  });
+
+  test('the limit of the slots follows the volume, and only an image of 0.4.0 gets it from the size', () => {
+    const rendered = new RenderedChart('persistence: {size: 1.5Ti}');
+    assert.doesNotMatch(rendered.file('postgresql.conf'), /max_slot_wal_keep_size/);
+    assert.equal(rendered.variables('postgres')['PGKEEPER_SLOT_SHARE'], '25');
+    for (const [size, limit] of [
+      ['1.5Ti', 393_216],
+      ['10737418240', 2560],
+      ['"1e10"', 2384],
+    ])
+      assert.match(
+        settingsOf(`{image: {tag: 0.4.0}, persistence: {size: ${size}}}`),
+        new RegExp(`max_slot_wal_keep_size = '${limit}MB'`),
+      );
+  });
+
+  test('backups bring an archive_timeout, which a setting overrides', () => {
+    const timeouts = (values: string): unknown => settingsOf(values).match(/^archive_timeout.*/gim);
+    assert.equal(timeouts(''), null);
+    assert.deepEqual(timeouts(backup), ["archive_timeout = '60s'"]);
+    assert.deepEqual(timeouts(`${backup}settings: {Archive_Timeout: 0}`), ["Archive_Timeout = '0'"]);
+  });
+
+  test('every pod takes labels, annotations and an account, and every container takes resources', () => {
+    const limits = 'resources: {limits: {memory: 1Gi}}';
+    const rendered = new RenderedChart(`
+      ${limits}
+      backup: {enabled: true, existingClaim: backups, ${limits}}
+      tls: {existingSecret: tls, ${limits}}
+      proxy: {${limits}}
+      hook: {${limits}, podAnnotations: {inject: false}}
+      serviceAccount: {name: shop}
+      podLabels: {team: a, app.kubernetes.io/component: database}
+      podAnnotations: {inject: true}`);
+    assert.deepEqual(
+      rendered.pods.map(({ metadata: { labels, annotations }, spec }) =>
+        [
+          labels['app.kubernetes.io/component'],
+          labels['team'],
+          annotations['inject'],
+          spec['serviceAccountName'],
+        ].join(' '),
+      ),
+      ['proxy a true shop', 'node a true shop', 'hook a false shop', 'hook a false shop'],
+    );
+    for (const { name, resources } of rendered.containers)
+      assert.deepEqual(resources.limits, { memory: '1Gi' }, name);
+  });
+
+  test('the hook has a deadline, needs no Secret, and has a limit if the nodes have one', () => {
+    const rendered = new RenderedChart(`${allContainers}resources: {limits: {memory: 8Gi}}`);
+    assert.equal(rendered.manifest('Job', '-pre-upgrade').spec?.['activeDeadlineSeconds'], 280);
+    const { env = [], resources } = rendered.container('check');
+    assert.deepEqual(
+      env.flatMap(({ valueFrom }) => valueFrom ?? []),
+      [{ secretKeyRef: { name: 'passwords', key: 'pgkeeper-password', optional: true } }],
+    );
+    assert.deepEqual(resources.limits, { memory: '256Mi' });
+    assert.deepEqual(rendered.container('certificate').resources.limits, { memory: '64Mi' });
+  });
+
+  test('a cloud role, a private CA and a proxy reach both containers that run pgBackRest', () => {
+    const rendered = new RenderedChart(`
+      backup: {enabled: true, options: {repo1-type: s3, repo1-s3-key-type: web-id}}
+      serviceAccount: {create: true, annotations: {role: backups}}
+      env: [{name: HTTPS_PROXY, value: proxy.invalid}, {name: PGUSER, value: shop}]
+      extraVolumes: [{name: ca, configMap: {name: store-ca}}]
+      extraVolumeMounts: [{name: ca, mountPath: /ca}]`);
+    assert.deepEqual(rendered.manifest('ServiceAccount').metadata.annotations, { role: 'backups' });
+    const pod = rendered.manifest('StatefulSet').spec?.template?.spec;
+    assert.equal(pod?.['serviceAccountName'], 'db-pgkeeper');
+    assert.match(JSON.stringify(pod?.['volumes']), /store-ca/);
+    for (const name of ['postgres', 'backup']) {
+      assert.equal(rendered.variables(name)['HTTPS_PROXY'], 'proxy.invalid');
+      assert.ok(rendered.container(name).volumeMounts.some(({ mountPath }) => mountPath === '/ca'));
+    }
+    assert.equal(rendered.variables('backup')['PGUSER'], 'pgkeeper');
+  });
+
+  test('both Services for clients take the source ranges', () => {
+    const rendered = new RenderedChart(
+      'service: {type: LoadBalancer, loadBalancerSourceRanges: [10.0.0.0/8]}',
+    );
+    for (const suffix of ['', '-read'])
+      assert.deepEqual(rendered.manifest('Service', suffix).spec?.['loadBalancerSourceRanges'], [
+        '10.0.0.0/8',
+      ]);
+  });
+
+  test('the nodes verify each other only on request, and know all their variables', () => {
+    assert.equal(new RenderedChart(allContainers).variables('postgres')['PGKEEPER_PEER_CA_FILE'], undefined);
+    const variables = new RenderedChart(allContainers, ['--set', 'tls.verifyNodes=true']).variables(
+      'postgres',
+    );
+    assert.equal(variables['PGKEEPER_PEER_CA_FILE'], '/etc/pgkeeper/tls/ca.crt');
+    assert.deepEqual(misspeltVariables(variables), []);
+  });
+
+  test('the defaults of 0.4.0, which --reuse-values keeps, give the same objects', (context) => {
+    const released = releasedChart('0.4.0');
+    if (released === null) return skipLoudly(context, 'the git history is missing');
+    const mixed = temporaryFolder();
+    cpSync(chart, mixed, { recursive: true });
+    cpSync(join(released, 'values.yaml'), join(mixed, 'values.yaml'));
+    assert.deepEqual(new RenderedChart(allContainers, [], mixed), new RenderedChart(allContainers));
+    // An image of 0.4.0 gets no variable that it does not know.
+    assert.deepEqual(
+      new RenderedChart(`${allContainers}image: {tag: 0.4.0}`).variables('postgres'),
+      new RenderedChart(allContainers, [], released).variables('postgres'),
+    );
+  });
+});
