@@ -176,6 +176,9 @@ step('all pods are replaced between the change of the Secret and that of the rol
 
 step('the nodes verify each other once the certificate names them all', async (context) => {
   const verified = "select count(*) from pgkeeper.node_info where conninfo like '%verify-full%'";
+  await eventually('check names the hosts', async () =>
+    /lacks the host names pgkeeper-0/.test(await check()),
+  );
   assert.equal(await db.sql(verified), '0');
   await whileWriting(context, db, async () => {
     await storeCertificate([db.name, ...nodes]);
@@ -225,3 +228,13 @@ step(
     await untilBackedUp(since);
   },
 );
+
+step('an image of 0.4.0 under another tag still takes backups and reloads its certificate', async () => {
+  await kubernetes.ctr('images', 'tag', 'localhost/pgkeeper:0.4.0', 'localhost/pgkeeper:18');
+  await db.deleteAllVolumes();
+  for (const node of nodes) await untilLogged(node, /waiting/);
+  await db.reuseValues('image.tag=18', 'backup.stanza=third', 'hba=', 'tls.verifyNodes=false');
+  await untilLogged(db.node(0), /The full backup is complete/);
+  await untilLogged(db.node(0), /The server was told to load its certificate/);
+  assert.equal(await db.sql('select pgkeeper.version()'), '0.4.0');
+});

@@ -31,7 +31,6 @@ describe('the scripts of the chart', { concurrency: false, skip: whyNoHelm() || 
   before(async () => {
     rendered = new RenderedChart(`
       backup: {enabled: true, existingClaim: backups}
-      tls: {existingSecret: tls}
       hba: [local all all scram-sha-256]`);
     await cluster.prepare(() => ({
       PGKEEPER_SETTINGS_FILE: cluster.file(

@@ -133,6 +133,7 @@ describe('the values of the chart', { skip: whyNoHelm() }, () => {
       backup: {enabled: true, existingClaim: backups, ${limits}}
       tls: {existingSecret: tls, ${limits}}
       proxy: {${limits}}
+      image: {tag: 18}
       hook: {${limits}, podAnnotations: {inject: false}}
       serviceAccount: {name: shop}
       podLabels: {team: a, app.kubernetes.io/component: database}
@@ -153,7 +154,9 @@ describe('the values of the chart', { skip: whyNoHelm() }, () => {
   });
 
   test('the hook has a deadline, needs no Secret, and has a limit if the nodes have one', () => {
-    const rendered = new RenderedChart(`${allContainers}resources: {limits: {memory: 8Gi}}`);
+    const rendered = new RenderedChart(
+      `${allContainers}image: {tag: 18}\nresources: {limits: {memory: 8Gi}}`,
+    );
     assert.equal(rendered.manifest('Job', '-pre-upgrade').spec?.['activeDeadlineSeconds'], 280);
     const { env = [], resources } = rendered.container('check');
     assert.deepEqual(

@@ -1,7 +1,14 @@
 # Reloads the server when its certificate has changed. PostgreSQL would serve the old one until it expires.
-# `pgkeeper run` does that too, but not in an image of 0.4.0, which the values may name under any tag.
+# Only an image of 0.4.0 needs this, and the values may name one under any tag.
 set -u
 trap 'exit 0' TERM
+
+# A later `pgkeeper run` tries a new certificate first. A reload from here would bypass that.
+if version=$(pgkeeper --version) && [[ $version != *0.4.0* ]]; then
+  sleep infinity &
+  wait $!
+  exit
+fi
 
 loaded=
 while :; do

@@ -178,7 +178,7 @@ spec:
           volumeMounts:
             {{- include "pgkeeper.serverMounts" . | nindent 12 }}
         {{- end }}
-        {{- if $tls }}
+        {{- if and $tls .Values.image.tag (ne .Values.image.tag .Chart.AppVersion) }}
         - name: certificate
           {{- include "pgkeeper.container" . | nindent 10 }}
           {{- include "pgkeeper.script" (list . "reload-certificate.sh") | nindent 10 }}
