@@ -39,7 +39,7 @@ export const testsOfFolders = {
   'src/setup/': [...mainPaths['init and join'], ...parallel('empty-hosts')],
   'src/daemon/http/': mainPaths.HTTP,
   'src/daemon/': [...mainPaths.failover, ...mainPaths.set, ...parallel('slots')],
-  'src/run/': [...mainPaths.run, ...parallel('run-volume')],
+  'src/run/': [...mainPaths.run, ...parallel('run-volume', 'run-changes')],
   'src/cli/commands/clone/': parallel('clone'),
   'src/cli/commands/hba/': parallel('hba'),
   'src/cli/commands/rejoin/': [...mainPaths.rejoin, ...parallel('rejoin-failures')],

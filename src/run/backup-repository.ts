@@ -19,16 +19,21 @@ const waysOn =
 export function infoCommandOf(settings: SettingValues): string | null {
   if (parseBoolean(settings['archive_mode'] ?? 'off') === false) return null;
   const command = settings['archive_command'] ?? '';
+  const environment: string[] = [];
   for (const call of command.match(/(?:"[^"]*"|'[^']*'|[^;&|"'])+/g) ?? []) {
-    const words: readonly string[] = call.match(/(?:"[^"]*"|'[^']*'|[^\s"'])+/g) ?? [];
+    const words: readonly string[] =
+      call
+        .replace(/^(\s*((if|then|else|do|!|\{)\s|\())+|\)\s*$/g, '')
+        .match(/(?:"[^"]*"|'[^']*'|[^\s"'])+/g) ?? [];
     const at = words.findIndex((word) => /^([^=]*\/)?pgbackrest["']?$/.test(word));
+    if (['.', 'export', 'set'].includes(words[0] ?? '')) environment.push(`${call.trim()};`);
     if (at < 0 || !words.includes('archive-push')) continue;
     // `info` refuses most other options of archive-push. A value may follow its option as a word of its own.
     const isKept = (word: string, i: number): boolean =>
       i <= at ||
       /^--(no-)?(config|stanza|repo)/.test(word) ||
       /^--(config|stanza|repo)[^=]*$/.test(words[i - 1] ?? '');
-    return [...words.filter(isKept), '--output=json', 'info'].join(' ').replaceAll('%%', '%');
+    return [...environment, ...words.filter(isKept), '--output=json', 'info'].join(' ').replaceAll('%%', '%');
   }
   return null;
 }

@@ -15,6 +15,7 @@ import { textOf } from '../process/text-of.js';
 import { isUpgrading } from '../process/upgrade-journal.js';
 import { directoryAt, isRunning, isStandby } from '../setup/node/local-server.js';
 import { maskedMessageOf } from '../text/error-text.js';
+import type { Run } from './context.js';
 import {
   makeSocketFolderOf,
   type NodeFiles,
@@ -22,7 +23,6 @@ import {
   settingWarnings,
   writeNodeFiles,
 } from './node-files.js';
-import type { Run } from './set-up.js';
 import { forgetCreating } from './volume.js';
 
 /** A server that still replays WAL after this time counts as started. */

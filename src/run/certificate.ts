@@ -3,7 +3,6 @@ import { join, resolve } from 'node:path';
 import { resolveKeywords } from '../postgres/client/connection-parameters.js';
 import { readDataDirectory } from '../process/data-directory.js';
 import { majorOfData } from '../process/data-version.js';
-import { knownNodes } from '../process/known-nodes.js';
 import { reloadBySignal } from '../process/reload.js';
 import { textOf } from '../process/text-of.js';
 import { isOn } from '../settings/cluster/needs.js';
@@ -11,8 +10,9 @@ import { handshakeFailure } from '../settings/cluster/tls-handshake.js';
 import { tryStart } from '../settings/cluster/trial-start.js';
 import { valuesWith } from '../setup/init/trial.js';
 import { isRunning } from '../setup/node/local-server.js';
+import type { Run } from './context.js';
 import type { Duty } from './duties.js';
-import type { Run } from './set-up.js';
+import { lastingConninfo } from './peer-verification.js';
 import { programsForData } from './volume.js';
 
 const defaults = {
@@ -23,7 +23,7 @@ const defaults = {
 };
 
 export function certificateDuty({ options, logger }: Run): Duty {
-  const { dataDirectory, name } = options;
+  const { dataDirectory } = options;
   let loaded: string | null = null;
   return {
     topic: 'certificate',
@@ -38,6 +38,8 @@ export function certificateDuty({ options, logger }: Run): Duty {
         .join();
       loaded ??= present;
       if (present === loaded || !isRunning(dataDirectory)) return;
+      // Any other reload may load these files. So the former ones need a reload too, if they come back.
+      loaded = '';
       const postgres = join(programsForData(options), 'postgres');
       const problems = await tryStart({
         postgres,
@@ -47,7 +49,7 @@ export function certificateDuty({ options, logger }: Run): Duty {
         changed: [],
       });
       if (problems.length > 0) throw new Error(problems.join('; '));
-      const conninfo = knownNodes(dataDirectory).find((node) => node.name === name)?.conninfo ?? '';
+      const conninfo = lastingConninfo(options);
       const failure = await handshakeFailure(resolveKeywords(conninfo), values, dataDirectory);
       if (failure !== null) throw new Error(`the other nodes could not connect with it: ${failure}`);
       await reloadBySignal(dataDirectory);

@@ -4,17 +4,18 @@ import { reloadBySignal } from '../process/reload.js';
 import { ownerFor } from '../setup/host/owner.js';
 import { isRunning } from '../setup/node/local-server.js';
 import { raisedLimits } from './boot.js';
+import type { Run } from './context.js';
 import type { Duty } from './duties.js';
 import {
   readRules,
   readSettings,
+  refuseEarlyRules,
   type StartFiles,
   type TrialPlace,
   tryRules,
   trySettings,
 } from './given-files.js';
 import { type NodeFiles, settingWarnings, volumeBytes, writeNodeFiles } from './node-files.js';
-import type { Run } from './set-up.js';
 import { asSuperuser } from './superuser.js';
 import { programsForData } from './volume.js';
 
@@ -58,10 +59,10 @@ export function fileDuties(run: Run, { files, refusedOption }: StartFiles): read
     fix: 'correct the file (in the Helm chart, the value settings); the former settings stay in force',
     perform: async () => {
       const next = readSettings(options);
-      if (!isRunning(folder)) return;
       if (isDeepStrictEqual(next.inFile, applied.inFile) && volumeBytes(folder) <= volume * leastGrowth)
         return resetRaisedLimits(run, applied);
-      await onSettings(next, () => apply('settings', (place) => trySettings(next, place)));
+      if (isRunning(folder))
+        await onSettings(next, () => apply('settings', (place) => trySettings(next, place)));
     },
   };
   const rules: Duty = {
@@ -70,6 +71,7 @@ export function fileDuties(run: Run, { files, refusedOption }: StartFiles): read
     perform: async () => {
       const next = readRules(options);
       if (next === applied.rules || !isRunning(folder)) return;
+      refuseEarlyRules(next, applied, options);
       await onRules([next, applied.given], () =>
         apply('client rules', async (place) => ({ rules: await tryRules(next, applied, place) })),
       );

@@ -6,7 +6,7 @@ import { workerLogin } from '../process/worker-login.js';
 import { CommandFailure } from '../terminal/exit-codes.js';
 import { maskedMessageOf } from '../text/error-text.js';
 import { oneLine } from '../text/one-line.js';
-import type { Run } from './set-up.js';
+import type { Run } from './context.js';
 
 export interface Duty {
   readonly topic: RunTopic;

@@ -23,10 +23,12 @@ import {
   methodRule,
   type NodeFiles,
   type Programs,
+  settingsOf,
   writtenSettings,
 } from './node-files.js';
 import { officialVariable } from './official-variables.js';
 import type { RunOptions } from './options.js';
+import { lastingConninfo } from './peer-verification.js';
 
 const methodVariable = 'POSTGRES_HOST_AUTH_METHOD';
 const fixedNames =
@@ -92,13 +94,21 @@ export async function trySettings(settings: GivenSettings, place: TrialPlace): P
   const addresses = address === null ? [] : [(await isOwnAddress(address)) ? address : '0.0.0.0'];
   await refuseHarmfulValues(trial, { facts: null, commandLine: new Map(), addresses, starts: true });
   const written = writtenSettings(folder);
-  const changed = Object.entries(given).filter(([name, value]) => written[name] !== value);
+  const wanted = settingsOf(options, settings);
+  const changed = Object.keys({ ...written, ...given }).filter((name) => written[name] !== wanted[name]);
   if (changed.length === 0 || !canStartTrial(folder)) return settings;
   makeSocketFolderOf(owner, given['unix_socket_directories']);
-  const problems = await startProblems({ ...trial, given: Object.fromEntries(changed) }, folder);
+  const problems = await startProblems(
+    { ...trial, given: Object.fromEntries(changed.map((name) => [name, trial.next.get(name) ?? ''])) },
+    folder,
+    new Map([...others, ...Object.entries(written)]),
+    lastingConninfo(options),
+  );
   if (problems.length > 0) throw refusal(exitCodes.usage, problems);
   return settings;
 }
+
+const hasTls = (given: SettingValues): boolean => isOn(new Map(Object.entries(given)), 'ssl');
 
 export async function tryRules(
   rules: string,
@@ -108,10 +118,18 @@ export async function tryRules(
 ): Promise<string> {
   if (rules.trim() === '' || !canStartTrial(folder)) return rules;
   const errors = await tryLoad(rules, join(binDirectory, 'postgres'), folder, {
-    hasTls: isOn(new Map(Object.entries(given)), 'ssl'),
+    hasTls: hasTls(given),
     oauthValidators: given['oauth_validator_libraries'] ?? '',
   });
   if (errors.length > 0) throw wrongUsage(`${source}: ${errors.join('; ')}`);
+  return rules;
+}
+
+/** One change may turn TLS on and demand it. If its settings are not applied, its rules would lock every client out. */
+export function refuseEarlyRules(rules: string, { given }: GivenSettings, options: RunOptions): string {
+  if (!/^\s*hostnossl\s.*\sreject\b/m.test(rules) || hasTls(given)) return rules;
+  if (hasTls(readSettings(options).given))
+    throw wrongUsage('--hba-file refuses clients without TLS, and ssl = on is not applied yet');
   return rules;
 }
 
@@ -159,7 +177,7 @@ export async function filesForStart(place: TrialPlace, logger: Logger): Promise<
   );
   const rules = await ofFile(
     'client rules',
-    async () => tryRules(readRules(options), settings, place),
+    async () => tryRules(refuseEarlyRules(readRules(options), settings, options), settings, place),
     async () => last.rules,
   );
   const method = await ofOption(async () => {

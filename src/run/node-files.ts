@@ -103,7 +103,7 @@ function defaultsOf(
 }
 
 /** The settings of this node, without the one that only a recovery from a backup may use. */
-export function settingsOf(options: RunOptions, { given }: NodeFiles): SettingValues {
+export function settingsOf(options: RunOptions, { given }: GivenSettings): SettingValues {
   const { restore_command: _, ...lasting } = given;
   return { ...defaultsOf(options, given), ...(options.fromBackup === undefined ? given : lasting) };
 }

@@ -12,6 +12,7 @@ import { parseTargetTime } from '../setup/restore/target-time.js';
 import { wrongUsage } from '../terminal/exit-codes.js';
 import { passwordInFile } from '../terminal/given-password.js';
 import { parseDuration } from '../text/duration.js';
+import { messageOf } from '../text/error-text.js';
 import { parseBoolean } from '../text/setting-values.js';
 import { findSelf, labelOf, type Peer, parsePeers } from './peer-list.js';
 
@@ -97,7 +98,11 @@ function settingsIn(request: SetupOptions): Pick<RunOptions, 'settings' | 'malfo
   try {
     return { settings: nodeRequestOf(request).settings, malformedSet: null };
   } catch (error) {
-    return { settings: {}, malformedSet: error };
+    // The message reaches the log and `status`, and the value may have a secret.
+    return {
+      settings: {},
+      malformedSet: wrongUsage(messageOf(error).replace(/^(--set "[\w.-]*\W).+"/s, '$1..."')),
+    };
   }
 }
 

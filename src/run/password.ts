@@ -48,6 +48,8 @@ export class NodePassword {
   #local: string | undefined;
   /** The contents of --password-file, once a master and the local server have accepted them. */
   #settled: string | null = null;
+  /** The same contents, if both accept only the password in use. */
+  #awaited: string | null = null;
   #isLockedOut = false;
 
   /** The node has data. Nothing is written. */
@@ -92,6 +94,7 @@ export class NodePassword {
     this.#isLockedOut = trials.every(({ answers }) =>
       answers.some(({ peer, kind }) => peer === self && kind === 'rejects'),
     );
+    this.#awaited = ofMaster !== undefined && ofSelf === ofMaster && password !== given ? given : null;
     this.#settled = ofMaster?.password === given && ofSelf === ofMaster ? given : null;
     return trials.find((one) => one.password === password)?.answers ?? [];
   }
@@ -135,14 +138,19 @@ export class NodePassword {
   }
 
   duty(): Duty {
-    const { passwordFile } = this.#options;
+    const { passwordFile, peers } = this.#options;
     return {
       topic: 'password',
       fix: `put the password that the role ${workerRole} has into --password-file, or give the role that of the file with ALTER ROLE`,
       perform: async () => {
         const given = passwordInFile(passwordFile);
         if (given === this.#settled) return;
-        const answers = await this.choose(given);
+        // Each refused login is logged, and may count towards a lockout. So the new password waits until the old one fails.
+        const master =
+          given === this.#awaited
+            ? runningIn(await askPeers(peers, this.login)).find(({ isMaster }) => isMaster)
+            : undefined;
+        const answers = master === undefined ? await this.choose(given) : [master];
         this.store();
         const rejecting = answers.find(({ kind }) => kind === 'rejects');
         if (rejecting?.kind === 'rejects')

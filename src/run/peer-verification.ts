@@ -6,6 +6,7 @@
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import type pg from 'pg';
+import { replicationConninfo } from '../core/detection/replication-host.js';
 import { keywordOf, withKeywords } from '../core/formats/conninfo.js';
 import { targetOf, withClient } from '../postgres/client/connect.js';
 import { classifyFailure } from '../postgres/client/failure.js';
@@ -19,14 +20,15 @@ import { type KnownNode, knownNodes } from '../process/known-nodes.js';
 import { textOf } from '../process/text-of.js';
 import { workerLogin } from '../process/worker-login.js';
 import { isRunning, isStandby } from '../setup/node/local-server.js';
+import type { Run } from './context.js';
 import type { Duty } from './duties.js';
-import type { Run } from './set-up.js';
+import type { RunOptions } from './options.js';
 
 const session = { applicationName: 'pgkeeper run', connectTimeoutMs: 3000 } as const;
 /** Nodes join and restart one after another, so a missing one is reported only after this time. */
 const patienceMs = 60_000;
 
-/** Has the option's last value. Verification with another file was set up by the operator, and is left alone. */
+/** Has the option's last value. A verification with another file is the operator's, and is never ended. */
 const markIn = (dataDirectory: string): string => join(dataDirectory, 'pgkeeper.run.ca');
 
 const verified = (conninfo: string, caFile: string): string =>
@@ -54,9 +56,17 @@ async function writeConninfos(
 }
 
 /** The file that this node has verified with, and is no longer given. Null if there is none. */
-function formerCaFile({ options: { dataDirectory, peerCaFile } }: Run): string | null {
+function formerCaFile({ dataDirectory, peerCaFile }: RunOptions): string | null {
   const former = textOf(markIn(dataDirectory));
   return former === '' || former === peerCaFile ? null : former;
+}
+
+/** This node's registered conninfo, without a verification that it is about to end. Empty if it is not registered. */
+export function lastingConninfo(options: RunOptions): string {
+  const conninfo =
+    knownNodes(options.dataDirectory).find(({ name }) => name === options.name)?.conninfo ?? '';
+  const former = formerCaFile(options);
+  return former !== null && verifiesWith(conninfo, former) ? unverified(conninfo) : conninfo;
 }
 
 /** The first node that starts without the option ends the verification for all, because it may have lost the file too. */
@@ -81,7 +91,7 @@ async function endVerification({ options: { dataDirectory }, logger }: Run, form
 
 /** Runs before the server starts. No worker writes primary_conninfo then. */
 export async function prepareVerification(run: Run): Promise<void> {
-  const [{ dataDirectory }, former] = [run.options, formerCaFile(run)];
+  const [{ dataDirectory }, former] = [run.options, formerCaFile(run.options)];
   if (former === null) return;
   const file = join(dataDirectory, 'postgresql.auto.conf');
   const upstream = lastValue(readConfigurationFile(file).entries, 'primary_conninfo') ?? '';
@@ -94,12 +104,16 @@ export async function prepareVerification(run: Run): Promise<void> {
 /** A failure that passes by itself while nodes start. */
 class NotYet extends Error {}
 
+const replicationHostsSql = `select n.* from pgkeeper.cluster_state c,
+  jsonb_to_recordset(c.nodes) n (name text, conninfo text, "replicationHost" text) where "replicationHost" is not null`;
+
 /** Logs in as the worker, as a standby, and through the local server's libpq. Throws unless all of that works. */
 async function proveLogins(local: pg.Client, nodes: readonly KnownNode[], caFile: string): Promise<void> {
   const logIn = (conninfo: string, how: { readonly replication?: true } = {}): Promise<void> =>
     withClient(conninfo, { ...session, ...how }, async () => undefined);
   const lacking: string[] = [];
-  for (const node of nodes) {
+  const hosts = await ask<KnownNode & { replicationHost: string }>(local, replicationHostsSql);
+  for (const node of [...nodes, ...hosts.map((one) => ({ ...one, conninfo: replicationConninfo(one) }))]) {
     const conninfo = verified(node.conninfo, caFile);
     const failure = await logIn(conninfo)
       .then(() => logIn(conninfo, { replication: true }))
@@ -164,7 +178,7 @@ export function verificationDuty(run: Run, ended: AbortSignal): Duty {
     fix: 'give every node the same --peer-ca-file, and a certificate of that CA with its host name; no conninfo was changed',
     retryMs: 10_000,
     perform: async () => {
-      const former = formerCaFile(run);
+      const former = formerCaFile(run.options);
       if (former !== null) return endVerification(run, former);
       if (peerCaFile === undefined || !isRunning(dataDirectory)) return;
       if (textOf(markIn(dataDirectory)) !== peerCaFile) replaceFile(markIn(dataDirectory), peerCaFile);

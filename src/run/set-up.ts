@@ -4,7 +4,6 @@ import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Logger } from '../logging.js';
 import { releaseDataDirectory } from '../process/single-worker.js';
 import type { SettingValues } from '../setup/host/options.js';
 import { ownerFor } from '../setup/host/owner.js';
@@ -19,23 +18,16 @@ import { CommandFailure, exitCodes, refused } from '../terminal/exit-codes.js';
 import { passwordInFile } from '../terminal/given-password.js';
 import { type ReportedFailure, supervisedVariable } from '../terminal/supervisor.js';
 import { watchRepository } from './backup-repository.js';
+import type { Run } from './context.js';
 import { runFirstStart } from './first-start.js';
 import { firstStep, showsData } from './first-step.js';
 import { readNodeFiles, readSettings, refuseBadFiles } from './given-files.js';
 import { settingsOf, writeNodeFiles } from './node-files.js';
 import { initdbArguments } from './official-variables.js';
-import type { RunOptions } from './options.js';
 import { type Peer, peerText } from './peer-list.js';
 import { answerEmpty, askPeers, othersOf } from './peers.js';
 import { admitSuperuser } from './superuser.js';
 import { contentsOf, forgetCreating, markCreating } from './volume.js';
-
-export interface Run {
-  readonly options: RunOptions;
-  readonly logger: Logger;
-  /** Aborted by SIGTERM. */
-  readonly stop: AbortSignal;
-}
 
 const pollMs = 500;
 const joinRetryMs = 2000;

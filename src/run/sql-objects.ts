@@ -11,8 +11,8 @@ import { workerRole } from '../setup/host/password.js';
 import { migrationAs } from '../setup/host/superuser.js';
 import { isRunning, isStandby } from '../setup/node/local-server.js';
 import { programVersion } from '../terminal/version.js';
+import type { Run } from './context.js';
 import type { Duty } from './duties.js';
-import type { Run } from './set-up.js';
 import { asSuperuser } from './superuser.js';
 
 /** The workers queue behind a migration that waits for a client's lock, so it gives way soon. */

@@ -135,6 +135,8 @@ describe('routine changes under pgkeeper run', { concurrency: false }, () => {
     assert.equal((await n2.sql(`select from pg_hba_file_rules where user_name = '{former}'`)).length, 1);
     for (const command of ['status', 'check'])
       await untilShown(command, n1, /has not applied its settings file: .*2Gi/);
+    cluster.file('settings', settings.replace('ssl = on', ''));
+    await n2.shows(/has not applied its settings file: ssl would be off/);
     cluster.file('settings', settings);
     await untilShown('status', n1, /^(?!.*not applied).*master/);
   });

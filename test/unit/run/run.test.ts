@@ -104,5 +104,9 @@ test("the repository is asked with archive_command's own options", () => {
     'A=1 /bin/pgbackrest --stanza db --repo1-path="/a b" --output=json info',
   );
   assert.equal(infoFor('pgbackrest archive-push %p', 'off'), null);
+  assert.equal(
+    infoFor('. /keys && if true; then pgbackrest archive-push %p; fi'),
+    '. /keys; pgbackrest --output=json info',
+  );
   assert.equal(infoFor('cp %p /var/lib/pgbackrest'), null);
 });

@@ -9,6 +9,7 @@ import { senderOf } from '../../../cluster/diagnosis/replica-status.js';
 import { statusFrom } from '../../../cluster/diagnosis/status.js';
 import { farBehind } from '../../../cluster/diagnosis/subjects/lag.js';
 import { commitsWait } from '../../../cluster/diagnosis/subjects/sync.js';
+import { notApplied } from '../../../cluster/diagnosis/subjects/unapplied.js';
 import type { ClusterPoll } from '../../../cluster/polls/cluster-poll.js';
 import { nodeOf } from '../../../cluster/polls/cluster-poll.js';
 import { maskConninfo } from '../../../core/formats/conninfo.js';
@@ -37,7 +38,9 @@ export function overviewOf(poll: ClusterPoll): Pick<Overview, 'health'> & { read
     ],
     takeover: takeoverOf(forecast),
     warnings: troubles.map((found) => ({
-      text: maskConninfo(found.sentence),
+      // The reason may quote a setting or a rule, and the dashboard may ask for no token.
+      text:
+        found.code === notApplied.code ? found.sentence.replace(/: .*/, '') : maskConninfo(found.sentence),
       remedy: maskConninfo(shortMend(found) ?? 'run pgkeeper check'),
     })),
   };
