@@ -211,7 +211,7 @@ begin
 
     -- copy a server without pg_basebackup
     'grant execute on function pg_catalog.pg_backup_start(text, boolean), pg_catalog.pg_backup_stop(boolean) to %1$s',
-    -- let pgBackRest log in as this role; the workers do not need these two
+    -- let pgBackRest log in as this role; test the commit hold if pg_logical_emit_message is revoked
     'grant execute on function pg_catalog.pg_switch_wal(), pg_catalog.pg_create_restore_point(text) to %1$s',
 
     -- be the source of pg_rewind

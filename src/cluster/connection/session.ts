@@ -110,7 +110,7 @@ export function unreachable(
   return new ConnectionFailure(
     failure.kind,
     `cannot connect to ${describeTarget(conninfo)}: ${oneLine(failureText(failure))}`,
-    hint === undefined ? [] : [hint],
+    hint?.split('\n') ?? [],
   );
 }
 

@@ -7,11 +7,13 @@
  * 3. A marker commit is seen waiting.
  */
 import { setTimeout as delay } from 'node:timers/promises';
+import type pg from 'pg';
 import { withKeywords } from '../../core/formats/conninfo.js';
 import type { Answer } from '../../core/model/events.js';
 import { holdNames } from '../../core/model/types.js';
 import { maskedMessageOf } from '../../text/error-text.js';
 import { discardClient, openClient } from '../client/connect.js';
+import { classifyFailure } from '../client/failure.js';
 import type { SessionContext } from './session-context.js';
 
 /** The pause after a failed proof. The core retries at once, and each try costs a connection and a commit. */
@@ -44,14 +46,12 @@ export async function proveHold(session: SessionContext, deadlineMs: number): Pr
     );
     if (rows[0]?.names !== holdNames) return notProven('the postmaster has not reloaded yet');
     let finished = false;
-    marker
-      .query(`set synchronous_commit = on; select pg_logical_emit_message(true, 'pgkeeper', 'marker')`)
-      .then(
-        () => {
-          finished = true;
-        },
-        () => undefined,
-      );
+    commitMarker(marker).then(
+      () => {
+        finished = true;
+      },
+      () => undefined,
+    );
     return await watch(session, rows[0].pid, () => finished, until);
   } finally {
     // Terminate the waiting marker. Its transaction contains only a message that nobody reads.
@@ -59,6 +59,21 @@ export async function proveHold(session: SessionContext, deadlineMs: number): Pr
     await session.client.query(
       `select pg_terminate_backend(pid) from pg_stat_activity where application_name = 'pgkeeper marker' and usename = current_user`,
     );
+  }
+}
+
+/**
+ * A commit waits only if it has a transaction ID and has written WAL. Before PostgreSQL 17, the right to emit a
+ * message is that of PUBLIC (deploy/grants.sql). A restore point is the second choice, because the server logs it.
+ */
+async function commitMarker(marker: pg.Client): Promise<void> {
+  const commit = (calls: string): Promise<unknown> =>
+    marker.query(`set synchronous_commit = on; select ${calls}`);
+  try {
+    await commit(`pg_logical_emit_message(true, 'pgkeeper', 'marker')`);
+  } catch (error) {
+    if (classifyFailure(error).kind !== 'privilege') throw error;
+    await commit(`pg_current_xact_id(), pg_create_restore_point('pgkeeper marker')`);
   }
 }
 

@@ -146,7 +146,7 @@ test('the commit gate from init to uninstall', async (t) => {
       await n1.query(
         `set application_name = pgkeeper; revoke set on parameter pg_keeper.gate_order from pgkeeper`,
       );
-      assert.match((await onMaster('check', '--json')).out, /SET on parameter pg_keeper.gate_order/);
+      assert.match((await onMaster('check', '--json')).out, /GRANT SET ON PARAMETER pg_keeper.gate_order/);
       await n1.query(
         `set application_name = pgkeeper; grant set on parameter pg_keeper.gate_order to pgkeeper`,
       );

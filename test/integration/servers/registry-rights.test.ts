@@ -9,7 +9,10 @@ import { join } from 'node:path';
 import { after, before, describe, type TestContext, test } from 'node:test';
 import pg from 'pg';
 import { rightsOf as examine } from '../../../src/cluster/polls/missing-rights.js';
+import { holdNames } from '../../../src/core/model/types.js';
 import { grantsFile, grantsFor } from '../../../src/postgres/registry/grants.js';
+import { proveHold } from '../../../src/postgres/voting/hold-proof.js';
+import type { SessionContext } from '../../../src/postgres/voting/session-context.js';
 import { keeperRole } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import { byHand } from '../../support/by-hand.js';
@@ -241,6 +244,26 @@ if (installation.major >= 15) {
       await own(`update pgkeeper.cluster_state set sync_wish = ''`);
       await own('listen pgkeeper');
       assert.equal(await servers.del('n2', servers.master, keeperRole), true);
+    });
+
+    test('proves the commit hold without the right to emit a message', async () => {
+      const { master } = servers;
+      const flush = installation.major >= 17 ? ', boolean' : '';
+      await master.query(
+        `revoke all on function pg_logical_emit_message(boolean, text, text${flush}) from public, ${keeperRole}`,
+      );
+      const client = await master.connect(keeperRole);
+      const session = { client, conninfo: conninfo('n1') } as unknown as SessionContext;
+      try {
+        await master.changeSettings({ synchronous_standby_names: holdNames });
+        await until('the hold is proven', async () => {
+          const answer = await proveHold(session, 5000);
+          return answer.kind === 'proven' && answer.proven;
+        });
+      } finally {
+        await master.changeSettings({ synchronous_standby_names: '' });
+        await client.end();
+      }
     });
 
     test('can change only the settings that it needs, and cannot terminate a superuser', async () => {
