@@ -24,6 +24,8 @@ export function createCgroups(name: string): readonly Cgroup[] {
     if (controllers === 'cpuset')
       for (const file of ['cpuset.cpus', 'cpuset.mems'])
         writeFileSync(join(folder, file), readFileSync(join(folder, '..', file)));
+    // By default, the whole sandbox would get as much CPU time as one process outside it.
+    if (controllers.split(',').includes('cpu')) writeFileSync(join(folder, 'cpu.shares'), String(20 * 1024));
     const options = controllers.startsWith('name=') ? `none,${controllers}` : controllers;
     return [{ mountPoint, folder, mountOptions: options === '' ? '-t cgroup2' : `-t cgroup -o ${options}` }];
   });
