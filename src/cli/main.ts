@@ -36,6 +36,16 @@ process.stdout.on('error', (error: NodeJS.ErrnoException) => {
   if (error.code === 'EPIPE') process.exit(exitCodes.done);
 });
 
+// A changed flag of V8 slows the loading of Node's modules, so a short command is spared.
+setTimeout(
+  () =>
+    import('../process/optimize-late.js').then(
+      ({ optimizeLate }) => optimizeLate(),
+      () => undefined,
+    ),
+  700,
+).unref();
+
 let exitCode: ExitCode = exitCodes.done;
 try {
   const program = createProgram((code) => {

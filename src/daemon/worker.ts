@@ -2,6 +2,7 @@
 
 import { setFlagsFromString } from 'node:v8';
 import { usableSettings } from '../cluster/connection/usable-settings.js';
+import { optimizeLate } from '../process/optimize-late.js';
 import { localPlatform } from '../process/platform.js';
 import { claimDataDirectory } from '../process/single-worker.js';
 import { isMarkedStopped } from '../process/stop-mark.js';
@@ -22,6 +23,7 @@ export async function runWorker(request: LoadRequest, handover = false): Promise
   // Otherwise V8 discards the bytecode of rarely used code, such as an election, and has to compile it again
   // during a failover.
   setFlagsFromString('--no-flush-bytecode');
+  optimizeLate();
   let loaded = await loadSettings({ ...request, finishesCopies: true });
   let settings = usableSettings(loaded);
   const dataDirectory = settings.dataDirectory ?? '';

@@ -54,7 +54,7 @@ function unquote(value: string): string {
 
 /** Parses one line. Returns null for a blank line or a comment, and undefined for a syntax error. */
 export function parseLine(line: string): Line | null | undefined {
-  if (/^\s*(#.*)?$/s.test(line)) return null;
+  if (/^\s*(#|$)/.test(line)) return null;
   const [, name, value] = linePattern.exec(bytesOfText(line).toString('latin1')) ?? [];
   if (name === undefined || value === undefined) return undefined;
   const decoded = (bytes: string) => textOfBytes(Buffer.from(bytes, 'latin1'));
@@ -103,10 +103,10 @@ export function readConfigurationFile(path: string): FileContents {
       problems.push(`${file} line ${line}: not of the form name = value`);
       return;
     }
-    const target = isAbsolute(found.value) ? found.value : join(dirname(file), found.value);
-    if (found.name === 'include') read(target, depth + 1, false);
-    else if (found.name === 'include_if_exists') read(target, depth + 1, true);
-    else if (found.name === 'include_dir') readFolder(target, depth);
+    const target = (): string => (isAbsolute(found.value) ? found.value : join(dirname(file), found.value));
+    if (found.name === 'include') read(target(), depth + 1, false);
+    else if (found.name === 'include_if_exists') read(target(), depth + 1, true);
+    else if (found.name === 'include_dir') readFolder(target(), depth);
     else entries.push({ ...found, path: file, line });
   }
 

@@ -2,6 +2,10 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { after } from 'node:test';
 import { fileURLToPath } from 'node:url';
+import { optimizeLate } from '../../src/process/optimize-late.js';
+
+// A test that runs commands mostly waits for them.
+optimizeLate();
 
 /** The bundle that users run. It starts in half the time of the compiled files. */
 export const program = fileURLToPath(new URL('../../../dist/pgkeeper.js', import.meta.url));

@@ -105,7 +105,9 @@ export interface Answered {
   readonly syncStates?: ReadonlyMap<string, string | null>;
 }
 
+/** The CTE lets the server plan and read the view once, and not for each subquery. */
 const detailsSql = (withRegistry: boolean) => `
+with pg_stat_activity as materialized (select * from pg_catalog.pg_stat_activity)
 select current_setting('server_version_num')::int as server_version,
   extract(epoch from clock_timestamp()) * 1000 as clock_ms,
   case when pg_is_in_recovery() then extract(epoch from clock_timestamp() - pg_last_xact_replay_timestamp()) * 1000 end as replayed_age_ms,

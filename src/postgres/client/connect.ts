@@ -11,6 +11,7 @@ import { type Keywords, passwordIn, resolveKeywords, targetIn } from './connecti
 import { onDeadline } from './deadline.js';
 import { ConnectionError, classifyFailure, isSilence, NoPasswordError, sqlStateOf } from './failure.js';
 import type { Target } from './node-address.js';
+import { statementName } from './prepared.js';
 import { isSpareSql, withValues } from './sender-session.js';
 import { type Encryption, ServerStream } from './server-stream.js';
 import { sessionSettingsSql, watchVersion } from './session-settings.js';
@@ -278,8 +279,10 @@ export async function queryWithDeadline(
       reject(new ConnectionError('timeout', `timeout: no answer in ${Math.round(deadlineMs)} ms`));
     });
   });
+  const name = statementName(client, text);
   // Without values the text may hold several statements.
-  const query = values.length === 0 ? client.query(text) : client.query(text, [...values]);
+  const unnamed = () => (values.length === 0 ? client.query(text) : client.query(text, [...values]));
+  const query = name === undefined ? unnamed() : client.query({ name, text, values: [...values] });
   query.catch(() => undefined);
   try {
     return await Promise.race([query, late]);

@@ -4,6 +4,7 @@
  */
 import type pg from 'pg';
 import { discardClient, openClient } from './connect.js';
+import { preparesQueries } from './prepared.js';
 
 export class KeptSession {
   readonly #applicationName: string;
@@ -44,7 +45,7 @@ export class KeptSession {
     client.once('end', () => this.#forget(client));
     this.#conninfo = conninfo;
     this.#client = client;
-    return client;
+    return preparesQueries(client);
   }
 
   #giveUp(client: pg.Client): void {

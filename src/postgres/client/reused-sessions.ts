@@ -5,6 +5,7 @@
  */
 import type pg from 'pg';
 import { discardClient, type OpenOptions, openClient, queryWithDeadline, usesWalSender } from './connect.js';
+import { preparesQueries } from './prepared.js';
 
 /**
  * A session is closed at this age, however often it is used. So it hides a server that refuses new connections,
@@ -78,7 +79,7 @@ export async function withReusedClient<T>(
   options: Options,
   work: (client: pg.Client) => Promise<T>,
 ): Promise<T> {
-  return useBorrowed(await borrowClient(conninfo, options), work);
+  return useBorrowed(preparesQueries(await borrowClient(conninfo, options)), work);
 }
 
 /** Runs `work`, and then gives the client back. */
