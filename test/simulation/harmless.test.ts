@@ -7,7 +7,10 @@ import { describeFault } from './faults/fault-plan.js';
 import { runHarmless } from './faults/harmless.js';
 import { mutatedCore } from './mutations/mutated-core.js';
 import { one } from './mutations/mutation.js';
+import { optimizeLightly } from './runs/optimizer.js';
 import { perform } from './scenarios/scenario.js';
+
+optimizeLightly();
 
 const seeds = quick ? 25 : everything ? 200 : 80;
 

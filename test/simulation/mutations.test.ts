@@ -6,9 +6,10 @@ import { readFileSync } from 'node:fs';
 import { type TestContext, test } from 'node:test';
 import { quick } from '../support/part.js';
 import type { WorkerClass } from './model/host.js';
-import { mutatedCore, optimizeLate } from './mutations/mutated-core.js';
 import type { Mutation } from './mutations/mutation.js';
 import { mutations, optionsFor, replacementsOf } from './mutations/mutations.js';
+import { reusedCore } from './mutations/reused-core.js';
+import { optimizeLate } from './runs/optimizer.js';
 import { run } from './runs/run.js';
 import { scenarioNamed } from './scenarios/all-scenarios.js';
 import { verdictOf } from './scenarios/scenario.js';
@@ -61,10 +62,10 @@ function search(mutation: Mutation, workerClass: WorkerClass, context: TestConte
 }
 
 for (const [i, mutation] of mutations.entries()) {
-  // Each mutation loads its own copy of the core, so a quick run takes only every third one.
+  // Each mutation bundles the core again, so a quick run takes only every third one.
   const skip = quick && i % 3 !== 0 && 'not in a quick run';
   test(`mutation is detected: ${mutation.name}`, { skip }, async (context) => {
-    const workerClass = await mutatedCore(replacementsOf(mutation));
+    const workerClass = await reusedCore(replacementsOf(mutation));
     const seen =
       mutation.scenario === undefined
         ? search(mutation, workerClass, context)

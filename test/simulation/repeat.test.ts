@@ -6,8 +6,11 @@ import { Worker } from '../../src/worker/worker.js';
 import { quick } from '../support/part.js';
 import { mutatedCore } from './mutations/mutated-core.js';
 import { mutationNamed, optionsFor, replacementsOf } from './mutations/mutations.js';
+import { optimizeLightly } from './runs/optimizer.js';
 import { run } from './runs/run.js';
 import { shrink, smallest } from './runs/shrink.js';
+
+optimizeLightly();
 
 function digest(seed: number): string {
   const { cluster, violations } = run({ seed, workerClass: Worker, recording: true });

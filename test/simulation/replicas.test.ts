@@ -8,7 +8,10 @@ import { Cluster, type Topology } from './model/cluster.js';
 import type { Host, WorkerClass } from './model/host.js';
 import { mutatedCore } from './mutations/mutated-core.js';
 import { one } from './mutations/mutation.js';
+import { optimizeLightly } from './runs/optimizer.js';
 import { run, topologyOf } from './runs/run.js';
+
+optimizeLightly();
 
 const firstViolation = (seed: number, workerClass: WorkerClass) =>
   run({ ...withReplicaHosts(seed), workerClass, stopAtFirst: true }).violations[0];

@@ -2,20 +2,21 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { quick } from '../support/part.js';
-import { mutatedCore, optimizeLate } from './mutations/mutated-core.js';
+import { reusedCore } from './mutations/reused-core.js';
+import { optimizeLate } from './runs/optimizer.js';
 import { allScenarios } from './scenarios/all-scenarios.js';
 import { perform, seeds } from './scenarios/scenario.js';
 
 optimizeLate();
 
-// Each removal loads its own copy of the core, which takes too long for a quick run.
+// Each removal bundles the core again, which takes too long for a quick run.
 if (quick) test('each scenario fails without its rule', { skip: 'not in a quick run' });
 
 for (const scenario of quick ? [] : allScenarios) {
   if (scenario.without === undefined) continue;
   const { rule, replacements, inModel, shows } = scenario.without;
   test(`without its rule: ${scenario.name}`, async () => {
-    const workerClass = await mutatedCore(replacements);
+    const workerClass = await reusedCore(replacements);
     const outcomes: string[] = [];
     // Lucky timing can hide the missing rule on some seeds, but not on all.
     for (const seed of seeds) {

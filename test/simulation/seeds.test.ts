@@ -4,7 +4,10 @@ import { randomInt } from 'node:crypto';
 import { test } from 'node:test';
 import { Worker } from '../../src/worker/worker.js';
 import { everything, quick } from '../support/part.js';
+import { optimizeLightly } from './runs/optimizer.js';
 import { run } from './runs/run.js';
+
+optimizeLightly();
 
 /** The full count meets every kind of fault many times. */
 const fixedSeeds = quick ? 45 : everything ? 250 : 100;

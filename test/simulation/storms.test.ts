@@ -9,7 +9,10 @@ import { underStorms } from './faults/storm-plan.js';
 import type { WorkerClass } from './model/host.js';
 import { mutatedCore } from './mutations/mutated-core.js';
 import { one } from './mutations/mutation.js';
+import { optimizeLightly } from './runs/optimizer.js';
 import { run } from './runs/run.js';
+
+optimizeLightly();
 
 const firstViolation = (seed: number, workerClass: WorkerClass) =>
   run({ ...underStorms(seed), workerClass, stopAtFirst: true }).violations[0];

@@ -5,7 +5,6 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { setFlagsFromString } from 'node:v8';
 import { runInThisContext } from 'node:vm';
 import { build, type Plugin } from 'esbuild';
 import type { WorkerClass } from '../model/host.js';
@@ -34,16 +33,8 @@ function mutatedFiles(replacements: readonly Replacement[]): ReadonlyMap<string,
   return texts;
 }
 
-/**
- * For a process that loads many cores and runs each briefly. V8 then optimizes only code that has run for a
- * long time. Otherwise the optimizer takes half of the CPU time. Later versions of Node.js lack the flag.
- */
-export function optimizeLate(): void {
-  if (process.versions.node.startsWith('20.')) setFlagsFromString('--interrupt-budget=2000000');
-}
-
-/** Returns the Worker class of the mutated core. */
-export async function mutatedCore(replacements: readonly Replacement[]): Promise<WorkerClass> {
+/** The mutated core as a script that declares `Worker`. */
+export async function bundleOf(replacements: readonly Replacement[]): Promise<string> {
   const mutate: Plugin = {
     name: 'mutate',
     setup: ({ onLoad }) => {
@@ -57,11 +48,17 @@ export async function mutatedCore(replacements: readonly Replacement[]): Promise
     entryPoints: [join(compiled, 'worker', 'worker.js')],
     bundle: true,
     write: false,
-    format: 'iife',
-    globalName: 'core',
+    format: 'esm',
+    // All mutations then declare the same names, even one that removes the last call of a function.
+    treeShaking: false,
     logLevel: 'silent',
     plugins: [mutate],
   });
-  const source = `(() => { 'use strict'; ${outputFiles[0]?.text} return core.Worker; })()`;
+  return (outputFiles[0]?.text ?? '').replace(/^export \{[^}]*\};/m, '');
+}
+
+/** Returns the Worker class of the mutated core. */
+export async function mutatedCore(replacements: readonly Replacement[]): Promise<WorkerClass> {
+  const source = `(() => { 'use strict'; ${await bundleOf(replacements)} return Worker; })()`;
   return runInThisContext(source, { filename: 'mutated-core.js' }) as WorkerClass;
 }
