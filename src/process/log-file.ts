@@ -3,8 +3,9 @@
  * record it, so the worker reads it from /proc while the server runs and keeps it for the next start.
  */
 
+import { existsSync } from 'node:fs';
 import { readFile, readlink, stat } from 'node:fs/promises';
-import { basename, join, resolve } from 'node:path';
+import { basename, dirname, join, resolve } from 'node:path';
 import { replaceFileAsync } from './files/durable-async.js';
 import { runningPostmaster } from './postmaster.js';
 import { runProgram } from './run-command.js';
@@ -66,8 +67,20 @@ async function stderrOfCollector(postmaster: string): Promise<string | null> {
   return first === '' ? null : stderrOf(first);
 }
 
+/** `pgkeeper run` sets this for itself and its children. */
+export const followedLogVariable = 'LOG_FOLLOWED_BY_PGKEEPER';
+
+/**
+ * The usual file, and that of `pgkeeper run`. The second is a sparse file, whose length grows while the server runs. It
+ * lies in a folder that base backups, pg_rewind and pgBackRest do not copy.
+ */
+export function fallbackLogFiles(dataDirectory: string): readonly [string, string] {
+  return [join(dataDirectory, fallbackName), join(dataDirectory, 'pg_stat_tmp', fallbackName)];
+}
+
 export function fallbackLogFile(dataDirectory: string): string {
-  return join(dataDirectory, fallbackName);
+  const [usual, followed] = fallbackLogFiles(dataDirectory);
+  return followedLogVariable in process.env && existsSync(dirname(followed)) ? followed : usual;
 }
 
 /** The previous log file if the server's user can append to it, or else the fallback. */

@@ -1,22 +1,21 @@
-/** Copies the server's log to standard output, and keeps its file small. */
-import { constants } from 'node:fs';
-import { type FileHandle, open } from 'node:fs/promises';
+/** Copies the server's log to standard output. */
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { fallbackLogFile } from '../process/log-file.js';
+import { fallbackLogFiles, followedLogVariable } from '../process/log-file.js';
+import { serverProcesses } from '../process/processes.js';
+import { FollowedLog } from './followed-log.js';
+import { RoutineMessages } from './routine-messages.js';
 
 const pollMs = 250;
-const largestFile = 2 ** 20;
 
 export class ServerLogCopy {
-  readonly #path: string;
-  #place: { readonly inode: number; readonly offset: number } | null = null;
   #isEnding = false;
   readonly #copying: Promise<void>;
 
-  /** The lines that the file has now are of an earlier start, and are left out. */
   constructor(dataDirectory: string) {
-    this.#path = fallbackLogFile(dataDirectory);
-    this.#copying = this.#follow();
+    process.env[followedLogVariable] = 'on';
+    this.#copying = this.#follow(dataDirectory);
   }
 
   async end(): Promise<void> {
@@ -24,41 +23,18 @@ export class ServerLogCopy {
     await this.#copying;
   }
 
-  async #follow(): Promise<void> {
-    await this.#withFile(async (file) => {
-      const { ino, size } = await file.stat();
-      this.#place = { inode: ino, offset: size };
-    });
+  async #follow(dataDirectory: string): Promise<void> {
+    const routine = new RoutineMessages(!existsSync(join(dataDirectory, 'PG_VERSION')));
+    const print = (lines: string, following: string): Promise<unknown> =>
+      new Promise((resolve) => process.stdout.write(routine.relabel(lines, following), 'latin1', resolve));
+    // A server that another command has started writes to the first file.
+    const logs = fallbackLogFiles(dataDirectory).map((path) => new FollowedLog(path, print));
+    for (const log of logs) await log.resume();
     while (!this.#isEnding) {
       await delay(pollMs);
-      await this.#withFile((file) => this.#copy(file));
+      for (const log of logs) await log.copy();
     }
-  }
-
-  /** The file is missing before the first start, and for a moment in a rewind or a copy. */
-  async #withFile(work: (file: FileHandle) => Promise<void>): Promise<void> {
-    const file = await open(this.#path, constants.O_RDWR | constants.O_NOFOLLOW).catch(() => null);
-    if (file !== null)
-      await work(file)
-        .catch(() => undefined)
-        .finally(() => file.close());
-  }
-
-  async #copy(file: FileHandle): Promise<void> {
-    const { ino: inode, size } = await file.stat();
-    let offset = this.#place?.inode === inode && this.#place.offset <= size ? this.#place.offset : 0;
-    for (;;) {
-      const { buffer, bytesRead } = await file.read({ position: offset });
-      // A line that is still being written waits, so that no line of the worker lands in it.
-      const length =
-        buffer.subarray(0, bytesRead).lastIndexOf('\n') + 1 || (bytesRead === buffer.length ? bytesRead : 0);
-      if (length === 0) break;
-      await new Promise((resolve) => process.stdout.write(buffer.subarray(0, length), resolve));
-      offset += length;
-    }
-    // The server appends, so it goes on at the start of the file.
-    if (offset > largestFile && (await file.stat()).size === offset)
-      offset = await file.truncate().then(() => 0);
-    this.#place = { inode, offset };
+    const hasWriter = existsSync(dataDirectory) && serverProcesses(dataDirectory).length > 0;
+    for (const log of logs) await log.end(hasWriter);
   }
 }

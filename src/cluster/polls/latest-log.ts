@@ -2,7 +2,7 @@
 import { statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import type { DataDirectory } from '../../process/data-directory.js';
-import { fallbackLogFile, rememberedLogFile } from '../../process/log-file.js';
+import { fallbackLogFiles, rememberedLogFile } from '../../process/log-file.js';
 import { textOf } from '../../process/text-of.js';
 
 /** Of the files to which the server may log, the one that was written last. Null if none exists. */
@@ -13,7 +13,7 @@ export async function latestLogOf({ path, configFile }: DataDirectory): Promise<
     collected === undefined ? null : resolve(path, collected),
     await rememberedLogFile(path),
     version === undefined ? null : `/var/log/postgresql/postgresql-${version}-${cluster}.log`,
-    fallbackLogFile(path),
+    ...fallbackLogFiles(path),
   ];
   const written = files.flatMap((file) => (file === null ? [] : writtenAt(file)));
   return written.toSorted((a, b) => b.at - a.at)[0]?.file ?? null;

@@ -50,6 +50,8 @@ async function bytesIn(path: string): Promise<number> {
   const stats = await lstat(path).catch(() => null);
   if (stats?.isDirectory() !== true) return stats?.size ?? 0;
   let bytes = 0;
-  for (const name of await readdir(path).catch(() => [])) bytes += await bytesIn(join(path, name));
+  // That folder is not copied, and the server's log in it may be a long sparse file.
+  for (const name of await readdir(path).catch(() => []))
+    if (name !== 'pg_stat_tmp') bytes += await bytesIn(join(path, name));
   return bytes;
 }
