@@ -10,9 +10,11 @@ export interface Account extends Ids {
 
 const nogroup = 65_534;
 
+/** The image renames its user with nss_wrapper, and initdb and peer authentication go by that name. */
 function passwdText(): string {
   try {
-    return readFileSync('/etc/passwd', 'utf8');
+    const wrapped = process.env['LD_PRELOAD']?.includes('nss_wrapper') && process.env['NSS_WRAPPER_PASSWD'];
+    return readFileSync(wrapped || '/etc/passwd', 'utf8');
   } catch {
     return '';
   }

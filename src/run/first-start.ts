@@ -2,106 +2,160 @@
  * What PostgreSQL's official image does at its first start: the POSTGRES_* variables, and the scripts. They run on the
  * new server before it is moved into the data directory, so a failed script leaves no half-made cluster.
  */
-import { accessSync, constants, existsSync, readdirSync } from 'node:fs';
-import { join } from 'node:path';
+import { existsSync, readdirSync } from 'node:fs';
+import { join, resolve } from 'node:path';
 import pg from 'pg';
+import type { Session } from '../cluster/connection/session.js';
 import { withClient } from '../postgres/client/connect.js';
 import { removeEntry } from '../process/files/durable.js';
 import { withPrivateServer, withSocketFolder } from '../process/private-server.js';
-import { describeFailure, runProgram } from '../process/run-command.js';
-import { textOf } from '../process/text-of.js';
+import { runProgram } from '../process/run-command.js';
+import { editFile } from '../setup/host/marked-block.js';
 import { scramVerifier, workerRole } from '../setup/host/password.js';
+import { createRegistry } from '../setup/init/init.js';
 import { wrongUsage } from '../terminal/exit-codes.js';
-import { withoutByteOrderMark } from '../text/byte-order-mark.js';
+import { wordOf } from '../text/authentication-lines.js';
 import type { Programs } from './node-files.js';
-import { officialVariable } from './official-variables.js';
+import { initdbMethods, officialVariable } from './official-variables.js';
 import type { RunOptions } from './options.js';
+import { ScriptChanges } from './script-changes.js';
+import { runScripts } from './script-shell.js';
 
 const usualScripts = '/docker-entrypoint-initdb.d';
 
-const psql = 'psql -X -v ON_ERROR_STOP=1 --no-password';
+/** The scripts get these. They are read now, because `run` removes them from its environment. */
+const clientVariables = Object.fromEntries(
+  Object.entries(process.env).filter(([name]) => /^PG(USER|DATABASE|PASSWORD|OPTIONS)$/.test(name)),
+);
 
-/** The shell command for a script, which gets its path as $0. */
-function commandFor(path: string): string | null {
-  const unpack = { gz: 'gunzip -c', xz: 'xzcat', zst: 'zstd -dc' }[
-    /\.sql\.(gz|xz|zst)$/.exec(path)?.[1] ?? ''
-  ];
-  if (unpack !== undefined) return `set -o pipefail; ${unpack} "$0" | ${psql}`;
-  if (path.endsWith('.sql')) return `${psql} -f "$0"`;
-  if (!path.endsWith('.sh')) return null;
-  // psql skips a byte order mark. The shell would take it for a part of the first command.
-  const text = textOf(path);
-  const rest = withoutByteOrderMark(text) === text ? null : 'tail -c +4 "$0"';
-  try {
-    accessSync(path, constants.X_OK);
-    return rest === null ? '"$0"' : `bash -c "$(${rest})" "$0"`;
-  } catch {
-    return `set -e; docker_process_sql() { ${psql} "$@"; }; . ${rest === null ? '"$0"' : `<(${rest})`}`;
-  }
+interface NewServer extends Programs {
+  readonly folder: string;
+  readonly sockets: string;
+  readonly port: number;
+  readonly signal: AbortSignal;
+}
+
+interface Account {
+  readonly user: string;
+  readonly database: string;
+  readonly password: string | undefined;
 }
 
 export async function runFirstStart(
   folder: string,
-  { initScripts, self, superuserPassword }: RunOptions,
-  { owner, binDirectory }: Programs,
+  { initScripts, self, superuserPassword, password }: RunOptions,
+  programs: Programs,
   signal: AbortSignal,
 ): Promise<void> {
   if (initScripts !== undefined && !existsSync(initScripts))
     throw wrongUsage(`--init-scripts ${initScripts} does not exist`);
-  const place = initScripts ?? usualScripts;
-  const scripts = (existsSync(place) ? readdirSync(place).sort() : []).map((name) => join(place, name));
-  const password = officialVariable('POSTGRES_PASSWORD', superuserPassword);
-  const given = officialVariable('POSTGRES_USER');
-  const [user, database] = [given ?? 'postgres', officialVariable('POSTGRES_DB') ?? given ?? 'postgres'];
-  if (user === workerRole) throw wrongUsage(`POSTGRES_USER: the role ${workerRole} belongs to the workers`);
-  if (scripts.length === 0 && password === undefined && user === 'postgres' && database === 'postgres')
-    return;
-  const environment = {
-    ...{ PGPORT: String(self.port), PGUSER: user, PGDATABASE: database, PGDATA: folder },
-    ...{ POSTGRES_USER: user, POSTGRES_DB: database, PATH: `${binDirectory}:${process.env['PATH']}` },
-    ...(password === undefined ? {} : { POSTGRES_PASSWORD: password }),
-  };
-  const args = ['--archive_mode=off', '--synchronous_commit=local'];
-  await withSocketFolder(folder, 'first', (sockets) =>
-    withPrivateServer(
-      { name: 'the new server', folder, sockets, binDirectory, port: self.port, args },
-      async (server) => {
-        await server.untilUp(signal);
-        await withClient(
-          server.conninfo(owner.name, 'postgres'),
-          { applicationName: 'pgkeeper run', connectTimeoutMs: 60_000 },
-          async (client) => {
-            const secret =
-              password === undefined ? '' : ` password ${pg.escapeLiteral(scramVerifier(password))}`;
-            await client.query(
-              `${user === owner.name ? 'alter' : 'create'} role ${pg.escapeIdentifier(user)} superuser login${secret}`,
-            );
-            if (database !== 'postgres')
-              await client.query(
-                `create database ${pg.escapeIdentifier(database)} owner ${pg.escapeIdentifier(user)}`,
-              );
-          },
-        );
-        for (const script of scripts)
-          await runScript(script, folder, { ...environment, PGHOST: sockets }, signal);
-      },
-    ),
-  );
+  const place = resolve(initScripts ?? usualScripts);
+  const hasScripts = existsSync(place) && readdirSync(place).length > 0;
+  const account = accountOf(superuserPassword);
+  const login = { owner: programs.owner, username: undefined, dbname: 'postgres' };
+  editFile(join(folder, 'pg_hba.conf'), withInitdbMethods);
+  const changes = new ScriptChanges(folder);
+  await withSocketFolder(folder, 'first', async (sockets) => {
+    const server = { ...programs, folder, sockets, port: self.port, signal };
+    if (hasScripts) await runWithScripts(server, account, place, changes);
+    await changes.adopt(programs);
+    // This start proves the changed settings. The peers ask for the registry as soon as the server has a port.
+    await whileUp(server, (conninfo) =>
+      inSession(conninfo, async (session) => {
+        if (!hasScripts) await createAccount(session, account);
+        await createRegistry(session, { login, password });
+      }),
+    );
+  });
+  changes.correctPaths();
   // The next start would repeat the options of this one.
   removeEntry(join(folder, 'postmaster.opts'));
 }
 
-async function runScript(
-  script: string,
-  folder: string,
-  environment: Readonly<Record<string, string>>,
-  signal: AbortSignal,
+function accountOf(givenPassword: string | undefined): Account {
+  const user = officialVariable('POSTGRES_USER') ?? 'postgres';
+  if (user === workerRole) throw wrongUsage(`POSTGRES_USER: the role ${workerRole} belongs to the workers`);
+  const password = officialVariable('POSTGRES_PASSWORD', givenPassword);
+  return { user, database: officialVariable('POSTGRES_DB') ?? user, password };
+}
+
+/** Changes the default rules, which end the file. */
+function withInitdbMethods(rules: string): string {
+  const { local, host } = initdbMethods();
+  const at = rules.lastIndexOf('local all all peer');
+  const defaults = rules
+    .slice(at)
+    .replace('peer', (usual) => wordOf(local ?? usual))
+    .replace(/(?<= (127\.0\.0\.1\/32|::1\/128) )\S+/g, (usual) => wordOf(host ?? usual));
+  return rules.slice(0, at) + defaults;
+}
+
+function whileUp(server: NewServer, work: (conninfo: string) => Promise<void>): Promise<void> {
+  const args = ['--archive_mode=off', '--synchronous_commit=local'];
+  return withPrivateServer({ ...server, name: 'the new server', args }, async (running) => {
+    await running.untilUp(server.signal);
+    await work(running.conninfo(server.owner.name, 'postgres'));
+  });
+}
+
+function inSession(conninfo: string, work: (session: Session) => Promise<void>): Promise<void> {
+  const options = { applicationName: 'pgkeeper run', connectTimeoutMs: 60_000 };
+  return withClient(conninfo, options, (client) => work({ client, conninfo }));
+}
+
+async function createAccount({ client }: Session, { user, database, password }: Account): Promise<void> {
+  const { rows } = await client.query<{ role: boolean; database: boolean }>(
+    'select current_user = $1 as role, exists (select from pg_database where datname = $2) as database',
+    [user, database],
+  );
+  const role = pg.escapeIdentifier(user);
+  const secret = password === undefined ? '' : ` password ${pg.escapeLiteral(scramVerifier(password))}`;
+  await client.query(
+    `${rows[0]?.role ? 'alter' : 'create'} role ${role} superuser createdb createrole replication bypassrls login${secret}`,
+  );
+  if (!rows[0]?.database)
+    await client.query(`create database ${pg.escapeIdentifier(database)} owner ${role}`);
+}
+
+async function runWithScripts(
+  server: NewServer,
+  account: Account,
+  place: string,
+  changes: ScriptChanges,
 ): Promise<void> {
-  const command = commandFor(script);
-  process.stdout.write(`${command === null ? 'ignoring' : 'running'} ${script}\n`);
-  if (command === null) return;
-  const onOutput = (text: string): boolean => process.stdout.write(text);
-  const options = { deadlineMs: null, asOwnerOf: folder, environment, onOutput, signal };
-  const result = await runProgram('bash', ['-c', command, script], options);
-  if (!result.ok) throw new Error(describeFailure(`the first-start script ${script}`, result, null));
+  const { folder, sockets, port, binDirectory, signal } = server;
+  const { user, database, password = '' } = account;
+  const environment = {
+    ...{ PGUSER: user, PGPASSWORD: password, ...clientVariables },
+    ...{
+      PGHOST: sockets,
+      PGPORT: String(port),
+      PGDATA: folder,
+      PATH: `${binDirectory}:${process.env['PATH']}`,
+    },
+    ...{ POSTGRES_USER: user, POSTGRES_DB: database, POSTGRES_PASSWORD: password },
+  };
+  const hbaFile = join(sockets, 'pg_hba.conf');
+  changes.prepare({
+    listen_addresses: '',
+    unix_socket_directories: `"${sockets}"`,
+    hba_file: hbaFile,
+    archive_mode: 'off',
+  });
+  const socket = `.s.PGSQL.${port}`;
+  const usualSocket = join(changes.settings['unix_socket_directories'] ?? '/tmp', socket);
+  await whileUp(server, async (conninfo) => {
+    await inSession(conninfo, (session) => createAccount(session, account));
+    // For a script that restarts the server with a port, as tools with JDBC need.
+    editFile(hbaFile, (text) => `${text}host all all samehost scram-sha-256\n`);
+    // For a script that names the usual socket. Only the server's user can follow the link.
+    await runProgram('ln', ['-sf', join(sockets, socket), usualSocket], {
+      deadlineMs: null,
+      asOwnerOf: folder,
+    });
+    await runScripts(place, sockets, { asOwnerOf: folder, environment, signal }).finally(() => {
+      removeEntry(usualSocket);
+      changes.refuseMisplacedFiles();
+    });
+  });
 }

@@ -23,7 +23,7 @@ import { runFirstStart } from './first-start.js';
 import { firstStep, showsData } from './first-step.js';
 import { readNodeFiles, readSettings, refuseBadFiles } from './given-files.js';
 import { settingsOf, writeNodeFiles } from './node-files.js';
-import { initdbArguments } from './official-variables.js';
+import { initdbArguments, refuseOfficialVariables } from './official-variables.js';
 import { type Peer, peerText } from './peer-list.js';
 import { answerEmpty, askPeers, othersOf } from './peers.js';
 import { admitSuperuser } from './superuser.js';
@@ -39,6 +39,7 @@ export async function createOrJoin(run: Run, hasSeenData: boolean): Promise<void
   const { options, logger, stop } = run;
   // Before this node answers its peers: they would count it as one of a new cluster.
   programsOf(options.binDirectory);
+  if (!hasSeenData) refuseOfficialVariables(ownerFor(options.dataDirectory).name);
   if (options.malformedSet !== null) throw options.malformedSet;
   const archiving = (): SettingValues =>
     options.fromBackup === undefined ? readSettings(options).given : {};
@@ -103,6 +104,8 @@ export async function create({ options, logger, stop }: Run): Promise<void> {
     const complete = async (folder: string): Promise<void> => {
       await writeCheckedFiles(folder);
       await runFirstStart(folder, options, programs, stop);
+      // A script may have replaced the files.
+      writeNodeFiles(folder, options, files, programs);
       await admitSuperuser(folder, programs.owner, programs.owner.name);
       markCreating(folder, options);
     };
