@@ -5,7 +5,8 @@ name: pgkeeper
 x-container: &container
   image: ${PGKEEPER_IMAGE:-localhost/pgkeeper:0.5.0}
   read_only: true
-  tmpfs: [/tmp]
+  # The official base declares one of the last two as a volume, and each container would leave an anonymous one behind.
+  tmpfs: [/tmp, '/var/lib/postgresql:mode=555', '/var/lib/postgresql/data:mode=555']
   cap_drop: [ALL]
   security_opt: ['no-new-privileges:true']
 
@@ -28,9 +29,20 @@ x-node: &node
     POSTGRES_DB: ${POSTGRES_DB:-${POSTGRES_USER:-postgres}}
     POSTGRES_INITDB_ARGS: ${POSTGRES_INITDB_ARGS:-}
   healthcheck:
-    test: [CMD, /usr/share/pgkeeper/container/probe, 127.0.0.1, /in-service]
+    # The check itself waits for a node that starts. A start_period would hide a refused setting until its end.
+    test:
+      - CMD-SHELL
+      - |
+        end=$$(($$(date +%s) + 200))
+        until answer=$$(/usr/share/pgkeeper/container/probe 127.0.0.1 /in-service); do
+          case $$answer in *'not applied'*) end=0 ;; esac
+          if [ -e /tmp/was-in-service ] || [ "$$(date +%s)" -gt $$end ]; then echo "$$answer"; exit 1; fi
+          sleep 1
+        done
+        touch /tmp/was-in-service
     interval: 2s
-    start_period: 10m
+    timeout: 4m
+    retries: 3
 
 services:
   # Writes the passwords at the first start, and keeps them afterwards.
@@ -75,6 +87,8 @@ services:
   db:
     <<: *container
     restart: unless-stopped
+    # A wrong address or port ends `up`, so the nodes must have been started by then.
+    depends_on: [n1, n2, n3]
     ports:
       - ${LISTEN_ADDRESS:-127.0.0.1}:${WRITE_PORT:-5432}:5432
       - ${LISTEN_ADDRESS:-127.0.0.1}:${READ_PORT:-5433}:5433
@@ -85,25 +99,19 @@ services:
         Writes:     ${LISTEN_ADDRESS:-127.0.0.1}:${WRITE_PORT:-5432}
         Reads:      ${LISTEN_ADDRESS:-127.0.0.1}:${READ_PORT:-5433}
         User:       ${POSTGRES_USER:-postgres}
-        Password:   docker compose exec n1 cat /run/passwords/postgres
+        Password:   docker compose -p ${COMPOSE_PROJECT_NAME:-pgkeeper} exec n1 cat /run/passwords/postgres
         Dashboard:  http://127.0.0.1:${DASHBOARD_PORT:-8008}/ui
     healthcheck:
       test: [CMD, pg_isready, --host, 127.0.0.1]
       interval: 5s
       start_period: 10m
-    # The addresses are printed when the nodes are in service, so that their logs do not bury them.
+    # The image of 0.4.0 lacks the script.
     command:
       - sh
       - -c
       - |
-        announce() {
-          for node in n1 n2 n3; do
-            until /usr/share/pgkeeper/container/probe $$node /in-service >/dev/null; do sleep 1; done
-          done
-          echo "$$ADDRESSES"
-        }
-        (announce &)
-        exec haproxy -db -f /usr/share/pgkeeper/container/haproxy.cfg
+        cd /usr/share/pgkeeper/container
+        if [ -x proxy ]; then exec ./proxy n1 n2 n3; else exec haproxy -db -f haproxy.cfg; fi
 
 volumes:
   passwords:

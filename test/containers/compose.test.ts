@@ -6,16 +6,21 @@ import { ComposeProject, containerOf, nodes } from '../support/compose.js';
 
 const foreignUser = '1000650000';
 const files = {
-  '.env': 'POSTGRES_USER=shop\nPOSTGRES_DB=orders\nPOSTGRES_INITDB_ARGS=--locale=C --encoding=UTF8\n',
+  '.env':
+    'POSTGRES_USER=shop\nPOSTGRES_DB=orders\nPOSTGRES_INITDB_ARGS=--locale=C --encoding=UTF8 --auth-host=md5\n',
   'compose.override.yaml': `services:
   n1:
     user: '${foreignUser}:0'
     volumes: ['./initdb:/docker-entrypoint-initdb.d:ro']
   n3:
     user: postgres
+    command: postgres -c work_mem=11MB --lock-timeout=1h -c listen_addresses=* -c config_file=/my.conf
+    volumes: ['./my.conf:/my.conf:ro']
 `,
   'initdb/1-table.sql': "create table first_start (source text); insert into first_start values ('sql');\n",
-  'initdb/2-row.sh': `psql -U "$POSTGRES_USER" -d "$POSTGRES_DB" -c "insert into first_start values ('sh')"\n`,
+  'my.conf': 'temp_buffers = 12MB\n',
+  'initdb/3-library.sql': 'alter system set shared_preload_libraries = pg_stat_statements',
+  'initdb/2-row.sh': `psql -h /var/run/postgresql -U "$POSTGRES_USER" -d "$POSTGRES_DB" -c "insert into first_start values ('sh')"\n`,
 };
 const startedWritable = /database system is ready to accept connections/;
 const startedAsStandby = /database system is ready to accept read-only connections/;
@@ -30,16 +35,7 @@ after(() => project?.box.stop());
 
 /** Prints the nodes' logs if `body` fails. */
 function withLogs(title: string, body: (context: TestContext) => Promise<void>): void {
-  test(title, async (context) => {
-    const began = new Date();
-    try {
-      await body(context);
-    } catch (error) {
-      for (const service of [...nodes, 'db'])
-        console.log(`--- ${service}\n${(await project.log(service, began)).slice(-6000)}`);
-      throw error;
-    }
-  });
+  test(title, (context) => project.withLogs(() => body(context)));
 }
 
 /** A test that begins and ends with three nodes in service, and loses no acknowledged row. */
@@ -80,6 +76,49 @@ withLogs('up gives three nodes, an address for writes and one for reads, and the
   assert.equal(JSON.parse(await project.page('/cluster')).members.length, 3);
 });
 
+test('the first start prints no alarm, and its command for the password works in any folder', async () => {
+  for (const node of ['n2', 'n3'])
+    await until(`${node} uses its slot`, async () =>
+      /shutdown requested.*started streaming/s.test(await project.log(node)),
+    );
+  const log = await project.compose('logs');
+  assert.deepEqual(log.match(/.*\b(WARN|ALERT|ERROR|FATAL|systemctl).*/g) ?? [], []);
+  assert.equal(await project.elsewhere(/Password: +(.*)/.exec(log)?.[1] ?? 'false'), password);
+});
+
+test('HAProxy also listens on IPv6', async () => {
+  assert.equal((await project.exec('db', 'ss', '-Hltn6')).match(/\*:(5432|5433|8008) /g)?.length, 3);
+});
+
+test('the command `postgres -c ...` starts a node with those settings', async () => {
+  assert.equal(
+    await project.sql('n3', 'show work_mem; show lock_timeout; show temp_buffers'),
+    '11MB\n1h\n12MB',
+  );
+  assert.match(await project.docker('run', '--rm', project.image, 'postgres', '--version'), /PostgreSQL/);
+  await assert.rejects(
+    project.docker('run', '--rm', project.image, '-c', 'jit=off', '-F'),
+    /option -F of postgres/,
+  );
+});
+
+test('an empty data directory outside the volume is refused, and one with data gets a warning', async () => {
+  const data = '/var/lib/postgresql/data/pgdata';
+  const start = (...words: string[]) => project.docker('run', '--rm', `--env=PGDATA=${data}`, ...words);
+  await assert.rejects(start(project.image), /pgkeeper: \S+ is on an anonymous volume/);
+  await assert.rejects(start(project.image, '-D', '/var/tmp/data'), /pgkeeper: \S+ is on no volume/);
+  await assert.rejects(
+    project.compose('run', '--rm', '--no-deps', `--env=PGDATA=${data}`, 'n1'),
+    /pgkeeper: \S+ is in memory/,
+  );
+  await assert.rejects(start('--volume=named:/var/lib/postgresql/data', project.image), /give --peers/);
+  const withData = 'mkdir "$PGDATA"; touch "$PGDATA/PG_VERSION"; pgkeeper run';
+  await assert.rejects(
+    start('--user=0', project.image, 'sh', '-c', withData),
+    /WARNING: .*anonymous.*give --peers/s,
+  );
+});
+
 test('the password is random and in no log, and only localhost has the ports', async () => {
   assert.match(password, /^[0-9a-f]{32}$/);
   assert.ok(!(await project.compose('logs')).includes(password));
@@ -95,6 +134,9 @@ test('POSTGRES_* and the first-start scripts work as in the official image', asy
   assert.equal(await asApplication(5433, 'select source from first_start order by 1'), 'sh\nsql');
   const locale = 'select datcollate from pg_database where datname = current_database()';
   assert.equal(await asApplication(5432, locale), 'C');
+  const method = "select auth_method from pg_hba_file_rules where address = '127.0.0.1'";
+  assert.equal(await asApplication(5433, method), 'md5');
+  assert.match(await asApplication(5433, 'show shared_preload_libraries'), /pg_stat_statements/);
 });
 
 test('case 13: a user id without a passwd entry creates the cluster, on a read-only root', async () => {
@@ -107,6 +149,28 @@ test('case 13: a user id without a passwd entry creates the cluster, on a read-o
   }
   assert.match(await project.exec('n1', 'pgbackrest', 'version'), /^pgBackRest/);
 });
+
+for (const user of ['nobody', 'root'])
+  test(`the base's user ${user} creates a cluster too`, async () => {
+    const variables = [
+      'PGKEEPER_PEERS=127.0.0.1',
+      'PGKEEPER_PASSWORD_FILE=/etc/hostname',
+      'POSTGRES_USER=shop',
+    ];
+    await project.docker(
+      ...['run', '--detach', `--name=${containerOf(user)}`, `--user=${user}`, '--volume=/var/lib/pgkeeper'],
+      ...[...variables.map((one) => `--env=${one}`), project.image],
+    );
+    try {
+      const hasEnded = async () => /stays master|^pgkeeper: /m.test(await project.log(user));
+      await until('the start has ended', hasEnded, 90_000, 1000);
+      assert.match(await project.log(user), /stays master/);
+      const exec = ['exec', `--user=${user === 'root' ? 'postgres' : user}`, containerOf(user)];
+      assert.equal(await project.docker(...exec, 'psql', '-XAt', '-U', 'shop', '-c', 'select user'), 'shop');
+    } finally {
+      await project.docker('rm', '--force', '--volumes', containerOf(user));
+    }
+  });
 
 test('a node without a volume, or without a writable /tmp, says what to mount', async () => {
   await assert.rejects(
@@ -169,6 +233,7 @@ fault('case 5: a killed master starts as a standby', async () => {
   await project.docker('start', containerOf(master));
   await project.untilWhole();
   const log = await project.log(master, since);
+  assert.match(await project.log('db'), new RegExp(`WARNING.*write/${master} is`));
   assert.match(log, startedAsStandby);
   assert.doesNotMatch(log, startedWritable);
 });
@@ -210,7 +275,7 @@ fault('case 3: a node gets another address, and then takes the writes', async ()
   assert.notEqual(await address(), earlier);
   await project.untilWhole();
   await project.exec(node, 'pgkeeper', 'switchover', node);
-  await project.docker('rm', '--force', 'occupant');
+  await project.docker('rm', '--force', '--volumes', 'occupant');
   assert.equal(await asApplication(5432, 'select host(inet_server_addr())'), await address());
 });
 
@@ -220,8 +285,9 @@ fault(
     const identifier = 'select system_identifier from pg_control_system()';
     const earlier = await project.sql('n1', identifier);
     await project.compose('down');
+    assert.doesNotMatch(await project.docker('volume', 'ls'), /[0-9a-f]{64}/);
     await project.docker('volume', 'rm', 'pgkeeper_n1');
-    await project.compose('up', '--detach', 'n1', 'db');
+    await project.compose('up', '--detach', '--no-deps', 'n1', 'db');
     await until('n1 waits for the others', async () => /wait.*n2/i.test(await project.log('n1')));
     await assert.rejects(project.exec('n1', 'sh', '-c', 'test -e "$PGDATA/PG_VERSION"'));
     await project.compose('up', '--wait');

@@ -11,7 +11,7 @@ import { SafetyViolation } from './safety.js';
 import { Sandbox } from './sandbox.js';
 
 export const nodes = ['n1', 'n2', 'n3'] as const;
-const composeFile = fileURLToPath(new URL('../../../deploy/container/compose.yaml', import.meta.url));
+export const composeFile = fileURLToPath(new URL('../../../deploy/container/compose.yaml', import.meta.url));
 const clientProgram = fileURLToPath(new URL('client-beside-main.js', import.meta.url));
 const patienceMs = 90_000;
 
@@ -37,13 +37,38 @@ export class ComposeProject {
     const project = new ComposeProject(await Sandbox.start());
     const { folder } = project.box;
     copyFileSync(composeFile, join(folder, 'compose.yaml'));
-    for (const [name, text] of Object.entries(files)) {
-      mkdirSync(dirname(join(folder, name)), { recursive: true });
-      writeFileSync(join(folder, name), text);
-    }
+    for (const [name, text] of Object.entries(files)) project.write(name, text);
     await startDocker(project.box);
     await project.docker('load', '--input', variable('IMAGE'));
     return project;
+  }
+
+  write(name: string, text: string): void {
+    const path = join(this.box.folder, name);
+    mkdirSync(dirname(path), { recursive: true });
+    writeFileSync(path, text);
+  }
+
+  async loadReleasedImage(): Promise<void> {
+    await this.docker('load', '--input', variable('RELEASED_IMAGE'));
+  }
+
+  /** Prints the containers' logs if `body` fails. */
+  async withLogs(body: () => Promise<void>): Promise<void> {
+    const began = new Date();
+    try {
+      await body();
+    } catch (error) {
+      for (const service of [...nodes, 'db'])
+        console.log(`--- ${service}\n${(await this.log(service, began)).slice(-6000)}`);
+      throw error;
+    }
+  }
+
+  /** Runs a `docker compose` line in a folder that has no Compose file. */
+  elsewhere(line: string): Promise<string> {
+    const script = `cd / && ${line.replace('docker compose', '"$0"')}`;
+    return this.box.output('sh', ['-c', script, join(variable('COMPOSE_BIN'), 'docker-compose')]);
   }
 
   async docker(...args: string[]): Promise<string> {
@@ -116,10 +141,14 @@ export class ComposeProject {
     await until('the client writes', () => this.acknowledged.length > count + 5, patienceMs);
   }
 
-  /** Waits until all nodes are in service and the client writes. Then checks that no acknowledged row is lost. */
-  async untilWhole(): Promise<void> {
+  async untilInService(): Promise<void> {
     for (const node of nodes)
       await until(`${node} is in service`, () => this.answers(node, '/in-service'), patienceMs, 500);
+  }
+
+  /** Waits until all nodes are in service and the client writes. Then checks that no acknowledged row is lost. */
+  async untilWhole(): Promise<void> {
+    await this.untilInService();
     await this.untilWritten();
     const ids = this.acknowledged.map(({ id }) => String(id));
     const present = new Set(
