@@ -203,7 +203,7 @@ const otherWrites: Readonly<Record<string, string>> = {
   // These write nothing that is needed after a boot.
   'src/setup/install-units/install-units.ts': 'mkdir rm writeFile',
   'src/setup/host/server-settings.ts': 'mkdtemp rm writeFile',
-  'src/run/server-log.ts': 'open',
+  'src/run/followed-log.ts': 'open',
   'src/terminal/password-prompt.ts': 'open',
   'src/postgres/client/server-stream.ts': 'appendFile',
   'src/process/archive/archive-pending.ts': 'rm symlink',
