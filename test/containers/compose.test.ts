@@ -163,7 +163,7 @@ for (const user of ['nobody', 'root'])
     );
     try {
       const hasEnded = async () => /stays master|^pgkeeper: /m.test(await project.log(user));
-      await until('the start has ended', hasEnded, 90_000, 1000);
+      await until('the start has ended', hasEnded, 90_000, 1000).catch(() => undefined);
       assert.match(await project.log(user), /stays master/);
       const exec = ['exec', `--user=${user === 'root' ? 'postgres' : user}`, containerOf(user)];
       assert.equal(await project.docker(...exec, 'psql', '-XAt', '-U', 'shop', '-c', 'select user'), 'shop');
