@@ -5,8 +5,12 @@ name: pgkeeper
 x-container: &container
   image: ${PGKEEPER_IMAGE:-localhost/pgkeeper:0.5.0}
   read_only: true
-  # The official base declares one of the last two as a volume, and each container would leave an anonymous one behind.
-  tmpfs: [/tmp, '/var/lib/postgresql:mode=555', '/var/lib/postgresql/data:mode=555']
+  tmpfs: [/tmp]
+  # The official base declares one of these as a volume, and each container would leave an anonymous one behind.
+  # If your nodes have a PGDATA below /var/lib/postgresql, remove the two entries from n1, n2 and n3: they hide the data.
+  volumes:
+    - &base-volume {type: tmpfs, target: /var/lib/postgresql, tmpfs: {size: 4096}}
+    - &older-base-volume {type: tmpfs, target: /var/lib/postgresql/data, tmpfs: {size: 4096}}
   cap_drop: [ALL]
   security_opt: ['no-new-privileges:true']
 
@@ -51,7 +55,7 @@ services:
     network_mode: none
     environment:
       POSTGRES_PASSWORD: ${POSTGRES_PASSWORD:-}
-    volumes: ['passwords:/var/lib/pgkeeper']
+    volumes: ['passwords:/var/lib/pgkeeper', *base-volume, *older-base-volume]
     command:
       - sh
       - -ec
@@ -68,6 +72,8 @@ services:
     volumes:
       - n1:/var/lib/pgkeeper
       - passwords:/run/passwords:ro
+      - *base-volume
+      - *older-base-volume
       # Only n1 creates the cluster, so only it needs the first-start scripts.
       # - ./initdb:/docker-entrypoint-initdb.d:ro
   n2:
@@ -76,12 +82,16 @@ services:
     volumes:
       - n2:/var/lib/pgkeeper
       - passwords:/run/passwords:ro
+      - *base-volume
+      - *older-base-volume
   n3:
     <<: *node
     hostname: n3
     volumes:
       - n3:/var/lib/pgkeeper
       - passwords:/run/passwords:ro
+      - *base-volume
+      - *older-base-volume
 
   # Other services of this project write to db:5432, and read from db:5433.
   db:

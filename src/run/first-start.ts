@@ -126,6 +126,8 @@ async function runWithScripts(
   const { folder, sockets, port, binDirectory, signal } = server;
   const { user, database, password = '' } = account;
   const environment = {
+    // libpq would choose the database with the user's name, as it does in the official image. Here there is none.
+    ...(user === 'postgres' || user === database ? {} : { PGDATABASE: database }),
     ...{ PGUSER: user, PGPASSWORD: password, ...clientVariables },
     ...{
       PGHOST: sockets,

@@ -14,7 +14,12 @@ import { configuredSettings } from '../process/start-configuration.js';
 import { tryLoad } from '../settings/hba/trial-load.js';
 import { blockIn, editFile, fileText, withBlock, withoutBlock } from '../setup/host/marked-block.js';
 import type { SettingValues } from '../setup/host/options.js';
-import { refuseBadSettings, settingsInBlock, writeSettings } from '../setup/host/server-settings.js';
+import {
+  refuseBadSettings,
+  removeFromAutoConf,
+  settingsInBlock,
+  writeSettings,
+} from '../setup/host/server-settings.js';
 import { refuseHarmfulValues } from '../setup/init/trial.js';
 import { planGate } from '../setup/node/gate-setting.js';
 import { wrongUsage } from '../terminal/exit-codes.js';
@@ -23,6 +28,9 @@ import { type Programs, withInclude } from './node-files.js';
 
 /** The node is found by these, so a script cannot change them. */
 const ofNode = /^(port|listen_addresses|unix_socket_directories|pg_keeper\.(node_name|conninfo))$/;
+/** `run` has defaults for these, which override postgresql.conf. */
+const defaultsOfRun =
+  /^(logging_collector|max_slot_wal_keep_size|archive_timeout|pg_keeper\.(log_format|http_listen))$/;
 const usualFiles = ['postgresql.conf', 'postgresql.auto.conf', 'pg_hba.conf', 'pg_ident.conf'];
 const temporaryName = 'pgkeeper.first-start.conf';
 
@@ -80,9 +88,13 @@ export class ScriptChanges {
         .filter((line) => ![temporaryName, runSettingsName].includes(parseLine(line)?.value ?? ''))
         .join('\n'),
     );
-    const entries = [this.#configFile, join(folder, 'postgresql.auto.conf')]
-      .flatMap((file) => readConfigurationFile(file).entries)
-      .filter(({ name }) => !ofNode.test(name));
+    // Values of ALTER SYSTEM would override --set for good.
+    const altered = readConfigurationFile(join(folder, 'postgresql.auto.conf')).entries;
+    editFile(this.#configFile, (text) =>
+      [text, ...altered.map(({ name, value }) => settingLine(name, value)), ''].join('\n'),
+    );
+    removeFromAutoConf(folder, (name) => name !== '' && !defaultsOfRun.test(name));
+    const entries = readConfigurationFile(this.#configFile).entries.filter(({ name }) => !ofNode.test(name));
     const chosen = Object.fromEntries(entries.map(({ name, value }) => [name, value]));
     const kept = Object.entries(inBlock)
       .filter(([name]) => !(name in chosen))

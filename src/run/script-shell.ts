@@ -23,7 +23,10 @@ export async function runScripts(
     const result = await runProgram('bash', args, { ...options, deadlineMs: null, onOutput });
     const begun = textOf(progress).split('\n').slice(0, -1);
     const subject = begun.length === 0 ? `scripts in ${place}` : `script ${begun.at(-1)}`;
-    if (!result.ok) throw new Error(describeFailure(`the first-start ${subject}`, result, null));
+    const hint = result.output.includes('role "postgres" already exists')
+      ? '; that role always exists here, so use ALTER ROLE'
+      : '';
+    if (!result.ok) throw new Error(describeFailure(`the first-start ${subject}`, result, null) + hint);
     if (begun.length === done) return;
     done = begun.length;
   }

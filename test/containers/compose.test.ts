@@ -19,7 +19,8 @@ const files = {
 `,
   'initdb/1-table.sql': "create table first_start (source text); insert into first_start values ('sql');\n",
   'my.conf': 'temp_buffers = 12MB\n',
-  'initdb/3-library.sql': 'alter system set shared_preload_libraries = pg_stat_statements',
+  'initdb/3-library.sql':
+    'alter system set shared_preload_libraries = pg_stat_statements; alter system set work_mem = 5000',
   'initdb/2-row.sh': `psql -h /var/run/postgresql -U "$POSTGRES_USER" -d "$POSTGRES_DB" -c "insert into first_start values ('sh')"\n`,
 };
 const startedWritable = /database system is ready to accept connections/;

@@ -37,9 +37,15 @@ cluster.step('what cannot hold is refused by name, and leaves no cluster', async
     [`echo 'work_mem = 1MB' >>${data}/postgresql.conf`, /Write to "\$PGDATA\/postgresql.conf"/],
     [`psql -c 'alter system set hot_standby = off'`, /not usable: .*hot_standby/],
     [`echo 'host all all all trsut' >>"$PGDATA/pg_hba.conf"`, /not usable: pg_hba.conf: line \d+/],
-    [`echo 'select mistake' | "\${psql[@]}" | cat`, /first-start script .*1\.sh: exit code 3/],
+    [
+      `psql -Atc "select 'create role ' || current_database()" | "\${psql[@]}" | cat`,
+      /script .*1\.sh: exit code 3.*use ALTER ROLE/,
+    ],
   ] as const)
-    await assertRefused({ PGKEEPER_INIT_SCRIPTS: scriptFolder({ '1.sh': script }) }, message);
+    await assertRefused(
+      { PGKEEPER_INIT_SCRIPTS: scriptFolder({ '1.sh': script }), POSTGRES_DB: 'shop' },
+      message,
+    );
 });
 
 const insert = (text: string): string => `insert into seen (what) values ('${text}')`;
@@ -50,7 +56,7 @@ const scripts = {
     file_env SECRET; file_env POSTGRES_PASSWORD
     note() { docker_process_sql -c "${insert('$1')}"; }
     set -u; f=changed; IFS=,; cd /`,
-  '2-same-shell.sh': `note "$(psql -U postgres -Atc 'select current_database()')"; return 0; false`,
+  '2-same-shell.sh': `note "$(psql -Atc 'select current_database()')"; return 0; false`,
   '3-executable.sh': `#!/bin/sh\npsql -d "$POSTGRES_DB" -c "${insert('$SECRET')}"`,
   '4-files.sh': `echo "#shared_preload_libraries = ''" >>"$PGDATA/postgresql.conf"
     sed -i "0,/^#shared_preload_libraries.*/s//shared_preload_libraries = 'pg_stat_statements'/" "$PGDATA/postgresql.conf"
@@ -89,7 +95,7 @@ cluster.step('the scripts share one shell, and may restart the server and replac
       client.query(`select array(select what from public.seen order by id) as seen, current_setting('work_mem') as memory,
         current_setting('max_wal_senders') as senders, current_setting('shared_preload_libraries') ~ 'pg_stat_st' as loads`),
   );
-  const seen = ['postgres', 'exported', 'pg_stat_statements', '', 'packed'];
+  const seen = ['orders', 'exported', 'pg_stat_statements', '', 'packed'];
   assert.deepEqual(rows, [{ seen, memory: '7MB', senders: '15', loads: true }]);
 });
 
