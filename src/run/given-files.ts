@@ -1,10 +1,8 @@
 /** Reads and tries the settings and client rules that `pgkeeper run` was given. The two are judged apart. */
 import { existsSync } from 'node:fs';
-import { basename, join } from 'node:path';
+import { join } from 'node:path';
 import type { Logger } from '../logging.js';
 import { readConfigurationFile } from '../process/configuration-file.js';
-import { readDataDirectory } from '../process/data-directory.js';
-import { runSettingsName } from '../process/platform.js';
 import { reservedNameProblem } from '../settings/cluster/names.js';
 import { isOn } from '../settings/cluster/needs.js';
 import { tryLoad } from '../settings/hba/trial-load.js';
@@ -22,6 +20,7 @@ import {
   makeSocketFolderOf,
   methodRule,
   type NodeFiles,
+  otherSettings,
   type Programs,
   settingsOf,
   writtenSettings,
@@ -78,10 +77,7 @@ export async function trySettings(settings: GivenSettings, place: TrialPlace): P
   if (Object.keys(settings.given).length > 0)
     await refuseBadSettings({ ...settings.given, 'pg_keeper.node_name': 'trial' }, owner, binDirectory);
   const { 'pg_keeper.quorum': _, ...given } = settings.given;
-  const directory = readDataDirectory(folder);
-  const others = (typeof directory === 'string' ? [] : directory.contents.entries)
-    .filter(({ path }) => basename(path) !== runSettingsName)
-    .map(({ name, value }) => [name, value] as const);
+  const others = otherSettings(folder);
   const trial = {
     owner,
     binDirectory,

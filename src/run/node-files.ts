@@ -3,9 +3,11 @@
  * every start, so a value that is no longer given is gone.
  */
 import { statfsSync } from 'node:fs';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
+import { usualArchiveTimeout } from '../cluster/diagnosis/prerequisites/archiving.js';
 import { settingLine } from '../process/configuration-change.js';
 import { parseLine, readConfigurationFile } from '../process/configuration-file.js';
+import { readDataDirectory } from '../process/data-directory.js';
 import { nearestExisting } from '../process/disk/free-space.js';
 import { replaceFile } from '../process/files/durable.js';
 import { preloadSetting } from '../process/gate-library.js';
@@ -80,6 +82,19 @@ export function volumeBytes(dataDirectory: string): number {
   return blocks * bsize;
 }
 
+/** The lines of the server's configuration that `pgkeeper run` has not written. */
+export function otherSettings(folder: string): readonly (readonly [string, string])[] {
+  const directory = readDataDirectory(folder);
+  return (typeof directory === 'string' ? [] : directory.contents.entries)
+    .filter(({ path }) => basename(path) !== runSettingsName)
+    .map(({ name, value }) => [name, value] as const);
+}
+
+function lacksArchiveTimeout(folder: string, given: SettingValues): boolean {
+  const values = new Map([...otherSettings(folder), ...Object.entries(given)]);
+  return parseBoolean(values.get('archive_mode') ?? 'off') !== false && !values.has('archive_timeout');
+}
+
 function defaultsOf(
   { dataDirectory, httpListen, slotShare, peerCaFile }: RunOptions,
   given: SettingValues,
@@ -92,8 +107,7 @@ function defaultsOf(
       slotShare === undefined
         ? slotLimitFor(bytes)
         : `${Math.ceil((bytes * Number(slotShare)) / 100 / 2 ** 20)}MB`,
-    // Without it, a quiet database archives its commits only when a segment is full.
-    ...(parseBoolean(given['archive_mode'] ?? 'off') === false ? {} : { archive_timeout: '60s' }),
+    ...(lacksArchiveTimeout(dataDirectory, given) ? { archive_timeout: usualArchiveTimeout } : {}),
     ...(peerCaFile === undefined ? {} : { 'pg_keeper.replication_tls': 'registered' }),
     'pg_keeper.log_format': 'text',
     'pg_keeper.http_listen': httpListen,

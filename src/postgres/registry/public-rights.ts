@@ -39,7 +39,13 @@ export async function grantPublicRights(ask: Ask): Promise<readonly string[]> {
   for (const role of roles.map(({ name }) => String(name))) {
     const rights = await ungrantedRights(ask, role);
     if (rights.length === 0) continue;
-    await ask(rights.map(({ privilege }) => `grant ${privilege} to ${pg.escapeIdentifier(role)}`).join('; '));
+    // It stands in for pg_logical_emit_message, which older versions cannot grant in advance (voting/hold-proof.ts).
+    const marker = { privilege: 'execute on function pg_create_restore_point(text)' };
+    await ask(
+      [...rights, marker]
+        .map(({ privilege }) => `grant ${privilege} to ${pg.escapeIdentifier(role)}`)
+        .join('; '),
+    );
     granted.push(role);
   }
   return granted;

@@ -45,14 +45,16 @@ export async function proveHold(session: SessionContext, deadlineMs: number): Pr
       `select current_setting('synchronous_standby_names') as names, pg_backend_pid() as pid`,
     );
     if (rows[0]?.names !== holdNames) return notProven('the postmaster has not reloaded yet');
-    let finished = false;
+    let outcome: string | null = null;
     commitMarker(marker).then(
       () => {
-        finished = true;
+        outcome = 'a test commit did not wait';
       },
-      () => undefined,
+      (error: unknown) => {
+        outcome = `a test commit failed: ${maskedMessageOf(error)}`;
+      },
     );
-    return await watch(session, rows[0].pid, () => finished, until);
+    return await watch(session, rows[0].pid, () => outcome, until);
   } finally {
     // Terminate the waiting marker. Its transaction contains only a message that nobody reads.
     discardClient(marker);
@@ -80,7 +82,7 @@ async function commitMarker(marker: pg.Client): Promise<void> {
 async function watch(
   session: SessionContext,
   pid: number,
-  finished: () => boolean,
+  outcome: () => string | null,
   until: number,
 ): Promise<Answer> {
   for (;;) {
@@ -89,7 +91,8 @@ async function watch(
         (select count(*)::int from pg_stat_replication where sync_priority > 0) as prioritised`,
       [pid],
     );
-    if (finished()) return notProven('a test commit did not wait');
+    const ended = outcome();
+    if (ended !== null) return notProven(ended);
     const waits = rows[0]?.waits === true;
     const prioritised = rows[0]?.prioritised ?? 0;
     if (waits && prioritised === 0)

@@ -143,7 +143,7 @@ describe('monitoring a cluster of three nodes', { concurrency: false }, () => {
     await until('the delay is shown', async () => (await metricOf(master, 'archive_delay_seconds')) >= 599);
     const { code, out } = await pgkeeper(['check', '--json', '-d', server.conninfo()]);
     assert.match(out, /has archived nothing for over a minute/);
-    assert.match(out, /pgkeeper set archive_timeout=60s/);
+    assert.match(out, /pgkeeper set archive_timeout=4min/);
     assert.equal(code, 0, out);
     await archiveWith('true');
     await untilMetric(master, 'archive_failing', 0);

@@ -99,7 +99,7 @@ describe('routine changes under pgkeeper run', { concurrency: false }, () => {
         environment,
       });
       assert.ok(status.ok, status.output);
-      assert.equal(await setting(n1, 'archive_timeout'), '1min');
+      assert.equal(await setting(n1, 'archive_timeout'), '4min');
       const { blocks, bsize } = statfsSync(n1.server.data);
       assert.deepEqual(
         await n1.sql(`select setting::int from pg_settings where name = 'max_slot_wal_keep_size'`),

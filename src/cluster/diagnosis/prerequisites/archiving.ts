@@ -3,6 +3,10 @@
 import { type ServerFacts, settingOf } from '../../polls/server-facts.js';
 import { type Finding, finding } from '../finding.js';
 
+const longestLossSeconds = 300;
+/** It leaves a minute for the upload. Each timeout uses a whole segment, so a shorter one fills the disk sooner if the archive fails. */
+export const usualArchiveTimeout = '4min';
+
 export function archivingFindings(facts: ServerFacts): readonly Finding[] {
   return [...timeoutFindings(facts), ...stallFindings(facts)];
 }
@@ -10,9 +14,14 @@ export function archivingFindings(facts: ServerFacts): readonly Finding[] {
 /** Standbys are checked too, because each may become master. */
 function timeoutFindings(facts: ServerFacts): readonly Finding[] {
   const name = 'archive_timeout';
-  if (settingOf(facts, 'archive_mode') === 'off' || settingOf(facts, name) !== '0') return [];
-  const text = `${name} is 0, so only full WAL segments are archived: a restore of a quiet database can lose hours of commits`;
-  return [finding('warning', facts, name, text, `pgkeeper set ${name}=60s`)];
+  const seconds = Number(settingOf(facts, name) || Number.NaN);
+  if (settingOf(facts, 'archive_mode') === 'off' || !(seconds === 0 || seconds > longestLossSeconds))
+    return [];
+  const text =
+    seconds === 0
+      ? `${name} is 0, so only full WAL segments are archived: a restore of a quiet database can lose hours of commits`
+      : `${name} is ${seconds} s, so a restore can lose the commits of that time`;
+  return [finding('warning', facts, name, text, `pgkeeper set ${name}=${usualArchiveTimeout}`)];
 }
 
 /** The diagnosis reports a counted failure and a missing command. */
