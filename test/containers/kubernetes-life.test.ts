@@ -150,7 +150,7 @@ step('a client rule is applied beside a bad setting, which check shows', async (
 });
 
 step('the commands of the notes work', async () => {
-  const notes = await db.reuseValues('settings.work_mem=8MB');
+  const notes = await db.reuseValues('settings.work_mem=8MB', 'settings.archive_timeout=15s');
   await eventually('check shows no setting', async () => !/work_mem/.test(await check()));
   const commands = (notes.match(/kubectl .*/g) ?? []).filter((command) => !command.includes('port-forward'));
   assert.equal(commands.length, 4);

@@ -184,6 +184,10 @@ test('backups follow the master, and a new release is restored to a point in tim
   });
   assert.equal(await notes(copy), '1 2');
   assert.equal(await notes(db), '1 2 3');
+  // Its Secret has no password for postgres, which must not keep it from creating an empty cluster later.
+  const { stdout } = await copy.tryHelm('upgrade', { restore: {} }, '--dry-run=server');
+  assert.match(stdout, /The Secret has none for postgres/);
+  assert.doesNotMatch(stdout, /POSTGRES_PASSWORD_FILE/);
   // The copy has an archive of its own.
   const master = await copy.master();
   await until(

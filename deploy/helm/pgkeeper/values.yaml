@@ -28,7 +28,7 @@ auth:
   database: ''
 
 # postgresql.conf, such as `shared_buffers: 1GB`. max_slot_wal_keep_size defaults to a quarter of the real volume.
-# With backups, archive_timeout defaults to 60s.
+# With backups, archive_timeout defaults to 4min.
 settings: {}
 
 # Lines of pg_hba.conf. They go above `host all all all scram-sha-256`. Clients have the address of a proxy.

@@ -109,6 +109,7 @@ describe('the scripts of the chart', { concurrency: false, skip: whyNoHelm() || 
     const stopped = { REPLACES_ALL: 'true', STOPPED: 'db-pgkeeper-0' };
     assert.match(await hook(stopped), /^0 No node runs a server/);
     assert.match(await hook({ ...stopped, RESTORE_PROBLEM: 'no restore' }), /^1 .*refused: no restore/);
+    assert.match(await hook({ ...stopped, ...service(3, 2) }), /^1 .*Keep the number of replicas/);
     startNode(0);
     await cluster.inService();
     // The nodes have started since Helm looked at their pods.

@@ -122,7 +122,7 @@ describe('the values of the chart', { skip: whyNoHelm() }, () => {
   test('backups bring an archive_timeout, which a setting overrides', () => {
     const timeouts = (values: string): unknown => settingsOf(values).match(/^archive_timeout.*/gim);
     assert.equal(timeouts(''), null);
-    assert.deepEqual(timeouts(backup), ["archive_timeout = '60s'"]);
+    assert.deepEqual(timeouts(backup), ["archive_timeout = '4min'"]);
     assert.deepEqual(timeouts(`${backup}settings: {Archive_Timeout: 0}`), ["Archive_Timeout = '0'"]);
   });
 
@@ -196,12 +196,19 @@ describe('the values of the chart', { skip: whyNoHelm() }, () => {
   });
 
   test('the nodes verify each other only on request, and know all their variables', () => {
-    assert.equal(new RenderedChart(allContainers).variables('postgres')['PGKEEPER_PEER_CA_FILE'], undefined);
+    const usual = new RenderedChart(allContainers);
+    assert.equal(usual.variables('postgres')['PGKEEPER_PEER_CA_FILE'], undefined);
     const variables = new RenderedChart(allContainers, ['--set', 'tls.verifyNodes=true']).variables(
       'postgres',
     );
     assert.equal(variables['PGKEEPER_PEER_CA_FILE'], '/etc/pgkeeper/tls/ca.crt');
     assert.deepEqual(misspeltVariables(variables), []);
+    // These log in with the registered conninfos, also while the verification is being turned off.
+    for (const name of ['postgres', 'backup', 'check'])
+      assert.ok(
+        usual.container(name).volumeMounts.some(({ mountPath }) => mountPath === '/etc/pgkeeper/tls'),
+        name,
+      );
   });
 
   test('the defaults of 0.4.0, which --reuse-values keeps, give the same objects', (context) => {

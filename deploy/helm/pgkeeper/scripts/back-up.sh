@@ -39,6 +39,8 @@ back_up() {
   local type=incr
   # An image of 0.4.0 does not give the role pgkeeper the rights for a backup.
   [ "$(query "select has_function_privilege('pg_create_restore_point(text)', 'execute')")" != f ] || export PGBACKREST_PG1_USER=postgres
+  # Only PostgreSQL 17 and later have this setting.
+  ! query 'show transaction_timeout' > /dev/null || PGOPTIONS+=' -c transaction_timeout=0'
   pgbackrest stanza-create && info=$(pgbackrest info --output=json) || return 1
   has_backup FDI "$1" && return 0
   has_backup F "$(due_since "$FULL_EVERY")" || type=full

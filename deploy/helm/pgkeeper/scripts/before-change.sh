@@ -27,14 +27,15 @@ is_in_service() {
   [[ $answer = HTTP/1.?' 200 '* || $answer = *'not applied'* ]]
 }
 
-# Whether each of these nodes answers that it has no data, or is one of STOPPED and still silent. Sets `has_empty_node`.
+# Whether each of these nodes answers that it has no data, or is one of STOPPED and still silent.
+# `empty` then counts the former.
 runs_no_server() {
   local node address
-  has_empty_node=false
+  empty=0
   for node in "$@"; do
     address=(-h "$(service "$node" HOST)" -p "$(service "$node" PORT_POSTGRESQL)")
     if [[ $(psql -Xw "${address[@]}" -c '' 2>&1) = *'pgkeeper has no data for'* ]]; then
-      has_empty_node=true
+      empty=$((empty + 1))
     elif [[ " $STOPPED " != *" $node "* ]] || pg_isready -q "${address[@]}"; then
       return 1
     fi
@@ -65,11 +66,10 @@ deployed=()
 for node in "$NAME"-{8..0}; do ! has_service "$node" || deployed+=("$node"); done
 
 if runs_no_server "${deployed[@]}"; then
-  if $has_empty_node; then
-    [ -z "$RESTORE_PROBLEM" ] || [ "$FORCE" = true ] || refuse "$RESTORE_PROBLEM"
-  elif has_service "$NAME-$REPLICAS"; then
-    refuse 'no node answers, so none can be removed. Keep the number of replicas.'
-  fi
+  [ "$empty" = 0 ] || [ -z "$RESTORE_PROBLEM" ] || [ "$FORCE" = true ] || refuse "$RESTORE_PROBLEM"
+  # A stopped node may have a registry with all the voters.
+  [ "$empty" = ${#deployed[@]} ] || ! has_service "$NAME-$REPLICAS" ||
+    refuse 'no server answers, so no node can be removed. Keep the number of replicas.'
   echo 'No node runs a server, so there are no writes to protect.'
   [ "$REPLACES_ALL" = true ] || echo "Kubernetes replaces only the last pod. Afterwards, delete these: ${deployed[*]}"
   exit 0

@@ -34,6 +34,12 @@ labels:
 {{ .Values.auth.existingSecret | default (include "pgkeeper.name" .) }}
 {{- end -}}
 
+{{/* The Secret of a restored release has no password for postgres, and a generated Secret cannot change. */}}
+{{- define "pgkeeper.hasSuperuserPassword" -}}
+{{- $secret := lookup "v1" "Secret" .Release.Namespace (include "pgkeeper.secret" .) -}}
+{{- if or (not $secret) (dig "data" "postgres-password" "" $secret) }}true{{ end -}}
+{{- end -}}
+
 {{- define "pgkeeper.stanza" -}}
 {{ .Values.backup.stanza | default (include "pgkeeper.name" .) }}
 {{- end -}}

@@ -7,6 +7,9 @@
 - {name: tmp, mountPath: /tmp}
 - {name: hosts, mountPath: /etc/hosts, subPath: hosts}
 - {name: configuration, mountPath: /etc/pgkeeper/configuration}
+{{- if .Values.tls.existingSecret }}
+- {name: tls, mountPath: /etc/pgkeeper/tls}
+{{- end }}
 {{- if and (include "pgkeeper.usesRepository" .) .Values.backup.existingClaim }}
 - {name: backups, mountPath: /backups}
 {{- end }}
@@ -23,6 +26,7 @@
 - {name: PGUSER, value: pgkeeper}
 - {name: PGDATABASE, value: postgres}
 - {name: PGPASSFILE, value: /tmp/pgkeeper/pgpass}
+- {name: PGOPTIONS, value: -c statement_timeout=0 -c idle_session_timeout=0}
 {{- end }}
 {{- $statusFile := "/tmp/backup-status" }}
 {{- $annotations := dict "kubectl.kubernetes.io/default-container" "postgres" }}
@@ -114,7 +118,9 @@ spec:
             - {name: PGKEEPER_TARGET_TIME, value: {{ quote . }}}
             {{- end }}
             {{- else }}
+            {{- if include "pgkeeper.hasSuperuserPassword" . }}
             - {name: POSTGRES_PASSWORD_FILE, value: /etc/pgkeeper/passwords/postgres-password}
+            {{- end }}
             {{- with .Values.auth.database }}
             - {name: POSTGRES_DB, value: {{ quote . }}}
             {{- end }}
@@ -147,9 +153,6 @@ spec:
             {{- include "pgkeeper.serverMounts" . | nindent 12 }}
             - {name: shared-memory, mountPath: /dev/shm}
             - {name: passwords, mountPath: /etc/pgkeeper/passwords}
-            {{- if $tls }}
-            - {name: tls, mountPath: /etc/pgkeeper/tls}
-            {{- end }}
             {{- if .Values.initScripts }}
             - {name: init-scripts, mountPath: /docker-entrypoint-initdb.d}
             {{- end }}
