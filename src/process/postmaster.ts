@@ -1,6 +1,7 @@
 /** What /proc shows of a running postmaster. Every read is asynchronous, because the disk may hang. */
 import { readFile, readlink, realpath } from 'node:fs/promises';
 import { join } from 'node:path';
+import { serverProcesses } from './processes.js';
 
 const textOf = (path: string) => readFile(path, 'utf8').catch(() => '');
 
@@ -10,7 +11,12 @@ export async function runningPostmaster(
 ): Promise<{ readonly pid: string; readonly startedAt: string } | null> {
   const [pid = '', , startedAt = ''] = (await textOf(join(dataDirectory, 'postmaster.pid'))).split('\n');
   if (!/^\d+$/.test(pid)) return null;
-  const place = await readlink(`/proc/${pid}/cwd`).catch(() => null);
+  const place = await readlink(`/proc/${pid}/cwd`).catch(({ code }: NodeJS.ErrnoException) => {
+    // Root in a container may not see the working directory of another user's process.
+    const isHidden = code === 'EACCES' && process.getuid?.() === 0;
+    const runs = isHidden && serverProcesses(dataDirectory).some((one) => one.pid === Number(pid));
+    return runs ? realpath(dataDirectory) : null;
+  });
   return place !== null && place === (await realpath(dataDirectory)) ? { pid, startedAt } : null;
 }
 
