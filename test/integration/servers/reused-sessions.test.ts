@@ -33,6 +33,19 @@ test('polls share a session, but not one on which the work has failed', async ()
   assert.ok(!pids.includes(await poll('shared')));
 });
 
+test('a long query is prepared once, and still sees changes; several statements are not prepared', async () => {
+  const sql = `select current_setting('work_mem') as memory /* ${'-'.repeat(400)} */`;
+  await withReusedClient(servers.master.conninfo(), optionsOf('prepared'), async (client) => {
+    for (const memory of ['5MB', '6MB']) {
+      await queryWithDeadline(client, `${sql}; set work_mem = '${memory}'`, [], 5000);
+      assert.deepEqual((await queryWithDeadline(client, sql, [], 5000)).rows, [{ memory }]);
+    }
+    assert.deepEqual((await client.query('select statement from pg_prepared_statements')).rows, [
+      { statement: sql },
+    ]);
+  });
+});
+
 test('a session that has ended, or that is silent, is replaced without a failure', async () => {
   const ended = await poll('replaced');
   process.kill(ended, 'SIGTERM');
@@ -76,17 +89,4 @@ test('a smart shutdown ends, and the next poll finds the server down', async () 
   await poll('stopped');
   await servers.master.stop('smart');
   await assert.rejects(poll('stopped'), (error) => classifyFailure(error).kind === 'refused');
-});
-
-test('a long query is prepared once, and still sees changes; several statements are not prepared', async () => {
-  const sql = `select current_setting('work_mem') as memory /* ${'-'.repeat(400)} */`;
-  await withReusedClient(servers.master.conninfo(), optionsOf('prepared'), async (client) => {
-    for (const memory of ['5MB', '6MB']) {
-      await queryWithDeadline(client, `${sql}; set work_mem = '${memory}'`, [], 5000);
-      assert.deepEqual((await queryWithDeadline(client, sql, [], 5000)).rows, [{ memory }]);
-    }
-    assert.deepEqual((await client.query('select statement from pg_prepared_statements')).rows, [
-      { statement: sql },
-    ]);
-  });
 });
