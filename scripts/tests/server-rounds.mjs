@@ -7,8 +7,8 @@ import { needsNewest, newestMajor, upgradeTargets } from './versions.mjs';
 
 /** Clusters often wait, so one more runs than there are cores. Four on two cores are no faster, and miss their leases. */
 const clustersAtOnce = Math.min(8, availableParallelism() + 1);
-/** The timeout applies to each file. */
-const onServers = { timeoutMs: 10 * minute, secondTry: true };
+/** The timeout applies to each file. The longest takes 6 minutes, and twice that on a slow machine. */
+const onServers = { timeoutMs: 20 * minute, secondTry: true };
 
 /** The environment of a run. Null if its version of PostgreSQL cannot be had, which the summary reports. */
 async function environmentOf(job, programs, main) {
@@ -55,5 +55,5 @@ export async function runOnServers(jobs, paceOf) {
   await run('faults that load the machine', 'alone', 1, { concurrency: 1 });
   // Clusters that run together slow each other down, so they get a longer T.
   await run('real servers and clusters', 'together', 1.25, { concurrency: clustersAtOnce });
-  await run('packages', 'packages', 1, { concurrency: 1, timeoutMs: 20 * minute });
+  await run('packages', 'packages', 1, { concurrency: 1 });
 }

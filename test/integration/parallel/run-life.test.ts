@@ -273,6 +273,13 @@ describe('the life of a cluster of pgkeeper run', { concurrency: false, skip: wh
       await withClient(`host=${n1.host} port=${n1.port} user=postgres dbname=${database}`, login, (client) =>
         client.query(forgetColumnVersionsSql),
       );
+    // A new standby has no stream for a moment when it changes to its slot.
+    const bySlot = `select from pg_stat_replication join pg_replication_slots on active_pid = pid where state = 'streaming'`;
+    await until(
+      'both standbys stream by their slots',
+      async () => (await n1.server.query(bySlot)).length === 2,
+      60_000,
+    );
     // A standby can be in service a moment before its worker is connected, which an upgrade demands.
     const connected = async () =>
       (await cluster.command(n1, 'status')).out.match(/(master|standby):connected/g);
