@@ -51,6 +51,13 @@ cluster.step(
       assert.doesNotMatch(await check(host), /without fence-after-boot|both start/);
       assert.match(await host.run('pgkeeper install-units'), /up to date/);
     }
+    const mark = '/run/pgkeeper/rejoining';
+    await second.run(`touch ${mark} && systemctl start ${redHat.unit} && rm ${mark}`);
+    assert.equal(
+      await second.run(`systemctl show -P ActiveState ${redHat.unit}`),
+      'inactive',
+      'a start during a rewind is skipped',
+    );
     assert.deepEqual(await servers(), before);
     await first.run('pgkeeper restart n3');
   },

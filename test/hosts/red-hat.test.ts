@@ -1,6 +1,7 @@
 /** The .rpm on hosts with the unit and the paths of the PostgreSQL project's RPMs. */
 import assert from 'node:assert/strict';
 import { after } from 'node:test';
+import { unitMark } from '../../src/process/systemd/installed-units.js';
 import { installNewerServer } from '../support/newer-server.js';
 import { PackagedCluster, usrLocal } from '../support/packaged-cluster.js';
 import { installBuildTools, redHat, startPackageServer } from '../support/red-hat-layout.js';
@@ -9,6 +10,7 @@ const cluster = new PackagedCluster();
 after(() => cluster.end());
 
 const newBin = '/usr/pgsql-17/bin';
+const formerUnit = `${unitMark(redHat.data)}\n[Service]\nExecStart=/usr/pgsql-15/bin/postgres -D ${redHat.data}\n`;
 const gate = '/usr/pgsql-15/lib/pg_keeper.so';
 const init = `pgkeeper init -D ${redHat.data} --name n1`;
 
@@ -75,6 +77,8 @@ cluster.step(
   async () => {
     const { master } = await cluster.untilWhole();
     await cluster.dropDebianColumnOptions(master);
+    // install-units --unit leaves such a disabled unit behind.
+    await master.run(`cat > /etc/systemd/system/${usrLocal.unit} <<'END'\n${formerUnit}END`);
     await cluster.onAll((host) => host.run(`pgkeeper install-units --new-bin ${newBin}`));
     const text = await master.run(`pgkeeper upgrade --new-bin ${newBin} --yes`);
     assert.match(text.replace(/\s+/g, ' '), /17 stay in \/var\/lib\/pgsql\/15\/data.*Do not remove/);

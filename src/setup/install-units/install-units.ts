@@ -35,7 +35,7 @@ import {
   systemdVersion,
   unitProperty,
 } from '../units/services.js';
-import { missingFences, unitsToDisable } from '../units/single-unit.js';
+import { fenceFiles, unitsToDisable } from '../units/single-unit.js';
 import { withOomProtection, withTrackedServer } from '../units/unit-files.js';
 import { newInstallation, upgradeFiles } from './upgrade-unit.js';
 
@@ -152,7 +152,8 @@ async function planFor(
     systemdVersion: await systemdVersion(),
   };
   const others = secondUnits(units, server, version);
-  const fences = missingFences([...units.filter(({ name }) => name === server), ...others], facts);
+  const unfenced = units.filter(({ name, isFenced }) => name === server && !isFenced);
+  const fences = fenceFiles([...unfenced, ...others], facts, worker);
   const files = new Map([...ownershipOf(facts), ...fences]);
   if (installed.server !== null)
     files.set(installed.server, withOomProtection(withTrackedServer(textOf(installed.server))));

@@ -2,7 +2,8 @@
 import { existsSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { installationIn, type PostgresInstallation } from '../../process/find-postgres.js';
-import { unitFolder, unitMark } from '../../process/systemd/installed-units.js';
+import { markedDirectory, unitFolder, unitMark } from '../../process/systemd/installed-units.js';
+import { textOf } from '../../process/text-of.js';
 import { refused, wrongUsage } from '../../terminal/exit-codes.js';
 import { planRelocation } from '../../upgrade/host/relocation-plan.js';
 import {
@@ -43,10 +44,9 @@ export async function upgradeFiles(
   if (unit === null) return new Map();
   const { name: user, uid, gid } = ownerFor(dataDirectory);
   const isReplaced = unit.how === 'replaced';
-  if (isReplaced && existsSync(join(unitFolder, unit.to)))
-    throw refused(`${join(unitFolder, unit.to)} exists, and the upgraded server needs that name`, [
-      'Move it away.',
-    ]);
+  const newFile = join(unitFolder, unit.to);
+  if (isReplaced && existsSync(newFile) && markedDirectory(textOf(newFile)) !== dataDirectory)
+    throw refused(`${newFile} exists, and the upgraded server needs that name`, ['Move it away.']);
   if (isReplaced) await refuseLostOptions(dataDirectory, 'Then run this again.');
   const { configFile } = directory;
   const facts = { dataDirectory, configFile, binDirectory: target.binDirectory, user, gid, program };

@@ -15,7 +15,7 @@ import { whileItGetsOn } from '../../terminal/patience.js';
 import { refuseForeignFile } from '../host/foreign-file.js';
 import type { SetupOptions } from '../host/options.js';
 import { replayOf } from '../standby/streaming.js';
-import { runningUnit, type Services, systemctl } from '../units/services.js';
+import { runningUnit, type Services, systemctl, unitProperty } from '../units/services.js';
 
 const stopBoundMs = 3_600_000;
 
@@ -79,13 +79,24 @@ export async function startServer(
 ): Promise<void> {
   const { dataDirectory, timeoutMs } = server;
   if (isRunning(dataDirectory)) return;
-  if (unit !== null) await systemctl('restart', unit);
+  // The start job of such a unit lasts until the server has replayed its WAL, which has no time limit.
+  const notifies = unit !== null && (await unitProperty(unit, 'Type')).startsWith('notify');
+  if (unit !== null) await systemctl('restart', ...(notifies ? ['--no-block'] : []), unit);
   else await controlOf(server).start(timeoutMs, isStandby(dataDirectory) ? 'standby' : 'master');
   const patience = { progress: () => replayOf(dataDirectory), timeoutMs };
-  const isReady = async (): Promise<true | null> =>
-    /^(ready|standby)\s*$/m.test(textOf(join(dataDirectory, 'postmaster.pid'))) || null;
-  if ((await whileItGetsOn(patience, 50, isReady)) === null)
+  const isReady = async (): Promise<true | null> => {
+    if (notifies && !(await hasStarted(unit))) return null;
+    return /^(ready|standby)\s*$/m.test(textOf(join(dataDirectory, 'postmaster.pid'))) || null;
+  };
+  if ((await whileItGetsOn(patience, notifies ? 250 : 50, isReady)) === null)
     throw new Error('the server does not accept connections; its log says why');
+}
+
+/** False while the start job runs. Throws if it has failed. */
+async function hasStarted(unit: string): Promise<boolean> {
+  if (/^[1-9]/.test(await unitProperty(unit, 'Job'))) return false;
+  if ((await unitProperty(unit, 'ActiveState')) === 'active') return true;
+  throw new Error(`${unit} did not start; see journalctl -u ${unit}`);
 }
 
 /** Returns the unit in which the server ran, if any. */

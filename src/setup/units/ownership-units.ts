@@ -129,20 +129,25 @@ SyslogIdentifier=pgkeeper
 `;
 }
 
-function serverDropIn({ dataDirectory }: Ownership, stem: string): string {
+/** Lines for the section [Unit]. `stem` is the worker's unit, without ".service". */
+export function startConditions(dataDirectory: string, stem: string): string {
   const unfinished = unfinishedPlaces(dataDirectory).map(
     (path) => `ConditionFileNotEmpty=!${oneLine(path).replaceAll('%', '%%')}`,
   );
+  return `# Skip a start during a rewind or a copy. The worker starts the server afterwards.
+ConditionPathExists=!${runtimePathsOf(stem).rejoinMark}
+${unfinished.join('\n')}
+`;
+}
+
+function serverDropIn({ dataDirectory }: Ownership, stem: string): string {
   return `[Unit]
 Wants=${stem}-start.socket ${stem}-handover.service
 # From systemd 249 on, this starts both again if they are stopped beside a running server.
 Upholds=${stem}-start.socket ${stem}-handover.service
 # The worker paces its own starts.
 StartLimitIntervalSec=0
-# Skip a start during a rewind or a copy. The worker starts the server afterwards.
-ConditionPathExists=!${runtimePathsOf(stem).rejoinMark}
-${unfinished.join('\n')}
-`;
+${startConditions(dataDirectory, stem)}`;
 }
 
 /** ProtectSystem=full makes these read-only. */

@@ -31,7 +31,7 @@ import { isUpgradeUnit } from '../../upgrade/host/relocation-request.js';
 import { isRoot, type ServerOwner, succeedsAs } from '../host/owner.js';
 import { lostOptions } from './lost-options.js';
 import { dropInName, type Ownership, oldSystemdNotes, ownershipFiles } from './ownership-units.js';
-import { fittingUnit, missingFences, unitsToDisable } from './single-unit.js';
+import { fenceFiles, fittingUnit, unitsToDisable } from './single-unit.js';
 import { debianDropIn, plainDropIn, serverUnit, type UnitFacts, workerUnit } from './unit-files.js';
 
 const systemctlBoundMs = 600_000;
@@ -165,7 +165,7 @@ export async function planServices(server: Server, owner: ServerOwner, node: str
   return {
     worker,
     server: unit,
-    files: new Map([...files, ...ownership, ...missingFences(others, facts)]),
+    files: new Map([...files, ...ownership, ...fenceFiles(others, facts, worker)]),
     dataDirectory,
     toDisable,
     // Debian enables its unit through start.conf.

@@ -1,8 +1,9 @@
 /** One unit starts a server. This file chooses that unit, and says what happens to the others. It only reads. */
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { unitFolder } from '../../process/systemd/installed-units.js';
 import { isSamePlace, type StartingUnit } from '../../process/systemd/starting-units.js';
 import { refused } from '../../terminal/exit-codes.js';
+import { startConditions } from './ownership-units.js';
 import { type FenceFacts, plainDropIn, type UnitFacts } from './unit-files.js';
 
 /** A unit that would run this server just as planned. An enabled one comes first. */
@@ -34,13 +35,11 @@ export function unitsToDisable(units: readonly StartingUnit[], server: string): 
 }
 
 /** A disabled unit needs the fence too, because root or another unit can still start it. */
-export function missingFences(
+export function fenceFiles(
   units: readonly StartingUnit[],
   facts: FenceFacts,
+  worker: string,
 ): ReadonlyMap<string, string> {
-  return new Map(
-    units
-      .filter(({ isFenced }) => !isFenced)
-      .map(({ name }) => [join(unitFolder, `${name}.d`, 'pgkeeper-fence.conf'), plainDropIn(facts)]),
-  );
+  const text = `${plainDropIn(facts)}\n[Unit]\n${startConditions(facts.dataDirectory, basename(worker, '.service'))}`;
+  return new Map(units.map(({ name }) => [join(unitFolder, `${name}.d`, 'pgkeeper-fence.conf'), text]));
 }

@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { judgeSecondUnit } from '../../../src/cli/commands/check/unit.js';
 import { secondUnits, unitsStarting } from '../../../src/process/systemd/starting-units.js';
-import { fittingUnit, missingFences } from '../../../src/setup/units/single-unit.js';
+import { fenceFiles, fittingUnit } from '../../../src/setup/units/single-unit.js';
 import { serverUnit } from '../../../src/setup/units/unit-files.js';
 import { scratchFolder } from '../../support/packaging.js';
 import { packageUnit, redHat } from '../../support/red-hat-layout.js';
@@ -108,7 +108,7 @@ test('a unit of any name counts if its command starts the server', () => {
 test('check warns of a second unit until it is fenced and disabled', () => {
   const server = 'postgresql-pgkeeper.service';
   const both = { ...packaged, [`etc/${server}`]: serverUnit(facts) };
-  const fences = [...missingFences(unitsWith(both), facts)];
+  const fences = [...fenceFiles(secondUnits(unitsWith(both), server, major), facts, 'pgkeeper.service')];
   assert.deepEqual(
     fences.map(([path]) => path),
     [`/etc/systemd/system/${unit}.d/pgkeeper-fence.conf`],
