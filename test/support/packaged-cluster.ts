@@ -95,7 +95,7 @@ export class PackagedCluster {
   }
 
   onAll<T>(work: (host: SystemdHost) => Promise<T>) {
-    return Promise.all(this.hosts.map(work));
+    return Promise.all(this.hosts.map((host) => work(host)));
   }
 
   async query(host: SystemdHost, sql: string, user = 'postgres') {
