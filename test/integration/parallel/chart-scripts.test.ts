@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { after, before, describe } from 'node:test';
 import { textOf } from '../../../src/process/text-of.js';
 import { freePort } from '../../../src/testbed/free-port.js';
+import { freshFolder } from '../../../src/testbed/owned-folder.js';
 import { until } from '../../../src/testbed/until.js';
 import { environment, program } from '../../support/command-line.js';
 import { RenderedChart, whyNoHelm } from '../../support/kubernetes-chart.js';
@@ -39,6 +40,8 @@ describe('the scripts of the chart', { concurrency: false, skip: whyNoHelm() || 
       ),
       PGKEEPER_HBA_FILE: cluster.file('rules', ''),
     }));
+    // Empty nodes read the repository before they create the cluster.
+    cluster.file('pgbackrest.conf', `[global]\nrepo1-path=${freshFolder(cluster.folder, 'backups')}\n`);
     // The owner of the servers may have no access to the clone or to this Node.js.
     cpSync(join(program, '..'), path('dist'), { recursive: true });
     cpSync(join(program, '../../package.json'), path('package.json'));
