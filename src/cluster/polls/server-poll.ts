@@ -105,9 +105,10 @@ export interface Answered {
   readonly syncStates?: ReadonlyMap<string, string | null>;
 }
 
-/** The CTE lets the server plan and read the view once, and not for each subquery. */
+/** The CTEs let the server plan and read each view once, and not for each subquery. */
 const detailsSql = (withRegistry: boolean) => `
-with pg_stat_activity as materialized (select * from pg_catalog.pg_stat_activity)
+with pg_stat_activity as materialized (select * from pg_catalog.pg_stat_activity),
+  pg_settings as materialized (select name, setting, pending_restart from pg_catalog.pg_settings)
 select current_setting('server_version_num')::int as server_version,
   extract(epoch from clock_timestamp()) * 1000 as clock_ms,
   case when pg_is_in_recovery() then extract(epoch from clock_timestamp() - pg_last_xact_replay_timestamp()) * 1000 end as replayed_age_ms,
@@ -202,7 +203,8 @@ export async function pollServer(
     queryWithDeadline(client, text, values, deadlineMs);
   // Use one snapshot, so that cluster_state and the other tables agree.
   await ask(
-    `begin isolation level repeatable read, read only; set local ${backstopFor(deadlineMs)}; savepoint observed`,
+    `begin isolation level repeatable read, read only; set local ${backstopFor(deadlineMs)};
+     set local plan_cache_mode = force_generic_plan; savepoint observed`,
   );
   try {
     const seen = await observe(client, withRegistry, witness, deadlineMs);
