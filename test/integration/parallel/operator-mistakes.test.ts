@@ -57,6 +57,7 @@ describe('changes made without pgkeeper', { concurrency: false }, () => {
 
   async function untilMoreAcknowledged(rows: number): Promise<void> {
     const count = three.writer.acknowledged.length + rows;
+    three.writer.hurry();
     await until('more rows are acknowledged', () => three.writer.acknowledged.length >= count);
   }
 
@@ -244,10 +245,10 @@ describe('changes made without pgkeeper', { concurrency: false }, () => {
       });
       for (const { worker } of [intact, overwritten, old]) worker.start();
       const verdicts = () => old.worker.decisions(wall).filter(({ reason }) => reason === 'wal-differs');
-      await until(
-        'the master stays',
-        () => verdicts().length > 0 && reasonsOf(old, wall).includes('lease-kept'),
-      );
+      // A claim that misses a vote needs a new epoch, which these standbys cannot flush. It then stays a claim.
+      const hasClaimed = () =>
+        reasonsOf(old, wall).some((one) => /^(lease-kept|election-aborted)$/.test(one));
+      await until('the master stays', () => verdicts().length > 0 && hasClaimed());
 
       const run = (...args: string[]) => pgkeeper([...args, '-d', old.server.conninfo()]);
       const shown = await until('status shows each standby that the workers keep away', async () => {
