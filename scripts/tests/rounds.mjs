@@ -30,28 +30,34 @@ function withoutTotals(output) {
     .trimEnd();
 }
 
+async function forEach(items, concurrency, run) {
+  const queue = [...items];
+  const work = async () => {
+    while (queue.length > 0) await run(queue.shift());
+  };
+  await Promise.all(Array.from({ length: concurrency }, work));
+}
+
 /**
  * Runs `jobs` in their order, `concurrency` at a time. A job is { title, file, environment }.
  *
- * With `secondTry`, a file that fails is run once more, alone, because a machine that stalls for a second can
+ * With `secondTry`, a file that fails is run once more, beside fewer others, because a machine that stalls for a second can
  * fail a test of a real cluster. The first failure is still reported. A file with a safety violation is never
  * retried: a race that loses data may not show a second time.
  */
 export async function round(title, jobs, { concurrency, secondTry = false, ...options }) {
   if (jobs.length === 0) return;
   console.log(`\n== ${title}`);
-  const queue = [...jobs];
   const retries = [];
-  const work = async () => {
-    for (let job = queue.shift(); job !== undefined; job = queue.shift()) {
-      const result = await runAndPrint(job, options);
-      const failures = failuresOf(result);
-      if (secondTry && failures.length > 0 && !failures.some(({ isUnsafe }) => isUnsafe))
-        retries.push({ job, failures });
-      else record(job, result);
-    }
-  };
-  await Promise.all(Array.from({ length: concurrency }, work));
+  await forEach(jobs, concurrency, async (job) => {
+    const result = await runAndPrint(job, options);
+    const failures = failuresOf(result);
+    if (secondTry && failures.length > 0 && !failures.some(({ isUnsafe }) => isUnsafe))
+      retries.push({ job, failures });
+    else record(job, result);
+  });
   if (retries.length > 0) console.log(`\n== ${title}: retrying the files that failed`);
-  for (const { job, failures } of retries) record(job, await runAndPrint(job, options, true), failures);
+  await forEach(retries, Math.ceil(concurrency / 2), async ({ job, failures }) =>
+    record(job, await runAndPrint(job, options, true), failures),
+  );
 }

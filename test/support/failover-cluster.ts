@@ -312,16 +312,22 @@ export async function registryOf(node: TestNode): Promise<{
   };
 }
 
-/** Declares tests that share one cluster and run in order. A failure includes the cluster's logs. */
+/**
+ * Declares tests that share one cluster and run in order. A failure includes the cluster's logs. The later steps then
+ * fail at once, because each would wait a minute for a cluster that is no longer whole.
+ */
 export function stepsOn(
   cluster: () => FailoverCluster,
   afterEach: () => void = () => undefined,
 ): (name: string, run: (context: TestContext) => Promise<void>) => void {
+  let hasFailed = false;
   return (name, run) => {
     test(name, async (context) => {
+      assert.ok(!hasFailed, 'an earlier step has failed');
       try {
         await run(context);
       } catch (error) {
+        hasFailed = true;
         throw cluster().explain(error);
       } finally {
         afterEach();

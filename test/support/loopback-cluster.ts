@@ -73,7 +73,7 @@ export class LoopbackCluster {
         if (host !== old && (await host.query(sql).catch(() => [])).length === 2) return host;
       return null;
     };
-    return until('two standbys are synchronous', find, 90_000, 300);
+    return until('two standbys are synchronous', find, 90_000);
   }
 
   /** A test that shows the workers' logs if it fails. */

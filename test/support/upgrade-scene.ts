@@ -151,7 +151,7 @@ export class UpgradeScene extends LoopbackCluster {
     while (!phases.includes(readJournal(host.data)?.phase as Phase)) {
       const mayCome = performance.now() < end && !this.#command?.child.exitCode;
       assert.ok(mayCome, `${host.name} has not reached ${phases[0]}: ${this.#command?.out()}`);
-      await delay(3);
+      await delay(10);
     }
   }
 
