@@ -11,15 +11,8 @@ export const oldestMajor = 14;
  * and the change of master. They also run on the other versions.
  */
 const versionFiles = [
-  'parallel/five-nodes',
   'parallel/logical-leftovers',
-  'parallel/logical-slots',
-  'parallel/major-upgrade',
   'parallel/rejoin',
-  'parallel/rejoin-failures',
-  'parallel/session-defaults',
-  'parallel/switchover',
-  'parallel/switchover-exceptions',
   'serial/later-timeline',
   'servers/assumptions',
   'servers/gate',
@@ -49,12 +42,25 @@ const versionFiles = [
   'servers/wal-comparison',
 ];
 
+/** These longer runs of whole clusters are repeated on every version only by `--all`. */
+const moreVersionFiles = [
+  'parallel/five-nodes',
+  'parallel/logical-slots',
+  'parallel/major-upgrade',
+  'parallel/rejoin-failures',
+  'parallel/session-defaults',
+  'parallel/switchover',
+  'parallel/switchover-exceptions',
+];
+
 /** Besides the main installation, these files always run on this version. */
 const alsoOn = {
-  // The gate is compiled for each version, and most upgrades start from the version before the newest.
-  'parallel/major-upgrade': previousMajor,
+  // The gate is compiled for each version.
   'servers/gate': previousMajor,
   'servers/gate-subscription': previousMajor,
+  // Failover slots, and a shutdown that need not wait for standbys.
+  'parallel/logical-slots': newestMajor,
+  'parallel/switchover': newestMajor,
   // Only there can another process hold up a promotion.
   'serial/failover': newestMajor,
   'servers/promotion-watch': newestMajor,
@@ -91,7 +97,8 @@ const keyOf = ({ name }) => name.replace(/^integration\//, '');
 export const otherMajors = (all, newest) =>
   all ? Array.from({ length: newest - oldestMajor + 1 }, (_, back) => newest - back) : [newest, oldestMajor];
 
-export const dependsOnVersion = (job) => versionFiles.includes(keyOf(job));
+export const dependsOnVersion = (job, all) =>
+  [...versionFiles, ...(all ? moreVersionFiles : [])].includes(keyOf(job));
 
 export const extraMajorOf = (job) => alsoOn[keyOf(job)];
 
