@@ -45,7 +45,8 @@ $(info Leaving out the commit gate, pg_keeper.so: $(LEFT_OUT). pgkeeper works wi
 else
 MODULE_big = pg_keeper
 PG_CPPFLAGS = -I'$(SERVER_HEADERS)'
-OBJS       = src/cancel.o src/commit.o src/gate.o src/irreversible.o src/mark.o src/pg_keeper.o src/subscription.o
+OBJS       = src/cancel.o src/commit.o src/gate.o src/irreversible.o src/mark.o src/pg_keeper.o \
+             src/standby_names.o src/standby_start.o src/subscription.o
 PGFILEDESC = "pg_keeper - the commit gate of pgkeeper"
 # The module has nothing that the JIT could inline, so it does not need clang.
 override with_llvm = no

@@ -16,8 +16,6 @@
 
 #include "access/xact.h"
 #include "miscadmin.h"
-#include "replication/syncrep.h"
-#include "replication/walsender.h"
 
 #include "gate.h"
 
@@ -69,7 +67,7 @@ install_handler(void)
 void
 GateIgnoreCancel(void)
 {
-	if (!SyncRepRequested() || SyncRepStandbyNames == NULL || SyncRepStandbyNames[0] == '\0')
+	if (!GateNeedsStandbys())
 		return;
 	if (!is_installed)
 		install_handler();

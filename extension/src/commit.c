@@ -17,12 +17,14 @@
 #include "replication/syncrep.h"
 #include "replication/walsender_private.h"
 #include "storage/ipc.h"
-#include "storage/proc.h"
+#include "storage/lwlock.h"
 #include "tcop/tcopprot.h"
 #include "utils/acl.h"
 #include "utils/guc.h"
 
 #include "gate.h"
+
+#define STANDBY_POLL_MS 2
 
 /* The present transaction has done what a rollback would not undo. */
 static bool must_commit = false;
@@ -114,44 +116,43 @@ GateBeforeCommit(void)
 	return true;
 }
 
-/* Saves the usual commit a second acquisition of SyncRepLock. */
+/* Only WAL senders advance these positions.  Only a commit waits for replay. */
 static bool
-standbys_have(XLogRecPtr lsn)
+standbys_have(XLogRecPtr lsn, bool is_commit)
 {
-#ifdef PG_HAVE_8BYTE_SINGLE_COPY_ATOMICITY
 	int			mode = SYNC_REP_WAIT_FLUSH;
+	XLogRecPtr	confirmed;
 
 	if (synchronous_commit == SYNCHRONOUS_COMMIT_REMOTE_WRITE)
 		mode = SYNC_REP_WAIT_WRITE;
-	else if (synchronous_commit == SYNCHRONOUS_COMMIT_REMOTE_APPLY)
+	else if (synchronous_commit == SYNCHRONOUS_COMMIT_REMOTE_APPLY && is_commit)
 		mode = SYNC_REP_WAIT_APPLY;
-	return ((volatile WalSndCtlData *) WalSndCtl)->lsn[mode] >= lsn;
+#ifdef PG_HAVE_8BYTE_SINGLE_COPY_ATOMICITY
+	confirmed = ((volatile WalSndCtlData *) WalSndCtl)->lsn[mode];
 #else
-	return false;
+	LWLockAcquire(SyncRepLock, LW_SHARED);
+	confirmed = WalSndCtl->lsn[mode];
+	LWLockRelease(SyncRepLock);
 #endif
+	return confirmed >= lsn;
 }
 
 /*
- * A cancel request ends PostgreSQL's wait for standbys, and the commit would
- * then be reported as a success.  cancel.c misses a request that came just
- * before the commit.  So wait again, until there is nothing to wait for.
- *
- * SyncRepWaitForLSN() does not say why it returned.  But it resets waitLSN if
- * it has waited, and leaves it alone if the standbys have the record or are no
- * longer synchronous.  The flag that it tests for the latter has changed its
- * meaning in a minor release, so this module does not read that flag.
+ * PostgreSQL's wait for standbys may have ended too early, or never begun: the
+ * checkpointer was late (standby_names.c), or a cancel request came just before
+ * the commit (cancel.c).  So wait again, and poll while PostgreSQL sees nothing
+ * to wait for.
  */
 static void
 wait_for_standbys(XLogRecPtr lsn, bool is_commit)
 {
-	bool		has_waited = true;
-
-	while (has_waited && !ProcDiePending && GateIsArmed() && !standbys_have(lsn))
+	for (bool is_first = true;
+		 !ProcDiePending && GateIsArmed() && GateNeedsStandbys() && !standbys_have(lsn, is_commit);
+		 is_first = false)
 	{
-		MyProc->waitLSN = lsn;
+		if (!is_first)
+			GateSleep(STANDBY_POLL_MS);
 		SyncRepWaitForLSN(lsn, is_commit);
-		has_waited = MyProc->waitLSN != lsn;
-		MyProc->waitLSN = InvalidXLogRecPtr;
 	}
 }
 

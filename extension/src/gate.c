@@ -17,6 +17,8 @@
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "port/atomics.h"
+#include "replication/syncrep.h"
+#include "replication/walsender.h"
 #include "storage/condition_variable.h"
 #include "storage/latch.h"
 #include "storage/lwlock.h"
@@ -41,6 +43,8 @@ typedef struct GateState
 	uint64		run;
 	/* The postmaster's value of pg_keeper.gate. */
 	pg_atomic_uint32 is_enabled;
+	/* The postmaster's synchronous_standby_names is not empty. */
+	pg_atomic_uint32 has_standby_names;
 	/* The gate is open before this time. */
 	pg_atomic_uint64 open_until;
 	/* The longest wait of a commit; 0 if the gate is not armed. */
@@ -89,7 +93,9 @@ GateShmemInit(void)
 		pg_atomic_init_u64(&gate->open_until, 0);
 		pg_atomic_init_u32(&gate->wait_ms, wait_ms);
 		pg_atomic_init_u32(&gate->marked_ms, wait_ms);
+		pg_atomic_init_u32(&gate->has_standby_names, false);
 		ConditionVariableInit(&gate->changed);
+		GateAssignStandbyNames(SyncRepStandbyNames);
 	}
 	LWLockRelease(AddinShmemInitLock);
 }
@@ -161,6 +167,21 @@ GateAssignEnabled(bool is_enabled, void *extra)
 		pg_atomic_write_u32(&gate->is_enabled, is_enabled);
 }
 
+/* The same for synchronous_standby_names; see standby_names.c. */
+void
+GateAssignStandbyNames(const char *names)
+{
+	if (!IsUnderPostmaster && gate != NULL)
+		pg_atomic_exchange_u32(&gate->has_standby_names, names != NULL && names[0] != '\0');
+}
+
+/* Whether a commit of this process must wait for standbys. */
+bool
+GateNeedsStandbys(void)
+{
+	return SyncRepRequested() && pg_atomic_read_u32(&gate->has_standby_names) != 0;
+}
+
 static bool
 gate_is_enabled(void)
 {
@@ -191,12 +212,12 @@ GateIsOpen(void)
  * ConditionVariableTimedSleep() would exit if the postmaster died, and that is
  * a PANIC after the commit record.
  */
-static void
-gate_sleep(void)
+void
+GateSleep(long timeout_ms)
 {
 	int			events = WaitLatch(MyLatch,
 								   WL_LATCH_SET | WL_TIMEOUT | WL_POSTMASTER_DEATH,
-								   GATE_WAIT_SLICE_MS, PG_WAIT_EXTENSION);
+								   timeout_ms, PG_WAIT_EXTENSION);
 
 	ResetLatch(MyLatch);
 	if (events & WL_POSTMASTER_DEATH)
@@ -225,7 +246,7 @@ GateWait(void)
 		CHECK_FOR_INTERRUPTS();
 		ConditionVariablePrepareToSleep(&gate->changed);
 		if (!GateIsOpen())
-			gate_sleep();
+			GateSleep(GATE_WAIT_SLICE_MS);
 		ConditionVariableCancelSleep();
 		is_open = GateIsOpen();
 	} while (!is_open && !ProcDiePending && gate_now() < deadline);

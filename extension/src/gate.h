@@ -20,8 +20,11 @@ extern Size GateShmemSize(void);
 extern void GateShmemInit(void);
 extern void GateTakeOrder(const char *order);
 extern void GateAssignEnabled(bool is_enabled, void *extra);
+extern void GateAssignStandbyNames(const char *names);
+extern bool GateNeedsStandbys(void);
 extern bool GateIsArmed(void);
 extern bool GateIsOpen(void);
+extern void GateSleep(long timeout_ms);
 extern bool GateWait(void);
 extern void GateReportClosed(void);
 extern const char *GateShowState(void);
@@ -46,6 +49,12 @@ extern void GateAllowCancel(void);
 /* irreversible.c */
 extern bool GateIsIrreversibleStatement(Node *stmt);
 extern bool GateIsIrreversibleFunction(Oid function);
+
+/* standby_names.c */
+extern void GateWatchStandbyNames(void);
+
+/* standby_start.c */
+extern void GateBeforeRecovery(void);
 
 /* subscription.c */
 extern bool GateSubscriptionWillConfirm(void);

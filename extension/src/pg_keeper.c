@@ -40,6 +40,7 @@ static char *gate_order;
 static char *gate_state;
 static char *gate_run;
 static char *gate_clock;
+static char *gate_version;
 
 #if PG_VERSION_NUM >= 150000
 static shmem_request_hook_type prev_shmem_request_hook;
@@ -64,6 +65,7 @@ gate_shmem_startup(void)
 	if (prev_shmem_startup_hook)
 		prev_shmem_startup_hook();
 	GateShmemInit();
+	GateBeforeRecovery();
 }
 
 static bool
@@ -132,6 +134,13 @@ gate_object_access(ObjectAccessType access, Oid classId, Oid objectId,
 		GateAsk();
 }
 
+/* The modules before pgkeeper 0.5.0 show none, and count as version 1. */
+static const char *
+show_version(void)
+{
+	return "2";
+}
+
 static void
 define_report(const char *name, const char *description, char **variable,
 			  GucShowHook show)
@@ -176,6 +185,10 @@ _PG_init(void)
 	define_report("pg_keeper.gate_clock",
 				  "Shows the clock of the commit gate, in milliseconds.",
 				  &gate_clock, GateShowClock);
+	define_report("pg_keeper.gate_version",
+				  "Shows the version of the loaded commit gate.",
+				  &gate_version, show_version);
+	GateWatchStandbyNames();
 
 #if PG_VERSION_NUM >= 150000
 	prev_shmem_request_hook = shmem_request_hook;

@@ -62,14 +62,19 @@ export function gateControls(pair: ServerPair) {
     return { pid, outcome, untilWaiting };
   }
 
-  /** A new session shows a setting once the postmaster has it. Commits wait only when the checkpointer has it too. */
-  async function waitFor(standbys: string): Promise<void> {
+  /** A new session shows a setting once the postmaster has it. */
+  async function setNames(standbys: string): Promise<void> {
     await pair.master.changeSettings({ synchronous_standby_names: standbys });
     await until(
       'the setting shows',
       async () =>
         (await run('show synchronous_standby_names'))[0]?.['synchronous_standby_names'] === standbys,
     );
+  }
+
+  /** PostgreSQL's own wait begins only when the checkpointer has the setting too. */
+  async function waitFor(standbys: string): Promise<void> {
+    await setNames(standbys);
     await run('checkpoint');
   }
 
@@ -87,5 +92,17 @@ export function gateControls(pair: ServerPair) {
 
   const endSessions = () =>
     Promise.all(clients.splice(0).map((client) => client.end().catch(() => undefined)));
-  return { run, show, has, order, session, waiting, waitFor, switchGate, killPostmaster, endSessions };
+  return {
+    run,
+    show,
+    has,
+    order,
+    session,
+    waiting,
+    setNames,
+    waitFor,
+    switchGate,
+    killPostmaster,
+    endSessions,
+  };
 }

@@ -19,8 +19,19 @@ const from19 = { skip: installation.major < 19 && 'this needs PostgreSQL 19' };
 describe('the commit gate', { concurrency: false, skip }, () => {
   const pair = new ServerPair();
   const closed = { code: '25006', message: /commit gate of pgkeeper is closed/ };
-  const { run, show, has, order, session, waiting, waitFor, switchGate, killPostmaster, endSessions } =
-    gateControls(pair);
+  const {
+    run,
+    show,
+    has,
+    order,
+    session,
+    waiting,
+    setNames,
+    waitFor,
+    switchGate,
+    killPostmaster,
+    endSessions,
+  } = gateControls(pair);
 
   before(async () => {
     await pair.create({
@@ -216,6 +227,52 @@ describe('the commit gate', { concurrency: false, skip }, () => {
     await run(`set synchronous_commit = local; insert into t values (14)`);
     assert.deepEqual(await Promise.all(waits.map(({ outcome }) => outcome)), Array(4).fill('success'));
     await run(`commit prepared 'two'`);
+  });
+
+  test('makes commits wait for standbys while the checkpointer has not read the setting', async () => {
+    await waitFor('');
+    await run(`begin; insert into t values (40); prepare transaction 'stalled'`);
+    const [checkpointer] = await run(`select pid from pg_stat_activity where backend_type = 'checkpointer'`);
+    process.kill(checkpointer?.['pid'], 'SIGSTOP');
+    try {
+      await setNames('absent');
+      const waits = [];
+      for (const sql of ['insert into t values (41)', `commit prepared 'stalled'`])
+        waits.push(await waiting(await session(), sql, 'Extension'));
+      const ended = await waiting(await session(), 'insert into t values (42)', 'Extension');
+      await run(`select pg_cancel_backend(${ended.pid})`);
+      await ended.untilWaiting();
+      await run(`select pg_terminate_backend(${ended.pid})`);
+      assert.notEqual(await ended.outcome, 'success');
+      await run('set synchronous_commit = local; insert into t values (43)');
+
+      await setNames('n2');
+      await run('set synchronous_commit = remote_apply; insert into t values (44)');
+      assert.equal((await pair.standby.query('select from t where g = 44')).length, 1);
+      for (const { outcome } of waits) assert.equal(await outcome, 'success');
+
+      // An operator ends the wait as in plain PostgreSQL, without a worker.
+      await setNames('absent');
+      const freed = await waiting(await session(), 'insert into t values (45)', 'Extension');
+      await setNames('');
+      assert.equal(await freed.outcome, 'success');
+    } finally {
+      process.kill(checkpointer?.['pid'], 'SIGCONT');
+    }
+  });
+
+  test('keeps commits waiting that the checkpointer releases for an outdated setting', async () => {
+    await waitFor('absent');
+    const wait = await waiting(await session(), 'insert into t values (46)', 'SyncRep');
+    const [checkpointer] = await run(`select pid from pg_stat_activity where backend_type = 'checkpointer'`);
+    // Only the checkpointer reads the empty value.
+    await run(`alter system set synchronous_standby_names = ''`);
+    process.kill(checkpointer?.['pid'], 'SIGHUP');
+    const sql = `select from pg_stat_activity where pid = ${wait.pid} and wait_event = 'Extension'`;
+    await until('the gate takes over the wait', async () => (await run(sql)).length > 0, 10_000);
+    await run('alter system reset synchronous_standby_names');
+    await waitFor('');
+    assert.equal(await wait.outcome, 'success');
   });
 
   test('lets the retry of a cancelled commit wait for the standbys too', async () => {

@@ -112,7 +112,7 @@ test('pg_keeper.gate is a setting of the server, and its other parameters cannot
   assert.match(entriesOfFile([line], 'file').unknown.join(), /only the server reads/);
   assert.deepEqual(changeProblems({ 'pg_keeper.gate': 'off' }), []);
   assert.match(changeProblems({ 'pg_keeper.gate': 'shut' }).join(), /on or off/);
-  for (const part of ['order', 'state', 'run', 'clock'])
+  for (const part of ['order', 'state', 'run', 'clock', 'version'])
     assert.match(changeProblems({ [`pg_keeper.gate_${part}`]: '1' }).join(), /cannot be set/);
 });
 
