@@ -41,6 +41,8 @@ import { type JoinOptions, onPresentMaster, withPassword } from './source.js';
 interface Outcome {
   voting: boolean;
   voters: number;
+  /** quorum = strict. */
+  isStrict: boolean;
   synchronous: string;
   /** Keeps the WAL on the master from the start of the copy until the standby streams. */
   keptWal: KeptWal | null;
@@ -49,7 +51,7 @@ interface Outcome {
 export async function runJoin(options: JoinOptions): Promise<ExitCode> {
   const ready = await prepareJoin(options);
   const { dataDirectory } = ready.server;
-  const outcome: Outcome = { voting: false, voters: 0, synchronous: '', keptWal: null };
+  const outcome: Outcome = { voting: false, voters: 0, isStrict: false, synchronous: '', keptWal: null };
   const steps = [...serverSteps(ready, options, outcome), ...registrySteps(ready, options, outcome)];
   const what = ready.copies ? `a copy of ${ready.source.master.name}` : 'the standby';
   showPlan(`Plan for ${options.name}, ${what} in ${dataDirectory}:`, steps, ready.notes);
@@ -193,11 +195,12 @@ async function untilItStreams(ready: PreparedJoin, name: string): Promise<void> 
 
 const membersSql = `select jsonb_array_length(voters) as voters,
   coalesce(current_setting('pg_keeper.auto_sync', true), '') as auto, current_setting('synchronous_standby_names') as names,
+  coalesce(current_setting('pg_keeper.quorum', true), '') = 'strict' as "isStrict",
   to_jsonb(sync_members) as members from pgkeeper.cluster_state`;
 
 interface Members {
   readonly voters: number;
-
+  readonly isStrict: boolean;
   readonly auto: string;
   readonly names: string;
   readonly members: readonly string[];
@@ -221,7 +224,8 @@ async function untilItCounts(
     auto !== 'on' || (members.includes(name) && names !== holdNames && names.includes(name));
   const patience = { progress: () => '', timeoutMs: outcome.voting ? syncBoundMs : 0 };
   await whileItGetsOn(patience, 100, async () => isSettled(await read()) || null);
-  const { voters, names } = await read();
+  const { voters, names, isStrict } = await read();
+  outcome.isStrict = isStrict;
   outcome.voters = voters;
   outcome.synchronous = names === '' ? '' : `commits wait for ${names}`;
 }
@@ -229,10 +233,20 @@ async function untilItCounts(
 /** The worker reads the desired synchronous_standby_names every 5 s. */
 const syncBoundMs = 15_000;
 
+function twoNodesText(isStrict: boolean): string {
+  const thirdVoter = `Join a third node, or let any other PostgreSQL server vote as a witness:
+  pgkeeper add-witness NAME CONNINFO     (docs/nodes.md, "Witnesses")`;
+  if (isStrict) return `Two nodes have no majority when one is lost, and then take no writes. ${thirdVoter}`;
+  return `With two voters, one network partition can give two masters, and the writes of one of them are then lost.
+${thirdVoter}
+Or accept that there are no writes while either node is lost:
+  pgkeeper set pg_keeper.quorum=strict`;
+}
+
 function report(
   { server, replica }: PreparedJoin,
   { name }: JoinOptions,
-  { voting, voters, synchronous }: Outcome,
+  { voting, voters, synchronous, isStrict }: Outcome,
 ): void {
   if (replica !== null) say(`\n${name} has joined as a replica. It never votes, and is never promoted.`);
   else if (!voting) say(`\n${name} is registered. It gets a vote once a worker runs beside the master.`);
@@ -240,10 +254,6 @@ function report(
   if (isSupervised()) return;
   if (server.services === null)
     say(`Start its worker, and keep it running: pgkeeper worker -D ${shellWord(server.dataDirectory)}`);
-  if (voters === 2)
-    say(
-      'Two nodes have no majority when one is lost. Join a third, or let any other PostgreSQL server vote as a witness:\n' +
-        '  pgkeeper add-witness NAME CONNINFO     (docs/nodes.md, "Witnesses")',
-    );
+  if (voters === 2) say(twoNodesText(isStrict));
   else if (voting) say('Next: pgkeeper check, and pgkeeper uri for your clients.');
 }
