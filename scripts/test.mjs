@@ -104,6 +104,7 @@ function kindsOfPrograms(jobs) {
   const onServers = jobs.filter(needsServer);
   return [
     ...(jobs.some(isUnit) ? ['unit'] : []),
+    ...(part !== 'quick' && jobs.some(isIn('simulation/spin')) ? ['model'] : []),
     ...(onServers.length > 0 ? ['mainPaths'] : []),
     ...(onServers.every(isInMainPart) ? [] : ['servers']),
     ...(jobs.some(isIn('packages')) ? ['packages'] : []),

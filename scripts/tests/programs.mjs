@@ -42,6 +42,7 @@ const forServers = [
   { name: 'perl', debian: ['perl'] },
   { name: 'helm', debian: [], conda: 'kubernetes-helm=4' },
 ];
+const forModel = [{ name: 'spin', debian: ['spin'], path: 'usr/bin/spin' }, ...forMainPaths];
 const forFaults = [{ name: 'keepalived', debian: ['keepalived'], path: 'usr/sbin/keepalived' }];
 const forPackages = [
   { name: 'lintian', debian: ['lintian'] },
@@ -54,6 +55,7 @@ const programsFor = {
   unit: forUnitTests,
   mainPaths: forMainPaths,
   servers: [...forUnitTests, ...forMainPaths, ...forServers],
+  model: forModel,
   faults: forFaults,
   packages: forPackages,
 };
