@@ -317,7 +317,9 @@ begin
     select (exists (select from pg_catalog.pg_stat_activity a
                    where a.application_name like 'pgkeeper T=%'
                      and (pg_catalog.pg_get_userbyid(a.usesysid) = current_user
-                          or pg_catalog.pg_has_role(a.usesysid, 'pg_monitor', 'member')))
+                          or pg_catalog.pg_has_role(a.usesysid, 'pg_monitor', 'member')
+                             and (pg_catalog.pg_has_role(a.usesysid, 'pg_signal_backend', 'member')
+                                  or pg_catalog.has_function_privilege(a.usesysid, 'pg_catalog.pg_promote(boolean, integer)', 'execute'))))
          or exists (select from pg_catalog.pg_settings s where s.sourcefile like '%/pgkeeper.run.conf'))::text
     $query$, 2000) ->> 'answer' = 'false' then
     raise warning 'no worker runs beside node "%", so automatic failover does not cover it yet', node_name
@@ -344,6 +346,36 @@ begin
     lag_bytes := 0;
   end if;
 end
+$$;
+
+create or replace function pgkeeper.vote_holder() returns text
+language sql volatile
+set search_path = pg_catalog, pg_temp
+as $$
+  select case when pg_get_userbyid(a.usesysid) = current_user or pg_has_role(a.usesysid, 'pg_monitor', 'member')
+      and (pg_has_role(a.usesysid, 'pg_signal_backend', 'member')
+           or has_function_privilege(a.usesysid, 'pg_catalog.pg_promote(boolean, integer)', 'execute'))
+    then coalesce((select n.name from pgkeeper.node_info n
+                   where left('pgk ' || split_part(a.application_name, ' ', 2) || ' ' || n.name, 63) = a.application_name
+                   order by n.seqno limit 1),
+                  a.application_name)
+    else format('process %s of role %s', a.pid, a.usename) end
+  from pg_locks l join pg_stat_activity a using (pid)
+  where l.locktype = 'advisory' and l.granted and l.mode = 'ExclusiveLock' and l.objsubid = 1
+    and ((l.classid::bigint << 32) | l.objid::bigint) = (select c.system_identifier from pg_control_system() c)
+  limit 1
+$$;
+
+create or replace function pgkeeper.worker_beside(node text) returns boolean
+language sql stable
+set search_path = pg_catalog, pg_temp
+as $$
+  select exists (select from pg_stat_activity a
+                 where a.application_name like 'pgk %'
+                   and (pg_get_userbyid(a.usesysid) = current_user or pg_has_role(a.usesysid, 'pg_monitor', 'member')
+                        and (pg_has_role(a.usesysid, 'pg_signal_backend', 'member')
+                             or has_function_privilege(a.usesysid, 'pg_catalog.pg_promote(boolean, integer)', 'execute')))
+                   and left('pgk ' || split_part(a.application_name, ' ', 2) || ' ' || node, 63) = a.application_name)
 $$;
 
 create or replace function pgkeeper.forget_replication_host(before jsonb, after jsonb) returns void
@@ -407,6 +439,48 @@ begin
   return new;
 end
 $$;
+
+create or replace view pgkeeper.status as
+  select s.name, s.role, s.state, s.is_nextmaster, s.is_sync, s.timeline, s.lsn, s.lag_bytes, s.since, s.lease
+  from (
+  select n.seqno,
+         n.name,
+         case when n.is_master then 'master' else 'standby' end as role,
+         coalesce(worker.state, 'unreachable') as state,
+         n.is_nextmaster,
+         n.is_sync,
+         case when n.name = here.name or stream.state = 'streaming' then here.timeline end as timeline,
+         case when n.name = here.name then here.lsn else stream.replay_lsn end as lsn,
+         case when n.name = here.name then here.lag_bytes
+              when stream.replay_lsn is not null
+              then greatest(pg_catalog.pg_wal_lsn_diff(here.lsn, stream.replay_lsn), 0)::bigint end as lag_bytes,
+         known.since,
+         case when n.name = here.name then pgkeeper.vote_holder() end as lease
+  from pgkeeper.node_info n
+  cross join (select pgkeeper.own_name() as name, p.timeline, p.lsn, p.lag_bytes
+              from pgkeeper.own_position() p offset 0) here
+  left join lateral (
+    select pg_catalog.split_part(a.application_name, ' ', 2) as state
+    from pg_catalog.pg_stat_activity a
+    where a.application_name like 'pgk %'
+      and (pg_catalog.pg_get_userbyid(a.usesysid) = current_user or pg_catalog.pg_has_role(a.usesysid, 'pg_monitor', 'member')
+           and (pg_catalog.pg_has_role(a.usesysid, 'pg_signal_backend', 'member')
+                or pg_catalog.has_function_privilege(a.usesysid, 'pg_catalog.pg_promote(boolean, integer)', 'execute')))
+      and pg_catalog.left('pgk ' || pg_catalog.split_part(a.application_name, ' ', 2) || ' ' || n.name, 63) = a.application_name
+    order by a.backend_start desc
+    limit 1) worker on true
+  left join lateral (
+    select r.state, r.replay_lsn
+    from pg_catalog.pg_stat_replication r
+    where r.application_name = n.name and not pg_catalog.pg_is_in_recovery()
+    order by r.state = 'streaming' desc, r.replay_lsn desc
+    limit 1) stream on true
+  left join pgkeeper.node_state known on known.name = n.name and known.state = coalesce(worker.state, 'unreachable')
+  union all
+  select w.seqno, w.name, 'witness' as role, 'witness' as state, false as is_nextmaster, false as is_sync, null::integer as timeline,
+         null::pg_lsn as lsn, null::bigint as lag_bytes, null::timestamptz as since, null::text as lease
+  from pgkeeper.witness_info w) s
+  order by s.seqno;
 
 create or replace view pgkeeper.repl_status as
   select n.name,

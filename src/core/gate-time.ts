@@ -5,9 +5,10 @@
 import { mayHaveLeftRecovery } from './election/election-round.js';
 import { hasLease, leaseUntil } from './lease/lease.js';
 import { hasLastedInPause, mayGoOn } from './lease/pause.js';
+import type { Election } from './model/election-state.js';
 import { isReplica } from './model/replicas.js';
 import type { Keeper } from './model/state.js';
-import { failoverTimeMs } from './model/types.js';
+import { failoverTimeMs, holdNames } from './model/types.js';
 import { isAlone } from './own-server/own-server.js';
 
 export interface GateOrder {
@@ -55,7 +56,7 @@ function openUntil(k: Keeper): number | null {
       // force: it keeps the gate open only if the server did not restart.
       return hasLastedInPause(k) ? Number.POSITIVE_INFINITY : null;
     case 'electing':
-      if (mayHaveLeftRecovery(role)) return leaseUntil(k);
+      if (mayHaveLeftRecovery(role)) return awaitsEpoch(k, role) ? closed : leaseUntil(k);
       // A restarted worker leaves the gate to its predecessor's lease, so that clients notice no restart.
       return role.cause === 'claim' && !role.mustHold && role.giveUpAt !== null ? null : closed;
     case 'standby':
@@ -69,6 +70,14 @@ function openUntil(k: Keeper): number | null {
     case 'rejoining':
       return null;
   }
+}
+
+/**
+ * True for a promotion without the commit hold, until its epoch is established. Sync may have been switched on
+ * meanwhile, and a candidate that sees that waits for no rival's lease (rivals.ts).
+ */
+function awaitsEpoch(k: Keeper, { cause, phase }: Election): boolean {
+  return cause === 'failover' && phase !== 'names' && k.own.obs?.names !== holdNames;
 }
 
 /** A master keeps its lease while its server runs but refuses the worker a new session. */

@@ -36,7 +36,7 @@ import type { Arrived, Keeper, Link } from './model/state.js';
 import { ingestDiskStall, ingestWalProgress } from './own-server/disk-stall.js';
 import { decideDown, ingestDown, retire } from './own-server/own-server.js';
 import { decideRejoin, ingestRejoin } from './own-server/rejoin.js';
-import { trackFormerMaster } from './replication/former-master.js';
+import { trackAwaitedStandby } from './replication/awaited-standby.js';
 import { trackResignation } from './resignation.js';
 import { decideMaster, ingestMaster, masterState } from './roles/master.js';
 import { ingestMissingWal } from './roles/missing-wal.js';
@@ -70,7 +70,7 @@ export function step(k: Keeper, event: KeeperEvent, now: number): Turn {
   endPromisedInVain(k, turn);
   fenceIfRestored(k, turn);
   trackPause(k, turn);
-  trackFormerMaster(k, turn);
+  trackAwaitedStandby(k, turn);
   decideUntilStable(k, turn);
   forgetForced(k);
   if (k.role.kind !== 'replica') warnOfTwoNodes(k, turn);

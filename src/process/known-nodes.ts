@@ -6,6 +6,7 @@
 
 import { join } from 'node:path';
 import { replicationConninfo } from '../core/detection/replication-host.js';
+import { chooseCopySource } from '../core/history/copy-source.js';
 import type { Voter } from '../core/model/types.js';
 import { queryWithDeadline, withClient } from '../postgres/client/connect.js';
 import { forgetBoot, isBootRemembered, rememberBoot } from './boot-mark.js';
@@ -76,23 +77,18 @@ interface Answer extends FoundMaster {
   readonly isMaster: boolean;
 }
 
-/**
- * Asks the other nodes for the master, and throws if there is none. The master must have the newest epoch on
- * a majority, counting this node. Otherwise a deposed master that does not know it yet could be copied.
- */
-export async function findMaster(nodes: readonly KnownNode[], self: string): Promise<FoundMaster> {
-  if (nodes.length === 0) throw new Error('this node has no stored list of the cluster nodes');
+export class NoMasterFound extends Error {}
+
+/** Asks the other nodes for the master of `leastEpoch` or a later epoch. Throws NoMasterFound if there is none. */
+export async function findMaster(
+  nodes: readonly KnownNode[],
+  self: string,
+  leastEpoch = 0,
+): Promise<FoundMaster> {
   const others = nodes.filter(({ name }) => name !== self);
   const answers = (await Promise.all(others.map(ask))).filter((answer) => answer !== null);
-  const needed = Math.floor(nodes.length / 2);
-  if (answers.length < needed)
-    throw new Error(
-      `only ${answers.length} of the other ${others.length} nodes answer, ${needed} are needed`,
-    );
-  const newest = Math.max(...answers.map(({ epoch }) => epoch));
-  const master = answers.find(({ isMaster, epoch }) => isMaster && epoch === newest);
-  if (master === undefined)
-    throw new Error(`none of ${answers.map(({ name }) => name).join(', ')} is the master of epoch ${newest}`);
+  const master = chooseCopySource(nodes.length, answers, leastEpoch);
+  if (typeof master === 'string') throw new NoMasterFound(master);
   return master;
 }
 

@@ -14,7 +14,7 @@ import { type CleanStop, checkpointNow, fencedMeanwhile, startedByOthers } from 
 import { takesNoWrites } from './configuration-change.js';
 import type { Disk } from './disk/disk.js';
 import { markAfterThaw, markBoundMs } from './disk/frozen-fence.js';
-import { isRemembered, type KnownNode } from './known-nodes.js';
+import { isRemembered, type KnownNode, NoMasterFound } from './known-nodes.js';
 import { isKilled, killServer, serverProcesses } from './processes.js';
 import { unknownControlFormat } from './readable-formats.js';
 import { copyReasons, finishUnfinished, rejoinServer } from './rejoin-server.js';
@@ -220,6 +220,7 @@ export class LocalServer implements OwnServer {
           ok: false,
           detail: maskedMessageOf(error),
           unfinished: this.#isUnfinished(),
+          lacksSource: error instanceof Error && error.cause instanceof NoMasterFound,
         }),
     );
   }

@@ -100,9 +100,10 @@ async function hasSlot(source: string, slot: string): Promise<boolean> {
 
 async function renew(control: ServerControl, asked: RejoinRequest): Promise<string> {
   const { source, mayEmpty } = asked;
+  const epoch = ballotOf(asked.follow);
   const unfinished = control.unfinished();
   if (unfinished !== null) {
-    const left = await control.copy(source, mayEmpty);
+    const left = await control.copy(source, mayEmpty, epoch);
     return `fresh copy, since a ${unfinished.what} from ${unfinished.source} was interrupted${left}`;
   }
   const request =
@@ -112,17 +113,17 @@ async function renew(control: ServerControl, asked: RejoinRequest): Promise<stri
   const { copyBecause } = request;
   const notKept = (await setAside(control, request)) + (await archive(control, request));
   if (copyBecause !== null) {
-    const left = await control.copy(source, mayEmpty);
+    const left = await control.copy(source, mayEmpty, epoch);
     return `fresh copy: ${copyBecause}${notKept}${left}`;
   }
-  const rewind = await control.rewind(source);
+  const rewind = await control.rewind(source, epoch);
   if (rewind.kind === 'nothing-to-do') return 'nothing to rewind';
   if (rewind.kind === 'rewound') {
     const { lostLogs = [] } = rewind;
     const logs = lostLogs.length === 0 ? '' : `; these logs could not be kept: ${lostLogs.join(', ')}`;
     return `rewound with pg_rewind${notKept}${logs}`;
   }
-  const left = await control.copy(source, mayEmpty);
+  const left = await control.copy(source, mayEmpty, epoch);
   return `fresh copy, since a rewind was not possible (${rewind.reason})${notKept}${left}`;
 }
 
@@ -161,20 +162,14 @@ export async function finishUnfinished(control: ServerControl, nodeName: string)
   if (unfinished === null) return '';
   const broken = `a ${unfinished.what} from ${unfinished.source}, begun ${unfinished.since}, was interrupted`;
   try {
-    const master = await findMaster(control.nodes(), nodeName);
     const followed = control.followed();
     const ballot = ballotOf(followed);
-    // This node's WAL may have been counted for a newer master that is now down. Copying an older history
-    // over it would lose that WAL.
-    if (master.epoch < ballot)
-      throw new Error(
-        `${master.name} is the master of epoch ${master.epoch}, and this node has already followed a master of epoch ${ballot}`,
-      );
-    const left = await control.copy(master.source, true);
+    const master = await findMaster(control.nodes(), nodeName, Math.max(ballot, unfinished.epoch ?? 0));
+    const left = await control.copy(master.source, true, master.epoch);
     control.markFenced(null);
     if (ballot > 0) control.follow(nowhereConninfo({ name: nodeName }, followed, ballotText(ballot)));
     return `fresh copy of ${master.name}, since ${broken}${left}`;
   } catch (error) {
-    throw new Error(`${broken}, and a fresh copy failed: ${messageOf(error)}`);
+    throw new Error(`${broken}, and a fresh copy failed: ${messageOf(error)}`, { cause: error });
   }
 }

@@ -131,14 +131,14 @@ export interface ServerControl {
   refuseUnknownFormat(): void;
   /** Does the local WAL differ from the source's before their fork? No rewind can fix that. */
   hasOtherWal(source: string): Promise<boolean>;
-  rewind(source: string): Promise<RewindOutcome>;
+  rewind(source: string, epoch?: number): Promise<RewindOutcome>;
   /**
    * Throws if no copy can be made. The server may still be running. `mayEmpty`: the old data may be removed
    * before the copy exists.
    */
   prepareCopy(source: string, mayEmpty: boolean): Promise<void>;
   /** Resolves with remarks on the method and on old data that could not be removed, or with ''. */
-  copy(source: string, mayEmpty: boolean): Promise<string>;
+  copy(source: string, mayEmpty: boolean, epoch?: number): Promise<string>;
   /** Before a rewind or copy: saves the WAL that only this server has. Null if there is none. */
   setLostWalAside(source: string, sameNumberTwice: boolean): Promise<LostWal | null>;
   /**
@@ -461,8 +461,9 @@ class LocalServerControl implements ServerControl {
     return hasOtherWal(this.#data, source);
   }
 
-  rewind(source: string): Promise<RewindOutcome> {
+  rewind(source: string, epoch = 0): Promise<RewindOutcome> {
     return rewindTo({
+      epoch,
       source,
       dataDirectory: this.#data,
       program: this.#program('pg_rewind'),
@@ -484,9 +485,10 @@ class LocalServerControl implements ServerControl {
     await prepareCopy(this.#copyRequest(source, mayEmpty));
   }
 
-  async copy(source: string, mayEmpty: boolean): Promise<string> {
+  async copy(source: string, mayEmpty: boolean, epoch = 0): Promise<string> {
     const { how, old, trouble } = await copyFrom({
       ...this.#copyRequest(source, mayEmpty),
+      epoch,
       command: {
         ...(this.#options.cloneCommand?.() ?? { text: '', nodeName: '' }),
         environment: serverEnvironment(this.#data),

@@ -4,6 +4,7 @@ import { shortRetryInterval } from '../../src/postgres/voting/observation.js';
 import type { PostgresInstallation } from '../../src/process/find-postgres.js';
 import { replicationRoom } from '../../src/setup/host/server-settings.js';
 import { type ClusterOptions, makeServers, TestCluster } from '../../src/testbed/cluster.js';
+import { until } from '../../src/testbed/until.js';
 import { createWritesTable, Writer } from '../../src/testbed/writer.js';
 import { atExit } from '../support/at-exit.js';
 import { program } from '../support/command-line.js';
@@ -43,15 +44,24 @@ export class Site {
     });
   }
 
-  /** A settled cluster with workers and synchronous replication. n1 is its master. */
+  /** A settled cluster with workers and auto_sync. n1 is its master. */
   async managed(layout: Layout = {}): Promise<TestCluster> {
     const cluster = await this.#cluster(layout, {
       keepaliveTime: `${keepaliveMsOf(layout)}ms`,
-      syncNames: `ANY 1 (${namesOf(layout).join(', ')})`,
-      settings: { ...(layout.replicas === undefined ? {} : replicationRoom), ...layout.settings },
+      settings: {
+        'pg_keeper.auto_sync': 'on',
+        ...(layout.replicas === undefined ? {} : replicationRoom),
+        ...layout.settings,
+      },
       ...(layout.replicas === undefined ? {} : { makeServers }),
     });
     await cluster.create();
+    const standbys = namesOf(layout).length - 1;
+    const sql = `select from pgkeeper.cluster_state where cardinality(sync_members) = $1 and sync_needed = $1 / 2`;
+    await until(
+      'auto_sync has all standbys',
+      async () => (await cluster.node('n1').server.poll(sql, [standbys])).length > 0,
+    );
     for (let i = 1; i <= (layout.replicas ?? 0); i++) await addReplica(cluster, `r${i}`);
     await untilReplicasStream(cluster.node('n1'));
     await createWritesTable(cluster.node('n1').server);

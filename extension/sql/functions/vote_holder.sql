@@ -7,6 +7,8 @@ language sql volatile
 set search_path = pg_catalog, pg_temp
 as $$
   select case when pg_get_userbyid(a.usesysid) = current_user or pg_has_role(a.usesysid, 'pg_monitor', 'member')
+      and (pg_has_role(a.usesysid, 'pg_signal_backend', 'member')
+           or has_function_privilege(a.usesysid, 'pg_catalog.pg_promote(boolean, integer)', 'execute'))
     then coalesce((select n.name from pgkeeper.node_info n
                    where left('pgk ' || split_part(a.application_name, ' ', 2) || ' ' || n.name, 63) = a.application_name
                    order by n.seqno limit 1),

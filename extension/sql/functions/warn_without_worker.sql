@@ -12,7 +12,9 @@ begin
     select (exists (select from pg_catalog.pg_stat_activity a
                    where a.application_name like 'pgkeeper T=%'
                      and (pg_catalog.pg_get_userbyid(a.usesysid) = current_user
-                          or pg_catalog.pg_has_role(a.usesysid, 'pg_monitor', 'member')))
+                          or pg_catalog.pg_has_role(a.usesysid, 'pg_monitor', 'member')
+                             and (pg_catalog.pg_has_role(a.usesysid, 'pg_signal_backend', 'member')
+                                  or pg_catalog.has_function_privilege(a.usesysid, 'pg_catalog.pg_promote(boolean, integer)', 'execute'))))
          or exists (select from pg_catalog.pg_settings s where s.sourcefile like '%/pgkeeper.run.conf'))::text
     $query$, 2000) ->> 'answer' = 'false' then
     raise warning 'no worker runs beside node "%", so automatic failover does not cover it yet', node_name

@@ -32,7 +32,9 @@ create view pgkeeper.status as
     select pg_catalog.split_part(a.application_name, ' ', 2) as state
     from pg_catalog.pg_stat_activity a
     where a.application_name like 'pgk %'
-      and (pg_catalog.pg_get_userbyid(a.usesysid) = current_user or pg_catalog.pg_has_role(a.usesysid, 'pg_monitor', 'member'))
+      and (pg_catalog.pg_get_userbyid(a.usesysid) = current_user or pg_catalog.pg_has_role(a.usesysid, 'pg_monitor', 'member')
+           and (pg_catalog.pg_has_role(a.usesysid, 'pg_signal_backend', 'member')
+                or pg_catalog.has_function_privilege(a.usesysid, 'pg_catalog.pg_promote(boolean, integer)', 'execute')))
       and pg_catalog.left('pgk ' || pg_catalog.split_part(a.application_name, ' ', 2) || ' ' || n.name, 63) = a.application_name
     order by a.backend_start desc
     limit 1) worker on true

@@ -1,6 +1,7 @@
 /** Reads what can keep a server out of an election: held-up replay, and foreign sessions on its vote lock. */
 import { bufferPinWaitsSql } from '../../core/formats/postgres-versions.js';
-import { isCommandSessionSql, isWorkerSessionSql } from '../../postgres/client/worker-role.js';
+import { isCommandSessionSql, isWorkerSessionSql, isWorkerSql } from '../../postgres/client/worker-role.js';
+import { isVoteLockSql } from '../../postgres/voting/vote-lock.js';
 import { standbyLimits } from '../../process/standby-limits.js';
 
 export interface ForeignSession {
@@ -9,6 +10,8 @@ export interface ForeignSession {
   readonly application: string;
   readonly database: string;
   readonly isSuperuser: boolean;
+  /** Its role could be that of a node's worker, so no worker terminates it for the vote lock. */
+  readonly mayBeWorker?: boolean;
   /** An election terminates this session if it holds up replay (endSessions in postgres/voting/commands.ts). */
   readonly isEndedByElection: boolean;
 }
@@ -31,17 +34,9 @@ export interface ObstacleFacts {
   readonly voteLockSessions: readonly ForeignSession[];
 }
 
-/**
- * A condition on `pg_locks l`. `key` is an SQL expression: the cluster's system identifier on a witness, null
- * on a node.
- */
-export const isVoteLockSql = (key: string): string => `(l.locktype = 'advisory' and l.objsubid = 1
-  and ((l.classid::bigint << 32) | l.objid::bigint)
-    = (select coalesce(${key}::bigint, c.system_identifier) from pg_control_system() c))`;
-
 const sessionsSql = (condition: string): string => `(
   select coalesce(json_agg(json_build_object('pid', a.pid, 'role', r.rolname, 'application', a.application_name,
-      'database', a.datname, 'isSuperuser', r.rolsuper,
+      'database', a.datname, 'isSuperuser', r.rolsuper, 'mayBeWorker', ${isWorkerSql},
       'isEndedByElection', coalesce(a.backend_type = 'client backend' and a.application_name !~ '^pgkw? '
         and not (pg_is_in_recovery() and ${isCommandSessionSql})
         and (me.rolsuper or not r.rolsuper)

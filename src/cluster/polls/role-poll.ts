@@ -6,10 +6,10 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
 import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
 import { isWorkerSessionSql } from '../../postgres/client/worker-role.js';
+import { isVoteLockSql } from '../../postgres/voting/vote-lock.js';
 import type { Session } from '../connection/session.js';
 import { pollAsked, serverPollDeadlineMs } from './cluster-poll.js';
 import { type NodeRole, standbyRole, type Vote, writableRole } from './node-role.js';
-import { isVoteLockSql } from './obstacle-facts.js';
 import { workerOf } from './server-poll.js';
 
 /** A change of the synchronous set holds commits for a moment. /primary ignores a hold this short, too. */

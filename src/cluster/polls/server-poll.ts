@@ -5,7 +5,7 @@ import { isManualPromotion } from '../../core/history/ranking.js';
 import type { WitnessKey } from '../../core/model/effects.js';
 import type { Observation } from '../../core/model/types.js';
 import { backstopFor, queryWithDeadline, usesWalSender } from '../../postgres/client/connect.js';
-import { isWorkerSessionSql, isWorkerSql } from '../../postgres/client/worker-role.js';
+import { isMonitorSql, isWorkerSessionSql, isWorkerSql } from '../../postgres/client/worker-role.js';
 import {
   type Durability,
   durabilityIn,
@@ -22,6 +22,7 @@ import {
 import { streamingErrorIn, streamingErrorSql } from '../../postgres/reports/streaming-error.js';
 import { archiverStateSql } from '../../postgres/upkeep/archiver.js';
 import { observeBy } from '../../postgres/voting/poll.js';
+import { isVoteLockSql } from '../../postgres/voting/vote-lock.js';
 import {
   type Neighbours,
   neighboursSql,
@@ -35,7 +36,7 @@ import {
 import { type ShownSettings, shownNameSql, shownSettingsOf } from '../../postgres/voting/worker-settings.js';
 import { definitions } from '../../settings/settings.js';
 import { parseState, type WorkerState } from '../../text/worker-state.js';
-import { isVoteLockSql, type ObstacleFacts, obstacleFactsSql } from './obstacle-facts.js';
+import { type ObstacleFacts, obstacleFactsSql } from './obstacle-facts.js';
 
 /** A worker, as seen in pg_stat_activity. */
 export interface WorkerSession {
@@ -98,6 +99,8 @@ export interface Answered {
   readonly walRoom?: WalRoom | null;
   /** The settings whose new values need a restart of the server. */
   readonly pendingRestart?: readonly string[];
+  /** The loaded commit gate is of a release before 0.5.0. */
+  readonly hasOlderGate?: boolean;
   readonly hasLogicalSlots?: boolean;
   /** Null unless this server is meant to archive now. `failsOn` is the segment of its last attempt, if that failed. */
   readonly archiver?: { readonly failsOn: string | null; readonly isSuspended: boolean } | null;
@@ -119,12 +122,13 @@ select current_setting('server_version_num')::int as server_version,
   ${roomNoticeSql} as room_notice, ${unappliedSql} as unapplied,
   array(select name from pg_settings where pending_restart order by name) as pending_restart,
   exists (select from pg_replication_slots where slot_type = 'logical') as has_logical_slots,
+  current_setting('pg_keeper.gate_run', true) is not null and current_setting('pg_keeper.gate_version', true) is null as has_older_gate,
   ${archiverStateSql} as archiver,
   (select json_object_agg(coalesce(r.application_name, ''), r.sync_state) from pg_stat_replication r) as sync_states,
   (select json_agg(a.application_name) from pg_stat_activity a
-   where a.application_name like 'pgkeeper disk %' and ${isWorkerSql}) as disk_notices,
+   where a.application_name like 'pgkeeper disk %' and ${isMonitorSql}) as disk_notices,
   (select json_agg(a.application_name) from pg_stat_activity a
-   where a.application_name like 'pgkeeper host %' and ${isWorkerSql}) as host_notices,
+   where a.application_name like 'pgkeeper host %' and ${isMonitorSql}) as host_notices,
   (select json_agg(json_build_object('name', a.application_name, 'silentMs',
       extract(epoch from clock_timestamp() - coalesce(a.state_change, a.backend_start)) * 1000) order by a.backend_start)
    from pg_stat_activity a where a.application_name like 'pgk %' and ${isWorkerSql}) as workers,
@@ -154,6 +158,7 @@ interface DetailsRow {
   readonly unapplied: UnappliedComments;
   readonly room_notice: string | null;
   readonly pending_restart: readonly string[];
+  readonly has_older_gate: boolean;
   readonly has_logical_slots: boolean;
   readonly archiver: NonNullable<Answered['archiver']> | null;
   readonly sync_states: Readonly<Record<string, string | null>> | null;
@@ -250,6 +255,7 @@ async function readDetails(
     unapplied: unappliedIn(details.unapplied),
     walRoom: roomIn(details.room_notice),
     pendingRestart: details.pending_restart,
+    hasOlderGate: details.has_older_gate,
     hasLogicalSlots: details.has_logical_slots,
     archiver: details.archiver,
     diskNotices: details.disk_notices ?? [],

@@ -9,7 +9,13 @@ import { replicationConninfo } from '../detection/replication-host.js';
 import { addressOf } from '../detection/suspicion.js';
 import { hasOtherWal, walVerdict } from '../detection/wal-comparison.js';
 import { ballotText, type Origin } from '../history/ballot.js';
-import { isOtherHistory, isSettled, originsToKeep, unfinishedOf } from '../history/ranking.js';
+import {
+  hasUnrecordedPromotion,
+  isOtherHistory,
+  isSettled,
+  originsToKeep,
+  unfinishedOf,
+} from '../history/ranking.js';
 import { linkOf, observe, ownLink } from '../links/links.js';
 import { send, type Turn } from '../links/turn.js';
 import type { Election } from '../model/election-state.js';
@@ -35,6 +41,7 @@ export function freezeOne(
     if (mustStopFirst(link.obs, e.epoch)) return stopFirst(k, turn, e, link, link.obs, voter);
     if (mayShowTooLittle(link, link.obs, e.epoch)) return awaitReplay(k, turn, e, link);
     if (hasMoreUnreplayed(link.obs, own)) return awaitReplay(k, turn, e, link);
+    if (mayTurnAtFork(link.obs, own)) return awaitReplay(k, turn, e, link);
     if (pointing && hasComeToRest(k, turn, link)) pointAtSelf(k, turn, e, link, link.obs, own, voter, self);
     return;
   }
@@ -55,6 +62,14 @@ export function freezeOne(
  */
 function hasMoreUnreplayed(obs: Observation, own: Observation): boolean {
   return obs.received > own.received && !isSettled(obs);
+}
+
+/**
+ * True if this node is on a later, unrecorded timeline, and the other node has WAL left to replay. Some of that WAL
+ * may lie beyond the fork. PostgreSQL refuses the timeline only once replay has passed the fork (P45).
+ */
+function mayTurnAtFork(obs: Observation, local: Observation): boolean {
+  return hasUnrecordedPromotion(local) && local.timeline > obs.timeline && !isSettled(obs);
 }
 
 function awaitReplay(k: Keeper, turn: Turn, e: Election, link: Link): void {

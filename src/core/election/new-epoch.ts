@@ -18,6 +18,7 @@ import type { Wish } from '../model/master-state.js';
 import type { Keeper } from '../model/state.js';
 import { compareRegistry, failoverTimeMs, holdNames, type Registry, type Voter } from '../model/types.js';
 import { mayHaveMissedBranch, watchArchiveReaders } from '../replication/archive-readers.js';
+import { awaitStreamingStandby } from '../replication/awaited-standby.js';
 import { isConfirmed } from '../replication/confirmation.js';
 import { isOnEarlierTimeline } from '../replication/earlier-timeline.js';
 import {
@@ -327,7 +328,9 @@ export function walkNames(k: Keeper, turn: Turn, e: Election): void {
   if (registry === null || e.sync === null || e.sent.has('names')) return;
   // With sync off, the value in the operator's files applies. It may be a desired configuration that the
   // cluster state does not record yet.
-  const { method } = wishFor(k, registry, e.file, e.oldMaster);
+  const { method, members } = wishFor(k, registry, e.file, e.oldMaster);
+  const streaming = members.find((name) => e.writtenLsn !== null && flushedBy(k, e.writtenLsn).has(name));
+  if (e.sync.needed === 0 && streaming !== undefined) awaitStreamingStandby(k, streaming);
   const names = e.sync.wished === 0 ? null : namesFor(e.sync, method, k);
   // A claim that needed no commit hold has not changed the setting. The master will read any value that the
   // operator has set meanwhile.

@@ -4,7 +4,7 @@
 
 import { watchVoters } from '../detection/polling.js';
 import { streamsFrom } from '../detection/suspicion.js';
-import { isAskedToPromote, mustBeRemade } from '../history/ranking.js';
+import { isAskedToPromote, mustBeRemade, restriction } from '../history/ranking.js';
 import {
   hasResigned,
   heldVoters,
@@ -40,7 +40,8 @@ export function walkVote(k: Keeper, turn: Turn, e: Election): void {
   const patient = claim && e.giveUpAt === null;
   const asked = voters.filter((voter) => !patient || !isLeftToItsWorker(k, voter));
   // With all votes a claim keeps its epoch.
-  const wantsMore = needsMoreVotes(k) || [...k.links.values()].some((link) => isNoticeGoing(k, link));
+  const wantsMore =
+    needsMoreVotes(k) || lacksMembers(k, e) || [...k.links.values()].some((link) => isNoticeGoing(k, link));
   const boundMs = voteBoundOf(k, e, wantsMore);
   if (!due(k, turn, e.phaseAt + boundMs))
     tryVotes(k, turn, asked, claim ? 50 : votePauseMs(k, e), claim ? 0 : voteWaitMs(k));
@@ -73,6 +74,22 @@ export function walkVote(k: Keeper, turn: Turn, e: Election): void {
     if (e.round < 2) note(k, turn, 'votes-refused', { held: held.length, needed, tookMs, pauseMs });
     abandon(k, turn, e, pauseMs);
   }
+}
+
+/**
+ * True if this candidate has a majority but too few members of R (I11), and enough of the others answer. A competing
+ * candidate has their votes, and frees them soon. Going on without them would only block the election.
+ */
+function lacksMembers(k: Keeper, e: Election): boolean {
+  const { registry } = k;
+  const held = heldVoters(k);
+  if (e.cause === 'claim' || e.lossAccepted || registry === null || held.length < neededVotes(k))
+    return false;
+  const namesOf = (voters: readonly Voter[]): Set<string> => new Set(voters.map(({ name }) => name));
+  const hasMaster = held.some(({ name }) => name === registry.master);
+  if (restriction(registry, namesOf(held), hasMaster).satisfied) return false;
+  const answering = votersOf(k).filter(({ name }) => linkOf(k, name)?.session === 'open');
+  return restriction(registry, namesOf(answering), false).satisfied;
 }
 
 function voteBoundOf(k: Keeper, e: Election, wantsMore: boolean): number {

@@ -4,7 +4,7 @@
  */
 import { endSession, everybody, linkOf, observe, seenSince, votersOf } from '../links/links.js';
 import { noticePollMs, runsOutAt } from '../links/renewal.js';
-import { due, isIdle, send, type Turn, wake } from '../links/turn.js';
+import { due, isIdle, note, send, type Turn, wake } from '../links/turn.js';
 import type { Arrived, Keeper, Link } from '../model/state.js';
 import { failoverTimeMs, type Registry, type Voter } from '../model/types.js';
 import { noticeEndsAt, noticeSent, noticeWanted } from './notice.js';
@@ -62,12 +62,22 @@ export function heldLinks(k: Keeper): readonly Link[] {
   return heldVoters(k).flatMap(({ name }) => linkOf(k, name) ?? []);
 }
 
+/**
+ * A voting witness without a cluster state may have been replaced while this node was away. It counts for no lease
+ * of a master. An election has its own rule for it, which an operator can overrule (freeze.ts).
+ */
+export function isEmptyWitness(k: Keeper, link: Link): boolean {
+  if (link.witness === null || link.obs?.registry !== null || k.role.kind === 'electing') return false;
+  return votersOf(k).some(({ name }) => name === link.voter);
+}
+
 /** When the lease expires: the n-th latest expiry among the votes, where n is a majority. */
 export function leaseUntil(k: Keeper): number {
   const best: number[] = [];
   for (const voter of votersOf(k)) {
     const link = linkOf(k, voter.name);
-    const until = link === undefined ? Number.NEGATIVE_INFINITY : goodUntil(k, link);
+    const until =
+      link === undefined || isEmptyWitness(k, link) ? Number.NEGATIVE_INFINITY : goodUntil(k, link);
     let place = best.length;
     for (; place > 0 && (best[place - 1] as number) < until; place -= 1)
       best[place] = best[place - 1] as number;
@@ -183,6 +193,9 @@ export function ingestVote(k: Keeper, turn: Turn, arrived: Arrived): void {
   if (arrived.answer.kind !== 'vote') return;
   const link = linkOf(k, arrived.voter);
   if (link === undefined) return;
+  const { endedSessions } = arrived.answer;
+  if (endedSessions !== undefined)
+    note(k, turn, 'vote-lock-freed', { voter: link.voter, sessions: endedSessions });
   if (!arrived.answer.granted) {
     link.refusedAt = k.now;
     return;

@@ -5,10 +5,11 @@
  */
 
 import { linkOf, observe, voterNamed, votersOf } from '../links/links.js';
+import { wasHeldAt } from '../links/renewal.js';
 import { isIdle, send, type Turn } from '../links/turn.js';
 import type { Keeper, Link } from '../model/state.js';
 import { compareRegistry, type Registry, type Voter } from '../model/types.js';
-import { isNewlyHeld, isVoteGood } from './lease.js';
+import { heldLinks, isEmptyWitness, isNewlyHeld, isVoteGood, neededVotes } from './lease.js';
 
 /** Witnesses whose vote is held, including registered ones that are not voters yet. */
 function heldWitnesses(k: Keeper): readonly Link[] {
@@ -48,10 +49,18 @@ export function writeToWitnesses(k: Keeper, turn: Turn, row: Registry): void {
   for (const link of heldWitnesses(k)) {
     const kept = link.obs?.registry ?? null;
     if (!isIdle(link) || (kept !== null && compareRegistry(kept, row) >= 0)) continue;
+    if (isEmptyWitness(k, link) && !hasMajorityWithout(k, link)) continue;
     if (isNewlyHeld(link)) observe(k, turn, link, 0);
     else if ((link.obs?.ballot ?? 0) <= row.epoch)
       send(k, turn, link, { kind: 'write-witness', registry: row, ballot: 0 });
   }
+}
+
+/** True if a majority of other votes has answered since this witness gave its vote. No other master exists then. */
+function hasMajorityWithout(k: Keeper, { vote }: Link): boolean {
+  const since = vote?.grantedAt ?? k.now;
+  const others = heldLinks(k).filter((link) => !isEmptyWitness(k, link) && !isNewlyHeld(link));
+  return others.filter((link) => wasHeldAt(link, since)).length >= neededVotes(k);
 }
 
 /** Writes this election's ballot to every held witness. Returns the names of those that already show it. */

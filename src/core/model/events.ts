@@ -15,6 +15,8 @@ export type Answer =
       readonly birthAgeMs: number;
       /** Nodes whose resignation is on that voter. */
       readonly resigned: readonly string[];
+      /** Describes the sessions of applications that were terminated, because they held or awaited the lock. */
+      readonly endedSessions?: string;
     }
   | { readonly kind: 'released'; readonly hasNotice: boolean }
   | { readonly kind: 'done' }
@@ -119,6 +121,8 @@ export type KeeperEvent =
        * start is enough.
        */
       readonly unfinished?: boolean;
+      /** Those data were not copied anew, because there is no master to copy from. */
+      readonly lacksSource?: boolean;
     }
   | { readonly kind: 'own-checkpoint'; readonly ok: boolean; readonly detail: string }
   /** On failure, the PgBouncers that this attempt paused have been resumed. */

@@ -63,7 +63,7 @@ export function newKeeper(settings: CoreSettings, now: number): Keeper {
     lastOwnRow: null,
     namesInDoubt: true,
     safeNames: null,
-    awaitedMaster: null,
+    awaitedStandby: null,
     rowInDoubt: true,
     seenMasterEpoch: -1,
     seenMasterAt: Number.NEGATIVE_INFINITY,

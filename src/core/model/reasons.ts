@@ -56,6 +56,8 @@ export const reasons = {
   'votes-held': 'got a majority: {held} of {voters} votes, {needed} needed, after {tookMs} ms',
   'votes-refused':
     'got only {held} of the {needed} votes needed after {tookMs} ms; released them, retrying in {pauseMs} ms',
+  'vote-lock-freed':
+    'terminated what held or awaited the vote lock on {voter}, and was no worker: {sessions}',
   'operator-failover':
     'an operator requested a failover to this node (data loss accepted: {acceptLoss}); voters present: {here}; going on without {without}',
   'peer-ahead': '{peer} has more WAL than this node ({theirs} > {ours}); {what}',
@@ -248,6 +250,7 @@ const warnings: ReadonlySet<ReasonCode> = new Set<ReasonCode>([
   'standby-behind',
   'name-disputed',
   'slot-freed',
+  'vote-lock-freed',
   'stream-stalled',
   'node-lost',
   'leftover-held',

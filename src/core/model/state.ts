@@ -248,6 +248,8 @@ export type Role =
       tries: number;
       /** The last start showed that the data directory is half rewound or half copied. */
       unfinished?: boolean;
+      /** When the lack of a master to copy from was last logged. */
+      noSourceLoggedAt?: number;
       /** The data directory must be marked as diverged (Observation.diverged). */
       readonly diverged?: boolean;
       handover?: HandoverStop;
@@ -298,8 +300,8 @@ export interface Keeper {
    * rely; null = take it from the next poll.
    */
   safeNames: string | null;
-  /** The master that has just handed over to this node (replication/former-master.ts). */
-  awaitedMaster: { readonly name: string; readonly until: number } | null;
+  /** The standby for which commits wait before it is in R (replication/awaited-standby.ts). */
+  awaitedStandby: { readonly name: string; readonly until: number } | null;
   /**
    * A write of the cluster state, by this worker or its predecessor, may have committed without an answer
    * (links/local-cluster-state.ts).

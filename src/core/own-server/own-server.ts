@@ -31,6 +31,9 @@ const restartPauseMs = 500;
 const crashPollMs = 15;
 /** The longest pause between attempts to kill the local server. The votes are kept until one succeeds. */
 const longestRetirePauseMs = 5000;
+/** How often a worker beside unfinished data looks for a master, and how often it logs that there is none. */
+const sourcePollMs = 1000;
+const noSourceLogMs = 60_000;
 
 /**
  * While sync is desired, a fenced server gets the commit hold. It also gets the hold if the worker knows no
@@ -276,15 +279,24 @@ export function ingestDown(k: Keeper, turn: Turn, role: Down, event: KeeperEvent
         restartPolling(k);
         return;
       }
-      role.tries += 1;
       role.server = 'crashed';
       role.unfinished = event.unfinished === true;
+      if (event.lacksSource === true) return awaitSource(k, turn, role, event.detail);
+      role.tries += 1;
       role.retryAt = k.now + growingPauseMs(role.tries);
       note(k, turn, 'server-start-failed', { detail: event.detail, retryMs: growingPauseMs(role.tries) });
       return;
     default:
       return;
   }
+}
+
+/** The delay does not grow: asking costs little, and the next master may need this node for its majority. */
+function awaitSource(k: Keeper, turn: Turn, role: Down, detail: string): void {
+  role.retryAt = k.now + sourcePollMs;
+  if (k.now - (role.noSourceLoggedAt ?? Number.NEGATIVE_INFINITY) < noSourceLogMs) return;
+  role.noSourceLoggedAt = k.now;
+  note(k, turn, 'server-start-failed', { detail, retryMs: sourcePollMs });
 }
 
 /** The guard kills a frozen master while this worker still waits for a new session. That is no crash. */

@@ -16,7 +16,7 @@ import type { SyncRow } from '../model/effects.js';
 import type { Wish, WishProblem } from '../model/master-state.js';
 import type { Keeper } from '../model/state.js';
 import { holdNames, isStrict, type Registry, type Voter } from '../model/types.js';
-import { holdsWhenAlone } from './former-master.js';
+import { holdsWhenAlone } from './awaited-standby.js';
 
 export const noWish: Wish = { kind: 'wish', text: '', method: 'priority', needed: 0, members: [] };
 

@@ -24,7 +24,7 @@ import { handoverIn, isInMaintenance, priorityOf } from '../model/plan.js';
 import type { Keeper, Standby } from '../model/state.js';
 import { failoverTimeMs, holdNames, type Observation } from '../model/types.js';
 import { enterDown } from '../own-server/own-server.js';
-import { awaitFormerMaster } from '../replication/former-master.js';
+import { awaitFormerMaster } from '../replication/awaited-standby.js';
 import { isVoter } from '../replication/membership.js';
 import { endStalledReceiver } from '../replication/stalled-receiver.js';
 import { comeBack } from './coming-back.js';

@@ -1,7 +1,7 @@
 /** The SQL of `pgkeeper hba`: its table, and what a server knows about its pg_hba.conf and its clients. */
 import type pg from 'pg';
 import { serverMajorSql } from '../../core/formats/postgres-versions.js';
-import { isWorkerSql } from '../client/worker-role.js';
+import { isMonitorSql } from '../client/worker-role.js';
 import { ask, timeSql } from './cluster-settings.js';
 
 export type Stage = 'current' | 'trial';
@@ -128,7 +128,7 @@ const serverSql = `with members as (
       from members m left join pgkeeper.replication_hosts h on h.name = m.name) as members,
     (select coalesce(jsonb_agg(distinct jsonb_build_object('user', a.usename, 'database', a.datname,
         'address', host(a.client_addr), 'hasTls', coalesce(s.ssl, false),
-        'isOfCluster', a.pid = pg_backend_pid() or (a.application_name ~ '^(pgkw? |pgkeeper (T=|upkeep))' and ${isWorkerSql})
+        'isOfCluster', a.pid = pg_backend_pid() or (a.application_name ~ '^(pgkw? |pgkeeper (T=|upkeep))' and ${isMonitorSql})
           or (a.backend_type = 'walsender' and a.datname is null and a.application_name in (select name from members)))), '[]')
       from pg_stat_activity a left join pg_stat_ssl s using (pid)
       where a.backend_type in ('client backend', 'walsender') and a.usename is not null) as clients`;

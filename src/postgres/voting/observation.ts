@@ -40,14 +40,17 @@ export const shortRetryInterval = '11ms';
  * name that fills application_name may be truncated, and gets `cutMark`. With track_activities = off, a
  * session's last use is unknown. A session that holds a vote then counts as used just now.
  */
-export const workersSql = (pattern: string): string => `(select json_agg(json_build_object(
+export const workersSql = (
+  pattern: string,
+  isOfRoleSql = isWorkerSql,
+): string => `(select json_agg(json_build_object(
     'name', w.name || case when octet_length(a.application_name) = 63 then '${cutMark}' else '' end,
     'silentMs', extract(epoch from clock_timestamp() - coalesce(a.state_change,
       (select clock_timestamp() from pg_locks l where l.pid = a.pid and l.locktype = 'advisory' and l.objsubid = 1 limit 1), a.backend_start)) * 1000,
     'rejoining', starts_with(a.application_name, 'pgk rejoining '),
     'fenced', a.application_name ~ '^pgk (${fencedStates.join('|')}) '))
     from pg_stat_activity a, substring(a.application_name from ${pattern}) as w(name) where w.name is not null
-      and ${isWorkerSql})`;
+      and ${isOfRoleSql})`;
 
 /** The nodes with the host condition `stopping` or `stopped` (reports/host-notices.ts). */
 const stoppingSql = `(select json_agg(split_part(a.application_name, ' ', 4)

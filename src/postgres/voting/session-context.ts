@@ -38,6 +38,8 @@ export interface SessionContext {
   /** The cluster state that was last read from this server. It outlives the session. */
   readonly memory: { registry: Registry | null };
   backendPid: number | null;
+  /** Since when the vote has been refused, by the monotonic clock, without a look for applications on its lock. */
+  refusedSince?: number | undefined;
   /** The node to which this session has given notice. */
   noticeTo: string | null;
   /** The server was seen out of recovery. That cannot change while the session lasts. */

@@ -7,6 +7,7 @@ import { activitySql } from './activity.js';
 import { together } from './pipeline.js';
 import { CommandError, noRight, type SessionContext } from './session-context.js';
 import { stepsSql } from './sleeping.js';
+import { endForeignLockers } from './vote-lock.js';
 import { witnessSessionPrefix } from './witness.js';
 
 /** Behind a transaction pooler the backend changes, and such a session cannot hold a vote. */
@@ -22,14 +23,31 @@ export async function renew(session: SessionContext): Promise<Answer> {
   return { kind: 'renewed' };
 }
 
+type VoteRequest = Extract<Command, { kind: 'try-vote' }>;
+type VoteAnswer = Extract<Answer, { kind: 'vote' }>;
+
+/** A crashed master's votes are free sooner than this, so a usual failover does not look for applications. */
+const foreignLockAfterMs = 100;
+/** The time for a terminated session to exit. */
+const exitMs = 20;
+
+/** Takes the vote. After a lasting refusal it terminates the sessions of applications on the lock, and asks again. */
+export async function tryVote(session: SessionContext, request: VoteRequest): Promise<Answer> {
+  const answer = await askForVote(session, request);
+  const now = performance.now();
+  session.refusedSince = answer.granted ? undefined : (session.refusedSince ?? now);
+  if (now - (session.refusedSince ?? now) < foreignLockAfterMs) return answer;
+  session.refusedSince = undefined;
+  const endedSessions = await endForeignLockers(session);
+  if (endedSessions === null) return answer;
+  return { ...(await askForVote(session, { ...request, waitMs: exitMs })), endedSessions };
+}
+
 /**
  * The lock's key is the cluster's system identifier. On a witness that differs from the server's own. Holders
  * of the lock are counted over all databases. Workers of other clusters on a witness do not count.
  */
-export async function tryVote(
-  session: SessionContext,
-  { nodes, waitMs = 0 }: Extract<Command, { kind: 'try-vote' }>,
-): Promise<Answer> {
+async function askForVote(session: SessionContext, { nodes, waitMs = 0 }: VoteRequest): Promise<VoteAnswer> {
   const { client } = session;
   const ttlMs = Math.round(session.leaseTtlMs());
   const [isLocked, [facts, isPending]] = await together([

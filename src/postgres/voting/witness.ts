@@ -8,7 +8,7 @@
 import { parseLsn } from '../../core/formats/lsn.js';
 import type { Command, WitnessKey } from '../../core/model/effects.js';
 import type { Observation, WorkerTrace } from '../../core/model/types.js';
-import { isWorkerSql } from '../client/worker-role.js';
+import { isMonitorSql } from '../client/worker-role.js';
 import { activitySql } from './activity.js';
 import { identifierSql, type RegistryJson, registryOf, workersSql } from './observation.js';
 import { CommandError, type SessionContext } from './session-context.js';
@@ -37,7 +37,7 @@ select set_config('application_name', $1, false),
   coalesce(host(inet_server_addr()) || ':' || inet_server_port(), '') as address,
   extract(epoch from clock_timestamp() - (select backend_start from pg_stat_activity where backend_type = 'checkpointer')) * 1000
     as birth_age_ms,
-  ${workersSql('$2')} as workers,
+  ${workersSql('$2', isMonitorSql)} as workers,
   ${withRow ? "(select json_build_object('ballot', k.ballot, 'registry', k.registry) from pgkeeper_witness.kept k where k.system_identifier = $4 and k.token = $5)" : 'null::json'} as kept
 from (select pg_is_in_recovery() as recovering offset 0) r`;
 
@@ -118,7 +118,7 @@ export const neighboursSql = (withRow: boolean): string => `
 select ${withRow ? '(select count(distinct system_identifier)::int from pgkeeper_witness.kept where system_identifier <> $1)' : '($1::text is null)::int'} as clusters,
   coalesce((select json_agg(json_build_object('name', s.name, 'places', s.places)) from
     (select w.name, count(distinct coalesce(host(a.client_addr), ''))::int as places
-     from pg_stat_activity a, substring(a.application_name from $2) as w(name) where w.name is not null and ${isWorkerSql} group by w.name) s),
+     from pg_stat_activity a, substring(a.application_name from $2) as w(name) where w.name is not null and ${isMonitorSql} group by w.name) s),
     '[]'::json) as workers,
   nullif(current_setting('pg_keeper.node_name', true), '') as "ownName"`;
 

@@ -47,6 +47,8 @@ export interface CopyRequest extends Replacement {
   readonly finish?: (folder: string) => void;
   /** Keeps the old data beside the new data, if possible. */
   readonly keepOld?: boolean;
+  /** The source's epoch, for the marker of unfinished data. */
+  readonly epoch?: number;
 }
 
 export interface CopyOutcome {
@@ -165,6 +167,7 @@ async function copyInside(request: CopyRequest, own: OwnFiles, emptiesFirst: boo
   const mark = (): void =>
     markUnfinished(dataDirectory, {
       what: 'copy',
+      epoch: request.epoch ?? 0,
       source: `${host}:${port}`,
       since: new Date().toISOString(),
     });

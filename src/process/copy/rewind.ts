@@ -49,6 +49,8 @@ export type RewindOutcome =
 
 export interface RewindRequest {
   readonly source: string;
+  /** The source's epoch, for the marker of unfinished data. */
+  readonly epoch?: number;
   readonly dataDirectory: string;
   readonly program: string;
   /** The rewind is aborted when one of these nodes has replaced a silent source as master. */
@@ -95,6 +97,7 @@ async function rewindUnlocked(request: RewindRequest): Promise<Ran> {
   const { host, port } = targetOf(source);
   markUnfinished(dataDirectory, {
     what: 'rewind',
+    epoch: request.epoch ?? 0,
     source: `${host}:${port}`,
     since: new Date().toISOString(),
   });

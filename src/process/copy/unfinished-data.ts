@@ -15,6 +15,8 @@ export interface Unfinished {
   readonly what: 'rewind' | 'copy';
   /** Host and port, for messages. */
   readonly source: string;
+  /** Only a master of this epoch or a later one may finish the work. Releases before 0.5.0 store none. */
+  readonly epoch?: number;
   /** ISO 8601. */
   readonly since: string;
 }

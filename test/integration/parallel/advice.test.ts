@@ -87,21 +87,17 @@ describe('what keeps a node out of an election', { concurrency: false }, () => {
     assert.match(found[0]?.mend ?? '', /ALTER SYSTEM SET max_prepared_transactions = 7; then restart/);
   });
 
-  step(
-    "a foreign holder of the vote lock is named, in another database and under a worker's name",
-    async () => {
-      const [master, one] = await roles();
-      const lock = `set application_name = 'pgk master:connected ${master.name}';
-      select pg_advisory_lock_shared(system_identifier) from pg_control_system()`;
-      const { pid } = await sessionAfter(one, lock, 'visitor', 'template1');
-      const cause = new RegExp(
-        `${one.name} cannot vote.* session ${pid} \\(role "visitor", .* database "template1"\\)`,
-      );
-      await assertNamed(master, cause, `SELECT pg_terminate_backend(${pid});`, true);
-      await followAdvice(three.cluster, (await forecastOn(master)).way_out);
-      await until('a failover is possible', async () => (await forecastOn(master)).would_promote);
-    },
-  );
+  step('a superuser who holds the vote lock is named, also in another database', async () => {
+    const [master, one] = await roles();
+    const lock = 'select pg_advisory_lock_shared(system_identifier) from pg_control_system()';
+    const { pid } = await sessionAfter(one, lock, 'postgres', 'template1');
+    const cause = new RegExp(
+      `${one.name} cannot vote.* session ${pid} \\(role "postgres", .* database "template1"\\)`,
+    );
+    await assertNamed(master, cause, `SELECT pg_terminate_backend(${pid});`, true);
+    await followAdvice(three.cluster, (await forecastOn(master)).way_out);
+    await until('a failover is possible', async () => (await forecastOn(master)).would_promote);
+  });
 
   step('paused replay, and a query that the workers may terminate, block no failover', async () => {
     const [master, one, other] = await roles();

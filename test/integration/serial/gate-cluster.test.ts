@@ -126,9 +126,28 @@ describe('a cluster with the commit gate', options, () => {
     await untilWhole(standby);
   });
 
-  step('the master crashes', async (master, three) => {
-    await untilWhole(await three.crash(master));
-  });
+  step(
+    'the master crashes while an application awaits the vote lock on both standbys',
+    async (master, three) => {
+      await master.server.query('create role app login');
+      const standbys = three.cluster.nodes.filter((node) => node !== master);
+      const since = Date.now();
+      for (const { server } of standbys) {
+        const client = await until('the role has arrived', () => server.connect('app'));
+        void client
+          .query('select pg_advisory_lock(system_identifier) from pg_control_system()')
+          .catch(() => undefined);
+      }
+      assert.match((await run(master, 'explain')).out.replace(/\s+/g, ' '), /would be promoted.*role "app"/);
+      await untilWhole(await three.crash(master));
+      const events = standbys.flatMap(({ worker }) => worker.decisions(since));
+      for (const { name } of standbys)
+        assert.ok(
+          events.some(({ reason, msg }) => reason === 'vote-lock-freed' && msg.includes(`on ${name},`)),
+          name,
+        );
+    },
+  );
 
   step('a pause, during which the master’s worker is stopped for longer than T', async (master) => {
     await run(master, 'pause');

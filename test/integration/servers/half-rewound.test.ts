@@ -5,6 +5,7 @@ import { existsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { rewindTo } from '../../../src/process/copy/rewind.js';
+import { readUnfinished } from '../../../src/process/copy/unfinished-data.js';
 import { replaceFile } from '../../../src/process/files/durable.js';
 import { runProgram } from '../../../src/process/run-command.js';
 import { installation, RegistryServers } from '../../support/registry-servers.js';
@@ -25,13 +26,18 @@ test('the server cannot start as a master at any point of a rewind', async () =>
   const signal = join(dataDirectory, 'standby.signal');
   replaceFile(signal, '');
   const seen = new Set<boolean>();
-  const timer = setInterval(() => seen.add(existsSync(signal)), 1);
+  const epochs = new Set<number | undefined>();
+  const timer = setInterval(() => {
+    seen.add(existsSync(signal));
+    epochs.add(readUnfinished(dataDirectory)?.epoch);
+  }, 1);
   const program = join(installation.binDirectory, 'pg_rewind');
-  const outcome = await rewindTo({ source: next.conninfo(), dataDirectory, program }).finally(() =>
+  const outcome = await rewindTo({ source: next.conninfo(), dataDirectory, program, epoch: 7 }).finally(() =>
     clearInterval(timer),
   );
   assert.equal(outcome.kind, 'rewound');
   assert.deepEqual([...seen], [true], 'standby.signal exists throughout the rewind');
+  assert.ok(epochs.has(7), 'the marker has the epoch of the source');
   assert.ok(statSync(signal).isFile());
 });
 

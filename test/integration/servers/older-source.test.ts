@@ -1,6 +1,10 @@
-/** `pgkeeper rejoin` from a writable server whose epoch is older than this node's. */
+/** A rejoin from a writable server whose epoch is older than this node's. */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
+import { bareControl } from '../../../src/process/bare-control.js';
+import { markUnfinished } from '../../../src/process/copy/unfinished-data.js';
+import { rememberNodes } from '../../../src/process/known-nodes.js';
+import { finishUnfinished } from '../../../src/process/rejoin-server.js';
 import { pgkeeper } from '../../support/command-line.js';
 import { failed } from '../../support/outcomes.js';
 import { RegistryServers } from '../../support/registry-servers.js';
@@ -24,4 +28,21 @@ test('a source with an older epoch is refused, and the local data is kept', asyn
   const outcome = await pgkeeper(['rejoin', '-D', kept.dataDirectory, '-d', kept.conninfo(), ...from]);
   failed(outcome, 4, /this node has epoch 3, and that server is master of epoch 1/);
   assert.deepEqual(await kept.query('select from only_here'), []);
+});
+
+test('an interrupted rewind is finished only from the epoch of its source, or a later one', async () => {
+  const [master, half] = [servers.master, servers.get('n2')];
+  await master.query('select pg_promote() where pg_is_in_recovery()');
+  await half.stop();
+  const nodes = [master, half].map((server) => ({ name: server.name, conninfo: server.conninfo() }));
+  rememberNodes(half.dataDirectory, nodes, null);
+  const finishFrom = (epoch: number) => {
+    markUnfinished(half.dataDirectory, { what: 'rewind', source: 'n3:5432', since: 'now', epoch });
+    return finishUnfinished(
+      bareControl(() => half.dataDirectory),
+      'n2',
+    );
+  };
+  await assert.rejects(finishFrom(4), /n1 is the master of epoch 3, .* a master of epoch 4/);
+  assert.match(await finishFrom(3), /^fresh copy of n1/);
 });

@@ -255,6 +255,10 @@ test('an unprivileged session cannot pose as a worker by its application_name', 
   ]);
   await servers.master.query('create role watcher login in role pg_monitor');
   assert.deepEqual(await seen('watcher'), [
+    { shown: null, beside: false, state: 'unreachable', lease: 'process of role watcher' },
+  ]);
+  await servers.master.query('grant pg_signal_backend to watcher');
+  assert.deepEqual(await seen('watcher'), [
     { shown: nameThatShows(settings), beside: true, state: 'master:connected', lease: 'n1' },
   ]);
 });

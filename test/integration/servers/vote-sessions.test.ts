@@ -12,6 +12,7 @@ import type { ReasonRecord } from '../../../src/core/model/reasons.js';
 import { openClient, usesWalSender } from '../../../src/postgres/client/connect.js';
 import { LocalReports } from '../../../src/postgres/voting/local-reports.js';
 import { resumeLockClass } from '../../../src/postgres/voting/operator-lock.js';
+import { endForeignLockers } from '../../../src/postgres/voting/vote-lock.js';
 import { until } from '../../../src/testbed/until.js';
 import { RegistryServers } from '../../support/registry-servers.js';
 import { contextOf } from '../../support/session-context.js';
@@ -116,6 +117,46 @@ describe('a vote', { concurrency: false }, () => {
     await holder.answer({ kind: 'release', resigns: false, noticeTo: null });
     assert.equal(await elsewhere.isGranted(), true);
     assert.equal(await holder.isGranted(), false);
+  });
+
+  const lockSql = `set application_name = 'pgk master:connected n1';
+    select pg_advisory_lock(system_identifier) from pg_control_system()`;
+
+  test('is taken from applications that hold or await it, also from a member of pg_monitor', async () => {
+    await servers.master.query('create role watcher login in role pg_monitor');
+    const elsewhere = await servers.master.connect('stranger', 'other');
+    await elsewhere.query(lockSql);
+    await (await clientOf('n1', 'watcher')).query(lockSql);
+    void (await clientOf('n1', 'stranger')).query(lockSql).catch(() => undefined);
+    const bystander = await clientOf('n1', 'stranger');
+    await bystander.query('select pg_advisory_lock(1)');
+    await until('all are on the lock', async () => (await lockCount('n1')) === 4);
+    const session = await sessionTo('n1', 'n2');
+    const ended = await until('the sessions are terminated', async () => {
+      const answer = await session.answer({ kind: 'try-vote', nodes: [] });
+      return answer.kind === 'vote' && answer.endedSessions;
+    });
+    assert.deepEqual(ended.match(/(?<=role ")\w+/g)?.sort(), ['stranger', 'stranger', 'watcher']);
+    await until('the vote is granted', () => session.isGranted());
+    await bystander.query('select pg_advisory_unlock(1)');
+  });
+
+  test('is left to every role that a worker may have', async () => {
+    await servers.master.query(`create role ends login in role pg_monitor, pg_signal_backend; create role chief login superuser;
+      create role promotes login in role pg_monitor; grant execute on function pg_promote to promotes`);
+    const client = await clientOf('n1');
+    const { rows } = await client.query('select system_identifier::text as key from pg_control_system()');
+    const witness = { systemIdentifier: rows[0].key, token: '' };
+    for (const role of ['postgres', 'chief', 'ends', 'promotes', 'watcher']) {
+      const holder = await clientOf('n1', role);
+      await holder.query(lockSql);
+      assert.equal(
+        await endForeignLockers(contextOf(client, role === 'watcher' ? { witness } : {})),
+        null,
+        role,
+      );
+      await holder.query('select pg_advisory_unlock_all()');
+    }
   });
 
   test('is fully released, however often it was taken (B8)', async () => {

@@ -19,6 +19,7 @@ import { namesOf } from '../model/configuration.js';
 import type { WalSender } from '../model/replication.js';
 import type { Server } from '../model/server.js';
 import type { Excuses, ServerWatcher } from '../model/surroundings.js';
+import { commitsWait } from '../model/sync-replication.js';
 import { type Branch, branchAt, holds, type RowRecord, rowAt, rowName } from '../model/wal.js';
 import type { World } from '../model/world.js';
 
@@ -366,7 +367,7 @@ export class Checkers implements ServerWatcher {
     const newest = this.established?.row;
     if (newest === undefined || newest.syncWished === 0 || newest.syncNeeded === 0) return;
     if (this.established === null || !this.#includes(server.branch, server.end, this.established)) return;
-    if (by === null && !server.waitingOn)
+    if (by === null && !commitsWait(server))
       this.#violateUnlessExempt(
         'S4',
         `${server.name} acknowledged without waiting, but cluster state ${rowName(newest)} needs ${newest.syncNeeded}`,

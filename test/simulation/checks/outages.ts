@@ -6,7 +6,7 @@ import type { ReasonCode } from '../../../src/core/model/reasons.js';
 import type { Cluster, Topology } from '../model/cluster.js';
 import type { Host } from '../model/host.js';
 import { possibleMajority } from './possible-master.js';
-import { causeOfWait, excusedCauses } from './wait-causes.js';
+import { causeOfWait, excusedCauses, isExcusedOnce } from './wait-causes.js';
 
 /** The time that one outage spent in one wait. */
 export interface Wait {
@@ -41,6 +41,8 @@ export class Outages {
   #sampledAt = 0;
   /** Since when nothing has excused the present outage. */
   #unexcusedSince = 0;
+  /** The part of that time which `isExcusedOnce` covers. */
+  #excusedMs = 0;
   #cause = '';
   #sampler: 'off' | 'idle' | 'running' = 'off';
   #watchUntil = 0;
@@ -71,6 +73,7 @@ export class Outages {
   /** A fault, a repair or an operator's action starts the allowed time again. */
   disturbed(): void {
     this.#unexcusedSince = this.#cluster.world.now;
+    this.#excusedMs = 0;
     this.#watch();
   }
 
@@ -103,7 +106,8 @@ export class Outages {
     this.#cause = cause;
     if (majority !== null) outage.set(cause, (outage.get(cause) ?? 0) + sampleMs);
     if (majority === null || excusedCauses.has(cause) || cluster.hadStorm) return this.disturbed();
-    const ms = cluster.world.now - this.#unexcusedSince;
+    if (isExcusedOnce(cause, this.#excusedMs)) this.#excusedMs += sampleMs;
+    const ms = cluster.world.now - this.#unexcusedSince - this.#excusedMs;
     this.longestMs = Math.max(this.longestMs, ms);
     const boundMs = outageBoundMs(cluster.topology);
     if (ms <= boundMs) return;

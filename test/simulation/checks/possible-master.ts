@@ -5,6 +5,7 @@
 import { isInMaintenance, pauseOf } from '../../../src/core/model/plan.js';
 import { compareRegistry, type Registry, type Voter } from '../../../src/core/model/types.js';
 import type { Cluster } from '../model/cluster.js';
+import { priorityOf, syncSetting } from '../model/configuration.js';
 import type { Host } from '../model/host.js';
 import type { Server } from '../model/server.js';
 
@@ -55,11 +56,10 @@ function isSound(cluster: Cluster, server: Server, state: Registry): boolean {
   if (server.replayDelayMs > 0 || server.recovery.paused) return false;
   if ([...server.sessions].some(({ blocksReplay }) => blocksReplay)) return false;
   if (isInMaintenance(state, host.name)) return false;
-  // A worker that has never read the registry finishes a copy outside the core, which the model lacks (run.ts).
-  if (host.state === 'rejoining') return host.worker.conninfoOf(host.name) !== null;
+  if (host.state === 'rejoining' || server.broken) return true;
   // A worker does not start a server that an operator has stopped.
   const isStopped = server.life === 'stopping' || (server.life === 'down' && server.cleanShutdown);
-  return !server.broken && !(isStopped && host.state !== 'fenced' && !server.handingOver);
+  return !(isStopped && host.state !== 'fenced' && !server.handingOver);
 }
 
 /** Neither this server nor its worker can affect the others. */
@@ -107,6 +107,6 @@ function mayLead({ name, settings, server }: Host, state: Registry): boolean {
 
 /** In strict mode, a master needs a standby from synchronous_standby_names, whichever node is elected. */
 function hasListedStandby(state: Registry, nodes: readonly Host[]): boolean {
-  const listed = nodes.filter(({ name }) => state.syncWish.includes(name));
+  const listed = nodes.filter(({ name }) => priorityOf(syncSetting(state.syncWish), name) > 0);
   return state.syncWish === '' || listed.length >= 2;
 }

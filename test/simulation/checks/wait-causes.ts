@@ -1,5 +1,6 @@
 /** Names the wait that keeps a sound majority from taking writes at this moment. */
 import type { ReasonCode } from '../../../src/core/model/reasons.js';
+import { growingPauseMs } from '../../../src/core/own-server/rejoin.js';
 import type { Cluster } from '../model/cluster.js';
 import type { Host } from '../model/host.js';
 import type { Majority } from './possible-master.js';
@@ -10,7 +11,11 @@ const failedStart = 'the delay after a failed start';
 const youngVoter = 'a restarted voter is younger than lease_ttl';
 
 /** The waits that L4 excuses. docs/internals/testing.md gives the reasons. */
-export const excusedCauses: ReadonlySet<string> = new Set([rewindOrCopy, startupGrace, failedStart]);
+export const excusedCauses: ReadonlySet<string> = new Set([rewindOrCopy, startupGrace]);
+
+/** L4 excuses one such delay after a fault. The start that follows it must succeed. */
+export const isExcusedOnce = (cause: string, ms: number): boolean =>
+  cause === failedStart && ms <= growingPauseMs(Number.POSITIVE_INFINITY);
 
 /** The wait that begins with a decision. Other decisions are named by their reason code. */
 const waitsAfter: Partial<Record<ReasonCode, string>> = {
@@ -38,8 +43,8 @@ export function causeOfWait(
   const running = servers.filter(({ life }) => life === 'up');
   const mature = running.filter(({ bornAt }) => now - bornAt >= leaseTtlMs);
   const isShort = mature.length < needed;
-  if ((isShort || master !== undefined) && hosts.some((host) => codeOf(host) === 'rejoin-started'))
-    return rewindOrCopy;
+  const isCopied = (host: Host) => codeOf(host) === 'rejoin-started' || host.server.copiedUntil > now;
+  if ((isShort || master !== undefined) && hosts.some(isCopied)) return rewindOrCopy;
   if (running.length < needed || (isShort && running.length < servers.length)) {
     const codes = hosts.filter(({ server }) => server.life !== 'up').map(codeOf);
     const failure = codes.find((code) => code === 'rejoin-failed' || code === 'server-start-failed');

@@ -1,7 +1,9 @@
 /** The commit gate in a modelled server. This is the model of extension/src. */
 import type { GateState } from '../../../src/core/model/types.js';
+import { namesOf } from './configuration.js';
 import type { Random } from './random.js';
 import type { Server } from './server.js';
+import { releaseUnheld } from './sync-replication.js';
 
 export class GateModel {
   readonly #server: Server;
@@ -33,6 +35,11 @@ export class GateModel {
     return this.nowMs < this.#until ? 'open' : 'closed';
   }
 
+  /** The gate makes commits wait by the postmaster's synchronous_standby_names, however late the checkpointer is. */
+  get needsStandbys(): boolean {
+    return this.#waitMs > 0 && namesOf(this.#server.postmasterConfiguration) !== '';
+  }
+
   /** An armed server starts closed. */
   start(): void {
     this.run = String(this.#server.incarnation);
@@ -51,6 +58,7 @@ export class GateModel {
     const before = this.state;
     this.#waitMs = waitMs;
     this.#until = until;
+    if (waitMs === 0) releaseUnheld(this.#server);
     if (this.state !== before) this.#server.say(`the gate is ${this.state}`);
     if (this.state !== 'closed') for (const end of [...this.#waiting]) end(true);
   }

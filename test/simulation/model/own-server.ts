@@ -2,6 +2,7 @@
 
 import { fencedConninfo } from '../../../src/core/detection/following.js';
 import { ballotOf } from '../../../src/core/history/ballot.js';
+import { chooseCopySource } from '../../../src/core/history/copy-source.js';
 import type { RejoinMode } from '../../../src/core/model/effects.js';
 import type { Emit, OwnServer } from '../../../src/ports.js';
 import { targetOf } from './configuration.js';
@@ -108,6 +109,7 @@ export class OwnServerModel implements OwnServer {
   start(as: 'standby' | 'master'): void {
     const { server, world } = this.#host;
     this.#later(world.random.tail(50, 500), () => {
+      if (server.broken) return this.#finishUnfinished(() => this.start(as));
       const wasStarted = server.bornAt >= this.#stoppedAt;
       if (as === 'master' && wasStarted && !this.#host.mistakes.has('standby-made-master'))
         return this.#startFailed('somebody else has started the server');
@@ -121,14 +123,46 @@ export class OwnServerModel implements OwnServer {
     });
   }
 
+  /** The model of finishUnfinished in src/process/rejoin-server.ts. */
+  #finishUnfinished(then: () => void): void {
+    const { server, world } = this.#host;
+    const { epoch, nodes } = server.unfinished;
+    const answers = nodes.flatMap((name) => {
+      const other = server.around.serverNamed(name);
+      if (other?.life !== 'up' || other.frozen || !this.#reaches(other) || other.row === null) return [];
+      return { name, other, epoch: other.row.epoch, isMaster: other.writable && other.row.master === name };
+    });
+    const ballot = ballotOf(server.configuration.primaryConninfo);
+    const master = chooseCopySource(nodes.length, answers, Math.max(ballot, epoch));
+    if (typeof master === 'string') return this.#startFailed(master, true);
+    const copyMs = this.#host.copyMs ?? world.random.between(1000, 20_000);
+    server.copiedUntil = world.now + copyMs;
+    this.#later(copyMs, () => {
+      const { other } = master;
+      if (!other.writable || other.frozen || !this.#reaches(other))
+        return this.#startFailed('the copy was interrupted');
+      takeDataOf(server, other);
+      markFenced(server, null);
+      server.alterSystem({ diverged: false });
+      server.say(`is a fenced copy of ${other.name} up to ${server.end}`);
+      then();
+    });
+  }
+
   #startServer(): boolean {
     const { server, world } = this.#host;
     this.#host.startedServerAt = world.now;
     return server.start();
   }
 
-  #startFailed(detail: string): void {
-    this.#emit({ kind: 'server-started', ok: false, detail, unfinished: this.#host.server.broken });
+  #startFailed(detail: string, lacksSource = false): void {
+    this.#emit({
+      kind: 'server-started',
+      ok: false,
+      detail,
+      unfinished: this.#host.server.broken,
+      lacksSource,
+    });
   }
 
   #waitUp(then: () => void, leftMs: number): void {
@@ -167,20 +201,14 @@ export class OwnServerModel implements OwnServer {
       const copy = (why: string) => {
         this.#later(this.#host.copyMs ?? world.random.between(1000, 20_000), () => {
           if (!usable()) return fail('the copy was interrupted');
-          server.branch = upstream.branch;
-          server.end = upstream.end;
-          server.recovery.walFrom = upstream.recovery.walFrom;
-          server.standbySignal = true;
-          server.broken = false;
-          server.gate?.loseMark();
-          server.around.watcher.flushed(server);
+          takeDataOf(server, upstream);
           server.say(`is a copy of ${upstream.name} up to ${server.end}`);
           startAgain(why);
         });
       };
       this.#later(world.random.between(200, 1500), () => {
         if (!usable()) return fail('the source does not answer');
-        if (mode !== 'rewind-or-copy') return copy('fresh copy');
+        if (mode !== 'rewind-or-copy' || server.broken) return copy('fresh copy');
         const forkByTimelines = commonEndByNumbers(server.branch, server.end, upstream.branch, upstream.end);
         const same = server.branch.tli === upstream.branch.tli || forkByTimelines >= server.end;
         if (same) {
@@ -197,15 +225,11 @@ export class OwnServerModel implements OwnServer {
           );
         }
         server.broken = true;
+        const nodes = upstream.row?.nodes.filter(({ kind }) => kind === 'node').map(({ name }) => name) ?? [];
+        server.unfinished = { epoch: ballotOf(follow), nodes };
         this.#later(world.random.between(300, 6000), () => {
           if (!usable()) return copy('fresh copy, since pg_rewind was interrupted');
-          server.branch = upstream.branch;
-          server.end = upstream.end;
-          server.recovery.walFrom = upstream.recovery.walFrom;
-          server.standbySignal = true;
-          server.broken = false;
-          server.gate?.loseMark();
-          server.around.watcher.flushed(server);
+          takeDataOf(server, upstream);
           server.say(`is rewound to ${realFork} and filled from ${upstream.name} up to ${server.end}`);
           startAgain('rewound with pg_rewind');
         });
@@ -241,4 +265,14 @@ export function markFenced(server: Server, names: string | null): void {
     fenced: true,
     ...(names === null ? {} : { autoNames: names }),
   });
+}
+
+export function takeDataOf(server: Server, upstream: Server): void {
+  server.branch = upstream.branch;
+  server.end = upstream.end;
+  server.recovery.walFrom = upstream.recovery.walFrom;
+  server.standbySignal = true;
+  server.broken = false;
+  server.gate?.loseMark();
+  server.around.watcher.flushed(server);
 }

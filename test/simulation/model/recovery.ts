@@ -189,7 +189,7 @@ export class Recovery {
       );
       server.inRecovery = false;
       server.standbySignal = false;
-      server.promotedUnheld = server.checkpointerIsLate && !server.waitingOn;
+      server.promotedUnheld = server.gate === null && server.checkpointerIsLate && !server.waitingOn;
       this.promoteRequested = false;
       this.#promoting = false;
       server.append(114);

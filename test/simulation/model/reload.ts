@@ -1,13 +1,14 @@
 /** A reload reaches each process separately, and some late: postmaster, checkpointer, walsenders, startup. */
 import { namesOf, syncSetting } from './configuration.js';
 import type { Server } from './server.js';
-import { releaseAll } from './sync-replication.js';
+import { releaseUnheld } from './sync-replication.js';
 
 /** The postmaster reloads first. Every other process reads the files as they are when it gets to them. */
 export function reloadProcesses(server: Server): void {
   const { random } = server.world;
   server.after(random.tail(1, 30), () => {
     server.postmasterConfiguration = server.configuration;
+    releaseUnheld(server);
     server.after(random.tail(2, 60), () => reloadCheckpointer(server));
     server.after(random.tail(2, 60), () => server.recovery.reload());
     for (const sender of [...server.senders])
@@ -15,7 +16,7 @@ export function reloadProcesses(server: Server): void {
   });
 }
 
-/** Only the checkpointer decides whether commits wait for standbys. */
+/** Without the gate, only the checkpointer decides whether commits wait for standbys. */
 function reloadCheckpointer(server: Server): void {
   if (server.world.now < server.checkpointerBusyUntil) {
     server.checkpointerIsLate = true;
@@ -27,5 +28,5 @@ function reloadCheckpointer(server: Server): void {
   const on = syncSetting(namesOf(server.configuration)).needed > 0;
   if (on === server.waitingOn) return;
   server.waitingOn = on;
-  if (!on) releaseAll(server);
+  releaseUnheld(server);
 }

@@ -53,6 +53,10 @@ export class Server extends Execution {
   standbySignal: boolean;
   cleanShutdown = true;
   broken = false;
+  /** The end of the copy that replaces those data during a start. */
+  copiedUntil = 0;
+  /** What the files beside half-rewound data tell the next worker: the source's epoch, and the nodes. */
+  unfinished: { readonly epoch: number; readonly nodes: readonly string[] } = { epoch: 0, nodes: [] };
   /** The worker has stopped the server for a switchover that has not finished. */
   handingOver = false;
   /** What a witness stores for each cluster, by token. */
@@ -92,7 +96,7 @@ export class Server extends Execution {
   checkpointerBusySince = Number.POSITIVE_INFINITY;
   /** The checkpointer has not processed the last reload yet. */
   checkpointerIsLate = false;
-  /** The server was promoted while the checkpointer was late, so the commit hold is not in force. */
+  /** The server has no gate, and was promoted while the checkpointer was late. So the commit hold is not in force. */
   promotedUnheld = false;
   /** The extra time that each step of replay takes. */
   replayDelayMs = 0;

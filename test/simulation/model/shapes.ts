@@ -68,6 +68,7 @@ export function shapedSettings(
     keepaliveCount: settings.keepaliveCount,
     leaseTtlMs: settings.leaseTtlMs,
     fastFailover: settings.fastFailover,
+    autoSync: settings.autoSync === true,
     syncMode: settings.syncMode,
     maxFailoverLagBytes: settings.maxFailoverLagBytes,
     quorum: settings.quorum,

@@ -12,6 +12,10 @@ export interface CommitWaiter {
   readonly done: (isAcknowledged: boolean) => void;
 }
 
+export function commitsWait({ waitingOn, gate }: Server): boolean {
+  return waitingOn || gate?.needsStandbys === true;
+}
+
 /** Acknowledges a locally flushed commit, either now or when the standbys have it. */
 export function waitForStandbys(
   server: Server,
@@ -19,7 +23,7 @@ export function waitForStandbys(
   lsn: number,
   done: CommitWaiter['done'],
 ): void {
-  if (!server.waitingOn || server.released >= lsn) answer(server, { lsn, session, done }, null);
+  if (!commitsWait(server) || server.released >= lsn) answer(server, { lsn, session, done }, null);
   else server.waiters.push({ lsn, session, done });
 }
 
@@ -82,7 +86,8 @@ export function releaseBy(server: Server, sender: WalSender): void {
 }
 
 /** Clearing synchronous_standby_names releases all waiting commits as successful. */
-export function releaseAll(server: Server): void {
+export function releaseUnheld(server: Server): void {
+  if (commitsWait(server)) return;
   const ready = server.waiters;
   server.waiters = [];
   for (const waiter of ready) answer(server, waiter, null);

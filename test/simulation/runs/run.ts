@@ -3,7 +3,7 @@
  */
 
 import { openRequest, pauseOf } from '../../../src/core/model/plan.js';
-import { failoverTimeMs, holdNames } from '../../../src/core/model/types.js';
+import { failoverTimeMs, holdNames, type Registry, type Voter } from '../../../src/core/model/types.js';
 import { defaultSettings } from '../../support/core-state.js';
 import type { Violation } from '../checks/checkers.js';
 import { replicaProblem } from '../checks/replicas.js';
@@ -19,8 +19,9 @@ import {
 } from '../faults/operators.js';
 import { bringBack } from '../faults/witness-faults.js';
 import { type Cluster, Cluster as ClusterClass, type Topology } from '../model/cluster.js';
-import { namesOf, syncSetting } from '../model/configuration.js';
+import { namesOf, priorityOf, syncSetting } from '../model/configuration.js';
 import type { Host, WorkerClass } from '../model/host.js';
+import { takeDataOf } from '../model/own-server.js';
 import { Random } from '../model/random.js';
 import { holds } from '../model/wal.js';
 import { neverLeads } from '../scenarios/setting.js';
@@ -113,9 +114,18 @@ function withSyncMode(topology: Topology, random: Random): Topology {
     : topology;
 }
 
+/** One cluster of four is what `init` and `join` install: auto_sync, and the commit gate on every node. */
+function asInstalled(topology: Topology, random: Random): Topology {
+  return random.chance(0.25)
+    ? { ...topology, wish: '', settings: { ...topology.settings, autoSync: true } }
+    : topology;
+}
+
 export function run(options: RunOptions): RunResult {
   const { seed } = options;
-  const topology = options.topology ?? withSyncMode(topologyOf(seed), new Random(seed, 31));
+  const topology =
+    options.topology ??
+    withSyncMode(asInstalled(topologyOf(seed), new Random(seed, 46)), new Random(seed, 31));
   const cluster = new ClusterClass(topology, seed, options.workerClass, options.recording ?? false);
   // Use separate random streams, so that these choices do not change the others.
   const clientsNotify = new Random(seed, 6).chance(0.25);
@@ -176,10 +186,10 @@ function drawPriorities({ hosts }: Cluster, random: Random): void {
   for (const host of hosts.slice(random.integer(1, hosts.length - 1))) neverLeads(host);
 }
 
-/** Of ten clusters, three have the commit gate on all nodes, and two on a random choice of nodes. */
+/** Of ten clusters without auto_sync, three have the commit gate on all nodes, and two on a random choice of nodes. */
 export function drawGates(cluster: Cluster, seed: number): void {
   const random = new Random(seed, 36);
-  const share = random.pick([0, 0, 0, 0, 0, 0.5, 0.5, 1, 1, 1]);
+  const share = cluster.topology.settings.autoSync ? 1 : random.pick([0, 0, 0, 0, 0, 0.5, 0.5, 1, 1, 1]);
   cluster.loadGate(cluster.hosts.filter(() => random.chance(share)));
   cluster.hasLocalCommits = random.chance(0.5);
 }
@@ -222,9 +232,6 @@ export function judgeEnd(cluster: Cluster, operatorsUntil = 0): void {
     // A paused master continues without a majority, but cannot end the pause without one.
     if (world.now > healed + witnessAfterMs && (!writes || isPaused(cluster)))
       for (const witness of cluster.witnesses) if (bringBack(witness)) lastFaultAt = world.now;
-    // Strict mode waits for a half-rewound standby. A real worker finishes its copy outside the core, and the
-    // model leaves that to an operator.
-    if (watcher.isStrict && cluster.hosts.some(({ server }) => server.broken)) lastFaultAt = world.now;
     if (world.now > healed + operatorAfterMs) repairAsOperator(cluster);
     if (writes && writesAt < 0) writesAt = world.now;
     if (writesAt < 0 && world.now > lastFaultAt + writesBoundMs + graceMs) {
@@ -254,10 +261,7 @@ export function judgeEnd(cluster: Cluster, operatorsUntil = 0): void {
   if (master !== undefined) watcher.atEnd(master.server);
 }
 
-/**
- * Makes the repairs that need an operator. For example, a half-rewound node gets a fresh copy: its worker
- * knows nothing of the cluster, because the registry is in the damaged data.
- */
+/** Makes the repairs that need an operator. */
 function repairAsOperator(cluster: Cluster): void {
   const master = cluster.writable[0]?.server;
   if (master === undefined) return;
@@ -277,21 +281,11 @@ function repairAsOperator(cluster: Cluster): void {
     // copy, and writes stop during it.
     const follows = holds(master.branch, master.end, server.branch, server.end);
     const needsCopy = !follows || server.end < master.recovery.walFrom || server.configuration.fenced;
-    if (noneToSpare && server.inRecovery && server.life === 'up' && needsCopy) {
-      server.crash('an operator copies it');
-      server.broken = true;
-    }
-    if (server.life !== 'down') continue;
     // An operator has stopped this server.
-    if (!server.broken && server.cleanShutdown) server.start();
-    if (!server.broken) continue;
-    server.say('gets a fresh copy from an operator');
-    server.branch = master.branch;
-    server.end = master.end;
-    server.broken = false;
-    server.gate?.loseMark();
-    cluster.watcher.flushed(server);
-    server.standbySignal = true;
+    if (server.life === 'down' && !server.broken && server.cleanShutdown) server.start();
+    if (!noneToSpare || !server.inRecovery || server.life !== 'up' || !needsCopy) continue;
+    server.crash('an operator copies it');
+    takeDataOf(server, master);
     server.alterSystem({ fenced: false, primaryConninfo: '' });
     server.start();
   }
@@ -304,8 +298,13 @@ function listsNoStandby({ writable: [master] }: Cluster): boolean {
   // A list that names no registered standby stays in force, and the cluster state does not record it.
   const list = row.syncWished > 0 ? row.syncWish : namesOf(master.server.configuration);
   if (list === '' || list === holdNames) return false;
-  const { names } = syncSetting(list);
-  return !row.nodes.some(({ name }) => name !== row.master && names.includes(name));
+  return listedStandbys(row, list).length === 0;
+}
+
+function listedStandbys({ nodes, master }: Registry, list: string): readonly Voter[] {
+  return nodes.filter(
+    ({ kind, name }) => kind === 'node' && name !== master && priorityOf(syncSetting(list), name) > 0,
+  );
 }
 
 function isPaused(cluster: Cluster): boolean {
@@ -341,9 +340,7 @@ export function problemOf(cluster: Cluster): string | null {
   const voters = row.voters.map((voter) => voter.name);
   if (voters.length !== registered.size || voters.some((name) => !registered.has(name)))
     return `voters are ${voters.join(', ')}, nodes are ${[...registered].join(', ')}`;
-  const configured = syncSetting(row.syncWish).names.filter(
-    (name) => name !== master.name && registered.has(name),
-  );
+  const configured = listedStandbys(row, row.syncWish);
   if (row.syncNeeded < Math.min(row.syncWished, configured.length))
     return `k is ${row.syncNeeded}, but ${row.syncWished} is configured`;
   const unheld = voters.find((name) => !holdsVote(cluster, master, name));

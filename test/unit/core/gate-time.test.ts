@@ -62,7 +62,7 @@ test("a standby's gate is armed and closed", () => {
   assert.deepEqual(gateOrder(k), closed);
 });
 
-test('an election opens the gate only when it records its epoch', () => {
+test('an election opens the gate only when it records its epoch, and after a promotion when that is established', () => {
   for (const [cause, before] of [
     ['claim', null],
     ['failover', closed],
@@ -72,6 +72,8 @@ test('an election opens the gate only when it records its epoch', () => {
     assert.deepEqual(gateOrder(k), before, cause);
     assert.ok(k.role.kind === 'electing');
     enterPhase(k, k.role, 'epoch');
+    assert.deepEqual(gateOrder(k), before ?? open, cause);
+    enterPhase(k, k.role, 'names');
     assert.deepEqual(gateOrder(k), open, cause);
   }
 });

@@ -35,7 +35,9 @@ export function obstaclesOf(cluster: ClusterPoll): readonly Obstacle[] {
           ]
         : [];
     const ofHistory = kind === 'node' ? otherHistory(cluster, name, poll) : null;
-    return [voteLock(name, poll), ofHistory, ...ofReplay].filter((obstacle) => obstacle !== null);
+    return [voteLock(name, poll, kind === 'witness'), ofHistory, ...ofReplay].filter(
+      (obstacle) => obstacle !== null,
+    );
   });
 }
 
@@ -121,13 +123,16 @@ function pausedReplay(node: string, standby: Answered, master: Answered | null):
 function voteLock(
   node: string,
   { obstacleFacts: { voteLockSessions: sessions } }: Answered,
+  isWitness: boolean,
 ): Obstacle | null {
   if (sessions.length === 0) return null;
+  // On a witness, the workers' role usually may terminate no session.
+  const lasting = isWitness || sessions.some(({ mayBeWorker }) => mayBeWorker !== false);
   return {
     node,
     cause: 'vote-lock',
-    lasting: true,
-    text: `${node} cannot vote, because its vote lock (the advisory lock on the system identifier) is held or awaited by ${sessionsText(sessions)}`,
+    lasting,
+    text: `${node} ${lasting ? 'cannot vote' : 'votes for a new master only after a worker has terminated sessions'}, because its vote lock (the advisory lock on the system identifier) is held or awaited by ${sessionsText(sessions)}`,
     mend: terminate(node, sessions),
   };
 }

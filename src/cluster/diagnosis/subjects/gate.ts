@@ -1,6 +1,7 @@
 /** The commit gate of each node. Pure. */
 
 import type { Observation } from '../../../core/model/types.js';
+import { shellWord } from '../../../terminal/command-advice.js';
 import { answered, type ClusterPoll } from '../../polls/cluster-poll.js';
 import { about, condition, type Finding, findingOf } from '../finding.js';
 
@@ -47,13 +48,27 @@ function gateTroubles(cluster: ClusterPoll): readonly Finding[] {
   });
 }
 
+/** A server keeps the module that it loaded at its start, also after an upgrade of pgkeeper. */
+function olderGates({ nodes }: ClusterPoll): readonly Finding[] {
+  return nodes
+    .filter((node) => node.voter.kind === 'node' && answered(node)?.hasOlderGate === true)
+    .map(({ voter: { name } }) =>
+      findingOf(
+        condition('gate-outdated', 'warning', topic),
+        name,
+        `${name} has loaded the commit gate of an older release, so a stalled checkpointer can let a commit pass without a standby`,
+        `install the pg_keeper.so of this release there, and run: pgkeeper restart ${shellWord(name)}`,
+      ),
+    );
+}
+
 /** A cluster without the module gets no finding, because the module is optional. */
 export function gateFindings(cluster: ClusterPoll): readonly Finding[] {
   const nodes = nodesOf(cluster);
   const having = nodes.filter(([, { gate }]) => gate !== undefined).map(([name]) => name);
   const lacking = nodes.map(([name]) => name).filter((name) => !having.includes(name));
   if (having.length === 0) return [];
-  const troubles = gateTroubles(cluster);
+  const troubles = [...gateTroubles(cluster), ...olderGates(cluster)];
   if (lacking.length === 0)
     return troubles.length > 0
       ? troubles

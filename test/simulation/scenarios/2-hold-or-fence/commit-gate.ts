@@ -1,7 +1,7 @@
 /** The commit gate stops an old master that neither its worker nor its guard can stop in time. */
 import { one, type Scenario, type Without } from '../scenario.js';
 import type { Stage } from '../stage.js';
-import { mustServe, restartWorker, seemsDead, writesOn } from '../steps/cluster.js';
+import { mustServe, promotedAndCutOff, restartWorker, seemsDead, writesOn } from '../steps/cluster.js';
 import { killWorkerAndGuard } from '../steps/guards.js';
 import { pausedAndAlone } from '../steps/pauses.js';
 
@@ -231,6 +231,39 @@ export const commitGate: readonly Scenario[] = [
         'n1 is master, and no commit has failed',
         stage.isMaster('n1') && gate.failedCommits === 0,
       );
+    },
+  },
+  {
+    name: 'gate: sync is switched on while the checkpointers of the standbys are stalled, and one is promoted',
+    why: 'PostgreSQL does not enforce the commit hold until the checkpointer has read it',
+    setting: { ...syncOff, neverMaster: ['n3'] },
+    script(stage) {
+      for (const name of others) stage.server(name).checkpointerBusyUntil = stage.now + 60_000;
+      stage.configureStandbyNames(syncOn.names);
+      stage.run(10_000);
+      stage.powerOff('n1');
+      stage.untilMaster('n2');
+      stage.stallStream('n3');
+      const commit = stage.write('n2');
+      stage.never('n2 acknowledges a commit', 2000, () => commit.acknowledged);
+      stage.letStreamGo('n3');
+      stage.until('the commit succeeds', () => commit.acknowledged, 2000);
+    },
+    without: { ...withoutModule, shows: /^S4: / },
+  },
+  {
+    name: 'gate, sync off: a candidate is cut off as it is promoted',
+    why: 'sync may have been switched on meanwhile, and the next candidate would then not wait for its lease',
+    setting: { ...syncOff, neverMaster: ['n3'] },
+    script(stage) {
+      promotedAndCutOff(stage);
+      const commit = stage.write('n2');
+      stage.never('n2 acknowledges a commit', 5000, () => commit.acknowledged);
+    },
+    without: {
+      rule: 'without the commit hold, the gate opens only when the epoch is established',
+      replacements: inGateTime('awaitsEpoch(k, role) ?', 'false ?'),
+      shows: /n2 acknowledges a commit/,
     },
   },
 ];

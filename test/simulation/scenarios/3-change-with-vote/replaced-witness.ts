@@ -67,4 +67,33 @@ export const replacedWitness: readonly Scenario[] = [
     },
     without,
   },
+  {
+    name: 'I14 a master loses its standby, and regains the vote of a witness that has no cluster state',
+    why: 'so it looks to a master that was suspended while it and that witness were replaced',
+    setting: { ...setting, witnesses: 1 },
+    script(stage) {
+      stage.powerOff('n2');
+      stage.server('w1').kept.clear();
+      stage.endSessionOn('w1', 'n1');
+      const commit = stage.write('n1');
+      stage.never('n1 acknowledges a commit', 40_000, () => commit.acknowledged);
+    },
+    without: {
+      rule: 'a witness without a cluster state counts for no lease, and only a majority of the others refills it',
+      replacements: one('core/lease/lease.js', 'link.obs?.registry !== null', 'true'),
+      shows: /n1 acknowledges a commit/,
+    },
+  },
+  {
+    name: 'I14 the cluster state on a witness is deleted while both nodes run',
+    why: 'the witness must count again before a node is lost',
+    setting: { ...setting, witnesses: 1 },
+    script(stage) {
+      stage.server('w1').kept.clear();
+      stage.run(15_000);
+      stage.powerOff('n1');
+      stage.run(30_000);
+      stage.expect('n2 is master', stage.isMaster('n2'));
+    },
+  },
 ];

@@ -7,7 +7,7 @@ import { targetOf } from '../../model/configuration.js';
 import { WalReceiver } from '../../model/replication.js';
 import { one, type Scenario } from '../scenario.js';
 import type { Stage } from '../stage.js';
-import { crashesForGood, isFull } from '../steps/cluster.js';
+import { crashesForGood, isFull, stallsAsPromoted } from '../steps/cluster.js';
 import { pausesReplay } from '../steps/streams.js';
 
 /**
@@ -165,6 +165,31 @@ export const slowReplay: readonly Scenario[] = [
       replays();
       stage.untilMaster('n2');
       stage.server('n1').startFails = false;
+    },
+  },
+  {
+    name: 'I12 a standby lags in replay, and the candidate is on the timeline of an unrecorded promotion',
+    why: 'its replay would turn off at the fork, and drop what the standby has confirmed beyond it',
+    setting: { nodes: 5, names: 'ANY 2 (n1, n2, n3, n4, n5)', neverMaster: ['n3', 'n4', 'n5'] },
+    script(stage) {
+      const slow = stage.server('n5');
+      const replays = pausesReplay(slow);
+      stage.cut(['n1', 'n5'], ['n2', 'n3', 'n4']);
+      stage.write('n1');
+      stage.run(100);
+      stallsAsPromoted(stage);
+      stage.until('n2 is promoted', () => stage.server('n2').writable);
+      stage.host('n2').killWorker();
+      stage.heal('n5');
+      stage.host('n2').startWorker();
+      stage.untilDecision('n2', 'nodes-frozen');
+      stage.expect('n5 is not pointed at n2', targetOf(slow.configuration.primaryConninfo).host !== 'n2');
+      replays();
+    },
+    without: {
+      rule: 'a node replays all its WAL before it is pointed at a later, unrecorded timeline',
+      replacements: one('core/election/freeze-node.js', 'mayTurnAtFork(link.obs, own)', 'false'),
+      shows: /n5 is not pointed at n2/,
     },
   },
 ];

@@ -5,7 +5,13 @@
 
 import { runLongQuery } from '../../model/clients.js';
 import { one, type Scenario } from '../scenario.js';
-import { promotedWithoutRecord, seemsDead, workerStartsServer } from '../steps/cluster.js';
+import {
+  crashesForGood,
+  holdVote,
+  promotedWithoutRecord,
+  seemsDead,
+  workerStartsServer,
+} from '../steps/cluster.js';
 import { killWorkerAndGuard, withoutGuard } from '../steps/guards.js';
 
 export const blockedElections: readonly Scenario[] = [
@@ -320,6 +326,25 @@ export const blockedElections: readonly Scenario[] = [
         '(isPointedHere || lacksPromotion)',
       ),
       shows: /n2 decides rejoined/,
+    },
+  },
+  {
+    name: 'I11 a candidate needs every standby, and gets the vote of one only after its majority',
+    why: 'a competing candidate has that vote for a moment, and a blocked election pauses for a second',
+    setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)', neverMaster: ['n3', 'n4', 'n5'] },
+    script(stage) {
+      stage.at('n2', 'election-started', () => {
+        stage.endSessionOn('n5', 'n1');
+        holdVote(stage, 'n5', (release) => stage.cluster.world.after(600, release));
+      });
+      crashesForGood(stage, 'n1');
+      stage.untilMaster('n2');
+      stage.expectNotDecided('election-blocked');
+    },
+    without: {
+      rule: 'a candidate goes on asking while it lacks members of R that answer',
+      replacements: one('core/election/voting.js', '|| lacksMembers(k, e)', ''),
+      shows: /election-blocked/,
     },
   },
 ];

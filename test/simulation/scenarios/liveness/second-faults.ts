@@ -3,7 +3,7 @@ import { failoverTimeMs } from '../../../../src/core/model/types.js';
 import { one, type Scenario } from '../scenario.js';
 import { neverLeads, type Setting } from '../setting.js';
 import type { Stage } from '../stage.js';
-import { crashesForGood, mustServe, workerStartsServer } from '../steps/cluster.js';
+import { crashesForGood, mustServe, restartWorker, workerStartsServer } from '../steps/cluster.js';
 import { takesNoStandby } from '../steps/streams.js';
 
 const setting: Setting = { nodes: 3, names: 'ANY 1 (n1, n2, n3)' };
@@ -104,7 +104,7 @@ export const secondFaults: readonly Scenario[] = [
   },
   {
     name: 'L4 the source of a rewind loses power, and a master appears much later',
-    why: 'the delay between failed starts has grown to a minute by then',
+    why: 'a new worker knows no cluster state, and looks for a master only when it tries to start the server',
     setting,
     script(stage) {
       losesPowerWithWal(stage);
@@ -112,22 +112,38 @@ export const secondFaults: readonly Scenario[] = [
       stage.powerOff('n2');
       stage.until('n1 is half rewound', () => stage.server('n1').broken);
       stage.powerOff('n3');
+      restartWorker(stage);
       stage.run(150_000);
       stage.untilDecision('n1', 'server-start-failed');
-      stage.forgetDecisions();
+      stage.host('n1').copyMs = 1000;
       stage.boot('n2', 'n3');
       stage.untilAnyMaster(['n2', 'n3']);
       stage.run(5000);
-      stage.expectDecided('rejoin-started', 'n1');
+      stage.expect('n1 is whole', !stage.server('n1').broken);
     },
     without: {
       rule: 'an unfinished rejoin is repeated as soon as there is a master',
-      replacements: one(
-        'core/own-server/own-server.js',
-        'role.unfinished === true ?',
-        'role.unfinished === true && k.now >= role.retryAt ?',
-      ),
-      shows: /n1 decided rejoin-started/,
+      replacements: one('core/own-server/own-server.js', 'event.lacksSource === true', 'false'),
+      shows: /n1 is whole/,
+    },
+  },
+  {
+    name: 'S2 a new master has waited for the rejoin of its only standby',
+    why: 'its epoch has no member of R, so its first commits would be on no standby',
+    setting,
+    script(stage) {
+      losesPowerWithWal(stage);
+      stage.bootServerFirst('n1');
+      stage.powerOff('n2');
+      stage.untilDecision('n3', 'promoted');
+      const commit = stage.write('n3');
+      stage.until('the commit is acknowledged', () => commit.acknowledged);
+      stage.expect('commits wait for a standby', stage.row('n3').syncNeeded === 1);
+    },
+    without: {
+      rule: 'commits wait for a streaming standby to join R',
+      replacements: one('core/election/new-epoch.js', 'streaming !== undefined', 'false'),
+      shows: /commits wait for a standby/,
     },
   },
   {

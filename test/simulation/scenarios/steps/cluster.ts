@@ -329,13 +329,18 @@ export function writesOn(
  * ballots before then.
  */
 export function standsAlone(stage: Stage, first: string, other: string): void {
-  const server = stage.server(other);
-  const connection = new Connection(stage.cluster.network, stage.host(other), server.machine);
+  holdVote(stage, other, (release) => stage.at(first, 'promoting', release));
+}
+
+/** A session that no worker may terminate takes the vote of that node. */
+export function holdVote(stage: Stage, name: string, onHeld: (release: () => void) => void): void {
+  const server = stage.server(name);
+  const connection = new Connection(stage.cluster.network, stage.host(name), server.machine);
   server.accept(connection, 'client', 'app', (session) => {
     if (typeof session === 'string') return;
     server.locks.set(session.database, session);
     session.locked = true;
-    stage.at(first, 'promoting', () => server.unlock(session));
+    onHeld(() => server.unlock(session));
   });
 }
 
