@@ -4,7 +4,7 @@ import { gateSettings } from '../support/gate-module.js';
 import { type Figure, median, merged, type Results } from './figure.js';
 import { crashesOn, lostRows } from './outages.js';
 import { createPgbenchTables, pgbenchClients, pgbenchRate } from './pgbench.js';
-import type { Site } from './site.js';
+import type { Layout, Site } from './site.js';
 import { betweenBases } from './turns.js';
 import type { WithPgkeeper } from './with-pgkeeper.js';
 
@@ -36,11 +36,11 @@ export async function measureGate(site: Site, folder: string, runs: number): Pro
     ratios: [{ name, values, baseName, base, target: 1.1 }],
     figures: [
       { name: `${load}, with the commit gate`, unit: '1/s', values: rates.map((pair) => pair.gated) },
-      { name: `${load}, without it`, unit: '1/s', values: rates.map((pair) => pair.plain) },
+      { name: `${load}, without it`, unit: '1/s', values: rates.map((pair) => pair.base) },
       {
         name: `${load}: change with the gate, in each pair of runs (target: median above -2)`,
         unit: '%',
-        values: rates.map((pair) => percent(pair.gated, pair.plain)),
+        values: rates.map((pair) => percent(pair.gated, pair.base)),
         digits: 1,
       },
       {
@@ -56,8 +56,8 @@ export async function measureGate(site: Site, folder: string, runs: number): Pro
   };
 }
 
-async function gatedCluster(site: Site, folder: string): Promise<TestCluster> {
-  const cluster = await site.managed({ settings: gateSettings(folder) });
+export async function gatedCluster(site: Site, folder: string, layout: Layout = {}): Promise<TestCluster> {
+  const cluster = await site.managed({ ...layout, settings: gateSettings(folder) });
   const [gate] = await cluster
     .node('n1')
     .server.query<{ state: string }>(`select current_setting('pg_keeper.gate_state') as state`);
@@ -73,16 +73,16 @@ function stepsOf(keepers: readonly WithPgkeeper[], side: string): readonly Figur
 }
 
 /** Each cluster goes first in every other pair, because a run inherits the disk writes of the one before. */
-async function ratePairs(gated: TestCluster, plain: TestCluster, pairs: number) {
-  const masters = { gated: await loadedMaster(gated), plain: await loadedMaster(plain) };
+export async function ratePairs(gated: TestCluster, base: TestCluster, pairs: number) {
+  const masters = { gated: await loadedMaster(gated), base: await loadedMaster(base) };
   const rates: Record<keyof typeof masters, number>[] = [];
   for (let i = 0; i < pairs; i++) {
-    const pair = { gated: 0, plain: 0 };
-    for (const side of i % 2 === 0 ? (['gated', 'plain'] as const) : (['plain', 'gated'] as const))
+    const pair = { gated: 0, base: 0 };
+    for (const side of i % 2 === 0 ? (['gated', 'base'] as const) : (['base', 'gated'] as const))
       pair[side] = await pgbenchRate(masters[side], rateSeconds);
     rates.push(pair);
     process.stderr.write(
-      `pgbench ${i + 1}/${pairs}: ${pair.gated.toFixed(0)}/s with the gate, ${pair.plain.toFixed(0)}/s without\n`,
+      `pgbench ${i + 1}/${pairs}: ${pair.gated.toFixed(0)}/s, and ${pair.base.toFixed(0)}/s on the base\n`,
     );
   }
   return rates;

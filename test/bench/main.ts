@@ -16,6 +16,7 @@ import { measureHaproxy } from './haproxy.js';
 import { measureCommits, measureIdle } from './idle.js';
 import { measureManyNodes, measureSlowLinks, measureThreeNodes, measureUnderPgbench } from './outages.js';
 import { measureRandomFaults } from './random-faults.js';
+import { measureRelease } from './release.js';
 import { measureRoleChecks } from './role-checks.js';
 import { measureSecondFaults } from './second-faults.js';
 import { Site } from './site.js';
@@ -41,6 +42,7 @@ const cases = {
   second: { runs: 2, what: 'the master is lost while another node needs a rewind or a copy; needs root' },
   random: { runs: 1, what: 'a random fault or repair every 1 to 6 s for 3 minutes; needs root' },
   gate: { runs: 8, what: 'a crash and pgbench with the commit gate, against the same without it' },
+  release: { runs: 8, what: 'a crash and pgbench with the commit gate, against the last release' },
   idle: { runs: 1, what: 'CPU and memory of worker and guard with default settings' },
   commits: { runs: 1, what: 'commits a second with and without workers' },
   http: { runs: 1, what: 'the latency of GET /primary' },
@@ -162,6 +164,11 @@ await run(['random'], (runs) => measureRandomFaults(site, seed, runs), whyNoHost
 await run(
   ['gate'],
   (runs) => measureGate(site, gateFolder(installation) ?? '', runs),
+  () => (gateFolder(installation) === null ? whyNoGate : null),
+);
+await run(
+  ['release'],
+  (runs) => measureRelease(site, installation, runs),
   () => (gateFolder(installation) === null ? whyNoGate : null),
 );
 await run(['idle'], (runs) => measureIdle(site, Number(values.idle), runs));

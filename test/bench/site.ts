@@ -11,6 +11,7 @@ import { program } from '../support/command-line.js';
 import { FaultScene } from '../support/fault-scene.js';
 import { Hosts } from '../support/hosts.js';
 import { preparedServers } from '../support/prepared-servers.js';
+import type { ReleasedProgram } from '../support/released-program.js';
 import { addReplica, untilReplicasStream } from './replicas.js';
 
 export interface Layout {
@@ -23,6 +24,8 @@ export interface Layout {
   readonly roundTripMs?: number;
   /** Extra settings for every server of a cluster with workers. */
   readonly settings?: Readonly<Record<string, string>>;
+  /** Takes the workers and SQL objects of that release. */
+  readonly release?: ReleasedProgram;
 }
 
 export const keepaliveMsOf = ({ keepaliveMs = 1000 }: Layout): number => keepaliveMs;
@@ -54,6 +57,7 @@ export class Site {
         ...layout.settings,
       },
       ...(layout.replicas === undefined ? {} : { makeServers }),
+      ...(layout.release && { makeServers, release: layout.release, program: layout.release.path }),
     });
     await cluster.create();
     const standbys = namesOf(layout).length - 1;

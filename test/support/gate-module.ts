@@ -20,13 +20,15 @@ import { linkEntries } from './extension-files.js';
 const root = fileURLToPath(new URL('../../..', import.meta.url));
 /** A folder that the servers' user can enter. scripts/tests/programs.mjs chooses it. */
 const programs = process.env['PGKEEPER_TEST_PROGRAMS'] ?? join(root, 'build');
-const extension = join(root, 'extension');
 
 /** The reason to give if `gateFolder` returns null. */
 export const whyNoGate = 'the commit gate needs a C compiler and the server’s headers';
 
 /** The folder with pg_keeper.so, or null without a compiler or the server's headers. A warning fails the build. */
-export function gateFolder({ binDirectory, version }: PostgresInstallation): string | null {
+export function gateFolder(
+  { binDirectory, version }: PostgresInstallation,
+  extension = join(root, 'extension'),
+): string | null {
   const hash = createHash('sha256').update(binDirectory + version);
   for (const name of readdirSync(join(extension, 'src')).filter((one) => /\.[ch]$/.test(one)))
     hash.update(readFileSync(join(extension, 'src', name)));

@@ -49,6 +49,10 @@ export class ReleasedProgram {
     return join(this.#folder, 'migrations');
   }
 
+  get extension(): string {
+    return join(this.#folder, 'extension');
+  }
+
   get grants(): string {
     return join(this.#folder, 'deploy', 'grants.sql');
   }
