@@ -81,7 +81,7 @@ newest_timeline(const ControlFileData *control)
  * the file again, and PostgreSQL refuses a fork that it has passed.
  */
 static void
-set_later_histories_aside(TimeLineID newest)
+remove_later_histories(TimeLineID newest)
 {
 	DIR		   *dir = AllocateDir(XLOGDIR);
 	struct dirent *entry;
@@ -89,15 +89,13 @@ set_later_histories_aside(TimeLineID newest)
 	while ((entry = ReadDir(dir, XLOGDIR)) != NULL)
 	{
 		char		path[MAXPGPATH];
-		char		aside[MAXPGPATH];
 
 		if (!IsTLHistoryFileName(entry->d_name) || timeline_of(entry->d_name) <= newest)
 			continue;
 		snprintf(path, sizeof(path), XLOGDIR "/%s", entry->d_name);
-		snprintf(aside, sizeof(aside), XLOGDIR "/%s.aside", entry->d_name);
-		durable_rename(path, aside, FATAL);
+		durable_unlink(path, FATAL);
 		ereport(LOG,
-				(errmsg("the commit gate of pgkeeper has set \"%s\" aside, because this standby has no WAL of that timeline",
+				(errmsg("the commit gate of pgkeeper has removed \"%s\", because this standby has no WAL of that timeline",
 						path)));
 	}
 	FreeDir(dir);
@@ -120,7 +118,7 @@ GateBeforeRecovery(void)
 	{
 		if (!exists(STANDBY_SIGNAL_FILE))
 			restore_signal_file();
-		set_later_histories_aside(newest_timeline(control));
+		remove_later_histories(newest_timeline(control));
 	}
 	pfree(control);
 }

@@ -220,7 +220,8 @@ export function ingestVote(k: Keeper, turn: Turn, arrived: Arrived): void {
  */
 export function canSpare(k: Keeper, voter: Voter): boolean {
   const stay = heldVoters(k).filter(({ name }) => {
-    const vote = linkOf(k, name)?.vote ?? null;
+    const link = linkOf(k, name);
+    const vote = link === undefined || isEmptyWitness(k, link) ? null : link.vote;
     return name !== voter.name && vote !== null && k.now - vote.renewedAt <= vote.ttlMs / 2;
   });
   return stay.length >= neededVotes(k);

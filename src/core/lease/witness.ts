@@ -56,11 +56,10 @@ export function writeToWitnesses(k: Keeper, turn: Turn, row: Registry): void {
   }
 }
 
-/** True if a majority of other votes has answered since this witness gave its vote. No other master exists then. */
-function hasMajorityWithout(k: Keeper, { vote }: Link): boolean {
-  const since = vote?.grantedAt ?? k.now;
+/** True if a majority of other votes has answered since this witness was polled. No other master exists then. */
+function hasMajorityWithout(k: Keeper, witness: Link): boolean {
   const others = heldLinks(k).filter((link) => !isEmptyWitness(k, link) && !isNewlyHeld(link));
-  return others.filter((link) => wasHeldAt(link, since)).length >= neededVotes(k);
+  return others.filter((link) => wasHeldAt(link, witness.obsAt)).length >= neededVotes(k);
 }
 
 /** Writes this election's ballot to every held witness. Returns the names of those that already show it. */

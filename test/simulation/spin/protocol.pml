@@ -84,7 +84,7 @@ inline acknowledge(server) {
        if
        :: record[i].writer == m && HAS(WAL(m), i) && SIZE(y) >= voter[m].kc ->
           acknowledged = acknowledged | record[i].wal;
-          assert(!seeks_commit || m == 0)
+          assert(!seeks_commit || m == 0 || voter[m].kc == 0)
        :: else
        fi
      }

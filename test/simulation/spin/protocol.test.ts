@@ -46,7 +46,7 @@ describe('the model of the protocol', { skip }, () => {
 
   for (const [title, nodes] of Object.entries(clusters)) {
     test(`${title} keep S2, S3, S4 and I6`, () => assert.equal(search(nodes), null));
-    test(`${title} can get a second master that acknowledges a commit`, () =>
+    test(`${title} can get a second master that acknowledges a commit with a standby`, () =>
       assert.match(search(nodes, '0', true) ?? '', /seeks_commit/));
   }
 

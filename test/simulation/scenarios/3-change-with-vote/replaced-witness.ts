@@ -68,13 +68,12 @@ export const replacedWitness: readonly Scenario[] = [
     without,
   },
   {
-    name: 'I14 a master loses its standby, and regains the vote of a witness that has no cluster state',
+    name: 'I14 a master loses its standby, and finds its witness without a cluster state',
     why: 'so it looks to a master that was suspended while it and that witness were replaced',
     setting: { ...setting, witnesses: 1 },
     script(stage) {
       stage.powerOff('n2');
       stage.server('w1').kept.clear();
-      stage.endSessionOn('w1', 'n1');
       const commit = stage.write('n1');
       stage.never('n1 acknowledges a commit', 40_000, () => commit.acknowledged);
     },
