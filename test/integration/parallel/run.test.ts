@@ -34,6 +34,7 @@ describe('pgkeeper run', { concurrency: false }, () => {
     await n1.server.query(`create table ${writesTable} (id bigint primary key)`);
     cluster.writer.start();
     assert.equal(await cluster.whole(), n1);
+    await cluster.untilStreamingBySlot(n1);
     await succeeds(cluster.command(n2, 'check'));
   });
 
