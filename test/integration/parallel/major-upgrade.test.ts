@@ -88,6 +88,21 @@ describe('a major upgrade by links', { concurrency: false, skip: whyNoUpgrade },
     host.startWorker();
   }
 
+  /** One standby links its files, and the other has no worker. That worker is killed late, because the master aborts 20 s after it. */
+  async function stallUpgrade(prepared: SetupHost, slow: SetupHost): Promise<void> {
+    const logged = master.workerLog.length;
+    const command = scene.startUpgrade(master, ...newArchive);
+    await scene.untilPhase(master, 'upgrading');
+    command.child.kill('SIGKILL');
+    await until(
+      'pg_upgrade restores the schema',
+      () => master.workerLog.includes('Restoring', logged),
+      120_000,
+    );
+    await slow.killWorker();
+    await scene.untilPhase(prepared, 'prepared');
+  }
+
   scene.step('the cluster has had a failover and a set', async () => {
     for (const folder of [archive('old'), archive('new'), spaceOf(n1)]) makeFolder(folder);
     await scene.begin('--set', 'archive_mode=on', '--set', 'archive_command=true');
@@ -156,11 +171,7 @@ describe('a major upgrade by links', { concurrency: false, skip: whyNoUpgrade },
 
   scene.step('--abort goes back, also when a standby has linked its files', async () => {
     const [prepared, slow] = standbys();
-    const command = scene.startUpgrade(master, ...newArchive);
-    await scene.untilPhase(master, 'upgrading');
-    command.child.kill('SIGKILL');
-    await slow.killWorker();
-    await scene.untilPhase(prepared, 'prepared');
+    await stallUpgrade(prepared, slow);
     assertSafe(!existsSync(join(prepared.data, 'global')), 'a prepared standby could start its old server');
     const aborting = scene.upgrade(prepared, '--abort');
     await until('the master goes back', () => readJournal(master.data)?.phase !== 'upgrading');
@@ -173,11 +184,7 @@ describe('a major upgrade by links', { concurrency: false, skip: whyNoUpgrade },
     "the old cluster fails over when the master's host is lost, and takes that host back",
     async () => {
       const [lost, [prepared, slow]] = [master, standbys()];
-      const command = scene.startUpgrade(lost, ...newArchive);
-      await scene.untilPhase(lost, 'upgrading');
-      command.child.kill('SIGKILL');
-      await slow.killWorker();
-      await scene.untilPhase(prepared, 'prepared');
+      await stallUpgrade(prepared, slow);
       await lost.switchOff();
       slow.startWorker();
       await succeeds(scene.upgrade(prepared, '--abort', '--master-is-down'));
