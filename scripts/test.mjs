@@ -1,6 +1,6 @@
 // `npm test [-- PATTERN]`: fetches what is missing, checks style and types, and runs the tests.
 //
-// The unit tests come first. The simulation then uses the CPU time that the tests on real servers leave.
+// The unit tests come first. The simulation uses the CPU time that they and the tests on real servers leave.
 import { spawnSync } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
@@ -137,15 +137,16 @@ if (expected.some(needsServer) && main === null) recordFailure('there is no Post
 const jobs = main === null ? expected.filter((job) => !needsServer(job)) : await jobsOn(main, programs);
 const onServers = await withServers(jobs.filter(needsServer), programs, main);
 expectRuns(jobs.filter((job) => !needsServer(job)).length + onServers.length, { showsTests: pattern !== '' });
+const paceOf = onServers.length > 0 ? measurePace() : null;
+const simulation = paceOf === null ? null : simulate(jobs.filter(isSimulation), true);
 await round('unit tests', slowestFirst(jobs.filter(isUnit)), {
   concurrency: Math.max(2, availableParallelism()),
   timeoutMs: 5 * minute,
 });
-if (onServers.length === 0) await simulate(jobs.filter(isSimulation), false);
+if (paceOf === null) await simulate(jobs.filter(isSimulation), false);
 else {
-  const paceOf = measurePace();
   keepServersInMemory();
-  await Promise.all([simulate(jobs.filter(isSimulation), true), runOnServers(onServers, paceOf)]);
+  await Promise.all([simulation, runOnServers(onServers, paceOf)]);
 }
 if (values['save-durations']) saveDurations(durations);
 const advice = programs.advice();

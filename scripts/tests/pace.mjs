@@ -22,7 +22,8 @@ function startMs() {
 }
 
 function measureKeepaliveMs() {
-  const ms = Math.min(startMs(), startMs(), startMs());
+  // A shared machine can be slow for a second, and a needlessly long T prolongs the whole run.
+  const ms = Math.min(...Array.from({ length: 15 }, startMs));
   return Math.min(2500, Math.max(1000, Math.round((10 * ms) / usualMs) * 100));
 }
 

@@ -11,7 +11,13 @@ import {
 
 /** The main path of each capability, and a short simulation. `npm test` runs these and the unit tests. */
 export const mainPaths = {
-  simulation: ['simulation/mutation-texts', 'simulation/repeat', 'simulation/scenarios'],
+  simulation: [
+    'simulation/harmless',
+    'simulation/mutation-texts',
+    'simulation/repeat',
+    'simulation/replicas',
+    'simulation/seeds',
+  ],
   registry: ['integration/servers/registry-install', 'integration/servers/registry-functions'],
   'init and join': ['integration/servers/setup'],
   failover: ['integration/serial/failover'],

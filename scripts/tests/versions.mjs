@@ -6,28 +6,39 @@ export const newestMajor = 19;
 export const previousMajor = newestMajor - 1;
 export const oldestMajor = 14;
 
-/**
- * These files depend on the major version: SQL, views and functions, votes, the gate, logical slots, rewind
- * and the change of master. They also run on the other versions.
- */
+/** These files depend most on the major version: formats, views, votes and the gate. They also run on the other versions. */
 const versionFiles = [
   'parallel/logical-leftovers',
-  'parallel/rejoin',
   'serial/later-timeline',
   'servers/assumptions',
   'servers/gate',
-  'servers/gate-build',
   'servers/gate-subscription',
+  'servers/poll',
+  'servers/registry-install',
+  'servers/version-facts',
+  'servers/vote-sessions',
+  'servers/wal-comparison',
+];
+
+/** These depend on it too. Only `--all` repeats them on every version, because CI's time is limited. */
+const moreVersionFiles = [
+  'parallel/five-nodes',
+  'parallel/logical-slots',
+  'parallel/major-upgrade',
+  'parallel/rejoin',
+  'parallel/rejoin-failures',
+  'parallel/session-defaults',
+  'parallel/switchover',
+  'parallel/switchover-exceptions',
+  'servers/gate-build',
   'servers/half-rewound',
   'servers/harmful-settings',
   'servers/hba-trial',
   'servers/join-access',
   'servers/master-again',
-  'servers/poll',
   'servers/registry-conninfo',
   'servers/registry-defaults',
   'servers/registry-functions',
-  'servers/registry-install',
   'servers/registry-polling',
   'servers/registry-rights',
   'servers/registry-settings',
@@ -37,20 +48,6 @@ const versionFiles = [
   'servers/resignation',
   'servers/round-trips',
   'servers/schema-drift',
-  'servers/version-facts',
-  'servers/vote-sessions',
-  'servers/wal-comparison',
-];
-
-/** These longer runs of whole clusters are repeated on every version only by `--all`. */
-const moreVersionFiles = [
-  'parallel/five-nodes',
-  'parallel/logical-slots',
-  'parallel/major-upgrade',
-  'parallel/rejoin-failures',
-  'parallel/session-defaults',
-  'parallel/switchover',
-  'parallel/switchover-exceptions',
 ];
 
 /** Besides the main installation, these files always run on this version. */
@@ -61,6 +58,8 @@ const alsoOn = {
   // Failover slots, and a shutdown that need not wait for standbys.
   'parallel/logical-slots': newestMajor,
   'parallel/switchover': newestMajor,
+  // Another layout of pg_control.
+  'parallel/rejoin': newestMajor,
   // Only there can another process hold up a promotion.
   'serial/failover': newestMajor,
   'servers/promotion-watch': newestMajor,
