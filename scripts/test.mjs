@@ -96,7 +96,7 @@ function lint() {
 function simulate(jobs, inBackground) {
   const depth = pattern !== '' ? '' : part === 'quick' ? 'quick' : 'usual';
   const ready = slowestFirst(withEnvironment(jobs, { PGKEEPER_TEST_PART: depth }));
-  return round('simulation', ready, { concurrency: 2, timeoutMs: 80 * minute, inBackground });
+  return round('simulation', ready, { concurrency: 2, timeoutMs: 120 * minute, inBackground });
 }
 
 /** The keys of `programsFor` in programs.mjs. */

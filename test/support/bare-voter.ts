@@ -25,7 +25,7 @@ export function bareVoter() {
 
   before(async () => {
     await servers.create(['n1', 'n2']);
-    await servers.master.query('create role watcher login in role pg_monitor');
+    await servers.master.query('create role watcher login in role pg_monitor, pg_signal_backend');
     await servers.untilStreaming('n2');
     const hasRole = async () =>
       (await voter().query(`select from pg_roles where rolname = 'watcher'`)).length > 0;
