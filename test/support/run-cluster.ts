@@ -104,7 +104,11 @@ export class RunCluster {
   /** A new standby restarts its WAL receiver once to take its slot, and `check` would find it not streaming. */
   async untilStreamingBySlot(master: RunNode): Promise<void> {
     const sql = `select from pg_replication_slots s join pg_stat_replication r on r.pid = s.active_pid where r.state = 'streaming'`;
-    await until('each standby has its slot', async () => (await master.sql(sql)).length >= this.nodes.length - 1, 60_000);
+    await until(
+      'each standby has its slot',
+      async () => (await master.sql(sql)).length >= this.nodes.length - 1,
+      60_000,
+    );
   }
 
   /** Each step builds on the one before it, so the steps after a failure fail at once. */
