@@ -45,12 +45,10 @@ const onBareServer = (job) => ({
 
 function integrationRuns(job, { mainMajor, newest, all, versions }) {
   const fitsMain = appliesTo(job, mainMajor, newest);
-  const isRepeated = versions === 'all' ? dependsOnVersion(job, all) : versions === 'one' && !fitsMain;
+  const isRepeated = versions === 'all' ? dependsOnVersion(job) : versions === 'one' && !fitsMain;
   const majors = [
     ...(isRepeated ? otherMajors(all, newest) : []),
-    ...(versions === 'all' || (versions === 'one' && !dependsOnVersion(job, true))
-      ? [extraMajorOf(job)]
-      : []),
+    ...(versions === 'all' || (versions === 'one' && !dependsOnVersion(job)) ? [extraMajorOf(job)] : []),
   ];
   const others = [...new Set(majors)].filter(
     (one) => one !== undefined && one !== mainMajor && appliesTo(job, one, newest),

@@ -6,23 +6,13 @@ export const newestMajor = 19;
 export const previousMajor = newestMajor - 1;
 export const oldestMajor = 14;
 
-/** These files depend most on the major version: formats, views, votes and the gate. They also run on the other versions. */
+/**
+ * These files depend on the major version: SQL, views and functions, votes, the gate, logical slots, rewind
+ * and the change of master. They also run on the other versions.
+ */
 const versionFiles = [
-  'parallel/logical-leftovers',
-  'serial/later-timeline',
-  'servers/assumptions',
-  'servers/gate',
-  'servers/gate-subscription',
-  'servers/poll',
-  'servers/registry-install',
-  'servers/version-facts',
-  'servers/vote-sessions',
-  'servers/wal-comparison',
-];
-
-/** These depend on it too. Only `--all` repeats them on every version, because CI's time is limited. */
-const moreVersionFiles = [
   'parallel/five-nodes',
+  'parallel/logical-leftovers',
   'parallel/logical-slots',
   'parallel/major-upgrade',
   'parallel/rejoin',
@@ -30,15 +20,21 @@ const moreVersionFiles = [
   'parallel/session-defaults',
   'parallel/switchover',
   'parallel/switchover-exceptions',
+  'serial/later-timeline',
+  'servers/assumptions',
+  'servers/gate',
   'servers/gate-build',
+  'servers/gate-subscription',
   'servers/half-rewound',
   'servers/harmful-settings',
   'servers/hba-trial',
   'servers/join-access',
   'servers/master-again',
+  'servers/poll',
   'servers/registry-conninfo',
   'servers/registry-defaults',
   'servers/registry-functions',
+  'servers/registry-install',
   'servers/registry-polling',
   'servers/registry-rights',
   'servers/registry-settings',
@@ -48,18 +44,17 @@ const moreVersionFiles = [
   'servers/resignation',
   'servers/round-trips',
   'servers/schema-drift',
+  'servers/version-facts',
+  'servers/vote-sessions',
+  'servers/wal-comparison',
 ];
 
 /** Besides the main installation, these files always run on this version. */
 const alsoOn = {
-  // The gate is compiled for each version.
+  // The gate is compiled for each version, and most upgrades start from the version before the newest.
+  'parallel/major-upgrade': previousMajor,
   'servers/gate': previousMajor,
   'servers/gate-subscription': previousMajor,
-  // Failover slots, and a shutdown that need not wait for standbys.
-  'parallel/logical-slots': newestMajor,
-  'parallel/switchover': newestMajor,
-  // Another layout of pg_control.
-  'parallel/rejoin': newestMajor,
   // Only there can another process hold up a promotion.
   'serial/failover': newestMajor,
   'servers/promotion-watch': newestMajor,
@@ -96,8 +91,7 @@ const keyOf = ({ name }) => name.replace(/^integration\//, '');
 export const otherMajors = (all, newest) =>
   all ? Array.from({ length: newest - oldestMajor + 1 }, (_, back) => newest - back) : [newest, oldestMajor];
 
-export const dependsOnVersion = (job, all) =>
-  [...versionFiles, ...(all ? moreVersionFiles : [])].includes(keyOf(job));
+export const dependsOnVersion = (job) => versionFiles.includes(keyOf(job));
 
 export const extraMajorOf = (job) => alsoOn[keyOf(job)];
 

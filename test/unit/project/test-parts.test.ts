@@ -44,8 +44,7 @@ test('a file runs on the versions that it depends on, and only where it has some
       );
   assert.deepEqual(titles('servers/poll', {}), ['main', '19', '14']);
   assert.deepEqual(titles('servers/gate', {}), ['main', '19', '14', '18']);
-  assert.deepEqual(titles('parallel/major-upgrade', {}), ['main']);
-  assert.deepEqual(titles('parallel/major-upgrade', { all: true }), ['main', '18', '17', '16', '14']);
+  assert.deepEqual(titles('parallel/major-upgrade', {}), ['main', '14', '18']);
   assert.deepEqual(titles('servers/poll', { all: true }), ['main', '19', '18', '17', '16', '14']);
   assert.deepEqual(titles('servers/poll', { versions: 'one' }), ['main']);
   assert.deepEqual(titles('parallel/logical-leftovers', { versions: 'one' }), ['19']);
@@ -54,7 +53,7 @@ test('a file runs on the versions that it depends on, and only where it has some
   // Without the newest version, the one before takes its place, also as the target of the upgrade.
   assert.deepEqual(titles('servers/poll', { newest: 18 }), ['main', '18', '14']);
   assert.deepEqual(titles('servers/gate', { newest: 18 }), ['main', '18', '14']);
-  assert.deepEqual(titles('parallel/major-upgrade', { newest: 18, all: true }), ['main', '17', '16', '14']);
+  assert.deepEqual(titles('parallel/major-upgrade', { newest: 18 }), ['main', '14']);
 });
 
 test('the tests run on the versions that the program supports', async () => {
