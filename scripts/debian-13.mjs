@@ -24,6 +24,35 @@ export function debian13Proxies(place) {
   return isInstalled ? bin : null;
 }
 
+/** The folder with `patroni` and `patronictl` of release 4, or null if they cannot be had. The first call installs them. */
+export function debian13Patroni(place) {
+  const bin = join(place, 'launchers');
+  const isInstalled = installOnce({ what: 'Patroni', from: 'Debian 13', place }, (work) => {
+    unpack(
+      ['patroni', 'python3-etcd', 'python3-psycopg2'],
+      /^(lib(?!perl|.*-perl_)|zlib|python3)/,
+      place,
+      work,
+    );
+    const python = realpathSync(join(place, 'usr/bin/python3'));
+    useOwnLibraries([python], place, work);
+    // Debian compiles its modules at their installation. Without that, every start takes three times as long.
+    output(python, [
+      '-I',
+      '-m',
+      'compileall',
+      '-q',
+      '-x',
+      '/tests?/',
+      join(place, 'usr/lib/python3/dist-packages/patroni'),
+    ]);
+    mkdirSync(bin);
+    for (const name of ['patroni', 'patronictl'])
+      writeLauncher(join(bin, name), [python, '-I', join(place, 'usr/bin', name)]);
+  });
+  return isInstalled ? bin : null;
+}
+
 /** Points each absolute symbolic link below `place` at the file below `place`. Java finds its settings by such links. */
 function keepLinksInside(place) {
   for (const link of output('find', [place, '-type', 'l', '-lname', '/*']).split('\n').filter(Boolean)) {

@@ -1,7 +1,7 @@
 // Downloads Debian packages and unpacks them into a folder. This needs no root, and installs nothing: apt gets
 // package lists and a cache of its own, and no script of a package runs.
 import { spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { root } from './setup.mjs';
 
@@ -69,4 +69,20 @@ export function debianServerHeaders(major) {
   if (find() === undefined)
     unpackDebianPackages([`postgresql-server-dev-${major}`], folder, { withDependencies: false });
   return find() ?? null;
+}
+
+/**
+ * Unpacks a second copy of this machine's PostgreSQL into `folder`, with repmgr and pg_auto_failover, whose
+ * extensions must lie beside the server. Returns the folder of all their programs, or null.
+ */
+export function debianManagers(folder) {
+  const majors = existsSync('/usr/lib/postgresql') ? readdirSync('/usr/lib/postgresql').map(Number) : [];
+  if (majors.length === 0) return null;
+  const major = Math.max(...majors);
+  const packages = ['', '-repmgr', '-auto-failover'].map((end) => `postgresql-${major}${end}`);
+  const all = [...packages, `postgresql-client-${major}`, 'pg-auto-failover-cli'];
+  if (!unpackDebianPackages(all, folder, { withDependencies: false })) return null;
+  const bin = join(folder, `usr/lib/postgresql/${major}/bin`);
+  renameSync(join(folder, 'usr/bin/pg_autoctl'), join(bin, 'pg_autoctl'));
+  return bin;
 }

@@ -4,8 +4,8 @@ import { chmodSync, existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } 
 import { machine } from 'node:os';
 import { delimiter, dirname, join, resolve } from 'node:path';
 import { condaInstall } from '../conda.mjs';
-import { debian13Drivers, debian13Proxies } from '../debian-13.mjs';
-import { debianServerHeaders, unpackDebianPackages } from '../debian-files.mjs';
+import { debian13Drivers, debian13Patroni, debian13Proxies } from '../debian-13.mjs';
+import { debianManagers, debianServerHeaders, unpackDebianPackages } from '../debian-files.mjs';
 import { quoted, writeLauncher } from '../debian-release.mjs';
 import { debianUnstableServer, toolsOf } from '../debian-server.mjs';
 import { condaServer, loadSource, root, systemServer } from '../setup.mjs';
@@ -15,6 +15,7 @@ import { newestMajor, previousMajor } from './versions.mjs';
  * `debian` has the packages that provide the program. They are unpacked if `path` says where the program is in
  * them. A program that does not run from there comes from `conda`, or must be installed.
  * A program with `debian13` comes from that set of Debian 13's packages, whatever the release of this machine.
+ * The one with `managers` shows where the PostgreSQL with repmgr and pg_auto_failover is.
  */
 const forUnitTests = [
   { name: 'promtool', debian: ['prometheus'], path: 'usr/bin/promtool' },
@@ -47,8 +48,9 @@ const forServers = [
   ...forPools,
   { name: 'prometheus', debian: ['prometheus'], path: 'usr/bin/prometheus' },
   { name: 'pgbackrest', debian: ['pgbackrest'], path: 'usr/bin/pgbackrest' },
-  { name: 'patroni', debian: ['patroni', 'python3-etcd'], path: 'usr/bin/patroni' },
-  { name: 'patronictl', debian: ['patroni'], path: 'usr/bin/patronictl' },
+  { name: 'patroni-13', debian: [], debian13: 'patroni' },
+  { name: 'patronictl-13', debian: [], debian13: 'patroni' },
+  { name: 'pg_config-managers', debian: ['postgresql'], managers: true },
   { name: 'etcd', debian: ['etcd-server'], path: 'usr/bin/etcd' },
   { name: 'chromium', debian: ['chromium', 'fonts-dejavu-core'], path: 'usr/lib/chromium/chromium' },
   { name: 'ip', debian: ['iproute2'], path: 'bin/ip' },
@@ -122,10 +124,15 @@ function fetchPrograms(programs, bin) {
       if (program !== undefined) write(name, launcherOf(program, files));
     }
   const launch = (name, program) => writeLauncher(join(bin, name), [program]);
-  for (const [set, install] of Object.entries({ proxies: debian13Proxies, drivers: debian13Drivers })) {
+  const sets = { proxies: debian13Proxies, drivers: debian13Drivers, patroni: debian13Patroni };
+  for (const [set, install] of Object.entries(sets)) {
     const wanted = programs.filter(({ debian13 }) => debian13 === set);
     const folder = wanted.length === 0 ? null : install(join(dirname(bin), `debian-13-${set}`));
     if (folder !== null) for (const { name } of wanted) launch(name, join(folder, name.replace(/-13$/, '')));
+  }
+  for (const { name } of programs.filter(({ managers }) => managers)) {
+    const folder = debianManagers(join(dirname(bin), 'managers'));
+    if (folder !== null) launch(name, join(folder, 'pg_config'));
   }
   for (const { name, conda } of programs) {
     const folder = conda === undefined ? null : condaInstall(conda, join(dirname(bin), name));

@@ -21,6 +21,10 @@ export function addInstallation(program: Command, finish: Finish): void {
 }
 
 function addNodeOptions(command: Command, defaultHost: string): Command {
+  // Patroni's configuration has what is otherwise required.
+  command.on('option:from-patroni', () => {
+    for (const option of command.options) option.makeOptionMandatory(false);
+  });
   return command
     .requiredOption('-D, --data-directory <dir>', directoryHelp)
     .requiredOption('--name <name>', 'name of this node')
@@ -36,10 +40,19 @@ function addNodeOptions(command: Command, defaultHost: string): Command {
     .option('--set <NAME=VALUE>', 'further setting for postgresql.conf; may be repeated', collected)
     .option('--bin-directory <dir>', 'directory of the PostgreSQL programs (default: detected)')
     .option('--restart', 'restart a running server, if a setting needs that, without asking')
+    .option(
+      '--from-patroni <file>',
+      "take the running server over from Patroni; -D and --name are in Patroni's file",
+    )
+    .option('--accept-losses', 'with --from-patroni, go on without what cannot be carried over')
     .option('--no-service', 'install no systemd unit; run "pgkeeper worker -D DIR" yourself')
     .option('--timeout <duration>', 'how long each step may go without progress', '60s')
     .option('--dry-run', 'only check everything and show the plan')
     .option('--json', 'print JSON');
+}
+
+function isFromPatroni(options: { readonly fromPatroni?: string; readonly acceptLosses?: boolean }): boolean {
+  return options.fromPatroni !== undefined || options.acceptLosses !== undefined;
 }
 
 function addInit(program: Command, finish: Finish): void {
@@ -66,6 +79,10 @@ function addInit(program: Command, finish: Finish): void {
     .option('--force', 'let the backup replace a stopped or unused server; its data is moved aside')
     .option('--accept-data-loss', 'keep a restore that has missed WAL of a damaged archive')
     .action(async (options) => {
+      if (isFromPatroni(options)) {
+        const { runInitFromPatroni } = await import('../setup/patroni/init-from-patroni.js');
+        return finish(await runInitFromPatroni(options));
+      }
       if (
         [options.fromBackup, options.targetTime, options.force, options.acceptDataLoss].some(
           (one) => one !== undefined,
@@ -99,6 +116,10 @@ function addJoin(program: Command, finish: Finish): void {
     .option('--force', 'replace a stopped or unused server; its data is moved aside')
     .addOption(forwardedOption())
     .action(async (options) => {
+      if (isFromPatroni(options)) {
+        const { runJoinFromPatroni } = await import('../setup/patroni/join-from-patroni.js');
+        return finish(await runJoinFromPatroni(options));
+      }
       const { runJoin } = await import('../setup/join/join.js');
       finish(await runJoin(options));
     });

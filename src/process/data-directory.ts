@@ -122,7 +122,9 @@ export function localConninfo(directory: DataDirectory): string {
   const portText = runningPort?.trim() || option('-p') || lastValue(entries, 'port') || '5432';
   const port = String(parseInteger(portText) ?? portText);
   const sockets = runningSocket?.trim() || option('-k') || lastValue(entries, 'unix_socket_directories');
-  const host = sockets === undefined ? defaultSocketFolder(port) : (parseList(sockets)[0] ?? '');
+  const first = sockets === undefined ? defaultSocketFolder(port) : (parseList(sockets)[0] ?? '');
+  // A relative folder starts at the data directory.
+  const host = first !== undefined && /^[^/@]/.test(first) ? resolve(directory.path, first) : first;
   return formatConninfo(
     new Map([...(host === undefined ? [] : [['host', host || 'localhost'] as const]), ['port', port]]),
   );

@@ -30,6 +30,8 @@ export class PackagedCluster {
   hosts: readonly SystemdHost[] = [];
   #layouts: readonly Layout[] = [];
   #writer: Writer | null = null;
+  /** The standbys that are not in synchronous_standby_names. */
+  asynchronous = 0;
 
   layoutOf(host: SystemdHost) {
     return this.#layouts[this.hosts.indexOf(host)] as Layout;
@@ -46,9 +48,9 @@ export class PackagedCluster {
     await this.initAndJoin();
   }
 
-  /** Boots the hosts, and installs the package. */
-  async boot(release: Release, layouts: readonly Layout[]) {
-    const { hosts, share } = await bootHosts(layouts.length);
+  /** Boots the hosts, and installs the package. The hosts' names begin with `prefix`. */
+  async boot(release: Release, layouts: readonly Layout[], prefix = 'n') {
+    const { hosts, share } = await bootHosts(layouts.length, prefix);
     this.hosts = hosts;
     this.#layouts = layouts;
     if (layouts.every(({ data }) => data === redHat.data))
@@ -84,9 +86,13 @@ export class PackagedCluster {
         `${asPostgres} psql -Atc 'show hba_file' | xargs sed -i '1i host all postgres ${network}.254/32 trust' && ${asPostgres} psql -c 'select pg_reload_conf()'`,
       ),
     );
-    await this.query(first, `create table ${writesTable} (id bigint primary key)`);
     await this.untilWhole();
-    this.#writer = new Writer({ servers: hosts, number: 1, pauseMs: 5 });
+    await this.startWriter(first);
+  }
+
+  async startWriter(master: SystemdHost) {
+    await this.query(master, `create table ${writesTable} (id bigint primary key)`);
+    this.#writer = new Writer({ servers: this.hosts, number: 1, pauseMs: 5 });
     this.#writer.start();
   }
 
@@ -142,13 +148,13 @@ export class PackagedCluster {
       assert.ok(
         states.every((state) => state.endsWith(':connected')) &&
           quorum.held === nodes.length &&
-          set.members.length === nodes.length - 1,
+          set.members.length === nodes.length - 1 - this.asynchronous,
         `${states.join(' ')}, ${quorum.held} votes, sync ${set.members}; ${status.warnings.join('; ')}`,
       );
       const rehearsal = await this.named(status.master).attempt(
         `${asPostgres} pgkeeper switchover --dry-run`,
       );
-      assert.doesNotMatch(rehearsal.text, /^NOT /m);
+      assert.doesNotMatch(rehearsal.text, /^NOT (?!.* priority of \S+ is 0)/m);
       return status;
     };
     const { master, epoch } = await until('the cluster is whole', isWhole, 90_000);

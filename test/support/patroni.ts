@@ -1,154 +1,111 @@
-/** A real Patroni cluster of three members with its own etcd, all on loopback. */
-import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
-import { closeSync, openSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+/** A real cluster of Debian 13's Patroni 4 with its own etcd, all on loopback. */
+import { type ChildProcess, spawnSync } from 'node:child_process';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { makeTestFolder } from '../../src/testbed/cluster.js';
+import { stringify } from 'yaml';
 import { freePort } from '../../src/testbed/free-port.js';
-import { TestServer } from '../../src/testbed/server.js';
+import type { TestServer } from '../../src/testbed/server.js';
 import { until } from '../../src/testbed/until.js';
-import { atExit } from './at-exit.js';
 import type { Address } from './http-client.js';
-import { installation } from './registry-servers.js';
-
-const host = '127.0.0.1';
+import { host, ManagedServers } from './managed-servers.js';
 
 export function hasPatroni(): boolean {
-  return ['patroni', 'etcd'].every((name) => spawnSync(name, ['--version']).status === 0);
+  return ['patroni-13', 'etcd'].every((name) => spawnSync(name, ['--version']).status === 0);
 }
 
-export class PatroniCluster {
-  readonly folder = makeTestFolder();
-  /** The first one is the leader. */
-  readonly servers: TestServer[] = [];
+export const fileOf = (server: TestServer) => join(server.folder, 'patroni.yml');
+
+export class PatroniCluster extends ManagedServers {
   /** The REST API of each server. */
   readonly apis = new Map<string, Address>();
-  readonly #members: ChildProcess[] = [];
-  #etcd: ChildProcess | null = null;
+  readonly members = new Map<string, ChildProcess>();
 
-  async create(): Promise<void> {
-    atExit(() => this.#kill());
+  /** `tags` has the tags of each member. The first one is the leader. */
+  async create(tags: Readonly<Record<string, object>>, dcs: object): Promise<void> {
     const client = `${host}:${await freePort(host)}`;
     const peer = `http://${host}:${await freePort(host)}`;
-    this.#etcd = this.#start(this.folder, 'etcd', [
+    this.start(
+      this.folder,
+      'etcd',
       `--data-dir=${join(this.folder, 'etcd')}`,
       `--listen-client-urls=http://${client}`,
       `--advertise-client-urls=http://${client}`,
       `--listen-peer-urls=${peer}`,
       `--initial-advertise-peer-urls=${peer}`,
       `--initial-cluster=default=${peer}`,
-    ]);
-    for (const name of ['n1', 'n2', 'n3']) {
-      const server = new TestServer({
-        ...{ name, host, installation, folder: this.folder, settings: {} },
-        port: await freePort(host),
-        environment: { HOME: join(this.folder, name) },
-      });
-      this.servers.push(server);
+    );
+    const runs = (server: TestServer) =>
+      until(`Patroni has started ${server.name}`, () => server.query('select'), 90_000, 300);
+    for (const name of Object.keys(tags)) {
+      const server = await this.add(name);
       const port = await freePort(host);
       this.apis.set(name, { host, port });
-      const config = configOf(server, client, `${host}:${port}`);
-      writeFileSync(join(server.folder, 'patroni.yml'), JSON.stringify(config));
-      this.#members.push(this.#start(server.folder, 'patroni', ['patroni.yml']));
-      await until(`Patroni has started ${name}`, () => server.query('select'), 90_000, 300);
+      const config = { ...configOf(server, client, `${host}:${port}`, dcs), tags: tags[name] };
+      writeFileSync(fileOf(server), stringify(config, { version: '1.1' }));
+      this.members.set(name, this.start(server.folder, 'patroni-13', 'patroni.yml'));
+      if (this.servers.length === 1) await runs(server);
     }
-    await until('Patroni has a synchronous and an asynchronous standby', async () => {
-      const rows = await this.leader.query<{ sync_state: string }>(
-        `select sync_state from pg_stat_replication where state = 'streaming' order by 1`,
+    await Promise.all(this.servers.map(runs));
+  }
+
+  /** Waits until the members have these roles, and all standbys stream. */
+  async untilRoles(roles: string) {
+    const { port } = this.apis.get(this.servers[0]?.name ?? '') as Address;
+    const hasRoles = async () => {
+      const answer = await fetch(`http://${host}:${port}/cluster`);
+      const { members } = (await answer.json()) as { members: { role: string; state: string }[] };
+      return (
+        members
+          .map(({ role, state }) => (role === 'leader' || state === 'streaming' ? role : state))
+          .join(' ') === roles
       );
-      return rows.map((row) => row.sync_state).join() === 'async,sync';
-    });
-  }
-
-  get leader(): TestServer {
-    const [first] = this.servers;
-    if (first === undefined) throw new Error('the Patroni cluster was not created');
-    return first;
-  }
-
-  /** Runs a shell script as the owner of the server, with psql set up to reach that server. */
-  shell(server: TestServer, script: string): void {
-    const options = this.#asOwner(server.folder);
-    const env = { ...options.env, PGHOST: server.folder, PGPORT: String(server.port), PGUSER: 'postgres' };
-    const result = spawnSync('sh', ['-ec', script], { ...options, env, encoding: 'utf8', timeout: 60_000 });
-    if (result.status !== 0)
-      throw new Error(`on ${server.name}: ${script}\n${result.stdout}${result.stderr}`);
-  }
-
-  /** Sends SIGTERM to every Patroni, as systemd does, and waits for them to exit. */
-  async stopMembers(): Promise<void> {
-    for (const member of this.#members) member.kill('SIGTERM');
-    await until('every Patroni has exited', () =>
-      this.#members.every((member) => member.exitCode !== null || member.signalCode !== null),
-    );
-  }
-
-  logs(): string {
-    return this.servers.map(({ folder }) => readFileSync(join(folder, 'patroni.log'), 'utf8')).join('\n');
-  }
-
-  async remove(): Promise<void> {
-    this.#kill();
-    await Promise.all(this.servers.map((server) => server.remove()));
-    rmSync(this.folder, { recursive: true, force: true, maxRetries: 5 });
-  }
-
-  #kill(): void {
-    for (const child of [...this.#members, this.#etcd]) child?.kill('SIGKILL');
-    for (const server of this.servers) server.kill();
-  }
-
-  #asOwner(home: string): { uid: number; gid: number; cwd: string; env: NodeJS.ProcessEnv } {
-    const { uid, gid } = statSync(this.folder);
-    return {
-      uid,
-      gid,
-      cwd: home,
-      env: { HOME: home, PATH: `${installation.binDirectory}:${process.env['PATH']}` },
     };
+    await until(`the members are: ${roles}`, hasRoles, 60_000, 300);
   }
 
-  #start(home: string, command: string, args: readonly string[]): ChildProcess {
-    const log = openSync(join(home, `${command}.log`), 'a');
-    const child = spawn(command, args, { ...this.#asOwner(home), stdio: ['ignore', log, log] });
-    closeSync(log);
-    return child;
+  async changeConfig(patch: object) {
+    const { port } = this.apis.get(this.servers[0]?.name ?? '') as Address;
+    const headers = { authorization: `Basic ${btoa('admin:rest-secret')}` };
+    await fetch(`http://${host}:${port}/config`, { method: 'PATCH', headers, body: JSON.stringify(patch) });
   }
 }
 
-/** Replication needs a password, which Patroni's password file gives only for the first leader. */
-function configOf(server: TestServer, etcd: string, restApi: string): object {
+/** Replication needs a password, which Patroni's password file gives only for the present leader. */
+function configOf(server: TestServer, etcd: string, restApi: string, dcs: object): object {
   const address = `${host}:${server.port}`;
   return {
     scope: 'test',
     name: server.name,
-    restapi: { listen: restApi, connect_address: restApi },
+    restapi: {
+      listen: restApi,
+      connect_address: restApi,
+      authentication: { username: 'admin', password: 'rest-secret' },
+    },
     etcd3: { host: etcd },
     watchdog: { mode: 'off' },
     bootstrap: {
       dcs: {
         loop_wait: 2,
-        synchronous_mode: true,
         postgresql: { parameters: { max_connections: 120, shared_buffers: '16MB', fsync: 'off' } },
+        ...dcs,
       },
       initdb: ['data-checksums', 'no-sync'],
     },
     postgresql: {
       listen: address,
       connect_address: address,
-      data_dir: server.dataDirectory,
-      bin_dir: installation.binDirectory,
+      // Both are relative, as in Patroni's own example.
+      data_dir: 'data',
+      parameters: { unix_socket_directories: '..', dynamic_shared_memory_type: 'mmap' },
+      bin_dir: server.installation.binDirectory,
       pgpass: join(server.folder, 'patroni.pgpass'),
       basebackup: { checkpoint: 'fast' },
       authentication: {
         superuser: { username: 'postgres' },
         replication: { username: 'replicator', password: 'replicator-secret' },
       },
-      parameters: { unix_socket_directories: server.folder, dynamic_shared_memory_type: 'mmap' },
-      pg_hba: [
-        'local all all trust',
-        `host all postgres ${host}/32 trust`,
-        `host replication replicator ${host}/32 scram-sha-256`,
-      ],
+      // No line admits a superuser through the socket.
+      pg_hba: [`host all postgres ${host}/32 trust`, `host replication replicator ${host}/32 scram-sha-256`],
     },
   };
 }

@@ -33,8 +33,8 @@ export class SystemdHost {
   readonly #namespace: string;
   #container: ChildProcess | null = null;
 
-  constructor(number: number, folder: string) {
-    this.name = `n${number}`;
+  constructor(number: number, folder: string, prefix: string) {
+    this.name = `${prefix}${number}`;
     this.host = `${network}.${number}`;
     this.#number = number;
     this.#folder = folder;
@@ -122,6 +122,11 @@ export class SystemdHost {
     await this.untilBooted();
   }
 
+  /** Cuts this host off from all others and from the clients, or connects it again. */
+  setLink(state: 'up' | 'down') {
+    ip(`link set ${this.#namespace} ${state}`);
+  }
+
   cutPower() {
     const [init, container] = [this.#init, this.#container];
     this.#container = null;
@@ -164,14 +169,14 @@ export class SystemdHost {
 }
 
 /** Boots `count` hosts, and removes them when the process exits. `share` is /srv/share on each. */
-export async function bootHosts(count: number) {
+export async function bootHosts(count: number, prefix = 'n') {
   const image = process.env['PGKEEPER_HOSTS_IMAGE'];
   assert.ok(image !== undefined, 'run this with npm run hosts');
   const folder = mkdtempSync('/var/tmp/pgkeeper-hosts-');
   const share = join(folder, 'share');
   mkdirSync(share);
   chmodSync(share, 0o755);
-  const hosts = Array.from({ length: count }, (_, i) => new SystemdHost(i + 1, folder));
+  const hosts = Array.from({ length: count }, (_, i) => new SystemdHost(i + 1, folder, prefix));
   // This fails if another run has the bridge, before anything of that run is removed.
   ip(`link add ${bridge} address 02:82:00:00:00:fe type bridge`);
   atExit(() => {

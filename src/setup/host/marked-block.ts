@@ -54,6 +54,14 @@ export function withoutBlock(text: string, keeps: (line: string) => boolean): st
   return block === null ? text : joined([...before, ...block.filter(keeps), ...after]);
 }
 
+/** Removes the lines outside the block that `isRemoved` accepts. */
+export function withoutOuterLines(text: string, isRemoved: (line: string) => boolean): string {
+  const { before, block, after } = partsOf(text);
+  if (![...before, ...after].some(isRemoved)) return text;
+  const kept = (lines: readonly string[]): readonly string[] => lines.filter((line) => !isRemoved(line));
+  return joined([...kept(before), ...(block === null ? [] : [begin, ...block, end]), ...kept(after)]);
+}
+
 export function fileText(path: string): string {
   return existsSync(path) ? textOfBytes(readUsersFile(path)) : '';
 }

@@ -24,6 +24,19 @@ export interface SetupOptions {
   readonly timeout: string;
   readonly dryRun?: boolean;
   readonly json?: boolean;
+  /** Only --from-patroni sets this. Patroni may then still run, and the server must not be restarted. */
+  readonly replacesPatroni?: PatroniFacts;
+}
+
+export interface PatroniFacts {
+  /** The user and the password with which Patroni logs in as a superuser. */
+  readonly superuser: Readonly<Record<string, string>>;
+  /** The members that have not moved yet, this one included. */
+  readonly members: readonly string[];
+  /** The name of Patroni's slot for a member. */
+  readonly slotOf: (member: string) => string;
+  /** Patroni's copies of logical slots that no worker takes over. */
+  readonly logicalCopies: readonly string[];
 }
 
 export type SettingValues = Readonly<Record<string, string>>;

@@ -9,6 +9,8 @@ import { messageOf } from '../../text/error-text.js';
 export interface Step {
   readonly text: string;
   readonly run: () => void | Promise<void>;
+  /** The step changes no file of the server, so it can run before another manager stops. */
+  readonly isPreparatory?: boolean;
   /** After this step, the registry and its events are gone. */
   readonly removesRegistry?: boolean;
 }

@@ -6,6 +6,7 @@ import { dirname, join } from 'node:path';
 import { formatConninfo } from '../../core/formats/conninfo.js';
 import { settingLine } from '../../process/configuration-change.js';
 import { parseLine } from '../../process/configuration-file.js';
+import type { DataDirectory } from '../../process/data-directory.js';
 import { nearestExisting } from '../../process/disk/free-space.js';
 import { replaceFile } from '../../process/files/durable.js';
 import { realOf } from '../../process/files/lookup.js';
@@ -17,7 +18,7 @@ import { mayHoldSecret } from '../../settings/cluster/names.js';
 import { formatSetFile, includeLine, setFileOf } from '../../settings/cluster/set-file.js';
 import { entriesOfFile, mergeEntries } from '../../settings/sources.js';
 import { wrongUsage } from '../../terminal/exit-codes.js';
-import { blockIn, editFile, fileText, withBlock } from './marked-block.js';
+import { blockIn, editFile, fileText, withBlock, withoutOuterLines } from './marked-block.js';
 import type { SettingValues } from './options.js';
 import { giveTo, makeFolderFor, mayWrite, type ServerOwner } from './owner.js';
 import { privateFolder } from './password.js';
@@ -137,6 +138,25 @@ export function removeFromAutoConf(dataDirectory: string, isRemoved: (name: stri
       .filter((line) => !isRemoved(parseLine(line)?.name ?? ''))
       .join('\n'),
   );
+}
+
+/** Removes settings from each of the server's files that has them. The block and the file of `set` stay. */
+export function removeSettings(
+  { configFile, contents }: DataDirectory,
+  isRemoved: (name: string, value: string, path: string) => boolean,
+): void {
+  const paths = contents.entries
+    .filter(({ name, value, path }) => isRemoved(name, value, path))
+    .map(({ path }) => path);
+  for (const path of new Set(paths)) {
+    if (path === setFileOf(configFile) || path === privateFileOf(configFile)) continue;
+    editFile(path, (text) =>
+      withoutOuterLines(text, (line) => {
+        const entry = parseLine(line);
+        return entry != null && isRemoved(entry.name, entry.value, path);
+      }),
+    );
+  }
 }
 
 /** Refuses settings with which the worker or the server would not start. */

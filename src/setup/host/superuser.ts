@@ -1,4 +1,5 @@
 /** Sessions of a superuser on the local server, for `init` and `uninstall`. */
+import { join } from 'node:path';
 import type pg from 'pg';
 import {
   ConnectionFailure,
@@ -11,26 +12,53 @@ import { clientConfigOf } from '../../postgres/client/connect.js';
 import type { MigrationOptions } from '../../postgres/registry/migrations.js';
 import { withRightsOfAsync } from '../../process/change-user.js';
 import { type DataDirectory, localConninfo } from '../../process/data-directory.js';
+import { textOf } from '../../process/text-of.js';
 import { refused } from '../../terminal/exit-codes.js';
+import { messageOf } from '../../text/error-text.js';
 import type { ServerOwner } from './owner.js';
 
 export interface Login {
   readonly owner: ServerOwner;
   readonly username: string | undefined;
   readonly dbname: string;
+  /** The user and the password of a last attempt. */
+  readonly fallback?: Readonly<Record<string, string>> | undefined;
 }
 
 /** Commits must not wait for standbys, which may be down. No statement is logged. */
 const sessionSql = `set synchronous_commit = local; set log_statement = none; set log_min_duration_statement = -1;
   set log_min_error_statement = panic; set lock_timeout = '30s'`;
 
-/** Tries the role that is named like the owner, and then postgres. */
-async function open(directory: DataDirectory, { owner, username, dbname }: Login): Promise<Session> {
+/** Tries the role that is named like the owner, and then postgres. Uses TCP if no rule admits them at the socket. */
+async function open(
+  directory: DataDirectory,
+  { owner, username, dbname, fallback }: Login,
+): Promise<Session> {
   const given = username ?? process.env['PGUSER'];
-  const as = (user: string): Promise<Session> =>
-    withRightsOfAsync(owner, () => connect(withKeywords(localConninfo(directory), { user, dbname })));
-  if (given) return as(given);
-  return as(owner.name).catch((error: unknown) => as('postgres').catch(() => Promise.reject(error)));
+  const logins = [
+    ...(given ? [given] : [owner.name, 'postgres']).map((user) => ({ user })),
+    ...(fallback ? [fallback] : []),
+  ];
+  const errors: unknown[] = [];
+  for (const place of [{}, ...tcpPlaces(directory)]) {
+    for (const login of logins) {
+      const conninfo = withKeywords(localConninfo(directory), { ...place, ...login, dbname });
+      const session = await withRightsOfAsync(owner, () => connect(conninfo)).catch((error: unknown) => {
+        errors.push(error);
+        return null;
+      });
+      if (session !== null) return session;
+    }
+    if (fallback === undefined && !messageOf(errors[0]).includes('pg_hba.conf')) break;
+  }
+  throw errors[0];
+}
+
+/** postmaster.pid names the first address at which this server listens. Any other could lead to another server. */
+function tcpPlaces({ path }: DataDirectory): readonly { readonly host: string }[] {
+  const host = textOf(join(path, 'postmaster.pid')).split('\n')[5]?.trim() ?? '';
+  if (host === '') return [];
+  return [{ host: host === '::' ? '::1' : ['*', '0.0.0.0'].includes(host) ? '127.0.0.1' : host }];
 }
 
 export async function withSuperuser<T>(

@@ -6,6 +6,7 @@ import { neededOn } from '../../settings/cluster/needs.js';
 import { refused } from '../../terminal/exit-codes.js';
 import type { SettingValues } from '../host/options.js';
 import { workerRole } from '../host/password.js';
+import { managersSlot } from '../node/former-manager.js';
 
 interface Setting {
   readonly setting: string;
@@ -19,7 +20,7 @@ export interface MasterFacts {
   readonly schema: InstalledSchema;
   readonly nodes: readonly { readonly name: string; readonly conninfo: string }[];
   readonly hasDblink: boolean;
-  readonly hasSlots: boolean;
+  readonly slots: readonly { readonly name: string; readonly active: boolean }[];
   readonly use: Omit<ServerUse, 'nodes' | 'workerSessions'>;
   readonly roleHasPassword: boolean;
   /** The first mistake in the configuration files. A reload would have no effect, and a restart would fail. */
@@ -30,7 +31,8 @@ const factsSql = `select pg_is_in_recovery() as "isStandby",
   (select json_object_agg(name, json_build_object('setting', setting, 'source', source, 'context', context))
     from pg_settings) as settings,
   exists (select from pg_available_extensions where name = 'dblink') as "hasDblink",
-  exists (select from pg_replication_slots) as "hasSlots", (select to_json(u) from (select ${ownUseSql}) u) as use,
+  (select coalesce(json_agg(json_build_object('name', slot_name, 'active', active)), '[]') from pg_replication_slots) as slots,
+  (select to_json(u) from (select ${ownUseSql}) u) as use,
   exists (select from pg_authid where rolname = $1 and rolpassword is not null) as "roleHasPassword",
   coalesce(
     (select format('%s line %s: %s', sourcefile, sourceline, error) from pg_file_settings
@@ -73,7 +75,7 @@ export interface LackingSettings {
 const senders = 10;
 
 export function lackingSettings(
-  { settings, hasSlots }: Pick<MasterFacts, 'settings' | 'hasSlots'>,
+  { settings, slots }: Pick<MasterFacts, 'settings' | 'slots'>,
   betterDefaults: SettingValues,
 ): LackingSettings {
   const is = (name: string, value: string): boolean => settings[name]?.setting === value;
@@ -81,8 +83,9 @@ export function lackingSettings(
   const wanted = Object.fromEntries(
     Object.entries(betterDefaults).filter(([name]) => settings[name]?.source === 'default'),
   );
-  // A limit would invalidate an existing slot that is further behind.
-  if (hasSlots) delete wanted['max_slot_wal_keep_size'];
+  // A limit would invalidate an existing slot that is further behind. `join` drops a former manager's slots anyway.
+  if (slots.some(({ name, active }) => !(active && managersSlot.test(name))))
+    delete wanted['max_slot_wal_keep_size'];
   if (is('wal_level', 'minimal')) needed['wal_level'] = 'replica';
   for (const name of ['max_wal_senders', 'max_replication_slots'])
     if (Number(settings[name]?.setting) < senders / 2) needed[name] = String(senders);

@@ -18,7 +18,7 @@ import { backupEnding, blockIn, editFile, withBlock } from '../host/marked-block
 import { createServer } from '../host/new-server.js';
 import { storePassword, workerRole } from '../host/password.js';
 import { dryRunEnd, runSteps, type Step, showPlan } from '../host/plan.js';
-import { makeSocketFolder, writeSettings } from '../host/server-settings.js';
+import { makeSocketFolder, removeSettings, writeSettings } from '../host/server-settings.js';
 import { migrationAs, withSuperuser } from '../host/superuser.js';
 import { directoryAt, isRunning, refuseRestartWithoutConsent } from '../node/local-server.js';
 import {
@@ -34,7 +34,7 @@ import { startProblems } from './trial.js';
 
 export async function runInit(options: InitOptions): Promise<ExitCode> {
   const ready = await prepareInit(options);
-  const { server, directory, conninfo, restartFor } = ready;
+  const { server, directory, restartFor } = ready;
   const steps = initSteps(ready, options);
   const what = directory === null ? 'a new server' : 'the server';
   showPlan(`Plan for ${options.name}, ${what} in ${server.dataDirectory}:`, steps, [
@@ -46,20 +46,28 @@ export async function runInit(options: InitOptions): Promise<ExitCode> {
     await runSteps(steps);
   }
   const commands = joinCommands(ready, options);
-  if (options.json === true)
-    printJson({
-      node: options.name,
-      dataDirectory: server.dataDirectory,
-      conninfo,
-      passfile: ready.passfile,
-      copy: commands.copy,
-      join: commands.join,
-      plan: steps.map(({ text }) => text),
-      dryRun: options.dryRun === true,
-    });
+  if (options.json === true) printJson(initJson(ready, options, steps, commands));
   if (options.dryRun === true) say(dryRunEnd);
   else report(ready, options, commands);
   return exitCodes.done;
+}
+
+export function initJson(
+  { server, conninfo, passfile }: PreparedInit,
+  options: InitOptions,
+  steps: readonly Step[],
+  commands: JoinCommands,
+): object {
+  return {
+    node: options.name,
+    dataDirectory: server.dataDirectory,
+    conninfo,
+    passfile,
+    copy: commands.copy,
+    join: commands.join,
+    plan: steps.map(({ text }) => text),
+    dryRun: options.dryRun === true,
+  };
 }
 
 export function initSteps(ready: PreparedInit, options: InitOptions): readonly Step[] {
@@ -76,6 +84,9 @@ function serverSteps(ready: PreparedInit, options: InitOptions): readonly Step[]
       return withBlock(text, [...new Set([...kept, ...workerRules(networks, ready.hasTls)])], 'top');
     });
   const access = `the role ${workerRole} may connect from ${networks.join(', ')}${ready.hasTls ? ', with TLS' : ''}`;
+  const stale = ready.staleSettings.filter((name) =>
+    directory?.contents.entries.some((one) => one.name === name),
+  );
   const steps: Step[] = [];
   if (directory === null)
     steps.push({
@@ -103,14 +114,18 @@ function serverSteps(ready: PreparedInit, options: InitOptions): readonly Step[]
   else
     steps.push(
       {
-        text: `set ${Object.keys(settings).join(', ')} in ${directory.configFile} (copy: *${backupEnding})`,
-        run: () => writeSettings(directory.configFile, dataDirectory, settings),
+        text: `set ${Object.keys(settings).join(', ')} in ${directory.configFile}${stale.length === 0 ? '' : `, and remove the old ${stale.join(', ')}`} (copy: *${backupEnding})`,
+        run: () => {
+          writeSettings(directory.configFile, dataDirectory, settings);
+          removeSettings(directoryAt(dataDirectory), (name) => ready.staleSettings.includes(name));
+        },
       },
       { text: `add to ${ready.hbaFile}: ${access}`, run: () => rules(ready.hbaFile) },
     );
   steps.push({
     text: `keep the password of ${workerRole} in ${passfile}`,
     run: () => storePassword(login.owner, passfile, workerRole, password),
+    isPreparatory: true,
   });
   return [
     ...steps,
@@ -128,6 +143,7 @@ function registrySteps(ready: PreparedInit, options: InitOptions): readonly Step
     {
       text: `create the registry in the database ${dbname}, and the role ${workerRole}`,
       run: inSql((session) => createRegistry(session, ready)),
+      isPreparatory: true,
     },
     ...workerSteps(server),
     {
@@ -171,7 +187,8 @@ export function report(
   say(`\n${options.name} is the master.`);
   if (server.services === null)
     say(`Start its worker, and keep it running: pgkeeper worker -D ${shellWord(server.dataDirectory)}`);
-  say('On each other host, fetch the password file, and then join. Give each host its own --name.');
+  const names = options.replacesPatroni === undefined ? ' Give each host its own --name.' : '';
+  say(`On each other host, fetch the password file, and then join.${names}`);
   say(commands.copy);
   if (options.json === true) say(commands.join);
   else print(commands.join);

@@ -16,6 +16,7 @@ export interface JoinCommands {
 export function joinCommands(
   { conninfo, passfile }: Pick<PreparedInit, 'conninfo' | 'passfile'>,
   options: Pick<InitOptions, 'name' | 'dataDirectory' | 'passwordFile' | 'passfile' | 'service'>,
+  patroniFile?: string,
 ): JoinCommands {
   // `join` creates a file in an unusual place of root's only if its command line names that place.
   const file = (options.passfile === undefined ? lastingFile(options.passwordFile) : null) ?? passfile;
@@ -27,7 +28,9 @@ export function joinCommands(
     copy: `${line('mkdir', '-p', '-m', '755', dirname(file))} && ${line('scp', '-p', source, file)}`,
     join: line(
       ...['pgkeeper', 'join', '--from', withKeywords(conninfo, { passfile: null }), '--password-file', file],
-      ...['-D', resolve(options.dataDirectory), '--name', nextName],
+      ...(patroniFile === undefined
+        ? ['-D', resolve(options.dataDirectory), '--name', nextName]
+        : ['--from-patroni', patroniFile]),
       ...(options.service ? [] : ['--no-service']),
     ),
   };

@@ -5,6 +5,7 @@ import { join, resolve } from 'node:path';
 import { refuseUnknownVersion } from '../../cluster/requests/known-version.js';
 import { formatConninfo, keywordOf } from '../../core/formats/conninfo.js';
 import { isKnownMajor } from '../../core/formats/postgres-versions.js';
+import { parseStandbyNames } from '../../core/formats/standby-names.js';
 import { generatePassword } from '../../postgres/client/new-password.js';
 import { type DataDirectory, dataPlaceOf } from '../../process/data-directory.js';
 import { majorOfData } from '../../process/data-version.js';
@@ -13,6 +14,7 @@ import { namesGate, preloadSetting } from '../../process/gate-library.js';
 import { knownNodes } from '../../process/known-nodes.js';
 import { lastBinDirectory } from '../../process/start-configuration.js';
 import { installationsOfUnits } from '../../process/systemd/starting-units.js';
+import { standbyNames } from '../../settings/cluster/names.js';
 import { isOn } from '../../settings/cluster/needs.js';
 import { riskWarnings } from '../../settings/cluster/risks.js';
 import { maskRuleError } from '../../settings/hba/secrets.js';
@@ -32,6 +34,7 @@ import {
 } from '../host/address.js';
 import { missingDblink, refuseMissingDblink } from '../host/contrib.js';
 import { finishNewServer, isVacant, type NewServerOptions } from '../host/new-server.js';
+import { refuseOtherManagers } from '../host/one-manager.js';
 import { type NodeRequest, nodeRequestOf, type SettingValues, type SetupOptions } from '../host/options.js';
 import { ownerFor, refuseUnusableFolder, type ServerOwner } from '../host/owner.js';
 import { refuseUnusablePassfile } from '../host/passfile-place.js';
@@ -49,6 +52,7 @@ import {
 } from '../host/server-settings.js';
 import { type Login, withSuperuser } from '../host/superuser.js';
 import { portInUse } from '../host/used-port.js';
+import { inheritanceOf, managersSlot } from '../node/former-manager.js';
 import { gateAtRestartNote, planGate } from '../node/gate-setting.js';
 import { directoryAt, hbaFileOf, isRunning, isStandby, type LocalServer } from '../node/local-server.js';
 import { planServices } from '../units/services.js';
@@ -86,6 +90,8 @@ export interface PreparedInit extends ServerPart {
   readonly password: string;
   /** How the other nodes reach this one. */
   readonly conninfo: string;
+  /** The settings that are removed from the server's other lines. */
+  readonly staleSettings: readonly string[];
 }
 
 /** What depends on whether the server is new, stopped or running. */
@@ -143,10 +149,16 @@ export async function prepareInit(options: InitOptions): Promise<PreparedInit> {
   const dataDirectory = dataPlaceOf(resolve(options.dataDirectory));
   const owner = ownerFor(dataDirectory);
   refuseUnusableFolder(owner, dataDirectory, 'Give another directory with -D.');
+  const managerNotes = await refuseOtherManagers(dataDirectory, options);
   finishNewServer(dataDirectory);
   const directory = existingServer(options, dataDirectory);
   const earlier = (directory === null ? null : settingsInBlock(directory.configFile)) ?? {};
-  const login = { owner, username: options.username, dbname: options.dbname };
+  const login = {
+    owner,
+    username: options.username,
+    dbname: options.dbname,
+    fallback: options.replacesPatroni?.superuser,
+  };
   const facts =
     directory !== null && isRunning(dataDirectory)
       ? await withSuperuser(directory, login, ({ client }) => readMasterFacts(client))
@@ -163,6 +175,8 @@ export async function prepareInit(options: InitOptions): Promise<PreparedInit> {
     facts === null
       ? await newServerPart(options, request, place, owner, earlier)
       : await runningPart(options, request, place, facts, dataDirectory);
+  const isAdopted = directory !== null && facts?.nodes.length === 0;
+  const inherited = isAdopted ? await inheritanceOf(directory, login, options) : null;
   const { passfile, password } = await secretOf(options, owner, dataDirectory, earlier, facts);
   const named = [
     ...(directory?.contents.entries ?? []).map(({ name }) => name),
@@ -176,6 +190,7 @@ export async function prepareInit(options: InitOptions): Promise<PreparedInit> {
     ...((facts?.nodes.length ?? 0) > 0 ? {} : failoverTimeUnless(named)),
     ...serviceDefaults(options, named),
     ...(part.wantsAutoSync && !named.includes(autoSync) ? { [autoSync]: 'on' } : {}),
+    ...inherited?.settings,
     ...earlier,
     ...part.settings,
     ...settingsOfFlags(options),
@@ -187,7 +202,7 @@ export async function prepareInit(options: InitOptions): Promise<PreparedInit> {
   await refuseBadSettings(settings, owner, binDirectory);
   const configFile = directory?.configFile ?? join(dataDirectory, 'postgresql.conf');
   const files = { dataDirectory, configFile, binDirectory };
-  const services = options.service ? await planServices(files, owner, options.name) : null;
+  const services = options.service ? await planServices(files, owner, options) : null;
   const commandLine = commandLineOf(dataDirectory, facts);
   const next = valuesWith(directory, settings, commandLine);
   const hasTls = isOn(next, 'ssl');
@@ -208,6 +223,8 @@ export async function prepareInit(options: InitOptions): Promise<PreparedInit> {
     ...part,
     restartFor: [...new Set([...part.restartFor, ...(isGatePending && restarts ? [preloadSetting] : [])])],
     notes: [
+      ...managerNotes,
+      ...(inherited?.notes ?? []),
       ...part.notes,
       ...faults,
       ...riskWarnings(request.settings),
@@ -227,6 +244,10 @@ export async function prepareInit(options: InitOptions): Promise<PreparedInit> {
     passfile,
     password,
     conninfo,
+    // A promoted standby still has these. As a standby again, it would use a login and a slot that no node knows.
+    staleSettings: isAdopted
+      ? ['primary_conninfo', 'primary_slot_name', ...(standbyNames in settings ? [standbyNames] : [])]
+      : [],
   };
 }
 
@@ -350,25 +371,35 @@ async function runningPart(
         ? listen
         : [...new Set([...current('listen_addresses').split(','), ...addresses])].filter(Boolean).join(',');
   }
+  const needsRestart = (name: string): boolean => facts.settings[name]?.context === 'postmaster';
   const fixed = Object.keys({ ...needed, ...wanted }).filter(
     (name) => name !== 'wal_log_hints' && facts.settings[name]?.source === 'command line',
   );
+  const required = Object.keys(needed).filter(needsRestart);
+  if (options.replacesPatroni !== undefined && required.length > 0)
+    throw refused(`${required.join(', ')} must change, which needs a restart; nothing was changed`, [
+      `Give Patroni ${required.map((name) => `${name} = ${needed[name]}`).join(', ')}, and run patronictl restart.`,
+    ]);
   if (fixed.length > 0)
     throw refused(`${fixed.join(', ')} must change, but the server's command line sets that`, [
       'Start the server without that option first.',
     ]);
-  const needsRestart = (name: string): boolean => facts.settings[name]?.context === 'postmaster';
   const optional = Object.keys({ ...wanted, ...request.settings }).filter(needsRestart);
-  const required = Object.keys(needed).filter(needsRestart);
   const restartFor = required.length > 0 || options.restart === true ? [...required, ...optional] : [];
   const notes = restartFor.length > 0 ? [] : optional.map(pendingNote);
   const settings = Object.fromEntries(
     Object.entries({ ...wanted, ...needed }).filter(([name]) => !Object.hasOwn(request.settings, name)),
   );
   notes.push(...replacementNotes(facts, settings));
-  const names = current('synchronous_standby_names');
+  const names = current(standbyNames);
   const keepsNames = names !== '' && facts.nodes.length === 0;
-  if (keepsNames)
+  const renamed = keepsNames && !(standbyNames in request.settings) ? withoutGeneratedNames(names) : null;
+  if (renamed !== null) {
+    settings[standbyNames] = renamed;
+    notes.push(
+      `${standbyNames} changes from '${names}' to '${renamed}', so that the standbys can have any name`,
+    );
+  } else if (keepsNames && !(standbyNames in request.settings))
     notes.push(`synchronous_standby_names stays '${names}': give the standbys these names when they join`);
   if (
     names === '' &&
@@ -378,7 +409,13 @@ async function runningPart(
     notes.push(
       "synchronous replication stays off while the configuration has synchronous_standby_names = ''; remove that line",
     );
-  if (facts.hasSlots && current('max_slot_wal_keep_size') === '-1')
+  const leftSlots = facts.slots.filter(({ name, active }) => !active && managersSlot.test(name));
+  if (leftSlots.length > 0)
+    notes.push(
+      `no standby uses the former manager's slots ${leftSlots.map(({ name }) => name).join(', ')}; drop those whose node is gone, with pg_drop_replication_slot()`,
+    );
+  const limit = 'max_slot_wal_keep_size';
+  if (current(limit) === '-1' && facts.slots.length > 0 && !(limit in settings || limit in request.settings))
     notes.push(
       'this server has replication slots, so max_slot_wal_keep_size stays unlimited; an unused slot can fill the disk',
     );
@@ -393,6 +430,13 @@ async function runningPart(
   )
     notes.push('ssl stays off, so the nodes connect without TLS; to use the certificate, add --set ssl=on');
   return { port, settings, wantsAutoSync: !keepsNames && facts.nodes.length === 0, restartFor, notes };
+}
+
+/** Null unless pg_auto_failover has written the list, with names of its own. */
+function withoutGeneratedNames(list: string): string | null {
+  const parsed = parseStandbyNames(list);
+  const isGenerated = parsed.kind === 'parsed' && parsed.value.names.every((name) => managersSlot.test(name));
+  return isGenerated ? `ANY ${parsed.value.needed} (*)` : null;
 }
 
 function pendingNote(name: string): string {

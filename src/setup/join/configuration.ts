@@ -1,6 +1,6 @@
 /** `pgkeeper join`: writes the configuration of the new node. */
 import { existsSync } from 'node:fs';
-import { dirname, join, resolve } from 'node:path';
+import { basename, dirname, join, resolve } from 'node:path';
 import { replicationConninfo } from '../../core/detection/replication-host.js';
 import { withKeywords } from '../../core/formats/conninfo.js';
 import { targetOf } from '../../postgres/client/connect.js';
@@ -14,11 +14,20 @@ import {
 } from '../../process/configuration-file.js';
 import { replaceFile } from '../../process/files/durable.js';
 import { dropMissingGate, settingsInFiles } from '../../process/gate-library.js';
+import { formerManagers } from '../../process/managers/other-managers.js';
+import { standbyNames } from '../../settings/cluster/names.js';
 import { setFileOf } from '../../settings/cluster/set-file.js';
 import { say } from '../../terminal/output.js';
 import { editFile } from '../host/marked-block.js';
 import type { SettingValues } from '../host/options.js';
-import { settingsInBlock, weeklyLog, writeSetFile, writeSettings } from '../host/server-settings.js';
+import {
+  removeSettings,
+  settingsInBlock,
+  weeklyLog,
+  writeSetFile,
+  writeSettings,
+} from '../host/server-settings.js';
+import { directoryAt } from '../node/local-server.js';
 import { pathWithin, writeContents } from './files.js';
 import type { PreparedJoin } from './preparation.js';
 import { clusterSettings, differingFrom, leftSettings } from './settings.js';
@@ -54,8 +63,21 @@ export function configure(ready: PreparedJoin, name: string, folder: string): vo
   // A registered node's primary_conninfo is its worker's.
   if (isRegistered && !copies) return;
   pointAtMaster(ready, name, folder);
+  if (!copies && formerManagers(folder).length > 0) removeOverridden(folder, configFile);
   const left = leftSettings(source.settings, entries(), { ...ready.taken, ...ready.settings });
   if (left.length > 0) say(`note: these settings of the master were not taken over: ${left.join(', ')}`);
+}
+
+/** A former manager's lines must not come back into force when the worker or an operator resets a value. */
+function removeOverridden(dataDirectory: string, configFile: string): void {
+  const names = [
+    'primary_conninfo',
+    ...(standbyNames in (settingsInBlock(configFile) ?? {}) ? [standbyNames] : []),
+  ];
+  removeSettings(
+    directoryAt(dataDirectory),
+    (name, _, path) => names.includes(name) && basename(path) !== 'postgresql.auto.conf',
+  );
 }
 
 /** Overrides the paths that came with the copy. They name the files of the master. */

@@ -34,12 +34,13 @@ import { KeptWal } from '../standby/kept-wal.js';
 import { copyStandby } from '../standby/standby-copy.js';
 import { replayOf, streamOn } from '../standby/streaming.js';
 import { configure } from './configuration.js';
+import { formerSlotSteps } from './former-slots.js';
 import { blameOwnData, forgetJoining, isHopeless, isUnusedCopy, markJoining } from './own-data.js';
 import { type PreparedJoin, prepareJoin } from './preparation.js';
 import { replicaSteps } from './replica.js';
 import { type JoinOptions, onPresentMaster, withPassword } from './source.js';
 
-interface Outcome {
+export interface Outcome {
   voting: boolean;
   voters: number;
   /** quorum = strict. */
@@ -53,15 +54,7 @@ interface Outcome {
 export async function runJoin(options: JoinOptions): Promise<ExitCode> {
   const ready = await prepareJoin(options);
   const { dataDirectory } = ready.server;
-  const outcome: Outcome = {
-    voting: false,
-    voters: 0,
-    isStrict: false,
-    hasListener: false,
-    synchronous: '',
-    keptWal: null,
-  };
-  const steps = [...serverSteps(ready, options, outcome), ...registrySteps(ready, options, outcome)];
+  const { steps, outcome } = planJoin(ready, options);
   const what = ready.copies ? `a copy of ${ready.source.master.name}` : 'the standby';
   showPlan(`Plan for ${options.name}, ${what} in ${dataDirectory}:`, steps, ready.notes);
   if (options.dryRun !== true) {
@@ -72,20 +65,52 @@ export async function runJoin(options: JoinOptions): Promise<ExitCode> {
     if (ready.needsRestart) await refuseRestartWithoutConsent(options, 'listen_addresses');
     await runSteps(steps).finally(() => outcome.keptWal?.end());
   }
-  if (options.json === true)
-    printJson({
-      node: options.name,
-      dataDirectory,
-      conninfo: withKeywords(ready.conninfo, { password: null }),
-      copied: ready.copies,
-      voting: outcome.voting,
-      replica: ready.replica !== null,
-      plan: steps.map(({ text }) => text),
-      dryRun: options.dryRun === true,
-    });
+  if (options.json === true) printJson(joinJson(ready, options, steps, outcome));
   if (options.dryRun === true) say(dryRunEnd);
-  else report(ready, options, outcome);
+  else {
+    reportJoin(ready, options, outcome);
+    adviseNext(ready, options, outcome);
+  }
   return exitCodes.done;
+}
+
+/** The steps fill in `outcome`. */
+export function planJoin(
+  ready: PreparedJoin,
+  options: JoinOptions,
+): { readonly steps: readonly Step[]; readonly outcome: Outcome } {
+  const outcome: Outcome = {
+    voting: false,
+    voters: 0,
+    isStrict: false,
+    hasListener: false,
+    synchronous: '',
+    keptWal: null,
+  };
+  const steps = [
+    ...serverSteps(ready, options, outcome),
+    ...registrySteps(ready, options, outcome),
+    ...formerSlotSteps(ready, options),
+  ];
+  return { steps, outcome };
+}
+
+export function joinJson(
+  ready: PreparedJoin,
+  options: JoinOptions,
+  steps: readonly Step[],
+  outcome: Outcome,
+): object {
+  return {
+    node: options.name,
+    dataDirectory: ready.server.dataDirectory,
+    conninfo: withKeywords(ready.conninfo, { password: null }),
+    copied: ready.copies,
+    voting: outcome.voting,
+    replica: ready.replica !== null,
+    plan: steps.map(({ text }) => text),
+    dryRun: options.dryRun === true,
+  };
 }
 
 function serverSteps(ready: PreparedJoin, options: JoinOptions, outcome: Outcome): readonly Step[] {
@@ -102,6 +127,7 @@ function serverSteps(ready: PreparedJoin, options: JoinOptions, outcome: Outcome
     steps.push({
       text: `keep the password of ${source.role} in ${passfile}`,
       run: () => storePassword(owner, passfile, source.role, password),
+      isPreparatory: true,
     });
   const configuration = `the master's ${copies ? '' : 'pg_keeper.* '}settings, pg_hba.conf and pg_ident.conf`;
   const method = cloneCommandOf(options, ready.target, origin) === '' ? '' : ' with clone_command';
@@ -255,17 +281,24 @@ Or accept that there are no writes while either node is lost:
   pgkeeper set pg_keeper.quorum=strict`;
 }
 
-function report(
+export function reportJoin(
   { server, replica }: PreparedJoin,
   { name }: JoinOptions,
-  { voting, voters, synchronous, isStrict, hasListener }: Outcome,
+  { voting, voters, synchronous }: Outcome,
 ): void {
   if (replica !== null) say(`\n${name} has joined as a replica. It never votes, and is never promoted.`);
   else if (!voting) say(`\n${name} is registered. It gets a vote once a worker runs beside the master.`);
   else say(`\n${name} has joined: ${voters} voters; ${synchronous || 'synchronous replication is off'}.`);
-  if (isSupervised()) return;
-  if (server.services === null)
+  if (server.services === null && !isSupervised())
     say(`Start its worker, and keep it running: pgkeeper worker -D ${shellWord(server.dataDirectory)}`);
+}
+
+function adviseNext(
+  { replica }: PreparedJoin,
+  { name }: JoinOptions,
+  { voting, voters, isStrict, hasListener }: Outcome,
+): void {
+  if (isSupervised()) return;
   // HAProxy needs the listener, so a cluster without one has no files of proxy-config.
   if (hasListener && replica === null) say(staleProxyAdvice(name));
   if (voters === 2) say(twoNodesText(isStrict));

@@ -39,6 +39,7 @@ import {
 } from '../host/address.js';
 import { refuseMissingDblink } from '../host/contrib.js';
 import { refuseForeignFile } from '../host/foreign-file.js';
+import { refuseOtherManagers } from '../host/one-manager.js';
 import { nodeRequestOf, type SettingValues } from '../host/options.js';
 import { ownerFor, refuseUnusableFolder, type ServerOwner, succeedsAs } from '../host/owner.js';
 import { refuseUnusablePassfile } from '../host/passfile-place.js';
@@ -46,6 +47,7 @@ import { storedPassword } from '../host/password.js';
 import { refuseBadSettings, socketFolder, workerConninfo } from '../host/server-settings.js';
 import { isUnused } from '../host/unused-server.js';
 import { portInUse } from '../host/used-port.js';
+import { inheritanceOf } from '../node/former-manager.js';
 import { type GatePlan, gateAtRestartNote, planGate } from '../node/gate-setting.js';
 import {
   directoryAt,
@@ -99,6 +101,8 @@ export interface PreparedJoin {
   readonly needsRestart: boolean;
   /** The directory holds a running server that nobody has used, such as the one that Debian's package creates. */
   readonly replacesUnused: boolean;
+  /** The lines of this host's pg_hba.conf that the master's lacks. */
+  readonly lostRules: readonly string[];
   readonly notes: readonly string[];
 }
 
@@ -110,11 +114,13 @@ export async function prepareJoin(options: JoinOptions): Promise<PreparedJoin> {
   const owner = ownerFor(resolve(options.dataDirectory));
   const target = cloneTarget(options.dataDirectory);
   refuseUnusableFolder(owner, target.dataDirectory, 'Give another directory with -D.');
+  const managerNotes = await refuseOtherManagers(target.dataDirectory, options);
   const earlier = lastValue(target.entries, 'pg_keeper.conninfo') ?? '';
   const [file, user] = [keywordOf(earlier, 'passfile'), keywordOf(earlier, 'user')];
   const source = await openSource(options, file && user ? storedPassword(owner, file, user) : undefined);
   try {
-    return await decide(options, owner, target, source);
+    const ready = await decide(options, owner, target, source);
+    return { ...ready, notes: [...managerNotes, ...ready.notes] };
   } finally {
     await source.session.client.end().catch(() => undefined);
   }
@@ -190,7 +196,12 @@ async function decide(
       ),
     );
 
+  const adopted = copies ? null : directoryAt(options.dataDirectory);
+  const login = { owner, username: undefined, dbname: 'postgres' };
+  const inherited =
+    adopted === null || registered !== undefined ? null : await inheritanceOf(adopted, login, options);
   const own = {
+    ...inherited?.settings,
     ...(isListening && !copies ? {} : { listen_addresses: listenAddressesOf(addresses, target, copies) }),
     ...(copies ? { port: String(port) } : {}),
     ...(copies && target.configFile === null
@@ -205,7 +216,6 @@ async function decide(
     ),
   };
   const situation = { source, origin, target, copies, owner };
-  const adopted = copies ? null : directoryAt(options.dataDirectory);
   const configFile = adopted?.configFile ?? target.configFile ?? join(dataDirectory, 'postgresql.conf');
   // A registered node's rules are its operator's.
   const isNew = copies || registered === undefined;
@@ -227,7 +237,7 @@ async function decide(
     {
       binDirectory,
       protection: await found.gather(() => planProtection(node, shared)),
-      rules: await found.gather(() =>
+      rules: await found.gather<FilePlan>(() =>
         isNew ? planRules(situation, ruleFiles) : { contents: new Map(), notes: [] },
       ),
     },
@@ -243,12 +253,13 @@ async function decide(
     ready.binDirectory,
   );
   const files = { dataDirectory, configFile, binDirectory: ready.binDirectory };
-  const services = options.service ? await planServices(files, owner, options.name) : null;
+  const services = options.service ? await planServices(files, owner, options) : null;
   return {
     ...{ source, origin, target, owner, copies, passfile, conninfo, replica, taken, configFile, ruleFiles },
     files: new Map([...ready.protection.contents, ...ready.rules.contents]),
     notes: [
       ...notes,
+      ...(inherited?.notes ?? []),
       ...(replica?.notes ?? []),
       ...ready.rules.notes,
       ...ready.protection.notes,
@@ -262,6 +273,7 @@ async function decide(
     isRegistered: registered !== undefined,
     needsRestart,
     replacesUnused,
+    lostRules: ready.rules.lostLines ?? [],
   };
 }
 
@@ -480,13 +492,16 @@ async function planRules({ source, target, copies, owner }: Situation, here: Rul
   const isUsable = (path: string): boolean =>
     !(copies && pathWithin(target.dataDirectory, path) !== null) && succeedsAs(owner, 'test', ['-r', path]);
   const placed = placeRules(master.contents, source.paths, here, isUsable);
-  const { contents, notes } =
-    copies && target.configFile === null
-      ? placed
-      : withOwnLines(placed, here.hba_file, copies ? null : source.role);
+  const {
+    contents,
+    notes,
+    lostLines = [],
+  } = copies && target.configFile === null
+    ? placed
+    : withOwnLines(placed, here.hba_file, copies ? null : source.role);
   for (const [path, content] of contents) {
     const isCopied = copies && pathWithin(target.dataDirectory, path) !== null;
     if (!isCopied && !hasContent(path, content)) refuseForeignFile(path, owner.uid);
   }
-  return { contents, notes: [...master.notes, ...notes] };
+  return { contents, lostLines, notes: [...master.notes, ...notes] };
 }

@@ -21,6 +21,8 @@ export interface FilePlan {
   /** By path on this host. A file comes after those that it names. */
   readonly contents: PathContents;
   readonly notes: readonly string[];
+  /** The lines of this host's pg_hba.conf that go. */
+  readonly lostLines?: readonly string[];
 }
 
 /** Holds the files that lie outside the folder of the master's pg_hba.conf or pg_ident.conf. */
@@ -102,6 +104,7 @@ export function withOwnLines({ contents, notes }: FilePlan, path: string, keptRo
   const note = `the master's rules replace those of ${path}, and lack ${gone} of its lines. The file is kept as *${backupEnding}; give rules that are still needed to all nodes with pgkeeper hba`;
   return {
     contents: new Map([...contents, [path, { kind: 'file', text }]]),
+    lostLines: lines.filter((line) => !kept.includes(line)),
     notes: gone === 0 ? notes : [...notes, note],
   };
 }

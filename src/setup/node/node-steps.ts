@@ -18,7 +18,7 @@ export function installSteps({ services }: LocalServer): readonly Step[] {
     ...(services.enablesServer ? [`enable ${services.server}`] : []),
     ...services.toDisable.map(({ name }) => `disable ${name}, which would start the same server`),
   ];
-  return [{ text: parts.join('; '), run: () => installServices(services) }];
+  return [{ text: parts.join('; '), run: () => installServices(services), isPreparatory: true }];
 }
 
 export function workerSteps({ services }: LocalServer): readonly Step[] {

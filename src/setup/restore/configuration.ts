@@ -195,10 +195,7 @@ function completion(
     },
   ]);
   const better = betterDefaults(dataPlaceOf(resolve(options.dataDirectory)));
-  const { needed, wanted } = lackingSettings(
-    { settings: Object.fromEntries(settings), hasSlots: false },
-    better,
-  );
+  const { needed, wanted } = lackingSettings({ settings: Object.fromEntries(settings), slots: [] }, better);
   const defaults = Object.entries({ ...better, [autoSync]: 'on' }).filter(([name]) => !named.includes(name));
   const limits = restored.limits.map((limit) => ({ ...limit, copied: false }));
   const all = {

@@ -187,9 +187,7 @@ async function configure(ready: PreparedRestore, options: BackupOptions, node: R
   const { binDirectory } = restored;
   const notes = isRunning(dataDirectory) ? [] : await configureNode(ready, restored, options);
   const files = { dataDirectory, binDirectory, configFile: ready.configFile };
-  const services = options.service
-    ? await planServices(files, ready.request.login.owner, options.name)
-    : null;
+  const services = options.service ? await planServices(files, ready.request.login.owner, options) : null;
   node.server = { ...ready.server, binDirectory, services };
   node.conninfo = conninfoOf(ready, restored);
   node.notes = [...restored.notes, ...notes];

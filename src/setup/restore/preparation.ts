@@ -14,6 +14,7 @@ import { listenAddressesFor } from '../host/address.js';
 import { refuseMissingDblink } from '../host/contrib.js';
 import { refuseForeignFile } from '../host/foreign-file.js';
 import { finishNewServer } from '../host/new-server.js';
+import { refuseOtherManagers } from '../host/one-manager.js';
 import { nodeRequestOf, type SettingValues } from '../host/options.js';
 import { ownerFor, refuseUnusableFolder, type ServerOwner } from '../host/owner.js';
 import { refuseUnusablePassfile } from '../host/passfile-place.js';
@@ -73,6 +74,7 @@ export async function prepareRestore(options: BackupOptions): Promise<PreparedRe
     options.targetTime === undefined ? null : parseTargetTime(options.targetTime, Date.now());
   const { settings: given, timeoutMs, port: givenPort } = nodeRequestOf(options);
   const dataDirectory = dataPlaceOf(resolve(options.dataDirectory));
+  const managerNotes = await refuseOtherManagers(dataDirectory, options);
   const owner = ownerFor(dataDirectory);
   refuseUnusableFolder(owner, dataDirectory, 'Give another directory with -D.');
   finishNewServer(dataDirectory);
@@ -115,7 +117,7 @@ export async function prepareRestore(options: BackupOptions): Promise<PreparedRe
   );
   const configFile = target.configFile ?? join(dataDirectory, 'postgresql.conf');
   const services = options.service
-    ? await planServices({ dataDirectory, configFile, binDirectory }, owner, nodeName)
+    ? await planServices({ dataDirectory, configFile, binDirectory }, owner, options)
     : null;
   const login = { owner, username: options.username, dbname };
   return {
@@ -133,6 +135,7 @@ export async function prepareRestore(options: BackupOptions): Promise<PreparedRe
     server: { dataDirectory, binDirectory, services, timeoutMs },
     ...{ configFile, place, port, chosen, earlier, replaces },
     notes: [
+      ...managerNotes,
       ...(services?.notes ?? []),
       ...riskWarnings(lasting),
       ...earlierAsidesOf(dataDirectory).map(

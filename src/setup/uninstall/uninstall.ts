@@ -62,6 +62,7 @@ const workerFiles = [
   'stopped',
   'starting',
   'joining',
+  'patroni.json',
 ].map((one) => `pgkeeper.${one}`);
 
 export async function runUninstall(options: UninstallOptions): Promise<ExitCode> {

@@ -28,6 +28,7 @@ import { textOf } from '../../process/text-of.js';
 import { refused } from '../../terminal/exit-codes.js';
 import { shippedFile } from '../../terminal/version.js';
 import { isUpgradeUnit } from '../../upgrade/host/relocation-request.js';
+import type { SetupOptions } from '../host/options.js';
 import { isRoot, type ServerOwner, succeedsAs } from '../host/owner.js';
 import { lostOptions } from './lost-options.js';
 import { dropInName, type Ownership, oldSystemdNotes, ownershipFiles } from './ownership-units.js';
@@ -110,7 +111,11 @@ export async function refuseLostOptions(dataDirectory: string, withoutUnit: stri
     );
 }
 
-export async function planServices(server: Server, owner: ServerOwner, node: string): Promise<Services> {
+export async function planServices(
+  server: Server,
+  owner: ServerOwner,
+  { name: node, replacesPatroni }: Pick<SetupOptions, 'name' | 'replacesPatroni'>,
+): Promise<Services> {
   const withoutUnit = 'With --no-service, no unit is installed, and you run pgkeeper worker -D DIR yourself.';
   if (!(await hasSystemd())) throw refused('systemd does not run on this host', [withoutUnit]);
   if (!isRoot())
@@ -149,7 +154,9 @@ export async function planServices(server: Server, owner: ServerOwner, node: str
   const installed = units.find(({ name }) => name === installedUnit(dataDirectory)?.name)?.name ?? null;
   const present = debian ?? ifUsable(installed) ?? ifUsable(await runningUnit(dataDirectory));
   const unit = present ?? fittingUnit(units, facts) ?? own;
-  if (unit === own || present === null) await refuseLostOptions(dataDirectory, withoutUnit);
+  // Patroni writes the options of its command line into postgresql.conf too, and those are the newer values.
+  if ((unit === own || present === null) && replacesPatroni === undefined)
+    await refuseLostOptions(dataDirectory, withoutUnit);
   const dropIn = join(unitFolder, `${unit}.d`, 'pgkeeper.conf');
   const files = new Map([[join(unitFolder, worker), workerUnit(template('pgkeeper.service'), facts, unit)]]);
   if (unit === own) files.set(join(unitFolder, own), serverUnit(facts));

@@ -1,131 +1,104 @@
-/** Takes over a running Patroni cluster with the commands of docs/from-patroni.md, while a client writes. */
+/** Moves a running, asynchronous cluster of Patroni 4 while a client writes. test/hosts has the move with systemd. */
 import assert from 'node:assert/strict';
-import { readFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import type { TestServer } from '../../../src/testbed/server.js';
 import { until } from '../../../src/testbed/until.js';
-import { auditWrites, createWritesTable, Writer } from '../../../src/testbed/writer.js';
-import { pgkeeper, type Running, start } from '../../support/command-line.js';
+import { pgkeeper, start } from '../../support/command-line.js';
 import { get } from '../../support/http-client.js';
-import { hasPatroni, PatroniCluster } from '../../support/patroni.js';
+import { fileOf, hasPatroni, PatroniCluster } from '../../support/patroni.js';
 import { assertAnswersAsPatroni, type Kind } from '../../support/patroni-requests.js';
-import { assertNoneLost, assertNoOverlap, withLogs } from '../../support/safety.js';
+import { installation } from '../../support/setup-host.js';
 import { skipLoudly } from '../../support/skip.js';
 
-const page = readFileSync(new URL('../../../../docs/from-patroni.md', import.meta.url), 'utf8');
-
-/** The lines of the page's code block that contains `words`. */
-function commandsWith(words: string): readonly string[] {
-  const block = page.split('\n\n').find((part) => part.startsWith('    ') && part.includes(words));
-  assert.ok(block !== undefined, `from-patroni.md has no commands with "${words}"`);
-  return block.split('\n').map((line) => line.trim());
-}
-
-function valuesOn(servers: readonly TestServer[], sql: string): Promise<unknown[]> {
-  return Promise.all(servers.map(async (server) => Object.values((await server.query(sql))[0] ?? {})[0]));
-}
-
 /** Proves the table with which the unit tests judge pgkeeper's listener. */
-async function askPatroni({ leader, apis }: PatroniCluster): Promise<void> {
-  const standbys = await leader.query<{ name: string; kind: Kind }>(
-    'select application_name as name, sync_state as kind from pg_stat_replication',
-  );
-  for (const { name, kind } of [{ name: leader.name, kind: 'master' } as const, ...standbys]) {
-    const api = apis.get(name) ?? assert.fail(`${name} is no member`);
-    await until(`${name} knows that it is ${kind}`, async () => (await get(api, `/${kind}`)).status === 200);
+async function askPatroni({ servers, apis }: PatroniCluster) {
+  const kinds: readonly Kind[] = ['master', 'sync', 'async'];
+  for (const [i, kind] of kinds.entries()) {
+    const api = apis.get(servers[i]?.name ?? '') ?? assert.fail();
+    await until(`a member knows that it is ${kind}`, async () => (await get(api, `/${kind}`)).status === 200);
     await assertAnswersAsPatroni(api, kind);
   }
 }
 
-async function takeOver(patroni: PatroniCluster, workers: Running[]): Promise<void> {
-  const { servers, leader } = patroni;
-  patroni.shell(leader, 'patronictl -c patroni.yml pause --wait');
-  await patroni.stopMembers();
-
-  const script = commandsWith('postmaster.opts').join('\n');
-  for (const server of [...servers].reverse())
-    patroni.shell(server, script.replace('/var/lib/postgresql/15/main', server.dataDirectory));
-
-  const passwordFile = join(patroni.folder, 'password');
-  writeFileSync(passwordFile, 'keeper-secret\n', { mode: 0o600 });
-  for (const server of servers) {
-    const command =
-      server === leader
-        ? ['init', '--network', '127.0.0.0/24']
-        : ['join', '--from', leader.conninfo('pgkeeper')];
-    const flags = ['-D', server.dataDirectory, '--name', server.name, '--host', server.host, '--no-service'];
-    const outcome = await pgkeeper(
-      [...command, ...flags, '--password-file', passwordFile],
-      server.environment,
+test('pgkeeper takes over from Patroni 4 without a restart, and then survives a crash of the master', async (context) => {
+  if (!hasPatroni()) return skipLoudly(context, 'patroni-13 or etcd is not installed');
+  const patroni = new PatroniCluster(installation);
+  await patroni.during(async () => {
+    await patroni.create(
+      { 'pg-1': {}, 'pg.2': { failover_priority: 5 }, 'PG-3': { nofailover: true, nosync: true } },
+      { synchronous_mode: true, maximum_lag_on_failover: 33554432, slots: { barman: { type: 'physical' } } },
     );
-    assert.equal(outcome.code, 0, outcome.out + outcome.err);
-    workers.push(start(['worker', '-D', server.dataDirectory], server.environment));
-  }
-
-  // A slot stays active for a moment after its standby has reloaded.
-  for (const line of commandsWith('pg_drop_replication_slot'))
-    for (const server of servers)
-      await until(`${server.name} has run ${line}`, () => patroni.shell(server, line) ?? true, 10_000, 500);
-}
-
-test('pgkeeper takes over from Patroni without a restart, and then survives a crash of the master', async (context) => {
-  if (!hasPatroni()) return skipLoudly(context, 'patroni or etcd is not installed');
-  const patroni = new PatroniCluster();
-  const workers: Running[] = [];
-  let writer: Writer | undefined;
-  try {
-    await patroni.create();
-    const { servers, leader } = patroni;
+    const [leader, second, third] = patroni.servers as [TestServer, TestServer, TestServer];
+    const move = (server: TestServer, ...more: readonly string[]) =>
+      patroni.setUpWords(server === leader ? 'init' : 'join', '--from-patroni', fileOf(server), ...more);
+    const run = (server: TestServer, words: readonly string[]) => pgkeeper(words, server.environment);
+    await patroni.untilRoles('replica leader sync_standby');
     await context.test('Patroni agrees with the table of requests', () => askPatroni(patroni));
-    await createWritesTable(leader);
-    const client = new Writer({ servers, number: 0, pauseMs: 20 });
-    writer = client;
-    client.start();
+    await patroni.changeConfig({ synchronous_mode: false });
+    await until(
+      'commits wait for nobody',
+      async () => (await patroni.values('show synchronous_standby_names'))[0] === '',
+    );
+    await patroni.startWriter(leader);
     const startsSql = 'select pg_postmaster_start_time()::text';
-    const starts = await valuesOn(servers, startsSql);
+    const [starts, file] = [await patroni.values(startsSql), readFileSync(fileOf(leader), 'utf8')];
 
-    await takeOver(patroni, workers);
-    await until(
-      'check finds no problem',
-      async () => (await pgkeeper(['check', '-d', leader.conninfo()], leader.environment)).code === 0,
-      60_000,
-      1000,
+    await context.test(
+      'nothing changes without the flag, without consent, or in the wrong order',
+      async () => {
+        const refusals = [
+          [
+            leader,
+            patroni.adoptionWords(leader),
+            /Patroni manages this server.*--from-patroni.*pause --wait/s,
+          ],
+          [second, patroni.adoptionWords(second), /Patroni manages this server/],
+          [leader, move(leader), /Lost:\n {2}- unlimited WAL for the slot barman.*--accept-losses/s],
+          [second, move(second), /init --from-patroni on pg-1 first/],
+          [second, patroni.setUpWords('init', '--from-patroni', fileOf(second)), /Run this on pg-1/],
+        ] as const;
+        for (const [server, words, text] of refusals) {
+          const { code, err } = await run(server, words);
+          assert.deepEqual([code, text.test(err)], [4, true], err);
+        }
+        const early = JSON.parse((await run(third, move(third, '--dry-run', '--json'))).out);
+        assert.match(early.carriedOver.join('\n'), /pg_keeper\.priority = '0'/);
+        assert.equal((await run(leader, move(leader, '--dry-run'))).code, 0);
+        assert.doesNotMatch((await get(patroni.apis.get('pg-1') ?? assert.fail(), '/config')).body, /pause/);
+        assert.deepEqual(await leader.query("select from pg_roles where rolname = 'pgkeeper'"), []);
+      },
     );
-    assert.deepEqual(await valuesOn(servers, startsSql), starts);
-    const slotsSql = `select count(*)::int from pg_replication_slots where slot_name !~ '^pgkeeper_'`;
-    assert.deepEqual(await valuesOn(servers, slotsSql), [0, 0, 0]);
 
-    const killedAt = performance.now();
-    leader.kill();
-    const first = await until(
-      'another node takes writes',
-      () => client.firstSince(killedAt, leader.name),
-      60_000,
-    );
-    const master = servers.find(({ name }) => name === first.server) as TestServer;
-    await until(
-      'both other nodes stream from the new master',
-      async () =>
-        (await master.query(`select from pg_stat_replication where state = 'streaming'`)).length === 2,
-      90_000,
-      300,
-    );
-    await client.stop();
-    const audit = await auditWrites([client], master);
-    assertNoneLost(audit.lost, master.name);
-    assertNoOverlap(audit.overlapMs);
+    // Each command is killed once Patroni is gone, and is then repeated.
+    for (const server of [leader, second]) {
+      const words = move(server, ...(server === leader ? ['--accept-losses'] : []));
+      const killed = start(words, server.environment);
+      patroni.members.get(server.name)?.once('exit', () => killed.child.kill('SIGKILL'));
+      assert.equal(await killed.ended, null, killed.out());
+      await patroni.setUp(server, words);
+    }
+    assert.deepEqual(await leader.query('select pause from pgkeeper.cluster_plan'), [{ pause: 'on' }]);
+    const last = JSON.parse((await patroni.setUp(third, move(third, '--json'))).out);
+    assert.deepEqual([last.remaining, last.paused, last.lost], [[], false, []]);
+    for (const server of [leader, third])
+      assert.equal((await run(server, move(server))).code, 0, 'once more');
+
+    await patroni.untilNoProblem(leader);
+    assert.deepEqual(await patroni.values(startsSql), starts);
+    assert.equal(readFileSync(fileOf(leader), 'utf8'), file);
+    assert.deepEqual(await patroni.otherSlots(), ['barman', 'barman', 'barman']);
+    const settings =
+      "select concat_ws(' ', current_setting('pg_keeper.priority', true), current_setting('pg_keeper.max_failover_lag'))";
+    assert.deepEqual(await patroni.values(settings), ['33554432B', '104 33554432B', '0 33554432B']);
+    assert.equal((await patroni.values('show synchronous_standby_names'))[0], '');
+    assert.equal((await get(patroni.apis.get('pg-1') ?? assert.fail(), '/primary')).status, 200);
+
+    assert.equal(await patroni.crash(leader, { mayLoseRows: true }), second);
     // The worker has restarted the old leader. Patroni's options must not override its files any more.
     assert.deepEqual(
       await leader.query(`select setting, source from pg_settings where name = 'max_connections'`),
       [{ setting: '120', source: 'configuration file' }],
     );
-  } catch (error) {
-    throw withLogs(error, [patroni.logs(), ...workers.map((worker) => worker.out())].join('\n'));
-  } finally {
-    await writer?.stop();
-    for (const { child } of workers) child.kill('SIGTERM');
-    await Promise.all(workers.map(({ ended }) => ended));
-    await patroni.remove();
-  }
+  });
 });

@@ -82,7 +82,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   postgres: 'client registry voting upkeep reports'.split(' '),
   cluster: 'connection polls diagnosis requests .'.split(' '),
   upgrade: 'host worker command'.split(' '),
-  setup: 'standby host units node init join restore set-address install-units uninstall'.split(' '),
+  setup: 'standby host units node init join patroni restore set-address install-units uninstall'.split(' '),
   daemon: 'hooks http jobs .'.split(' '),
   cli: 'commands .'.split(' '),
 };

@@ -34,6 +34,7 @@ import { deniedRoleFindings } from './denied-roles.js';
 import { gateLibraryFindings } from './gate-library.js';
 import { guardFindings } from './guard.js';
 import { markerPlaceFindings } from './marker-place.js';
+import { otherManagerFindings } from './other-managers.js';
 import { postmasterHere } from './own-host.js';
 import type { Peers } from './peers.js';
 import { askPeers } from './peers.js';
@@ -94,6 +95,7 @@ async function examine(session: Session, settings: LoadedSettings): Promise<Repo
     ...(postmaster === null || dataDirectory === null
       ? []
       : [
+          ...(await otherManagerFindings(name, dataDirectory)),
           ...(await fileFindings(name, dataDirectory)),
           ...gateLibraryFindings(name, dataDirectory),
           ...markerPlaceFindings(name, dataDirectory),

@@ -1,0 +1,143 @@
+/** `pgkeeper init --from-patroni`: makes Patroni's leader the first node, without a restart. */
+import { isIPv6 } from 'node:net';
+import { majorOfData } from '../../process/data-version.js';
+import { type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
+import { printJson, say } from '../../terminal/output.js';
+import { addressOfHost, defaultNetwork, isInNetwork } from '../host/address.js';
+import { nodeRequestOf } from '../host/options.js';
+import { ownerFor } from '../host/owner.js';
+import { dryRunEnd, showPlan } from '../host/plan.js';
+import { betterDefaults } from '../host/server-settings.js';
+import { withSuperuser } from '../host/superuser.js';
+import { initJson, initSteps, report } from '../init/init.js';
+import { joinCommands } from '../init/join-commands.js';
+import { type InitOptions, prepareInit } from '../init/preparation.js';
+import { directoryAt, isStandby } from '../node/local-server.js';
+import { clusterVerdict, type LeaderFacts } from './cluster-verdict.js';
+import { memberVerdict } from './member-verdict.js';
+import {
+  aroundPatroni,
+  contextOf,
+  factsOf,
+  type MoveOptions,
+  placeOf,
+  refuseLossesWithoutConsent,
+  refuseObstacles,
+  runMove,
+  showVerdict,
+  surveyFor,
+  verdictJson,
+  wayBackOf,
+  withSettings,
+} from './move.js';
+import { stopObstacles } from './stop-patroni.js';
+import type { ClusterFacts, Survey } from './survey.js';
+import { combined, type Verdict } from './verdict.js';
+
+export async function runInitFromPatroni(given: MoveOptions<InitOptions>): Promise<ExitCode> {
+  const survey = await surveyFor(given);
+  const { cluster } = survey;
+  const replacesPatroni = factsOf(survey);
+  const own: InitOptions = {
+    ...placeOf(survey),
+    ...given,
+    dataDirectory: survey.dataDirectory,
+    name: survey.name,
+    replacesPatroni,
+  };
+  const verdict = cluster === null ? combined([]) : await verdictOf(survey, cluster, own);
+  const network = given.network ?? (cluster === null ? undefined : await networksOf(own, cluster));
+  const options = {
+    ...own,
+    ...(network === undefined ? {} : { network }),
+    set: withSettings(verdict.settings, own),
+  };
+  const ready = await prepareInit(options);
+  const steps = aroundPatroni(survey, ready.server, initSteps(ready, options), true);
+  const wayBack = wayBackOf(survey, ready.server);
+  showVerdict(verdict);
+  showPlan(`Plan for ${survey.name}, Patroni's leader in ${survey.dataDirectory}:`, steps, [
+    ...ready.notes,
+    ...ready.gateAdvice,
+  ]);
+  if (options.dryRun !== true) {
+    await refuseLossesWithoutConsent(verdict, given);
+    await runMove(survey, steps, wayBack);
+  }
+  const commands = joinCommands(ready, options, survey.file);
+  if (options.json === true)
+    printJson({ ...initJson(ready, options, steps, commands), ...verdictJson(verdict, wayBack) });
+  if (options.dryRun === true) say(dryRunEnd);
+  else {
+    report(ready, options, commands);
+    if (cluster !== null) say(['There is no failover until they have joined.', ...wayBack].join('\n'));
+  }
+  return exitCodes.done;
+}
+
+async function verdictOf(survey: Survey, cluster: ClusterFacts, options: InitOptions): Promise<Verdict> {
+  // The flags count like --set.
+  const given = {
+    ...(options.cluster === undefined ? {} : { 'pg_keeper.cluster_name': options.cluster }),
+    ...nodeRequestOf(options).settings,
+  };
+  const member = memberVerdict(survey, cluster, { ...contextOf(survey, options, false), given });
+  refuseObstacles(member);
+  const leader = cluster.members.find(({ role }) => role === 'leader')?.name;
+  if (leader !== survey.name || isStandby(survey.dataDirectory))
+    throw refused(`${survey.name} is not Patroni's leader`, [
+      leader === undefined
+        ? 'If the leader has moved already, run pgkeeper join --from-patroni here. Otherwise wait for a leader.'
+        : `Run this on ${leader}, and then pgkeeper join --from-patroni here.`,
+    ]);
+  const shared = clusterVerdict(cluster, await leaderFacts(survey, options), given);
+  const isSynchronous = shared.settings['pg_keeper.auto_sync'] !== 'off';
+  const obstacles = [
+    ...(await stopObstacles(survey)),
+    ...(options.async === true && isSynchronous
+      ? ["--async: Patroni's synchronous_mode is on; switch it off there first"]
+      : []),
+  ];
+  const verdict = combined([member, shared, { settings: given, obstacles }]);
+  refuseObstacles(verdict);
+  return verdict;
+}
+
+const factsSql = `select current_setting('max_slot_wal_keep_size') <> '-1' as "hasSlotLimit",
+  (select coalesce(json_agg(json_build_object('name', slot_name, 'isLogical', slot_type = 'logical',
+      'failover', coalesce((to_jsonb(s) ->> 'failover')::boolean, false),
+      'heldBytes', coalesce(pg_current_wal_lsn() - restart_lsn, 0)) order by slot_name), '[]')
+    from pg_replication_slots s where not temporary and slot_name !~ '^pgkeeper_') as slots`;
+
+async function leaderFacts({ dataDirectory }: Survey, options: InitOptions): Promise<LeaderFacts> {
+  const { username, dbname, replacesPatroni } = options;
+  const login = { owner: ownerFor(dataDirectory), username, dbname, fallback: replacesPatroni?.superuser };
+  const { rows } = await withSuperuser(directoryAt(dataDirectory), login, ({ client }) =>
+    client.query(factsSql),
+  );
+  return {
+    ...(rows[0] as Pick<LeaderFacts, 'hasSlotLimit' | 'slots'>),
+    major: majorOfData(dataDirectory),
+    usualSlotLimit: betterDefaults(dataDirectory)['max_slot_wal_keep_size'] ?? '',
+  };
+}
+
+/** This host's subnet, and the address of each member that lies outside it. Undefined leaves the choice to `init`. */
+async function networksOf(
+  { host }: InitOptions,
+  { members }: ClusterFacts,
+): Promise<readonly string[] | undefined> {
+  if (host === undefined) return undefined;
+  const alone = (address: string): string => `${address}/${isIPv6(address) ? 128 : 32}`;
+  const own = await addressOfHost(host);
+  const networks = [
+    await Promise.resolve(own)
+      .then(defaultNetwork)
+      .catch(() => alone(own)),
+  ];
+  for (const member of members) {
+    const address = member.host === undefined ? own : await addressOfHost(member.host, '--network');
+    if (!networks.some((network) => isInNetwork(address, network))) networks.push(alone(address));
+  }
+  return networks;
+}

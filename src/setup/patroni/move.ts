@@ -1,0 +1,238 @@
+/** What `init --from-patroni` and `join --from-patroni` share: their options, the consent, and the steps around Patroni. */
+import { resolve } from 'node:path';
+import { since } from '../../core/formats/postgres-versions.js';
+import { dataPlaceOf } from '../../process/data-directory.js';
+import { majorOfData } from '../../process/data-version.js';
+import { namesIn } from '../../process/files/lookup.js';
+import { otherManagers, runningText } from '../../process/managers/other-managers.js';
+import { textAt } from '../../process/managers/patroni-config.js';
+import { debianUnit } from '../../process/systemd/installed-units.js';
+import { isSamePlace } from '../../process/systemd/starting-units.js';
+import { textOf } from '../../process/text-of.js';
+import { agrees } from '../../terminal/confirmation.js';
+import { CommandFailure, exitCodes, refused, wrongUsage } from '../../terminal/exit-codes.js';
+import { say } from '../../terminal/output.js';
+import { whileItGetsOn } from '../../terminal/patience.js';
+import { refusal } from '../../terminal/refusals.js';
+import { shellWord } from '../../text/shell-word.js';
+import { nodeRequestOf, type PatroniFacts, type SettingValues, type SetupOptions } from '../host/options.js';
+import { runSteps, type Step } from '../host/plan.js';
+import { directoryAt, type LocalServer } from '../node/local-server.js';
+import { isOn } from './cluster-verdict.js';
+import type { MemberContext } from './member-verdict.js';
+import { addressIn, isEveryAddress } from './rest-api.js';
+import { releaseFiles, startAtBoot, startConfOf } from './server-files.js';
+import { memberSlotOf, permanentLogicalSlots } from './slot-names.js';
+import { disableUnits, killPatroni, pausePatroni, removeDropIns } from './stop-patroni.js';
+import { removeRecord, type Survey, surveyPatroni, writeRecord } from './survey.js';
+import { type Verdict, verdictLines } from './verdict.js';
+
+/** The options of `init` or `join`, without those that Patroni's configuration supplies. */
+export type MoveOptions<T extends SetupOptions> = Omit<T, 'dataDirectory' | 'name' | 'from'> & {
+  readonly dataDirectory?: string;
+  readonly name?: string;
+  readonly from?: string;
+  readonly fromPatroni?: string;
+  readonly acceptLosses?: boolean;
+};
+
+/** These would restart or replace the server. */
+const otherFlags = ['restart', 'force', 'fromBackup', 'targetTime', 'acceptDataLoss', 'cloneCommand'];
+
+export async function surveyFor(options: MoveOptions<SetupOptions>): Promise<Survey> {
+  if (options.fromPatroni === undefined) throw wrongUsage('--accept-losses needs --from-patroni');
+  if (options.fromPatroni === '')
+    throw wrongUsage("--from-patroni: give the file of Patroni's configuration");
+  const other = otherFlags
+    .find((flag) => flag in options)
+    ?.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
+  if (other !== undefined)
+    throw wrongUsage(`--${other} cannot be used with --from-patroni, which keeps the server running`);
+  const survey = await surveyPatroni(options.fromPatroni, options.dataDirectory);
+  if (options.name !== undefined && options.name !== survey.name)
+    throw wrongUsage(`--name ${options.name}: commits know this member as ${survey.name}`, [
+      'Leave out --name.',
+    ]);
+  if (
+    options.dataDirectory !== undefined &&
+    !isSamePlace(dataPlaceOf(resolve(options.dataDirectory)), survey.dataDirectory)
+  )
+    throw wrongUsage(`-D ${options.dataDirectory}: Patroni manages ${survey.dataDirectory}`, [
+      'Leave out -D.',
+    ]);
+  return survey;
+}
+
+export function placeOf({ local, name, dataDirectory }: Survey): {
+  name: string;
+  dataDirectory: string;
+  host?: string;
+} {
+  const address = textAt(local, 'postgresql.connect_address') ?? textAt(local, 'postgresql.listen') ?? '';
+  const { host } = addressIn(address, 5432);
+  return { name, dataDirectory, ...(isEveryAddress(host) ? {} : { host }) };
+}
+
+export function factsOf(survey: Survey): PatroniFacts {
+  const { cluster, name, dataDirectory } = survey;
+  // In PostgreSQL 16 the worker takes Patroni's copies over. Later, they would be in the way of PostgreSQL's own.
+  const logical =
+    majorOfData(dataDirectory) >= since.failoverSlots ? permanentLogicalSlots(cluster?.dynamic ?? {}) : [];
+  return {
+    superuser: superuserOf(survey),
+    members: [name, ...(cluster?.members ?? []).map((member) => member.name)],
+    slotOf: memberSlotOf,
+    logicalCopies: logical,
+  };
+}
+
+function superuserOf({ local }: Survey): PatroniFacts['superuser'] {
+  const password = textAt(local, 'postgresql.authentication.superuser.password');
+  return {
+    user: textAt(local, 'postgresql.authentication.superuser.username') ?? 'postgres',
+    ...(password === undefined ? {} : { password }),
+  };
+}
+
+export function contextOf(survey: Survey, options: SetupOptions, isReplica: boolean): MemberContext {
+  const programs = namesIn('/proc')
+    .filter(Number)
+    .map((pid) => textOf(`/proc/${pid}/comm`).trim());
+  return {
+    major: majorOfData(survey.dataDirectory),
+    given: nodeRequestOf(options).settings,
+    isReplica,
+    dcsReaders: ['vip-manager', 'confd'].filter((name) => programs.includes(name)),
+  };
+}
+
+/** The values of --set come last, and so they win. */
+export function withSettings(settings: SettingValues, { set = [] }: SetupOptions): readonly string[] {
+  return [...Object.entries(settings).map(([name, value]) => `${name}=${value}`), ...set];
+}
+
+export function refuseObstacles({ obstacles }: Verdict): void {
+  if (obstacles.length > 0) throw refusal(exitCodes.refused, obstacles);
+}
+
+export function showVerdict(verdict: Verdict): void {
+  for (const line of verdictLines(verdict)) say(line);
+}
+
+export async function refuseLossesWithoutConsent(
+  { lost, unknownKeys }: Verdict,
+  { acceptLosses }: MoveOptions<SetupOptions>,
+): Promise<void> {
+  if (lost.length + unknownKeys.length === 0 || acceptLosses === true) return;
+  if (await agrees('Go on without what is lost?')) return;
+  throw refused('the move would lose what is listed above; nothing was changed', [
+    'Give the replacements that you need with --set, and run this again with --accept-losses.',
+  ]);
+}
+
+export function verdictJson(
+  { carriedOver, replaced, lost, unknownKeys }: Verdict,
+  wayBack: readonly string[],
+): object {
+  return { carriedOver, replaced, lost, unknownKeys, wayBack };
+}
+
+/**
+ * Puts the steps around Patroni among the ordinary ones. Every step that can comes before Patroni ends,
+ * because its REST port is dead from then until the worker has started.
+ */
+export function aroundPatroni(
+  survey: Survey,
+  server: LocalServer,
+  steps: readonly Step[],
+  isLeader: boolean,
+): readonly Step[] {
+  if (survey.cluster === null) return steps;
+  const { process: patroni, units, dataDirectory, api } = survey;
+  const usesSystemd = units.length > 0 || server.services !== null;
+  const when = (condition: boolean, step: Step): readonly Step[] => (condition ? [step] : []);
+  const rolePath = isLeader ? '/primary' : '/health';
+  return [
+    ...when(patroni !== null, {
+      text: 'pause Patroni on all members',
+      run: () => pausePatroni(survey, isLeader),
+    }),
+    ...steps.filter(({ isPreparatory }) => isPreparatory),
+    ...when(usesSystemd, {
+      text: `let systemd start the server at boot${units.length === 0 ? '' : `, and disable ${units.join(' and ')}`}`,
+      run: () => {
+        writeRecord(survey);
+        if (server.services !== null) startAtBoot(directoryAt(dataDirectory));
+        return disableUnits(survey);
+      },
+    }),
+    {
+      text: 'end Patroni, and take over its files; the server keeps running',
+      run: async () => {
+        writeRecord(survey);
+        if (patroni !== null) await killPatroni(patroni, survey, server.timeoutMs);
+        releaseFiles(directoryAt(dataDirectory));
+      },
+    },
+    ...steps.filter(({ isPreparatory }) => !isPreparatory),
+    ...when(server.services !== null, {
+      text: `wait until the worker answers ${rolePath} in Patroni's place`,
+      run: async () => {
+        const answers = async (): Promise<true | null> =>
+          (await api.ask(rolePath).catch(() => null))?.status === 200 || null;
+        if ((await whileItGetsOn({ progress: () => '', timeoutMs: server.timeoutMs }, 100, answers)) === null)
+          throw new CommandFailure(exitCodes.timeout, `${rolePath} does not answer 200`, [
+            'pgkeeper check says why.',
+          ]);
+      },
+    }),
+  ];
+}
+
+/** Runs the steps, and verifies that Patroni has not come back. */
+export async function runMove(
+  survey: Survey,
+  steps: readonly Step[],
+  wayBack: readonly string[],
+): Promise<void> {
+  try {
+    await runSteps(steps);
+  } catch (error) {
+    const config = await survey.api.json('/config').catch(() => null);
+    const isUntouched = config !== null && !isOn(config, 'pause');
+    if (!(error instanceof CommandFailure) || isUntouched || survey.cluster === null) throw error;
+    const hints = [...error.hints, 'Patroni is paused, so there is no failover meanwhile.', ...wayBack];
+    throw new CommandFailure(error.exitCode, error.message, hints, error.failureCode);
+  }
+  const [again] = (await otherManagers(survey.dataDirectory)).running;
+  if (again !== undefined)
+    throw new CommandFailure(
+      exitCodes.failed,
+      `${runningText(again)} again, because a supervisor has started it`,
+      ['Tell that supervisor not to start Patroni, and run the same command again.'],
+    );
+  await removeDropIns(survey);
+  removeRecord(survey);
+}
+
+/** The lines that are indented are commands. */
+export function wayBackOf(
+  { file, shownUnit, dataDirectory }: Survey,
+  { services }: LocalServer,
+): readonly string[] {
+  const directory = directoryAt(dataDirectory);
+  const noStartAtBoot =
+    services === null
+      ? []
+      : debianUnit(directory.configFile) === null
+        ? [`systemctl disable ${shellWord(services.server)}`]
+        : [`echo manual > ${shellWord(startConfOf(directory))}`];
+  const start =
+    shownUnit === null ? `patroni ${shellWord(file)}` : `systemctl enable --now ${shellWord(shownUnit)}`;
+  return [
+    "To go back to Patroni, run this on each host that has moved, the master's first:",
+    `  ${[...noStartAtBoot, `pgkeeper uninstall -D ${shellWord(dataDirectory)} --yes`, start].join(' && ')}`,
+    'Then, once patronictl list shows all members:',
+    `  patronictl -c ${shellWord(file)} resume`,
+  ];
+}

@@ -1,0 +1,190 @@
+/** What `--from-patroni` makes of Patroni's configuration. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { parseStandbyNames } from '../../../src/core/formats/standby-names.js';
+import { clusterVerdict, type LeaderFacts } from '../../../src/setup/patroni/cluster-verdict.js';
+import { memberVerdict } from '../../../src/setup/patroni/member-verdict.js';
+import { withoutPatronisOptions } from '../../../src/setup/patroni/server-files.js';
+import { memberSlotOf } from '../../../src/setup/patroni/slot-names.js';
+import { priorityOf } from '../../../src/setup/patroni/tags.js';
+
+const member = (name: string, role: string, tags = {}, state = 'running') => ({
+  ...{ name, role, state, tags },
+  host: undefined,
+  hasScheduledRestart: false,
+});
+const three = [member('pg-1', 'leader'), member('pg-2', 'sync_standby'), member('pg-3', 'replica')];
+const facts = (dynamic = {}, members = three) => ({ dynamic, members, hasScheduledSwitchover: false });
+const slot = (name: string, more = {}) => ({
+  name,
+  isLogical: false,
+  failover: false,
+  heldBytes: 0,
+  ...more,
+});
+
+function ofCluster(dynamic = {}, members = three, leader: Partial<LeaderFacts> = {}, given = {}) {
+  const server = { major: 15, slots: [slot('pg_2')], hasSlotLimit: false, usualSlotLimit: '10GB', ...leader };
+  return clusterVerdict(facts(dynamic, members), server, given);
+}
+
+function ofMember(local = {}, dynamic = {}, context = {}) {
+  const survey = { name: 'pg-2', folder: '/srv', local: { restapi: { listen: ':8008' }, ...local } };
+  return memberVerdict(survey, facts(dynamic), {
+    major: 15,
+    given: {},
+    isReplica: false,
+    dcsReaders: [],
+    ...context,
+  });
+}
+
+test('a plain cluster stays asynchronous, keeps the default lag limit, and loses nothing', () => {
+  const { settings, lost, unknownKeys, obstacles } = ofCluster({ ttl: 30, synchronous_mode_strict: true });
+  assert.deepEqual(settings, {
+    'pg_keeper.auto_sync': 'off',
+    'pg_keeper.max_failover_lag': '1048576B',
+    max_slot_wal_keep_size: '10GB',
+  });
+  assert.deepEqual([lost, unknownKeys, obstacles], [[], [], []]);
+});
+
+test('the synchronous mode, its count and nosync become a list that PostgreSQL can parse', () => {
+  const listOf = (dynamic: object, members = three) =>
+    ofCluster(dynamic, members).settings['synchronous_standby_names'];
+  assert.equal(listOf({ synchronous_mode: 'on' }), 'ANY 1 (*)');
+  const both = [member('a', 'leader'), member('b', 'quorum_standby'), member('c', 'quorum_standby')];
+  assert.equal(listOf({ synchronous_mode: 'quorum', synchronous_node_count: 5 }, both), 'ANY 2 (*)');
+  const odd = [
+    member('pg-1', 'leader'),
+    member('first', 'sync_standby'),
+    member('c', 'replica', { nosync: true }),
+  ];
+  assert.deepEqual(parseStandbyNames(listOf({ synchronous_mode: true }, odd) ?? ''), {
+    kind: 'parsed',
+    value: { method: 'quorum', needed: 1, names: ['pg-1', 'first'] },
+  });
+  assert.equal(listOf({ synchronous_mode: true }, [member('a', 'leader')]), undefined);
+  const strict = ofCluster({ synchronous_mode: true, synchronous_mode_strict: true });
+  assert.equal(strict.settings['pg_keeper.sync_mode'], 'strict');
+});
+
+test('a cluster in which commits would hang, or that is not whole, is refused', () => {
+  assert.match(
+    `${ofCluster({ synchronous_mode: true, synchronous_node_count: 2 }).obstacles}`,
+    /only 1 are synchronous/,
+  );
+  assert.match(
+    `${ofCluster({}, [...three, member('d', 'replica', {}, 'stopped')]).obstacles}`,
+    /d is in the state "stopped"/,
+  );
+  assert.match(
+    `${ofCluster({}, [member('a', 'leader', { nofailover: true })]).obstacles}`,
+    /switchover first/,
+  );
+});
+
+test('two members get a strict quorum, with consent', () => {
+  const { settings, lost } = ofCluster({}, three.slice(0, 2));
+  assert.equal(settings['pg_keeper.quorum'], 'strict');
+  assert.match(`${lost}`, /add-witness/);
+});
+
+test('the failover tags keep their order, and 0 stays 0', () => {
+  const tags = [
+    {},
+    { failover_priority: 1 },
+    { failover_priority: '7' },
+    { failover_priority: 0 },
+    { nofailover: true, failover_priority: 9 },
+    { nofailover: false, failover_priority: 0 },
+    { nofailover: 'false' },
+    { failover_priority: 1e9 },
+  ];
+  assert.deepEqual(tags.map(priorityOf), [100, 100, 106, 0, 0, 1, 0, 1_000_000]);
+});
+
+test('a permanent slot needs a limit that does not invalidate it', () => {
+  const slots = [slot('pg_2'), slot('barman', { heldBytes: 6 * 2 ** 30 })];
+  const limited = ofCluster({}, three, { slots });
+  assert.equal(limited.settings['max_slot_wal_keep_size'], '12288MB');
+  assert.match(`${limited.lost}`, /^unlimited WAL for the slot barman/);
+  assert.deepEqual(ofCluster({}, three, { slots, hasSlotLimit: true }).lost, []);
+  assert.match(
+    `${ofCluster({}, three, { slots }, { max_slot_wal_keep_size: '-1' }).lost}`,
+    /^the slot barman, at the next failover/,
+  );
+});
+
+test('a logical slot is lost before PostgreSQL 16, and after it without failover', () => {
+  const dynamic = { slots: { feed: { type: 'logical', database: 'shop', plugin: 'pgoutput' } } };
+  const isLost = (major: number, failover = false) =>
+    ofCluster(dynamic, three, {
+      major,
+      hasSlotLimit: true,
+      slots: [slot('feed', { isLogical: true, failover })],
+    }).lost.length > 0;
+  assert.deepEqual([isLost(15), isLost(16), isLost(17), isLost(17, true)], [true, false, true, false]);
+  assert.equal(ofMember({}, dynamic, { major: 16 }).settings['hot_standby_feedback'], 'on');
+});
+
+test('other tags, commands and unknown keys are named, and no value of theirs is shown', () => {
+  const members = [...three, member('d', 'replica', { noloadbalance: true, clonefrom: false, rack: 7 })];
+  const cluster = ofCluster({ novel: 1, postgresql: { callbacks: { on_stop: 'secret' } } }, members);
+  assert.deepEqual(
+    cluster.lost.map((line) => line.split(':')[0]),
+    ['the tag noloadbalance of d', 'the tag rack of d', 'the callback on_stop'],
+  );
+  assert.deepEqual(cluster.unknownKeys, ['novel (in patronictl show-config)']);
+  const postgresql = {
+    pre_promote: 'secret',
+    create_replica_methods: ['wal_g', 'basebackup'],
+    wal_g: { command: 'secret' },
+    typo: 'secret',
+  };
+  const own = ofMember({ postgresql, watchdog: { mode: 'required' } }, {}, { dcsReaders: ['vip-manager'] });
+  assert.match(
+    own.lost.join('\n'),
+    /^pre_promote.*\nthe copy method wal_g.*\nthe watchdog.*\n.*vip-manager.*$/,
+  );
+  assert.deepEqual(own.unknownKeys, ['postgresql.typo']);
+  assert.doesNotMatch(JSON.stringify([cluster, own]), /secret/);
+});
+
+test('the REST address, its certificate and the recovery commands are carried over', () => {
+  const listen = (text: string) => ofMember({ restapi: { listen: text } }).settings['pg_keeper.http_listen'];
+  assert.deepEqual([':8008', '0.0.0.0:81', '[::]:81', 'db'].map(listen), [
+    '*:8008',
+    '0.0.0.0:81',
+    '[::]:81',
+    'db:8008',
+  ]);
+  const { settings } = ofMember(
+    { restapi: { listen: 'db:1', certfile: 'both.pem' } },
+    { postgresql: { recovery_conf: { restore_command: 'fetch %f %p' } } },
+  );
+  assert.deepEqual(
+    [settings['pg_keeper.http_key_file'], settings['restore_command']],
+    ['/srv/both.pem', 'fetch %f %p'],
+  );
+});
+
+test('Citus, a standby cluster, a delayed node and a locked key are refused', () => {
+  assert.match(`${ofMember({ citus: { group: 0 } }).obstacles}`, /Citus/);
+  assert.match(`${ofMember({}, { standby_cluster: { host: 'main' } }).obstacles}`, /standby cluster/);
+  assert.deepEqual(ofMember({}, { standby_cluster: { host: '' } }).obstacles, []);
+  const delayed = { postgresql: { recovery_conf: { recovery_min_apply_delay: '1h' } } };
+  assert.match(`${ofMember(delayed).obstacles}`, /--replica/);
+  assert.deepEqual(ofMember(delayed, {}, { isReplica: true }).obstacles, []);
+  assert.match(`${ofMember({ restapi: { listen: ':1', keyfile_password: 'x' } }).obstacles}`, /plain copy/);
+});
+
+test('the slots and the command line are read as Patroni writes them', () => {
+  assert.deepEqual(['pg-1', 'DB.example', 'a b'].map(memberSlotOf), ['pg_1', 'db_example', 'au0032b']);
+  assert.equal(
+    withoutPatronisOptions(
+      '/bin/postgres "-D" "/d" "--config-file=/e/p.conf" "--listen_addresses=*" "--cluster_name=a b"\n',
+    ),
+    '/bin/postgres "-D" "/d" "--config-file=/e/p.conf"\n',
+  );
+});
