@@ -51,8 +51,8 @@ function addNodeOptions(command: Command, defaultHost: string): Command {
     .option('--json', 'print JSON');
 }
 
-function isFromPatroni(options: { readonly fromPatroni?: string; readonly acceptLosses?: boolean }): boolean {
-  return options.fromPatroni !== undefined || options.acceptLosses !== undefined;
+function isFromPatroni(options: object): boolean {
+  return ['fromPatroni', 'acceptLosses', 'witness'].some((name) => name in options);
 }
 
 function addInit(program: Command, finish: Finish): void {
@@ -113,6 +113,7 @@ function addJoin(program: Command, finish: Finish): void {
       '--clone-command <command>',
       'shell command that restores a backup into %d (default: pg_keeper.clone_command)',
     )
+    .option('--witness <conninfo>', 'with --from-patroni, add this server as the third voter of two nodes')
     .option('--force', 'replace a stopped or unused server; its data is moved aside')
     .addOption(forwardedOption())
     .action(async (options) => {

@@ -72,11 +72,13 @@ cluster.step(
     const before = await postmasters();
     const endSession = await openSession(third);
     const checks = [watchRoleCheck(leader, '/primary'), watchRoleCheck(first, '/replica')];
-    const since = performance.now();
     note(await leader.run(`pgkeeper init ${move} --accept-losses`));
     note(await first.run(`pgkeeper join ${move} --accept-losses`));
     const last = await third.run(`pgkeeper join ${move} --accept-losses`);
-    const seconds = ((performance.now() - since) / 1000).toFixed(1);
+    // The first step after Patroni's pause stores the password.
+    const pausedAt = Number(await leader.run('stat -c %.3Y ~postgres/.pgkeeper/*.pgpass'));
+    const resumed = await leader.run('journalctl -u pgkeeper -o short-unix | grep cluster-resumed');
+    const seconds = (Number.parseFloat(resumed) - pausedAt).toFixed(1);
     note(last);
     assert.equal((await cluster.json(leader, 'status')).pause, null);
     // HAProxy would end the session within this time.
@@ -138,7 +140,7 @@ cluster.step('a power cut of the master is a failover, and its host boots withou
 
 test('the printed way back gives the cluster to Patroni again', async (context) => {
   const { master, standbys } = await cluster.untilWhole();
-  const [onEach = '', resume = ''] = wayBack;
+  const [onEach = '', resume = '', leaveUnit = ''] = wayBack;
   const endSession = await openSession(hosts()[2]);
   const endCheck = watchRoleCheck(master, '/primary');
   for (const host of [master, ...standbys]) await host.run(onEach);
@@ -164,6 +166,16 @@ test('the printed way back gives the cluster to Patroni again', async (context) 
     },
     60_000,
   );
+  const third = hosts()[2];
+  const before = await cluster.postmaster(third);
+  await third.run(leaveUnit);
+  await until(
+    'Patroni has started that server',
+    async () => (await cluster.postmaster(third)) !== before,
+    60_000,
+    500,
+  );
+  await untilMembers(master, roles.join(' '));
 });
 
 cluster.step(

@@ -32,7 +32,8 @@ export function runningLaunches(): readonly RunningLaunch[] {
     .filter(Number)
     .flatMap((pid) => {
       // The name is read first, because the read of another process's command line can block.
-      if (!/^(python|patroni|repmgrd|pg_autoctl)/.test(textOf(`/proc/${pid}/comm`))) return [];
+      if (!/^(python|platform-python|patroni|repmgrd|pg_autoctl)/.test(textOf(`/proc/${pid}/comm`)))
+        return [];
       const variables = listIn(`/proc/${pid}/environ`).map((one) => one.split(/=(.*)/s));
       const launch = launchOf(
         listIn(`/proc/${pid}/cmdline`),

@@ -14,7 +14,7 @@ export interface Launch {
 
 const programs: readonly ManagerProgram[] = ['patroni', 'repmgrd', 'pg_autoctl'];
 /** The words that may stand before the program: an interpreter, a wrapper, and their options. */
-const prefix = /^(python[\d.]*|env|exec|(ba|da)?sh|-.*|\w+=.*)$/;
+const prefix = /^((platform-)?python[\d.]*|env|exec|(ba|da)?sh|-.*|\w+=.*)$/;
 /** With these, the program prints something and exits. */
 const briefOption = /^(--(version|help|validate-config|generate-(sample-)?config)|-h|-V)$/;
 

@@ -8,7 +8,7 @@ import { parseBoolean, parseSize } from '../../text/setting-values.js';
 import type { SettingValues } from '../host/options.js';
 import { unknownDcsKeys } from './known-keys.js';
 import { lostCommands } from './member-verdict.js';
-import { memberSlotOf, permanentLogicalSlots } from './slot-names.js';
+import { memberSlotOf, permanentLogicalSlots, permanentSlots } from './slot-names.js';
 import type { ClusterFacts, Member } from './survey.js';
 import { isNeverSynchronous, lostTags, mayBeSynchronous, priorityOf } from './tags.js';
 import { carried, combined, type Part, type Verdict } from './verdict.js';
@@ -18,6 +18,7 @@ export interface LeaderFacts {
   readonly slots: readonly {
     readonly name: string;
     readonly isLogical: boolean;
+    readonly isActive: boolean;
     readonly failover: boolean;
     readonly heldBytes: number;
   }[];
@@ -63,9 +64,7 @@ export function clusterVerdict(cluster: ClusterFacts, leader: LeaderFacts, given
     members.length === 2
       ? {
           settings: { 'pg_keeper.quorum': 'strict' },
-          lost: [
-            `${twoVotersLoss}. To keep failover, run pgkeeper add-witness after this command and before join`,
-          ],
+          lost: [`${twoVotersLoss}. To keep failover, give join the option --witness CONNINFO`],
         }
       : {},
   ]);
@@ -79,15 +78,26 @@ function unfitness({ name, role, state, tags }: Member): readonly string[] {
     : [`the member ${name} is in the state "${state}"; repair it, or stop its Patroni for good`];
 }
 
+const isQuorum = (dynamic: Section): boolean =>
+  textAt(dynamic, 'synchronous_mode')?.toLowerCase() === 'quorum';
+
+export const isSynchronous = (dynamic: Section): boolean =>
+  isQuorum(dynamic) || isOn(dynamic, 'synchronous_mode');
+
+/** The present synchronous standbys come first, and the leader last. */
+const placeInList = ({ role }: Member): number => (role === 'leader' ? 2 : role === 'replica' ? 1 : 0);
+
 function synchronousPart({ dynamic, members }: ClusterFacts, given: SettingValues): Part {
-  const isQuorum = textAt(dynamic, 'synchronous_mode')?.toLowerCase() === 'quorum';
-  if (!isQuorum && !isOn(dynamic, 'synchronous_mode'))
+  if (!isSynchronous(dynamic))
     return carried('synchronous_mode is off', { 'pg_keeper.auto_sync': 'off' }, given);
   const isStrict = isOn(dynamic, 'synchronous_mode_strict');
   const strict = isStrict
     ? carried('synchronous_mode_strict', { 'pg_keeper.sync_mode': 'strict' }, given)
     : {};
-  const listed = members.filter(({ tags }) => !isNeverSynchronous(tags)).map(({ name }) => name);
+  const listed = members
+    .filter(({ tags }) => !isNeverSynchronous(tags))
+    .toSorted((a, b) => placeInList(a) - placeInList(b))
+    .map(({ name }) => name);
   const hasNosync = listed.length < members.length;
   const able = members.filter(mayBeSynchronous).length;
   if (able === 0 && !isStrict)
@@ -100,7 +110,9 @@ function synchronousPart({ dynamic, members }: ClusterFacts, given: SettingValue
   const count = Math.max(1, Math.trunc(Number(textAt(dynamic, 'synchronous_node_count') ?? 1)) || 1);
   const needed = Math.max(1, Math.min(count, able));
   const present = members.filter(({ role }) => role === 'sync_standby' || role === 'quorum_standby').length;
-  const names = formatStandbyNames({ method: 'quorum', needed, names: hasNosync ? listed : ['*'] });
+  // With FIRST, /sync and /async keep their meaning. The last entry stands for the nodes that are added later.
+  const method = isQuorum(dynamic) ? 'quorum' : 'priority';
+  const names = formatStandbyNames({ method, needed, names: hasNosync ? listed : [...listed, '*'] });
   return combined([
     carried(`synchronous_mode${hasNosync ? ' and nosync' : ''}`, { [standbyNames]: names }, given),
     strict,
@@ -124,7 +136,10 @@ const slotLimit = 'max_slot_wal_keep_size';
 function slotPart({ dynamic, members }: ClusterFacts, leader: LeaderFacts, given: SettingValues): Part {
   const ofMembers = members.map(({ name }) => memberSlotOf(name));
   const others = leader.slots.filter(({ name }) => !ofMembers.includes(name));
-  const physical = others.filter(({ isLogical }) => !isLogical).map(({ name }) => name);
+  const isWanted = ({ name, isActive }: LeaderFacts['slots'][number]): boolean =>
+    isActive || permanentSlots(dynamic).has(name);
+  const physical = others.filter((slot) => !slot.isLogical && isWanted(slot)).map(({ name }) => name);
+  const unused = others.filter((slot) => !slot.isLogical && !isWanted(slot)).map(({ name }) => name);
   const logical = others.filter(({ name }) => permanentLogicalSlots(dynamic).includes(name));
   const isBounded = slotLimit in given ? given[slotLimit] !== '-1' : true;
   // The limit must not invalidate a slot at once.
@@ -139,6 +154,10 @@ function slotPart({ dynamic, members }: ClusterFacts, leader: LeaderFacts, given
     {
       carriedOver: isBounded ? physical.map((name) => `the slot ${name}: every standby keeps a copy`) : [],
       lost: [
+        ...unused.map(
+          (name) =>
+            `perhaps a member: the slot ${name} is unused and not permanent. A member whose host is down is not counted, and its tags are unknown; start it first`,
+        ),
         ...(isBounded
           ? []
           : physical.map(

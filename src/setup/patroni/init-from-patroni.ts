@@ -13,7 +13,7 @@ import { initJson, initSteps, report } from '../init/init.js';
 import { joinCommands } from '../init/join-commands.js';
 import { type InitOptions, prepareInit } from '../init/preparation.js';
 import { directoryAt, isStandby } from '../node/local-server.js';
-import { clusterVerdict, type LeaderFacts } from './cluster-verdict.js';
+import { clusterVerdict, isSynchronous, type LeaderFacts } from './cluster-verdict.js';
 import { memberVerdict } from './member-verdict.js';
 import {
   aroundPatroni,
@@ -91,10 +91,9 @@ async function verdictOf(survey: Survey, cluster: ClusterFacts, options: InitOpt
         : `Run this on ${leader}, and then pgkeeper join --from-patroni here.`,
     ]);
   const shared = clusterVerdict(cluster, await leaderFacts(survey, options), given);
-  const isSynchronous = shared.settings['pg_keeper.auto_sync'] !== 'off';
   const obstacles = [
     ...(await stopObstacles(survey)),
-    ...(options.async === true && isSynchronous
+    ...(options.async === true && isSynchronous(cluster.dynamic)
       ? ["--async: Patroni's synchronous_mode is on; switch it off there first"]
       : []),
   ];
@@ -104,7 +103,7 @@ async function verdictOf(survey: Survey, cluster: ClusterFacts, options: InitOpt
 }
 
 const factsSql = `select current_setting('max_slot_wal_keep_size') <> '-1' as "hasSlotLimit",
-  (select coalesce(json_agg(json_build_object('name', slot_name, 'isLogical', slot_type = 'logical',
+  (select coalesce(json_agg(json_build_object('name', slot_name, 'isLogical', slot_type = 'logical', 'isActive', active,
       'failover', coalesce((to_jsonb(s) ->> 'failover')::boolean, false),
       'heldBytes', coalesce(pg_current_wal_lsn() - restart_lsn, 0)) order by slot_name), '[]')
     from pg_replication_slots s where not temporary and slot_name !~ '^pgkeeper_') as slots`;

@@ -19,6 +19,12 @@ export interface MemberContext {
   readonly isReplica: boolean;
   /** The programs on this host that may read Patroni's keys in the DCS. */
   readonly dcsReaders: readonly string[];
+  /** The names of Patroni's variables, which its server has inherited. */
+  readonly variables: readonly string[];
+  /** Patroni can open the watchdog's device. */
+  readonly hasWatchdog: boolean;
+  /** --no-service was given, and a unit has started Patroni at boot. */
+  readonly losesBootStart: boolean;
 }
 
 export function memberVerdict(
@@ -158,9 +164,37 @@ export function lostCommands(config: Section): readonly string[] {
   ];
 }
 
-function lostServices(local: Section, { dcsReaders }: MemberContext): readonly string[] {
+/** Those of Patroni, of Python, of systemd and of a login. */
+const usualVariable =
+  /^(PATRONI_|PYTHON|LC_|XDG_|SUDO_|SSH_|LISTEN_|MEMORY_PRESSURE_|SYSTEMD_|WATCHDOG_)|_DIRECTORY$|^(PATH|HOME|LANG|LANGUAGE|LOGNAME|USER|SHELL|SHLVL|TERM|MAIL|PWD|OLDPWD|_|LS_COLORS|INVOCATION_ID|JOURNAL_STREAM|NOTIFY_SOCKET|PGDATA|PGUSER)$/;
+
+/** The standbys will stream as the workers' role, with a password. */
+function lostReplicationOptions(local: Section): readonly string[] {
+  const login = sectionAt(local, 'postgresql.authentication.replication');
+  const demands = ['sslmode', 'channel_binding', 'gssencmode'].filter((key) =>
+    (key === 'sslmode' ? /^verify/ : /^require/).test(textAt(login, key) ?? ''),
+  );
+  const keys = [...demands, ...('sslcert' in login ? ['sslcert'] : [])];
+  return keys.length === 0
+    ? []
+    : [
+        `${keys.join(', ')} of the replication login: the nodes use a password, and verify no certificate until you set that up (docs/connections.md, "TLS")`,
+      ];
+}
+
+function lostServices(local: Section, context: MemberContext): readonly string[] {
+  const { dcsReaders, hasWatchdog, losesBootStart } = context;
+  const variables = context.variables.filter((name) => !usualVariable.test(name));
+  const watchdog = (textAt(local, 'watchdog.mode') ?? 'automatic').toLowerCase();
   return [
-    ...(textAt(local, 'watchdog.mode') === 'required'
+    ...lostReplicationOptions(local),
+    ...(variables.length === 0
+      ? []
+      : [
+          `the variables ${variables.join(', ')} of Patroni's environment, at the server's next start. If archive_command or another command needs one, give it to the server's and the worker's unit before pgkeeper restart`,
+        ]),
+    ...(losesBootStart ? ['the start of the server at boot: with --no-service, no unit starts it'] : []),
+    ...(watchdog.startsWith('require') || (watchdog.startsWith('auto') && hasWatchdog)
       ? [
           'the watchdog: a guard process and the commit gate stop a master without a lease, but nothing resets the host',
         ]

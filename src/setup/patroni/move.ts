@@ -16,6 +16,7 @@ import { whileItGetsOn } from '../../terminal/patience.js';
 import { refusal } from '../../terminal/refusals.js';
 import { shellWord } from '../../text/shell-word.js';
 import { nodeRequestOf, type PatroniFacts, type SettingValues, type SetupOptions } from '../host/options.js';
+import { ownerFor, succeedsAs } from '../host/owner.js';
 import { runSteps, type Step } from '../host/plan.js';
 import { directoryAt, type LocalServer } from '../node/local-server.js';
 import { isOn } from './cluster-verdict.js';
@@ -40,7 +41,8 @@ export type MoveOptions<T extends SetupOptions> = Omit<T, 'dataDirectory' | 'nam
 const otherFlags = ['restart', 'force', 'fromBackup', 'targetTime', 'acceptDataLoss', 'cloneCommand'];
 
 export async function surveyFor(options: MoveOptions<SetupOptions>): Promise<Survey> {
-  if (options.fromPatroni === undefined) throw wrongUsage('--accept-losses needs --from-patroni');
+  if (options.fromPatroni === undefined)
+    throw wrongUsage(`${'witness' in options ? '--witness' : '--accept-losses'} needs --from-patroni`);
   if (options.fromPatroni === '')
     throw wrongUsage("--from-patroni: give the file of Patroni's configuration");
   const other = otherFlags
@@ -102,6 +104,12 @@ export function contextOf(survey: Survey, options: SetupOptions, isReplica: bool
     major: majorOfData(survey.dataDirectory),
     given: nodeRequestOf(options).settings,
     isReplica,
+    variables: [...(survey.process?.environment.keys() ?? [])],
+    hasWatchdog: succeedsAs(ownerFor(survey.dataDirectory), 'test', [
+      '-w',
+      textAt(survey.local, 'watchdog.device') ?? '/dev/watchdog',
+    ]),
+    losesBootStart: !options.service && survey.units.length > 0,
     dcsReaders: ['vip-manager', 'confd'].filter((name) => programs.includes(name)),
   };
 }
@@ -159,7 +167,10 @@ export function aroundPatroni(
     }),
     ...steps.filter(({ isPreparatory }) => isPreparatory),
     ...when(usesSystemd, {
-      text: `let systemd start the server at boot${units.length === 0 ? '' : `, and disable ${units.join(' and ')}`}`,
+      text: [
+        ...(server.services === null ? [] : ['let systemd start the server at boot']),
+        ...units.map((unit) => `disable ${unit}`),
+      ].join(', and '),
       run: () => {
         writeRecord(survey);
         if (server.services !== null) startAtBoot(directoryAt(dataDirectory));
@@ -234,5 +245,12 @@ export function wayBackOf(
     `  ${[...noStartAtBoot, `pgkeeper uninstall -D ${shellWord(dataDirectory)} --yes`, start].join(' && ')}`,
     'Then, once patronictl list shows all members:',
     `  patronictl -c ${shellWord(file)} resume`,
+    // Otherwise the unit would stop the server that Patroni starts next.
+    ...(services === null
+      ? []
+      : [
+          'If pgkeeper restart has run, end with this on each host while it is a standby. Patroni starts the server again:',
+          `  systemctl stop ${shellWord(services.server)}`,
+        ]),
   ];
 }

@@ -11,9 +11,13 @@ export function memberSlotOf(member: string): string {
     .slice(0, 63);
 }
 
+export function permanentSlots(dynamic: Section): ReadonlyMap<string, unknown> {
+  const keys = ['slots', 'permanent_slots', 'permanent_replication_slots'];
+  return new Map(keys.flatMap((key) => Object.entries(sectionAt(dynamic, key))));
+}
+
 export function permanentLogicalSlots(dynamic: Section): readonly string[] {
-  return ['slots', 'permanent_slots', 'permanent_replication_slots']
-    .flatMap((key) => Object.entries(sectionAt(dynamic, key)))
+  return [...permanentSlots(dynamic)]
     .filter(([, slot]) => isSection(slot) && (slot['type'] === 'logical' || 'plugin' in slot))
     .map(([name]) => name);
 }

@@ -102,3 +102,48 @@ test('pgkeeper takes over from Patroni 4 without a restart, and then survives a 
     );
   });
 });
+
+test('two members need a witness or consent, and can go back to Patroni after a set and a failover', async (context) => {
+  if (!hasPatroni()) return skipLoudly(context, 'patroni-13 or etcd is not installed');
+  const patroni = new PatroniCluster(installation);
+  await patroni.during(async () => {
+    await patroni.create({ a: {}, b: {} }, { synchronous_mode: true });
+    const [leader, standby] = patroni.servers as [TestServer, TestServer];
+    const witness = await patroni.add('witness', {}, false);
+    await witness.initialise();
+    await witness.start();
+    await witness.query("create role voter superuser login password 'vote'");
+    await witness.query(
+      "copy (select 'host all all all scram-sha-256') to program 'cat > pg_hba.conf'; select pg_reload_conf()",
+    );
+    await patroni.untilRoles('leader sync_standby');
+    await patroni.startWriter(leader);
+    const run = (server: TestServer, ...words: readonly string[]) => pgkeeper(words, server.environment);
+    await patroni.setUp(
+      leader,
+      patroni.setUpWords('init', '--from-patroni', fileOf(leader), '--accept-losses'),
+    );
+
+    const join = patroni.setUpWords('join', '--from-patroni', fileOf(standby));
+    const unagreed = await run(standby, ...join);
+    assert.deepEqual([unagreed.code, /etcd's vote.*--witness/.test(unagreed.err)], [4, true], unagreed.err);
+    const conninfo = `${witness.conninfo('voter')} password=`;
+    assert.match(
+      (await run(standby, ...join, '--witness', `${conninfo}wrong`)).err,
+      /^pgkeeper: --witness: /,
+    );
+    assert.equal(patroni.members.get('b')?.signalCode, null);
+    await patroni.setUp(standby, [...join, '--witness', `${conninfo}vote`]);
+    await patroni.untilNoProblem(leader);
+    const set = await run(leader, 'set', 'work_mem=5MB', '-d', leader.conninfo());
+    assert.equal(set.code, 0, set.err);
+    assert.equal(await patroni.crash(leader), standby);
+
+    for (const server of [standby, leader]) {
+      const { code, err } = await run(server, 'uninstall', '-D', server.dataDirectory, '--yes');
+      assert.equal(code, 0, err);
+      patroni.start(server.folder, 'patroni-13', 'patroni.yml');
+    }
+    await patroni.untilRoles('sync_standby leader');
+  });
+});

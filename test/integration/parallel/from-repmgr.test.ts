@@ -68,10 +68,7 @@ test('pgkeeper refuses beside repmgrd, and then takes over with its priorities a
       const { code, err } = await pgkeeper(cluster.adoptionWords(server), server.environment);
       assert.deepEqual([code, /repmgrd manages this server.*service pause/s.test(err)], [4, true], err);
     }
-    const check = await pgkeeper(
-      ['check', '-d', primary.conninfo(), '--json'],
-      primary.environment,
-    );
+    const check = await pgkeeper(['check', '-d', primary.conninfo(), '--json'], primary.environment);
     assert.ok(
       JSON.parse(check.out).findings.some(({ topic }: { topic: string }) => topic === 'other manager'),
     );

@@ -26,6 +26,7 @@ test('a command line names its manager and its file, and other programs are none
   };
   const lines = {
     '/usr/bin/python3 /usr/bin/patroni /etc/patroni/15-main.yml': 'patroni /etc/patroni/15-main.yml',
+    '/usr/libexec/platform-python -s /usr/bin/patroni /p.yml': 'patroni /p.yml',
     'python3.13 -I -m patroni conf.d': 'patroni /home/conf.d',
     '/usr/bin/env A=b ./patroni.py': 'patroni null',
     '/usr/lib/postgresql/15/bin/repmgrd --config-file=/r.conf -d': 'repmgrd /r.conf',

@@ -18,6 +18,7 @@ const facts = (dynamic = {}, members = three) => ({ dynamic, members, hasSchedul
 const slot = (name: string, more = {}) => ({
   name,
   isLogical: false,
+  isActive: true,
   failover: false,
   heldBytes: 0,
   ...more,
@@ -35,6 +36,9 @@ function ofMember(local = {}, dynamic = {}, context = {}) {
     given: {},
     isReplica: false,
     dcsReaders: [],
+    variables: [],
+    hasWatchdog: false,
+    losesBootStart: false,
     ...context,
   });
 }
@@ -52,9 +56,9 @@ test('a plain cluster stays asynchronous, keeps the default lag limit, and loses
 test('the synchronous mode, its count and nosync become a list that PostgreSQL can parse', () => {
   const listOf = (dynamic: object, members = three) =>
     ofCluster(dynamic, members).settings['synchronous_standby_names'];
-  assert.equal(listOf({ synchronous_mode: 'on' }), 'ANY 1 (*)');
+  assert.equal(listOf({ synchronous_mode: 'on' }), 'FIRST 1 ("pg-2", "pg-3", "pg-1", *)');
   const both = [member('a', 'leader'), member('b', 'quorum_standby'), member('c', 'quorum_standby')];
-  assert.equal(listOf({ synchronous_mode: 'quorum', synchronous_node_count: 5 }, both), 'ANY 2 (*)');
+  assert.equal(listOf({ synchronous_mode: 'quorum', synchronous_node_count: 5 }, both), 'ANY 2 (b, c, a, *)');
   const odd = [
     member('pg-1', 'leader'),
     member('first', 'sync_standby'),
@@ -62,7 +66,7 @@ test('the synchronous mode, its count and nosync become a list that PostgreSQL c
   ];
   assert.deepEqual(parseStandbyNames(listOf({ synchronous_mode: true }, odd) ?? ''), {
     kind: 'parsed',
-    value: { method: 'quorum', needed: 1, names: ['pg-1', 'first'] },
+    value: { method: 'priority', needed: 1, names: ['first', 'pg-1'] },
   });
   assert.equal(listOf({ synchronous_mode: true }, [member('a', 'leader')]), undefined);
   const strict = ofCluster({ synchronous_mode: true, synchronous_mode_strict: true });
@@ -87,7 +91,7 @@ test('a cluster in which commits would hang, or that is not whole, is refused', 
 test('two members get a strict quorum, with consent', () => {
   const { settings, lost } = ofCluster({}, three.slice(0, 2));
   assert.equal(settings['pg_keeper.quorum'], 'strict');
-  assert.match(`${lost}`, /add-witness/);
+  assert.match(`${lost}`, /--witness/);
 });
 
 test('the failover tags keep their order, and 0 stays 0', () => {
@@ -149,6 +153,22 @@ test('other tags, commands and unknown keys are named, and no value of theirs is
   );
   assert.deepEqual(own.unknownKeys, ['postgresql.typo']);
   assert.doesNotMatch(JSON.stringify([cluster, own]), /secret/);
+});
+
+test('the environment, the watchdog, the demands of the replication login and an absent member are named', () => {
+  const lost = (local: object, context = {}) => ofMember(local, {}, context).lost.join();
+  assert.match(
+    lost({}, { variables: ['PATH', 'PATRONI_NAME', 'AWS_REGION', 'INVOCATION_ID'] }),
+    /^the variables AWS_REGION of/,
+  );
+  assert.match(lost({}, { hasWatchdog: true }), /^the watchdog/);
+  assert.equal(lost({ watchdog: { mode: false } }, { hasWatchdog: true }), '');
+  const login = (replication: object) => lost({ postgresql: { authentication: { replication } } });
+  assert.match(login({ sslmode: 'verify-full', sslcert: 'c' }), /^sslmode, sslcert of the replication login/);
+  assert.equal(login({ sslmode: 'require', channel_binding: 'prefer' }), '');
+  const leader = { hasSlotLimit: true, slots: [slot('pg_4', { isActive: false })] };
+  assert.match(`${ofCluster({}, three, leader).lost}`, /^perhaps a member: the slot pg_4/);
+  assert.deepEqual(ofCluster({ slots: { pg_4: null } }, three, leader).lost, []);
 });
 
 test('the REST address, its certificate and the recovery commands are carried over', () => {
