@@ -178,6 +178,9 @@ begin
     -- pgkeeper hba and pgkeeper upgrade, since version 0.4.0. Whoever writes these tables can log in as any role.
     case when to_regclass('pgkeeper.hba') is not null
       then 'grant select, insert, update, delete on pgkeeper.hba, pgkeeper.upgrade to %1$s' end,
+    -- since version 0.5.0
+    case when to_regclass('pgkeeper.zones') is not null
+      then 'grant select, insert, update, delete on pgkeeper.zones to %1$s' end,
     'grant usage, select, update on all sequences in schema pgkeeper to %1$s',
     'grant execute on all functions in schema pgkeeper to %1$s',
 

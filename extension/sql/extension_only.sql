@@ -9,5 +9,6 @@ select pg_catalog.pg_extension_config_dump('pgkeeper.node_info_seqno_seq', '');
 select pg_catalog.pg_extension_config_dump('pgkeeper.witness_info', '');
 select pg_catalog.pg_extension_config_dump('pgkeeper.replica_info', '');
 select pg_catalog.pg_extension_config_dump('pgkeeper.node_plan', '');
+select pg_catalog.pg_extension_config_dump('pgkeeper.zones', '');
 select pg_catalog.pg_extension_config_dump('pgkeeper.events', '');
 select pg_catalog.pg_extension_config_dump('pgkeeper.events_id_seq', '');

@@ -6,6 +6,13 @@ set local search_path = pg_catalog, pg_temp;
 
 create index events_upgrades on pgkeeper.events (id) where code = 'upgraded';
 
+create table pgkeeper.zones (
+  name text not null,
+  zone text not null,
+  constraint zones_pkey primary key (name),
+  constraint zones_zone_check check (zone ~ '^[A-Za-z0-9][A-Za-z0-9_.-]{0,62}$')
+);
+
 create or replace function pgkeeper.version() returns text
 language sql immutable parallel safe
 set search_path = pg_catalog, pg_temp
@@ -159,6 +166,40 @@ begin
   end if;
   return null;
 end
+$$;
+
+create or replace function pgkeeper.registry_json() returns jsonb
+language sql stable
+set search_path = pg_catalog, pg_temp
+as $$
+  select coalesce(jsonb_agg(v.voter order by v.seqno), '[]')
+  from (select n.seqno, jsonb_build_object('name', n.name, 'kind', 'node', 'conninfo', n.conninfo,
+                                           'database', current_database(), 'seqno', n.seqno)
+                        || jsonb_strip_nulls(jsonb_build_object(
+                             'maintenance', nullif(p.maintenance, false), 'priority', p.priority, 'zone', z.zone,
+                             'replicationHost', h.host, 'formerReplicationHost', h.former_host,
+                             'pause', (select nullif(c.pause, 'off') from pgkeeper.cluster_plan c)))
+                        || coalesce((select jsonb_build_object('request', jsonb_build_object(
+                                              'id', r.id, 'kind', r.kind, 'target', r.target, 'state', r.state, 'epoch', r.epoch))
+                                     from pgkeeper.requests r
+                                     where n.is_master and r.state in ('asked', 'running', 'handing-over')), '{}')
+                        || coalesce((select jsonb_build_object('replicas', jsonb_agg(jsonb_build_object(
+                                              'name', r.name, 'conninfo', r.conninfo, 'upstream', r.upstream, 'seqno', r.seqno) order by r.seqno))
+                                     from pgkeeper.replica_info r
+                                     where n.seqno = (select min(f.seqno) from pgkeeper.node_info f)
+                                     having count(*) > 0), '{}') as voter
+        from pgkeeper.node_info n
+        left join pgkeeper.node_plan p on p.name = n.name
+        left join pgkeeper.replication_hosts h on h.name = n.name
+        left join pgkeeper.zones z on z.name = n.name
+        union all
+        select w.seqno, jsonb_build_object('name', w.name, 'kind', 'witness', 'conninfo', w.conninfo,
+                                           'database', w.database, 'seqno', w.seqno,
+                                           'identity', jsonb_build_object('token', w.token, 'systemIdentifier', w.system_identifier,
+                                                                          'timeline', w.timeline, 'address', w.address))
+                        || jsonb_strip_nulls(jsonb_build_object('zone', z.zone))
+        from pgkeeper.witness_info w
+        left join pgkeeper.zones z on z.name = w.name) v
 $$;
 
 create or replace function pgkeeper.refuse_edit_by_hand(kind text, operation text, before jsonb, after jsonb) returns void
@@ -329,6 +370,76 @@ begin
 end
 $$;
 
+create or replace function pgkeeper.refuse_one_zone(node text, zone text, stays boolean) returns void
+language plpgsql stable
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+  way_out constant text := 'run: pgkeeper set pg_keeper.zone_mode=auto';
+  state   record;
+  before  record;
+  after   record;
+begin
+  if lower(current_setting('pg_keeper.zone_mode', true)) is distinct from 'strict' then
+    return;
+  end if;
+  select c.master, c.sync_wished, c.sync_needed, c.sync_members into state from pgkeeper.cluster_state c;
+  select count(z.zone) > 0 as has_zones,
+         count(*) filter (where z.zone <> home.zone and n.name = any (state.sync_members)
+                            and n.name in (select r.application_name from pg_stat_replication r)) > 0 as is_served
+    into before
+    from pgkeeper.node_info n
+    left join pgkeeper.zones z on z.name = n.name
+    left join pgkeeper.zones home on home.name = state.master;
+  if before.has_zones and state.sync_wished > 0 and not before.is_served then
+    return;
+  end if;
+  with nodes as (
+    select n.name, z.zone, n.name = any (state.sync_members) and state.sync_needed > 0 as is_member,
+           n.name in (select r.application_name from pg_stat_replication r) as streams
+      from pgkeeper.node_info n left join pgkeeper.zones z on z.name = n.name where n.name <> node
+    union all
+    select node, refuse_one_zone.zone, node = any (state.sync_members) and state.sync_needed > 0,
+           node in (select r.application_name from pg_stat_replication r) or node not in (select n.name from pgkeeper.node_info n)
+      where stays)
+  select count(*) as nodes, count(n.zone) > 0 as has_zones,
+         count(*) filter (where n.zone <> home.zone and n.streams) as away,
+         count(*) filter (where n.zone <> home.zone and n.streams and n.is_member) as members_away,
+         count(*) filter (where n.is_member and (n.zone <> home.zone) is not true) as members_at_home
+    into after
+    from nodes n left join nodes home on home.name = state.master;
+  if not after.has_zones
+     or state.sync_wished = 0 and (after.nodes < 2 or coalesce(lower(current_setting('pg_keeper.auto_sync', true)), '') not in ('on', 'true', 'yes', '1')) then
+    return;
+  elsif stays and zone is null then
+    raise exception 'zone_mode is strict, so node "%" needs a zone: as master, it would make every commit wait', node
+      using errcode = 'object_not_in_prerequisite_state', hint = 'Give it one with --zone, or ' || way_out;
+  -- auto_sync follows the zones. An operator's own list keeps its members and its count.
+  elsif after.away = 0
+        or pgkeeper.sync_wish() not like '%(*)' and state.sync_wished > 0
+           and (after.members_away = 0 or after.members_at_home >= state.sync_wished) then
+    raise exception 'zone_mode is strict, and every commit would wait: no standby outside the zone of "%" would have to confirm it', state.master
+      using errcode = 'object_not_in_prerequisite_state', hint = 'Add a node in another zone first, or ' || way_out;
+  end if;
+end
+$$;
+
+create or replace function pgkeeper.refuse_last_standby(node_name text) returns void
+language plpgsql stable
+set search_path = pg_catalog, pg_temp
+as $$
+begin
+  if lower(current_setting('pg_keeper.sync_mode', true)) = 'strict'
+     and exists (select from pgkeeper.cluster_state c where c.sync_needed > 0 and c.sync_members = array[node_name])
+     and exists (select from pg_stat_replication r where r.application_name = node_name) then
+    raise exception 'node "%" is the last synchronous standby: without it, every commit would wait', node_name
+      using errcode = 'object_not_in_prerequisite_state',
+            hint = 'Add another synchronous standby first, or run: pgkeeper set pg_keeper.sync_mode=auto';
+  end if;
+  perform pgkeeper.refuse_one_zone(node_name, null, false);
+end
+$$;
+
 create or replace function pgkeeper.own_position(out timeline integer, out lsn pg_lsn, out lag_bytes bigint)
 language plpgsql volatile
 set search_path = pg_catalog, pg_temp
@@ -474,6 +585,58 @@ begin
 end
 $$;
 
+create or replace function pgkeeper.make_node(name text) returns boolean
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+set lock_timeout = '60s'
+set pg_keeper.edit_node_info = 'on'
+as $$
+declare
+  conninfo text;
+  upstream text;
+  facts    jsonb;
+  done     text;
+begin
+  done := pgkeeper.begin_change('make_node', null);
+  if done is not null then
+    return done::boolean;
+  end if;
+  lock table pgkeeper.node_info in share update exclusive mode;
+  if exists (select from pgkeeper.node_info n where n.name = make_node.name) then
+    return false;
+  end if;
+  conninfo := pgkeeper.check_replica('make_node', name);
+  perform pgkeeper.check_joining(name, conninfo);
+  facts := pgkeeper.standby_facts(conninfo);
+  if facts ->> 'delay' <> '0' then
+    raise exception 'replica "%" is delayed by %, and a node must replay WAL at once', name, facts ->> 'delay'
+      using errcode = 'object_not_in_prerequisite_state',
+            hint = 'On that server: ALTER SYSTEM SET recovery_min_apply_delay = 0; SELECT pg_reload_conf(); try again when it has caught up.';
+  end if;
+  select r.upstream into upstream from pgkeeper.replica_info r where r.name = make_node.name;
+  if upstream <> (select c.master from pgkeeper.cluster_state c) then
+    raise exception 'replica "%" streams from "%", and a node must stream from the master', name, upstream
+      using errcode = 'object_not_in_prerequisite_state',
+            hint = format('Point it to the master first, then try again: SELECT pgkeeper.set_upstream(%L, NULL);', name);
+  end if;
+  perform pgkeeper.check_standby_node(name, conninfo, facts);
+  perform pgkeeper.refuse_beside_lost_node();
+  perform pgkeeper.refuse_one_zone(name, (select z.zone from pgkeeper.zones z where z.name = make_node.name), true);
+  perform pgkeeper.check_database(facts);
+  perform pgkeeper.warn_without_worker(name, conninfo);
+
+  perform from pgkeeper.cluster_state c for update;
+  -- The trigger deletes the replica of this name.
+  insert into pgkeeper.node_info (name, conninfo) values (make_node.name, conninfo);
+  perform pgkeeper.refresh_flags();
+  insert into pgkeeper.events (epoch, node, code, sentence, details)
+    select c.epoch, make_node.name, 'made-node', format('replica %s was made a node', make_node.name),
+           jsonb_build_object('version', c.version, 'nodes', jsonb_array_length(c.nodes))
+    from pgkeeper.cluster_state c;
+  return true;
+end
+$$;
+
 create or replace function pgkeeper.forget_replication_host(before jsonb, after jsonb) returns void
 language plpgsql volatile
 set search_path = pg_catalog, pg_temp
@@ -489,6 +652,55 @@ begin
   delete from pgkeeper.replication_hosts r where r.name in (before ->> 'name', after ->> 'name');
   -- An address must identify one node only.
   update pgkeeper.replication_hosts r set former_host = null where r.former_host = is_now ->> 'host';
+end
+$$;
+
+create or replace function pgkeeper.set_zone(node text, zone text) returns boolean
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+set lock_timeout = '10s'
+as $$
+declare
+  epoch bigint;
+  other text;
+  done  text;
+begin
+  done := pgkeeper.begin_change('set_zone', null);
+  if done is not null then
+    return done::boolean;
+  end if;
+  if zone !~ '^[A-Za-z0-9][A-Za-z0-9_.-]{0,62}$' or zone = 'default' then
+    raise exception 'set_zone: "%" is not the name of a zone', left(zone, 63)
+      using errcode = 'invalid_parameter_value',
+            hint = 'Use 1 to 63 letters, digits, dots, hyphens and underscores, and not "default". NULL removes the zone.';
+  end if;
+  perform pgkeeper.give_way(); -- Call this before locking: a call that changes nothing commits too.
+  select c.epoch into strict epoch from pgkeeper.cluster_state c for update;
+  if not exists (select from pgkeeper.witness_info w where w.name = node union all select from pgkeeper.replica_info r where r.name = node) then
+    perform pgkeeper.check_planned_node('set_zone', node);
+  end if;
+  if (select z.zone from pgkeeper.zones z where z.name = node) is not distinct from set_zone.zone then
+    return false;
+  end if;
+  -- Two spellings would pass for two zones.
+  select z.zone into other from pgkeeper.zones z
+    where z.name <> node and z.zone <> set_zone.zone and lower(z.zone collate "C") = lower(set_zone.zone collate "C");
+  if found then
+    raise exception 'set_zone: "%" differs from the zone "%" only in case', zone, other
+      using errcode = 'invalid_parameter_value', hint = format('Write %s, or choose a name that is clearly another one.', other);
+  end if;
+  if exists (select from pgkeeper.node_info n where n.name = node) then
+    perform pgkeeper.refuse_one_zone(node, zone, true);
+  end if;
+  if zone is null then
+    delete from pgkeeper.zones z where z.name = node;
+  else
+    insert into pgkeeper.zones as z (name, zone) values (node, set_zone.zone)
+      on conflict (name) do update set zone = excluded.zone;
+  end if;
+  insert into pgkeeper.events (epoch, node, code, sentence)
+    values (epoch, node, 'zone-set', case when zone is null then format('%s has no zone', node) else format('%s is in zone %s', node, zone) end);
+  return true;
 end
 $$;
 
@@ -535,6 +747,51 @@ begin
   return new;
 end
 $$;
+
+create or replace function pgkeeper.node_info_changed() returns trigger
+language plpgsql
+set search_path = pg_catalog, pg_temp
+as $$
+begin
+  if tg_table_name in ('node_info', 'witness_info', 'replica_info') then
+    perform pgkeeper.refuse_edit_by_hand(split_part(tg_table_name, '_', 1), tg_op, to_jsonb(old), to_jsonb(new));
+    -- Check only a changed conninfo: rows stored by an earlier release must stay usable and restorable.
+    if tg_op = 'UPDATE' and new.conninfo <> old.conninfo then
+      perform pgkeeper.check_conninfo(new.name, new.conninfo);
+    end if;
+  end if;
+  perform from pgkeeper.cluster_state c for update;
+  if tg_table_name = 'node_info' and tg_level = 'ROW' then
+    perform pgkeeper.forget_replication_host(to_jsonb(old), to_jsonb(new));
+  end if;
+  if tg_table_name = 'replica_info' and tg_op in ('INSERT', 'UPDATE') then
+    -- A restore may load a replica before its upstream. The cluster state has no master then.
+    if (select c.master is not null from pgkeeper.cluster_state c) then
+      perform pgkeeper.check_upstream(new.name, new.upstream);
+    end if;
+  elsif tg_table_name in ('node_info', 'replica_info') and tg_op <> 'UPDATE' then
+    -- This is done here because a worker of 0.2.0 that adopts a witness's cluster state writes only the nodes.
+    -- A node replaces the replica of its name, and the replicas go with the last node.
+    delete from pgkeeper.replica_info r
+      where r.name in (select n.name from pgkeeper.node_info n) and tg_op = 'INSERT' or not exists (select from pgkeeper.node_info);
+    -- A replica whose upstream was removed streams from the master.
+    update pgkeeper.replica_info r set upstream = null
+      where tg_op <> 'INSERT'
+        and r.upstream not in (select n.name from pgkeeper.node_info n union all select o.name from pgkeeper.replica_info o);
+  end if;
+  -- A zone goes with its server. It stays when a node becomes a replica, and the other way round.
+  if tg_table_name in ('node_info', 'witness_info', 'replica_info') and tg_op in ('DELETE', 'TRUNCATE') then
+    delete from pgkeeper.zones z where z.name not in (
+      select n.name from pgkeeper.node_info n union all select w.name from pgkeeper.witness_info w
+      union all select r.name from pgkeeper.replica_info r);
+  end if;
+  update pgkeeper.cluster_state c set nodes = pgkeeper.registry_json(), version = pgkeeper.next_version(c.version);
+  return null;
+end
+$$;
+
+create or replace trigger changed after insert or update or delete on pgkeeper.zones
+  for each row execute function pgkeeper.node_info_changed();
 
 create or replace view pgkeeper.status as
   select s.name, s.role, s.state, s.is_nextmaster, s.is_sync, s.timeline, s.lsn, s.lag_bytes, s.since, s.lease
@@ -748,13 +1005,34 @@ comment on column pgkeeper.cluster_state.system_identifier is 'System identifier
 
 comment on index pgkeeper.events_upgrades is 'Serves the view pgkeeper.history.';
 
+comment on table pgkeeper.zones is 'Which servers can be lost together. Change it through pgkeeper.set_zone.';
+
+comment on column pgkeeper.zones.name is 'Name of the node, witness or replica.';
+
+comment on column pgkeeper.zones.zone is 'Its data centre, for example. The zone of a replica counts once it is a node.';
+
+comment on function pgkeeper.registry_json() is
+  'node_info and witness_info in the format of cluster_state.voters, with zones, maintenance, priority, pause, the open request and the replicas.';
+
+comment on function pgkeeper.refuse_one_zone(text, text, boolean) is
+  'Raises an error if zone_mode = strict would make commits wait after this change. Internal.';
+
 comment on function pgkeeper.buffered_ranges() is
   'The parts of files that are in the shared buffers, in batches of [path, offset, length], the most used first. Internal.';
+
+comment on function pgkeeper.set_zone(text, text) is
+  'Puts a node, witness or replica into a zone. NULL: it has none. Returns false if nothing changed.';
+
+comment on trigger changed on pgkeeper.zones is 'Copies the change into cluster_state.';
 
 comment on view pgkeeper.history is
   'One row for each change of master and each major upgrade: when, from, to, why, and how long there was no master.';
 
+revoke all on function pgkeeper.refuse_one_zone(text, text, boolean) from public;
+
 revoke all on function pgkeeper.buffered_ranges() from public;
+
+revoke all on function pgkeeper.set_zone(text, text) from public;
 
 -- Roles that may use an old object of the kind may use the new one.
 do $do$
@@ -763,7 +1041,10 @@ declare
 begin
   for given in
     select pg_catalog.format('grant %s on %s %s to %I', x.privilege_type, n.kind, n.made, r.rolname) as statement
-    from (values ('function', 'pgkeeper.buffered_ranges()', 'pgkeeper.next_version(bigint)')) as n(kind, made, alike)
+    from (values ('table', 'pgkeeper.zones', 'pgkeeper.node_state'),
+                 ('function', 'pgkeeper.refuse_one_zone(text, text, boolean)', 'pgkeeper.next_version(bigint)'),
+                 ('function', 'pgkeeper.buffered_ranges()', 'pgkeeper.next_version(bigint)'),
+                 ('function', 'pgkeeper.set_zone(text, text)', 'pgkeeper.next_version(bigint)')) as n(kind, made, alike)
     cross join lateral (
       select c.relacl as acl, c.relowner as owner from pg_catalog.pg_class c
         where c.oid = case when n.kind <> 'function' then pg_catalog.to_regclass(n.alike) end
@@ -815,3 +1096,5 @@ begin
   end loop;
 end
 $do$;
+
+select pg_catalog.pg_extension_config_dump('pgkeeper.zones', '');

@@ -107,6 +107,21 @@ export function addPlannedWork(program: Command, finish: Finish): void {
       const { runPriority } = await import('./commands/node-plan.js');
       finish(await runPriority(node, wanted, options));
     });
+  const zone = program
+    .command('zone')
+    .summary('Put a node or witness into a zone, such as a data centre')
+    .description(
+      'Put a server into a zone: a group of servers that can be lost together. With auto_sync, commits ' +
+        'then wait for a standby in another zone. Run it on any node.',
+    )
+    .argument('<node>', 'name of the node, witness or replica')
+    .argument('<name|default>', 'name of the zone; default = none');
+  addConnectionOptions(zone)
+    .option('--json', 'print JSON')
+    .action(async (node: string, wanted: string, options) => {
+      const { runZone } = await import('./commands/zone.js');
+      finish(await runZone(node, wanted, options));
+    });
   const replicationHost = program
     .command('replication-host')
     .summary('Give a node a separate address for replication')

@@ -186,6 +186,7 @@ function addNodes(program: Command, finish: Finish): void {
     )
     .argument('<name>', 'name of the node: the application_name in its primary_conninfo')
     .argument('<conninfo>', 'libpq connection string that every node uses to reach it')
+    .option('--zone <name>', 'its zone, such as a data centre')
     .option('--password-file <file>', 'file with the password for that connection string');
   addWaitOptions(add).action(async (name: string, conninfo: string, options) => {
     const { runAdd } = await import('./commands/nodes/nodes.js');
@@ -213,6 +214,7 @@ function addWitnesses(program: Command, finish: Finish): void {
     )
     .argument('<name>', 'name of the witness; no node may have the same')
     .argument('<conninfo>', 'libpq connection string that every node uses to reach it')
+    .option('--zone <name>', 'its zone, such as a data centre')
     .option('--password-file <file>', 'file with the password for that connection string');
   addWaitOptions(add).action(async (name: string, conninfo: string, options) => {
     const { runAdd } = await import('./commands/nodes/nodes.js');

@@ -17,6 +17,7 @@ export function addRun(program: Command, finish: Finish): void {
     .option('--peers <list>', 'HOST[:PORT] of all nodes; only the first may create the cluster')
     .option('-h, --host <address>', "this node's host in --peers (default: detected)")
     .option('-p, --port <port>', "this node's port in --peers (default: detected)")
+    .option('--zone <name>', 'zone of this node, such as its data centre')
     .option('--password-file <file>', 'file with the password of the role pgkeeper')
     .option('--passfile <file>', 'where every node keeps that password for libpq')
     .option('--no-create', 'never create a cluster')

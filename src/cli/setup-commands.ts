@@ -33,6 +33,7 @@ function addNodeOptions(command: Command, defaultHost: string): Command {
       `address at which the other nodes reach this one (default: ${defaultHost})`,
     )
     .option('--replication-host <address>', 'separate address at which standbys replicate from this node')
+    .option('--zone <name>', 'zone of this node, such as its data centre')
     .option('-p, --port <port>', 'port of a new server (default: the configured one, or 5432)')
     .option('--password-file <file>', 'file with the password of the role pgkeeper')
     .option('-W, --password', 'prompt for that password')

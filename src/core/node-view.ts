@@ -12,6 +12,8 @@ import { isInMaintenance, isPaused, priorityOf } from './model/plan.js';
 import { isReplica as isRegisteredReplica } from './model/replicas.js';
 import type { Keeper } from './model/state.js';
 import { failoverTimeMs, holdNames, type Observation } from './model/types.js';
+import { hasZones, isInTwoZones } from './model/zones.js';
+import { syncRowOf } from './replication/sync-plan.js';
 import { stateName } from './step.js';
 
 /** The last poll of the local server. Left out: primary_conninfo and the cluster state, which hold passwords. */
@@ -42,6 +44,8 @@ export interface NodeView {
   readonly master: string | null;
   /** How many standbys are configured to acknowledge a commit, how many do now, and out of which. */
   readonly syncSet: { readonly wished: number; readonly needed: number; readonly members: readonly string[] };
+  /** Whether that set puts every commit into two zones. Null unless a node has a zone. */
+  readonly isInTwoZones?: boolean | null;
   readonly isPaused: boolean;
   readonly priority: number;
   /** Null while the worker has no session on the local server. */
@@ -87,6 +91,10 @@ export function nodeView(k: Keeper, now: number): NodeView {
       needed: registry?.syncNeeded ?? 0,
       members: registry?.syncMembers ?? [],
     },
+    isInTwoZones:
+      registry !== null && hasZones(registry)
+        ? isInTwoZones(registry, registry.master, syncRowOf(registry))
+        : null,
     isPaused: isPaused(k),
     priority: priorityOf(registry, settings.name, settings.priority),
     server: local === null ? null : withoutSecrets(local),
@@ -114,7 +122,7 @@ function acknowledges(k: Keeper, master: Master, local: Observation, now: number
   if (local.gate?.state === 'closed' && ownLink(k).obsAt > master.since + gateOpensMs) return false;
   if (local.names !== holdNames || now - master.changeHeldAt < briefHoldMs) return true;
   // A master that waits for a standby in strict mode keeps its clients, and serves their reads.
-  if (master.saidStrict === 'commits-wait') return true;
+  if (master.strictProblem === 'commits-wait' || master.zoneProblem === 'zone-wait') return true;
   // With sync off, an election lifts the hold by resetting the setting. Only the next poll shows that.
   return k.registry?.syncWished === 0 && ownLink(k).obsAt < master.since;
 }

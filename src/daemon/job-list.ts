@@ -2,7 +2,10 @@
  * The worker's periodic jobs, and the events that bring them forward. No job makes a failover decision. The lease, the
  * guard, the disk probe and role_command have their own timers, so that a fault of the scheduler cannot affect them.
  */
+import { hasZones } from '../core/model/zones.js';
+import { zoneNoticeOf } from '../postgres/reports/zone-notice.js';
 import { rehearseEpoch } from '../postgres/voting/rehearsal.js';
+
 import { lookForOriginal } from './copied-node.js';
 import { type JobName, type JobOptions, type Parts, partsOf } from './job-parts.js';
 import { sampleLag } from './jobs/lag-sampler.js';
@@ -179,6 +182,13 @@ function jobsOf(options: JobOptions, parts: Parts): readonly Job<JobName>[] {
       stop: () => parts.keepWarm.stop(),
     },
     { name: 'durability', everyMs: 500, run: () => durability.run(), stop: () => durability.stop() },
+    {
+      name: 'zones',
+      everyMs: 1000,
+      run: () =>
+        parts.zoneNotice.show(zoneNoticeOf(settings().zoneMode, hasZones(worker.registry ?? { nodes: [] }))),
+      stop: () => void parts.zoneNotice.show(null),
+    },
     { name: 'host', first: 0, everyMs: 2000, run: () => hostWatch.run(), stop: () => hostWatch.stop() },
     {
       name: 'addresses',

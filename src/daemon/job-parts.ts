@@ -1,8 +1,10 @@
 /** Creates the objects that do the work of the jobs in job-list.ts, and connects them with the worker. */
+
 import { slotNameOf } from '../core/formats/slot-names.js';
 import type { Note } from '../core/model/reasons.js';
 import type { Registry } from '../core/model/types.js';
 import type { EndDate } from '../postgres/client/end-dates.js';
+import { NoticeSessions } from '../postgres/reports/notice-sessions.js';
 import { logicalConsumers } from '../process/clean-stop.js';
 import type { KnownNode } from '../process/known-nodes.js';
 import type { LocalServer } from '../process/own-server.js';
@@ -54,6 +56,7 @@ export type JobName =
   | 'lag'
   | 'keep-warm'
   | 'durability'
+  | 'zones'
   | 'host'
   | 'addresses'
   | 'streaming'
@@ -98,6 +101,7 @@ export interface Parts {
   readonly clusterSettings: SettingsUpkeep;
   readonly keepWarm: KeepWarm;
   readonly durability: DurabilityNotice;
+  readonly zoneNotice: NoticeSessions;
   readonly hostWatch: HostWatch;
   readonly addresses: AddressWatch;
   readonly streaming: StreamingWatch;
@@ -173,6 +177,7 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
       ...settings(),
       blockingLag: settings().maxFailoverLagBytes === null ? null : (worker.view().blockingLag ?? null),
     })),
+    zoneNotice: new NoticeSessions(() => [ownConninfo]),
     hostWatch: new HostWatch({ ...common, unit, otherConninfos: () => others(control.nodes()) }),
     addresses: new AddressWatch({
       ...common,

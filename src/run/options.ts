@@ -30,7 +30,7 @@ const textFlags = [
     'targetTime',
   ],
   ...['settingsFile', 'hbaFile', 'initScripts', 'httpListen', 'stopTimeout', 'binDirectory'],
-  ...['slotShare', 'peerCaFile', 'pools', 'poolPasswordFile'],
+  ...['slotShare', 'peerCaFile', 'pools', 'poolPasswordFile', 'zone'],
 ] as const;
 
 type TextFlags = { readonly [Flag in (typeof textFlags)[number]]?: string };

@@ -34,6 +34,7 @@ import { sqlObjectsDuty } from './sql-objects.js';
 import { admitSuperuser } from './superuser.js';
 import * as volume from './volume.js';
 import { endOrphanedWorker, WorkerProcess } from './worker-process.js';
+import { zoneDuty } from './zone-duty.js';
 
 const watchMs = 2000;
 /** The share of --stop-timeout that the worker has for the handover and the stop. */
@@ -179,6 +180,7 @@ async function supervise(run: Run, node: StartedNode): Promise<Peer | null> {
     certificateDuty(run),
     verificationDuty(run, ended.signal),
     sqlObjectsDuty(run),
+    ...(options.zone === undefined ? [] : [zoneDuty(run, options.zone)]),
     ...(options.pools.length > 0 ? [poolLoginDuty(run), poolListDuty(run, reload, ended.signal)] : []),
   ];
   for (const duty of duties) void repeatDuty(run, duty, ended.signal);

@@ -81,7 +81,7 @@ export async function createOrJoin(run: Run, hasSeenData: boolean): Promise<void
 export async function create({ options, logger, stop }: Run): Promise<void> {
   const files = readNodeFiles(options);
   const { dataDirectory, name, self, passwordFile, passfile, binDirectory, fromBackup, targetTime } = options;
-  const given = { passfile, binDirectory, fromBackup, targetTime };
+  const given = { passfile, binDirectory, fromBackup, targetTime, zone: options.zone };
   const base: InitOptions = {
     ...Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined)),
     ...{
@@ -156,6 +156,7 @@ export async function joinAt(
     ],
     ...['--host', self.host, '--port', String(self.port), '--no-service', '--forwarded', '--timeout', '20s'],
     ...(binDirectory === undefined ? [] : ['--bin-directory', binDirectory]),
+    ...(options.zone === undefined ? [] : ['--zone', options.zone]),
     ...(replaces ? ['--force'] : []),
   ];
   stop.throwIfAborted();

@@ -232,6 +232,12 @@ export const settingsTable = {
     'auto',
     'strict: without a synchronous standby, commits wait instead of going on asynchronously',
   ),
+  zoneMode: setting(
+    'zone_mode',
+    oneOf(['auto', 'strict']),
+    'auto',
+    'strict: without a synchronous standby in another zone, commits wait instead of staying in one zone',
+  ),
   maxFailoverLagBytes: setting(
     'max_failover_lag',
     sizeLimit,
@@ -360,6 +366,7 @@ export function coreSettingsOf(settings: Settings, seed: number = randomInt(1, 2
     fastFailover: settings.fastFailover,
     autoSync: settings.autoSync,
     syncMode: settings.syncMode,
+    zoneMode: settings.zoneMode,
     replicationTls: settings.replicationTls,
     maxFailoverLagBytes: settings.maxFailoverLagBytes ?? undefined,
     quorum: settings.quorum,

@@ -35,6 +35,7 @@ const commands: Readonly<Record<string, readonly [command: string, argumentsOf: 
       ...(named.get('accept_no_candidate') === 'true' ? ['--accept-no-candidate'] : []),
     ],
   ],
+  set_zone: ['zone', ([node = 'NODE', zone = 'NAME']) => [node, zone]],
   set_priority: ['priority', ([node = 'NODE', number = 'NUMBER']) => [node, number]],
 };
 

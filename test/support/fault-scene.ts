@@ -9,6 +9,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { Explanation } from '../../src/cli/commands/explain.js';
 import { type ClusterOptions, TestCluster, type TestNode } from '../../src/testbed/cluster.js';
 import { endEverythingIn } from '../../src/testbed/leftovers.js';
+import { TestServer } from '../../src/testbed/server.js';
 import { until } from '../../src/testbed/until.js';
 import { type Acknowledged, auditRows, createWritesTable } from '../../src/testbed/writer.js';
 import { followAdvice, forecastOn } from './advice.js';
@@ -31,6 +32,8 @@ export interface SceneOptions extends Partial<ClusterOptions> {
   readonly asksPrimary?: boolean;
   /** Makes the clients this many times slower, so that those of many hosts do not take all the CPU. */
   readonly clientSlowdown?: number;
+  /** The zone of each node. An entry for `w` adds a witness. A packet takes 10 ms between two zones. */
+  readonly zones?: Readonly<Record<string, string>>;
   /** Runs before the first server is created. `folder` will contain one subfolder per node. */
   readonly prepare?: (folder: string) => void;
   /** Runs after the last process has exited. */
@@ -51,6 +54,7 @@ export class FaultScene {
   /** When the current case injected its fault, as performance.now(). */
   since = 0;
   #master: TestNode | null = null;
+  #witness: TestServer | null = null;
   #lastEvent = 0;
   #decided = new Map<string, number>();
   /** Rows lost with synchronous replication off that an earlier case has already counted. */
@@ -61,7 +65,11 @@ export class FaultScene {
 
   constructor(options: SceneOptions) {
     this.options = options;
-    this.hosts = new Hosts(Array.from({ length: options.nodes }, (_, i) => `n${i + 1}`));
+    this.hosts = new Hosts(
+      options.zones
+        ? Object.keys(options.zones)
+        : Array.from({ length: options.nodes }, (_, i) => `n${i + 1}`),
+    );
     this.cluster = new TestCluster({
       installation,
       program,
@@ -81,8 +89,17 @@ export class FaultScene {
   async create(): Promise<void> {
     atExit(() => this.removeNow());
     this.hosts.create();
+    const zones = Object.entries(this.options.zones ?? {});
+    for (const zone of new Set(zones.map(([, zone]) => zone)))
+      await this.hosts.makeZone(
+        zones.flatMap(([name, its]) => (its === zone ? name : [])),
+        { delayMs: 5 },
+      );
     this.options.prepare?.(this.cluster.folder);
     await this.cluster.create();
+    if (this.hosts.names.includes('w')) await this.#addWitness();
+    for (const zone of zones)
+      await this.cluster.node('n1').server.query('select pgkeeper.set_zone($1, $2)', zone);
     await createWritesTable(this.cluster.node('n1').server);
     this.cluster.nodes.forEach(({ name, server }, i) => {
       const client = new ClientBeside(server, i, this.options.clientSlowdown);
@@ -91,6 +108,22 @@ export class FaultScene {
       if (this.options.asksPrimary) this.primaries.start(name, { host: server.host, port: httpPort });
     });
     await until('the client on n1 writes', () => this.all.some(({ server }) => server === 'n1'));
+  }
+
+  async #addWitness(): Promise<void> {
+    const { folder } = this.cluster;
+    this.#witness = new TestServer({
+      name: 'w',
+      folder,
+      ...this.hosts.placeOf('w'),
+      installation,
+      settings: {},
+    });
+    await this.#witness.initialise();
+    await this.#witness.start();
+    await this.cluster
+      .node('n1')
+      .server.query(`select pgkeeper.add_witness('w', $1)`, [this.#witness.conninfo()]);
   }
 
   async remove(): Promise<void> {
@@ -103,6 +136,7 @@ export class FaultScene {
     // Kill the guards, or they would write fence files now that the workers are gone.
     this.cluster.nodes.forEach(killGuards);
     await Promise.all(this.cluster.nodes.map(({ server }) => server.remove()));
+    await this.#witness?.remove();
     this.options.dismantle?.(this.cluster.folder);
     await this.cluster.remove();
     this.hosts.remove();

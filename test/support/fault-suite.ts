@@ -124,7 +124,7 @@ async function runCase(
     const lost = await scene.lost(now);
     const rows = scene.all.filter(({ at }) => at > scene.since);
     const measured: Measured = {
-      sync: scene.options.syncNames !== '',
+      sync: scene.options.syncNames !== '' || scene.options.zones !== undefined,
       acknowledged: rows.length,
       lost: lost.length,
       overlapMs: overlapSince(rows, scene.since, lost),

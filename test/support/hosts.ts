@@ -68,6 +68,8 @@ export class Hosts {
   readonly names: readonly string[];
   #chosenSubnet: string | null = null;
   readonly #slow = new Map<string, SlowLink>();
+  /** The link of each zone to the main bridge, and the devices that it needs. */
+  readonly #zones: { readonly link: SlowLink; readonly devices: readonly string[] }[] = [];
 
   constructor(names: readonly string[]) {
     this.names = names;
@@ -94,6 +96,10 @@ export class Hosts {
     this.#slow.forEach((link, name) => {
       this.#straighten(name, link);
     });
+    for (const { link, devices } of this.#zones.splice(0)) {
+      link.end();
+      for (const device of devices) quietly(() => ip('link', 'del', device));
+    }
     for (const name of this.names) quietly(() => ip('netns', 'del', this.#namespace(name)));
     quietly(() => ip('link', 'del', this.#bridge));
   }
@@ -233,6 +239,25 @@ export class Hosts {
       writeFileSync(`/proc/sys/net/ipv4/conf/${device}/arp_ignore`, '8');
     ip('link', 'set', near, 'up');
     ip('link', 'set', far, 'master', this.#bridge, 'up');
+  }
+
+  /** Moves hosts to a bridge of their own, behind one slow link. `heal` keeps that. Do not call `slow` for them. */
+  async makeZone(names: readonly string[], quality: WireQuality): Promise<void> {
+    const [bridge = '', ...ends] = [...'zpqrs'].map(
+      (letter) => `${this.#bridge}${letter}${this.#zones.length}`,
+    );
+    const [inner = '', innerPort = '', outer = '', outerPort = ''] = ends;
+    ip('link', 'add', bridge, 'type', 'bridge');
+    ip('link', 'add', inner, 'type', 'veth', 'peer', 'name', innerPort);
+    ip('link', 'add', outer, 'type', 'veth', 'peer', 'name', outerPort);
+    for (const device of [bridge, inner, outer]) {
+      writeFileSync(`/proc/sys/net/ipv4/conf/${device}/arp_ignore`, '8');
+      ip('link', 'set', device, 'up');
+    }
+    ip('link', 'set', outerPort, 'master', this.#bridge, 'up');
+    for (const port of [innerPort, ...names.map((name) => this.#outside(name))])
+      ip('link', 'set', port, 'master', bridge, 'up');
+    this.#zones.push({ link: await SlowLink.join(inner, outer, quality), devices: [bridge, inner, outer] });
   }
 
   /** Hosts of different groups do not reach each other. */

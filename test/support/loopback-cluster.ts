@@ -1,6 +1,6 @@
 /** Three nodes on loopback that a test sets up with `init` and `join`, as a user would. */
 import assert from 'node:assert/strict';
-import { rmSync } from 'node:fs';
+import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { freePort } from '../../src/testbed/free-port.js';
@@ -39,6 +39,11 @@ export class LoopbackCluster {
 
   conninfoOf(host: SetupHost): string {
     return `host=127.0.0.1 port=${this.portOf(host)} dbname=postgres user=pgkeeper passfile=${this.#passfile}`;
+  }
+
+  /** That of the role pgkeeper. */
+  get password(): string {
+    return readFileSync(this.#passfile, 'utf8').trim().split(':').at(-1) ?? '';
   }
 
   async choosePort(host: SetupHost): Promise<number> {

@@ -54,8 +54,8 @@ export class SetupHost {
     this.#prefix = namespace === undefined ? [] : ['ip', 'netns', 'exec', namespace];
   }
 
-  #spawn(args: readonly string[], stdio: StdioOptions, extra = {}) {
-    const [first = '', ...rest] = [...this.#prefix, process.execPath, program, ...args];
+  #spawn(args: readonly string[], stdio: StdioOptions, extra = {}, path = program) {
+    const [first = '', ...rest] = [...this.#prefix, process.execPath, path, ...args];
     return spawn(first, rest, { env: environment(extra), stdio });
   }
 
@@ -73,12 +73,18 @@ export class SetupHost {
     return this.run([command, ...own, '--no-service', ...more]);
   }
 
-  startWorker(): void {
+  /** `path` may be the program of another release. */
+  startWorker(path = program): void {
     const log = openSync(join(this.#folder, `${this.name}.log`), 'a');
-    this.#worker = this.#spawn(['worker', '-D', this.data, '--log-format', 'text'], ['ignore', log, log], {
-      ...shortUpkeep,
-      TESTBED_NODE: this.data,
-    });
+    this.#worker = this.#spawn(
+      ['worker', '-D', this.data, '--log-format', 'text'],
+      ['ignore', log, log],
+      {
+        ...shortUpkeep,
+        TESTBED_NODE: this.data,
+      },
+      path,
+    );
     closeSync(log);
   }
 

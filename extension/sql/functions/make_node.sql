@@ -37,6 +37,7 @@ begin
   end if;
   perform pgkeeper.check_standby_node(name, conninfo, facts);
   perform pgkeeper.refuse_beside_lost_node();
+  perform pgkeeper.refuse_one_zone(name, (select z.zone from pgkeeper.zones z where z.name = make_node.name), true);
   perform pgkeeper.check_database(facts);
   perform pgkeeper.warn_without_worker(name, conninfo);
 

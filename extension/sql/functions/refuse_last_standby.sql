@@ -1,5 +1,5 @@
--- Refuses to take away the only synchronous standby in strict mode, because every commit would then wait. A
--- standby that does not stream may go: commits are waiting already.
+-- Refuses to take away the only synchronous standby in strict mode, or the only one in another zone,
+-- because every commit would then wait. A standby that does not stream may go: commits are waiting already.
 
 create function pgkeeper.refuse_last_standby(node_name text) returns void
 language plpgsql stable
@@ -13,6 +13,7 @@ begin
       using errcode = 'object_not_in_prerequisite_state',
             hint = 'Add another synchronous standby first, or run: pgkeeper set pg_keeper.sync_mode=auto';
   end if;
+  perform pgkeeper.refuse_one_zone(node_name, null, false);
 end
 $$;
 

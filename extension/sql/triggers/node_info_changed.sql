@@ -33,6 +33,12 @@ begin
       where tg_op <> 'INSERT'
         and r.upstream not in (select n.name from pgkeeper.node_info n union all select o.name from pgkeeper.replica_info o);
   end if;
+  -- A zone goes with its server. It stays when a node becomes a replica, and the other way round.
+  if tg_table_name in ('node_info', 'witness_info', 'replica_info') and tg_op in ('DELETE', 'TRUNCATE') then
+    delete from pgkeeper.zones z where z.name not in (
+      select n.name from pgkeeper.node_info n union all select w.name from pgkeeper.witness_info w
+      union all select r.name from pgkeeper.replica_info r);
+  end if;
   update pgkeeper.cluster_state c set nodes = pgkeeper.registry_json(), version = pgkeeper.next_version(c.version);
   return null;
 end

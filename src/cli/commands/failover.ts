@@ -198,7 +198,11 @@ function linesOf(outlook: Outlook): readonly string[] {
     lines.push(
       `No majority: ${gone.join(', ')} would be removed from the cluster. Never start them with their old data while they cannot reach ${target}: they could form a majority and elect a second master.`,
     );
-  if (outlook.commits_wait)
+  if (outlook.strict_modes.includes('zone_mode'))
+    lines.push(
+      `No standby is left in another zone and zone_mode is strict: commits would wait until one is there, or until pgkeeper set ${outlook.strict_modes.map((mode) => `pg_keeper.${mode}=auto`).join(' ')}.`,
+    );
+  else if (outlook.commits_wait)
     lines.push(
       `No standby is left and sync_mode is strict: commits would wait until a standby is added, or until pgkeeper set pg_keeper.sync_mode=auto.`,
     );

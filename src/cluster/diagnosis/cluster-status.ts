@@ -10,6 +10,7 @@ export interface NodeStatus {
   readonly address: string | null;
   /** Where standbys replicate from this node. Null if they use `address`. */
   readonly replication_host: string | null;
+  readonly zone: string | null;
   readonly role: 'master' | 'standby' | 'witness';
   readonly state: string;
   readonly reachable: boolean;
@@ -75,6 +76,10 @@ export interface ClusterStatus {
   readonly sync: SyncMode;
   /** pg_keeper.sync_mode of the master, or else of the first node that answers. */
   readonly sync_mode: 'auto' | 'strict';
+  /** pg_keeper.zone_mode, likewise. */
+  readonly zone_mode: 'auto' | 'strict';
+  /** Whether the synchronous set puts every commit into two zones. Null unless a node has a zone. */
+  readonly commits_in_two_zones: boolean | null;
   /** With sync `on`, `needed` is below `wished` if standbys are down or too few are listed. */
   readonly sync_set: SyncSet;
   /** During a pause no node is promoted or fenced automatically. 'ending': resume was requested. */

@@ -37,6 +37,7 @@ import { versionFindings } from './subjects/versions.js';
 import { walRoomFindings } from './subjects/wal-room.js';
 import { witnessFindings } from './subjects/witnesses.js';
 import { workerFindings } from './subjects/workers.js';
+import { zoneFindings } from './subjects/zones.js';
 
 /** What was read of a cluster. Everything but the poll needs further queries, which only some commands make. */
 export interface Survey {
@@ -83,6 +84,7 @@ export function diagnose({
     ...plannedFindings(cluster),
     ...syncFindings(cluster),
     ...durabilityFindings(cluster),
+    ...zoneFindings(cluster),
     ...replicaTroubles(cluster),
     ...lagFindings(cluster),
     ...registryFindings(cluster),

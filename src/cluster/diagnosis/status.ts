@@ -3,6 +3,7 @@
 import { formatLsn } from '../../core/formats/lsn.js';
 import { pauseOf } from '../../core/model/plan.js';
 import { hasStream } from '../../core/model/types.js';
+import { zoneOf } from '../../core/model/zones.js';
 import { failureText } from '../connection/failure-text.js';
 import { clusterNameOf } from '../polls/cluster-name.js';
 import type { ClusterPoll, NodePoll } from '../polls/cluster-poll.js';
@@ -11,6 +12,7 @@ import { votesOfMaster } from '../polls/quorum.js';
 import type { Answered } from '../polls/server-poll.js';
 import { shownAddress } from '../polls/shown-address.js';
 import { syncSetOf } from '../polls/sync-set.js';
+import { areCommitsInTwoZones, zoneModeOf } from '../polls/zones.js';
 import type { ClusterStatus, NodeStatus } from './cluster-status.js';
 import type { Diagnosis } from './diagnose.js';
 import { diagnose, findingsFor } from './diagnose.js';
@@ -37,6 +39,8 @@ export function statusFrom(diagnosis: Diagnosis): ClusterStatus {
     would_promote: forecast.would_promote,
     sync: syncOf(registry),
     sync_mode: forecast.commits.sync_mode,
+    zone_mode: zoneModeOf(cluster),
+    commits_in_two_zones: areCommitsInTwoZones(registry),
     sync_set: syncSetOf(registry),
     pause: pauseOf(registry),
     quorum: votesOfMaster(cluster),
@@ -60,6 +64,7 @@ function nodeStatus(cluster: ClusterPoll, node: NodePoll, master: Answered | nul
     name: voter.name,
     address: shownAddress(voter.conninfo),
     replication_host: voter.replicationHost ?? null,
+    zone: zoneOf(cluster.registry, voter.name),
     role: isWitness ? 'witness' : isMaster ? 'master' : 'standby',
     state: isWitness && poll !== null ? 'witness' : (state ?? 'unreachable'),
     reachable: poll !== null,

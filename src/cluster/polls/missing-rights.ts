@@ -21,6 +21,7 @@ const tableRights = pairs({
   node_plan: everyRow,
   lag_samples: everyRow,
   replication_hosts: everyRow,
+  zones: everyRow,
   settings: everyRow,
   settings_trial: everyRow,
   hba: everyRow,

@@ -6,6 +6,7 @@ import { neededOf } from '../../core/lease/lease.js';
 import { holdNames } from '../../core/model/types.js';
 import { isSameNode, settingsOfNode, syncOf } from './cluster-poll.js';
 import type { Answered, WorkerSession } from './server-poll.js';
+import { areCommitsInTwoZones } from './zones.js';
 
 export interface NodeRole {
   /** unknown: the server is not in recovery, but it is not proven to be the master. */
@@ -75,7 +76,10 @@ function doubtAbout(asked: Answered, votes: Votes): string | null {
 function isHeld(asked: Answered): boolean {
   const { registry, names } = asked.observation;
   if (registry === null || names !== holdNames) return false;
-  const { syncMode } = asked.durability ?? settingsOfNode(asked, registry.master ?? '').settings ?? {};
+  const { settings } = settingsOfNode(asked, registry.master ?? '');
+  const isZoneStrict = (asked.zoneMode ?? settings?.zoneMode) === 'strict' && registry.syncWished > 0;
+  if (isZoneStrict && areCommitsInTwoZones(registry) === false) return false;
+  const { syncMode } = asked.durability ?? settings ?? {};
   return syncMode !== 'strict' || syncOf(registry) !== 'degraded';
 }
 

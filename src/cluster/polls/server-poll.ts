@@ -20,6 +20,7 @@ import {
   unappliedSql,
 } from '../../postgres/reports/run-report.js';
 import { streamingErrorIn, streamingErrorSql } from '../../postgres/reports/streaming-error.js';
+import { type ZoneMode, zoneModeSql } from '../../postgres/reports/zone-notice.js';
 import { archiverStateSql } from '../../postgres/upkeep/archiver.js';
 import { observeBy } from '../../postgres/voting/poll.js';
 import { isVoteLockSql } from '../../postgres/voting/vote-lock.js';
@@ -81,6 +82,8 @@ export interface Answered {
   readonly workerSettings: ShownSettings | null;
   /** What the worker reports. Null without a worker, and if it uses the defaults. */
   readonly durability?: Durability | null;
+  /** Null without a worker, with one of an older release, and while zones are not in use. */
+  readonly zoneMode?: ZoneMode | null;
   /** Names of the sessions by which workers report a stalled or full disk (postgres/reports/disk-notices.ts). */
   readonly diskNotices?: readonly string[];
   /** The same for the server's program and unit (postgres/reports/host-notices.ts). */
@@ -117,7 +120,7 @@ select current_setting('server_version_num')::int as server_version,
   case when pg_is_in_recovery() then extract(epoch from clock_timestamp() - pg_last_xact_replay_timestamp()) * 1000 end as replayed_age_ms,
   (select json_object_agg(n.name, nullif(current_setting('pg_keeper.' || n.name, true), ''))
    from unnest($1::text[]) as n(name)) as keeper_settings,
-  ${shownNameSql} as worker_shows, ${durabilityNoticeSql} as durability_notice,
+  ${shownNameSql} as worker_shows, ${durabilityNoticeSql} as durability_notice, ${zoneModeSql} as zone_mode,
   ${streamingErrorSql} as streaming_error, ${loginReportSql} as login_report,
   ${roomNoticeSql} as room_notice, ${unappliedSql} as unapplied,
   array(select name from pg_settings where pending_restart order by name) as pending_restart,
@@ -153,6 +156,7 @@ interface DetailsRow {
   readonly keeper_settings: Readonly<Record<string, string | null>>;
   readonly worker_shows: string | null;
   readonly durability_notice: string | null;
+  readonly zone_mode: ZoneMode | null;
   readonly streaming_error: string | null;
   readonly login_report: string | null;
   readonly unapplied: UnappliedComments;
@@ -250,6 +254,7 @@ async function readDetails(
     keeperSettings: details.keeper_settings,
     workerSettings: shownSettingsOf(details.worker_shows),
     durability: durabilityIn(details.durability_notice),
+    zoneMode: details.zone_mode,
     streamingError: streamingErrorIn(details.streaming_error),
     logins: loginReportIn(details.login_report),
     unapplied: unappliedIn(details.unapplied),

@@ -12,6 +12,7 @@ import {
   type Registry,
   type Voter,
 } from '../model/types.js';
+import { isInHomeZone } from '../model/zones.js';
 import { made, type Origin, originOf, toldOrigins } from './ballot.js';
 import { hasOwnWal } from './own-wal.js';
 import { isSameVoter } from './same-voter.js';
@@ -33,6 +34,8 @@ export interface Candidate extends LogEnd {
    * because the election resumes it.
    */
   readonly heldUp: boolean;
+  /** It is in the last master's zone, where the applications probably are. */
+  readonly isInHomeZone: boolean;
   readonly priority: number;
 }
 
@@ -134,6 +137,7 @@ export function candidateOf(voter: Voter, obs: Observation, registry: Registry):
     formerMaster: isLastMaster && obs.registry?.epoch === registry.epoch,
     inSyncSet: registry.syncWished === 0 || registry.syncMembers.includes(voter.name),
     heldUp: obs.replayHeldUp && !obs.replayPaused,
+    isInHomeZone: isInHomeZone(registry, voter.name),
     ...(fork ?? logEndOf(obs)),
     priority: priorityOf(registry, voter.name, obs.priority),
   };
@@ -324,10 +328,21 @@ export function mustBeRemade(obs: Observation, target: Observation): boolean {
   return obs.inRecovery && (obs.fenced || (isSettled(obs) && isOtherHistory(obs, target)));
 }
 
+/** The catch-up fetches this much WAL in a moment. */
+const nearBytes = 16n * 1024n * 1024n;
+
+/** True for a candidate in the last master's zone, unless another one has far more WAL. */
+export function leadsByZone(candidate: Candidate, all: readonly Candidate[]): boolean {
+  const isNear = (other: Candidate): boolean =>
+    compareWal(candidate, other) >= 0 ||
+    (isSameTimelineSpan(candidate, other) && other.received - candidate.received < nearBytes);
+  return candidate.isInHomeZone && all.every(isNear);
+}
+
 /**
  * Sorts the best candidate first. The criteria, in order: an interrupted promotion, the target of a
- * switchover, the former master with its data, membership in R, unhindered replay, received WAL, priority,
- * the preferred successor, seqno.
+ * switchover, the former master with its data, membership in R, unhindered replay, the last master's zone,
+ * received WAL, priority, the preferred successor, seqno.
  */
 export function rank(candidates: readonly Candidate[], preferred: string | null): readonly Candidate[] {
   return [...candidates].sort(
@@ -337,6 +352,7 @@ export function rank(candidates: readonly Candidate[], preferred: string | null)
       Number(b.formerMaster) - Number(a.formerMaster) ||
       Number(b.inSyncSet) - Number(a.inSyncSet) ||
       Number(a.heldUp) - Number(b.heldUp) ||
+      Number(leadsByZone(b, candidates)) - Number(leadsByZone(a, candidates)) ||
       compareWal(b, a) ||
       b.priority - a.priority ||
       Number(b.name === preferred) - Number(a.name === preferred) ||

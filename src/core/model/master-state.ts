@@ -36,6 +36,8 @@ export interface Master {
   pending: PendingRow | null;
   /** synchronous_standby_names in the configuration files when last read; undefined = not read yet. */
   fileWish: string | null | undefined;
+  /** The k that the zones asked for at that time. auto_sync derives its value from it. */
+  neededByZones: number;
   /** The desired configuration in force, as text; null = not known yet. */
   wishText: string | null;
   /**
@@ -76,7 +78,9 @@ export interface Master {
   leaseUntil: number;
   async: boolean;
   /** What was last logged about strict mode; null = nothing is wrong. */
-  saidStrict: 'commits-wait' | 'strict-without-sync' | null;
+  strictProblem: 'commits-wait' | 'strict-without-sync' | null;
+  /** The same for zones (replication/zone-mode.ts). */
+  zoneProblem: 'one-zone' | 'zone-wait' | null;
   fenceCleared: boolean;
   /**
    * The version of the paused cluster state with which this node became master; null = there was no pause.

@@ -133,6 +133,10 @@ export const reasons = {
   'commits-resumed': 'commits no longer wait for a missing standby: {why}',
   'strict-without-sync':
     'sync_mode = strict has no effect, because synchronous replication is not configured; set synchronous_standby_names or pg_keeper.auto_sync',
+  'one-zone': 'commits are in one zone only: they do not wait for a standby in another zone',
+  'two-zones': 'every commit is in two zones',
+  'zone-wait':
+    'no standby in another zone can confirm commits and zone_mode is strict, so commits wait; bring one back, or run pgkeeper set pg_keeper.zone_mode=auto',
   'standby-behind':
     '{voter} has been at least 16 MB behind for {forMs} ms; it is no synchronous standby while others can take its place',
   'standby-caught-up': '{voter} has caught up, and may be a synchronous standby again',
@@ -249,6 +253,8 @@ const warnings: ReadonlySet<ReasonCode> = new Set<ReasonCode>([
   'went-async',
   'commits-wait',
   'strict-without-sync',
+  'one-zone',
+  'zone-wait',
   'standby-behind',
   'name-disputed',
   'slot-freed',

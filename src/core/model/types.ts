@@ -17,6 +17,8 @@ export interface Voter {
   readonly formerReplicationHost?: string;
   /** For a witness: the server that was added. The vote of any other server in its place is void. */
   readonly identity?: WitnessIdentity;
+  /** The voters that can be lost together have the same zone (zones.ts). */
+  readonly zone?: string;
   /** For a node in maintenance: it is no candidate, and its worker leaves its server alone. */
   readonly maintenance?: boolean;
   /** For a node: the priority that an operator set. It overrides the node's own setting. */
@@ -267,6 +269,8 @@ export interface CoreSettings {
   readonly autoSync?: boolean;
   /** strict: a master without a synchronous standby makes commits wait (replication/strict-mode.ts). */
   readonly syncMode?: 'auto' | 'strict' | undefined;
+  /** strict: commits wait until they are in two zones (replication/strict-mode.ts). */
+  readonly zoneMode?: 'auto' | 'strict' | undefined;
   /** registered: primary_conninfo verifies the master as its registered conninfo does. */
   readonly replicationTls?: 'manual' | 'registered';
   /** With sync off, the most WAL that a node may lack to be promoted automatically; missing = no limit. */

@@ -7,7 +7,8 @@ import { mayBeOf } from '../formats/worker-names.js';
 import { due, type Turn } from '../links/turn.js';
 import { isInMaintenance } from '../model/plan.js';
 import type { Keeper } from '../model/state.js';
-import { failoverTimeMs, isStrict } from '../model/types.js';
+import { failoverTimeMs } from '../model/types.js';
+import { neverCommitsAlone } from './strict-mode.js';
 
 /** A streaming standby joins R within a few polls. */
 const joinBoundMs = 2000;
@@ -34,5 +35,5 @@ export function trackAwaitedStandby(k: Keeper, turn: Turn): void {
 
 /** True if a master without a synchronous standby holds its commits. */
 export function holdsWhenAlone(k: Keeper): boolean {
-  return isStrict(k.settings) || k.awaitedStandby !== null;
+  return neverCommitsAlone(k) || k.awaitedStandby !== null;
 }

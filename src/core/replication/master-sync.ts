@@ -8,16 +8,9 @@ import { linkOf, observe, ownLink, seenSince, voterNamed, votersOf } from '../li
 import { due, isIdle, note, send, type Turn } from '../links/turn.js';
 import type { Answer } from '../model/events.js';
 import type { Master, Wish } from '../model/master-state.js';
-import { isInMaintenance } from '../model/plan.js';
 import type { Arrived, Keeper } from '../model/state.js';
-import {
-  failoverTimeMs,
-  hasStream,
-  holdNames,
-  isStrict,
-  type Observation,
-  type Registry,
-} from '../model/types.js';
+import { failoverTimeMs, hasStream, holdNames, type Observation, type Registry } from '../model/types.js';
+import { neededForTwoZones, spansZones } from '../model/zones.js';
 import { holdAgain, takeAsWish } from './altered-names.js';
 import { mayHaveMissedBranch } from './archive-readers.js';
 import { isOnEarlierTimeline } from './earlier-timeline.js';
@@ -25,7 +18,7 @@ import { flushedBy, namesStreaming } from './established.js';
 import { alteredNames, reconcileForeignNames } from './foreign-names.js';
 import { keepsUp, withoutLagging } from './lagging-members.js';
 import { canLeave, isVoter } from './membership.js';
-import { keepAbsentMembers, noteStrictMode } from './strict-mode.js';
+import { keepAbsentMembers, neverCommitsAlone, noteStrictMode } from './strict-mode.js';
 import { ingestSyncChange, startSyncChange, walkSyncChange } from './sync-change.js';
 import {
   configuredNames,
@@ -40,6 +33,8 @@ import {
   syncRowOf,
   withoutDisputed,
 } from './sync-plan.js';
+import { isTakenDown, watchShutdowns } from './taken-down.js';
+import { noteZones } from './zone-mode.js';
 
 /** How often the configuration files are read for a new desired configuration. A hint reads them at once. */
 const wishEveryMs = 5000;
@@ -49,7 +44,9 @@ export function decideSync(k: Keeper, turn: Turn, m: Master, obs: Observation): 
   const { registry } = k;
   if (registry === null || holdAgain(k, turn, m, obs, registry)) return;
   if (dropDisputedNames(k, turn, m, obs)) return;
-  if (m.wishText === null || due(k, turn, m.wishAt + wishEveryMs)) {
+  // With the former k, a node that joins R in the master's zone could confirm commits in place of another zone.
+  const isWishStale = m.neededByZones !== neededForTwoZones(registry, k.settings.name);
+  if (m.wishText === null || isWishStale || due(k, turn, m.wishAt + wishEveryMs)) {
     if (m.change === null && send(k, turn, local, { kind: 'read-wish' })) m.wishAt = k.now;
   }
   // First finish a change that is under way, and lift a commit hold that it left.
@@ -58,7 +55,8 @@ export function decideSync(k: Keeper, turn: Turn, m: Master, obs: Observation): 
   m.wishedMembers = wish.members;
   if (m.change !== null) return walkSyncChange(k, turn, m, wish);
   noteAsync(k, turn, m, registry);
-  if (m.pending !== null || m.establishedVersion !== registry.version || !isIdle(local)) return;
+  if (m.pending !== null || m.establishedVersion !== registry.version || !isIdle(local) || isWishStale)
+    return;
   const managed = isManaged(registry) || m.appliedNames !== null;
   // An abandoned first change left its commit hold. Nothing is managed yet, so restore the operator's value.
   const isLeftOver = !managed && obs.names === holdNames;
@@ -73,7 +71,9 @@ export function decideSync(k: Keeper, turn: Turn, m: Master, obs: Observation): 
     isTakenDown(k, registry, obs, name) ||
     (isReplaced(registry, name) && (canLeave(k, m, name) || !isStillHere(k, obs, name)));
   noteStrictMode(k, turn, m, lost);
+  noteZones(k, turn, m, registry, lost);
   const anyLost = registry.syncMembers.some(lost);
+  if (!anyLost) watchShutdowns(k, turn, registry, obs);
   const before = m.atRest;
   if (!anyLost && before?.obs === obs && before.registry === registry && before.wish === wish) return;
   const available = desiredSync(syncRowOf(registry), wish, {
@@ -92,7 +92,7 @@ export function decideSync(k: Keeper, turn: Turn, m: Master, obs: Observation): 
   if (!managed && desired.needed < desired.wished && isSettingUp(k, turn, m, obs, wish)) return;
   if (!managed && desired.wished === 0 && registry.syncWished === 0 && registry.syncWish === desired.wish)
     return;
-  const step = nextSyncStep(syncRowOf(registry), desired);
+  const step = nextSyncStep(syncRowOf(registry), desired, spansZones(registry));
   if (step === null && !anyLost) m.atRest = { obs, registry, wish };
   if (step === null || !m.filesWork || !due(k, turn, m.changeAfter)) return;
   startSyncChange(k, turn, m, step);
@@ -111,15 +111,6 @@ function dropDisputedNames(k: Keeper, turn: Turn, m: Master, obs: Observation): 
   takeAsWish(k, turn, m, obs);
   send(k, turn, ownLink(k), { kind: 'set-names', names });
   return true;
-}
-
-/**
- * True if a node in maintenance is down. The operator announced that, so commits need not wait T for the
- * node, and an election need not wait for the maintenance to end.
- */
-function isTakenDown(k: Keeper, registry: Registry, obs: Observation, name: string): boolean {
-  if (!isInMaintenance(registry, name) || linkOf(k, name)?.session === 'open') return false;
-  return !obs.replication.some((row) => isSameName(row.name, name));
 }
 
 /**
@@ -230,7 +221,7 @@ function wishOf(k: Keeper, turn: Turn, m: Master, registry: Registry): Wish | nu
   // Every node that the setting named was removed. Sync is then off, and any node may become master. In strict
   // mode commits wait for a new standby instead.
   if (wish.kind === 'wish' && isManaged(registry) && !isKept)
-    return isStrict(k.settings) ? wish : { ...noWish, text: wish.text };
+    return neverCommitsAlone(k) ? wish : { ...noWish, text: wish.text };
   if (m.refusedWish !== m.wishText) {
     m.refusedWish = m.wishText;
     const why = wish.kind === 'refused' ? wish.why : 'it names no registered node';
@@ -247,7 +238,7 @@ function wishOf(k: Keeper, turn: Turn, m: Master, registry: Registry): Wish | nu
 function noteAsync(k: Keeper, turn: Turn, m: Master, registry: Registry): void {
   if (m.establishedVersion !== registry.version) return;
   const isAsync = registry.syncWished > 0 && registry.syncNeeded === 0 && registry.syncMembers.length > 0;
-  if (isAsync === m.async || (isAsync && isStrict(k.settings))) return;
+  if (isAsync === m.async || (isAsync && neverCommitsAlone(k))) return;
   m.async = isAsync;
   if (registry.syncWished === 0) return;
   if (isAsync) note(k, turn, 'went-async', { wished: registry.syncWished, alive: 0 });
@@ -268,6 +259,8 @@ export function ingestSync(k: Keeper, turn: Turn, m: Master, arrived: Arrived): 
   if (arrived.voter !== k.settings.name) return;
   const { answer } = arrived;
   if (answer.kind === 'wish') m.filesWork = answer.readable;
+  if (answer.kind === 'wish' && k.registry !== null)
+    m.neededByZones = neededForTwoZones(k.registry, k.settings.name);
   if (answer.kind === 'wish' && (answer.readable || m.wishText === null)) ingestWish(k, turn, m, answer);
   if (arrived.command.kind === 'set-names' && answer.kind !== 'busy' && isManaged(k.registry)) {
     const { names } = arrived.command;

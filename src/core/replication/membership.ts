@@ -191,10 +191,10 @@ function write(k: Keeper, turn: Turn, voters: readonly Voter[]): boolean {
 }
 
 /**
- * Drops maintenance, priority, pause and request. They are read from the nodes, and a copy would go stale.
+ * Drops maintenance, priority, pause, request and zone. They are read from the nodes, and a copy would go stale.
  */
 function withoutPlan(voter: Voter): Voter {
-  const { maintenance: _m, priority: _p, pause: _q, request: _r, ...rest } = voter;
+  const { maintenance: _m, priority: _p, pause: _q, request: _r, zone: _z, ...rest } = voter;
   return rest;
 }
 

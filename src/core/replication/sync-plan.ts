@@ -15,8 +15,10 @@ import { formatStandbyNames, isSameName, parseStandbyNames } from '../formats/st
 import type { SyncRow } from '../model/effects.js';
 import type { Wish, WishProblem } from '../model/master-state.js';
 import type { Keeper } from '../model/state.js';
-import { holdNames, isStrict, type Registry, type Voter } from '../model/types.js';
+import { holdNames, type Registry, type Voter } from '../model/types.js';
+import { isZoneStrict, neededForTwoZones } from '../model/zones.js';
 import { holdsWhenAlone } from './awaited-standby.js';
+import { neverCommitsAlone, waitsForOtherZone } from './strict-mode.js';
 
 export const noWish: Wish = { kind: 'wish', text: '', method: 'priority', needed: 0, members: [] };
 
@@ -29,18 +31,24 @@ export function neededForMinority({ voters }: Registry): number {
   return Math.max(1, Math.min(Math.floor((voters.length - 1) / 2), standbys));
 }
 
+/** The k of auto_sync under this master. */
+export function autoNeeded(registry: Registry, master: string | null): number {
+  return Math.max(neededForMinority(registry), neededForTwoZones(registry, master));
+}
+
 /**
  * The synchronous_standby_names of the configuration files. If they have none, auto_sync supplies one as soon
  * as a standby votes. In strict mode that value outlasts the last standby.
  */
-export function configuredNames({ settings, registry }: Keeper, file: string | null): string | null {
+export function configuredNames(k: Keeper, file: string | null): string | null {
+  const { settings, registry } = k;
   if (file !== null || settings.autoSync !== true || registry === null) return file;
   // A node that was removed keeps its vote for a while, but `*` no longer stands for it.
   const stays = ({ kind, name }: Voter) =>
     kind === 'node' && registry.nodes.some((node) => node.name === name);
   const hasStandby = registry.voters.filter(stays).length > 1;
-  const isKept = isStrict(settings) && registry.syncWished > 0;
-  return hasStandby || isKept ? `ANY ${neededForMinority(registry)} (*)` : null;
+  const isKept = neverCommitsAlone(k) && registry.syncWished > 0;
+  return hasStandby || isKept ? `ANY ${autoNeeded(registry, settings.name)} (*)` : null;
 }
 
 /**
@@ -109,10 +117,12 @@ export function syncRowOf(registry: Registry): SyncRow {
 
 /**
  * The master's synchronous_standby_names for a cluster state. It is empty when sync is off or degraded, except
- * that a degraded cluster holds its commits in strict mode, and right after a switchover.
+ * that a degraded cluster holds its commits in strict mode, and right after a switchover. With zone_mode = strict
+ * it is the commit hold for any set that leaves commits in one zone.
  */
 export function namesFor(row: SyncRow, method: Wish['method'], k: Keeper): string {
   if (row.needed === 0) return row.wished > 0 && holdsWhenAlone(k) ? holdNames : '';
+  if (waitsForOtherZone(k, row)) return holdNames;
   return withoutDisputed(k, formatStandbyNames({ method, needed: row.needed, names: row.members }));
 }
 
@@ -135,7 +145,8 @@ const namesOfRow = new WeakMap<Registry, { readonly method: Wish['method']; read
 
 export function namesForRow(registry: Registry, method: Wish['method'], k: Keeper): string {
   const isDisputed = k.role.kind === 'master' && k.role.disputed.size > 0;
-  if (registry.syncNeeded === 0 || isDisputed) return namesFor(syncRowOf(registry), method, k);
+  if (registry.syncNeeded === 0 || isDisputed || isZoneStrict(k.settings, registry))
+    return namesFor(syncRowOf(registry), method, k);
   const known = namesOfRow.get(registry);
   if (known?.method === method) return known.names;
   const names = namesFor(syncRowOf(registry), method, k);
@@ -176,12 +187,16 @@ export interface SyncStep {
   readonly target: SyncRow;
 }
 
-/** The next step from `current` towards `desired`. Null if they are equal. */
-export function nextSyncStep(current: SyncRow, desired: SyncRow): SyncStep | null {
+/**
+ * The next step from `current` towards `desired`. Null if they are equal. Across zones, k is lowered together with
+ * the removal of a member: 1 of {a2, b1} on the way from 2 of them to 1 of {b1} would promise only one zone.
+ */
+export function nextSyncStep(current: SyncRow, desired: SyncRow, isAcrossZones = false): SyncStep | null {
   if (isSameSync(current, desired)) return null;
   if (desired.wished === 0) return { path: 'registry-first', target: desired };
   const keepsAll = current.members.every((name) => desired.members.includes(name));
-  if (desired.needed < current.needed) {
+  const isOneStep = isAcrossZones && !keepsAll && desired.needed > 0;
+  if (desired.needed < current.needed && !isOneStep) {
     const members = [
       ...current.members,
       ...desired.members.filter((name) => !current.members.includes(name)),

@@ -8,10 +8,11 @@ import { heldVoters, isVoteGood } from '../lease/lease.js';
 import { linkOf, observe, ownLink, seenSince, votersOf } from '../links/links.js';
 import { due, send, type Turn, wake } from '../links/turn.js';
 import type { Handover, Master } from '../model/master-state.js';
-import { pauseOf, priorityOf } from '../model/plan.js';
+import { pauseOf } from '../model/plan.js';
 import type { Keeper } from '../model/state.js';
 import { compareRegistry, type Observation, type OpenRequest, type Registry } from '../model/types.js';
 import { type SwitchoverFacts, streamOf, switchoverProblem } from './switchover-checks.js';
+import { bestTarget } from './target-order.js';
 
 /** The master asks for a missing vote at least every half second. */
 const voteSlackMs = 1000;
@@ -52,7 +53,7 @@ export function judgeRequest(
   if (!arePolled(k, turn, since, names) && !late) return { kind: 'wait' };
   const judged = names.map((name) => ({ name, problem: problemOf(k, registry, obs, name) }));
   const able = judged.filter(({ problem }) => problem === null).map(({ name }) => name);
-  const target = best(k, registry, able);
+  const target = bestTarget(registry, able, (name) => linkOf(k, name)?.obs?.priority ?? 0);
   if (target === null && !late && isVoteOnItsWay(k, turn)) return { kind: 'wait' };
   // Degraded sync ends within seconds once a standby streams again.
   const isDegraded = registry.syncWished > 0 && registry.syncNeeded === 0;
@@ -135,20 +136,6 @@ function factsOf(k: Keeper, registry: Registry, obs: Observation, target: string
     held: new Set(heldVoters(k).map(({ name }) => name)),
     quorum: k.settings.quorum,
   };
-}
-
-/** Members of R first (they have every commit already), then priority, then seqno. */
-function best(k: Keeper, registry: Registry, names: readonly string[]): string | null {
-  const rankOf = (name: string) => ({
-    inSet: registry.syncMembers.includes(name) ? 1 : 0,
-    priority: priorityOf(registry, name, linkOf(k, name)?.obs?.priority ?? 0),
-    seqno: registry.nodes.find((node) => node.name === name)?.seqno ?? 0,
-  });
-  const sorted = [...names].sort((a, b) => {
-    const [one, two] = [rankOf(a), rankOf(b)];
-    return two.inSet - one.inSet || two.priority - one.priority || one.seqno - two.seqno;
-  });
-  return sorted[0] ?? null;
 }
 
 /**

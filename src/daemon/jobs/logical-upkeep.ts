@@ -180,7 +180,7 @@ export class LogicalUpkeep {
     const isAlone = !own.inRecovery && !others.some((name) => own.streams.has(name));
     this.#aloneSince = isAlone ? (this.#aloneSince ?? now) : null;
     // In strict mode the consumers wait as long as the commits do.
-    const isStrict = settings().syncMode === 'strict' && syncMembers.length > 0;
+    const isStrict = [settings().syncMode, settings().zoneMode].includes('strict') && syncMembers.length > 0;
     const waits = isStrict || now - (this.#aloneSince ?? -Infinity) < patienceMs;
     if (manages && wanted.length === 0 && waits) return;
     const [from, to] = [setting.altered ?? [], wanted].map((names) => names.join(', '));

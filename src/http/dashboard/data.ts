@@ -38,6 +38,7 @@ export interface Member {
   readonly state: string;
   readonly isReachable: boolean;
   readonly address: string | null;
+  readonly zone: string | null;
   /** The node from which it streams now. */
   readonly upstream: string | null;
   /** Its WAL receiver waits for a node that does not answer. The receiver notices that only after a timeout. */

@@ -46,7 +46,10 @@ function addRole(scrape: Scrape, view: NodeView): void {
   scrape.gauge('priority', 'The priority of this node in an election.', view.priority);
 }
 
-function addQuorum(scrape: Scrape, { leaseLeftMs, votes, syncSet, peers }: NodeView): void {
+function addQuorum(
+  scrape: Scrape,
+  { leaseLeftMs, votes, syncSet, isInTwoZones = null, peers }: NodeView,
+): void {
   scrape.gauge(
     'lease_remaining_seconds',
     'Time until the lease ends unless it is renewed.',
@@ -57,6 +60,11 @@ function addQuorum(scrape: Scrape, { leaseLeftMs, votes, syncSet, peers }: NodeV
   scrape.gauge('voters', 'Nodes and witnesses that vote.', votes.voters);
   scrape.gauge('sync_standbys_configured', 'Standbys that should confirm each commit.', syncSet.wished);
   scrape.gauge('sync_standbys_required', 'Standbys that must confirm each commit now.', syncSet.needed);
+  scrape.gauge(
+    'commits_in_two_zones',
+    'Whether the synchronous set puts every commit into two zones.',
+    isInTwoZones,
+  );
   scrape.gauge(
     'last_contact_seconds',
     'Time since another voter last answered this node.',

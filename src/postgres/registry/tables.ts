@@ -158,6 +158,11 @@ export interface ReplicationHostsTable {
   readonly former_host: string | null;
 }
 
+export interface ZonesTable {
+  readonly name: string;
+  readonly zone: string;
+}
+
 /** One row. */
 export interface ClusterPlanTable {
   readonly only_row: Generated<boolean>;
@@ -231,6 +236,7 @@ export interface Database {
   readonly requests: RequestsTable;
   readonly node_plan: NodePlanTable;
   readonly replication_hosts: ReplicationHostsTable;
+  readonly zones: ZonesTable;
   readonly cluster_plan: ClusterPlanTable;
   readonly status: StatusView;
   readonly repl_status: ReplStatusView;

@@ -16,6 +16,7 @@ export const runTopics = {
   certificate: 'its new certificate',
   verification: 'the verification of certificates',
   objects: 'the SQL objects and grants of its release',
+  zone: 'its zone',
   login: 'the login of its pools',
   pools: 'its list of pools',
 } as const;

@@ -8,7 +8,9 @@ import type { Command } from '../../core/model/effects.js';
 import type { Answer } from '../../core/model/events.js';
 import { replicasOf } from '../../core/model/replicas.js';
 import { compareRegistry, type Registry, type Voter } from '../../core/model/types.js';
+import { zoneOf } from '../../core/model/zones.js';
 import type { Database } from '../registry/tables.js';
+
 import { type RegistryJson, registryOf } from './observation.js';
 import { jsonOf, nextVersion, syncColumns, written } from './registry-writes.js';
 import { CommandError, type SessionContext } from './session-context.js';
@@ -110,6 +112,7 @@ async function takeOver(trx: Transaction<Database>, row: RegistryJson, basis: Re
   if (ours === null || compareRegistry(basis, ours) <= 0) return;
   const nodes = basis.nodes.filter(({ kind }) => kind === 'node');
   const witnesses = basis.nodes.filter(({ kind }) => kind === 'witness');
+  const replicaZones = await replicaZonesIn(trx);
   await trx.deleteFrom('node_info').where('name', 'not in', namesOf(nodes)).execute();
   for (const { seqno, name, conninfo } of nodes) {
     await trx.deleteFrom('node_info').where('seqno', '=', seqno).where('name', '<>', name).execute();
@@ -140,6 +143,7 @@ async function takeOver(trx: Transaction<Database>, row: RegistryJson, basis: Re
       .execute();
   }
   await takeOverReplicas(trx, basis);
+  if (replicaZones !== null) await takeOverZones(trx, basis, replicaZones);
   const lastSeqno = Math.max(...[...basis.nodes, ...replicasOf(basis)].map(({ seqno }) => seqno));
   await sql`select setval('pgkeeper.node_info_seqno_seq', greatest(${lastSeqno}::bigint, last_value))
     from pgkeeper.node_info_seqno_seq`.execute(trx);
@@ -188,6 +192,25 @@ async function takeOverReplicationHosts(trx: Transaction<Database>, nodes: reado
   for (const { name, replicationHost: host = null, formerReplicationHost: former_host = null } of nodes)
     if (host !== null || former_host !== null)
       await trx.insertInto('replication_hosts').values({ name, host, former_host }).execute();
+}
+
+type Zones = ReadonlyMap<string, string>;
+
+/** The cluster state does not have these. Null for a registry of release 0.4.0, which lacks the table. */
+async function replicaZonesIn(trx: Transaction<Database>): Promise<Zones | null> {
+  const { rows } = await sql`select where to_regclass('pgkeeper.zones') is not null`.execute(trx);
+  if (rows.length === 0) return null;
+  const replicas = trx.selectFrom('replica_info').select('name');
+  const zones = await trx.selectFrom('zones').selectAll().where('name', 'in', replicas).execute();
+  return new Map(zones.map(({ name, zone }) => [name, zone]));
+}
+
+async function takeOverZones(trx: Transaction<Database>, basis: Registry, ofReplicas: Zones): Promise<void> {
+  await trx.deleteFrom('zones').execute();
+  for (const { name } of [...basis.nodes, ...replicasOf(basis)]) {
+    const zone = zoneOf(basis, name) ?? ofReplicas.get(name);
+    if (zone !== undefined) await trx.insertInto('zones').values({ name, zone }).execute();
+  }
 }
 
 /** Never empty, because "not in ()" is a syntax error. */

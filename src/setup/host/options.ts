@@ -4,12 +4,14 @@ import { nodeNameProblem } from '../../settings/check.js';
 import { wrongUsage } from '../../terminal/exit-codes.js';
 import { checkHost } from '../../terminal/host-option.js';
 import { timeoutOf } from '../../terminal/timeout-option.js';
+import { checkZone } from '../../terminal/zone-option.js';
 
 export interface SetupOptions {
   readonly dataDirectory: string;
   readonly name: string;
   readonly host?: string;
   readonly replicationHost?: string;
+  readonly zone?: string;
   readonly port?: string;
   readonly passwordFile?: string;
   /** True with -W, and false with -w. */
@@ -56,6 +58,7 @@ export function nodeRequestOf(options: SetupOptions): NodeRequest {
     throw wrongUsage('-D: give a directory whose name has no control characters');
   if (host !== undefined) checkHost('--host', host);
   if (options.replicationHost !== undefined) checkHost('--replication-host', options.replicationHost);
+  checkZone('--zone', options.zone);
   if (port !== undefined && !(/^\d{1,5}$/.test(port) && Number(port) >= 1 && Number(port) <= 65_535))
     throw wrongUsage(`--port "${port}": give a number from 1 to 65535`);
   return {

@@ -148,7 +148,7 @@ function registrySteps(ready: PreparedInit, options: InitOptions): readonly Step
     ...workerSteps(server),
     {
       text: `register ${name} as the master, at ${withKeywords(conninfo, { passfile: null })}`,
-      run: inSql((session) => register(session, name, conninfo)),
+      run: inSql((session) => register(session, options, conninfo)),
     },
     ...replicationHostSteps(options, (work) => inSql(work)()),
   ];
@@ -192,5 +192,6 @@ export function report(
   say(commands.copy);
   if (options.json === true) say(commands.join);
   else print(commands.join);
+  if (options.zone !== undefined) say("Add --zone with that host's zone.");
   if (options.replicationHost !== undefined) say("Add --replication-host with that host's own address.");
 }

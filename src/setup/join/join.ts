@@ -187,7 +187,7 @@ async function copy(ready: PreparedJoin, options: JoinOptions, outcome: Outcome)
 function registrySteps(ready: PreparedJoin, options: JoinOptions, outcome: Outcome): readonly Step[] {
   const { source, server, conninfo } = ready;
   const { name } = options;
-  if (ready.replica !== null) return replicaSteps(ready, name, ready.replica);
+  if (ready.replica !== null) return replicaSteps(ready, options, ready.replica);
   const { host, port } = targetOf(conninfo);
   const isMaster = source.master.name === name;
   const withCause = async (error: unknown): Promise<never> =>
@@ -200,7 +200,7 @@ function registrySteps(ready: PreparedJoin, options: JoinOptions, outcome: Outco
     {
       text: `register ${name} at ${host}:${port}`,
       run: async () => {
-        await onPresentMaster(source, (session) => register(session, name, conninfo)).catch(withCause);
+        await onPresentMaster(source, (session) => register(session, options, conninfo)).catch(withCause);
         forgetJoining(server.dataDirectory);
       },
     },

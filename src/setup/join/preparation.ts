@@ -3,6 +3,7 @@
 import { existsSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { connect } from '../../cluster/connection/session.js';
+import { refuseZone } from '../../cluster/requests/zones.js';
 import { replicationConninfo } from '../../core/detection/replication-host.js';
 import { keywordOf, withKeywords } from '../../core/formats/conninfo.js';
 import { isLoopback } from '../../core/formats/conninfo-rules.js';
@@ -146,6 +147,7 @@ async function decide(
   const replacesUnused = runs && (await isUnused(directoryAt(options.dataDirectory), owner));
   const copies = !isOfCluster || replacesUnused || (options.force === true && !runs);
   refuseOtherKind(options, source);
+  await refuseZone(source.session.client, options.name, options.zone, options.replica !== true);
   const streamsAs = runs && !copies ? streamingName(target) : null;
   const replica =
     options.replica === true ? await planReplica(options, source, target, { copies, streamsAs }) : null;

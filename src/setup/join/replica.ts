@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { call } from '../../cluster/connection/call.js';
 import type { Session } from '../../cluster/connection/session.js';
 import { localCause } from '../../cluster/polls/why-not-streaming.js';
+import { setZone } from '../../cluster/requests/zones.js';
 import { replicationConninfo } from '../../core/detection/replication-host.js';
 import { addressOf } from '../../core/detection/suspicion.js';
 import { withKeywords } from '../../core/formats/conninfo.js';
@@ -17,6 +18,7 @@ import { reloadBySignal } from '../../process/reload.js';
 import { CommandFailure, exitCodes, refused, wrongUsage } from '../../terminal/exit-codes.js';
 import { whileItGetsOn } from '../../terminal/patience.js';
 import { formatDuration, parseDuration } from '../../text/duration.js';
+import type { SetupOptions } from '../host/options.js';
 import type { Step } from '../host/plan.js';
 import type { LocalServer } from '../node/local-server.js';
 import { workerSteps } from '../node/node-steps.js';
@@ -127,7 +129,11 @@ interface Joining {
  * The delay begins last. Until then the server catches up, replays its own registration and changes its
  * upstream server. With a delay, each of these would take that long.
  */
-export function replicaSteps(joining: Joining, name: string, plan: ReplicaPlan): readonly Step[] {
+export function replicaSteps(
+  joining: Joining,
+  { name, zone }: SetupOptions,
+  plan: ReplicaPlan,
+): readonly Step[] {
   const { source, server, conninfo } = joining;
   const { upstream, delay, isDelayedAlready } = plan;
   const change = (changes: Readonly<Record<string, string>>): Promise<void> => {
@@ -141,6 +147,7 @@ export function replicaSteps(joining: Joining, name: string, plan: ReplicaPlan):
     const { rows } = await client.query('select from pgkeeper.replica_info where name = $1', [name]);
     const values = [name, conninfo, upstream?.name ?? null];
     if (rows.length === 0) await call(client, 'select pgkeeper.add_replica($1, $2, $3) as done', values);
+    if (zone !== undefined) await setZone(client, name, zone);
   };
   const setDelay: readonly Step[] =
     delay === null

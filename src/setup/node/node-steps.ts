@@ -1,8 +1,8 @@
 /** The steps that `init` and `join` share: install the units, bring the server up, and register the node. */
 
-import { call } from '../../cluster/connection/call.js';
 import type { Session } from '../../cluster/connection/session.js';
 import { setReplicationHost } from '../../cluster/requests/replication-host.js';
+import { addVoter, setZone } from '../../cluster/requests/zones.js';
 import { reloadBySignal } from '../../process/reload.js';
 import type { SettingValues, SetupOptions } from '../host/options.js';
 import type { ServerOwner } from '../host/owner.js';
@@ -59,8 +59,10 @@ export function replicationHostSteps(
   return [{ text: `let standbys replicate from ${name} at ${replicationHost}`, run }];
 }
 
-/** Does nothing if an earlier run has registered the node. */
-export async function register({ client }: Session, name: string, conninfo: string): Promise<void> {
+/** If an earlier run has registered the node, only its zone may change. */
+export async function register({ client }: Session, node: SetupOptions, conninfo: string): Promise<void> {
+  const { name, zone } = node;
   const { rows } = await client.query('select from pgkeeper.node_info where name = $1', [name]);
-  if (rows.length === 0) await call(client, 'select pgkeeper.add_node($1, $2) as done', [name, conninfo]);
+  if (rows.length === 0) await addVoter(client, 'node', node, conninfo);
+  else if (zone !== undefined) await setZone(client, name, zone);
 }

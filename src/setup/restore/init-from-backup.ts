@@ -1,8 +1,10 @@
 /** `pgkeeper init --from-backup`: makes the first node of a new cluster from a backup. */
+
 import { existsSync, readdirSync } from 'node:fs';
 import { type Session, withSession } from '../../cluster/connection/session.js';
 import { maskConninfo, withKeywords } from '../../core/formats/conninfo.js';
 import { targetOf } from '../../postgres/client/connect.js';
+import { lastValue } from '../../process/configuration-file.js';
 import { localConninfo } from '../../process/data-directory.js';
 import { moveEntry } from '../../process/files/durable.js';
 import { lastBinDirectory } from '../../process/start-configuration.js';
@@ -11,6 +13,7 @@ import { agrees } from '../../terminal/confirmation.js';
 import { type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
 import { printJson, say } from '../../terminal/output.js';
 import { messageOf } from '../../text/error-text.js';
+import { strictAfterNewStart } from '../../text/zone-advice.js';
 import { workerRole } from '../host/password.js';
 import { dryRunEnd, runSteps, type Step, showPlan } from '../host/plan.js';
 import { report } from '../init/init.js';
@@ -130,7 +133,7 @@ export function planRestore(
     ...withFinalUnits(workerSteps),
     {
       text: `register ${options.name} as the master, at ${place.host}:${port}`,
-      run: () => asWorker((session) => register(session, options.name, node.conninfo)),
+      run: () => asWorker((session) => register(session, options, node.conninfo)),
     },
     ...replicationHostSteps(options, asWorker),
   ];
@@ -205,9 +208,12 @@ async function configure(ready: PreparedRestore, options: BackupOptions, node: R
   const replaced = (restored.oldReplicas ?? []).filter(
     ({ host, port }) => hosts.includes(host) && port === String(ready.port),
   );
+  const { entries } = directoryAt(dataDirectory).contents;
+  const isZoneStrict = lastValue(entries, 'pg_keeper.zone_mode')?.toLowerCase() === 'strict';
   node.warnings = [
     ...(restored.warnings ?? []),
     ...(restored.doubts ?? []),
+    ...(isZoneStrict ? [strictAfterNewStart(options.name)] : []),
     ...replaced.map(
       ({ name }) =>
         `this node has the address of the old replica ${name}. A worker of release 0.4.0 that can log in here may take it for a take-over, and fence its master. If the old cluster runs, run there: pgkeeper del-replica ${shellWord(name)}`,

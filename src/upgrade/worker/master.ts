@@ -283,7 +283,9 @@ export class MasterUpgrade {
   /** The server enforces the registry's synchronous set from its first commit on. */
   #namesFor({ syncMembers: names, syncNeeded: needed, syncWished }: Adopted): string | null {
     if (syncWished === 0) return null;
-    if (needed === 0 && this.#context.settings().syncMode === 'strict') return holdNames;
+    const { syncMode, zoneMode } = this.#context.settings();
+    // The worker lifts the hold as soon as the set keeps the mode's promise.
+    if ((needed === 0 && syncMode === 'strict') || zoneMode === 'strict') return holdNames;
     return formatStandbyNames({ method: 'quorum', needed, names });
   }
 

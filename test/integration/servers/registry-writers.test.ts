@@ -96,6 +96,7 @@ const registryChanges = [
   `insert into pgkeeper.requests (kind, epoch) values ('switchover', 0)`,
   `insert into pgkeeper.node_plan (name) values ('n1')`,
   `insert into pgkeeper.replication_hosts (name, host) values ('n1', 'b')`,
+  `insert into pgkeeper.zones values ('n1', 'a')`,
   `insert into pgkeeper.replica_info (name, conninfo) values ('r', 'host=b')`,
 ];
 const node = `insert into pgkeeper.node_info (name, conninfo) values ('n1', 'host=a')`;

@@ -117,6 +117,7 @@ const described: Described = {
     host: ['text', 'NULL', 'may be left out'],
     former_host: ['text', 'NULL', 'may be left out'],
   },
+  zones: { name: ['text', 'NOT NULL', 'must be given'], zone: ['text', 'NOT NULL', 'must be given'] },
   cluster_plan: {
     only_row: ['boolean', 'NOT NULL', 'may be left out'],
     pause: ['text', 'NOT NULL', 'may be left out'],

@@ -8,6 +8,7 @@
  * S4: The server enforces at least the stored R and k, and every acknowledged commit is on k members of R.
  * S5: Histories never merge.
  * S6: In strict mode, no commit is acknowledged without a standby.
+ * S7: Every acknowledged commit is in two zones while R promises that, and always with zone_mode = strict.
  *
  * runs/run.ts checks L1, and L2 at the end of a run. outages.ts checks L4.
  */
@@ -47,6 +48,8 @@ export class Checkers implements ServerWatcher {
   steady = false;
   /** Every worker has had sync_mode = strict since sync was switched on. */
   isStrict = false;
+  /** The same for zone_mode. */
+  isZoneStrict = false;
   readonly reigns: AcknowledgingSpan[] = [];
   /** Counts the losses that sync off permits, and the overlaps that a documented limit excuses. */
   allowedLosses = 0;
@@ -71,8 +74,15 @@ export class Checkers implements ServerWatcher {
   readonly #acked = new Set<Branch>();
   readonly #recordOf = new WeakMap<Registry, RowRecord>();
   readonly #serverNamed: (name: string) => Server | undefined;
+  readonly #zoneOf: (name: string) => string | undefined;
 
-  constructor(world: World, excuses: Excuses, serverNamed: (name: string) => Server | undefined) {
+  constructor(
+    world: World,
+    excuses: Excuses,
+    serverNamed: (name: string) => Server | undefined,
+    zoneOf: (name: string) => string | undefined,
+  ) {
+    this.#zoneOf = zoneOf;
     this.#world = world;
     this.#excuses = excuses;
     this.#serverNamed = serverNamed;
@@ -217,6 +227,7 @@ export class Checkers implements ServerWatcher {
     branch.acked = Math.max(branch.acked, lsn);
     this.#acked.add(branch);
     this.#checkStrict(server, lsn);
+    this.#checkZones(server, lsn);
     this.#checkSetting(server, by);
     this.#checkMembers(server, lsn, 'when it was acknowledged');
   }
@@ -339,6 +350,28 @@ export class Checkers implements ServerWatcher {
       });
     // This holds for two nodes without a witness too.
     if (!isOnStandby) this.violate('S6', `${server.name} acknowledged commit ${lsn}, which no standby has`);
+  }
+
+  /** S7. With auto_sync, one registered member of R in another zone is such a promise. */
+  #checkZones(server: Server, lsn: number): void {
+    const home = this.#zoneOf(server.name);
+    if (home === undefined || this.established === null) return;
+    const isAway = (name: string): boolean => (this.#zoneOf(name) ?? home) !== home;
+    const promises = ({ syncWish, syncWished, syncNeeded, syncMembers, nodes }: Registry): boolean => {
+      if (this.isZoneStrict) return syncWished > 0;
+      if (!syncWish.endsWith('(*)')) return syncNeeded > syncMembers.filter((name) => !isAway(name)).length;
+      return syncNeeded > 0 && nodes.some(({ name }) => isAway(name) && syncMembers.includes(name));
+    };
+    const rows = [this.established.row, ...this.#rowsInForce(server)];
+    if (!rows.every(promises)) return;
+    const hasLeftZone = rows
+      .flatMap(({ nodes, voters }) => [...nodes, ...voters])
+      .some(({ name }) => {
+        const other = isAway(name) ? this.#serverNamed(name) : undefined;
+        return other !== undefined && holds(other.branch, other.end, server.branch, lsn);
+      });
+    if (!hasLeftZone)
+      this.violate('S7', `${server.name} acknowledged commit ${lsn}, which is in zone ${home} only`);
   }
 
   /** S4 on the disks: every commit acknowledged so far is on at least k members of R. */

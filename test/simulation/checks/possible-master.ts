@@ -88,6 +88,7 @@ function allowsMaster(cluster: Cluster, state: Registry, { servers, hosts }: Maj
   const master = nodes.find(({ name, server }) => name === state.master && !server.broken);
   if (master?.server.writable !== true && nodes.some(({ server }) => server.broken)) return false;
   if (cluster.watcher.isStrict && !hasListedStandby(state, nodes)) return false;
+  if (cluster.watcher.isZoneStrict && !mayReachOtherZone(cluster, state, nodes)) return false;
   if (master?.server.writable !== true && !nodes.some((host) => mayLead(host, state))) return false;
   if (master !== undefined || state.syncWished === 0) return true;
   const members = nodes.filter(({ name }) => state.syncMembers.includes(name));
@@ -103,6 +104,16 @@ function isServerOf({ name, identity }: Voter, server: Server): boolean {
 function mayLead({ name, settings, server }: Host, state: Registry): boolean {
   if (settings.priority === 0 || !state.nodes.some((node) => node.name === name)) return false;
   return !server.configuration.fenced || state.master === name;
+}
+
+/** With zone_mode = strict, a master needs a standby in another zone. An operator's list may not wait for it. */
+function mayReachOtherZone(
+  cluster: Cluster,
+  { syncWish, nodes: registered }: Registry,
+  nodes: readonly Host[],
+): boolean {
+  const staying = nodes.filter(({ name }) => registered.some((node) => node.name === name));
+  return syncWish.endsWith('(*)') && new Set(staying.map(({ name }) => cluster.zoneOf(name))).size > 1;
 }
 
 /** In strict mode, a master needs a standby from synchronous_standby_names, whichever node is elected. */

@@ -70,8 +70,13 @@ const faultKinds = [
   'witness-replaced',
 ] as const;
 
-/** Storms have runs of their own (storm-plan.ts). */
-export type FaultKind = (typeof faultKinds)[number] | 'storm';
+/** Storms have runs of their own (storm-plan.ts). Faults of zones need a cluster with zones. */
+export type FaultKind =
+  | (typeof faultKinds)[number]
+  | 'storm'
+  | 'zone-power-off'
+  | 'zone-isolate'
+  | 'zone-cut';
 
 /**
  * Faults that a cluster must survive without a change of master (L2). harmless.ts sets target and duration.

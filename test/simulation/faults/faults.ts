@@ -6,11 +6,13 @@ import { type Effect, machines, networkEffects } from './network-faults.js';
 import { boot, processEffects } from './process-faults.js';
 import { storm } from './storm.js';
 import { startWitness, witnessEffects } from './witness-faults.js';
+import { zoneEffects } from './zone-faults.js';
 
 const effects: Readonly<Record<FaultKind, Effect>> = {
   ...networkEffects,
   ...processEffects,
   ...witnessEffects,
+  ...zoneEffects,
   storm,
 };
 

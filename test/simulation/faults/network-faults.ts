@@ -36,9 +36,18 @@ function partition(cluster: Cluster, host: Host, fault: Fault): () => void {
   const all = machines(cluster);
   const size = 1 + Math.floor(fault.choice * (all.length - 1));
   const from = all.indexOf(host);
-  const inside = new Set(Array.from({ length: size }, (_, i) => all[(from + i) % all.length] as Machine));
+  const inside = Array.from({ length: size }, (_, i) => all[(from + i) % all.length] as Machine);
+  return cutBetween(cluster, inside, all);
+}
+
+/** Cuts `inside` off from the rest of `all`. */
+export function cutBetween(
+  cluster: Cluster,
+  inside: readonly Machine[],
+  all: readonly Machine[],
+): () => void {
   const pairs: [Machine, Machine][] = [];
-  for (const a of inside) for (const b of all) if (!inside.has(b)) pairs.push([a, b]);
+  for (const a of inside) for (const b of all) if (!inside.includes(b)) pairs.push([a, b]);
   for (const [a, b] of pairs) setBoth(cluster, a, b, 'drop');
   return () => {
     for (const [a, b] of pairs) setBoth(cluster, a, b, 'up');

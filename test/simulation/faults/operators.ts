@@ -275,7 +275,7 @@ function addNode(cluster: Cluster, place: number, fromReplica: boolean): void {
     (row) =>
       row.nodes.some((node) => node.name === host.name)
         ? null
-        : { ...row, nodes: [...row.nodes, voterOf(host.name, 'node', 50 + place)] },
+        : { ...row, nodes: [...row.nodes, cluster.nodeEntry(host.name, 50 + place)] },
     (list) => list.filter(({ name }) => name !== host.name),
   );
 }

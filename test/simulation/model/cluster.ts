@@ -26,6 +26,8 @@ export interface Topology {
   readonly witnesses: number;
   /** The last hosts begin as these replicas. `nodes` counts them too. */
   readonly replicas?: readonly { readonly upstream: string | null; readonly isDelayed: boolean }[];
+  /** The zone of each host. The witnesses are in none of them. */
+  readonly zones?: readonly string[] | undefined;
   /** The synchronous_standby_names in every server's postgresql.conf. */
   readonly wish: string;
   readonly settings: Omit<CoreSettings, 'name' | 'seed'>;
@@ -95,8 +97,10 @@ export class Cluster implements Surroundings {
         followsFiles: (server) => this.#followsFiles(server),
       },
       (name) => this.#servers.get(name),
+      (name) => this.zoneOf(name),
     );
     this.watcher.isStrict = topology.settings.syncMode === 'strict';
+    this.watcher.isZoneStrict = topology.settings.zoneMode === 'strict';
     const first = this.newBranch(1, null, 0, 'n1');
     first.tip = 1000;
     const watcher = {
@@ -185,6 +189,16 @@ export class Cluster implements Surroundings {
     return this.#servers.get(this.addresses.get(name) ?? name);
   }
 
+  zoneOf(name: string): string | undefined {
+    return this.topology.zones?.[this.hosts.findIndex((host) => host.name === name)];
+  }
+
+  /** What the registration of this host stores. */
+  nodeEntry(name: string, seqno: number): Voter {
+    const zone = this.zoneOf(name);
+    return { ...voterOf(name, 'node', seqno), ...(zone === undefined ? {} : { zone }) };
+  }
+
   newBranch(tli: number, parent: Branch | null, forkLsn: number, writer: string): Branch {
     this.#branches += 1;
     return new Branch(this.#branches, tli, parent, forkLsn, writer);
@@ -200,7 +214,7 @@ export class Cluster implements Surroundings {
 
   /** Starts the servers, registers the nodes and witnesses, and starts the workers at random times. */
   start(voterCount = this.hosts.length - (this.topology.replicas?.length ?? 0)): void {
-    const nodes = this.hosts.map((host, i) => voterOf(host.name, 'node', i + 1));
+    const nodes = this.hosts.map((host, i) => this.nodeEntry(host.name, i + 1));
     const witnesses = this.witnesses.map((server, i) => witnessOf(server, 100 + i));
     for (const host of this.hosts) host.server.start();
     for (const witness of this.witnesses) witness.start();
@@ -236,11 +250,12 @@ export class Cluster implements Surroundings {
     this.startWriters();
   }
 
-  /** The operator's way out of strict mode, on every node. */
+  /** The operator's way out of the strict modes, on every node. */
   endStrictMode(): void {
-    this.world.say('operator', 'sync_mode = auto');
+    this.world.say('operator', 'sync_mode = auto, zone_mode = auto');
+    this.watcher.isZoneStrict = false;
     this.watcher.isStrict = false;
-    for (const host of this.hosts) host.changeSettings({ syncMode: 'auto' });
+    for (const host of this.hosts) host.changeSettings({ syncMode: 'auto', zoneMode: 'auto' });
   }
 
   startWriters(): void {

@@ -18,6 +18,7 @@ import {
   scheduleOperators,
 } from '../faults/operators.js';
 import { bringBack } from '../faults/witness-faults.js';
+import { withZoneFaults, withZones } from '../faults/zone-faults.js';
 import { type Cluster, Cluster as ClusterClass, type Topology } from '../model/cluster.js';
 import { namesOf, priorityOf, syncSetting } from '../model/configuration.js';
 import type { Host, WorkerClass } from '../model/host.js';
@@ -127,7 +128,10 @@ export function run(options: RunOptions): RunResult {
   const { seed } = options;
   const topology =
     options.topology ??
-    withSyncMode(asInstalled(topologyOf(seed), new Random(seed, 46)), new Random(seed, 31));
+    withZones(
+      withSyncMode(asInstalled(topologyOf(seed), new Random(seed, 46)), new Random(seed, 31)),
+      new Random(seed, 62),
+    );
   const cluster = new ClusterClass(topology, seed, options.workerClass, options.recording ?? false);
   // Use separate random streams, so that these choices do not change the others.
   const clientsNotify = new Random(seed, 6).chance(0.25);
@@ -141,7 +145,8 @@ export function run(options: RunOptions): RunResult {
   options.prepare?.(cluster);
   const random = new Random(seed, 3);
   const failoverMs = failoverTimeMs({ ...topology.settings, name: '', seed: 1 });
-  const planned = options.faults ?? planFaults(random, { ...planFor(random, topology), ...options.plan });
+  const drawn = options.faults ?? planFaults(random, { ...planFor(random, topology), ...options.plan });
+  const planned = topology.zones === undefined ? drawn : withZoneFaults(drawn, new Random(seed, 63));
   const last = Math.max(faultsFrom, ...planned.filter(({ ambush }) => ambush === null).map(({ at }) => at));
   const until = last + random.between(0, 3) * failoverMs;
   const only = options.only === undefined ? null : new Set(options.only);
@@ -229,6 +234,7 @@ export function judgeEnd(cluster: Cluster, operatorsUntil = 0): void {
     cluster.hurry(step);
     endPlannedWork(cluster);
     if (watcher.isStrict && listsNoStandby(cluster)) cluster.endStrictMode();
+    if (watcher.isZoneStrict && awaitsNoOtherZone(cluster)) cluster.endStrictMode();
     world.runUntil(world.now + step);
     const writes = watcher.lastAcknowledged > world.now - step - 4000 && watcher.lastAcknowledged > healed;
     // A paused master continues without a majority, but cannot end the pause without one.
@@ -301,6 +307,17 @@ function listsNoStandby({ writable: [master] }: Cluster): boolean {
   const list = row.syncWished > 0 ? row.syncWish : namesOf(master.server.configuration);
   if (list === '' || list === holdNames) return false;
   return listedStandbys(row, list).length === 0;
+}
+
+/** Whether operators have removed the other zones, or written a list of their own that stays in one. */
+function awaitsNoOtherZone(cluster: Cluster): boolean {
+  const row = cluster.writable[0]?.server.row ?? null;
+  if (row === null || row.syncWished === 0) return false;
+  const listed = listedStandbys(row, row.syncWish);
+  const atHome = listed.filter(({ name }) => cluster.zoneOf(name) === cluster.zoneOf(row.master ?? ''));
+  return (
+    atHome.length === listed.length || (!row.syncWish.endsWith('(*)') && atHome.length >= row.syncWished)
+  );
 }
 
 function listedStandbys({ nodes, master }: Registry, list: string): readonly Voter[] {

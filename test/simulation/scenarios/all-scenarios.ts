@@ -72,6 +72,7 @@ import { outdatedClusterStates } from './6-no-lost-commit/outdated-cluster-state
 import { slowReplay } from './6-no-lost-commit/slow-replay.js';
 import { standbysWithOwnWal } from './6-no-lost-commit/standbys-with-own-wal.js';
 import { strictMode } from './6-no-lost-commit/strict-mode.js';
+import { zones } from './6-no-lost-commit/zones.js';
 import { bypassedPromotions } from './7-separate-histories/bypassed-promotions.js';
 import { lostEpochs } from './7-separate-histories/lost-epochs.js';
 import { restoredMasters } from './7-separate-histories/restored-masters.js';
@@ -176,6 +177,7 @@ export const scenariosByFolder: Readonly<Record<string, readonly Scenario[]>> = 
     ...slowReplay,
     ...standbysWithOwnWal,
     ...strictMode,
+    ...zones,
   ],
   '7-separate-histories': [...bypassedPromotions, ...lostEpochs, ...restoredMasters, ...timelineOrigins],
   liveness: [

@@ -7,6 +7,8 @@ import type { Host, WorkerClass } from '../model/host.js';
 export interface Setting {
   readonly nodes: number;
   readonly witnesses?: number;
+  /** The zone of each node. */
+  readonly zones?: readonly string[];
   /** synchronous_standby_names in every server's configuration file. '' means sync off. */
   readonly names: string;
   /** Sets `names` in the file of n1 only. */
@@ -28,6 +30,7 @@ export function clusterOf(
   const topology = {
     nodes,
     witnesses,
+    zones: setting.zones,
     wish: names,
     settings: { ...defaultSettings, ...settings },
     latencyMs: 0.5,

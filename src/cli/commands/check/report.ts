@@ -1,6 +1,7 @@
 /** What `pgkeeper check` prints: problems, warnings, the details of --verbose, and a summary. Pure. */
 
 import type { Finding, Level } from '../../../cluster/diagnosis/finding.js';
+import { survivedLoss } from '../../../cluster/diagnosis/subjects/zones.js';
 import type { ClusterPoll } from '../../../cluster/polls/cluster-poll.js';
 import { addressText, type ServerFacts } from '../../../cluster/polls/server-facts.js';
 import { maskConninfo } from '../../../core/formats/conninfo.js';
@@ -58,7 +59,10 @@ export interface ReportStyle {
 export function reportLines(report: Report, { verbose = false, width }: ReportStyle = {}): readonly string[] {
   const at = (level: Level) => report.findings.filter((finding) => finding.level === level);
   const linesOf = (level: Level) => merged(at(level)).map((group) => findingLines(group, width));
-  const details = verbose ? [linesOf('ok').flat(), settingLines(report.settings, width)] : [];
+  const forecasts = merged(at('ok').filter(({ code }) => code === survivedLoss.code));
+  const details = verbose
+    ? [linesOf('ok').flat(), settingLines(report.settings, width)]
+    : [forecasts.flatMap((one) => findingLines(one, width))];
   const paragraphs = [...linesOf('problem'), ...linesOf('warning'), ...details];
   const passed = at('ok').length;
   const summary = [

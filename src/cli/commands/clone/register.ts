@@ -5,12 +5,12 @@
 
 import { join } from 'node:path';
 import type pg from 'pg';
-import { call } from '../../../cluster/connection/call.js';
 import { conninfoProblem } from '../../../cluster/connection/connection-options.js';
 import { connect, type Session, withSession } from '../../../cluster/connection/session.js';
 import { sqlFailure } from '../../../cluster/connection/sql-failure.js';
 import { localCause } from '../../../cluster/polls/why-not-streaming.js';
 import { type Waited, waitForVote } from '../../../cluster/requests/vote-wait.js';
+import { addVoter } from '../../../cluster/requests/zones.js';
 import { keywordOf, parseConninfo, withKeywords } from '../../../core/formats/conninfo.js';
 import { targetOf } from '../../../postgres/client/connect.js';
 import { KeptSession } from '../../../postgres/client/kept-session.js';
@@ -115,8 +115,7 @@ export async function registerClone(request: RegisterRequest): Promise<Registere
   if (registry.own !== null && conninfo !== registry.own) throw otherConninfo(name);
   return withSession(source.inRecovery ? registry.masterConninfo : source.conninfo, async ({ client }) => {
     // A node that was rebuilt under its old name is still registered.
-    if (registry.own === null)
-      await call(client, 'select pgkeeper.add_node($1, $2) as done', [name, conninfo]);
+    if (registry.own === null) await addVoter(client, 'node', { name }, conninfo);
     return registeredAs(name, await waitForVote(client, name, true, timeoutMs), options.timeout);
   });
 }

@@ -22,25 +22,28 @@ import {
   warnOfLeftSlots,
 } from '../../../cluster/requests/membership.js';
 import { waitForVote } from '../../../cluster/requests/vote-wait.js';
+import { addVoter } from '../../../cluster/requests/zones.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../../../terminal/exit-codes.js';
 import { say } from '../../../terminal/output.js';
 import { timeoutOf } from '../../../terminal/timeout-option.js';
+import { checkZone } from '../../../terminal/zone-option.js';
 import { type PasswordOptions, registerWithPrompt, withPasswordOfFile } from './new-voter-password.js';
 
 export async function runAdd(
   kind: VoterKind,
   name: string,
   given: string,
-  options: NodeOptions & PasswordOptions,
+  options: NodeOptions & PasswordOptions & { readonly zone?: string },
 ): Promise<ExitCode> {
   checkNewServer(kind, name, given);
+  checkZone('--zone', options.zone);
   const conninfo = withPasswordOfFile(given, options);
   const timeoutMs = timeoutOf(options);
   const add = async ({ client }: Session): Promise<ExitCode> => {
     await refuseUnknownServer(client, 'the master');
     showNotices(client);
     await registerWithPrompt(client, name, conninfo, options, (whole) =>
-      call(client, `select pgkeeper.add_${kind}($1, $2) as done`, [name, whole]),
+      addVoter(client, kind, { name, zone: options.zone }, whole),
     );
     const waited = options.wait ? await waitForVote(client, name, true, timeoutMs) : 'not-waited';
     return finish({ node: name, registered: true, voting: waited === 'done' }, waited, options);

@@ -53,6 +53,8 @@ const emptyStatus: ClusterStatus = {
   would_promote: null,
   sync: 'off',
   sync_mode: 'auto',
+  zone_mode: 'auto',
+  commits_in_two_zones: null,
   sync_set: { needed: 0, wished: 0, members: [] },
   pause: null,
   quorum: { voters: 0, needed: 0, held: 0 },

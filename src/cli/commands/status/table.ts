@@ -49,6 +49,12 @@ function pipeState(node: NodeStatus): string {
   return lacksWorker(node) ? `${node.state} (no worker)` : node.state;
 }
 
+function zoneColumn({ nodes }: ClusterStatus, mostText: number): readonly Column[] {
+  return nodes.some(({ zone }) => zone !== null)
+    ? [['ZONE', ({ zone }) => zone && shortened(zone, mostText)]]
+    : [];
+}
+
 const pipeColumns: readonly Column[] = [
   ['NODE', (node) => node.name],
   ['ROLE', (node) => node.role],
@@ -63,13 +69,13 @@ const pipeColumns: readonly Column[] = [
   ['SINCE', sinceText],
 ];
 
-/** Scripts parse the first line and the table, so both stay as in release 0.2.0. A cluster name is appended. */
+/** Scripts parse the first line and the table, so both stay as in release 0.2.0. A cluster name and zones are appended. */
 export function pipeLines(status: ClusterStatus): readonly string[] {
   return [
     headline(status, 'no master to be seen') +
       (status.cluster_name === null ? '' : `   cluster ${status.cluster_name}`),
     '',
-    ...layOut(pipeColumns, status.nodes),
+    ...layOut([...pipeColumns, ...zoneColumn(status, Number.POSITIVE_INFINITY)], status.nodes),
     ...replicaTable(status, null),
     ...status.warnings.map((text) => `! ${text}`),
   ];
@@ -94,10 +100,12 @@ function shortened(text: string, most: number): string {
   return `${text.slice(0, most - 1 - tail)}…${text.slice(-tail)}`;
 }
 
-function terminalColumns(asked: string | null, mostText: number): readonly Column[] {
+function terminalColumns(status: ClusterStatus, mostText: number): readonly Column[] {
+  const { asked } = status;
   return [
     ['NODE', ({ name }) => `${shortened(name, mostText)}${name === asked ? '*' : ''}`],
     ['ADDRESS', ({ address }) => address && shortened(address, mostText)],
+    ...zoneColumn(status, mostText),
     ['STATE', terminalState],
     ['SYNC', (node) => node.sync_state],
     ['TL', (node) => node.timeline],
@@ -160,9 +168,12 @@ export function terminalLines(status: ClusterStatus, width: number): readonly st
     ...(status.cluster_name === null ? [] : [wrap(`cluster ${status.cluster_name}`)]),
     wrap(headline(status, 'no master')),
     wrap(`next master: ${status.would_promote ?? 'none (pgkeeper explain shows why)'}`),
+    ...(status.commits_in_two_zones === true
+      ? [wrap(`commits: in two zones${status.zone_mode === 'strict' ? ' (strict)' : ''}`)]
+      : []),
     ...(gate === null ? [] : [wrap(`commit gate: ${gate}`)]),
     '',
-    ...fittedTable((most) => terminalColumns(status.asked, most), status.nodes, width),
+    ...fittedTable((most) => terminalColumns(status, most), status.nodes, width),
     ...replicaTable(status, width),
     ...(isAskedListed ? ['* the node that was asked'] : []),
     ...status.warnings.map((text) => wrap(`! ${text}`)),

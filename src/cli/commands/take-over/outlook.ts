@@ -1,7 +1,7 @@
 /** Decides from a survey whether the connected replica may take over, and describes what would happen. */
 
 import { failureText } from '../../../cluster/connection/failure-text.js';
-import { answered, type NodePoll } from '../../../cluster/polls/cluster-poll.js';
+import { answered, type NodePoll, settingsOfNode } from '../../../cluster/polls/cluster-poll.js';
 import { streamsFrom } from '../../../core/detection/suspicion.js';
 import { formatLsn } from '../../../core/formats/lsn.js';
 import { compareWal, logEndOf } from '../../../core/history/ranking.js';
@@ -10,6 +10,7 @@ import { isDrill, isSignOfLife, type Observation } from '../../../core/model/typ
 import { linkFailureOf } from '../../../postgres/voting/link-failure.js';
 import { shellWord } from '../../../terminal/command-advice.js';
 import { CommandFailure, exitCodes } from '../../../terminal/exit-codes.js';
+import { strictAfterNewStart } from '../../../text/zone-advice.js';
 import type { Survey } from './survey.js';
 
 /** What the operator must know before confirming. `--json` prints it. */
@@ -27,6 +28,7 @@ export interface Outlook {
   readonly ahead: readonly string[];
   /** The replicas that do not answer. */
   readonly unreachable: readonly string[];
+  readonly zone_mode: 'auto' | 'strict';
   readonly drill: boolean;
   /** In a drill: the replicas that join it, because they stream from this one. */
   readonly followers?: readonly string[];
@@ -75,6 +77,7 @@ export function outlookOf(survey: Survey, drill = false): Outlook {
     removed: namesOf(voters),
     ahead: ours.inRecovery && !drill ? aheadOf(ours, others) : [],
     unreachable: namesOf(others.filter((server) => memberAt(server, ours) === null)),
+    zone_mode: own.zoneMode ?? settingsOfNode(own, replica).settings?.zoneMode ?? 'auto',
     drill,
     ...(drill ? { followers: followersOf(survey, replica) } : {}),
   };
@@ -206,5 +209,6 @@ export function linesOf(outlook: Outlook): readonly string[] {
       : []),
     `These are removed from the registry: ${outlook.removed.join(', ')}.`,
     'The nodes must not start again with their old data: they would form a second cluster.',
+    ...(outlook.zone_mode === 'strict' ? [strictAfterNewStart(replica)] : []),
   ];
 }

@@ -122,7 +122,7 @@ export function forecastOf(cluster: ClusterPoll): Forecast {
     master: registry.master,
     master_alive: masterAlive,
     would_promote: blockers.length === 0 ? (first?.name ?? null) : null,
-    why: first === undefined ? 'no node may be promoted' : whyFirst(first, active[1], registry),
+    why: whyFirst(active, registry),
     places: others
       .filter((node) => node.voter.kind === 'node')
       .map((node) => rankedPlace(cluster, node, active, lasting))

@@ -3,7 +3,7 @@
 import { preferredOf } from '../../../core/election/candidacy.js';
 import { formatLsn } from '../../../core/formats/lsn.js';
 import type { Candidate } from '../../../core/history/ranking.js';
-import { compareWal, objectionTo } from '../../../core/history/ranking.js';
+import { compareWal, leadsByZone, objectionTo } from '../../../core/history/ranking.js';
 import type { Registry } from '../../../core/model/types.js';
 import { formatBytes } from '../../../text/bytes.js';
 import { failureText } from '../../connection/failure-text.js';
@@ -25,10 +25,12 @@ export function isVoter(registry: Registry, node: NodePoll): boolean {
 }
 
 /** The first criterion of the ranking in which `a` is better than `b`. */
-function advantage(a: Candidate, b: Candidate, registry: Registry): string {
+function advantage(a: Candidate, b: Candidate, all: readonly Candidate[], registry: Registry): string {
   if (a.formerMaster !== b.formerMaster) return `${a.name} was the last master and has its data`;
   if (a.inSyncSet !== b.inSyncSet) return `${a.name} is a member of the synchronous set, ${b.name} is not`;
   if (a.heldUp !== b.heldUp) return `replay is held up on ${b.name}, and not on ${a.name}`;
+  if (leadsByZone(a, all) && !leadsByZone(b, all))
+    return `${a.name} is in the zone of ${registry.master}, and would fetch any WAL that ${b.name} has more`;
   if (a.timeline !== b.timeline) return `${a.name} is on timeline ${a.timeline}, ${b.name} on ${b.timeline}`;
   const order = compareWal(a, b);
   if (order !== 0)
@@ -39,10 +41,12 @@ function advantage(a: Candidate, b: Candidate, registry: Registry): string {
   return `both have the same data and priority, and ${a.name} was registered first`;
 }
 
-export function whyFirst(first: Candidate, second: Candidate | undefined, registry: Registry): string {
+export function whyFirst(ranking: readonly Candidate[], registry: Registry): string {
+  const [first, second] = ranking;
+  if (first === undefined) return 'no node may be promoted';
   return second === undefined
     ? `${first.name} is the only node that may be promoted`
-    : advantage(first, second, registry);
+    : advantage(first, second, ranking, registry);
 }
 
 export function rankedPlace(
@@ -59,7 +63,7 @@ export function rankedPlace(
   if (self === undefined) return { name, place: null, reason: whyNot(cluster, node, obstacles) };
   const position = `timeline ${self.timeline}, LSN ${formatLsn(self.received)}, priority ${self.priority}`;
   if (better === undefined) return { name, place: 1, reason: position };
-  return { name, place: place + 1, reason: `${position}; ${advantage(better, self, registry)}` };
+  return { name, place: place + 1, reason: `${position}; ${advantage(better, self, active, registry)}` };
 }
 
 function whyNot(cluster: ClusterPoll, node: NodePoll, obstacles: readonly Obstacle[]): string {

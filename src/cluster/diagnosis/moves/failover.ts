@@ -2,9 +2,11 @@
 
 import { formatLsn } from '../../../core/formats/lsn.js';
 import { isInMaintenance, pauseOf } from '../../../core/model/plan.js';
+import { isInOtherZone } from '../../../core/model/zones.js';
 import type { ClusterPoll, NodePoll } from '../../polls/cluster-poll.js';
 import { answered, answerOf } from '../../polls/cluster-poll.js';
 import { durabilityOf } from '../../polls/durability.js';
+import { needsTwoZones } from '../../polls/zones.js';
 import type { Blocker, Forecast } from '../forecast/forecast.js';
 import { forecastOf } from '../forecast/forecast.js';
 import { missingCommitsText } from '../forecast/missing-commits.js';
@@ -34,8 +36,10 @@ export interface Outlook {
    * degraded.
    */
   readonly loses_sync: boolean;
-  /** True if commits then wait for a standby, because the target has sync_mode = strict. */
+  /** True if commits then wait for a standby, because the target has a strict mode. */
   readonly commits_wait: boolean;
+  /** The settings that make them wait. */
+  readonly strict_modes: readonly ('sync_mode' | 'zone_mode')[];
   readonly needs_acceptance: boolean;
 }
 
@@ -61,8 +65,16 @@ export function outlookOf(cluster: ClusterPoll, node: NodePoll): Outlook {
     majorityLost || lacksCommits !== null || forecast.blockers.some(({ code }) => !withoutLoss.has(code));
   const unfenced = unfencedMaster(cluster, isLoss);
   const losesSync = cluster.registry.syncWished > 0 && others.every((other) => answered(other) === null);
+  const { name: target } = node.voter;
+  const hasOtherZone = others.some(
+    (other) => answered(other) !== null && isInOtherZone(cluster.registry, target, other.voter.name),
+  );
+  const strictModes = [
+    ...(losesSync && durabilityOf(cluster, target)?.syncMode === 'strict' ? (['sync_mode'] as const) : []),
+    ...(!hasOtherZone && needsTwoZones(cluster, target) ? (['zone_mode'] as const) : []),
+  ];
   return {
-    target: node.voter.name,
+    target,
     epoch: forecast.epoch,
     last_master: forecast.master,
     received: `${observation?.timeline ?? 0}:${formatLsn(observation?.received ?? (0n as never))}`,
@@ -78,7 +90,8 @@ export function outlookOf(cluster: ClusterPoll, node: NodePoll): Outlook {
     lacks_commits: lacksCommits,
     unfenced,
     loses_sync: losesSync,
-    commits_wait: losesSync && durabilityOf(cluster, node.voter.name)?.syncMode === 'strict',
+    commits_wait: strictModes.length > 0,
+    strict_modes: strictModes,
     needs_acceptance: isLoss || unfenced !== null,
   };
 }

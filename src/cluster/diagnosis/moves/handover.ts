@@ -3,6 +3,7 @@
 import { neededOf } from '../../../core/lease/lease.js';
 import { isInMaintenance, pauseOf, priorityOf } from '../../../core/model/plan.js';
 import type { Observation } from '../../../core/model/types.js';
+import { compareTargets } from '../../../core/switchover/target-order.js';
 import { answered, answerOf, type ClusterPoll, workerStateOf } from '../../polls/cluster-poll.js';
 import type { MoveFacts } from '../../polls/move-facts.js';
 import { quorumOf } from '../../polls/quorum.js';
@@ -55,9 +56,8 @@ function latestOf(cluster: ClusterPoll, names: readonly string[]): string | null
   const best = bestOf(cluster, names);
   if (best === null) return null;
   const observationOf = (name: string): Observation | undefined => answerOf(cluster, name)?.observation;
-  const rankOf = (name: string): string =>
-    `${registry.syncMembers.includes(name)} ${priorityOf(registry, name, observationOf(name)?.priority ?? 0)}`;
+  const settingOf = (name: string): number => observationOf(name)?.priority ?? 0;
   const ageOf = (name: string): number => observationOf(name)?.birthAgeMs ?? Number.POSITIVE_INFINITY;
-  const equals = names.filter((name) => rankOf(name) === rankOf(best));
+  const equals = names.filter((name) => compareTargets(registry, name, best, settingOf) === 0);
   return equals.reduce((latest, name) => (ageOf(name) < ageOf(latest) ? name : latest), best);
 }

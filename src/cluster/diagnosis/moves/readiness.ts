@@ -3,6 +3,7 @@
 import { neededOf } from '../../../core/lease/lease.js';
 import { isInMaintenance, openRequest } from '../../../core/model/plan.js';
 import type { Observation } from '../../../core/model/types.js';
+import { isInOtherZone, spansZones } from '../../../core/model/zones.js';
 import { streamOf } from '../../../core/switchover/switchover-checks.js';
 import {
   answerOf,
@@ -13,7 +14,9 @@ import {
   syncOf,
   workerStateOf,
 } from '../../polls/cluster-poll.js';
+import { syncModeOf } from '../../polls/durability.js';
 import { quorumOf } from '../../polls/quorum.js';
+import { areCommitsInTwoZones, isAutoSync, needsTwoZones } from '../../polls/zones.js';
 import { isReplaced } from '../subjects/hosts.js';
 import { streamingFailure } from '../subjects/streaming.js';
 
@@ -103,17 +106,26 @@ export function recoveryProblem(before: ClusterPoll, now: ClusterPoll, master: s
   const silent = [...heldByMaster(before)].find((name) => !held.has(name));
   if (silent !== undefined)
     return `${silent} does not vote yet; a server votes once it has been up for lease_ttl`;
+  if (
+    areCommitsInTwoZones(before.registry) === true &&
+    areCommitsInTwoZones(now.registry) === false &&
+    isAutoSync(before)
+  )
+    return 'commits are not in two zones yet';
   return syncOf(now.registry) === 'degraded' && syncOf(before.registry) === 'on'
     ? 'synchronous replication is degraded'
     : null;
 }
 
-/** Whether too few synchronous standbys stream while that standby is down. */
+/** Whether commits wait while that standby is shut down. Across zones it leaves the synchronous set at once. */
 export function commitsWaitFor(cluster: ClusterPoll, node: string): boolean {
   const { master, syncMembers, syncNeeded } = cluster.registry;
   const source = observationOf(cluster, master);
   const left = syncMembers.filter((name) => name !== node && source !== null && streamOf(source, name));
-  return left.length < syncNeeded;
+  if (!spansZones(cluster.registry)) return left.length < syncNeeded;
+  if (needsTwoZones(cluster, master))
+    return !left.some((name) => isInOtherZone(cluster.registry, master, name));
+  return left.length === 0 && syncNeeded > 0 && syncModeOf(cluster) === 'strict';
 }
 
 /** The warning to give before `node` is stopped. Null if the master holds the votes of all other voters. */

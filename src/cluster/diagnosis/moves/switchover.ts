@@ -1,8 +1,9 @@
 /** Runs the checks that the master's worker would run before a switchover. Pure. */
 
-import { openRequest, pauseOf, priorityOf } from '../../../core/model/plan.js';
+import { openRequest, pauseOf } from '../../../core/model/plan.js';
 import type { SwitchoverCheck } from '../../../core/switchover/switchover-checks.js';
 import { streamOf, switchoverChecks } from '../../../core/switchover/switchover-checks.js';
+import { bestTarget } from '../../../core/switchover/target-order.js';
 import type { ClusterPoll } from '../../polls/cluster-poll.js';
 import { answered, answerOf, heldByMaster, nodeOf, workerStateOf } from '../../polls/cluster-poll.js';
 import type { MoveFacts } from '../../polls/move-facts.js';
@@ -77,22 +78,9 @@ export function rehearsalOf(cluster: ClusterPoll, target: string | null): Rehear
   return { target: chosen ?? target, would_be_done: chosen !== null, checks };
 }
 
-/** Ranks as the worker does: members of the synchronous set first, then by priority, then by seqno. */
-export function bestOf({ registry, nodes }: ClusterPoll, names: readonly string[]): string | null {
-  const rankOf = (name: string) => {
-    const node = nodeOf({ nodes }, name);
-    const setting = answered(node)?.observation.priority ?? 0;
-    return {
-      inSet: Number(registry.syncMembers.includes(name)),
-      priority: priorityOf(registry, name, setting),
-      seqno: node?.voter.seqno ?? 0,
-    };
-  };
-  const sorted = [...names].sort((a, b) => {
-    const [one, two] = [rankOf(a), rankOf(b)];
-    return two.inSet - one.inSet || two.priority - one.priority || one.seqno - two.seqno;
-  });
-  return sorted[0] ?? null;
+/** The node that the worker would choose among `names`. */
+export function bestOf(cluster: ClusterPoll, names: readonly string[]): string | null {
+  return bestTarget(cluster.registry, names, (name) => answerOf(cluster, name)?.observation.priority ?? 0);
 }
 
 /** Without a target, these are the losses at the node that the master's worker would choose. */

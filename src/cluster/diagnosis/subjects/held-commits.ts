@@ -1,7 +1,8 @@
 /** Why commits wait on the master, and how to make a majority stream from it again. Pure. */
 
 import { mustBeRemade } from '../../../core/history/ranking.js';
-import { holdNames, isOnThisHistory } from '../../../core/model/types.js';
+import { holdNames, isOnThisHistory, type Observation } from '../../../core/model/types.js';
+import { isInOtherZone, zoneOf } from '../../../core/model/zones.js';
 import { resolveWish } from '../../../core/replication/sync-plan.js';
 import { failureText } from '../../connection/failure-text.js';
 import {
@@ -9,9 +10,11 @@ import {
   answerOf,
   type ClusterPoll,
   holdsCommits,
+  masterOf,
   workerStateOf,
 } from '../../polls/cluster-poll.js';
 import { syncModeOf } from '../../polls/durability.js';
+import { areCommitsInTwoZones, needsTwoZones, nodeNamesOf } from '../../polls/zones.js';
 import type { Advice } from '../finding.js';
 import { replayObstacles } from '../forecast/obstacles.js';
 
@@ -93,19 +96,63 @@ function awaitingRejoin({ nodes, registry }: ClusterPoll): readonly string[] {
   );
 }
 
-/** Null unless strict mode makes commits wait for a standby that does not stream. */
+/** Null unless a strict mode makes commits wait for a standby that does not stream. */
 export function strictWaitOf(cluster: ClusterPoll): Advice | null {
-  const { master, syncWish, syncWished, syncNeeded, syncMembers, nodes, voters } = cluster.registry;
+  return zoneWaitOf(cluster) ?? standbyWaitOf(cluster);
+}
+
+/** The master lists a host that has vanished until wal_sender_timeout. */
+function isConfirming(cluster: ClusterPoll, master: Observation, name: string): boolean {
+  return master.replication.some(
+    (sender) =>
+      sender.name === name &&
+      isOnThisHistory(sender) &&
+      (answerOf(cluster, name) !== null || (sender.flushLsn ?? 0n) >= master.received),
+  );
+}
+
+/** Going on with fewer standbys is a change of the cluster state, which a majority must store. */
+function canShrinkSet(cluster: ClusterPoll, observation: Observation): boolean {
+  const { master, voters } = cluster.registry;
+  const keepers = voters.filter(
+    ({ name, kind }) => name === master || kind === 'witness' || isConfirming(cluster, observation, name),
+  );
+  return voters.length <= 2 || 2 * keepers.length > voters.length;
+}
+
+/** Null unless zone_mode = strict makes commits wait. */
+export function zoneWaitOf(cluster: ClusterPoll): Advice | null {
+  const { registry } = cluster;
+  const { master, syncMembers } = registry;
+  const observation = masterOf(cluster)?.observation;
+  if (observation === undefined || !needsTwoZones(cluster, master)) return null;
+  const away = nodeNamesOf(registry).filter((name) => isInOtherZone(registry, master, name));
+  const confirming = away.filter((name) => isConfirming(cluster, observation, name));
+  const isServed = confirming.some((name) => syncMembers.includes(name));
+  if (areCommitsInTwoZones(registry) === true ? isServed : observation.names !== holdNames) return null;
+  const remedy =
+    zoneOf(registry, master) === null
+      ? `give ${master} a zone`
+      : away.length === 0
+        ? 'add a node in another zone'
+        : confirming.length === 0
+          ? `restore replication to ${away.join(' or ')}`
+          : `make synchronous_standby_names wait for ${away.join(' or ')}`;
+  const isAlone = !nodeNamesOf(registry).some((name) => isConfirming(cluster, observation, name));
+  const also = isAlone && syncModeOf(cluster) === 'strict' ? ' pg_keeper.sync_mode=auto' : '';
+  return {
+    text: `commits on ${master} wait: zone_mode is strict, and no standby in another zone confirms them`,
+    mend: canShrinkSet(cluster, observation)
+      ? `${remedy}, or go on in one zone: pgkeeper set pg_keeper.zone_mode=auto${also}`
+      : remedy,
+  };
+}
+
+function standbyWaitOf(cluster: ClusterPoll): Advice | null {
+  const { master, syncWish, syncWished, syncNeeded, syncMembers, nodes } = cluster.registry;
   const observation = answerOf(cluster, master)?.observation;
   if (observation?.inRecovery !== false || syncModeOf(cluster) !== 'strict') return null;
-  // The master lists a host that has vanished until wal_sender_timeout.
-  const confirms = (name: string) =>
-    observation.replication.some(
-      (row) =>
-        row.name === name &&
-        isOnThisHistory(row) &&
-        (answerOf(cluster, name) !== null || (row.flushLsn ?? 0n) >= observation.received),
-    );
+  const confirms = (name: string): boolean => isConfirming(cluster, observation, name);
   // The list may name only clients that are not nodes.
   if (syncWished === 0 && observation.replication.some(({ priority }) => priority > 0)) return null;
   if (syncNeeded === 0 ? observation.names === '' : syncMembers.some(confirms)) return null;
@@ -115,12 +162,11 @@ export function strictWaitOf(cluster: ClusterPoll): Advice | null {
     listed.length === 0
       ? 'add a standby that synchronous_standby_names lists'
       : `restore replication to ${listed.join(' or ')}`;
-  // Going asynchronous is a change of the cluster state, which a majority must store.
-  const keepers = voters.filter(({ name, kind }) => name === master || kind === 'witness' || confirms(name));
-  const canGoOn = voters.length <= 2 || 2 * keepers.length > voters.length;
   return {
     text: `commits on ${master} wait: sync_mode is strict, and no synchronous standby is available`,
-    mend: canGoOn ? `${remedy}, or go on without one: pgkeeper set pg_keeper.sync_mode=auto` : remedy,
+    mend: canShrinkSet(cluster, observation)
+      ? `${remedy}, or go on without one: pgkeeper set pg_keeper.sync_mode=auto`
+      : remedy,
   };
 }
 

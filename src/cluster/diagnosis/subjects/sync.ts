@@ -6,6 +6,7 @@ import { neededForMinority, resolveWish } from '../../../core/replication/sync-p
 import { counted } from '../../../terminal/output.js';
 import { answerOf, type ClusterPoll, syncOf } from '../../polls/cluster-poll.js';
 import { syncSetOf } from '../../polls/sync-set.js';
+import { nodeNamesOf } from '../../polls/zones.js';
 import type { Advice } from '../finding.js';
 import { about, condition, type Finding, findingOf } from '../finding.js';
 import { heldCommitsOf } from './held-commits.js';
@@ -61,7 +62,7 @@ function anyOfAll(registry: Registry): string {
   return formatStandbyNames({
     method: 'quorum',
     needed: neededForMinority(registry),
-    names: nodeNames(registry),
+    names: nodeNamesOf(registry),
   });
 }
 
@@ -79,11 +80,7 @@ function isLeftOff(cluster: ClusterPoll): boolean {
   const { registry, nodes } = cluster;
   const master = answerOf({ nodes }, registry.master)?.observation;
   const isSet = master === undefined || master.inRecovery || master.names !== '';
-  return syncOf(registry) === 'off' && !isSet && nodeNames(registry).length > 1;
-}
-
-function nodeNames(registry: Registry): readonly string[] {
-  return registry.nodes.filter(({ kind }) => kind === 'node').map(({ name }) => name);
+  return syncOf(registry) === 'off' && !isSet && nodeNamesOf(registry).length > 1;
 }
 
 /** Warns if commits wait for fewer standbys than configured. Degraded mode has its own warning. */

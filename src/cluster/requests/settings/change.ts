@@ -25,6 +25,7 @@ import {
   type TimingStep,
   timingSteps,
 } from './timing-plan.js';
+import { zoneModeProblems } from './zone-mode.js';
 
 export interface Change {
   readonly master: Session;
@@ -60,7 +61,10 @@ function refuseAbsent({ changes }: Change, { cluster, nodes }: Answers): void {
 /** Has every worker check the change, and refuses it if one objects. */
 export async function checkOnNodes(change: Change): Promise<Answers> {
   const { master, answers, changes, timeoutMs } = change;
-  refuseAbsent(change, await answers.read());
+  const before = await answers.read();
+  refuseAbsent(change, before);
+  const ofZones = zoneModeProblems(before.cluster, changes);
+  if (ofZones.length > 0) throw refusal(exitCodes.refused, ofZones);
   const id = randomUUID();
   const verdictOf = ({ report }: NodeAnswer) => (report?.trial?.id === id ? report.trial : null);
   const isSilent = (node: NodeAnswer) => node.away === null && verdictOf(node) === null;

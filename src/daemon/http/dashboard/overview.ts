@@ -47,11 +47,16 @@ export function overviewOf(poll: ClusterPoll): Pick<Overview, 'health'> & { read
   return { health: healthOf(status, cluster, isHolding), cluster };
 }
 
-function syncText({ sync, sync_set: { needed, members } }: ClusterStatus, isHolding: boolean): string {
+function syncText(status: ClusterStatus, isHolding: boolean): string {
+  const {
+    sync,
+    sync_set: { needed, members },
+  } = status;
+  const zones = status.commits_in_two_zones === true ? ', so it is in two zones' : '';
   if (isHolding) return 'The master holds back all commits.';
   if (sync === 'off') return 'Synchronous replication is off: a failover can lose the latest commits.';
   if (sync === 'degraded') return 'Synchronous replication is degraded: commits wait for no standby.';
-  return `Each commit waits for ${needed < members.length ? `${needed} of ` : ''}${members.join(', ')}.`;
+  return `Each commit waits for ${needed < members.length ? `${needed} of ` : ''}${members.join(', ')}${zones}.`;
 }
 
 function streamOf(poll: ClusterPoll, sender: string | null): Pick<Member, 'upstream' | 'isSenderSilent'> {
@@ -73,6 +78,7 @@ function memberOf(poll: ClusterPoll, node: NodeStatus, isMasterAlive: boolean, i
     state: node.disk === null ? state : `${state}, disk ${node.disk}`,
     isReachable: node.reachable,
     address: node.address,
+    zone: node.zone,
     ...stream,
     isFormerMaster:
       !node.reachable && node.name !== poll.registry.master && parseState(reported).role === 'master',
@@ -97,6 +103,7 @@ function replicaMember(poll: ClusterPoll, replica: ReplicaStatus, isTroubled: bo
     state: delayMs ? `${state}, delayed by ${formatDuration(delayMs)}` : state,
     isReachable: reachable,
     address: replica.address,
+    zone: null,
     ...streamOf(poll, replica.streams_from),
     isFormerMaster: false,
     syncState: null,

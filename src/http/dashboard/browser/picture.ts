@@ -116,7 +116,12 @@ function card(member: Member, cluster: Cluster): View {
       name === cluster.takeover.next && h('span.next', {}, 'next master'),
     ),
     facts('state', [state !== role && state, vote]),
-    facts('place', [address, timeline !== null && `timeline ${timeline}`, lsn]),
+    facts('place', [
+      member.zone !== null && `zone ${member.zone}`,
+      address,
+      timeline !== null && `timeline ${timeline}`,
+      lsn,
+    ]),
     isMaster && votes(cluster),
   );
 }

@@ -100,7 +100,7 @@ export const strictMode: readonly Scenario[] = [
     },
     without: {
       rule: 'strict mode keeps sync desired when every listed node was removed',
-      replacements: one('core/replication/master-sync.js', 'isStrict(k.settings) ? wish :', 'false ? wish :'),
+      replacements: one('core/replication/master-sync.js', 'neverCommitsAlone(k) ? wish :', 'false ? wish :'),
       shows: /the commit is acknowledged/,
     },
   },
@@ -136,7 +136,7 @@ export const strictMode: readonly Scenario[] = [
     },
     without: {
       rule: 'in strict mode the last members stay in R while they are away',
-      replacements: one('core/replication/strict-mode.js', 'members.every(isAway)', 'false'),
+      replacements: one('core/replication/strict-mode.js', ' || isAway(name)', ''),
       shows: /n2 decides master-ready/,
     },
   },

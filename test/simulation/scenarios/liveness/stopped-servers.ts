@@ -83,7 +83,7 @@ export const stoppedServers: readonly Scenario[] = [
     },
     without: {
       rule: 'a node whose server answers does not count as stopped',
-      replacements: one('core/replication/master-sync.js', " || linkOf(k, name)?.session === 'open'", ''),
+      replacements: one('core/replication/taken-down.js', "if (link?.session === 'open')", 'if (false)'),
       shows: /^L1: /,
     },
   },

@@ -1,0 +1,59 @@
+-- Refuses a change after which zone_mode = strict would make commits wait. The change gives a node a zone, or
+-- takes that node away. The node need not be registered yet. While commits wait already, any change is allowed.
+
+create function pgkeeper.refuse_one_zone(node text, zone text, stays boolean) returns void
+language plpgsql stable
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+  way_out constant text := 'run: pgkeeper set pg_keeper.zone_mode=auto';
+  state   record;
+  before  record;
+  after   record;
+begin
+  if lower(current_setting('pg_keeper.zone_mode', true)) is distinct from 'strict' then
+    return;
+  end if;
+  select c.master, c.sync_wished, c.sync_needed, c.sync_members into state from pgkeeper.cluster_state c;
+  select count(z.zone) > 0 as has_zones,
+         count(*) filter (where z.zone <> home.zone and n.name = any (state.sync_members)
+                            and n.name in (select r.application_name from pg_stat_replication r)) > 0 as is_served
+    into before
+    from pgkeeper.node_info n
+    left join pgkeeper.zones z on z.name = n.name
+    left join pgkeeper.zones home on home.name = state.master;
+  if before.has_zones and state.sync_wished > 0 and not before.is_served then
+    return;
+  end if;
+  with nodes as (
+    select n.name, z.zone, n.name = any (state.sync_members) and state.sync_needed > 0 as is_member,
+           n.name in (select r.application_name from pg_stat_replication r) as streams
+      from pgkeeper.node_info n left join pgkeeper.zones z on z.name = n.name where n.name <> node
+    union all
+    select node, refuse_one_zone.zone, node = any (state.sync_members) and state.sync_needed > 0,
+           node in (select r.application_name from pg_stat_replication r) or node not in (select n.name from pgkeeper.node_info n)
+      where stays)
+  select count(*) as nodes, count(n.zone) > 0 as has_zones,
+         count(*) filter (where n.zone <> home.zone and n.streams) as away,
+         count(*) filter (where n.zone <> home.zone and n.streams and n.is_member) as members_away,
+         count(*) filter (where n.is_member and (n.zone <> home.zone) is not true) as members_at_home
+    into after
+    from nodes n left join nodes home on home.name = state.master;
+  if not after.has_zones
+     or state.sync_wished = 0 and (after.nodes < 2 or coalesce(lower(current_setting('pg_keeper.auto_sync', true)), '') not in ('on', 'true', 'yes', '1')) then
+    return;
+  elsif stays and zone is null then
+    raise exception 'zone_mode is strict, so node "%" needs a zone: as master, it would make every commit wait', node
+      using errcode = 'object_not_in_prerequisite_state', hint = 'Give it one with --zone, or ' || way_out;
+  -- auto_sync follows the zones. An operator's own list keeps its members and its count.
+  elsif after.away = 0
+        or pgkeeper.sync_wish() not like '%(*)' and state.sync_wished > 0
+           and (after.members_away = 0 or after.members_at_home >= state.sync_wished) then
+    raise exception 'zone_mode is strict, and every commit would wait: no standby outside the zone of "%" would have to confirm it', state.master
+      using errcode = 'object_not_in_prerequisite_state', hint = 'Add a node in another zone first, or ' || way_out;
+  end if;
+end
+$$;
+
+comment on function pgkeeper.refuse_one_zone(text, text, boolean) is
+  'Raises an error if zone_mode = strict would make commits wait after this change. Internal.';

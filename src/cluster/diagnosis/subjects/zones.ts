@@ -1,0 +1,136 @@
+/** Checks that commits are in two zones, and says what the loss of each zone would do. Pure. */
+
+import { formatStandbyNames } from '../../../core/formats/standby-names.js';
+import { hasZones, isInOtherZone, spansZones, zoneOf } from '../../../core/model/zones.js';
+import { autoNeeded } from '../../../core/replication/sync-plan.js';
+import { shellWord } from '../../../terminal/command-advice.js';
+import { answeringNodes, type ClusterPoll, masterOf, syncOf } from '../../polls/cluster-poll.js';
+import {
+  areCommitsInTwoZones,
+  mastersOfOneZone,
+  nodeNamesOf,
+  nodesIgnoringZones,
+  nodesWithoutZone,
+  zoneModeOf,
+  zoneModeOfNode,
+} from '../../polls/zones.js';
+import { about, condition, type Finding, findingOf, nodeFinding } from '../finding.js';
+import { zoneLossesOf } from '../forecast/zone-loss.js';
+import { zoneWaitOf } from './held-commits.js';
+
+const topic = 'zones';
+export const oneZone = condition('one-zone', 'warning', topic);
+const idleZoneMode = condition('idle-zone-mode', 'warning', 'zone_mode');
+const ignoresZones = condition('ignores-zones', 'warning', topic, ['check']);
+const lacksZone = condition('lacks-zone', 'warning', topic, ['check']);
+/** `check` prints these lines also if they are no warnings. */
+export const survivedLoss = condition('zone-loss', 'ok', topic, ['check']);
+const harmfulLoss = condition('zone-loss', 'warning', topic, ['check']);
+
+export function zoneFindings(cluster: ClusterPoll): readonly Finding[] {
+  const ofMode = [...modeFindings(cluster), ...disagreement(cluster)];
+  if (!hasZones(cluster.registry)) return ofMode;
+  const losses = masterOf(cluster) === null ? [] : zoneLossesOf(cluster);
+  return [
+    ...ofMode,
+    ...memberFindings(cluster),
+    ...commitFindings(cluster),
+    ...losses.map(({ text, mend }) =>
+      findingOf(mend === null ? survivedLoss : harmfulLoss, null, text, mend),
+    ),
+  ];
+}
+
+function modeFindings(cluster: ClusterPoll): readonly Finding[] {
+  const { registry } = cluster;
+  if (zoneModeOf(cluster) !== 'strict') return [];
+  const idle = (why: string, mend: string): readonly Finding[] => [
+    findingOf(idleZoneMode, null, `zone_mode = strict has no effect: ${why}`, mend),
+  ];
+  if (!hasZones(registry))
+    return idle(
+      'no node has a zone',
+      'pgkeeper set pg_keeper.zone_mode=auto; give each node its zone with pgkeeper zone; then set strict again',
+    );
+  if (registry.syncWished === 0)
+    return idle(
+      'synchronous replication is off',
+      'add a standby in another zone, and set pg_keeper.auto_sync = on',
+    );
+  return [
+    about('ok', null, 'zone_mode', 'zone_mode is strict: without a standby in another zone, commits wait'),
+  ];
+}
+
+function disagreement(cluster: ClusterPoll): readonly Finding[] {
+  const modes = answeringNodes(cluster).map(({ voter: { name } }) => [name, zoneModeOfNode(cluster, name)]);
+  if (new Set(modes.map(([, mode]) => mode)).size < 2) return [];
+  const list = modes.map(([name, mode]) => `${name} has ${mode}`).join(', ');
+  const text = `pg_keeper.zone_mode differs between the nodes: ${list}; only the master's value counts, so a failover would change it`;
+  const mend = 'pgkeeper set pg_keeper.zone_mode=VALUE; a flag or the environment of a worker overrides that';
+  return [about('warning', null, 'zone_mode', text, mend)];
+}
+
+function memberFindings(cluster: ClusterPoll): readonly Finding[] {
+  const { registry } = cluster;
+  const witnesses = registry.nodes.filter(({ kind, zone }) => kind === 'witness' && zone === undefined);
+  const mend = 'pgkeeper zone NAME ZONE';
+  return [
+    ...nodesWithoutZone(registry).map((name) =>
+      nodeFinding(lacksZone, name, "has no zone, so it counts as in the master's zone", mend),
+    ),
+    ...witnesses.map(({ name }) =>
+      nodeFinding(lacksZone, name, 'has no zone, so the forecasts assume that it survives each loss', mend),
+    ),
+    ...nodesIgnoringZones(cluster).map((name) =>
+      nodeFinding(
+        ignoresZones,
+        name,
+        'has a worker of an older release, which ignores zones: as master, it lets commits stay in one zone',
+        'upgrade pgkeeper on that host, and restart its worker',
+      ),
+    ),
+  ];
+}
+
+/** A degraded cluster, and one whose commits wait, have findings of their own. */
+function commitFindings(cluster: ClusterPoll): readonly Finding[] {
+  const { registry } = cluster;
+  const { master } = registry;
+  if (!spansZones(registry) || syncOf(registry) === 'degraded' || zoneWaitOf(cluster) !== null) return [];
+  const unfit = mastersOfOneZone(cluster);
+  const withZone = unfit.filter((name) => zoneOf(registry, name) !== null);
+  if (areCommitsInTwoZones(registry) === true) {
+    const outcome = zoneModeOf(cluster) === 'strict' ? 'wait' : 'be in one zone only';
+    const text = `with ${withZone.join(' or ')} as master, commits would ${outcome}`;
+    return [
+      about('ok', null, topic, 'every commit is in two zones'),
+      ...(withZone.length === 0 ? [] : [about('warning', null, topic, text, listMend(cluster))]),
+    ];
+  }
+  const home = zoneOf(registry, master);
+  if (home === null)
+    return [
+      findingOf(
+        oneZone,
+        null,
+        `commits may be in one zone only: the master ${master} has no zone`,
+        `pgkeeper zone ${shellWord(master ?? '')} ZONE`,
+      ),
+    ];
+  const away = nodeNamesOf(registry).filter((name) => isInOtherZone(registry, master, name));
+  const mend = nodesIgnoringZones(cluster).includes(master ?? '')
+    ? `upgrade the worker of ${master}`
+    : unfit.includes(master ?? '')
+      ? listMend(cluster)
+      : `restore replication to ${away.join(' or ')}`;
+  return [findingOf(oneZone, null, `commits may be in zone ${home} only, and would be lost with it`, mend)];
+}
+
+/** A list that suits every master. */
+function listMend({ registry }: ClusterPoll): string {
+  const names = nodeNamesOf(registry);
+  const needed = Math.max(...names.map((name) => autoNeeded(registry, name)));
+  const value = formatStandbyNames({ method: 'quorum', needed, names });
+  return `remove synchronous_standby_names and use pg_keeper.auto_sync = on, or run: pgkeeper set ${shellWord(`synchronous_standby_names=${value}`)}`;
+}

@@ -1,0 +1,87 @@
+/** What the zones mean for the commits of the cluster now. Pure. */
+
+import type { SyncRow } from '../../core/model/effects.js';
+import { priorityOf } from '../../core/model/plan.js';
+import type { Registry } from '../../core/model/types.js';
+import { hasZones, isInTwoZones, zoneOf } from '../../core/model/zones.js';
+import { autoNeeded, resolveWish, syncRowOf } from '../../core/replication/sync-plan.js';
+import type { ZoneMode } from '../../postgres/reports/zone-notice.js';
+import { answeringNodes, answerOf, type ClusterPoll, settingsOfNode, workerStateOf } from './cluster-poll.js';
+
+/** What the node's worker reports, or else what its server has. Null for a node that does not answer. */
+export function zoneModeOfNode(cluster: ClusterPoll, name: string): ZoneMode | null {
+  const poll = answerOf(cluster, name);
+  return poll === null ? null : (poll.zoneMode ?? settingsOfNode(poll, name).settings?.zoneMode ?? 'auto');
+}
+
+/** The master's mode is the one in force. Without a master, that of the first node that answers. */
+export function zoneModeOf(cluster: ClusterPoll): ZoneMode {
+  const names = [cluster.registry.master ?? '', ...answeringNodes(cluster).map(({ voter }) => voter.name)];
+  return names.flatMap((name) => zoneModeOfNode(cluster, name) ?? [])[0] ?? 'auto';
+}
+
+/** Null unless a node has a zone. */
+export function areCommitsInTwoZones(registry: Registry): boolean | null {
+  return hasZones(registry) ? isInTwoZones(registry, registry.master, syncRowOf(registry)) : null;
+}
+
+/** True if commits under this master must be in two zones, and wait otherwise. */
+export function needsTwoZones(cluster: ClusterPoll, master: string | null): boolean {
+  const { registry } = cluster;
+  return hasZones(registry) && registry.syncWished > 0 && zoneModeOfNode(cluster, master ?? '') === 'strict';
+}
+
+/** The nodes whose running worker is of a release that ignores zones. Empty unless a node has a zone. */
+export function nodesIgnoringZones(cluster: ClusterPoll): readonly string[] {
+  return answeringNodes(cluster)
+    .filter(
+      ({ poll: { zoneMode, observation } }) => !zoneMode && hasZones(observation.registry ?? { nodes: [] }),
+    )
+    .map(({ voter }) => voter.name)
+    .filter((name) => workerStateOf(cluster, name)?.isCalm === true);
+}
+
+export function nodesWithoutZone(registry: Registry): readonly string[] {
+  return nodeNamesOf(registry).filter((name) => zoneOf(registry, name) === null);
+}
+
+export function nodeNamesOf({ nodes }: Registry): readonly string[] {
+  return nodes.filter(({ kind }) => kind === 'node').map(({ name }) => name);
+}
+
+/** True if the desired configuration comes from auto_sync, and so follows the zones. */
+export function isAutoSync(cluster: ClusterPoll): boolean {
+  const { registry } = cluster;
+  const [node] = answeringNodes(cluster).filter(({ voter }) => voter.name === registry.master);
+  const { voter, poll } = node ?? answeringNodes(cluster)[0] ?? {};
+  const isOn =
+    voter !== undefined && poll !== undefined && settingsOfNode(poll, voter.name).settings?.autoSync;
+  return isOn === true && registry.syncWish === `ANY ${autoNeeded(registry, registry.master)} (*)`;
+}
+
+/** R and k under `master`, while only the nodes in `available` stream. `names` replaces the desired configuration. */
+export function syncSetUnder(
+  cluster: ClusterPoll,
+  master: string,
+  available: readonly string[],
+  names: string | null = null,
+): Pick<SyncRow, 'members' | 'needed'> {
+  const { registry } = cluster;
+  const text = names ?? (isAutoSync(cluster) ? `ANY ${autoNeeded(registry, master)} (*)` : registry.syncWish);
+  const wish = resolveWish(text, master, master === registry.master ? null : registry.master, registry.nodes);
+  if (wish.kind === 'refused') return { members: [], needed: 0 };
+  const members = wish.members.filter((name) => available.includes(name));
+  return { members, needed: Math.min(wish.needed, members.length) };
+}
+
+/** The nodes under which commits would stay in one zone, although every standby streams. */
+export function mastersOfOneZone(cluster: ClusterPoll, names: string | null = null): readonly string[] {
+  const { registry } = cluster;
+  const all = nodeNamesOf(registry);
+  const mayLead = (name: string): boolean =>
+    name === registry.master ||
+    priorityOf(registry, name, answerOf(cluster, name)?.observation.priority ?? 1) > 0;
+  return all.filter(
+    (name) => mayLead(name) && !isInTwoZones(registry, name, syncSetUnder(cluster, name, all, names)),
+  );
+}

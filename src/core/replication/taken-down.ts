@@ -1,0 +1,38 @@
+/** Standbys that an operator has stopped. Commits do not wait T for them, as they do for a lost one. */
+
+import { isSameName } from '../formats/standby-names.js';
+import { linkOf, observe, ownLink } from '../links/links.js';
+import type { Turn } from '../links/turn.js';
+import { isInMaintenance } from '../model/plan.js';
+import type { Keeper, Link } from '../model/state.js';
+import type { Observation, Registry } from '../model/types.js';
+import { spansZones } from '../model/zones.js';
+
+/** A server that shuts down ends its sessions and its WAL receiver together. */
+const streamEndsMs = 1000;
+const pollMs = 10;
+
+/**
+ * True if a node is down, and is in maintenance or was shut down cleanly. A clean shutdown counts only across
+ * zones, where a commit may need every standby. An election then need not wait for that node either.
+ */
+export function isTakenDown(k: Keeper, registry: Registry, obs: Observation, name: string): boolean {
+  const link = linkOf(k, name);
+  if (link?.session === 'open') return false;
+  if (!isInMaintenance(registry, name) && !isShutDown(registry, link)) return false;
+  return !obs.replication.some((sender) => isSameName(sender.name, name));
+}
+
+/** Polls the local server until it shows that the stream of such a member has ended, because commits wait. */
+export function watchShutdowns(k: Keeper, turn: Turn, registry: Registry, obs: Observation): void {
+  const isEnding = (name: string): boolean => {
+    const link = linkOf(k, name);
+    if (link === undefined || link.session === 'open' || k.now - link.cutAt > streamEndsMs) return false;
+    return isShutDown(registry, link) && !isTakenDown(k, registry, obs, name);
+  };
+  if (registry.syncMembers.some(isEnding)) observe(k, turn, ownLink(k), pollMs);
+}
+
+function isShutDown(registry: Registry, link: Link | undefined): boolean {
+  return link?.cut === 'planned-stop' && spansZones(registry);
+}

@@ -1,0 +1,129 @@
+/** What `check` and `failover` say of zones, for each usual layout. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { zoneLossesOf } from '../../../src/cluster/diagnosis/forecast/zone-loss.js';
+import { outlookOf } from '../../../src/cluster/diagnosis/moves/failover.js';
+import { zoneFindings } from '../../../src/cluster/diagnosis/subjects/zones.js';
+import { zoneModeProblems } from '../../../src/cluster/requests/settings/zone-mode.js';
+import type { Registry } from '../../../src/core/model/types.js';
+import { autoNeeded } from '../../../src/core/replication/sync-plan.js';
+import { clusterOf, gone, type NodeChanges, registry, voterOf } from '../../support/cluster-polls.js';
+
+interface More {
+  readonly zoneMode?: 'auto' | 'strict';
+  readonly changes?: Record<string, NodeChanges>;
+  readonly state?: Partial<Registry>;
+}
+
+/** The first letter of a node's name is its zone, and the second of a witness's. The first node is master. */
+function layout(names: string, { zoneMode = 'auto', changes = {}, state = {} }: More = {}) {
+  const nodes = names
+    .split(' ')
+    .map((name, i) =>
+      name.startsWith('w')
+        ? { ...voterOf(name, i, 'witness'), zone: name.charAt(1) }
+        : { ...voterOf(name, i), zone: name.charAt(0) },
+    );
+  const [master = '', ...standbys] = nodes.filter(({ kind }) => kind === 'node').map(({ name }) => name);
+  const needed = autoNeeded({ ...registry, nodes, voters: nodes }, master);
+  const sync = {
+    syncWish: `ANY ${needed} (*)`,
+    syncMembers: standbys,
+    syncNeeded: needed,
+    syncWished: needed,
+  };
+  const poll = { zoneMode, keeperSettings: { auto_sync: 'on', quorum: 'strict' } };
+  const polls = Object.fromEntries(nodes.map(({ name }) => [name, { poll, ...changes[name] }]));
+  return clusterOf(polls, { master, nodes, voters: nodes, ...sync, ...state });
+}
+
+const linesOf = (names: string, more?: More) =>
+  zoneLossesOf(layout(names, more)).map(({ text, mend }) => (mend === null ? text : `${text} => ${mend}`));
+
+test('auto_sync waits for more standbys only if the zone of the master needs that', () => {
+  const layouts = ['a1 a2 b1', 'b1 a1 a2', 'a1 b1 c1', 'a1 a2 b1 b2 wc', 'a1 a2 a3 b1 b2', 'a1 a2 a3'];
+  assert.deepEqual(
+    layouts.map((names) => layout(names).registry.syncNeeded),
+    [2, 1, 1, 2, 3, 1],
+  );
+});
+
+test('a witness in a third zone lets each zone fail', () => {
+  assert.deepEqual(linesOf('a1 a2 b1 b2 wc'), [
+    'zone a lost: b1 or b2 takes over, and no commit is lost; commits are then in one zone',
+    'zone b lost: a1 stays master; commits are then in one zone',
+    'zone c lost: a1 stays master; commits stay in two zones',
+  ]);
+  assert.match(linesOf('a1 b1 wc')[1] ?? '', /a1 stays master; commits then wait for no standby$/);
+  assert.match(linesOf('a1 b1 c1')[0] ?? '', /takes over, and no commit is lost; commits stay in two zones$/);
+});
+
+test('the smallest fix for a lost majority gives each zone a surviving majority', () => {
+  const fixes = {
+    'a1 a2 b1': ['add 2 witnesses, in a third zone', 'a1 a2 b1 wc1 wc2'],
+    'a1 a2 b1 b2': ['add 1 witness, in a third zone', 'a1 a2 b1 b2 wc'],
+    'a1 b1 wa': ['move wa, in a third zone', 'a1 b1 wc'],
+    'a1 a2 b1 wc': ['add 1 witness outside zone a', 'a1 a2 b1 wc wd'],
+    'a1 a2 a3 b1 b2': ['add 2 witnesses, in a third zone', 'a1 a2 a3 b1 b2 wc1 wc2'],
+  };
+  for (const [names, [fix = '', fixed = '']] of Object.entries(fixes)) {
+    assert.match(
+      linesOf(names)[0] ?? '',
+      new RegExp(`no majority is left.*no commit is lost => ${fix}`),
+      names,
+    );
+    assert.deepEqual(
+      linesOf(fixed).filter((line) => line.includes('=>')),
+      [],
+      fixed,
+    );
+  }
+  assert.match(
+    linesOf('a1 a2 b1 b2')[1] ?? '',
+    /failover a1 .*no layout fails over by itself in both directions/,
+  );
+});
+
+test('the forecast judges the present state', () => {
+  assert.match(
+    linesOf('a1 a2 b1 b2 wc', { changes: { wc: { failure: gone } } })[0] ?? '',
+    /no majority.*=> bring back wc$/,
+  );
+  const never = { observation: { priority: 0 } };
+  assert.match(
+    linesOf('a1 b1 wc', { changes: { b1: never } })[0] ?? '',
+    /no node that may lead is left.*=> let b1 lead/,
+  );
+  assert.match(linesOf('a1 a2 a3')[0] ?? '', /no node is left => add a node in another zone/);
+});
+
+test("an operator's list is judged for the present master, and for one in each other zone", () => {
+  const state = { syncWish: 'ANY 1 (a1, a2, b1, b2)', syncNeeded: 1, syncWished: 1 };
+  assert.match(
+    linesOf('a1 a2 b1 b2 wc', { state })[0] ?? '',
+    /too few synchronous standbys.*commits can be lost/,
+  );
+  const warningsOf = (names: string) =>
+    zoneFindings(layout(names, { state })).flatMap(({ level, text, mend }) =>
+      level === 'ok' ? [] : `${text} => ${mend}`,
+    );
+  assert.match(warningsOf('a1 a2 b1')[0] ?? '', /commits may be in zone a only.*ANY 2 \(a1, a2, b1\)/);
+  assert.match(warningsOf('b1 a1 a2')[0] ?? '', /with a1 or a2 as master, commits would be in one zone only/);
+  const strict = { 'pg_keeper.zone_mode': 'strict' };
+  assert.match(
+    zoneModeProblems(layout('b1 a1 a2', { state }), strict)[0] ?? '',
+    /as soon as a1 or a2 is master/,
+  );
+  assert.deepEqual(zoneModeProblems(layout('b1 a1 a2'), strict), []);
+});
+
+test('check and failover announce the wait of strict mode', () => {
+  assert.match(
+    linesOf('a1 a2 b1 b2 wc', { zoneMode: 'strict' })[1] ?? '',
+    /commits then wait.*zone_mode=auto$/,
+  );
+  const changes = { a1: { failure: gone }, a2: { failure: gone } };
+  const cluster = layout('a1 a2 b1 b2', { zoneMode: 'strict', changes });
+  const outlook = outlookOf(cluster, cluster.nodes[2] ?? assert.fail());
+  assert.deepEqual([outlook.commits_wait, outlook.strict_modes], [true, ['zone_mode']]);
+});
