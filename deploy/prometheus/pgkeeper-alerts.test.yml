@@ -139,6 +139,25 @@ tests:
               summary: 'Commits in cluster c wait for fewer standbys than configured.'
               description: 'Bring a standby back, or correct its name in synchronous_standby_names. Until then, the loss of the master can lose commits.'
 
+  - name: commits are in one zone
+    interval: 1m
+    input_series:
+      - series: 'pgkeeper_is_master{cluster_name="c", node_name="n1"}'
+        values: 1x15
+      - series: 'pgkeeper_commits_in_two_zones{cluster_name="c", node_name="n1"}'
+        values: 1 1 0x13
+    alert_rule_test:
+      - alertname: PgkeeperOneZone
+        eval_time: 5m
+        exp_alerts: []
+      - alertname: PgkeeperOneZone
+        eval_time: 9m
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster_name: 'c', node_name: 'n1' }
+            exp_annotations:
+              summary: 'Commits in cluster c do not reach a second zone.'
+              description: "Run pgkeeper check. Until this ends, the loss of the master's zone can lose commits."
+
   - name: only the master is expected to hold votes
     interval: 1m
     input_series:

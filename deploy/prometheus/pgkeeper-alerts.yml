@@ -68,6 +68,17 @@ groups:
           summary: 'Commits in cluster {{ $labels.cluster_name }} wait for fewer standbys than configured.'
           description: 'Bring a standby back, or correct its name in synchronous_standby_names. Until then, the loss of the master can lose commits.'
 
+      - alert: PgkeeperOneZone
+        expr: |
+          pgkeeper_commits_in_two_zones == 0
+          and on (cluster_name, node_name) pgkeeper_is_master == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Commits in cluster {{ $labels.cluster_name }} do not reach a second zone.'
+          description: "Run pgkeeper check. Until this ends, the loss of the master's zone can lose commits."
+
       - alert: PgkeeperVotesLost
         expr: |
           pgkeeper_votes_held < pgkeeper_voters

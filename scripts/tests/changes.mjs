@@ -51,6 +51,7 @@ export const testsOfFolders = {
   'src/cli/commands/set/': mainPaths.set,
   'src/cli/commands/switchover/': [...mainPaths.switchover, ...parallel('switchover-exceptions')],
   'src/cli/commands/take-over/': parallel('second-site'),
+  'src/cli/commands/zone.ts': parallel('zones'),
   'src/cli/': [...servers('commands-refused'), ...parallel('commands')],
   'test/simulation/': mainPaths.simulation,
 };
