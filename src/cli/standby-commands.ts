@@ -49,6 +49,7 @@ export function addClone(program: Command, finish: Finish): void {
       collected,
     )
     .option('--register', 'start the server, wait until it streams, register it, wait for its vote')
+    .option('--zone <name>', 'with --register: zone of this node, such as its data centre')
     .option(
       '--conninfo <conninfo>',
       'with --register: how the other nodes reach this one (default: the address that the source sees)',

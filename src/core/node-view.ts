@@ -45,7 +45,9 @@ export interface NodeView {
   /** How many standbys are configured to acknowledge a commit, how many do now, and out of which. */
   readonly syncSet: { readonly wished: number; readonly needed: number; readonly members: readonly string[] };
   /** Whether that set puts every commit into two zones. Null unless a node has a zone. */
-  readonly isInTwoZones?: boolean | null;
+  readonly isInTwoZones: boolean | null;
+  /** This master's commits wait for a missing standby, because of a strict mode. */
+  readonly waitsStrictly: boolean;
   readonly isPaused: boolean;
   readonly priority: number;
   /** Null while the worker has no session on the local server. */
@@ -95,6 +97,7 @@ export function nodeView(k: Keeper, now: number): NodeView {
       registry !== null && hasZones(registry)
         ? isInTwoZones(registry, registry.master, syncRowOf(registry))
         : null,
+    waitsStrictly: role.kind === 'master' && waitsStrictly(role),
     isPaused: isPaused(k),
     priority: priorityOf(registry, settings.name, settings.priority),
     server: local === null ? null : withoutSecrets(local),
@@ -117,12 +120,16 @@ function isWorking(k: Keeper, node: string): boolean {
   return link.obs.workers.some(({ name, silentMs }) => mayBeOf(name, node) && silentMs < boundMs);
 }
 
+function waitsStrictly({ strictProblem, zoneProblem }: Master): boolean {
+  return strictProblem === 'commits-wait' || zoneProblem === 'zone-wait';
+}
+
 function acknowledges(k: Keeper, master: Master, local: Observation, now: number): boolean {
   if (local.inRecovery || master.holdProven || master.lapsedAt !== null) return false;
   if (local.gate?.state === 'closed' && ownLink(k).obsAt > master.since + gateOpensMs) return false;
   if (local.names !== holdNames || now - master.changeHeldAt < briefHoldMs) return true;
   // A master that waits for a standby in strict mode keeps its clients, and serves their reads.
-  if (master.strictProblem === 'commits-wait' || master.zoneProblem === 'zone-wait') return true;
+  if (waitsStrictly(master)) return true;
   // With sync off, an election lifts the hold by resetting the setting. Only the next poll shows that.
   return k.registry?.syncWished === 0 && ownLink(k).obsAt < master.since;
 }

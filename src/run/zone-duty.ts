@@ -15,7 +15,7 @@ export function zoneDuty({ options: { dataDirectory, name }, logger }: Run, zone
   let isDone = false;
   return {
     topic: 'zone',
-    fix: 'remove the cause; this node tries again every 10 s',
+    fix: 'correct --zone, or remove the cause; this node tries again every 10 s',
     retryMs: 10_000,
     perform: async () => {
       if (isDone || !isRunning(dataDirectory)) return;

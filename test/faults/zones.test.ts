@@ -19,7 +19,7 @@ const away = (scene: FaultScene) => (home(scene) === 'a' ? 'b' : 'a');
 
 async function forecastFor(scene: FaultScene, zone: string): Promise<string> {
   const { findings } = JSON.parse((await on(scene.master, 'check', '--json')).out);
-  const line = findings.find(({ text }: { text: string }) => text.startsWith(`zone ${zone} lost: `));
+  const line = findings.find(({ text }: { text: string }) => text.startsWith(`if zone ${zone} is lost, `));
   return line?.text ?? assert.fail(`check says nothing of zone ${zone}`);
 }
 
@@ -39,7 +39,7 @@ function cutOff(scene: FaultScene, zone: string): void {
 /** Checks every clause of the forecast while the fault lasts. The suite checks that no commit is lost. */
 async function comesTrue(scene: FaultScene, forecast: string): Promise<Expected> {
   const [, names = '', verb] =
-    /lost: (.*) (stays master|takes over, and no commit is lost);/.exec(forecast) ?? assert.fail(forecast);
+    /is lost, (.*) (stays master|takes over, and no commit is lost);/.exec(forecast) ?? assert.fail(forecast);
   const master = verb === 'stays master' ? scene.master : await scene.untilTakenOver();
   assert.ok(names.split(' or ').includes(master.name), `${master.name} is master, but ${forecast}`);
   await scene.lasting(4000);

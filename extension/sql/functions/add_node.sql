@@ -47,6 +47,10 @@ begin
     facts := pgkeeper.server_facts(conninfo);
     perform pgkeeper.check_first_node(facts);
   else
+    -- A call of set_zone in the same statement checks this with the node's zone.
+    if current_query() collate "C" !~* 'set_zone' then
+      perform pgkeeper.refuse_one_zone(node_name, null, true);
+    end if;
     perform pgkeeper.check_joining(node_name, conninfo);
     facts := pgkeeper.standby_facts(conninfo);
     perform pgkeeper.check_standby_node(node_name, conninfo, facts);

@@ -15,7 +15,7 @@ begin
   if done is not null then
     return done::boolean;
   end if;
-  if zone !~ '^[A-Za-z0-9][A-Za-z0-9_.-]{0,62}$' or zone = 'default' then
+  if zone !~ '^[A-Za-z0-9][A-Za-z0-9_.-]{0,62}$' or lower(zone collate "C") = 'default' then
     raise exception 'set_zone: "%" is not the name of a zone', left(zone, 63)
       using errcode = 'invalid_parameter_value',
             hint = 'Use 1 to 63 letters, digits, dots, hyphens and underscores, and not "default". NULL removes the zone.';

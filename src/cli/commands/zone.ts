@@ -4,6 +4,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { type ConnectionOptions, conninfoOf } from '../../cluster/connection/connection-options.js';
 import type { Session } from '../../cluster/connection/session.js';
 import { warningText } from '../../cluster/diagnosis/finding.js';
+import { commitsWaitFor } from '../../cluster/diagnosis/moves/readiness.js';
 import { survivedLoss, zoneFindings } from '../../cluster/diagnosis/subjects/zones.js';
 import {
   type ClusterPoll,
@@ -12,11 +13,19 @@ import {
   pollCluster,
   settingsOfNode,
 } from '../../cluster/polls/cluster-poll.js';
+import { syncModeOf } from '../../cluster/polls/durability.js';
 import { onMaster } from '../../cluster/polls/on-master.js';
 import { syncSetOf } from '../../cluster/polls/sync-set.js';
-import { areCommitsInTwoZones, isAutoSync, nodesIgnoringZones } from '../../cluster/polls/zones.js';
-import { setZone } from '../../cluster/requests/zones.js';
+import {
+  areCommitsInTwoZones,
+  needsTwoZones,
+  nodesIgnoringZones,
+  usesAutoSync,
+} from '../../cluster/polls/zones.js';
+import { sayZones, setZone } from '../../cluster/requests/zones.js';
 import { parseStandbyNames } from '../../core/formats/standby-names.js';
+import { replicaNamed } from '../../core/model/replicas.js';
+import { autoNeeded } from '../../core/replication/sync-plan.js';
 import { type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
 import { printJson, say } from '../../terminal/output.js';
 import { checkZone } from '../../terminal/zone-option.js';
@@ -33,10 +42,12 @@ const pollMs = 200;
 export async function runZone(node: string, wanted: string, options: ZoneOptions): Promise<ExitCode> {
   const zone = wanted === 'default' ? null : wanted;
   checkZone('zone', zone ?? undefined);
-  const { changed, cluster } = await onMaster(conninfoOf(options), async (session) => ({
-    changed: await setZone(session.client, node, zone),
-    cluster: await settled(session),
-  }));
+  const { changed, cluster } = await onMaster(conninfoOf(options), async (session) => {
+    const isChanged = await setZone(session.client, node, zone);
+    say(`${node} ${zone === null ? 'has no zone' : `is in zone ${zone}`}${isChanged ? '' : ', as before'}`);
+    await sayZones(session.client);
+    return { changed: isChanged, cluster: await settled(session) };
+  });
   const found = cluster === null ? [] : zoneFindings(cluster);
   const warnings = found
     .filter(({ level, code }) => level !== 'ok' && code !== survivedLoss.code)
@@ -45,8 +56,9 @@ export async function runZone(node: string, wanted: string, options: ZoneOptions
     const commits = cluster === null ? null : areCommitsInTwoZones(cluster.registry);
     printJson({ node, zone, changed, commits_in_two_zones: commits, warnings });
   }
-  say(`${node} ${zone === null ? 'has no zone' : `is in zone ${zone}`}${changed ? '' : ', as before'}`);
-  for (const line of cluster === null ? [] : costOf(cluster)) say(line);
+  const isReplica = cluster !== null && replicaNamed(cluster.registry, node) !== undefined;
+  if (isReplica) say(`${node} is a replica, so its zone counts only once it is a node.`);
+  for (const line of cluster === null || isReplica ? [] : costOf(cluster)) say(line);
   for (const warning of warnings) say(`warning: ${warning}`);
   return exitCodes.done;
 }
@@ -60,14 +72,13 @@ async function settled(session: Session): Promise<ClusterPoll | null> {
 }
 
 function isSettled(cluster: ClusterPoll): boolean {
-  const { syncWish, syncNeeded } = cluster.registry;
+  const { registry } = cluster;
+  const { syncNeeded } = registry;
   if (holdsCommits(cluster) || nodesIgnoringZones(cluster).length > 0) return false;
-  if (!syncWish.endsWith('(*)')) return true;
+  if (!usesAutoSync(cluster, registry.master ?? '') || syncNeeded === 0) return true;
   const inForce = parseStandbyNames(masterOf(cluster)?.observation.names ?? '');
-  return (
-    isAutoSync(cluster) &&
-    (syncNeeded === 0 || (inForce.kind === 'parsed' && inForce.value.needed === syncNeeded))
-  );
+  const isApplied = inForce.kind === 'parsed' && inForce.value.needed === syncNeeded;
+  return isApplied && registry.syncWished === autoNeeded(registry, registry.master);
 }
 
 function costOf(cluster: ClusterPoll): readonly string[] {
@@ -78,10 +89,17 @@ function costOf(cluster: ClusterPoll): readonly string[] {
   const { keepaliveTimeMs = 0, keepaliveCount = 0 } =
     settingsOfNode(master, registry.master ?? '').settings ?? {};
   const awaited = needed < members.length ? `${needed} of ${members.join(', ')}` : members.join(' and ');
-  const stall = `If ${members.join(' or ')} fails, commits stall for T (${formatDuration(keepaliveTimeMs * keepaliveCount)}). A clean stop or restart does not stall them.`;
+  const isStrict = needsTwoZones(cluster, registry.master) || syncModeOf(cluster) === 'strict';
+  const essential = members.filter((name) => isStrict && commitsWaitFor(cluster, name));
+  const others = members.filter((name) => !essential.includes(name));
+  const restart = members.length > 1 ? ' A clean stop or restart does not stall them.' : '';
+  const stall = `If ${others.join(' or ')} fails, commits stall for T (${formatDuration(keepaliveTimeMs * keepaliveCount)}).${restart}`;
   return [
     `Every commit is in two zones. It waits for ${awaited}, so it takes a round trip to another zone.`,
-    ...(needed < members.length ? [] : [stall]),
+    ...(essential.length > 0
+      ? [`While ${essential.join(' or ')} is down, commits wait, because of strict mode.`]
+      : []),
+    ...(needed < members.length || others.length === 0 ? [] : [stall]),
     'pgkeeper check says what the loss of each zone would do.',
   ];
 }

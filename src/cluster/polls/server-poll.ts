@@ -5,6 +5,7 @@ import { isManualPromotion } from '../../core/history/ranking.js';
 import type { WitnessKey } from '../../core/model/effects.js';
 import type { Observation } from '../../core/model/types.js';
 import { backstopFor, queryWithDeadline, usesWalSender } from '../../postgres/client/connect.js';
+import { configuredStandbyNamesSql } from '../../postgres/client/file-settings.js';
 import { isMonitorSql, isWorkerSessionSql, isWorkerSql } from '../../postgres/client/worker-role.js';
 import {
   type Durability,
@@ -84,6 +85,8 @@ export interface Answered {
   readonly durability?: Durability | null;
   /** Null without a worker, with one of an older release, and while zones are not in use. */
   readonly zoneMode?: ZoneMode | null;
+  /** synchronous_standby_names in the operator's files; null = none. Read only with zones, and if the role may. */
+  readonly configuredNames?: string | null | undefined;
   /** Names of the sessions by which workers report a stalled or full disk (postgres/reports/disk-notices.ts). */
   readonly diskNotices?: readonly string[];
   /** The same for the server's program and unit (postgres/reports/host-notices.ts). */
@@ -121,6 +124,7 @@ select current_setting('server_version_num')::int as server_version,
   (select json_object_agg(n.name, nullif(current_setting('pg_keeper.' || n.name, true), ''))
    from unnest($1::text[]) as n(name)) as keeper_settings,
   ${shownNameSql} as worker_shows, ${durabilityNoticeSql} as durability_notice, ${zoneModeSql} as zone_mode,
+  has_table_privilege('pg_file_settings', 'select') and has_function_privilege('pg_show_all_file_settings()', 'execute') as may_read_files,
   ${streamingErrorSql} as streaming_error, ${loginReportSql} as login_report,
   ${roomNoticeSql} as room_notice, ${unappliedSql} as unapplied,
   array(select name from pg_settings where pending_restart order by name) as pending_restart,
@@ -157,6 +161,7 @@ interface DetailsRow {
   readonly worker_shows: string | null;
   readonly durability_notice: string | null;
   readonly zone_mode: ZoneMode | null;
+  readonly may_read_files: boolean;
   readonly streaming_error: string | null;
   readonly login_report: string | null;
   readonly unapplied: UnappliedComments;
@@ -237,6 +242,10 @@ async function readDetails(
   const result = await ask(detailsSql(withRegistry), [settingNames, witness?.systemIdentifier ?? null]);
   const roundTripMs = Date.now() - sentAt;
   const details = result.rows[0] as DetailsRow;
+  const readsFiles = details.zone_mode !== null && details.may_read_files;
+  const files = readsFiles
+    ? await ask(`select (${configuredStandbyNamesSql('pg_file_settings')}) as names`, [])
+    : null;
   return {
     kind: 'answered',
     ...seen,
@@ -255,6 +264,7 @@ async function readDetails(
     workerSettings: shownSettingsOf(details.worker_shows),
     durability: durabilityIn(details.durability_notice),
     zoneMode: details.zone_mode,
+    configuredNames: (files?.rows[0] as { readonly names: string | null } | undefined)?.names,
     streamingError: streamingErrorIn(details.streaming_error),
     logins: loginReportIn(details.login_report),
     unapplied: unappliedIn(details.unapplied),

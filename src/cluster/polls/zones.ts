@@ -49,25 +49,35 @@ export function nodeNamesOf({ nodes }: Registry): readonly string[] {
   return nodes.filter(({ kind }) => kind === 'node').map(({ name }) => name);
 }
 
-/** True if the desired configuration comes from auto_sync, and so follows the zones. */
-export function isAutoSync(cluster: ClusterPoll): boolean {
-  const { registry } = cluster;
-  const [node] = answeringNodes(cluster).filter(({ voter }) => voter.name === registry.master);
-  const { voter, poll } = node ?? answeringNodes(cluster)[0] ?? {};
-  const isOn =
-    voter !== undefined && poll !== undefined && settingsOfNode(poll, voter.name).settings?.autoSync;
-  return isOn === true && registry.syncWish === `ANY ${autoNeeded(registry, registry.master)} (*)`;
+/** Settings that `pgkeeper set` is about to give every node. */
+export interface NewWish {
+  readonly names?: string | undefined;
+  readonly autoSync?: boolean | undefined;
 }
 
-/** R and k under `master`, while only the nodes in `available` stream. `names` replaces the desired configuration. */
+/** True if that node, as master, takes its desired configuration from auto_sync, which follows the zones. */
+export function usesAutoSync(cluster: ClusterPoll, name: string, { autoSync }: NewWish = {}): boolean {
+  const poll = answerOf(cluster, name) ?? answeringNodes(cluster)[0]?.poll;
+  if (poll === undefined || (autoSync ?? settingsOfNode(poll, name).settings?.autoSync) !== true)
+    return false;
+  const { registry } = cluster;
+  if (poll.configuredNames !== undefined) return poll.configuredNames === null;
+  return registry.syncWish === `ANY ${autoNeeded(registry, registry.master)} (*)`;
+}
+
+/** R and k under `master`, while only the nodes in `available` stream. */
 export function syncSetUnder(
   cluster: ClusterPoll,
   master: string,
   available: readonly string[],
-  names: string | null = null,
+  change: NewWish = {},
 ): Pick<SyncRow, 'members' | 'needed'> {
   const { registry } = cluster;
-  const text = names ?? (isAutoSync(cluster) ? `ANY ${autoNeeded(registry, master)} (*)` : registry.syncWish);
+  const ownList =
+    (master !== registry.master && answerOf(cluster, master)?.configuredNames) || registry.syncWish;
+  const text =
+    change.names ??
+    (usesAutoSync(cluster, master, change) ? `ANY ${autoNeeded(registry, master)} (*)` : ownList);
   const wish = resolveWish(text, master, master === registry.master ? null : registry.master, registry.nodes);
   if (wish.kind === 'refused') return { members: [], needed: 0 };
   const members = wish.members.filter((name) => available.includes(name));
@@ -75,13 +85,13 @@ export function syncSetUnder(
 }
 
 /** The nodes under which commits would stay in one zone, although every standby streams. */
-export function mastersOfOneZone(cluster: ClusterPoll, names: string | null = null): readonly string[] {
+export function mastersOfOneZone(cluster: ClusterPoll, change: NewWish = {}): readonly string[] {
   const { registry } = cluster;
   const all = nodeNamesOf(registry);
   const mayLead = (name: string): boolean =>
     name === registry.master ||
     priorityOf(registry, name, answerOf(cluster, name)?.observation.priority ?? 1) > 0;
   return all.filter(
-    (name) => mayLead(name) && !isInTwoZones(registry, name, syncSetUnder(cluster, name, all, names)),
+    (name) => mayLead(name) && !isInTwoZones(registry, name, syncSetUnder(cluster, name, all, change)),
   );
 }

@@ -1,6 +1,7 @@
 /** Stores zones in the registry. Each function needs a session on the master. */
 import type pg from 'pg';
 import { refused, wrongUsage } from '../../terminal/exit-codes.js';
+import { say } from '../../terminal/output.js';
 import { call } from '../connection/call.js';
 
 /** Returns false if nothing had to change. */
@@ -17,8 +18,17 @@ export async function addVoter(
 ): Promise<void> {
   await refuseZone(client, name, zone, kind === 'node');
   const add = `select pgkeeper.add_${kind}($1, $2) as done`;
-  if (zone === undefined) await call(client, add, [name, conninfo]);
-  else await call(client, `${add}, pgkeeper.set_zone($1, $3)`, [name, conninfo, zone]);
+  if (zone === undefined) return void (await call(client, add, [name, conninfo]));
+  await call(client, `${add}, pgkeeper.set_zone($1, $3)`, [name, conninfo, zone]);
+  await sayZones(client);
+}
+
+/** Lists every zone with its servers, so that a mistyped name shows. The change is made, so this never rejects. */
+export async function sayZones(client: pg.Client): Promise<void> {
+  const sql = `select format('%s (%s)', zone, string_agg(name, ', ' order by name)) as text
+    from pgkeeper.zones group by zone order by zone`;
+  const { rows } = await client.query<{ text: string }>(sql).catch(() => ({ rows: [] }));
+  if (rows.length > 0) say(`zones: ${rows.map(({ text }) => text).join(', ')}`);
 }
 
 const otherSpellingSql = `select zone from pgkeeper.zones

@@ -10,7 +10,7 @@ import type { Answer } from '../model/events.js';
 import type { Master, Wish } from '../model/master-state.js';
 import type { Arrived, Keeper } from '../model/state.js';
 import { failoverTimeMs, hasStream, holdNames, type Observation, type Registry } from '../model/types.js';
-import { neededForTwoZones, spansZones } from '../model/zones.js';
+import { isZoneStrict, neededForTwoZones, spansZones } from '../model/zones.js';
 import { holdAgain, takeAsWish } from './altered-names.js';
 import { mayHaveMissedBranch } from './archive-readers.js';
 import { isOnEarlierTimeline } from './earlier-timeline.js';
@@ -71,7 +71,9 @@ export function decideSync(k: Keeper, turn: Turn, m: Master, obs: Observation): 
     isTakenDown(k, registry, obs, name) ||
     (isReplaced(registry, name) && (canLeave(k, m, name) || !isStillHere(k, obs, name)));
   noteStrictMode(k, turn, m, lost);
-  noteZones(k, turn, m, registry, lost);
+  // After a change of the zones, k is about to follow.
+  if (registry.syncWished === wish.needed || m.zoneProblem !== null || isZoneStrict(k.settings, registry))
+    noteZones(k, turn, m, registry, lost);
   const anyLost = registry.syncMembers.some(lost);
   if (!anyLost) watchShutdowns(k, turn, registry, obs);
   const before = m.atRest;

@@ -11,6 +11,7 @@ import { due, isIdle, note, send, type Turn } from '../links/turn.js';
 import type { Master, Successors } from '../model/master-state.js';
 import type { Arrived, Keeper } from '../model/state.js';
 import { failoverTimeMs, holdNames, type Registry, type Voter } from '../model/types.js';
+import { isInHomeZone } from '../model/zones.js';
 import { flushedBy } from './established.js';
 
 export function decideMembership(k: Keeper, turn: Turn, m: Master): void {
@@ -218,7 +219,10 @@ function writeFlags(k: Keeper, turn: Turn, m: Master, registry: Registry): void 
   note(k, turn, 'next-master', { next: next ?? 'nobody' });
 }
 
-/** The possible successors, best first: the desired standbys, then the rest by seqno. */
+/**
+ * The possible successors, best first: the desired standbys, then the rest by seqno. Of each, those in the
+ * master's zone come first.
+ */
 function successorsOf(k: Keeper, m: Master, registry: Registry): Successors {
   const { wishedMembers: wished } = m;
   if (m.successors?.nodes === registry.nodes && m.successors.wished === wished) return m.successors;
@@ -226,8 +230,13 @@ function successorsOf(k: Keeper, m: Master, registry: Registry): Successors {
     ({ kind, name, maintenance, priority }) =>
       kind === 'node' && name !== k.settings.name && maintenance !== true && priority !== 0,
   );
-  const bySeqno = [...standbys].sort((a, b) => a.seqno - b.seqno).map((node) => node.name);
-  const inWish = wished.filter((name) => bySeqno.includes(name));
+  const homeFirst = (a: string, b: string): number =>
+    Number(isInHomeZone(registry, b)) - Number(isInHomeZone(registry, a));
+  const bySeqno = [...standbys]
+    .sort((a, b) => a.seqno - b.seqno)
+    .map((node) => node.name)
+    .sort(homeFirst);
+  const inWish = wished.filter((name) => bySeqno.includes(name)).sort(homeFirst);
   return {
     nodes: registry.nodes,
     wished,

@@ -19,7 +19,7 @@ const pollMs = 10;
 export function isTakenDown(k: Keeper, registry: Registry, obs: Observation, name: string): boolean {
   const link = linkOf(k, name);
   if (link?.session === 'open') return false;
-  if (!isInMaintenance(registry, name) && !isShutDown(registry, link)) return false;
+  if (!isInMaintenance(registry, name) && !isShutDown(k, registry, link)) return false;
   return !obs.replication.some((sender) => isSameName(sender.name, name));
 }
 
@@ -28,11 +28,13 @@ export function watchShutdowns(k: Keeper, turn: Turn, registry: Registry, obs: O
   const isEnding = (name: string): boolean => {
     const link = linkOf(k, name);
     if (link === undefined || link.session === 'open' || k.now - link.cutAt > streamEndsMs) return false;
-    return isShutDown(registry, link) && !isTakenDown(k, registry, obs, name);
+    return isShutDown(k, registry, link) && !isTakenDown(k, registry, obs, name);
   };
   if (registry.syncMembers.some(isEnding)) observe(k, turn, ownLink(k), pollMs);
 }
 
-function isShutDown(registry: Registry, link: Link | undefined): boolean {
-  return link?.cut === 'planned-stop' && spansZones(registry);
+/** The last member gets T as without zones, because a degraded cluster cannot fail over. */
+function isShutDown(k: Keeper, registry: Registry, link: Link | undefined): boolean {
+  if (link?.cut !== 'planned-stop' || !spansZones(registry)) return false;
+  return registry.syncMembers.some((name) => linkOf(k, name)?.session === 'open');
 }

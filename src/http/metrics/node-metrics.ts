@@ -12,7 +12,7 @@ export function addNodeMetrics(scrape: Scrape, view: NodeView, figures: ServerFi
   scrape.gauge('server_up', 'Whether the worker has a session on the local server.', view.server !== null);
   scrape.gauge('streaming', 'Whether the local server receives WAL from another.', isStreaming(view));
   scrape.gauge('replay_lag_bytes', "How far this standby's replay trails the master.", view.lagBytes);
-  if (view.server !== null) addServer(scrape, view.server);
+  if (view.server !== null) addServer(scrape, view.server, view.waitsStrictly);
   if (figures !== null) addFigures(scrape, figures);
 }
 
@@ -46,10 +46,7 @@ function addRole(scrape: Scrape, view: NodeView): void {
   scrape.gauge('priority', 'The priority of this node in an election.', view.priority);
 }
 
-function addQuorum(
-  scrape: Scrape,
-  { leaseLeftMs, votes, syncSet, isInTwoZones = null, peers }: NodeView,
-): void {
+function addQuorum(scrape: Scrape, { leaseLeftMs, votes, syncSet, isInTwoZones, peers }: NodeView): void {
   scrape.gauge(
     'lease_remaining_seconds',
     'Time until the lease ends unless it is renewed.',
@@ -75,7 +72,7 @@ function addQuorum(
   );
 }
 
-function addServer(scrape: Scrape, server: ServerView): void {
+function addServer(scrape: Scrape, server: ServerView, waitsStrictly: boolean): void {
   const { received, replication, inRecovery } = server;
   const behind = (lsn: Lsn | null) => (lsn === null ? null : Math.max(0, Number(received - lsn)));
   scrape.gauge('timeline', 'The timeline of the local server.', server.timeline);
@@ -83,8 +80,8 @@ function addServer(scrape: Scrape, server: ServerView): void {
   scrape.gauge('server_start_time_seconds', 'When the local server started.', server.startedAt / 1000);
   scrape.gauge(
     'commits_held',
-    'Whether the local server is writable and under the commit hold.',
-    !inRecovery && server.names === holdNames,
+    'Whether the local server is writable, and under the commit hold or waiting in a strict mode.',
+    !inRecovery && (server.names === holdNames || waitsStrictly),
   );
   if (server.gate !== undefined) {
     const { state } = server.gate;

@@ -54,10 +54,13 @@ cluster.step('a zone can be given at the installation or later, and zone names t
     host.startWorker();
   }
   await cluster.untilWhole();
-  assert.match(await textOf(a1, 'check'), /n2: has no zone.*zone dc-a lost: no node is left/);
+  assert.match(await textOf(a1, 'check'), /n2: has no zone.*if zone dc-a is lost, no node is left/);
   failed(await cluster.run(a1, 'set', 'pg_keeper.zone_mode=strict'), 4, /needs a zone for n2/);
   const text = await textOf(a2, 'zone', 'n2', 'dc-b');
-  assert.match(text, /n2 is in zone dc-b .*It waits for n2 and n3.*If n2 or n3 fails, commits stall for T/);
+  assert.match(
+    text,
+    /n2 is in zone dc-b zones: dc-a \(n1, n3\), dc-b \(n2\) .*It waits for n2 and n3.*If n2 or n3 fails, commits stall for T/,
+  );
   assert.deepEqual(await a1.query('show synchronous_standby_names'), [
     { synchronous_standby_names: 'ANY 2 (n2, n3)' },
   ]);
@@ -65,10 +68,14 @@ cluster.step('a zone can be given at the installation or later, and zone names t
   const check = await textOf(a1, 'check');
   assert.match(
     check,
-    /zone dc-a lost: no majority is left.*failover n2 --accept-data-loss; no commit is lost/,
+    /if zone dc-a is lost, no majority is left.*failover n2 --accept-data-loss; no commit is lost/,
   );
-  assert.match(check, /add 2 witnesses, in a third zone/);
-  assert.match(check, /zone dc-b lost: n1 stays master; commits are then in one zone.* 0 problems/);
+  assert.match(check, /add 2 witnesses in a third zone/);
+  assert.match(check, /if zone dc-b is lost, n1 stays master; commits are then in one zone.* 0 problems/);
+  assert.deepEqual(await a1.query('select name from pgkeeper.node_info where is_nextmaster'), [
+    { name: 'n3' },
+  ]);
+  assert.doesNotMatch(a1.workerLog, /one-zone/);
   await a1.query('create table notes (n int); grant all on notes to pgkeeper');
 });
 
@@ -102,6 +109,7 @@ cluster.step(
     const { err } = await succeeds(cluster.run(a2, 'restart'));
     await writing;
     assert.doesNotMatch(err, /commits wait while/);
+    assert.match(err, /commits are in one zone while n2 restarts/);
     // The standbys are back sooner than T, so only their clean shutdown takes them out.
     const changes = a2.workerLog.slice(logged).match(/(?<=the synchronous standbys are now )[^}]*}/g);
     assert.deepEqual(changes?.slice(0, 3), ['1 of {n2}', '2 of {n1, n2}', '1 of {n1}']);
@@ -123,6 +131,11 @@ cluster.step('strict mode refuses each change that would stop commits', async ()
   failed(await cluster.run(a1, 'make-replica', 'n2'), 4, waits);
   failed(await cluster.run(a1, 'set', 'synchronous_standby_names=ANY 1 (n1, n2, n3)'), 4, waits);
   failed(await cluster.run(a1, 'add-node', 'n4', 'host=127.0.0.1 port=1'), 4, /"n4" needs a zone/);
+  await assert.rejects(
+    a1.query(`select pgkeeper.add_node('n4', 'host=127.0.0.1 port=1')`),
+    /"n4" needs a zone/,
+  );
+  assert.match(await textOf(a1, 'zone', 'n2', 'dc-b'), /While n2 is down, commits wait.*If n3 fails/);
   assert.match(await textOf(a1, 'restart', 'n2', '--dry-run'), /commits wait while n2 restarts/);
   await a1.query('insert into notes values (0)');
 });
@@ -147,7 +160,7 @@ cluster.step('in strict mode commits wait for the lost zone, until the mode is s
   await succeeds(cluster.run(a2, 'set', 'pg_keeper.zone_mode=auto'));
   await commit;
   assert.match(await textOf(a1, 'status'), /commits may be in zone dc-a only.*restore replication to n2/);
-  failed(await cluster.run(a1, 'set', 'pg_keeper.zone_mode=strict'), 4, /every commit would wait/);
+  failed(await cluster.run(a1, 'set', 'pg_keeper.zone_mode=strict'), 4, /needs a running server .* on n2/);
 });
 
 const released = whyNoReleasedNodes === false ? ReleasedProgram.build('0.4.0') : null;
@@ -158,7 +171,7 @@ if (released !== null)
     b1.startWorker(released.path);
     await untilTwoZones(a1);
     assert.match(await textOf(a1, 'check'), /n2: has a worker of an older release/);
-    failed(await cluster.run(a1, 'set', 'pg_keeper.zone_mode=strict'), 4, /n2 is of an older release/);
+    failed(await cluster.run(a1, 'set', 'pg_keeper.zone_mode=strict'), 4, /worker of 0.5.0 or later on n2/);
     await succeeds(cluster.run(a1, 'switchover', 'n2'));
     await untilTwoZones(b1);
     await b1.switchOff();

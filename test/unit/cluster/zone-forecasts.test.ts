@@ -50,9 +50,9 @@ test('auto_sync waits for more standbys only if the zone of the master needs tha
 
 test('a witness in a third zone lets each zone fail', () => {
   assert.deepEqual(linesOf('a1 a2 b1 b2 wc'), [
-    'zone a lost: b1 or b2 takes over, and no commit is lost; commits are then in one zone',
-    'zone b lost: a1 stays master; commits are then in one zone',
-    'zone c lost: a1 stays master; commits stay in two zones',
+    'if zone a is lost, b1 or b2 takes over, and no commit is lost; commits are then in one zone',
+    'if zone b is lost, a1 stays master; commits are then in one zone',
+    'if zone c is lost, a1 stays master; commits stay in two zones',
   ]);
   assert.match(linesOf('a1 b1 wc')[1] ?? '', /a1 stays master; commits then wait for no standby$/);
   assert.match(linesOf('a1 b1 c1')[0] ?? '', /takes over, and no commit is lost; commits stay in two zones$/);
@@ -60,11 +60,12 @@ test('a witness in a third zone lets each zone fail', () => {
 
 test('the smallest fix for a lost majority gives each zone a surviving majority', () => {
   const fixes = {
-    'a1 a2 b1': ['add 2 witnesses, in a third zone', 'a1 a2 b1 wc1 wc2'],
-    'a1 a2 b1 b2': ['add 1 witness, in a third zone', 'a1 a2 b1 b2 wc'],
-    'a1 b1 wa': ['move wa, in a third zone', 'a1 b1 wc'],
-    'a1 a2 b1 wc': ['add 1 witness outside zone a', 'a1 a2 b1 wc wd'],
-    'a1 a2 a3 b1 b2': ['add 2 witnesses, in a third zone', 'a1 a2 a3 b1 b2 wc1 wc2'],
+    'a1 a2 b1': ['add 2 witnesses in a third zone', 'a1 a2 b1 wc1 wc2'],
+    'a1 a2 b1 b2': ['add 1 witness in a third zone', 'a1 a2 b1 b2 wc'],
+    'a1 b1 wa': ['move wa to a third zone', 'a1 b1 wc'],
+    'a1 a2 b1 wc': ['add 1 witness in zone b', 'a1 a2 b1 wb wc'],
+    'a1 a2 b1 wb': ['add 1 witness in a third zone', 'a1 a2 b1 wb wc'],
+    'a1 a2 a3 b1 b2': ['add 2 witnesses in a third zone', 'a1 a2 a3 b1 b2 wc1 wc2'],
   };
   for (const [names, [fix = '', fixed = '']] of Object.entries(fixes)) {
     assert.match(
@@ -80,7 +81,7 @@ test('the smallest fix for a lost majority gives each zone a surviving majority'
   }
   assert.match(
     linesOf('a1 a2 b1 b2')[1] ?? '',
-    /failover a1 .*no layout fails over by itself in both directions/,
+    /failover a1 .*no layout fails over safely in both directions/,
   );
 });
 
@@ -126,4 +127,38 @@ test('check and failover announce the wait of strict mode', () => {
   const cluster = layout('a1 a2 b1 b2', { zoneMode: 'strict', changes });
   const outlook = outlookOf(cluster, cluster.nodes[2] ?? assert.fail());
   assert.deepEqual([outlook.commits_wait, outlook.strict_modes], [true, ['zone_mode']]);
+});
+
+test("an operator's ANY 1 (*) is not taken for auto_sync", () => {
+  const poll = {
+    zoneMode: 'auto',
+    configuredNames: 'ANY 1 (*)',
+    keeperSettings: { auto_sync: 'on' },
+  } as const;
+  const cluster = layout('b1 a1 a2', { changes: { b1: { poll }, a1: { poll }, a2: { poll } } });
+  assert.match(
+    zoneModeProblems(cluster, { 'pg_keeper.zone_mode': 'strict' })[0] ?? '',
+    /as soon as a1 or a2/,
+  );
+});
+
+test('strict mode refuses to switch sync on within one zone, and a list that is unknown', () => {
+  const poll = { zoneMode: 'strict', configuredNames: null } as const;
+  const state = { syncWish: '', syncMembers: [], syncNeeded: 0, syncWished: 0 };
+  const cluster = layout('a1 a2', { state, changes: { a1: { poll }, a2: { poll } } });
+  assert.match(
+    zoneModeProblems(cluster, { 'pg_keeper.auto_sync': 'on' })[0] ?? '',
+    /every commit would wait/,
+  );
+  assert.match(
+    zoneModeProblems(cluster, { synchronous_standby_names: null })[0] ?? '',
+    /zone_mode=auto first/,
+  );
+  assert.deepEqual(zoneModeProblems(cluster, { work_mem: '8MB' }), []);
+});
+
+test('two nodes that each go on alone are no safe layout', () => {
+  const poll = { zoneMode: 'auto', keeperSettings: { auto_sync: 'on' } } as const;
+  for (const line of linesOf('a1 b1', { changes: { a1: { poll }, b1: { poll } } }))
+    assert.match(line, /a broken link between the zones gives two masters => add 1 witness in a third zone/);
 });

@@ -40,6 +40,7 @@ const sender = {
 const fullView: NodeView = {
   ...masterView,
   lagBytes: 0,
+  isInTwoZones: true,
   peers: [{ name: 'n2', lastContactMs: 1500 }],
   server: poll({
     inRecovery: false,
@@ -165,6 +166,11 @@ test('a switchover and a re-election are no failover', () => {
   ]);
   assert.deepEqual(tally.electionsWon, { failover: 0, switchover: 1, 're-election': 2 });
   assert.deepEqual(tally.takeUnread(), [{ kind: 'switchover', durationMs: 200 }]);
+});
+
+test('a wait in strict mode counts as held commits, although the synchronous set stays', async () => {
+  assert.equal((await scraperOf(fullView)()).value('pgkeeper_commits_held'), '0');
+  assert.equal((await scraperOf({ ...fullView, waitsStrictly: true })()).value('pgkeeper_commits_held'), '1');
 });
 
 test('monitoring.md lists every metric and alert, and the alerts use only metrics that exist', async () => {

@@ -11,6 +11,7 @@ export interface CloneOptions extends CopyOptions {
   readonly removeOld?: boolean;
   readonly register?: boolean;
   readonly conninfo?: string;
+  readonly zone?: string;
   readonly checkpoint: string;
   readonly set?: readonly string[];
   readonly binDirectory?: string;

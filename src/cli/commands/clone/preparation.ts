@@ -27,10 +27,11 @@ import {
   programsFor,
   refuseFullDisk,
 } from '../../../setup/standby/target.js';
-import { CommandFailure, exitCodes, refused } from '../../../terminal/exit-codes.js';
+import { CommandFailure, exitCodes, refused, wrongUsage } from '../../../terminal/exit-codes.js';
 import { say } from '../../../terminal/output.js';
 import { Refusals } from '../../../terminal/refusals.js';
 import { timeoutOf } from '../../../terminal/timeout-option.js';
+import { checkZone } from '../../../terminal/zone-option.js';
 import { falseNameProblem, takenNameProblem } from './name.js';
 import type { CloneOptions } from './options.js';
 import { findRegistrationTrouble } from './register.js';
@@ -47,6 +48,9 @@ export interface PreparedClone {
 
 export async function prepareClone(options: CloneOptions): Promise<PreparedClone> {
   const from = typedConninfo(options.from);
+  checkZone('--zone', options.zone);
+  if (options.zone !== undefined && options.register !== true)
+    throw wrongUsage('--zone needs --register', ['Or give the zone to pgkeeper add-node.']);
   const found = new Refusals();
   const target = cloneTarget(options.dataDirectory);
   const name = await found.gather(() => nameOf(options, target));

@@ -6,11 +6,11 @@
 import { join } from 'node:path';
 import type pg from 'pg';
 import { conninfoProblem } from '../../../cluster/connection/connection-options.js';
-import { connect, type Session, withSession } from '../../../cluster/connection/session.js';
+import { type Session, withSession } from '../../../cluster/connection/session.js';
 import { sqlFailure } from '../../../cluster/connection/sql-failure.js';
 import { localCause } from '../../../cluster/polls/why-not-streaming.js';
 import { type Waited, waitForVote } from '../../../cluster/requests/vote-wait.js';
-import { addVoter } from '../../../cluster/requests/zones.js';
+import { addVoter, refuseZone, setZone } from '../../../cluster/requests/zones.js';
 import { keywordOf, parseConninfo, withKeywords } from '../../../core/formats/conninfo.js';
 import { targetOf } from '../../../postgres/client/connect.js';
 import { KeptSession } from '../../../postgres/client/kept-session.js';
@@ -77,10 +77,11 @@ export async function findRegistrationTrouble(
         ['Copy the master, or leave out --slot.'],
       ),
     );
-  if (source.inRecovery)
-    await found.gather(async () => {
-      await (await connect(registry.masterConninfo)).client.end();
-    });
+  await found.gather(async () => {
+    const tryZone = ({ client }: Session): Promise<void> =>
+      refuseZone(client, name ?? '', options.zone, true);
+    await (source.inRecovery ? withSession(registry.masterConninfo, tryZone) : tryZone(session));
+  });
 }
 
 function otherConninfo(name: string): CommandFailure {
@@ -115,7 +116,8 @@ export async function registerClone(request: RegisterRequest): Promise<Registere
   if (registry.own !== null && conninfo !== registry.own) throw otherConninfo(name);
   return withSession(source.inRecovery ? registry.masterConninfo : source.conninfo, async ({ client }) => {
     // A node that was rebuilt under its old name is still registered.
-    if (registry.own === null) await addVoter(client, 'node', { name }, conninfo);
+    if (registry.own === null) await addVoter(client, 'node', { name, zone: options.zone }, conninfo);
+    else if (options.zone !== undefined) await setZone(client, name, options.zone);
     return registeredAs(name, await waitForVote(client, name, true, timeoutMs), options.timeout);
   });
 }

@@ -6,6 +6,7 @@ import type { Loss } from '../../../cluster/diagnosis/moves/loss.js';
 import { lossesOf } from '../../../cluster/diagnosis/moves/losses.js';
 import {
   commitsWaitFor,
+  isLastOfOtherZones,
   majorityProblem,
   masterProblem,
   observationOf,
@@ -18,6 +19,7 @@ import { answered, type ClusterPoll, pollWithReplicas, syncOf } from '../../../c
 import { loginOnMaster } from '../../../cluster/polls/master-login.js';
 import { pollMoveFacts } from '../../../cluster/polls/move-facts.js';
 import { notOnStandby } from '../../../cluster/polls/on-master.js';
+import { needsTwoZones } from '../../../cluster/polls/zones.js';
 import { answerWithinMs, Nodes } from '../../../cluster/requests/node-sessions.js';
 import { type Configuration, readConfiguration } from '../../../cluster/requests/pending-configuration.js';
 import { isInMaintenance, pauseOf, priorityOf } from '../../../core/model/plan.js';
@@ -215,8 +217,20 @@ function warningsOf(cluster: ClusterPoll, steps: readonly Step[]): readonly stri
   );
   return [
     ...waits.map(
-      ({ node }) => `commits wait while ${node} restarts: too few other synchronous standbys stream`,
+      ({ node }) =>
+        `commits wait while ${node} restarts: ${isLastOfOtherZones(cluster, node) && needsTwoZones(cluster, registry.master) ? 'zone_mode is strict, and no other standby streams in another zone' : 'too few other synchronous standbys stream'}`,
     ),
+    ...steps
+      .filter(
+        (step) =>
+          step.action === 'restart-standby' &&
+          !waits.includes(step) &&
+          isLastOfOtherZones(cluster, step.node),
+      )
+      .map(
+        ({ node }) =>
+          `commits are in one zone while ${node} restarts, so the loss of that zone would lose them`,
+      ),
     ...(syncOf(registry) === 'degraded' ? ['synchronous replication is degraded'] : []),
     ...(pauseOf(registry) === null ? [] : ['the cluster is paused: no node takes over if the master fails']),
   ];

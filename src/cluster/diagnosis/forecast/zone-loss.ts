@@ -4,25 +4,22 @@ import { neededOf } from '../../../core/lease/lease.js';
 import type { Registry } from '../../../core/model/types.js';
 import { isInTwoZones, zoneOf } from '../../../core/model/zones.js';
 import { shellWord } from '../../../terminal/command-advice.js';
-import { counted } from '../../../terminal/output.js';
 import { answerOf, type ClusterPoll, type NodePoll, syncOf } from '../../polls/cluster-poll.js';
 import { syncModeOf } from '../../polls/durability.js';
 import { quorumOf } from '../../polls/quorum.js';
+import { syncSetOf } from '../../polls/sync-set.js';
 import { needsTwoZones, nodeNamesOf, syncSetUnder, zoneModeOf } from '../../polls/zones.js';
 import { type Forecast, forecastOf } from './forecast.js';
+import { type PlacedVoter, witnessFix } from './zone-majority.js';
 
 export interface ZoneLoss {
-  readonly zone: string;
-  /** The master after the loss. Null if there is none until an operator acts. */
-  readonly master: string | null;
-  /** No acknowledged commit is lost, also if an operator has to promote a node. */
-  readonly keepsCommits: boolean;
-  /** What happens to later commits. Null without a master. */
-  readonly commits: 'two-zones' | 'one-zone' | 'one-node' | 'wait' | null;
   readonly text: string;
   /** Null if the cluster goes on by itself, and loses nothing. */
   readonly mend: string | null;
 }
+
+/** What happens to the commits after the loss. */
+type Commits = 'two-zones' | 'one-zone' | 'one-node' | 'wait';
 
 const gone: NodePoll['poll'] = { kind: 'silent', failure: { kind: 'timeout', message: 'its zone is lost' } };
 
@@ -32,11 +29,17 @@ export function zoneLossesOf(cluster: ClusterPoll): readonly ZoneLoss[] {
   return [...zones].sort().map((zone) => lossOf(cluster, zone));
 }
 
-function votersIn(registry: Registry, zone: string): readonly string[] {
+function placedVoters(registry: Registry): readonly PlacedVoter[] {
   const home = zoneOf(registry, registry.master);
-  return registry.voters
-    .filter(({ name, kind }) => (zoneOf(registry, name) ?? (kind === 'node' ? home : null)) === zone)
-    .map(({ name }) => name);
+  return registry.voters.map(({ name, kind }) => ({
+    name,
+    isWitness: kind === 'witness',
+    zone: zoneOf(registry, name) ?? (kind === 'node' ? home : null),
+  }));
+}
+
+function votersIn(registry: Registry, zone: string): readonly string[] {
+  return placedVoters(registry).flatMap((voter) => (voter.zone === zone ? voter.name : []));
 }
 
 function lossOf(cluster: ClusterPoll, zone: string): ZoneLoss {
@@ -48,51 +51,52 @@ function lossOf(cluster: ClusterPoll, zone: string): ZoneLoss {
   const after = { ...cluster, nodes };
   const master = registry.master ?? '';
   const outcome = lost.includes(master) ? withoutMaster(after, zone) : withMaster(after, zone, master);
-  return { zone, ...outcome, text: `zone ${zone} lost: ${outcome.text}` };
+  const text = `if zone ${zone} is lost, ${outcome.text}`;
+  // With quorum = auto, one of two nodes goes on without a majority.
+  const goesOnAlone =
+    lost.length === 1 && registry.voters.length === 2 && neededOf(registry, quorumOf(cluster, null)) < 2;
+  if (!goesOnAlone) return { ...outcome, text };
+  return {
+    text: `${text}; but a broken link between the zones gives two masters`,
+    mend: majorityMend(after, zone),
+  };
 }
 
-type Outcome = Omit<ZoneLoss, 'zone'>;
-
-function withMaster(after: ClusterPoll, zone: string, master: string): Outcome {
+function withMaster(after: ClusterPoll, zone: string, master: string): ZoneLoss {
   const { registry } = after;
   const left = registry.voters.filter(({ name }) => answerOf(after, name) !== null).length;
   if (left < neededOf(registry, quorumOf(after, master)))
     return {
-      master: null,
-      keepsCommits: true,
-      commits: null,
-      text: `no majority is left, so writes stop until an operator runs ${failoverCommand(master)}; no commit is lost`,
+      text: `no majority is left, so writes stop until an operator runs ${failoverCommand(master)}${wayOutOfWait(after, master)}; no commit is lost`,
       mend: majorityMend(after, zone),
     };
   const commits = commitsUnder(after, master);
   const text = `${master} stays master; ${commitTexts[commits]}`;
-  return { master, keepsCommits: true, commits, text, mend: waitMend(after, commits) };
+  return { text, mend: waitMend(after, commits) };
 }
 
-function withoutMaster(after: ClusterPoll, zone: string): Outcome {
+function withoutMaster(after: ClusterPoll, zone: string): ZoneLoss {
   const forecast = forecastOf(after);
   const { would_promote: master, blockers, places } = forecast;
   const keepsCommits = syncOf(after.registry) === 'on' && forecast.commits.satisfied;
   const loss = keepsCommits ? 'no commit is lost' : 'acknowledged commits can be lost';
-  const lossMend = keepsCommits ? [] : ['make commits wait for a standby in another zone'];
+  const lossMend = keepsCommits ? [] : [commitMend(after, zone)];
   if (master !== null) {
     const commits = commitsUnder(after, master);
     // The node with the most WAL at that moment wins.
     const able = places.flatMap(({ name, place }) => (place === null ? [] : [name])).sort();
     const text = `${able.join(' or ')} takes over, and ${loss}; ${commitTexts[commits]}`;
-    return { master, keepsCommits, commits, text, mend: lossMend[0] ?? waitMend(after, commits) };
+    return { text, mend: lossMend[0] ?? waitMend(after, commits) };
   }
-  const stopped = { master: null, keepsCommits, commits: null };
   if (places.every(({ name }) => answerOf(after, name) === null))
-    return { ...stopped, keepsCommits: false, text: 'no node is left', mend: noNodeMend(after, zone) };
+    return { text: 'no node is left', mend: noNodeMend(after, zone) };
   const best = places.find(({ name }) => answerOf(after, name) !== null)?.name ?? '';
   const causes = [...new Set(blockers.map(({ code, text }) => causeTexts[code] ?? text))];
   const needsConsent = blockers.some(({ code }) => code === 'no-majority' || code === 'missing-commits');
   const command = needsConsent ? failoverCommand(best) : `pgkeeper failover ${shellWord(best)}`;
   const mends = [...blockers.flatMap(({ code }) => blockerMend(after, zone, code, best)), ...lossMend];
   return {
-    ...stopped,
-    text: `${causes.join(' and ')}, so writes stop until an operator runs ${command}; ${loss}`,
+    text: `${causes.join(' and ')}, so writes stop until an operator runs ${command}${wayOutOfWait(after, best)}; ${loss}`,
     mend: mends.join('; ') || 'pgkeeper explain shows what blocks a failover',
   };
 }
@@ -117,43 +121,43 @@ function blockerMend(after: ClusterPoll, zone: string, code: BlockerCode, best: 
   return [`let ${best} lead: it needs a running worker, a priority above 0 and no maintenance`];
 }
 
+function commitMend(after: ClusterPoll, zone: string): string {
+  const { registry } = after;
+  const all = nodeNamesOf(registry);
+  const master = registry.master ?? '';
+  const outside = all.filter((name) => !votersIn(registry, zone).includes(name));
+  const isMissing = (name: string): boolean =>
+    !syncSetOf(registry).members.includes(name) || answerOf(after, name) === null;
+  return isInTwoZones(registry, master, syncSetUnder(after, master, all))
+    ? `restore replication to ${outside.filter(isMissing).join(' and ')}`
+    : 'make commits wait for a standby in another zone';
+}
+
 function noNodeMend({ registry }: ClusterPoll, zone: string): string {
   const others = nodeNamesOf(registry).filter((name) => !votersIn(registry, zone).includes(name));
   return others.length === 0 ? 'add a node in another zone' : `bring back ${others.join(' or ')}`;
 }
 
-/** Witnesses in a further zone must outnumber what the largest zone has more than the others together. */
 function majorityMend(after: ClusterPoll, zone: string): string {
   const { registry } = after;
   const lost = votersIn(registry, zone);
-  const { length: total } = registry.voters;
   const away = registry.voters.filter(({ name }) => !lost.includes(name) && answerOf(after, name) === null);
-  if (2 * lost.length < total) return `bring back ${away.map(({ name }) => name).join(', ')}`;
-  const witnesses = registry.voters
-    .filter(({ name, kind }) => kind === 'witness' && lost.includes(name))
-    .map(({ name }) => name);
-  if (witnesses.length === lost.length) return `spread ${witnesses.join(', ')} over more zones`;
-  const missing = 2 * lost.length - total + 1;
-  const moved = witnesses.slice(0, Math.ceil(missing / 2));
-  const added = missing - 2 * moved.length;
-  const steps = [
-    ...(moved.length > 0 ? [`move ${moved.join(', ')}`] : []),
-    ...(added > 0 ? [`add ${counted(added, 'witness', 'witnesses')}`] : []),
-  ];
-  const hasThird = new Set(registry.nodes.flatMap((node) => node.zone ?? [])).size > 2;
-  return hasThird
-    ? `${steps.join(' and ')} outside zone ${zone}`
-    : `${steps.join(' and ')}, in a third zone; with only two zones, no layout fails over by itself in both directions`;
+  const missing =
+    Math.floor(registry.voters.length / 2) + 1 - (registry.voters.length - lost.length - away.length);
+  const comeBack = `bring back ${missing < away.length ? `${missing} of ` : ''}${away.map(({ name }) => name).join(', ')}`;
+  return 2 * lost.length < registry.voters.length
+    ? comeBack
+    : (witnessFix(placedVoters(registry)) ?? comeBack);
 }
 
-const commitTexts: Readonly<Record<NonNullable<ZoneLoss['commits']>, string>> = {
+const commitTexts: Readonly<Record<Commits, string>> = {
   'two-zones': 'commits stay in two zones',
   'one-zone': 'commits are then in one zone',
   'one-node': 'commits then wait for no standby',
   wait: 'commits then wait, because of strict mode',
 };
 
-function commitsUnder(after: ClusterPoll, master: string): NonNullable<ZoneLoss['commits']> {
+function commitsUnder(after: ClusterPoll, master: string): Commits {
   const { registry } = after;
   const available = nodeNamesOf(registry).filter((name) => answerOf(after, name) !== null);
   const set = syncSetUnder(after, master, available);
@@ -163,11 +167,20 @@ function commitsUnder(after: ClusterPoll, master: string): NonNullable<ZoneLoss[
   return registry.syncWished > 0 && syncModeOf(after) === 'strict' ? 'wait' : 'one-node';
 }
 
-function waitMend(after: ClusterPoll, commits: ZoneLoss['commits']): string | null {
-  if (commits !== 'wait') return null;
+function endOfStrictModes(after: ClusterPoll): string {
   const modes = [
     ...(zoneModeOf(after) === 'strict' ? ['pg_keeper.zone_mode=auto'] : []),
     ...(syncModeOf(after) === 'strict' ? ['pg_keeper.sync_mode=auto'] : []),
   ];
-  return `add a node in a further zone; or, after such a loss: pgkeeper set ${modes.join(' ')}`;
+  return `pgkeeper set ${modes.join(' ')}`;
+}
+
+function wayOutOfWait(after: ClusterPoll, master: string): string {
+  return commitsUnder(after, master) === 'wait' ? ` and then ${endOfStrictModes(after)}` : '';
+}
+
+function waitMend(after: ClusterPoll, commits: Commits): string | null {
+  return commits === 'wait'
+    ? `add a node in a further zone; or, after such a loss: ${endOfStrictModes(after)}`
+    : null;
 }

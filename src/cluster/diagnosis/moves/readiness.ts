@@ -14,9 +14,8 @@ import {
   syncOf,
   workerStateOf,
 } from '../../polls/cluster-poll.js';
-import { syncModeOf } from '../../polls/durability.js';
 import { quorumOf } from '../../polls/quorum.js';
-import { areCommitsInTwoZones, isAutoSync, needsTwoZones } from '../../polls/zones.js';
+import { areCommitsInTwoZones, needsTwoZones, usesAutoSync } from '../../polls/zones.js';
 import { isReplaced } from '../subjects/hosts.js';
 import { streamingFailure } from '../subjects/streaming.js';
 
@@ -109,7 +108,7 @@ export function recoveryProblem(before: ClusterPoll, now: ClusterPoll, master: s
   if (
     areCommitsInTwoZones(before.registry) === true &&
     areCommitsInTwoZones(now.registry) === false &&
-    isAutoSync(before)
+    usesAutoSync(now, master)
   )
     return 'commits are not in two zones yet';
   return syncOf(now.registry) === 'degraded' && syncOf(before.registry) === 'on'
@@ -117,15 +116,21 @@ export function recoveryProblem(before: ClusterPoll, now: ClusterPoll, master: s
     : null;
 }
 
-/** Whether commits wait while that standby is shut down. Across zones it leaves the synchronous set at once. */
+/** Whether commits wait while that standby is shut down. Across zones it leaves the synchronous set at once, unless it is the last member. */
 export function commitsWaitFor(cluster: ClusterPoll, node: string): boolean {
   const { master, syncMembers, syncNeeded } = cluster.registry;
   const source = observationOf(cluster, master);
   const left = syncMembers.filter((name) => name !== node && source !== null && streamOf(source, name));
-  if (!spansZones(cluster.registry)) return left.length < syncNeeded;
-  if (needsTwoZones(cluster, master))
-    return !left.some((name) => isInOtherZone(cluster.registry, master, name));
-  return left.length === 0 && syncNeeded > 0 && syncModeOf(cluster) === 'strict';
+  if (!spansZones(cluster.registry) || left.length === 0) return left.length < syncNeeded;
+  return (
+    needsTwoZones(cluster, master) && !left.some((name) => isInOtherZone(cluster.registry, master, name))
+  );
+}
+
+/** Whether that standby is the only one that puts commits into a second zone. */
+export function isLastOfOtherZones({ registry }: ClusterPoll, node: string): boolean {
+  const away = registry.syncMembers.filter((name) => isInOtherZone(registry, registry.master, name));
+  return areCommitsInTwoZones(registry) === true && away.every((name) => name === node);
 }
 
 /** The warning to give before `node` is stopped. Null if the master holds the votes of all other voters. */

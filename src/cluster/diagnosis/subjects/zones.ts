@@ -30,7 +30,8 @@ const harmfulLoss = condition('zone-loss', 'warning', topic, ['check']);
 export function zoneFindings(cluster: ClusterPoll): readonly Finding[] {
   const ofMode = [...modeFindings(cluster), ...disagreement(cluster)];
   if (!hasZones(cluster.registry)) return ofMode;
-  const losses = masterOf(cluster) === null ? [] : zoneLossesOf(cluster);
+  const isKnown = masterOf(cluster) !== null && zoneOf(cluster.registry, cluster.registry.master) !== null;
+  const losses = isKnown ? zoneLossesOf(cluster) : [];
   return [
     ...ofMode,
     ...memberFindings(cluster),
@@ -55,7 +56,7 @@ function modeFindings(cluster: ClusterPoll): readonly Finding[] {
   if (registry.syncWished === 0)
     return idle(
       'synchronous replication is off',
-      'add a standby in another zone, and set pg_keeper.auto_sync = on',
+      'add a standby in another zone if there is none, then set pg_keeper.auto_sync = on',
     );
   return [
     about('ok', null, 'zone_mode', 'zone_mode is strict: without a standby in another zone, commits wait'),

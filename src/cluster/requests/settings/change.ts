@@ -13,6 +13,7 @@ import { say } from '../../../terminal/output.js';
 import { refusal } from '../../../terminal/refusals.js';
 import { formatDuration } from '../../../text/duration.js';
 import type { Session } from '../../connection/session.js';
+import { nodesIgnoringZones } from '../../polls/zones.js';
 import { type Answers, byMessage, type NodeAnswer, type NodeAnswers } from '../node-answers.js';
 import { nodesIn, outcomesOf, whySilent } from './outcome.js';
 import { retakeVotes } from './retake-votes.js';
@@ -25,7 +26,7 @@ import {
   type TimingStep,
   timingSteps,
 } from './timing-plan.js';
-import { zoneModeProblems } from './zone-mode.js';
+import { endsStrictMode, zoneModeProblems } from './zone-mode.js';
 
 export interface Change {
   readonly master: Session;
@@ -72,7 +73,9 @@ export async function checkOnNodes(change: Change): Promise<Answers> {
   const found = await answers
     .until(timeoutMs, ({ nodes }) => !nodes.some(isSilent))
     .finally(() => storeTrial(master.client, null));
-  const problems = byMessage(found.nodes, (node) => verdictOf(node)?.problems ?? []);
+  const ignored = endsStrictMode(before.cluster, changes) ? nodesIgnoringZones(found.cluster) : [];
+  const judging = found.nodes.filter(({ name }) => !ignored.includes(name));
+  const problems = byMessage(judging, (node) => verdictOf(node)?.problems ?? []);
   if (problems.length > 0) throw refusal(exitCodes.usage, problems);
   const silent = found.nodes.filter(isSilent);
   if (silent.length > 0)

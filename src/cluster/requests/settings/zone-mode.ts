@@ -1,54 +1,79 @@
 /** Why `pgkeeper set` refuses a change after which zone_mode = strict would stop commits, or not be kept. Pure. */
-import { hasZones, isInTwoZones } from '../../../core/model/zones.js';
+import { isInTwoZones } from '../../../core/model/zones.js';
 import { streamOf } from '../../../core/switchover/switchover-checks.js';
 import type { Changes } from '../../../postgres/registry/cluster-settings.js';
 import { standbyNames } from '../../../settings/cluster/names.js';
+import { parseBoolean } from '../../../text/setting-values.js';
 import { answerOf, type ClusterPoll, masterOf } from '../../polls/cluster-poll.js';
 import {
   mastersOfOneZone,
+  type NewWish,
   nodeNamesOf,
-  nodesIgnoringZones,
   nodesWithoutZone,
   syncSetUnder,
   zoneModeOf,
 } from '../../polls/zones.js';
 
 const zoneMode = 'pg_keeper.zone_mode';
+const waits = `with ${zoneMode} = strict, every commit would wait`;
+
+function isStrictAfter(cluster: ClusterPoll, changes: Changes): boolean {
+  if (!Object.hasOwn(changes, zoneMode)) return zoneModeOf(cluster) === 'strict';
+  return changes[zoneMode]?.trim().toLowerCase() === 'strict';
+}
+
+/** True for the way out of strict mode. A worker of 0.4.0 does not know that setting, and must not block it. */
+export function endsStrictMode(cluster: ClusterPoll, changes: Changes): boolean {
+  return (
+    zoneModeOf(cluster) === 'strict' && !isStrictAfter(cluster, changes) && Object.keys(changes).length === 1
+  );
+}
 
 export function zoneModeProblems(cluster: ClusterPoll, changes: Changes): readonly string[] {
-  const { registry } = cluster;
-  const wasStrict = zoneModeOf(cluster) === 'strict';
-  const isStrict = Object.hasOwn(changes, zoneMode)
-    ? changes[zoneMode]?.trim().toLowerCase() === 'strict'
-    : wasStrict;
-  const names = changes[standbyNames] ?? null;
-  if (!isStrict || (wasStrict && names === null) || !hasZones(registry)) return [];
-  const older = wasStrict ? [] : nodesIgnoringZones(cluster);
-  if (older.length > 0)
+  if (!isStrictAfter(cluster, changes)) return [];
+  const isNew = zoneModeOf(cluster) !== 'strict';
+  const wish: NewWish = {
+    names: changes[standbyNames] ?? undefined,
+    autoSync: parseBoolean(changes['pg_keeper.auto_sync'] ?? '') ?? undefined,
+  };
+  if (changes[standbyNames] === null)
     return [
-      `the worker of ${older.join(', ')} is of an older release, and would ignore ${zoneMode}; upgrade it first`,
+      `${standbyNames} would then come from each server's files; set ${zoneMode}=auto first, and strict afterwards`,
     ];
-  const unzoned = nodesWithoutZone(registry);
+  if (!isNew && wish.names === undefined && wish.autoSync !== true) return [];
+  const problem = (isNew ? memberProblem(cluster) : null) ?? waitProblem(cluster, wish);
+  return problem === null ? [] : [problem];
+}
+
+function memberProblem(cluster: ClusterPoll): string | null {
+  const unzoned = nodesWithoutZone(cluster.registry);
   if (unzoned.length > 0)
-    return [
-      `${zoneMode} = strict needs a zone for ${unzoned.join(', ')}; give it with pgkeeper zone NODE ZONE`,
-    ];
-  if (names === null ? registry.syncWished === 0 : names.trim() === '') return [];
+    return `${zoneMode} = strict needs a zone for ${unzoned.join(', ')}; give it with pgkeeper zone NODE ZONE`;
+  const unknown = nodeNamesOf(cluster.registry).filter((name) => !answerOf(cluster, name)?.zoneMode);
+  return unknown.length === 0
+    ? null
+    : `${zoneMode} = strict needs a running server and a worker of 0.5.0 or later on ${unknown.join(', ')}`;
+}
+
+function waitProblem(cluster: ClusterPoll, wish: NewWish): string | null {
+  const { registry } = cluster;
   const master = registry.master ?? '';
+  // Strict mode has no effect while sync stays off.
+  const all = nodeNamesOf(registry);
+  if (
+    syncSetUnder(cluster, master, all, wish).needed === 0 &&
+    (wish.names !== undefined || registry.syncWished === 0)
+  )
+    return null;
   const source = masterOf(cluster)?.observation;
-  const streaming = nodeNamesOf(registry).filter(
+  const streaming = all.filter(
     (name) =>
       source !== undefined && streamOf(source, name) !== undefined && answerOf(cluster, name) !== null,
   );
-  const waits = `with ${zoneMode} = strict, every commit would wait`;
-  if (!isInTwoZones(registry, master, syncSetUnder(cluster, master, streaming, names)))
-    return [
-      `${waits}: no standby outside the zone of ${master} would have to confirm it; pgkeeper check names the fix`,
-    ];
-  const unfit = mastersOfOneZone(cluster, names);
+  if (!isInTwoZones(registry, master, syncSetUnder(cluster, master, streaming, wish)))
+    return `${waits}: no standby outside the zone of ${master} would have to confirm it; pgkeeper check names the fix`;
+  const unfit = mastersOfOneZone(cluster, wish);
   return unfit.length === 0
-    ? []
-    : [
-        `${waits} as soon as ${unfit.join(' or ')} is master; raise the count in ${standbyNames}, or use auto_sync`,
-      ];
+    ? null
+    : `${waits} as soon as ${unfit.join(' or ')} is master; raise the count in ${standbyNames}, or use auto_sync`;
 }

@@ -162,6 +162,20 @@ export const zones: readonly Scenario[] = [
     },
   },
   {
+    name: 'S2 across zones, the last standby stays in R while it restarts',
+    why: 'a degraded master could not be replaced',
+    setting: { ...twoAndOne, nodes: 2, witnesses: 1, zones: ['a', 'b'] },
+    script(stage) {
+      const server = stage.server('n2');
+      server.stop(() => undefined);
+      stage.until('n2 is down', () => server.life === 'down');
+      stage.run(2000);
+      stage.powerOff('n1');
+      server.start();
+      stage.untilMaster('n2');
+    },
+  },
+  {
     name: 'L1 across zones, commits do not wait for a standby that was shut down',
     why: 'in 2+1 each commit needs both standbys, so every restart would stall commits',
     setting: twoAndOne,
@@ -179,7 +193,7 @@ export const zones: readonly Scenario[] = [
     },
     without: {
       rule: 'across zones, a standby that was shut down cleanly leaves R at once',
-      replacements: one('core/replication/taken-down.js', "=== 'planned-stop'", "=== 'never'"),
+      replacements: one('core/replication/taken-down.js', "!== 'planned-stop'", "!== 'never'"),
       shows: /acknowledged/,
     },
   },
