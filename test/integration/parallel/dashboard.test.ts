@@ -104,6 +104,11 @@ test('the dashboard', async (suite) => {
     assert.deepEqual(await page.locator('.legend b').allTextContents(), ['n2', 'n3']);
     assert.equal(await page.locator('h1').textContent(), `pgkeeper ${markup}`);
     assert.equal(await page.locator('img').count(), 0);
+    await made
+      .node('n1')
+      .server.query(`select pgkeeper.set_zone(name, 'dc-' || seqno) from pgkeeper.node_info`);
+    await shows(page, '.card.acting', /zone dc-1/);
+    await shows(page, '#cluster', /so it is in two zones/);
     await screenshot(page, 'before');
   });
 

@@ -69,6 +69,7 @@ describe('routine changes under pgkeeper run', { concurrency: false }, () => {
         PGKEEPER_HBA_FILE: cluster.file('rules', rules),
         PGKEEPER_PEER_CA_FILE: join(tls, 'ca.crt'),
         PGKEEPER_SLOT_SHARE: '10',
+        PGKEEPER_ZONE: 'dc-a',
       };
     }),
   );
@@ -170,15 +171,21 @@ describe('routine changes under pgkeeper run', { concurrency: false }, () => {
     },
   );
 
-  cluster.step('a former master that has missed ALTER ROLE comes back', async () => {
+  cluster.step('a former master that has missed ALTER ROLE comes back, in another zone', async () => {
     const former = await cluster.whole();
     await former.kill();
     const since = performance.now();
     const { server } = await until('the client writes', () => cluster.writer.firstSince(since), 60_000);
     await cluster.nodes.find(({ name }) => name === server)?.sql(`alter role pgkeeper password 'the second'`);
     for (const node of othersOf(former)) await node.shows(/the password has changed/);
-    void former.start();
-    await cluster.whole();
+    void former.start({ PGKEEPER_ZONE: 'dc-b' });
+    const master = await cluster.whole();
+    await former.shows(/this node is in zone dc-b now/);
+    const zones = await master.sql('select zone from pgkeeper.zones order by zone');
+    assert.deepEqual(
+      zones.map(({ zone }) => zone),
+      ['dc-a', 'dc-a', 'dc-b'],
+    );
     await until(
       'the old password is forgotten',
       () => textOf(`${former.server.data}.pgkeeper-password`) === 'the second\n',

@@ -84,6 +84,7 @@ describe('a second site', { concurrency: false }, () => {
     await on('n1', ['make-replica', 'n1'], 4, /is the master/);
     await untilStreams('r2', 'r1');
     await on('n2', ['set-upstream', 'r3', 'n2']);
+    await on('n2', ['zone', 'r1', 'second'], 0, /its zone counts only once it is a node/);
     await untilStreams('r3', 'n2');
   });
 
@@ -121,6 +122,9 @@ describe('a second site', { concurrency: false }, () => {
     assert.ok(JSON.parse(out).epoch > 1_000_000);
     await on('r1', ['take-over', '--yes'], 0, /the master already/);
     assert.deepEqual(await members('r1'), { master: 'r1', voters: ['r1'], replicas: ['r2<r1', 'r3<'] });
+    assert.deepEqual(await server('r1').query('select * from pgkeeper.zones'), [
+      { name: 'r1', zone: 'second' },
+    ]);
     await sites.assertNothingLost(sites.node('r1'));
     await server('r1').query('create table after_loss ()');
     for (const name of ['r2', 'r3']) await untilMarked(name, 'after_loss');

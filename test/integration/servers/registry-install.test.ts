@@ -343,6 +343,7 @@ describe('a dump of the registry', { concurrency: false }, () => {
       'node_plan',
       'replica_info',
       'witness_info',
+      'zones',
     ];
     assert.deepEqual(
       row?.tables,

@@ -30,6 +30,8 @@ async function state(): Promise<Registry> {
 /** The replicas as the workers see them, each as NAME<UPSTREAM. */
 const shown = async () => replicasOf(await state()).map(({ name, upstream }) => `${name}<${upstream ?? ''}`);
 const nodeNames = async () => (await state()).nodes.map(({ name }) => name);
+const zoned = async () =>
+  (await run('select name from pgkeeper.zones order by name')).map(({ name }) => name);
 
 async function configure(name: string, setting: string, value: string): Promise<void> {
   const server = servers.get(name);
@@ -204,13 +206,19 @@ describe('replicas in the registry', { concurrency: false }, () => {
     await refused(/is a witness/, 'make_replica', 'w');
     await refused(/no node is registered as "r9"$/, 'make_replica', 'r9');
     await refused(/cycle \(r1 -> r2 -> r1\)$/, 'make_replica', 'r1', 'r2');
-    await run("select pgkeeper.set_priority('r1', 7)");
+    await run(
+      "select pgkeeper.set_priority('r1', 7), pgkeeper.set_zone(n, n) from unnest('{n2,r1,r2,w}'::text[]) n",
+    );
+    await refused(/is not the name of a zone$/, 'set_zone', 'n1', 'a b');
+    await refused(/only in case$/, 'set_zone', 'n1', 'R1');
+    await refused(/no node is registered as "r9"$/, 'set_zone', 'r9', 'a');
     assert.equal(await call('make_replica', 'r1', 'n2'), true);
     assert.equal(await call('make_replica', 'r1', 'n2'), false);
     await refused(/with another upstream$/, 'make_replica', 'r1');
     assert.deepEqual(await nodeNames(), ['n1', 'n2', 'w']);
     assert.deepEqual(await shown(), ['r2<r1', 'r1<n2']);
     assert.deepEqual(await run('select name from pgkeeper.node_plan'), []);
+    assert.deepEqual(await zoned(), ['n2', 'r1', 'r2', 'w']);
   });
 
   test('go to the master when their upstream is removed', async () => {
@@ -220,6 +228,7 @@ describe('replicas in the registry', { concurrency: false }, () => {
     assert.equal(await call('del_replica', 'r1'), false);
     await refused(/must not be NULL$/, 'del_replica', null);
     assert.deepEqual(await shown(), ['r2<']);
+    assert.deepEqual(await zoned(), ['r2', 'w']);
   });
 
   test("are adopted with a witness's newer cluster state", async () => {
@@ -231,9 +240,9 @@ describe('replicas in the registry', { concurrency: false }, () => {
       { name: 'r8', conninfo: 'host=r8', upstream: 'r2', seqno: 80 },
     ];
     const nodes = [
-      { ...master, replicas },
+      { ...master, replicas, zone: 'a' },
       witness,
-      { name: 'r2', kind: 'node', conninfo: 'host=r2', database: 'postgres', seqno: 60 } as const,
+      { name: 'r2', kind: 'node', conninfo: 'host=r2', database: 'postgres', seqno: 60, zone: 'b' } as const,
     ];
     const basis = { ...ours, epoch: 1, version: ours.version + 5, nodes };
     const sync = { wish: '', members: [], needed: 0, wished: 0 };
@@ -250,5 +259,6 @@ describe('replicas in the registry', { concurrency: false }, () => {
   test('go with the last node', async () => {
     await run('set pg_keeper.edit_node_info = on; delete from pgkeeper.node_info');
     assert.deepEqual(await run('select name from pgkeeper.replica_info'), []);
+    assert.deepEqual(await zoned(), ['w']);
   });
 });
