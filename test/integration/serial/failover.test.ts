@@ -151,7 +151,8 @@ describe('failover of three servers with synchronous replication', { concurrency
       const since = performance.now();
       old.worker.killNow();
       old.server.kill();
-      process.kill(receiver.pid, 'SIGCONT');
+      // The receiver must not read on: the kernel may have buffered all the WAL that it lacks.
+      for (const signal of ['SIGTERM', 'SIGCONT']) process.kill(receiver.pid, signal);
       const next = await three.untilTakenOver(old, since);
       assert.equal(next.name, ahead.name);
       old.worker.start();
