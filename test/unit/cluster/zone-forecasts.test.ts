@@ -38,7 +38,7 @@ function layout(names: string, { zoneMode = 'auto', changes = {}, state = {} }: 
 }
 
 const linesOf = (names: string, more?: More) =>
-  zoneLossesOf(layout(names, more)).map(({ text, mend }) => (mend === null ? text : `${text} => ${mend}`));
+  zoneLossesOf(layout(names, more)).map(({ text, fix }) => (fix === null ? text : `${text} => ${fix}`));
 
 test('auto_sync waits for more standbys only if the zone of the master needs that', () => {
   const layouts = ['a1 a2 b1', 'b1 a1 a2', 'a1 b1 c1', 'a1 a2 b1 b2 wc', 'a1 a2 a3 b1 b2', 'a1 a2 a3'];

@@ -1,6 +1,6 @@
 /** Predicts what the loss of a whole zone would do, and names the smallest change that would avoid the harm. Pure. */
 
-import { neededOf } from '../../../core/lease/lease.js';
+import { majorityOf, neededOf } from '../../../core/lease/lease.js';
 import type { Registry } from '../../../core/model/types.js';
 import { isInTwoZones, zoneOf } from '../../../core/model/zones.js';
 import { shellWord } from '../../../terminal/command-advice.js';
@@ -15,7 +15,7 @@ import { type PlacedVoter, witnessFix } from './zone-majority.js';
 export interface ZoneLoss {
   readonly text: string;
   /** Null if the cluster goes on by itself, and loses nothing. */
-  readonly mend: string | null;
+  readonly fix: string | null;
 }
 
 /** What happens to the commits after the loss. */
@@ -58,7 +58,7 @@ function lossOf(cluster: ClusterPoll, zone: string): ZoneLoss {
   if (!goesOnAlone) return { ...outcome, text };
   return {
     text: `${text}; but a broken link between the zones gives two masters`,
-    mend: majorityMend(after, zone),
+    fix: majorityFix(after, zone),
   };
 }
 
@@ -68,11 +68,11 @@ function withMaster(after: ClusterPoll, zone: string, master: string): ZoneLoss 
   if (left < neededOf(registry, quorumOf(after, master)))
     return {
       text: `no majority is left, so writes stop until an operator runs ${failoverCommand(master)}${wayOutOfWait(after, master)}; no commit is lost`,
-      mend: majorityMend(after, zone),
+      fix: majorityFix(after, zone),
     };
   const commits = commitsUnder(after, master);
   const text = `${master} stays master; ${commitTexts[commits]}`;
-  return { text, mend: waitMend(after, commits) };
+  return { text, fix: waitFix(after, commits) };
 }
 
 function withoutMaster(after: ClusterPoll, zone: string): ZoneLoss {
@@ -80,24 +80,24 @@ function withoutMaster(after: ClusterPoll, zone: string): ZoneLoss {
   const { would_promote: master, blockers, places } = forecast;
   const keepsCommits = syncOf(after.registry) === 'on' && forecast.commits.satisfied;
   const loss = keepsCommits ? 'no commit is lost' : 'acknowledged commits can be lost';
-  const lossMend = keepsCommits ? [] : [commitMend(after, zone)];
+  const lossFix = keepsCommits ? [] : [commitFix(after, zone)];
   if (master !== null) {
     const commits = commitsUnder(after, master);
     // The node with the most WAL at that moment wins.
     const able = places.flatMap(({ name, place }) => (place === null ? [] : [name])).sort();
     const text = `${able.join(' or ')} takes over, and ${loss}; ${commitTexts[commits]}`;
-    return { text, mend: lossMend[0] ?? waitMend(after, commits) };
+    return { text, fix: lossFix[0] ?? waitFix(after, commits) };
   }
   if (places.every(({ name }) => answerOf(after, name) === null))
-    return { text: 'no node is left', mend: noNodeMend(after, zone) };
+    return { text: 'no node is left', fix: noNodeFix(after, zone) };
   const best = places.find(({ name }) => answerOf(after, name) !== null)?.name ?? '';
   const causes = [...new Set(blockers.map(({ code, text }) => causeTexts[code] ?? text))];
   const needsConsent = blockers.some(({ code }) => code === 'no-majority' || code === 'missing-commits');
   const command = needsConsent ? failoverCommand(best) : `pgkeeper failover ${shellWord(best)}`;
-  const mends = [...blockers.flatMap(({ code }) => blockerMend(after, zone, code, best)), ...lossMend];
+  const fixes = [...blockers.flatMap(({ code }) => blockerFix(after, zone, code, best)), ...lossFix];
   return {
     text: `${causes.join(' and ')}, so writes stop until an operator runs ${command}${wayOutOfWait(after, best)}; ${loss}`,
-    mend: mends.join('; ') || 'pgkeeper explain shows what blocks a failover',
+    fix: fixes.join('; ') || 'pgkeeper explain shows what blocks a failover',
   };
 }
 
@@ -114,14 +114,14 @@ function failoverCommand(node: string): string {
   return `pgkeeper failover ${shellWord(node)} --accept-data-loss`;
 }
 
-function blockerMend(after: ClusterPoll, zone: string, code: BlockerCode, best: string): readonly string[] {
-  if (code === 'no-majority') return [majorityMend(after, zone)];
+function blockerFix(after: ClusterPoll, zone: string, code: BlockerCode, best: string): readonly string[] {
+  if (code === 'no-majority') return [majorityFix(after, zone)];
   if (code === 'paused') return ['pgkeeper resume'];
   if (code !== 'no-candidate') return [];
   return [`let ${best} lead: it needs a running worker, a priority above 0 and no maintenance`];
 }
 
-function commitMend(after: ClusterPoll, zone: string): string {
+function commitFix(after: ClusterPoll, zone: string): string {
   const { registry } = after;
   const all = nodeNamesOf(registry);
   const master = registry.master ?? '';
@@ -133,17 +133,17 @@ function commitMend(after: ClusterPoll, zone: string): string {
     : 'make commits wait for a standby in another zone';
 }
 
-function noNodeMend({ registry }: ClusterPoll, zone: string): string {
+function noNodeFix({ registry }: ClusterPoll, zone: string): string {
   const others = nodeNamesOf(registry).filter((name) => !votersIn(registry, zone).includes(name));
   return others.length === 0 ? 'add a node in another zone' : `bring back ${others.join(' or ')}`;
 }
 
-function majorityMend(after: ClusterPoll, zone: string): string {
+function majorityFix(after: ClusterPoll, zone: string): string {
   const { registry } = after;
   const lost = votersIn(registry, zone);
   const away = registry.voters.filter(({ name }) => !lost.includes(name) && answerOf(after, name) === null);
   const missing =
-    Math.floor(registry.voters.length / 2) + 1 - (registry.voters.length - lost.length - away.length);
+    majorityOf(registry.voters, 'strict') - (registry.voters.length - lost.length - away.length);
   const comeBack = `bring back ${missing < away.length ? `${missing} of ` : ''}${away.map(({ name }) => name).join(', ')}`;
   return 2 * lost.length < registry.voters.length
     ? comeBack
@@ -179,7 +179,7 @@ function wayOutOfWait(after: ClusterPoll, master: string): string {
   return commitsUnder(after, master) === 'wait' ? ` and then ${endOfStrictModes(after)}` : '';
 }
 
-function waitMend(after: ClusterPoll, commits: Commits): string | null {
+function waitFix(after: ClusterPoll, commits: Commits): string | null {
   return commits === 'wait'
     ? `add a node in a further zone; or, after such a loss: ${endOfStrictModes(after)}`
     : null;

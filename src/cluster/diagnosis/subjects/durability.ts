@@ -1,24 +1,24 @@
-/** Checks that sync_mode and max_failover_lag agree on all nodes, and that they have an effect. Pure. */
+/** Checks that sync_mode, zone_mode and max_failover_lag agree on all nodes, and that sync_mode has an effect. Pure. */
 
-import type { Durability } from '../../../postgres/reports/durability-notice.js';
 import { formatBytes } from '../../../text/bytes.js';
 import type { ClusterPoll } from '../../polls/cluster-poll.js';
-import { answerOf } from '../../polls/cluster-poll.js';
+import { answeringNodes, answerOf } from '../../polls/cluster-poll.js';
 import { durabilityOf, syncModeOf } from '../../polls/durability.js';
+import { zoneModeOfNode } from '../../polls/zones.js';
 import type { Advice } from '../finding.js';
 import { about, condition, type Finding, findingOf } from '../finding.js';
 
 const idleStrictMode = condition('idle-strict-mode', 'warning', 'sync_mode', ['status', 'check', 'explain']);
 
 export function durabilityFindings(cluster: ClusterPoll): readonly Finding[] {
-  const limitOf = ({ maxFailoverLagBytes: bytes }: Durability) => formatBytes(bytes) ?? 'off';
+  const limitOf = (name: string): string | null => {
+    const durability = durabilityOf(cluster, name);
+    return durability === null ? null : (formatBytes(durability.maxFailoverLagBytes) ?? 'off');
+  };
+  const ofMaster = "only the master's value counts, so a failover would change it";
   return [
-    ...disagreement(
-      cluster,
-      'sync_mode',
-      ({ syncMode }) => syncMode,
-      "only the master's value counts, so a failover would change it",
-    ),
+    ...disagreement(cluster, 'sync_mode', (name) => durabilityOf(cluster, name)?.syncMode ?? null, ofMaster),
+    ...disagreement(cluster, 'zone_mode', (name) => zoneModeOfNode(cluster, name), ofMaster),
     ...disagreement(cluster, 'max_failover_lag', limitOf, 'each candidate goes by its own value'),
     ...modeFindings(cluster),
   ];
@@ -27,13 +27,10 @@ export function durabilityFindings(cluster: ClusterPoll): readonly Finding[] {
 function disagreement(
   cluster: ClusterPoll,
   setting: string,
-  textOf: (durability: Durability) => string,
+  settingOf: (node: string) => string | null,
   consequence: string,
 ): readonly Finding[] {
-  const values = cluster.nodes.flatMap(({ voter: { name } }) => {
-    const durability = durabilityOf(cluster, name);
-    return durability === null ? [] : [{ name, value: textOf(durability) }];
-  });
+  const values = answeringNodes(cluster).map(({ voter: { name } }) => ({ name, value: settingOf(name) }));
   if (new Set(values.map(({ value }) => value)).size < 2) return [];
   const list = values.map(({ name, value }) => `${name} has ${value}`).join(', ');
   const text = `pg_keeper.${setting} differs between the nodes: ${list}; ${consequence}`;

@@ -4,7 +4,7 @@ import { formatStandbyNames } from '../../../core/formats/standby-names.js';
 import { hasZones, isInOtherZone, spansZones, zoneOf } from '../../../core/model/zones.js';
 import { autoNeeded } from '../../../core/replication/sync-plan.js';
 import { shellWord } from '../../../terminal/command-advice.js';
-import { answeringNodes, type ClusterPoll, masterOf, syncOf } from '../../polls/cluster-poll.js';
+import { type ClusterPoll, masterOf, syncOf } from '../../polls/cluster-poll.js';
 import {
   areCommitsInTwoZones,
   mastersOfOneZone,
@@ -12,14 +12,13 @@ import {
   nodesIgnoringZones,
   nodesWithoutZone,
   zoneModeOf,
-  zoneModeOfNode,
 } from '../../polls/zones.js';
 import { about, condition, type Finding, findingOf, nodeFinding } from '../finding.js';
 import { zoneLossesOf } from '../forecast/zone-loss.js';
 import { zoneWaitOf } from './held-commits.js';
 
 const topic = 'zones';
-export const oneZone = condition('one-zone', 'warning', topic);
+const oneZone = condition('one-zone', 'warning', topic);
 const idleZoneMode = condition('idle-zone-mode', 'warning', 'zone_mode');
 const ignoresZones = condition('ignores-zones', 'warning', topic, ['check']);
 const lacksZone = condition('lacks-zone', 'warning', topic, ['check']);
@@ -28,7 +27,7 @@ export const survivedLoss = condition('zone-loss', 'ok', topic, ['check']);
 const harmfulLoss = condition('zone-loss', 'warning', topic, ['check']);
 
 export function zoneFindings(cluster: ClusterPoll): readonly Finding[] {
-  const ofMode = [...modeFindings(cluster), ...disagreement(cluster)];
+  const ofMode = modeFindings(cluster);
   if (!hasZones(cluster.registry)) return ofMode;
   const isKnown = masterOf(cluster) !== null && zoneOf(cluster.registry, cluster.registry.master) !== null;
   const losses = isKnown ? zoneLossesOf(cluster) : [];
@@ -36,17 +35,15 @@ export function zoneFindings(cluster: ClusterPoll): readonly Finding[] {
     ...ofMode,
     ...memberFindings(cluster),
     ...commitFindings(cluster),
-    ...losses.map(({ text, mend }) =>
-      findingOf(mend === null ? survivedLoss : harmfulLoss, null, text, mend),
-    ),
+    ...losses.map(({ text, fix }) => findingOf(fix === null ? survivedLoss : harmfulLoss, null, text, fix)),
   ];
 }
 
 function modeFindings(cluster: ClusterPoll): readonly Finding[] {
   const { registry } = cluster;
   if (zoneModeOf(cluster) !== 'strict') return [];
-  const idle = (why: string, mend: string): readonly Finding[] => [
-    findingOf(idleZoneMode, null, `zone_mode = strict has no effect: ${why}`, mend),
+  const idle = (why: string, fix: string): readonly Finding[] => [
+    findingOf(idleZoneMode, null, `zone_mode = strict has no effect: ${why}`, fix),
   ];
   if (!hasZones(registry))
     return idle(
@@ -63,25 +60,16 @@ function modeFindings(cluster: ClusterPoll): readonly Finding[] {
   ];
 }
 
-function disagreement(cluster: ClusterPoll): readonly Finding[] {
-  const modes = answeringNodes(cluster).map(({ voter: { name } }) => [name, zoneModeOfNode(cluster, name)]);
-  if (new Set(modes.map(([, mode]) => mode)).size < 2) return [];
-  const list = modes.map(([name, mode]) => `${name} has ${mode}`).join(', ');
-  const text = `pg_keeper.zone_mode differs between the nodes: ${list}; only the master's value counts, so a failover would change it`;
-  const mend = 'pgkeeper set pg_keeper.zone_mode=VALUE; a flag or the environment of a worker overrides that';
-  return [about('warning', null, 'zone_mode', text, mend)];
-}
-
 function memberFindings(cluster: ClusterPoll): readonly Finding[] {
   const { registry } = cluster;
   const witnesses = registry.nodes.filter(({ kind, zone }) => kind === 'witness' && zone === undefined);
-  const mend = 'pgkeeper zone NAME ZONE';
+  const fix = 'pgkeeper zone NAME ZONE';
   return [
     ...nodesWithoutZone(registry).map((name) =>
-      nodeFinding(lacksZone, name, "has no zone, so it counts as in the master's zone", mend),
+      nodeFinding(lacksZone, name, "has no zone, so it counts as in the master's zone", fix),
     ),
     ...witnesses.map(({ name }) =>
-      nodeFinding(lacksZone, name, 'has no zone, so the forecasts assume that it survives each loss', mend),
+      nodeFinding(lacksZone, name, 'has no zone, so the forecasts assume that it survives each loss', fix),
     ),
     ...nodesIgnoringZones(cluster).map((name) =>
       nodeFinding(
@@ -106,7 +94,7 @@ function commitFindings(cluster: ClusterPoll): readonly Finding[] {
     const text = `with ${withZone.join(' or ')} as master, commits would ${outcome}`;
     return [
       about('ok', null, topic, 'every commit is in two zones'),
-      ...(withZone.length === 0 ? [] : [about('warning', null, topic, text, listMend(cluster))]),
+      ...(withZone.length === 0 ? [] : [about('warning', null, topic, text, listFix(cluster))]),
     ];
   }
   const home = zoneOf(registry, master);
@@ -120,16 +108,16 @@ function commitFindings(cluster: ClusterPoll): readonly Finding[] {
       ),
     ];
   const away = nodeNamesOf(registry).filter((name) => isInOtherZone(registry, master, name));
-  const mend = nodesIgnoringZones(cluster).includes(master ?? '')
+  const fix = nodesIgnoringZones(cluster).includes(master ?? '')
     ? `upgrade the worker of ${master}`
     : unfit.includes(master ?? '')
-      ? listMend(cluster)
+      ? listFix(cluster)
       : `restore replication to ${away.join(' or ')}`;
-  return [findingOf(oneZone, null, `commits may be in zone ${home} only, and would be lost with it`, mend)];
+  return [findingOf(oneZone, null, `commits may be in zone ${home} only, and would be lost with it`, fix)];
 }
 
 /** A list that suits every master. */
-function listMend({ registry }: ClusterPoll): string {
+function listFix({ registry }: ClusterPoll): string {
   const names = nodeNamesOf(registry);
   const needed = Math.max(...names.map((name) => autoNeeded(registry, name)));
   const value = formatStandbyNames({ method: 'quorum', needed, names });

@@ -58,8 +58,8 @@ function memberProblem(cluster: ClusterPoll): string | null {
 function waitProblem(cluster: ClusterPoll, wish: NewWish): string | null {
   const { registry } = cluster;
   const master = registry.master ?? '';
-  // Strict mode has no effect while sync stays off.
   const all = nodeNamesOf(registry);
+  // Strict mode has no effect while sync stays off.
   if (
     syncSetUnder(cluster, master, all, wish).needed === 0 &&
     (wish.names !== undefined || registry.syncWished === 0)
