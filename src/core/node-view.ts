@@ -12,8 +12,7 @@ import { isInMaintenance, isPaused, priorityOf } from './model/plan.js';
 import { isReplica as isRegisteredReplica } from './model/replicas.js';
 import type { Keeper } from './model/state.js';
 import { failoverTimeMs, holdNames, type Observation } from './model/types.js';
-import { hasZones, isInTwoZones } from './model/zones.js';
-import { syncRowOf } from './replication/sync-plan.js';
+import { areCommitsInTwoZones } from './model/zones.js';
 import { stateName } from './step.js';
 
 /** The last poll of the local server. Left out: primary_conninfo and the cluster state, which hold passwords. */
@@ -93,10 +92,7 @@ export function nodeView(k: Keeper, now: number): NodeView {
       needed: registry?.syncNeeded ?? 0,
       members: registry?.syncMembers ?? [],
     },
-    isInTwoZones:
-      registry !== null && hasZones(registry)
-        ? isInTwoZones(registry, registry.master, syncRowOf(registry))
-        : null,
+    isInTwoZones: registry === null ? null : areCommitsInTwoZones(registry),
     waitsStrictly: role.kind === 'master' && waitsStrictly(role),
     isPaused: isPaused(k),
     priority: priorityOf(registry, settings.name, settings.priority),

@@ -16,15 +16,11 @@ import {
 import { syncModeOf } from '../../cluster/polls/durability.js';
 import { onMaster } from '../../cluster/polls/on-master.js';
 import { syncSetOf } from '../../cluster/polls/sync-set.js';
-import {
-  areCommitsInTwoZones,
-  needsTwoZones,
-  nodesIgnoringZones,
-  usesAutoSync,
-} from '../../cluster/polls/zones.js';
+import { needsTwoZones, nodesIgnoringZones, usesAutoSync } from '../../cluster/polls/zones.js';
 import { sayZones, setZone } from '../../cluster/requests/zones.js';
 import { parseStandbyNames } from '../../core/formats/standby-names.js';
 import { replicaNamed } from '../../core/model/replicas.js';
+import { areCommitsInTwoZones } from '../../core/model/zones.js';
 import { autoNeeded } from '../../core/replication/sync-plan.js';
 import { type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
 import { printJson, say } from '../../terminal/output.js';

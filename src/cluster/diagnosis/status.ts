@@ -3,7 +3,7 @@
 import { formatLsn } from '../../core/formats/lsn.js';
 import { pauseOf } from '../../core/model/plan.js';
 import { hasStream } from '../../core/model/types.js';
-import { zoneOf } from '../../core/model/zones.js';
+import { areCommitsInTwoZones, zoneOf } from '../../core/model/zones.js';
 import { failureText } from '../connection/failure-text.js';
 import { clusterNameOf } from '../polls/cluster-name.js';
 import type { ClusterPoll, NodePoll } from '../polls/cluster-poll.js';
@@ -12,7 +12,7 @@ import { votesOfMaster } from '../polls/quorum.js';
 import type { Answered } from '../polls/server-poll.js';
 import { shownAddress } from '../polls/shown-address.js';
 import { syncSetOf } from '../polls/sync-set.js';
-import { areCommitsInTwoZones, zoneModeOf } from '../polls/zones.js';
+import { zoneModeOf } from '../polls/zones.js';
 import type { ClusterStatus, NodeStatus } from './cluster-status.js';
 import type { Diagnosis } from './diagnose.js';
 import { diagnose, findingsFor } from './diagnose.js';

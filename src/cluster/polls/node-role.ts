@@ -2,11 +2,12 @@
  * Judges the role of one server from outside. "master" follows isPrimary of core/node-view.ts. The worker's
  * lease cannot be seen by SQL, so its vote locks stand for it. Pure.
  */
+
 import { neededOf } from '../../core/lease/lease.js';
 import { holdNames } from '../../core/model/types.js';
+import { areCommitsInTwoZones } from '../../core/model/zones.js';
 import { isSameNode, settingsOfNode, syncOf } from './cluster-poll.js';
 import type { Answered, WorkerSession } from './server-poll.js';
-import { areCommitsInTwoZones } from './zones.js';
 
 export interface NodeRole {
   /** unknown: the server is not in recovery, but it is not proven to be the master. */

@@ -4,7 +4,7 @@ import type { SyncRow } from '../../core/model/effects.js';
 import { priorityOf } from '../../core/model/plan.js';
 import type { Registry } from '../../core/model/types.js';
 import { hasZones, isInTwoZones, zoneOf } from '../../core/model/zones.js';
-import { autoNeeded, resolveWish, syncRowOf } from '../../core/replication/sync-plan.js';
+import { autoNeeded, resolveWish } from '../../core/replication/sync-plan.js';
 import type { ZoneMode } from '../../postgres/reports/zone-notice.js';
 import { answeringNodes, answerOf, type ClusterPoll, settingsOfNode, workerStateOf } from './cluster-poll.js';
 
@@ -18,11 +18,6 @@ export function zoneModeOfNode(cluster: ClusterPoll, name: string): ZoneMode | n
 export function zoneModeOf(cluster: ClusterPoll): ZoneMode {
   const names = [cluster.registry.master ?? '', ...answeringNodes(cluster).map(({ voter }) => voter.name)];
   return names.flatMap((name) => zoneModeOfNode(cluster, name) ?? [])[0] ?? 'auto';
-}
-
-/** Null unless a node has a zone. */
-export function areCommitsInTwoZones(registry: Registry): boolean | null {
-  return hasZones(registry) ? isInTwoZones(registry, registry.master, syncRowOf(registry)) : null;
 }
 
 /** True if commits under this master must be in two zones, and wait otherwise. */

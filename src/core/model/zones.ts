@@ -45,6 +45,12 @@ export function isInTwoZones(
   return needed > members.filter((name) => !isInOtherZone(registry, master, name)).length;
 }
 
+/** Whether the cluster state promises every commit in two zones. Null unless a node has a zone. */
+export function areCommitsInTwoZones(registry: Registry): boolean | null {
+  const { master, syncMembers: members, syncNeeded: needed } = registry;
+  return hasZones(registry) ? isInTwoZones(registry, master, { members, needed }) : null;
+}
+
 /** The k with which every commit leaves the master's zone. It is 0 if no standby votes in another zone. */
 export function neededForTwoZones(registry: Registry, master: string | null): number {
   if (!spansZones(registry)) return 0;

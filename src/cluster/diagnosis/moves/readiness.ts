@@ -3,7 +3,7 @@
 import { neededOf } from '../../../core/lease/lease.js';
 import { isInMaintenance, openRequest } from '../../../core/model/plan.js';
 import type { Observation } from '../../../core/model/types.js';
-import { isInOtherZone, spansZones } from '../../../core/model/zones.js';
+import { areCommitsInTwoZones, isInOtherZone, spansZones } from '../../../core/model/zones.js';
 import { streamOf } from '../../../core/switchover/switchover-checks.js';
 import {
   answerOf,
@@ -15,7 +15,7 @@ import {
   workerStateOf,
 } from '../../polls/cluster-poll.js';
 import { quorumOf } from '../../polls/quorum.js';
-import { areCommitsInTwoZones, needsTwoZones, usesAutoSync } from '../../polls/zones.js';
+import { needsTwoZones, usesAutoSync } from '../../polls/zones.js';
 import { isReplaced } from '../subjects/hosts.js';
 import { streamingFailure } from '../subjects/streaming.js';
 

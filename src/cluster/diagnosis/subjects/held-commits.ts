@@ -2,7 +2,7 @@
 
 import { mustBeRemade } from '../../../core/history/ranking.js';
 import { holdNames, isOnThisHistory, type Observation } from '../../../core/model/types.js';
-import { isInOtherZone, zoneOf } from '../../../core/model/zones.js';
+import { areCommitsInTwoZones, isInOtherZone, zoneOf } from '../../../core/model/zones.js';
 import { resolveWish } from '../../../core/replication/sync-plan.js';
 import { failureText } from '../../connection/failure-text.js';
 import {
@@ -14,7 +14,7 @@ import {
   workerStateOf,
 } from '../../polls/cluster-poll.js';
 import { syncModeOf } from '../../polls/durability.js';
-import { areCommitsInTwoZones, needsTwoZones, nodeNamesOf } from '../../polls/zones.js';
+import { needsTwoZones, nodeNamesOf } from '../../polls/zones.js';
 import type { Advice } from '../finding.js';
 import { replayObstacles } from '../forecast/obstacles.js';
 

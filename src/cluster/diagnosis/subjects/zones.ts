@@ -1,12 +1,17 @@
 /** Checks that commits are in two zones, and says what the loss of each zone would do. Pure. */
 
 import { formatStandbyNames } from '../../../core/formats/standby-names.js';
-import { hasZones, isInOtherZone, spansZones, zoneOf } from '../../../core/model/zones.js';
+import {
+  areCommitsInTwoZones,
+  hasZones,
+  isInOtherZone,
+  spansZones,
+  zoneOf,
+} from '../../../core/model/zones.js';
 import { autoNeeded } from '../../../core/replication/sync-plan.js';
 import { shellWord } from '../../../terminal/command-advice.js';
 import { type ClusterPoll, masterOf, syncOf } from '../../polls/cluster-poll.js';
 import {
-  areCommitsInTwoZones,
   mastersOfOneZone,
   nodeNamesOf,
   nodesIgnoringZones,
