@@ -87,6 +87,9 @@ function allowsMaster(cluster: Cluster, state: Registry, { servers, hosts }: Maj
   // A half-rewound server has no data to elect with. It needs a writable source.
   const master = nodes.find(({ name, server }) => name === state.master && !server.broken);
   if (master?.server.writable !== true && nodes.some(({ server }) => server.broken)) return false;
+  // A copy needs a running master, and the master needs a majority without the node that is copied (I17).
+  const walFrom = master?.server.writable === true ? master.server.recovery.walFrom : 0;
+  if (voting.length === majorityOf(state) && nodes.some(({ server }) => server.end < walFrom)) return false;
   if (cluster.watcher.isStrict && !hasListedStandby(state, nodes)) return false;
   if (cluster.watcher.isZoneStrict && !mayReachOtherZone(cluster, state, nodes)) return false;
   if (master?.server.writable !== true && !nodes.some((host) => mayLead(host, state))) return false;
