@@ -342,7 +342,8 @@ function ingestInspection(
 export function probeOwnServer(k: Keeper, turn: Turn, role: Extract<Role, { kind: 'master' }>): void {
   if (!due(k, turn, role.probedAt + probeEveryMs(k))) return;
   role.probedAt = k.now;
-  turn.effects.push({ kind: 'probe-own', deadlineMs: probeDeadlineMs(k) });
+  // A probe waits until the next one begins, so a hung server that resumes before T always answers one.
+  turn.effects.push({ kind: 'probe-own', deadlineMs: Math.max(probeDeadlineMs(k), probeEveryMs(k)) });
 }
 
 export function probeEveryMs(k: Keeper): number {

@@ -82,6 +82,7 @@ import { brokenConfigurationFiles } from './liveness/broken-configuration-files.
 import { deadStreams } from './liveness/dead-streams.js';
 import { expiredPromotionRequests } from './liveness/expired-promotion-requests.js';
 import { fenceReports } from './liveness/fence-reports.js';
+import { hungServers } from './liveness/hung-servers.js';
 import { lateHoldProofs } from './liveness/late-hold-proofs.js';
 import { longCopies } from './liveness/long-copies.js';
 import { missingWal } from './liveness/missing-wal.js';
@@ -186,6 +187,7 @@ export const scenariosByFolder: Readonly<Record<string, readonly Scenario[]>> = 
     ...pausedPools,
     ...expiredPromotionRequests,
     ...fenceReports,
+    ...hungServers,
     ...lateHoldProofs,
     ...longCopies,
     ...missingWal,
