@@ -56,7 +56,7 @@ describe('pgkeeper clone', { concurrency: false }, () => {
       );
       const held = heldStart(two.cluster.folder);
       const clone = ['clone', '--from', master.conninfo('copier'), ...here('n3'), '--register', '--json'];
-      const running = pgkeeper([...clone, '--bin-directory', held.binDirectory]);
+      const running = pgkeeper([...clone, '--zone', 'dc-a', '--bin-directory', held.binDirectory]);
       await until('the copy is complete', () => held.isAsked());
       // Simulate a copy that takes hours: checkpoints remove old WAL, and idle sessions time out.
       assert.equal((await slots()).length, 1);
@@ -75,6 +75,7 @@ describe('pgkeeper clone', { concurrency: false }, () => {
       assert.equal(report['voting'], true);
       assert.equal(report['registered'], true);
       assert.ok(Number(report['bytes']) > 1024 * 1024, result.out);
+      assert.deepEqual(await master.query('select zone from pgkeeper.zones'), [{ zone: 'dc-a' }]);
       two.node('n3').worker.start();
       await two.cluster.untilSettled('n1');
       const [row] = await two

@@ -111,6 +111,8 @@ describe('init --from-backup', { concurrency: false, skip: whyNoPgBackRest() }, 
     await n1.boot();
     n1.startWorker();
     await untilSynchronous(n2);
+    for (const { name } of [n1, n2]) await succeeds(cluster.run(n2, 'zone', name, `dc-${name}`));
+    await succeeds(cluster.run(n2, 'set', 'pg_keeper.zone_mode=strict'));
     await n2.query("begin; insert into t values (4); prepare transaction 'four'");
     await n2.query("commit prepared 'four'");
     await succeeds(cluster.run(n2, 'pause'));
@@ -166,9 +168,11 @@ describe('init --from-backup', { concurrency: false, skip: whyNoPgBackRest() }, 
       const sourceState = `select (select to_jsonb(s) from pgkeeper.cluster_state s) as state,
       array(select pid from pg_stat_replication) as senders, array(select slot_name::text from pg_replication_slots) as slots`;
       const before = [archive(), textOf(hookLog), await n2.query(sourceState)];
-      const { out, err } = await succeeds(init(r1, restore, '--target-time', times.wanted, '--json'));
+      const wanted = ['--target-time', times.wanted, '--zone', 'dc-r1', '--json'];
+      const { out, err } = await succeeds(init(r1, restore, ...wanted));
       const result = JSON.parse(out);
       assert.match(err, /recovering for .*at segment/);
+      assert.match(err.replace(/\s+/g, ' '), /zone_mode is strict.*pgkeeper set pg_keeper.zone_mode=auto/);
       assert.equal(result.timeline, 3);
       assert.deepEqual(await rowsOf(r1), [1, 2, 3, 4]);
       const off = new Map<string, string>(
@@ -193,9 +197,10 @@ describe('init --from-backup', { concurrency: false, skip: whyNoPgBackRest() }, 
 
       r1.startWorker();
       const place = ['--host', '127.0.0.1', '--port', String(await freePort('127.0.0.1'))];
-      await succeeds(
-        r2.setUp('join', ...place, '--from', result.conninfo, '--password-file', result.passfile),
-      );
+      const source = ['--from', result.conninfo, '--password-file', result.passfile];
+      await r1.query('create table alone ()');
+      await fails(r2.setUp('join', ...place, ...source, '--zone', 'dc-r1'), 4, /every commit would wait/);
+      await succeeds(r2.setUp('join', ...place, ...source, '--zone', 'dc-r2'));
       r2.startWorker();
       await untilSynchronous(r1);
       await r1.query('insert into t values (100)');

@@ -206,6 +206,8 @@ describe('a major upgrade by links', { concurrency: false, skip: whyNoUpgrade },
     async () => {
       if (installation.major >= 17) await master.query(loginAudit);
       await master.query(multixacts);
+      for (const { name } of hosts) await succeeds(scene.run(master, 'zone', name, `dc-${name}`));
+      await succeeds(scene.run(master, 'set', 'pg_keeper.zone_mode=strict'));
       for (const host of hosts) inodes.set(host, await inodeOf(host));
       await master.query('truncate scratch; insert into scratch values (2)');
       const [first, second] = standbys();
@@ -254,24 +256,29 @@ describe('a major upgrade by links', { concurrency: false, skip: whyNoUpgrade },
     },
   );
 
-  scene.step('settings, rules, priorities and history are kept, and only the new archive grows', async () => {
-    const kept = `select current_setting('work_mem') as memory, current_setting('archive_command') as archive,
+  scene.step(
+    'settings, rules, priorities, zones and history are kept, and only the new archive grows',
+    async () => {
+      const kept = `select current_setting('work_mem') as memory, current_setting('archive_command') as archive,
       current_setting('pg_keeper.clone_command') as clone, (select priority from pgkeeper.node_plan) as priority,
       (select count(*) > 0 from pg_stats where tablename = 'parted') as "isAnalyzed"`;
-    const expected = { memory: '5MB', archive: copyTo('new'), clone: '', priority: 7, isAnalyzed: true };
-    for (const host of hosts) assert.deepEqual(await host.query(kept), [expected]);
-    const locks = await master.query('show max_locks_per_transaction');
-    for (const host of hosts) assert.deepEqual(await host.query('show max_locks_per_transaction'), locks);
-    assert.deepEqual(await master.query('table scratch'), [{ id: 2 }]);
-    assert.match(readdirSync(archive('new')).join(), /^00000001/);
-    assert.deepEqual(readdirSync(archive('old')), oldSegments);
-    assert.equal((await scene.witness?.kept())?.length, 1);
-    assert.match(
-      (await succeeds(scene.run(master, 'history'))).out,
-      /n1 +n[23] +crash.*(n\d) +\1 +major upgrade +\d/s,
-    );
-    await succeeds(scene.run(master, 'check'));
-  });
+      const expected = { memory: '5MB', archive: copyTo('new'), clone: '', priority: 7, isAnalyzed: true };
+      for (const host of hosts) assert.deepEqual(await host.query(kept), [expected]);
+      const locks = await master.query('show max_locks_per_transaction');
+      for (const host of hosts) assert.deepEqual(await host.query('show max_locks_per_transaction'), locks);
+      assert.deepEqual(await master.query('table scratch'), [{ id: 2 }]);
+      assert.match(readdirSync(archive('new')).join(), /^00000001/);
+      assert.deepEqual(readdirSync(archive('old')), oldSegments);
+      assert.equal((await scene.witness?.kept())?.length, 1);
+      const status = JSON.parse((await succeeds(scene.run(master, 'status', '--json'))).out);
+      assert.deepEqual([status.zone_mode, status.commits_in_two_zones], ['strict', true]);
+      assert.match(
+        (await succeeds(scene.run(master, 'history'))).out,
+        /n1 +n[23] +crash.*(n\d) +\1 +major upgrade +\d/s,
+      );
+      await succeeds(scene.run(master, 'check'));
+    },
+  );
 
   scene.step(
     'each standby has the rows in its own old files, passes amcheck, and can take over',
