@@ -160,6 +160,10 @@ export class Daemon {
     return this.#live.settings;
   }
 
+  reload(): void {
+    this.#live.reload();
+  }
+
   note(note: Note): void {
     this.#worker.note(note);
   }

@@ -18,8 +18,12 @@ import { refuseWrongPlace } from './wrong-place.js';
 
 /** Runs until a signal ends it. */
 export async function runWorker(request: LoadRequest, handover = false): Promise<ExitCode> {
-  // Ignore SIGHUP until the real handler is installed. By default it would end the process.
-  process.on('SIGHUP', () => undefined);
+  let daemon: Daemon | null = null;
+  // By default SIGHUP would end the process. The next daemon makes up for one that came after the settings were read.
+  let isReloadDue = false;
+  process.on('SIGHUP', () => {
+    isReloadDue ||= daemon === null;
+  });
   // Otherwise V8 discards the bytecode of rarely used code, such as an election, and has to compile it again
   // during a failover.
   setFlagsFromString('--no-flush-bytecode');
@@ -27,7 +31,6 @@ export async function runWorker(request: LoadRequest, handover = false): Promise
   let loaded = await loadSettings({ ...request, finishesCopies: true });
   let settings = usableSettings(loaded);
   const dataDirectory = settings.dataDirectory ?? '';
-  let daemon: Daemon | null = null;
   if (!(await claimDataDirectory(dataDirectory, async () => daemon?.beforeUnitStop())))
     throw new CommandFailure(
       exitCodes.refused,
@@ -66,7 +69,10 @@ export async function runWorker(request: LoadRequest, handover = false): Promise
       await reloadSettings();
     }
     daemon = new Daemon(request, loaded, host, settings, handover);
-    const outcome = await daemon.run();
+    const running = daemon.run();
+    if (isReloadDue) daemon.reload();
+    isReloadDue = false;
+    const outcome = await running;
     if (outcome !== 'leaves-cluster') return outcome;
     settings = daemon.settings;
     daemon = null;

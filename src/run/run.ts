@@ -172,7 +172,7 @@ async function supervise(run: Run, node: StartedNode): Promise<Peer | null> {
   const ended = new AbortController();
   await endOrphanedWorker(options.dataDirectory);
   worker.start();
-  const reload = (): void => worker.reload();
+  const reload = (): void => void worker.reload();
   process.on('SIGHUP', reload);
   const duties = [
     ...fileDuties(run, node),

@@ -7,6 +7,8 @@ import { leaveSignal, workerPid, workerRuns } from '../process/single-worker.js'
 
 /** A worker that ends sooner has failed at its start, and would fail again at once. */
 const shortLifeMs = 1000;
+/** Only Linux shows a worker's claim of the data directory. */
+const claimBoundMs = 10_000;
 
 /** Ends the worker that a killed `pgkeeper run` has left. Its guard waits for the next one. */
 export async function endOrphanedWorker(dataDirectory: string): Promise<void> {
@@ -52,8 +54,15 @@ export class WorkerProcess {
       .on('exit', (code, signal) => again(signal ?? `exit code ${code}`));
   }
 
-  reload(): void {
-    this.#child?.kill('SIGHUP');
+  /** SIGHUP would end a worker that is still loading. It has its handler once it has claimed the data directory. */
+  async reload(): Promise<void> {
+    const child = this.#child;
+    const until = performance.now() + claimBoundMs;
+    while (child !== null && this.#child === child && performance.now() < until) {
+      if (await workerRuns(this.#dataDirectory).catch(() => false)) break;
+      await delay(50);
+    }
+    child?.kill('SIGHUP');
   }
 
   /** Asks the worker to hand over, to stop its server and to exit. It is killed after `boundMs`. */

@@ -97,6 +97,10 @@ export class RunNode {
     return this.#ended;
   }
 
+  reload(): void {
+    this.#child?.kill('SIGHUP');
+  }
+
   /** Kills all its processes, as the end of a container does. */
   async kill(): Promise<void> {
     this.#child?.kill('SIGKILL');

@@ -51,7 +51,11 @@ describe('pgkeeper run', { concurrency: false }, () => {
         await until('the setting is in force', async () => (await memory(node)) === '6MB');
       const started = await n1.server.query('select pg_postmaster_start_time()');
       n1.killWorker();
+      await n1.shows(/the worker has ended \(SIGKILL\)/);
+      // The new worker is still loading, and must not die of this.
+      n1.reload();
       await n1.shows(/the worker has ended \(SIGKILL\).*lease-kept/s);
+      assert.doesNotMatch(n1.lastLog, /has ended \(SIGHUP\)/);
       assert.equal(await cluster.whole(), n1);
       assert.deepEqual(await n1.server.query('select pg_postmaster_start_time()'), started);
     },
