@@ -16,10 +16,14 @@ cluster.step(
     await cluster.install('0.3.0', [debian, debian, { ...usrLocal, data: '/var/lib/postgresql/own' }]);
     const [first] = cluster.hosts as [SystemdHost];
     // A worker of 0.3.0 takes a postmaster that is still exiting for a running server, and then starts none.
-    const stop = '/usr/lib/postgresql/15/bin/pg_ctl stop -m fast -D "$PGKEEPER_DATA_DIRECTORY" && sleep 1';
-    await first.run(`${asPostgres} pgkeeper set 'pg_keeper.stop_command=${stop}'`);
+    // So pg_ctl returns a second later during this restart.
+    const program = '/usr/lib/postgresql/15/bin/pg_ctl';
+    const script = `'#!/bin/sh' '${program}.real "$@" && sleep 1'`;
+    await cluster.onAll((host) =>
+      host.run(`cp -p ${program} ${program}.real && printf '%s\\n' ${script} > ${program}`),
+    );
     await first.run(`${asPostgres} pgkeeper restart`);
-    await first.run(`${asPostgres} pgkeeper set --reset pg_keeper.stop_command`);
+    await cluster.onAll((host) => host.run(`mv ${program}.real ${program}`));
     assert.notEqual(
       await first.run(`systemctl show -P MainPID ${debian.unit}`),
       await cluster.postmaster(first),
