@@ -65,11 +65,15 @@ faultSuite('a second fault before a rejoin', { nodes: 3, syncNames: 'ANY 1 (n1, 
       await scene.lasting(2000);
       const since = Date.now();
       await scene.untilWhole();
-      const messages = returning.worker.decisions(since).map(({ msg }) => msg);
+      // The copy is part of the next rejoin, or of the next start if the rejoin has failed meanwhile.
+      const results = returning.worker
+        .decisions(since)
+        .filter(({ reason }) => reason === 'rejoined' || reason === 'server-started')
+        .map(({ fields }) => fields['detail']);
       // The worker ends the rewind, unless the source's new kernel has reset the connection before.
       const copied =
-        /fresh copy.*, since a rewind (from .* was interrupted|was not possible \(pg_rewind: exit)/;
-      assert.match(messages.join('\n'), copied);
+        /^fresh copy.*, since a rewind (from .* was interrupted|was not possible \(pg_rewind: exit)/m;
+      assert.match(results.join('\n'), copied);
       return { master: 'either', codes: ['rejoined', 'master-ready'] };
     },
   );
