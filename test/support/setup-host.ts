@@ -173,7 +173,7 @@ export class SetupHost {
     for (const ending of socket ? ['', '.lock'] : [])
       rmSync(`${socket}/.s.PGSQL.${port}${ending}`, { force: true });
     // The third server on one port gets a socket folder in its owner's home.
-    if (socket?.endsWith(`/socket-${this.name}`)) {
+    if (socket?.includes(`/socket-${this.name}-`)) {
       rmdirSync(socket);
       if (readdirSync(dirname(socket)).length === 0) rmdirSync(dirname(socket));
     }

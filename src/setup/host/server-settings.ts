@@ -1,5 +1,6 @@
 /** The block that `init` and `join` write at the end of postgresql.conf. */
 
+import { createHash } from 'node:crypto';
 import { existsSync, mkdtempSync, rmSync, statfsSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -74,9 +75,11 @@ export function socketFolder(owner: ServerOwner, dataDirectory: string, name: st
     return existsSync(lock) && existsSync(`/proc/${pid}`) && realOf(holder) !== realOf(dataDirectory);
   };
   const usual = ['/var/run/postgresql', '/tmp'].find((one) => mayWrite(owner, one) && !isTaken(one));
-  return (
-    usual ?? join(privateFolder(owner, dataDirectory), `socket-${name.replace(/\W/g, '_').slice(0, 30)}`)
-  );
+  if (usual !== undefined) return usual;
+  // Nodes of two clusters on one host can have the same name and port. A socket's path must stay short.
+  const digest = createHash('sha256').update(dataDirectory).digest('hex').slice(0, 8);
+  const folder = `socket-${name.replace(/\W/g, '_').slice(0, 21)}-${digest}`;
+  return join(privateFolder(owner, dataDirectory), folder);
 }
 
 /** Has the lines of the block that may hold a secret. Every user of the host may read Debian's postgresql.conf. */

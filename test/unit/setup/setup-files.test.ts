@@ -9,7 +9,9 @@ import { readDataDirectory } from '../../../src/process/data-directory.js';
 import { sharedBlockIn } from '../../../src/settings/hba/shared-block.js';
 import { isShownInFull, lineOf, textOfRules, withoutShared } from '../../../src/setup/host/hba-rules.js';
 import { withBlock, withoutBlock } from '../../../src/setup/host/marked-block.js';
+import { ownerFor } from '../../../src/setup/host/owner.js';
 import { storePassword } from '../../../src/setup/host/password.js';
+import { socketFolder } from '../../../src/setup/host/server-settings.js';
 import { sharedSettings } from '../../../src/setup/join/settings.js';
 import { listenEdits } from '../../../src/setup/set-address/local-files.js';
 import { workerUnit } from '../../../src/setup/units/unit-files.js';
@@ -102,6 +104,22 @@ test('a password file that the operator copied into place becomes private to the
     [uid, uid, 0o600],
   );
   assert.equal(readFileSync(file, 'utf8'), '*:*:*:pgkeeper:secret\n');
+});
+
+test('nodes of two clusters with one name and one port get different folders for their sockets', (t) => {
+  const home = mkdtempSync(join(tmpdir(), 'pgkeeper-socket-'));
+  t.after(() => rmSync(home, { recursive: true }));
+  const owner = { ...ownerFor(home), home };
+  // No server can have this port, so the lock files disturb none.
+  const port = 100_000 + process.pid;
+  const folderOf = (cluster: string) => socketFolder(owner, join(home, cluster), 'n1', port);
+  for (let usual = folderOf('a'); !usual.includes('/socket-'); usual = folderOf('a')) {
+    const lock = join(usual, `.s.PGSQL.${port}.lock`);
+    writeFileSync(lock, `${process.pid}\n/another/server\n`, { flag: 'wx' });
+    t.after(() => rmSync(lock));
+  }
+  assert.match(folderOf('b'), /\/socket-n1-/);
+  assert.notEqual(folderOf('a'), folderOf('b'));
 });
 
 test('set-address keeps a former address in listen_addresses only while the host has it', async () => {
