@@ -87,8 +87,9 @@ describe(`logical slots on PostgreSQL ${major}`, { concurrency: false }, () => {
     const ids = three.writer.acknowledged.map(({ id }) => id);
     const last = ids.at(-1) ?? 0;
     const missing = async () => {
-      const sql = `select id::int from unnest($1::bigint[]) id except select id from ${writesTable}`;
-      return ((await subscriber?.query<{ id: number }>(sql, [ids])) ?? []).map(({ id }) => id);
+      const sql = `select unnest($1::bigint[]) as id except select id from ${writesTable}`;
+      const rows = await (subscriber ?? assert.fail('no subscriber')).query<{ id: string }>(sql, [ids]);
+      return rows.map(({ id }) => Number(id));
     };
     const arrives = async () => {
       assert.ok(receiver?.ids.has(last), `pg_recvlogical is behind: ${receiver?.errors}`);
@@ -130,9 +131,9 @@ describe(`logical slots on PostgreSQL ${major}`, { concurrency: false }, () => {
     const named = /the logical slot "plain" would not\s+survive/;
     assert.match((await findings(master)).join('\n'), named);
     assert.match(JSON.parse((await run(master, 'explain', '--json')).out).warnings.join('\n'), named);
+    await three.untilAllVote(master.name);
     const rehearsed = await run(master, 'switchover', '--dry-run');
     assert.match(rehearsed.out, named);
-    await three.untilAllVote(master.name);
     const planned = await run(master, 'restart', '--dry-run');
     assert.match(planned.err, named);
     assert.match(planned.err, /With --in-place/);
