@@ -82,7 +82,8 @@ export class ManagedServers {
 
   /** `init` or `join` without units. */
   setUpWords(command: 'init' | 'join', ...more: readonly string[]) {
-    const own = command === 'init' ? ['--set', keepalive] : [];
+    const own =
+      command === 'init' ? ['--set', keepalive, '--passfile', join(this.folder, 'secret', 'pgpass')] : [];
     return [command, '--no-service', '--password-file', this.passwordFile, ...own, ...more];
   }
 
