@@ -48,7 +48,11 @@ export async function follow(host: SetupHost, messages: readonly string[]): Prom
 }
 
 export async function untilHealthy(cluster: LoopbackCluster, voters: number): Promise<void> {
-  const isWhole = async (): Promise<boolean> =>
-    (await succeeds(cluster.run(cluster.n1, 'status'))).out.includes(`votes held ${voters} of ${voters}`);
-  await until('the master holds all votes', isWhole, 90_000, 500);
+  const isWhole = async (): Promise<boolean> => {
+    const { out } = await succeeds(cluster.run(cluster.n1, 'status'));
+    // The master holds the vote of a standby before the standby's worker runs.
+    const workers = out.match(/ (master|standby):connected /g) ?? [];
+    return out.includes(`votes held ${voters} of ${voters}`) && (voters === 1 || workers.length === voters);
+  };
+  await until('the master holds all votes, and all workers are connected', isWhole, 90_000, 500);
 }

@@ -16,6 +16,7 @@ import {
   stepsOn,
 } from '../../support/failover-cluster.js';
 import { failed } from '../../support/outcomes.js';
+import { withLogs } from '../../support/safety.js';
 
 const receiverSql = `select pid from pg_stat_wal_receiver where status = 'streaming' and written_lsn > '0/0'`;
 
@@ -157,10 +158,15 @@ describe('a copy of the standby n3', { concurrency: false }, () => {
     const retry = new TestWorker({ program, server: copy, conninfo });
     retry.start();
     try {
-      await retry.untilDecision('standby-connected');
+      // The copy's registry names n3 as master if the copy last streamed in that epoch.
+      await until('the worker runs as a standby', () =>
+        retry.decisions().some(({ reason }) => reason === 'standby-connected' || reason === 'former-master'),
+      );
       assert.deepEqual(await copy.query('select from pg_stat_wal_receiver'), []);
       await server.start();
       await until('the worker gives way', () => /n3 is another server/.test(retry.log()));
+    } catch (error) {
+      throw withLogs(error, retry.log());
     } finally {
       await retry.stop();
     }

@@ -67,8 +67,11 @@ describe('the error of a standby that does not stream', { concurrency: false }, 
   step('a wrong password, which is shown nowhere', async () => {
     await connectWith({ user: 'guarded', password: 'wrong-secret' });
     await untilReported(/password authentication failed for user \\?"guarded/);
-    const refused = await command('restart', standby.name, '--dry-run');
-    const printed = refused.out + refused.err;
+    // The master holds back its commits for a moment, while n3 leaves the synchronous set.
+    const printed = await until('restart looks at the standby', async () => {
+      const { out, err } = await command('restart', standby.name, '--dry-run');
+      return !err.includes('holds back its commits') && out + err;
+    });
     assert.match(printed, /n3 does not stream from n1: .*password authentication failed/);
     assert.doesNotMatch([await cause(), standby.worker.log(), printed].join(), /wrong-secret/);
   });
