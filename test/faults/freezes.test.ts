@@ -1,25 +1,16 @@
 /** Frozen hosts: server, worker and guard are stopped with SIGSTOP and continued later. */
-import type { TestNode } from '../../src/testbed/cluster.js';
-import type { FaultScene } from '../support/fault-scene.js';
 import { type Expected, faultSuite, takenOver } from '../support/fault-suite.js';
-
-async function frozenFor(scene: FaultScene, nodes: readonly TestNode[], ms: number): Promise<void> {
-  scene.strike();
-  for (const node of nodes) scene.freeze(node);
-  await scene.lasting(ms);
-  for (const node of nodes) scene.thaw(node);
-}
 
 const unchanged: Expected = { master: 'same', codes: [] };
 
 faultSuite('freezes on three hosts', { nodes: 3, syncNames: 'ANY 1 (n1, n2, n3)' }, (step) => {
   step('master frozen for 1 s: shorter than the lease', {}, async (scene) => {
-    await frozenFor(scene, [scene.master], 1000);
+    await scene.freezeFor([scene.master], 1000);
     return unchanged;
   });
 
   step('master frozen for 2.5 s: longer than the lease, shorter than T', {}, async (scene) => {
-    await frozenFor(scene, [scene.master], 2500);
+    await scene.freezeFor([scene.master], 2500);
     return { master: 'either', codes: ['lease-lapsed'] };
   });
 
@@ -49,22 +40,22 @@ faultSuite('freezes on three hosts', { nodes: 3, syncNames: 'ANY 1 (n1, n2, n3)'
   });
 
   step('both standbys frozen for 1 s', {}, async (scene) => {
-    await frozenFor(scene, scene.standbys, 1000);
+    await scene.freezeFor(scene.standbys, 1000);
     return unchanged;
   });
 
   step('one standby frozen for 6 s', {}, async (scene) => {
-    await frozenFor(scene, [scene.standby(0)], 6000);
+    await scene.freezeFor([scene.standby(0)], 6000);
     return { master: 'same', codes: ['node-lost'] };
   });
 
   step('both standbys frozen for 6 s', {}, async (scene) => {
-    await frozenFor(scene, scene.standbys, 6000);
+    await scene.freezeFor(scene.standbys, 6000);
     return { master: 'either', codes: ['lease-lapsed'] };
   });
 
   step('all three hosts frozen for 6 s', {}, async (scene) => {
-    await frozenFor(scene, scene.cluster.nodes, 6000);
+    await scene.freezeFor(scene.cluster.nodes, 6000);
     return { master: 'either', codes: [] };
   });
 

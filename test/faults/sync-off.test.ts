@@ -55,9 +55,7 @@ faultSuite('synchronous replication off', { nodes: 3, syncNames: '' }, (step) =>
   });
 
   step('sync off: master frozen for 1 s: shorter than the lease', {}, async (scene) => {
-    scene.strike();
-    scene.freeze(scene.master);
-    await scene.lasting(1000);
+    await scene.freezeFor([scene.master], 1000);
     return { master: 'same', codes: [] };
   });
 

@@ -243,6 +243,14 @@ export class FaultScene {
     node.server.freeze();
   }
 
+  /** Begins the fault, and ends it on time. `untilWhole` would first repair the network, which takes a while. */
+  async freezeFor(nodes: readonly TestNode[], ms: number): Promise<void> {
+    this.strike();
+    for (const node of nodes) this.freeze(node);
+    await this.lasting(ms);
+    for (const node of nodes) this.thaw(node);
+  }
+
   thaw(node: TestNode): void {
     node.server.thaw();
     node.worker.thaw();
