@@ -1,4 +1,4 @@
-/** The upgrade from the .deb of the last release, on Debian's cluster and on a server with a unit of pgkeeper's. */
+/** The upgrade from the .deb of release 0.4.0, on Debian's cluster and on a server with a unit of pgkeeper's. */
 import assert from 'node:assert/strict';
 import { after } from 'node:test';
 import { debian, PackagedCluster, usrLocal } from '../support/packaged-cluster.js';

@@ -12,13 +12,16 @@ export const releases: Readonly<Record<string, string>> = {
   '0.2.0': '052a132',
   '0.3.0': 'dca8a8db',
   '0.4.0': 'dfc1c4ea',
+  '0.5.0': '464f92a1',
 };
 
-/** On a newer PostgreSQL, these releases refuse to create a node, and misread pg_control when they start a standby. */
-const newestMajorOfReleases = 18;
-export const whyNoReleasedNodes =
-  installation.major > newestMajorOfReleases &&
-  `no earlier release supports PostgreSQL ${installation.major}`;
+export const lastRelease = Object.keys(releases).at(-1) ?? '';
+
+/** On a newer PostgreSQL than it supports, a release refuses to create a node, and misreads pg_control. */
+export function whyNoNodesOf(version: string): string | false {
+  const newestMajor = version < '0.5.0' ? 18 : 19;
+  return installation.major > newestMajor && `${version} does not support PostgreSQL ${installation.major}`;
+}
 
 export class ReleasedProgram {
   readonly #folder: string;

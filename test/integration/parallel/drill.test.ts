@@ -7,11 +7,11 @@ import { keeperRole } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import { type Outcome, pgkeeper } from '../../support/command-line.js';
 import { FailoverCluster, stepsOn } from '../../support/failover-cluster.js';
-import { ReleasedProgram, whyNoReleasedNodes } from '../../support/released-program.js';
+import { ReleasedProgram, whyNoNodesOf } from '../../support/released-program.js';
 import { watchForTakeOver } from '../../support/take-over-watch.js';
 
 describe('a declared drill', { concurrency: false }, () => {
-  const released = whyNoReleasedNodes ? null : ReleasedProgram.build('0.4.0');
+  const released = whyNoNodesOf('0.4.0') ? null : ReleasedProgram.build('0.4.0');
   let sites: FailoverCluster;
 
   before(async () => {

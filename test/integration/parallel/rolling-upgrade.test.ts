@@ -12,20 +12,19 @@ import { keeperRole, type TestNode } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import { type Outcome, pgkeeper, program } from '../../support/command-line.js';
 import { FailoverCluster, stepsOn } from '../../support/failover-cluster.js';
-import { ReleasedProgram, whyNoReleasedNodes } from '../../support/released-program.js';
+import { lastRelease, ReleasedProgram, whyNoNodesOf } from '../../support/released-program.js';
 import { skipLoudly } from '../../support/skip.js';
 
-for (const version of ['0.4.0', '0.3.0', '0.2.0', '0.1.0']) {
-  if (whyNoReleasedNodes) {
-    test(`a rolling upgrade from ${version}`, { skip: whyNoReleasedNodes });
-    continue;
-  }
-  const released = ReleasedProgram.build(version);
-  if (released === null) {
-    test(`a rolling upgrade from ${version}`, (context) =>
-      skipLoudly(context, `the history of this repository is not here, so ${version} cannot be built`));
-    continue;
-  }
+/** `npm test -- --all` repeats this file for each older release. */
+const version = process.env['PGKEEPER_TEST_RELEASE'] ?? lastRelease;
+const skip = whyNoNodesOf(version);
+const released = skip ? null : ReleasedProgram.build(version);
+
+if (released === null) {
+  test(`a rolling upgrade from ${version}`, { skip }, (context) =>
+    skipLoudly(context, `the history of this repository is not here, so ${version} cannot be built`),
+  );
+} else {
   describe(`a rolling upgrade from ${version}`, { concurrency: false }, () => {
     let three: FailoverCluster;
 

@@ -11,7 +11,7 @@ import { until } from '../../../src/testbed/until.js';
 import { program } from '../../support/command-line.js';
 import { Hosts, whyNoHosts } from '../../support/hosts.js';
 import { succeeds } from '../../support/loopback-cluster.js';
-import { ReleasedProgram, whyNoReleasedNodes } from '../../support/released-program.js';
+import { ReleasedProgram, whyNoNodesOf } from '../../support/released-program.js';
 import { RunCluster } from '../../support/run-cluster.js';
 import type { RunNode } from '../../support/run-node.js';
 import { installation } from '../../support/setup-host.js';
@@ -44,7 +44,7 @@ describe('the volume of pgkeeper run', { concurrency: false, skip: whyNot ?? fal
   before(async () => {
     await cluster.prepare();
     [master, standby, n3] = cluster.nodes;
-    released = whyNoReleasedNodes ? null : ReleasedProgram.build('0.4.0');
+    released = whyNoNodesOf('0.4.0') ? null : ReleasedProgram.build('0.4.0');
     for (const node of cluster.nodes) {
       node.program = released?.path ?? program;
       void node.start();
@@ -61,7 +61,8 @@ describe('the volume of pgkeeper run', { concurrency: false, skip: whyNot ?? fal
   cluster.step(
     'the volumes of 0.4.0 open, and get the new SQL objects and grants while workers of 0.4.0 still run',
     async (context) => {
-      if (whyNoReleasedNodes) return context.skip(whyNoReleasedNodes);
+      const whyNot = whyNoNodesOf('0.4.0');
+      if (whyNot) return context.skip(whyNot);
       if (released === null) return skipLoudly(context, 'the history of this repository is not here');
       const inodes = cluster.nodes.map(({ server }) => inodeOf(server.data));
       for (const node of cluster.nodes.toReversed()) {

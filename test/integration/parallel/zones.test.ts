@@ -8,7 +8,7 @@ import type { ClusterStatus } from '../../../src/cluster/diagnosis/cluster-statu
 import { until } from '../../../src/testbed/until.js';
 import { LoopbackCluster, succeeds } from '../../support/loopback-cluster.js';
 import { failed } from '../../support/outcomes.js';
-import { ReleasedProgram, whyNoReleasedNodes } from '../../support/released-program.js';
+import { ReleasedProgram } from '../../support/released-program.js';
 import type { SetupHost } from '../../support/setup-host.js';
 
 const cluster = new LoopbackCluster();

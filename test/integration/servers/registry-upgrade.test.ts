@@ -51,18 +51,22 @@ const thirdRows = `${secondRows}; insert into pgkeeper.replica_info (name, conni
   insert into pgkeeper.settings values ('work_mem', '8MB', now(), 'postgres');
   insert into pgkeeper.lag_samples (at, master, name, state) values (now(), 'n1', 'n2', 'streaming')`;
 
+const fourthGrants = `${thirdGrants};
+  grant select, insert, update, delete on pgkeeper.hba, pgkeeper.upgrade to ${role}`;
+const fourthRows = `${thirdRows}; insert into pgkeeper.hba values ('current', 'host all all all reject', now(), 'postgres');
+  insert into pgkeeper.upgrade (id, plan) values ('u1', '{}')`;
+
 /** `count` is the number of migrations that the release had. `rows` fills the tables that it added. */
 const releases = [
   { version: '0.1.0', count: 1, grants: firstGrants, rows: '' },
   { version: '0.2.0', count: 2, grants: secondGrants, rows: secondRows },
   { version: '0.3.0', count: 3, grants: thirdGrants, rows: thirdRows },
+  { version: '0.4.0', count: 4, grants: fourthGrants, rows: fourthRows },
   {
-    version: '0.4.0',
-    count: 4,
-    grants: `${thirdGrants};
-      grant select, insert, update, delete on pgkeeper.hba, pgkeeper.upgrade to ${role}`,
-    rows: `${thirdRows}; insert into pgkeeper.hba values ('current', 'host all all all reject', now(), 'postgres');
-      insert into pgkeeper.upgrade (id, plan) values ('u1', '{}')`,
+    version: '0.5.0',
+    count: 5,
+    grants: `${fourthGrants}; grant select, insert, update, delete on pgkeeper.zones to ${role}`,
+    rows: `${fourthRows}; insert into pgkeeper.zones values ('n1', 'east')`,
   },
 ] as const;
 

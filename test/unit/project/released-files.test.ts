@@ -27,6 +27,11 @@ const released = {
   'extension/upgrades/pg_keeper--0.3.0--0.4.0.sql':
     '29a55cbfc49bcde2d048909408980aa82504a35eafc07cd42f44cfc323734bc7',
   'migrations/0004_pg_keeper-0.4.0.sql': '3e5e15471ae60e2a840b5e5afa66ec9058fcf84a1d563fffa6a0cca85438c3f9',
+  'extension/released/pg_keeper--0.5.0.sql':
+    '1f22cdf91eccb022660b0a41d0024813e40f96cd0e9228bd0235f8fad27c462d',
+  'extension/upgrades/pg_keeper--0.4.0--0.5.0.sql':
+    'be084fe8c518593d4d717830312b8c92aa8beef1068a1c8836315f4d807ae292',
+  'migrations/0005_pg_keeper-0.5.0.sql': '211d2783026431b9d1c413f7521d38dad00fc3f39f0b351ce0443748a7384bd9',
 };
 
 test('the scripts and migrations of earlier releases are unchanged, and all are listed', () => {
