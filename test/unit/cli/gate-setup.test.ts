@@ -137,3 +137,13 @@ test('status and check show the gates', () => {
   assert.deepEqual(status.warnings, []);
   assert.ok(statusLines(status, 100).includes('commit gate: open'));
 });
+
+test('check warns where only the kill prevents two masters', () => {
+  const gated = { observation: { gate: { state: 'open', run: '1' } } } as const;
+  for (const sync of [{ syncWished: 0, syncNeeded: 0 }, { syncNeeded: 0 }]) {
+    const [found] = gateFindings(clusterOf({}, sync));
+    assert.deepEqual([found?.level, found?.shownBy], ['warning', ['check']]);
+    assert.match(found?.text ?? '', /overloaded .* beside its successor/);
+    assert.equal(gateFindings(clusterOf({ n1: gated, n2: gated, n3: gated }, sync))[0]?.level, 'ok');
+  }
+});

@@ -2,7 +2,8 @@
 
 import type { Observation } from '../../../core/model/types.js';
 import { shellWord } from '../../../terminal/command-advice.js';
-import { answered, type ClusterPoll } from '../../polls/cluster-poll.js';
+import { answered, type ClusterPoll, syncOf } from '../../polls/cluster-poll.js';
+import { nodeNamesOf } from '../../polls/zones.js';
 import { about, condition, type Finding, findingOf } from '../finding.js';
 
 const topic = 'commit gate';
@@ -62,20 +63,29 @@ function olderGates({ nodes }: ClusterPoll): readonly Finding[] {
     );
 }
 
-/** A cluster without the module gets no warning, because the module is optional. */
+/** The module is optional. It is worth a warning where only a timely kill prevents two masters. */
+function missingGate({ registry }: ClusterPoll): Finding {
+  if (syncOf(registry) === 'on' || nodeNamesOf(registry).length < 2)
+    return about(
+      'ok',
+      null,
+      topic,
+      'no node has the optional commit gate, so more faults can lose a commit: docs/gate.md',
+    );
+  return about(
+    'warning',
+    null,
+    topic,
+    'commits wait for no standby, and no node has the commit gate: a master whose host is overloaded or suspended can be killed too late, and acknowledge commits beside its successor',
+    'load the commit gate (docs/gate.md), or keep a synchronous standby',
+  );
+}
+
 export function gateFindings(cluster: ClusterPoll): readonly Finding[] {
   const nodes = nodesOf(cluster);
   const having = nodes.filter(([, { gate }]) => gate !== undefined).map(([name]) => name);
   const lacking = nodes.map(([name]) => name).filter((name) => !having.includes(name));
-  if (having.length === 0)
-    return [
-      about(
-        'ok',
-        null,
-        topic,
-        'no node has the optional commit gate, so more faults can lose a commit: docs/gate.md',
-      ),
-    ];
+  if (having.length === 0) return [missingGate(cluster)];
   const troubles = [...gateTroubles(cluster), ...olderGates(cluster)];
   if (lacking.length === 0)
     return troubles.length > 0
