@@ -9,7 +9,7 @@ import { conninfoOfCopy, isMarkedAsCopy } from '../core/detection/following.js';
 import { queryWithDeadline, withClient } from '../postgres/client/connect.js';
 import { wholeConninfo } from '../postgres/client/node-address.js';
 import { isWorkerSql } from '../postgres/client/worker-role.js';
-import { endWalReceiver } from '../process/processes.js';
+import { endWalReceiver } from '../process/terminate.js';
 import type { Settings } from '../settings/settings.js';
 import { CommandFailure, exitCodes } from '../terminal/exit-codes.js';
 import { maskedMessageOf } from '../text/error-text.js';
@@ -93,7 +93,7 @@ async function stopStream(client: pg.Client, { dataDirectory }: Node): Promise<s
     const [stopped] = (await ask(sql)) as { readonly conninfo: string }[];
     if (stopped !== undefined && isMarkedAsCopy(stopped.conninfo))
       return 'This server no longer streams: its primary_conninfo leads nowhere.';
-    endWalReceiver(dataDirectory ?? '');
+    await endWalReceiver(dataDirectory ?? '');
   }
   throw new Error('the new primary_conninfo has not taken effect');
 }

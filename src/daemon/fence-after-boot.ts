@@ -13,7 +13,7 @@ import { keptInBoot } from '../process/boot-mark.js';
 import { removeConflictSlot } from '../process/conflict-slot.js';
 import { readUnfinished } from '../process/copy/unfinished-data.js';
 import { readDataDirectory } from '../process/data-directory.js';
-import { serverProcesses } from '../process/processes.js';
+import { hasServerProcess } from '../process/processes.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
 import { printJson, say } from '../terminal/output.js';
 import { messageOf } from '../text/error-text.js';
@@ -59,7 +59,7 @@ function fence(path: string): void {
 }
 
 function whyUntouched(path: string): string | null {
-  const runs = serverProcesses(path).length > 0;
+  const runs = hasServerProcess(path);
   // A half-rewound directory has the other server's files, and may lack standby.signal (rewind.ts). Unless it
   // is fenced, it would start as a second master.
   if (!runs && readUnfinished(path) !== null) return null;

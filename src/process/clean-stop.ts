@@ -14,7 +14,9 @@ import { lastValue, readConfigurationFile } from './configuration-file.js';
 import { isCleanEnd, readControlFile, readControlHead } from './control-file.js';
 import { forgetHandover, handoverMarkerOf } from './fence-files.js';
 import { flush, replaceFile } from './files/durable.js';
-import { endAllProcesses, endLogicalWalSenders, endWalSenders, serverProcesses } from './processes.js';
+import { endAllProcesses } from './kill.js';
+import { findServerProcess, hasServerProcess, serverProcesses } from './processes.js';
+import { endLogicalWalSenders, endWalSenders } from './terminate.js';
 
 const archivePollBoundMs = 5000;
 const archiveBoundMs = 60_000;
@@ -64,7 +66,7 @@ export function allowMasterAgain(dataDirectory: string): void {
   if (isMarkedFenced(dataDirectory) && !wasHandingOver(dataDirectory)) throw new Error(fencedMeanwhile);
   const signal = join(dataDirectory, 'standby.signal');
   const wasStarted = () =>
-    serverProcesses(dataDirectory).length > 0 ||
+    hasServerProcess(dataDirectory) ||
     ['archive-recovery', 'shut-down-in-recovery'].includes(readControlHead(dataDirectory).state);
   if (!wasStarted()) {
     rmSync(signal, { force: true });
@@ -126,7 +128,7 @@ export async function stopCleanly(request: StopRequest): Promise<CleanStop> {
     if (performance.now() > until)
       throw new Error(`the server did not stop within shutdown_timeout (${formatDuration(deadlineMs)})`);
     if (performance.now() > consumersEndAt) {
-      endLogicalWalSenders(dataDirectory, consumers);
+      await endLogicalWalSenders(dataDirectory, consumers);
       consumersEndAt = performance.now() + consumerBoundMs;
     }
     await delay(pollMs);
@@ -135,7 +137,7 @@ export async function stopCleanly(request: StopRequest): Promise<CleanStop> {
 
 async function untilGone(dataDirectory: string, mayArchive: boolean, command?: Promise<void>): Promise<void> {
   // A walsender whose standby does not answer would wait for wal_sender_timeout.
-  if (mayArchive) endWalSenders(dataDirectory);
+  if (mayArchive) await endWalSenders(dataDirectory);
   for (const since = performance.now(); mayArchive; await delay(20)) {
     const left = serverProcesses(dataDirectory);
     const isArchiving = left.some(({ title }) => /^postgres: .*\barchiver\b/.test(title));
@@ -163,7 +165,7 @@ function underCommand(dataDirectory: string, command: Promise<void>): () => bool
   command.catch((error: unknown) => failures.push(error));
   return () => {
     if (failures.length > 0) throw failures[0];
-    return serverProcesses(dataDirectory).length > 0;
+    return hasServerProcess(dataDirectory);
   };
 }
 
@@ -187,8 +189,8 @@ function isAlive(pid: number): boolean {
  */
 function interrupt(dataDirectory: string): () => boolean {
   const [pid = ''] = readFileSync(join(dataDirectory, 'postmaster.pid'), 'utf8').split('\n');
-  const postmaster = serverProcesses(dataDirectory).find((one) => one.pid === Number(pid));
-  if (postmaster === undefined) throw new Error('the server is not running');
+  const postmaster = findServerProcess(dataDirectory, Number(pid));
+  if (postmaster === null) throw new Error('the server is not running');
   process.kill(postmaster.pid, 'SIGINT');
   return () => isAlive(postmaster.pid);
 }

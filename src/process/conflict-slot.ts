@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { conflictSlot, since } from '../core/formats/postgres-versions.js';
 import { majorOfData } from './data-version.js';
 import { moveEntry, removeEntry } from './files/durable.js';
-import { serverProcesses } from './processes.js';
+import { hasServerProcess } from './processes.js';
 
 /** Acts only on a stopped server that will start as a standby. A failure must not prevent that start. */
 export function removeConflictSlot(dataDirectory: string): void {
@@ -17,7 +17,7 @@ export function removeConflictSlot(dataDirectory: string): void {
   try {
     if (!existsSync(slot) || !existsSync(join(dataDirectory, 'standby.signal'))) return;
     const isReserved = majorOfData(dataDirectory) >= since.conflictDetectionSlot;
-    if (!isReserved || serverProcesses(dataDirectory).length > 0) return;
+    if (!isReserved || hasServerProcess(dataDirectory)) return;
     // A server does not start with half a slot, but it removes a folder with this ending.
     const leftover = `${slot}.tmp`;
     removeEntry(leftover);

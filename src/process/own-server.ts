@@ -14,8 +14,9 @@ import { type CleanStop, checkpointNow, fencedMeanwhile, startedByOthers } from 
 import { takesNoWrites } from './configuration-change.js';
 import type { Disk } from './disk/disk.js';
 import { markAfterThaw, markBoundMs } from './disk/frozen-fence.js';
+import { isKilled, killServer, suspendServer } from './kill.js';
 import { isRemembered, type KnownNode, NoMasterFound } from './known-nodes.js';
-import { isKilled, killServer, serverProcesses } from './processes.js';
+import { hasServerProcess } from './processes.js';
 import { unknownControlFormat } from './readable-formats.js';
 import { copyReasons, finishUnfinished, rejoinServer } from './rejoin-server.js';
 import type { ServerControl } from './server-control.js';
@@ -95,8 +96,9 @@ export class LocalServer implements OwnServer {
     const retired = async () => {
       if (this.#stopped?.holds() === true)
         return this.#mark(marks, await this.#disk.responds('data', markBoundMs));
+      suspendServer(this.#disk.dataDirectory);
       const responds = this.#disk.responds('data', markBoundMs);
-      // Create standby.signal first, so that a supervisor's restart between the two steps starts no master. A
+      // Create standby.signal before the kill, so that a supervisor's restart starts no master. A
       // failure is ignored, because a disk that accepts no file must not keep the server alive.
       await this.#control.hinderWritableStart(this.#disk.responds('data', quickWriteMs));
       if (!(await killServer(this.#disk.dataDirectory, endBoundMs)))
@@ -147,8 +149,7 @@ export class LocalServer implements OwnServer {
     await this.#disk.untilResponding();
     await this.#lateMark;
     const { dataDirectory } = this.#disk;
-    while (existsSync(dataDirectory) && serverProcesses(dataDirectory).some(isKilled))
-      await delay(killedPollMs);
+    while (existsSync(dataDirectory) && hasServerProcess(dataDirectory, isKilled)) await delay(killedPollMs);
   }
 
   /**

@@ -1,7 +1,7 @@
 /** What /proc shows of a running postmaster. Every read is asynchronous, because the disk may hang. */
 import { readFile, readlink, realpath } from 'node:fs/promises';
 import { join } from 'node:path';
-import { serverProcesses } from './processes.js';
+import { findServerProcess } from './processes.js';
 
 const textOf = (path: string) => readFile(path, 'utf8').catch(() => '');
 
@@ -14,7 +14,7 @@ export async function runningPostmaster(
   const place = await readlink(`/proc/${pid}/cwd`).catch(({ code }: NodeJS.ErrnoException) => {
     // Root in a container may not see the working directory of another user's process.
     const isHidden = code === 'EACCES' && process.getuid?.() === 0;
-    const runs = isHidden && serverProcesses(dataDirectory).some((one) => one.pid === Number(pid));
+    const runs = isHidden && findServerProcess(dataDirectory, Number(pid)) !== null;
     return runs ? realpath(dataDirectory) : null;
   });
   return place !== null && place === (await realpath(dataDirectory)) ? { pid, startedAt } : null;

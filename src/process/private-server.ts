@@ -11,7 +11,7 @@ import { settingLine } from './configuration-change.js';
 import { giveToOwner } from './copy/side-folder.js';
 import { replaceFile } from './files/durable.js';
 import { removeEntryAsync } from './files/durable-async.js';
-import { serverProcesses, signalProcess } from './processes.js';
+import { findServerProcess, signalProcess } from './processes.js';
 import { bytesOfText } from './raw-text.js';
 import { type CommandResult, runProgram } from './run-command.js';
 import { textOf } from './text-of.js';
@@ -174,7 +174,7 @@ export class PrivateServer {
   /** The server's user can write any pid into the file, so only a process of this server counts. */
   #postmaster(): number | null {
     const pid = Number.parseInt(this.#pidFile(), 10);
-    return pid > 0 && serverProcesses(this.#options.folder).some((one) => one.pid === pid) ? pid : null;
+    return pid > 0 && findServerProcess(this.#options.folder, pid) !== null ? pid : null;
   }
 
   #read(text: string): void {

@@ -1,5 +1,5 @@
 /**
- * Finds and kills the processes of one PostgreSQL server. They are identified by their working directory,
+ * Finds the processes of one PostgreSQL server. They are identified by their working directory,
  * which is the data directory even after the postmaster has died. Zombies count as dead, and stopped
  * processes as alive.
  */
@@ -16,7 +16,6 @@ import {
   statSync,
 } from 'node:fs';
 import { resolve } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
 import { textOf } from './text-of.js';
 
 export interface ServerProcess {
@@ -29,9 +28,43 @@ export interface ServerProcess {
   readonly title: string;
 }
 
-/** All living processes of the server in that directory. Unreadable entries belong to other users. */
+/** All living processes of the server in that directory. With thousands of sessions this takes 100 ms or more. */
 export function serverProcesses(dataDirectory: string): readonly ServerProcess[] {
-  return process.platform === 'linux' ? fromProc(dataDirectory) : fromPs(dataDirectory);
+  return [...scanServerProcesses(dataDirectory)];
+}
+
+/** Whether the server has a living process, or one that `matches`. The scan ends at the first. */
+export function hasServerProcess(
+  dataDirectory: string,
+  matches: (one: ServerProcess) => boolean = () => true,
+): boolean {
+  for (const one of scanServerProcesses(dataDirectory)) if (matches(one)) return true;
+  return false;
+}
+
+/** The process with that pid, if it lives and belongs to the server. */
+export function findServerProcess(dataDirectory: string, pid: number): ServerProcess | null {
+  const [found = null] = scanServerProcesses(dataDirectory, [pid]);
+  return found;
+}
+
+/**
+ * Yields the server's processes among `pids`, by default among all of the host. Each is examined just before it
+ * is yielded. Signal it at once, because a pid from a finished scan may belong to another process by then.
+ */
+export function* scanServerProcesses(
+  dataDirectory: string,
+  pids?: readonly number[],
+): Generator<ServerProcess> {
+  if (process.platform !== 'linux') {
+    yield* fromPs(dataDirectory).filter(({ pid }) => pids?.includes(pid) ?? true);
+    return;
+  }
+  const identity = identityOf(dataDirectory);
+  for (const entry of pids?.map(String) ?? readdirSync('/proc').filter(Number)) {
+    const found = fromProc(entry, identity, dataDirectory);
+    if (found !== null) yield found;
+  }
 }
 
 /**
@@ -39,29 +72,23 @@ export function serverProcesses(dataDirectory: string): readonly ServerProcess[]
  * working directories of PostgreSQL processes are examined: another process's hung mount would block the
  * scan, and must not prevent a kill.
  */
-function fromProc(dataDirectory: string): readonly ServerProcess[] {
-  const found: ServerProcess[] = [];
-  const identity = identityOf(dataDirectory);
-  for (const entry of readdirSync('/proc')) {
-    if (!/^\d+$/.test(entry)) continue;
-    try {
-      const stat = statLineOf(entry);
-      const [, name = '', state = '', parent = '0'] = /^\d+ \((.*)\) (\S) (\d+)/s.exec(stat) ?? [];
-      // Some packages start the server through a wrapper, whose name only contains the usual one.
-      if (!/postgres|postmaster/.test(name) || state === 'Z' || state === 'X') continue;
-      if (!isIn(entry, Number(parent), identity, dataDirectory)) continue;
-      found.push({
-        pid: Number(entry),
-        parent: Number(parent),
-        get title() {
-          return textOf(`/proc/${entry}/cmdline`).replaceAll('\0', ' ').trim();
-        },
-      });
-    } catch {
-      // The process has exited, or belongs to another user.
-    }
+function fromProc(entry: string, identity: Identity, dataDirectory: string): ServerProcess | null {
+  try {
+    const [, name = '', state = '', parent = '0'] = /^\d+ \((.*)\) (\S) (\d+)/s.exec(statLineOf(entry)) ?? [];
+    // Some packages start the server through a wrapper, whose name only contains the usual one.
+    if (!/postgres|postmaster/.test(name) || state === 'Z' || state === 'X') return null;
+    if (!isIn(entry, Number(parent), identity, dataDirectory)) return null;
+    return {
+      pid: Number(entry),
+      parent: Number(parent),
+      get title() {
+        return textOf(`/proc/${entry}/cmdline`).replaceAll('\0', ' ').trim();
+      },
+    };
+  } catch {
+    // The process has exited, or belongs to another user.
+    return null;
   }
-  return found;
 }
 
 /** The data directories of all servers on this host that this user may see. Empty except on Linux. */
@@ -174,7 +201,8 @@ function namedPostmaster(dataDirectory: string): number | null {
 function fromPs(directory: string): readonly ServerProcess[] {
   const postmaster = namedPostmaster(directory);
   if (postmaster === null) return [];
-  const lines = execFileSync('ps', ['-axo', 'pid=,ppid=,state=,command='], { encoding: 'utf8' }).split('\n');
+  const options = { encoding: 'utf8', maxBuffer: Number.POSITIVE_INFINITY } as const;
+  const lines = execFileSync('ps', ['-axo', 'pid=,ppid=,state=,command='], options).split('\n');
   return lines.flatMap((line) => {
     const [, pid, parent, state = '', title = ''] = /^\s*(\d+)\s+(\d+)\s+(\S+)\s+(.*)$/.exec(line) ?? [];
     const isOurs = Number(pid) === postmaster || Number(parent) === postmaster;
@@ -189,94 +217,4 @@ export function signalProcess(pid: number, signal: NodeJS.Signals): void {
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;
   }
-}
-
-/** Sends SIGKILL to the server's processes until none is left. False if some remain after `boundMs`. */
-export async function endAllProcesses(dataDirectory: string, boundMs: number): Promise<boolean> {
-  const until = performance.now() + boundMs;
-  for (;;) {
-    const left = serverProcesses(dataDirectory);
-    if (left.length === 0) return true;
-    if (performance.now() > until) return false;
-    // Stop all processes first, so that none reacts to the death of another. It would log that, and with the
-    // log on a hung disk it would block there and keep its connection open.
-    for (const { pid } of left) signalProcess(pid, 'SIGSTOP');
-    for (const { pid } of left) signalProcess(pid, 'SIGKILL');
-    await delay(2);
-  }
-}
-
-/** A process that waits for a healthy disk is gone sooner than this after SIGKILL. */
-const stuckAfterMs = 100;
-const sigkillBit = 1n << 8n;
-
-const statusOf = ({ pid }: ServerProcess) => textOf(`/proc/${pid}/status`);
-
-/** SIGKILL is pending. */
-export function isKilled(one: ServerProcess): boolean {
-  const pending = [...statusOf(one).matchAll(/^(?:SigPnd|ShdPnd):\s+([0-9a-f]+)$/gm)];
-  return pending.some(([, mask]) => (BigInt(`0x${mask}`) & sigkillBit) !== 0n);
-}
-
-/**
- * Killed and in uninterruptible sleep, as on a frozen file system. Such a process never runs its own code
- * again, so it acknowledges nothing. It may still finish the write that it is waiting for.
- */
-export function countsAsEnded(one: ServerProcess): boolean {
-  return isKilled(one) && /^State:\s+D/m.test(statusOf(one));
-}
-
-/**
- * Like endAllProcesses, but killed processes that wait for a disk count as ended. That is enough for fencing.
- * It is not enough for changing or starting the data directory.
- */
-export async function killServer(dataDirectory: string, boundMs: number): Promise<boolean> {
-  const until = performance.now() + boundMs;
-  do {
-    if (await endAllProcesses(dataDirectory, stuckAfterMs)) return true;
-    if (serverProcesses(dataDirectory).every(countsAsEnded)) return true;
-  } while (performance.now() < until);
-  return false;
-}
-
-/** Terminates the WAL receiver, so that the startup process reconnects with the current primary_conninfo. */
-export function endWalReceiver(dataDirectory: string): void {
-  endThose(dataDirectory, /^postgres: .*\bwalreceiver\b/);
-}
-
-const walSenderTitle = /^postgres: .*\bwalsender\b/;
-
-export function endWalSenders(dataDirectory: string): void {
-  endThose(dataDirectory, walSenderTitle);
-}
-
-/** A signal needs no grant, also if the standby streams as a superuser. */
-export function endWalSender(dataDirectory: string, pid: number): void {
-  const sender = serverProcesses(dataDirectory).find((one) => one.pid === pid);
-  if (sender !== undefined && walSenderTitle.test(sender.title)) signalProcess(pid, 'SIGTERM');
-}
-
-/** Terminates a child of the postmaster and the commands that it runs. Each such child leads a process group. */
-export function endWithChildren(dataDirectory: string, pid: number): void {
-  if (serverProcesses(dataDirectory).some((one) => one.pid === pid)) signalProcess(-pid, 'SIGTERM');
-}
-
-/** Terminates the slot sync worker. The postmaster starts another, with the current primary_conninfo. */
-export function endSlotSyncWorker(dataDirectory: string): void {
-  endThose(dataDirectory, /^postgres: .*\bslotsync worker\s*$/);
-}
-
-/**
- * `known` has the pids that held a logical slot a moment ago. From PostgreSQL 16 on, the title also shows one
- * that has connected since: it has a database between the user and the client address.
- */
-export function endLogicalWalSenders(dataDirectory: string, known: readonly number[]): void {
-  for (const { pid, title } of serverProcesses(dataDirectory))
-    if (known.includes(pid) || /^postgres: .*\bwalsender \S+ \S.* \S+ START_REPLICATION\b/.test(title))
-      signalProcess(pid, 'SIGTERM');
-}
-
-function endThose(dataDirectory: string, titles: RegExp): void {
-  for (const { pid, title } of serverProcesses(dataDirectory))
-    if (titles.test(title)) signalProcess(pid, 'SIGTERM');
 }

@@ -5,7 +5,7 @@ import { isMarkedFenced, wasHandingOver } from './clean-stop.js';
 import { isCleanEnd, readControlHead } from './control-file.js';
 import { restoreFromAside } from './copy/kept-files.js';
 import { finishSwap, readUnfinished } from './copy/unfinished-data.js';
-import { countsAsEnded, serverProcesses } from './processes.js';
+import { canServerRun } from './kill.js';
 
 export type ServerCondition =
   | { readonly kind: 'running' }
@@ -18,11 +18,9 @@ export type ServerCondition =
       readonly unfinished: boolean;
     };
 
-const isRunning = (data: string) => !serverProcesses(data).every(countsAsEnded);
-
 export function inspectServer(data: string): ServerCondition {
   finishSwap(data);
-  if (isRunning(data)) return { kind: 'running' };
+  if (canServerRun(data)) return { kind: 'running' };
   restoreFromAside(data);
   if (readUnfinished(data) !== null)
     return { kind: 'stopped', clean: false, standbySignal: true, fenced: true, unfinished: true };
@@ -31,7 +29,7 @@ export function inspectServer(data: string): ServerCondition {
   const standbySignal = !handingOver && existsSync(join(data, 'standby.signal'));
   const clean = isCleanEnd(readControlHead(data).state);
   // Check again after reading the files, because the server may have been started meanwhile.
-  if (isRunning(data)) return { kind: 'running' };
+  if (canServerRun(data)) return { kind: 'running' };
   const fenced = isMarkedFenced(data) || handingOver;
   return { kind: 'stopped', clean, standbySignal, fenced, unfinished: false };
 }

@@ -29,16 +29,11 @@ import { type RewindOutcome, rewindTo } from './copy/rewind.js';
 import { endOrphanedRewind, finishSwap, readUnfinished, type Unfinished } from './copy/unfinished-data.js';
 import { forgetHandover, writeFence, writeStandbySignal } from './fence-files.js';
 import { dropMissingGate } from './gate-library.js';
+import { endAllProcesses } from './kill.js';
 import { type KnownNode, knownNodes, rememberNodes } from './known-nodes.js';
 import { learnLogFile, logFileForStart } from './log-file.js';
 import { postmasterEnvironment } from './postmaster.js';
-import {
-  endAllProcesses,
-  endLogicalWalSenders,
-  endWalReceiver,
-  endWalSender,
-  serverProcesses,
-} from './processes.js';
+import { hasServerProcess, serverProcesses } from './processes.js';
 import { unknownFormatIn } from './readable-formats.js';
 import { type CommandResult, describeFailure, runnerFor, runProgram, runShell } from './run-command.js';
 import { inspectServer, type ServerCondition } from './server-condition.js';
@@ -53,6 +48,7 @@ import {
 } from './start-configuration.js';
 import { removeStaleLocks, ServerLog, setLaterTimelinesAside } from './start-traces.js';
 import { ServerUnit } from './systemd/server-unit.js';
+import { endLogicalWalSenders, endWalReceiver, endWalSender } from './terminate.js';
 
 /** A working disk creates a file in less time than this. */
 const signalBoundMs = 100;
@@ -274,7 +270,7 @@ class LocalServerControl implements ServerControl {
     } else allowMasterAgain(this.#data);
     forgetHandover(this.#data);
     if (as === 'standby' && (await this.#isStartedByRoot())) return;
-    if (serverProcesses(this.#data).length === 0) removeStaleLocks(this.#data);
+    if (!hasServerProcess(this.#data)) removeStaleLocks(this.#data);
     const failure = await this.#startOnce(boundMs, logFile);
     if (failure === null) return;
     const end = as === 'standby' ? setLaterTimelinesAside(this.#data) : null;
@@ -334,7 +330,7 @@ class LocalServerControl implements ServerControl {
     ];
     const result = await this.#run(command, 'pg_ctl', args, boundMs + 5000, serverEnvironment(this.#data));
     // A standby that is still replaying at the timeout counts as started.
-    if (serverProcesses(this.#data).length > 0) return null;
+    if (hasServerProcess(this.#data)) return null;
     if (!result.ok) return describeFailure('starting the server', result, boundMs) + log.complaints();
     // start_command may return before the server is there. The exit code of pg_ctl proves nothing (P49).
     return command === '' ? `starting the server: it has exited${log.complaints()}` : null;
@@ -351,8 +347,8 @@ class LocalServerControl implements ServerControl {
   }
 
   async stop(mode: 'fast' | 'immediate', boundMs: number): Promise<void> {
-    const running = serverProcesses(this.#data).map(({ pid }) => pid);
-    if (running.length === 0) return;
+    const running = new Set(serverProcesses(this.#data).map(({ pid }) => pid));
+    if (running.size === 0) return;
     const args = this.#stopArguments(mode, boundMs);
     const until = performance.now() + boundMs;
     const fencings = this.#fencings;
@@ -367,20 +363,20 @@ class LocalServerControl implements ServerControl {
       this.#options.stopCommand() !== '' &&
       performance.now() < until &&
       this.#fencings === fencings &&
-      serverProcesses(this.#data).length > 0
+      hasServerProcess(this.#data)
     )
       result = await this.#run('', 'pg_ctl', args, boundMs + 5000);
-    if (!result.ok && serverProcesses(this.#data).length > 0)
+    if (!result.ok && hasServerProcess(this.#data))
       throw new Error(describeFailure('stopping the server', result, boundMs));
     // pg_ctl returns when postmaster.pid is gone. Until the processes have exited, they would pass for a running server.
     const exitBy = Math.min(until, performance.now() + exitBoundMs);
-    while (serverProcesses(this.#data).some(({ pid }) => running.includes(pid)) && performance.now() < exitBy)
+    while (hasServerProcess(this.#data, (one) => running.has(one.pid)) && performance.now() < exitBy)
       await delay(10);
   }
 
   async stopDirectly(boundMs: number): Promise<void> {
     const result = await this.#run('', 'pg_ctl', this.#stopArguments('fast', boundMs), boundMs + 5000);
-    if (!result.ok && serverProcesses(this.#data).length > 0)
+    if (!result.ok && hasServerProcess(this.#data))
       throw new Error(describeFailure('stopping the server', result, boundMs));
   }
 
@@ -410,10 +406,10 @@ class LocalServerControl implements ServerControl {
     const consumersEndAt = performance.now() + consumerBoundMs;
     while (!(await Promise.race([stopped, delay(stopPollMs, false)])) && !isFenced())
       if (consumers.length > 0 && performance.now() > consumersEndAt)
-        endLogicalWalSenders(this.#data, consumers);
+        await endLogicalWalSenders(this.#data, consumers);
     if (isFenced()) await delay(fencedStartMs);
     // The worker or a supervisor may have started the server.
-    if (serverProcesses(this.#data).length > 0) return;
+    if (hasServerProcess(this.#data)) return;
     if (isFenced()) return this.start(boundMs);
     const failure = await this.#startOnce(boundMs, logFile);
     if (failure !== null) throw new Error(failure);
@@ -550,7 +546,7 @@ class LocalServerControl implements ServerControl {
   }
 
   async endWalReceiver(): Promise<void> {
-    endWalReceiver(this.#data);
+    await endWalReceiver(this.#data);
   }
 
   async endWalSender(pid: number): Promise<void> {

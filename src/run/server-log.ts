@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { fallbackLogFiles, followedLogVariable } from '../process/log-file.js';
-import { serverProcesses } from '../process/processes.js';
+import { hasServerProcess } from '../process/processes.js';
 import { FollowedLog } from './followed-log.js';
 import { RoutineMessages } from './routine-messages.js';
 
@@ -34,7 +34,7 @@ export class ServerLogCopy {
       await delay(pollMs);
       for (const log of logs) await log.copy();
     }
-    const hasWriter = existsSync(dataDirectory) && serverProcesses(dataDirectory).length > 0;
+    const hasWriter = existsSync(dataDirectory) && hasServerProcess(dataDirectory);
     for (const log of logs) await log.end(hasWriter);
   }
 }

@@ -14,7 +14,8 @@ import { changeConfiguration } from '../process/configuration-change.js';
 import { copyFrom } from '../process/copy/base-copy.js';
 import { replaceFile } from '../process/files/durable.js';
 import type { PostgresInstallation } from '../process/find-postgres.js';
-import { endAllProcesses, serverProcesses } from '../process/processes.js';
+import { endAllProcesses } from '../process/kill.js';
+import { hasServerProcess, serverProcesses } from '../process/processes.js';
 import { describeFailure, runProgram } from '../process/run-command.js';
 import { releaseMemory } from './leftovers.js';
 import { freshFolder } from './owned-folder.js';
@@ -177,7 +178,7 @@ export class TestServer {
   }
 
   isRunning(): boolean {
-    return existsSync(this.dataDirectory) && serverProcesses(this.dataDirectory).length > 0;
+    return existsSync(this.dataDirectory) && hasServerProcess(this.dataDirectory);
   }
 
   /** Sends SIGKILL to all the server's processes, like a power failure. Does not wait for them to exit. */

@@ -7,7 +7,8 @@ import type { ClusterStatus } from '../../src/cluster/diagnosis/cluster-status.j
 import type { ReasonCode } from '../../src/core/model/reasons.js';
 import { isMarkedFenced } from '../../src/process/clean-stop.js';
 import { Disk, type DiskPlace } from '../../src/process/disk/disk.js';
-import { countsAsEnded, serverProcesses } from '../../src/process/processes.js';
+import { countsAsEnded } from '../../src/process/kill.js';
+import { serverProcesses } from '../../src/process/processes.js';
 import { makeServers, type TestCluster, type TestNode } from '../../src/testbed/cluster.js';
 import { until } from '../../src/testbed/until.js';
 import { pgkeeper } from '../support/command-line.js';

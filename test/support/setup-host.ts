@@ -22,7 +22,7 @@ import { withRightsOfAsync } from '../../src/process/change-user.js';
 import { localConninfo, readDataDirectory } from '../../src/process/data-directory.js';
 import { ownerOfServers } from '../../src/process/default-owner.js';
 import { findPostgres } from '../../src/process/find-postgres.js';
-import { endAllProcesses } from '../../src/process/processes.js';
+import { endAllProcesses } from '../../src/process/kill.js';
 import { runProgram } from '../../src/process/run-command.js';
 import { removeStaleLocks } from '../../src/process/start-traces.js';
 import { textOf } from '../../src/process/text-of.js';

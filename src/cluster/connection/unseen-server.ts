@@ -4,7 +4,7 @@
  */
 import type pg from 'pg';
 import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
-import { serverProcesses } from '../../process/processes.js';
+import { findServerProcess } from '../../process/processes.js';
 
 const boundMs = 2000;
 
@@ -16,7 +16,7 @@ export const howToSee =
 export async function isSeen(client: pg.Client, dataDirectory: string): Promise<boolean> {
   const { rows } = await queryWithDeadline(client, 'select pg_backend_pid() as pid', [], boundMs);
   const { pid } = rows[0] as { readonly pid: number };
-  if (serverProcesses(dataDirectory).some((process) => process.pid === pid)) return true;
+  if (findServerProcess(dataDirectory, pid) !== null) return true;
   // Throws if that process is missing only because the server has been stopped meanwhile.
   await queryWithDeadline(client, 'select', [], boundMs);
   return false;

@@ -51,8 +51,8 @@ const sessionsSql = (condition: string): string => `(
  * that is no older than that of this statement cannot be in the way of WAL that is still to be replayed.
  */
 const isInConflictSql = `case (select kind from conflict)
-  when 'lock' then exists (select from locks l join locks wanted using (locktype, database, relation)
-    where l.pid = a.pid and l.granted and wanted.pid = (select pid from conflict) and not wanted.granted)
+  when 'lock' then a.pid = any (array(select l.pid from locks l join locks wanted using (locktype, database, relation)
+    where l.granted and wanted.pid = (select pid from conflict) and not wanted.granted))
   when 'snapshot' then age(a.backend_xmin) > age(pg_snapshot_xmin(pg_current_snapshot())::xid)
   when 'buffer-pin' then a.xact_start is not null
   when 'tablespace' then a.xact_start is not null end`;
@@ -73,4 +73,4 @@ export const obstacleFactsSql = (key: string): string => `(
       where name in (${standbyLimits.map((name) => `'${name}'`).join(', ')})),
     'conflict', (select kind from conflict),
     'conflictSessions', ${sessionsSql(isInConflictSql)},
-    'voteLockSessions', ${sessionsSql(`exists (select from locks l where l.pid = a.pid and ${isVoteLockSql(key)})`)}))`;
+    'voteLockSessions', ${sessionsSql(`a.pid = any (array(select l.pid from locks l where ${isVoteLockSql(key)}))`)}))`;

@@ -14,7 +14,7 @@ import { readControlHead } from '../../process/control-file.js';
 import { type DataDirectory, localConninfo, readDataDirectory } from '../../process/data-directory.js';
 import { type KnownNode, knownNodes } from '../../process/known-nodes.js';
 import { localPlatform } from '../../process/platform.js';
-import { serverProcesses } from '../../process/processes.js';
+import { hasServerProcess } from '../../process/processes.js';
 import { workerRuns } from '../../process/single-worker.js';
 import { isMarkedStopped } from '../../process/stop-mark.js';
 import { isUpgrading } from '../../process/upgrade-journal.js';
@@ -49,7 +49,7 @@ export async function pollFromAnywhere(conninfo: string): Promise<PollFrom> {
     const directory = localDirectory(conninfo);
     if (directory === null)
       throw new CommandFailure(error.exitCode, error.message, [...error.hints, unknownDirectory]);
-    if (serverProcesses(directory.path).length > 0) throw error;
+    if (hasServerProcess(directory.path)) throw error;
     return await pollFromElsewhere(directory, error);
   }
 }

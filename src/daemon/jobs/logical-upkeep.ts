@@ -39,7 +39,7 @@ import {
   writeAwaitedSlots,
 } from '../../postgres/upkeep/logical-slots.js';
 import { SlotCopy } from '../../postgres/upkeep/slot-copy.js';
-import { endSlotSyncWorker } from '../../process/processes.js';
+import { endSlotSyncWorker } from '../../process/terminate.js';
 import type { Settings } from '../../settings/settings.js';
 import { messageOf } from '../../text/error-text.js';
 import type { Next } from './scheduler.js';
@@ -231,7 +231,7 @@ export class LogicalUpkeep {
   async #freeSlotSync(client: pg.Client): Promise<void> {
     const { dataDirectory } = this.#options.settings();
     if (dataDirectory === null || !(await isSlotSyncWaiting(client, deadlineMs))) return;
-    endSlotSyncWorker(dataDirectory);
+    await endSlotSyncWorker(dataDirectory);
     this.#options.logger.info('restarting the slot sync worker, which may be waiting for the former master');
   }
 

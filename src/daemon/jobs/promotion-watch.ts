@@ -6,7 +6,7 @@
 import type pg from 'pg';
 import type { Logger } from '../../logging.js';
 import { queryWithDeadline } from '../../postgres/client/connect.js';
-import { endWithChildren } from '../../process/processes.js';
+import { endWithChildren } from '../../process/terminate.js';
 import type { Settings } from '../../settings/settings.js';
 
 const deadlineMs = 3000;

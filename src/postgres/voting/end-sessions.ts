@@ -13,14 +13,14 @@ const isResume = isOperatorsLock(resumeLockClass, 'pgkeeper.resume(boolean)');
  * the promotion. It also spares pgkeeper's commands there: their statements are short, and they would report
  * the standby as unreachable while an operator asks why an election is blocked. Only a superuser can terminate a superuser's session.
  *
- * With $1 = false it ends none.
+ * With $1 = false it ends none. The array keeps PostgreSQL from going through all locks once for each session.
  */
 const endSessionsSql = `with ${activitySql} select count(pg_terminate_backend(pid)) from pg_stat_activity a
   where $1 and backend_type = 'client backend' and pid <> pg_backend_pid() and not ${isWorkerSessionSql}
     and not (pg_is_in_recovery() and (state is not distinct from 'idle' or ${isCommandSessionSql}))
     and exists (select from pg_roles me, pg_roles theirs where me.rolname = current_user and theirs.oid = usesysid
       and (me.rolsuper or not theirs.rolsuper))
-    and not exists (select from pg_locks l where l.pid = a.pid and (${isFailoverRequest} or ${isResume}))`;
+    and pid <> all (array(select l.pid from pg_locks l where l.pid is not null and (${isFailoverRequest} or ${isResume})))`;
 
 export async function endSessions(
   { client }: SessionContext,

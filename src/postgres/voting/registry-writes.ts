@@ -46,9 +46,9 @@ function isLockTimeout(error: unknown): boolean {
 /**
  * A condition on pg_stat_activity `a`: this session may have locked the cluster state. Readers are excluded.
  */
-const holdsRegistry = `a.pid <> pg_backend_pid() and exists (select from pg_locks l where l.pid = a.pid and l.granted
+const holdsRegistry = `a.pid <> pg_backend_pid() and a.pid = any (array(select l.pid from pg_locks l where l.granted
   and l.locktype = 'relation' and l.mode <> 'AccessShareLock'
-  and l.relation in ('pgkeeper.cluster_state'::regclass, 'pgkeeper.node_info'::regclass))`;
+  and l.relation in ('pgkeeper.cluster_state'::regclass, 'pgkeeper.node_info'::regclass)))`;
 
 /**
  * A write that cannot wait. After a lock timeout it terminates the sessions that hold the registry and are

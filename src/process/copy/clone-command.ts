@@ -11,7 +11,8 @@ import { targetOf } from '../../postgres/client/connect.js';
 import { messageOf } from '../../text/error-text.js';
 import { removeEntryAsync } from '../files/durable-async.js';
 import { fillPlaceholders } from '../hook.js';
-import { endAllProcesses, serverProcesses } from '../processes.js';
+import { endAllProcesses } from '../kill.js';
+import { hasServerProcess } from '../processes.js';
 import { describeFailure, runShell } from '../run-command.js';
 import { withProgramAccess } from '../secrets.js';
 import { type BackupSource, readBackupSource, takeConfiguration } from './backup-source.js';
@@ -115,6 +116,6 @@ async function run({ source, signal }: FillOptions, command: CloneCommand, folde
   );
   if (signal?.aborted === true) throw new Error('the copy was interrupted');
   if (!result.ok) throw new Error(describeFailure('clone_command', result, null));
-  if (serverProcesses(folder).length > 0)
+  if (hasServerProcess(folder))
     throw new Error('clone_command has started a server; it must only restore the files');
 }

@@ -20,7 +20,7 @@ import { makeFolder as makeFolderAs, moveEntry, removeEntry, replaceFile } from 
 import { removeEntryAsync } from '../files/durable-async.js';
 import { readUsersFile } from '../files/user-rights.js';
 import { hostEntriesHere } from '../hosts-file.js';
-import { endAllProcesses } from '../processes.js';
+import { endAllProcesses } from '../kill.js';
 import { configuredSettings } from '../start-configuration.js';
 import { isServerData } from './data-layout.js';
 import { isLink } from './outside-places.js';

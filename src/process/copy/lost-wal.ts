@@ -35,7 +35,7 @@ const noteName = 'lost-wal.json';
 export async function setLostWalAside(request: LostWalRequest): Promise<LostWal | null> {
   const { dataDirectory } = request;
   const segments = writtenSegments(dataDirectory);
-  const timeline = Math.max(readControlFile(dataDirectory).timeline, ...segments.map((one) => one.timeline));
+  const timeline = Math.max(readControlFile(dataDirectory).timeline, segments.at(-1)?.timeline ?? 0);
   const own = ownHistory(dataDirectory, timeline);
   const source = await sourceHistory(request.source);
   if (source.systemIdentifier !== readControlFile(dataDirectory).systemIdentifier) return null;

@@ -29,7 +29,7 @@ export function segmentName(timeline: number, position: bigint, segmentBytes: nu
   return hex8(timeline) + hex8(Number(position >> 32n)) + hex8(Number(low));
 }
 
-/** The segments that hold WAL, in order. Preallocated and recycled segments are left out. Throws UnknownFormat. */
+/** The segments that hold WAL, by timeline and position. Preallocated and recycled segments are left out. Throws UnknownFormat. */
 export function writtenSegments(dataDirectory: string): readonly Segment[] {
   const folder = join(dataDirectory, 'pg_wal');
   const major = majorOfData(dataDirectory);
@@ -58,11 +58,12 @@ export function missingFrom(dataDirectory: string, from: Lsn): Lsn | null {
   );
   if (last === null) return from;
   const bytes = BigInt(last.bytes);
-  const timeline = Math.max(...segments.map((each) => each.timeline));
+  const { timeline } = segments.at(-1) ?? last;
+  const newestTimelineAt = new Map<bigint, number>(segments.map((each) => [each.start, each.timeline]));
   const past = parseHistory(textOf(join(dataDirectory, 'pg_wal', `${hex8(timeline)}.history`)));
   for (let start = from - (from % bytes); start <= last.start; start += bytes) {
     const needed = past.find(({ end }) => end >= start + bytes)?.timeline ?? timeline;
-    if (!segments.some((each) => each.start === start && each.timeline >= needed)) return start as Lsn;
+    if ((newestTimelineAt.get(start) ?? 0) < needed) return start as Lsn;
   }
   return null;
 }

@@ -1,6 +1,6 @@
 /** Fences a server whose data directory accepts no writes at the moment. */
 import { setTimeout as delay } from 'node:timers/promises';
-import { killServer } from '../processes.js';
+import { killServer } from '../kill.js';
 import type { Disk } from './disk.js';
 
 /** How long fencing waits for the data directory. After that, the fence files are written later. */

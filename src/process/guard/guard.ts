@@ -14,7 +14,8 @@ import { Disk } from '../disk/disk.js';
 import { markAfterThaw, markBoundMs } from '../disk/frozen-fence.js';
 import { writeFence } from '../fence-files.js';
 import { HeldDirectory } from '../held-directory.js';
-import { killServer, serverProcesses } from '../processes.js';
+import { killServer, suspendServer } from '../kill.js';
+import { hasServerProcess } from '../processes.js';
 import { decodeOrder, type GuardMessage, guardMeeting } from './guard-protocol.js';
 
 /** The deadline is checked this often, because a timer fires late after the host was suspended. */
@@ -148,7 +149,7 @@ class ServerGuard {
 
   #isServerGone(): boolean {
     try {
-      return serverProcesses(this.#path()).length === 0;
+      return !hasServerProcess(this.#path());
     } catch {
       return false;
     }
@@ -157,7 +158,8 @@ class ServerGuard {
   async #endServer(syncWished: boolean, lateMs: number): Promise<void> {
     this.#ending = true;
     const { log } = this.#options;
-    // Create standby.signal first, so that a supervisor cannot restart the server as a master. The kill must
+    suspendServer(this.#path());
+    // Create standby.signal next, so that a supervisor cannot restart the server as a master. The kill must
     // not wait for a disk or for a reader of the log. The fence is made durable afterwards, with retries.
     await tryToCreateFileInThread(join(this.#path(), 'standby.signal'), signalBoundMs);
     const end = () => this.#endsProcesses(() => killServer(this.#path(), endBoundMs));

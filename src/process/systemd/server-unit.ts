@@ -12,7 +12,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { messageOf } from '../../text/error-text.js';
 import { readDataDirectory } from '../data-directory.js';
 import { runningPostmaster } from '../postmaster.js';
-import { serverProcesses } from '../processes.js';
+import { hasServerProcess } from '../processes.js';
 import { runProgram } from '../run-command.js';
 import { lastBinDirectory } from '../start-configuration.js';
 import { textOf } from '../text-of.js';
@@ -185,7 +185,7 @@ export class ServerUnit {
       hasRun ||= runs;
       const now = performance.now();
       if (now < until && (runs || (!hasRun && now < job.endedAt + appearBoundMs))) continue;
-      if (serverProcesses(data).length > 0) return null;
+      if (hasServerProcess(data)) return null;
       const detail = job.output.trim().split('\n').join(' | ');
       return `starting ${unit.name}: ${detail || `the server does not run; see journalctl -u ${unit.name}`}`;
     }

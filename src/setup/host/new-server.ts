@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { forgetAside } from '../../process/copy/kept-files.js';
 import { clearUnfinished, endOrphans } from '../../process/copy/unfinished-data.js';
 import { flush, moveEntry, removeEntry } from '../../process/files/durable.js';
-import { endAllProcesses } from '../../process/processes.js';
+import { endAllProcesses } from '../../process/kill.js';
 import { describeFailure, runProgram } from '../../process/run-command.js';
 import { makeFolderFor, makePrivate, type ServerOwner } from './owner.js';
 

@@ -5,7 +5,7 @@ import { lastValue } from '../../process/configuration-file.js';
 import { type DataDirectory, readDataDirectory } from '../../process/data-directory.js';
 import { routeOf } from '../../process/files/route.js';
 import { learnLogFile } from '../../process/log-file.js';
-import { serverProcesses } from '../../process/processes.js';
+import { hasServerProcess } from '../../process/processes.js';
 import { createServerControl, type ServerControl } from '../../process/server-control.js';
 import { commandLineSettings, commandLineWords } from '../../process/start-configuration.js';
 import { textOf } from '../../process/text-of.js';
@@ -57,7 +57,7 @@ export const identFileOf = (directory: DataDirectory): string =>
   ruleFileOf(directory, 'ident_file', 'pg_ident.conf');
 
 export const isRunning = (dataDirectory: string): boolean =>
-  existsSync(dataDirectory) && serverProcesses(dataDirectory).length > 0;
+  existsSync(dataDirectory) && hasServerProcess(dataDirectory);
 
 export const isStandby = (dataDirectory: string): boolean =>
   existsSync(join(dataDirectory, 'standby.signal'));

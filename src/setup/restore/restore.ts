@@ -16,7 +16,7 @@ import { majorOfData } from '../../process/data-version.js';
 import { removeEntry, replaceFile } from '../../process/files/durable.js';
 import { fillPlaceholders } from '../../process/hook.js';
 import { withPrivateServer, withSocketFolder } from '../../process/private-server.js';
-import { serverProcesses } from '../../process/processes.js';
+import { hasServerProcess } from '../../process/processes.js';
 import { describeFailure, runShell } from '../../process/run-command.js';
 import { claimDataDirectory, releaseDataDirectory } from '../../process/single-worker.js';
 import { environmentBeside, writeFirstOptions } from '../../process/start-configuration.js';
@@ -230,7 +230,7 @@ async function runCommand(
   clearInterval(timer);
   onOutput('\n');
   if (!result.ok) throw new Error(describeFailure('the command of --from-backup', result, null));
-  if (serverProcesses(folder).length > 0)
+  if (hasServerProcess(folder))
     throw new Error('the command of --from-backup has started a server; it must only restore the files');
   const missing = ['PG_VERSION', 'global/pg_control'].find((name) => !existsSync(join(folder, name)));
   if (missing !== undefined)

@@ -30,7 +30,7 @@ import { lastValue } from '../../process/configuration-file.js';
 import { conninfoOfServer, type DataDirectory, readDataDirectory } from '../../process/data-directory.js';
 import { knownNodes } from '../../process/known-nodes.js';
 import { localPlatform } from '../../process/platform.js';
-import { serverProcesses } from '../../process/processes.js';
+import { hasServerProcess } from '../../process/processes.js';
 import { reloadBySignal } from '../../process/reload.js';
 import { workerRuns } from '../../process/single-worker.js';
 import { isMarkedStopped, markStarting } from '../../process/stop-mark.js';
@@ -91,7 +91,7 @@ export async function runSetAddress(
     throw refused(`no worker runs for the server in ${path}`, [
       `Start it (${howTo('start-worker', localPlatform(path))}), then run this again.`,
     ]);
-  const corrected = serverProcesses(path).length === 0 ? await startServer(local, wishes) : [];
+  const corrected = !hasServerProcess(path) ? await startServer(local, wishes) : [];
   const sight = await firstSight(local, corrected.length > 0);
   const { registry } = sight;
   const changes = changesFor(wishes, registry);

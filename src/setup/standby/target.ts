@@ -16,7 +16,7 @@ import { whyUnsafeForRoot } from '../../process/files/foreign-links.js';
 import { routeOf } from '../../process/files/route.js';
 import { allSystemInstallations, installationIn } from '../../process/find-postgres.js';
 import { localPlatform } from '../../process/platform.js';
-import { serverProcesses } from '../../process/processes.js';
+import { hasServerProcess } from '../../process/processes.js';
 import { claimDataDirectory } from '../../process/single-worker.js';
 import { installationsOfUnits } from '../../process/systemd/starting-units.js';
 import { refused } from '../../terminal/exit-codes.js';
@@ -96,7 +96,7 @@ export async function claimTarget(
   const isThere = existsSync(dataDirectory);
   const hasPlace = await found.gather(() => refuseOwner(dataDirectory));
   if (hasPlace === null && !isThere) return [];
-  if (isThere && serverProcesses(dataDirectory).length > 0)
+  if (isThere && hasServerProcess(dataDirectory))
     found.add(
       refused(`a server runs in ${dataDirectory}`, ['Stop it first; be sure that it is not the master.']),
     );

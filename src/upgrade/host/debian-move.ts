@@ -17,7 +17,7 @@ import {
   rewriteFile,
 } from '../../process/files/durable.js';
 import { namesIn, realOf } from '../../process/files/lookup.js';
-import { serverProcesses } from '../../process/processes.js';
+import { hasServerProcess } from '../../process/processes.js';
 import { type Change, clusterOf, isWithin, type RelocationPlan, withNewNames } from './relocation-plan.js';
 
 /** Tells the new configuration folder from one that apt or an operator has made. */
@@ -113,7 +113,7 @@ function copyEntry(plan: RelocationPlan, from: string, to: string): void {
 
 /** The data directory goes last, so its absence shows that the files beside it have moved too. */
 function moveData({ from, to }: Change): void {
-  if (serverProcesses(from).length > 0) throw new Error(`a server runs in ${from}`);
+  if (hasServerProcess(from)) throw new Error(`a server runs in ${from}`);
   makeFolder(dirname(to), 0o755);
   const beside = namesIn(dirname(from)).filter((name) => name.startsWith(`${basename(from)}.pgkeeper-`));
   for (const name of [...beside, basename(from)])

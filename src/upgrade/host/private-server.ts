@@ -17,8 +17,14 @@ import { majorOfData } from '../../process/data-version.js';
 import { replaceFile } from '../../process/files/durable.js';
 import { removeEntryAsync } from '../../process/files/durable-async.js';
 import { preloadSetting, withoutGate } from '../../process/gate-library.js';
+import { endAllProcesses } from '../../process/kill.js';
 import { PrivateServer, withSocketFolder } from '../../process/private-server.js';
-import { endAllProcesses, serverProcesses, signalProcess } from '../../process/processes.js';
+import {
+  findServerProcess,
+  hasServerProcess,
+  scanServerProcesses,
+  signalProcess,
+} from '../../process/processes.js';
 import { warningsIn } from '../../process/program-warnings.js';
 import { bytesOfText } from '../../process/raw-text.js';
 import {
@@ -254,8 +260,8 @@ export async function endProgramsIn(folder: string): Promise<void> {
   if (existsSync(oldIn(folder))) await stopCleanly(oldIn(folder));
   for (const cluster of [oldIn(folder), newIn(folder)].filter((one) => existsSync(one))) {
     // An immediate shutdown frees the shared memory, and a kill does not.
-    for (const { pid } of serverProcesses(cluster)) signalProcess(pid, 'SIGQUIT');
-    for (let tries = 0; tries < 100 && serverProcesses(cluster).length > 0; tries++) await delay(20);
+    for (const { pid } of scanServerProcesses(cluster)) signalProcess(pid, 'SIGQUIT');
+    for (let tries = 0; tries < 100 && hasServerProcess(cluster); tries++) await delay(20);
     if (!(await endAllProcesses(cluster, 60_000))) throw new Error(`a server still runs in ${cluster}`);
     await removeEntryAsync(join(cluster, 'postmaster.pid'));
   }
@@ -269,7 +275,7 @@ const cleanStopMs = 30_000;
 /** The old cluster may start again, and a crash recovery would empty its unlogged tables. */
 async function stopCleanly(cluster: string): Promise<void> {
   const postmaster = Number.parseInt(textOf(join(cluster, 'postmaster.pid')), 10);
-  const runs = (): boolean => serverProcesses(cluster).some(({ pid }) => pid === postmaster);
+  const runs = (): boolean => findServerProcess(cluster, postmaster) !== null;
   if (runs()) signalProcess(postmaster, 'SIGINT');
   for (const until = performance.now() + cleanStopMs; runs() && performance.now() < until; ) await delay(20);
 }

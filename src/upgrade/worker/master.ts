@@ -16,7 +16,7 @@ import { changeConfiguration } from '../../process/configuration-change.js';
 import { readControlFile } from '../../process/control-file.js';
 import { moveEntry, removeEntry } from '../../process/files/durable.js';
 import { findPostgres } from '../../process/find-postgres.js';
-import { serverProcesses } from '../../process/processes.js';
+import { hasServerProcess } from '../../process/processes.js';
 import { markResuming } from '../../process/stop-mark.js';
 import { type Journal, writeJournal } from '../../process/upgrade-journal.js';
 import { maskedMessageOf } from '../../text/error-text.js';
@@ -174,7 +174,7 @@ export class MasterUpgrade {
     if (!(await stopOldServer(this.#context)))
       throw new Error('the old server has not stopped within shutdown_timeout');
     await this.#listen(journal);
-    if (serverProcesses(dataDirectory).length > 0 || readControlFile(dataDirectory).state !== 'shut-down')
+    if (hasServerProcess(dataDirectory) || readControlFile(dataDirectory).state !== 'shut-down')
       throw new Error('the old server has not stopped cleanly as master');
     // The old archive is the only way back after the commit.
     const pending = readdirSync(join(dataDirectory, 'pg_wal', 'archive_status')).find((name) =>
@@ -315,7 +315,7 @@ export class MasterUpgrade {
     this.#stopListening();
     await relocate(dataDirectory, findPostgres(journal.upgrade.plan.newBin));
     await reloadSettings();
-    if (serverProcesses(dataDirectory).length === 0) await control.startAsItIs(startBoundMs);
+    if (!hasServerProcess(dataDirectory)) await control.startAsItIs(startBoundMs);
     await writeJournal(dataDirectory, { ...journal, phase: 'finishing' });
   }
 }

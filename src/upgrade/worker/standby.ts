@@ -15,7 +15,7 @@ import { readControlFile } from '../../process/control-file.js';
 import { copyFrom } from '../../process/copy/base-copy.js';
 import { segmentStart } from '../../process/copy/wal-files.js';
 import { findPostgres } from '../../process/find-postgres.js';
-import { serverProcesses } from '../../process/processes.js';
+import { hasServerProcess } from '../../process/processes.js';
 import {
   isAbortedLocally,
   type Journal,
@@ -88,7 +88,7 @@ export class StandbyUpgrade {
         this.#refuseMaster();
         await folders.setOldAside(dataDirectory, upgrade.fromMajor);
       });
-      if (serverProcesses(dataDirectory).length > 0) throw new Error('somebody has started its old server');
+      if (hasServerProcess(dataDirectory)) throw new Error('somebody has started its old server');
       const whyCopied = await this.#link(journal).catch((error: unknown) => maskedMessageOf(error));
       logger.info(
         `upgrade: ${whyCopied === null ? 'the files are linked' : `this server will be copied: ${whyCopied}`}`,
@@ -186,7 +186,7 @@ export class StandbyUpgrade {
     for (; !(await this.#hasNewRegistry(journal)); await delay(pollMs)) {
       const outcome = await outcomeOf(journal);
       if (outcome.kind !== 'committed') followed.since = performance.now();
-      else if (outcome.source.name !== followed.name || serverProcesses(dataDirectory).length === 0) {
+      else if (outcome.source.name !== followed.name || !hasServerProcess(dataDirectory)) {
         await this.#follow(journal, outcome.source);
         followed = { name: outcome.source.name, since: performance.now() };
       } else if (performance.now() > followed.since + streamBoundMs) {

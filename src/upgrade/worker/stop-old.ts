@@ -1,7 +1,7 @@
 /** Stops the old server of a major upgrade. Clients cannot write meanwhile, so the stop may not take long. */
 import { logicalConsumers } from '../../process/clean-stop.js';
 import { learnLogFile } from '../../process/log-file.js';
-import { endLogicalWalSenders } from '../../process/processes.js';
+import { endLogicalWalSenders } from '../../process/terminate.js';
 import { stopBoundMs, type UpgradeContext } from './context.js';
 
 /** The shutdown waits until each logical consumer has confirmed all WAL, which some never do. */
@@ -11,7 +11,10 @@ const consumerBoundMs = 5000;
 export async function stopOldServer({ dataDirectory, control, settings }: UpgradeContext): Promise<boolean> {
   await learnLogFile(dataDirectory).catch(() => undefined);
   const consumers = await logicalConsumers(settings().ownConninfo);
-  const timer = setTimeout(() => endLogicalWalSenders(dataDirectory, consumers), consumerBoundMs);
+  const timer = setTimeout(
+    () => void endLogicalWalSenders(dataDirectory, consumers).catch(() => undefined),
+    consumerBoundMs,
+  );
   try {
     await control.stop('fast', settings().shutdownTimeoutMs);
     return true;

@@ -1,4 +1,5 @@
 /** Two nodes in one zone and one in another, set up with `init` and `join`. */
+
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { after } from 'node:test';
@@ -8,7 +9,7 @@ import type { ClusterStatus } from '../../../src/cluster/diagnosis/cluster-statu
 import { until } from '../../../src/testbed/until.js';
 import { LoopbackCluster, succeeds } from '../../support/loopback-cluster.js';
 import { failed } from '../../support/outcomes.js';
-import { ReleasedProgram } from '../../support/released-program.js';
+import { ReleasedProgram, whyNoNodesOf } from '../../support/released-program.js';
 import type { SetupHost } from '../../support/setup-host.js';
 
 const cluster = new LoopbackCluster();
@@ -163,7 +164,7 @@ cluster.step('in strict mode commits wait for the lost zone, until the mode is s
   failed(await cluster.run(a1, 'set', 'pg_keeper.zone_mode=strict'), 4, /needs a running server .* on n2/);
 });
 
-const released = whyNoReleasedNodes === false ? ReleasedProgram.build('0.4.0') : null;
+const released = whyNoNodesOf('0.4.0') === false ? ReleasedProgram.build('0.4.0') : null;
 after(() => released?.end());
 
 if (released !== null)

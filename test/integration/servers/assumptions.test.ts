@@ -13,8 +13,8 @@ import { since } from '../../../src/core/formats/postgres-versions.js';
 import { discardClient } from '../../../src/postgres/client/connect.js';
 import { readControlFile } from '../../../src/process/control-file.js';
 import { replaceFile } from '../../../src/process/files/durable.js';
-import { endWalSenders } from '../../../src/process/processes.js';
 import { runProgram } from '../../../src/process/run-command.js';
+import { endWalSenders } from '../../../src/process/terminate.js';
 import type { TestServer } from '../../../src/testbed/server.js';
 import { until } from '../../../src/testbed/until.js';
 import { installation, RegistryServers } from '../../support/registry-servers.js';
@@ -91,7 +91,7 @@ describe('a master and its standby', { concurrency: false }, () => {
       valueOn(client, `select exists (select from pg_stat_wal_receiver where status = 'streaming')`);
     // The startup process requests a WAL receiver, and is stopped before the postmaster starts one.
     process.kill(postmaster, 'SIGSTOP');
-    endWalSenders(servers.master.dataDirectory);
+    await endWalSenders(servers.master.dataDirectory);
     await until('the receiver is gone', async () => !(await streams()));
     await until('a new receiver is requested', () => hasPendingStartRequest(postmaster));
     process.kill(startup, 'SIGSTOP');

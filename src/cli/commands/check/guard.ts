@@ -7,7 +7,7 @@ import { howToSee, whyUnseen } from '../../../cluster/connection/unseen-server.j
 import { about, type Finding } from '../../../cluster/diagnosis/finding.js';
 import type { Registry } from '../../../core/model/types.js';
 import { guardAnswers } from '../../../process/guard/guard-probe.js';
-import { serverProcesses } from '../../../process/processes.js';
+import { findServerProcess } from '../../../process/processes.js';
 
 export interface GuardedServer {
   readonly name: string;
@@ -24,7 +24,7 @@ export async function guardFindings(
   // A single voter needs no guard, because no other node can become master.
   const isGuarded = !own.inRecovery && registry.master === own.name && registry.voters.length > 1;
   if (process.platform !== 'linux' || !isGuarded || dataDirectory === null || postmaster === null) return [];
-  if (!serverProcesses(dataDirectory).some(({ pid }) => pid === postmaster))
+  if (findServerProcess(dataDirectory, postmaster) === null)
     return [about('problem', own.name, 'guard', whyUnseen, howToSee)];
   const found = await guardAnswers(dataDirectory);
   if (found === null) return [];

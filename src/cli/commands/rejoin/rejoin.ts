@@ -27,7 +27,7 @@ import { whyUnsafeForRoot } from '../../../process/files/foreign-links.js';
 import { standDownGuard } from '../../../process/guard/guard-stand-down.js';
 import { findMaster, knownNodes } from '../../../process/known-nodes.js';
 import { localPlatform } from '../../../process/platform.js';
-import { serverProcesses } from '../../../process/processes.js';
+import { hasServerProcess } from '../../../process/processes.js';
 import { unknownFormatIn } from '../../../process/readable-formats.js';
 import { copyReasons, rejoinServer } from '../../../process/rejoin-server.js';
 import { createServerControl, type ServerControl } from '../../../process/server-control.js';
@@ -133,7 +133,7 @@ async function streamingFrom(
   dataDirectory: string,
   options: RejoinOptions,
 ): Promise<string | null> {
-  if (serverProcesses(dataDirectory).length === 0 || readUnfinished(dataDirectory) !== null) return null;
+  if (!hasServerProcess(dataDirectory) || readUnfinished(dataDirectory) !== null) return null;
   // Errors are ignored here, because the later steps report them.
   try {
     const source = await sourceOf(settings, dataDirectory, options);
@@ -181,7 +181,7 @@ function lostSentence({ from, to, commits, folder, why }: LostWal): string {
 
 /** Refuses a server that accepts writes. It may be the master, and only an operator can decide that. */
 async function refuseWritable(settings: Settings, dataDirectory: string): Promise<void> {
-  if (serverProcesses(dataDirectory).length === 0) return;
+  if (!hasServerProcess(dataDirectory)) return;
   // An earlier run of this command has started it.
   if (await comesUpFenced(settings.ownConninfo, dataDirectory))
     return say('the server replays its WAL, which may take long; this goes on when it is done');

@@ -1,0 +1,93 @@
+/** Kills all processes of one PostgreSQL server. No timeout here prevents a signal: it only limits the wait for their exit. */
+import { setTimeout as delay } from 'node:timers/promises';
+import { hasServerProcess, type ServerProcess, scanServerProcesses } from './processes.js';
+import { textOf } from './text-of.js';
+
+/** A process that waits for a healthy disk is gone sooner than this after SIGKILL. */
+const stuckAfterMs = 100;
+const sigkillBit = 1n << 8n;
+
+/** Signals each process as soon as the scan finds it. Returns them. */
+function signalEach(processes: Iterable<ServerProcess>, signal: NodeJS.Signals): readonly ServerProcess[] {
+  const found: ServerProcess[] = [];
+  for (const one of processes) {
+    found.push(one);
+    try {
+      process.kill(one.pid, signal);
+    } catch {
+      // The others must still get their signal. If this one lives, the next scan finds it again.
+    }
+  }
+  return found;
+}
+
+/**
+ * The first step of a fence: sends SIGSTOP to the server's processes, which then acknowledge nothing. It needs no
+ * write, and no supervisor reacts to it. `killServer` must follow.
+ */
+export function suspendServer(dataDirectory: string): void {
+  try {
+    signalEach(scanServerProcesses(dataDirectory), 'SIGSTOP');
+  } catch {
+    // `killServer` reports a directory that cannot be examined.
+  }
+}
+
+/**
+ * Returns whether there was a process. All are stopped first, so that none reacts to the death of another. It would
+ * log that, and with the log on a hung disk it would block there and keep its connection open. Exiting processes
+ * would also take the CPU from this one, while others still commit.
+ */
+function killOnce(dataDirectory: string): boolean {
+  const stopped = signalEach(scanServerProcesses(dataDirectory), 'SIGSTOP');
+  // The postmaster goes last. A process that hides its working directory is recognised only by its parent.
+  const parents = new Set(stopped.map(({ parent }) => parent));
+  const pids = stopped.map(({ pid }) => pid).sort((a, b) => Number(parents.has(a)) - Number(parents.has(b)));
+  // Each is examined again. Worker and guard may both be killing, so even a stopped process can lose its pid.
+  signalEach(scanServerProcesses(dataDirectory, pids), 'SIGKILL');
+  return stopped.length > 0;
+}
+
+/** Sends SIGKILL until no process is left. False if some remain `timeoutMs` after all have got their first signal. */
+export async function endAllProcesses(dataDirectory: string, timeoutMs: number): Promise<boolean> {
+  let deadline: number | undefined;
+  while (killOnce(dataDirectory)) {
+    deadline ??= performance.now() + timeoutMs;
+    await delay(2);
+    if (performance.now() > deadline) return !killOnce(dataDirectory);
+  }
+  return true;
+}
+
+const readStatus = ({ pid }: ServerProcess): string => textOf(`/proc/${pid}/status`);
+
+/** SIGKILL is pending. */
+export function isKilled(one: ServerProcess): boolean {
+  const pending = [...readStatus(one).matchAll(/^(?:SigPnd|ShdPnd):\s+([0-9a-f]+)$/gm)];
+  return pending.some(([, mask]) => (BigInt(`0x${mask}`) & sigkillBit) !== 0n);
+}
+
+/**
+ * Killed and in uninterruptible sleep, as on a frozen file system. Such a process never runs its own code
+ * again, so it acknowledges nothing. It may still finish the write that it is waiting for.
+ */
+export function countsAsEnded(one: ServerProcess): boolean {
+  return isKilled(one) && /^State:\s+D/m.test(readStatus(one));
+}
+
+/** Whether a process of the server can still run its code. */
+export function canServerRun(dataDirectory: string): boolean {
+  return hasServerProcess(dataDirectory, (one) => !countsAsEnded(one));
+}
+
+/**
+ * Like endAllProcesses, but killed processes that wait for a disk count as ended. That is enough for fencing.
+ * It is not enough for changing or starting the data directory.
+ */
+export async function killServer(dataDirectory: string, timeoutMs: number): Promise<boolean> {
+  const deadline = performance.now() + timeoutMs;
+  do {
+    if ((await endAllProcesses(dataDirectory, stuckAfterMs)) || !canServerRun(dataDirectory)) return true;
+  } while (performance.now() < deadline);
+  return false;
+}
