@@ -115,12 +115,16 @@ function voteWaitMs(k: Keeper): number {
 /**
  * True while a request for a vote is unanswered. A distant or slow voter answers long after the others have
  * refused. Giving up earlier would end its session in every round.
+ *
+ * If nobody has refused, another round would do no better, so a request gets its command's whole deadline. It reads
+ * pg_locks, which takes long on a server with many locks.
  */
 function isAnswerOnItsWay(k: Keeper, turn: Turn, e: Election, asked: readonly Voter[]): boolean {
-  return asked.some(({ name }) => {
-    const busy = linkOf(k, name)?.busy;
+  const links = asked.flatMap(({ name }) => linkOf(k, name) ?? []);
+  const isRefused = links.some(({ vote, refusedAt }) => vote === null && refusedAt >= e.phaseAt);
+  return links.some(({ busy }) => {
     if (busy?.command.kind !== 'try-vote' || busy.sentAt < e.phaseAt) return false;
-    return !due(k, turn, busy.sentAt + pollDeadlineMs(k.settings));
+    return !isRefused || !due(k, turn, busy.sentAt + pollDeadlineMs(k.settings));
   });
 }
 

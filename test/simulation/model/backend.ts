@@ -50,6 +50,7 @@ export function* runCommand(session: Session, command: Command, context: Backend
     case 'renew':
       return { kind: 'renewed' };
     case 'try-vote':
+      if (server.lockScanMs > 0) yield server.lockScanMs;
       return yield* tryVote(session, context.host, command);
     case 'release':
       yield* release(session, command.resigns, command.noticeTo);

@@ -88,6 +88,8 @@ export class Server extends Execution {
   whenDown: (() => void)[] = [];
 
   // Faults.
+  /** How long a request for the vote needs to read pg_locks. */
+  lockScanMs = 0;
   /** The extra time that a flush to disk takes. */
   diskMs = 0;
   /** Until this time, the checkpointer is busy with fsyncs and does not process a reload. */

@@ -1,4 +1,5 @@
 /** Every scenario, grouped by its folder: the seven rules of SPEC.md, and liveness. */
+
 import { abandonedSessions } from './1-one-lease/abandoned-sessions.js';
 import { changedMajorities } from './1-one-lease/changed-majorities.js';
 import { clockJumps } from './1-one-lease/clock-jumps.js';
@@ -79,6 +80,7 @@ import { restoredMasters } from './7-separate-histories/restored-masters.js';
 import { timelineOrigins } from './7-separate-histories/timeline-origins.js';
 import { blockedElections } from './liveness/blocked-elections.js';
 import { brokenConfigurationFiles } from './liveness/broken-configuration-files.js';
+import { busyServers } from './liveness/busy-servers.js';
 import { deadStreams } from './liveness/dead-streams.js';
 import { expiredPromotionRequests } from './liveness/expired-promotion-requests.js';
 import { fenceReports } from './liveness/fence-reports.js';
@@ -188,6 +190,7 @@ export const scenariosByFolder: Readonly<Record<string, readonly Scenario[]>> = 
     ...expiredPromotionRequests,
     ...fenceReports,
     ...hungServers,
+    ...busyServers,
     ...lateHoldProofs,
     ...longCopies,
     ...missingWal,
