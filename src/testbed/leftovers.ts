@@ -27,12 +27,12 @@ function pidsIn(folder: string): readonly number[] {
 }
 
 /**
- * Sends SIGKILL until no process is left or `boundMs` has passed. Synchronous, because signal handlers call
- * it.
+ * Sends SIGKILL until no process is left or `timeoutMs` has passed. Every process that a scan finds is signalled,
+ * however long the scan took. Synchronous, because signal handlers call it.
  */
-export function endEverythingIn(folder: string, boundMs = 3000): void {
-  const until = performance.now() + boundMs;
-  for (let left = pidsIn(folder); left.length > 0 && performance.now() < until; left = pidsIn(folder)) {
+export function endEverythingIn(folder: string, timeoutMs = 3000): void {
+  const deadline = performance.now() + timeoutMs;
+  for (let left = pidsIn(folder); left.length > 0; left = pidsIn(folder)) {
     for (const pid of left) {
       try {
         process.kill(pid, 'SIGKILL');
@@ -40,6 +40,7 @@ export function endEverythingIn(folder: string, boundMs = 3000): void {
         // The process has already exited.
       }
     }
+    if (performance.now() >= deadline) return;
   }
 }
 
