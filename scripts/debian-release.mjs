@@ -12,7 +12,10 @@ export const output = (program, args) => execFileSync(program, args, { encoding:
 /** The mirror from which this machine gets Debian's packages. */
 function mirror() {
   const format = ['--format', '$(REPO_URI)', 'Origin: Debian', 'Label: Debian'];
-  return output('apt-get', ['indextargets', ...format]).split('\n')[0] || 'http://deb.debian.org/debian';
+  const [uri] = output('apt-get', ['indextargets', ...format]).split('\n');
+  if (uri === '')
+    throw new Error("apt knows no mirror of Debian. Add one to apt's sources, and run `apt-get update`.");
+  return uri;
 }
 
 /** Settings with which apt knows only these suites, and takes no package for installed. */
