@@ -62,7 +62,7 @@ function search(mutation: Mutation, workerClass: WorkerClass, context: TestConte
 }
 
 for (const [i, mutation] of mutations.entries()) {
-  // Each mutation bundles the core again, so a quick run takes only every third one.
+  // Each mutation needs its own simulated runs, so a quick run takes only every third one.
   const skip = quick && i % 3 !== 0 && 'not in a quick run';
   test(`mutation is detected: ${mutation.name}`, { skip }, async (context) => {
     const workerClass = await reusedCore(replacementsOf(mutation));

@@ -9,7 +9,7 @@ import { perform, seeds } from './scenarios/scenario.js';
 
 optimizeLate();
 
-// Each removal bundles the core again, which takes too long for a quick run.
+// The removals take too long for a quick run.
 if (quick) test('each scenario fails without its rule', { skip: 'not in a quick run' });
 
 for (const scenario of quick ? [] : allScenarios) {

@@ -19,7 +19,7 @@ export interface Replacement {
 const compiled = fileURLToPath(new URL('../../../src/', import.meta.url));
 
 /** The new text of each changed file, by its path. */
-function mutatedFiles(replacements: readonly Replacement[]): ReadonlyMap<string, string> {
+export function mutatedFiles(replacements: readonly Replacement[]): ReadonlyMap<string, string> {
   const texts = new Map<string, string>();
   for (const { file, find, replace } of replacements) {
     const path = join(compiled, file);

@@ -4,28 +4,8 @@
  */
 import { runInThisContext } from 'node:vm';
 import type { WorkerClass } from '../model/host.js';
-import { bundleOf, type Replacement } from './mutated-core.js';
-
-interface Declaration {
-  readonly name: string;
-  readonly kind: 'function' | 'class' | 'value';
-  readonly assignment: string;
-}
-
-/** Splits a bundle at its top-level declarations, which esbuild does not indent. Functions come first. */
-function declarationsOf(bundle: string): readonly Declaration[] {
-  const functions: Declaration[] = [];
-  const variables: Declaration[] = [];
-  for (const text of bundle.split(/^(?=(?:var|(?:async )?function\*?) )/m).slice(1)) {
-    const [, name = ''] = /(?:var|function\*?) ([\w$]+)/.exec(text) ?? [];
-    // A class with a base class or a static member reads other values when it is defined.
-    const isPlainClass = text.startsWith(`var ${name} = class {`) && !/^ {2}static /m.test(text);
-    if (text.startsWith('var '))
-      variables.push({ name, kind: isPlainClass ? 'class' : 'value', assignment: text.slice('var '.length) });
-    else functions.push({ name, kind: 'function', assignment: `${name} = (${text})` });
-  }
-  return [...functions, ...variables];
-}
+import { type Declaration, mutatedDeclarations } from './declarations.js';
+import type { Replacement } from './mutated-core.js';
 
 /** The top-level variables of a bundle. */
 class Scope {
@@ -56,7 +36,7 @@ const scopes = new Map<string, Scope>();
 
 /** Like `mutatedCore`, but the class is valid only until the next call. */
 export async function reusedCore(replacements: readonly Replacement[]): Promise<WorkerClass> {
-  const declarations = declarationsOf(await bundleOf(replacements));
+  const declarations = await mutatedDeclarations(replacements);
   const names = declarations
     .map(({ name }) => name)
     .sort()
