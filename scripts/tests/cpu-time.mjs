@@ -1,6 +1,7 @@
 // Measures the CPU time of a test file with all its processes. Servers and guards leave their parents, so the
 // system does not add their time to that of the file's process. This module therefore samples /proc.
-import { existsSync, readdirSync, readFileSync, readlinkSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
+import { listPids, usesFolder } from './processes.mjs';
 
 const sampleMs = 1000;
 /** The unit of the times in /proc/PID/stat, on every architecture. */
@@ -22,20 +23,8 @@ function readProcess(pid) {
 
 const ticksOf = (processes) => processes.reduce((sum, { ticks }) => sum + ticks, 0);
 
-function usesFolder(pid, folder) {
-  try {
-    return (
-      readlinkSync(`/proc/${pid}/cwd`).startsWith(folder) ||
-      readFileSync(`/proc/${pid}/environ`, 'utf8').includes(folder)
-    );
-  } catch {
-    return false;
-  }
-}
-
 function sample() {
-  const pids = existsSync('/proc/self/stat') ? readdirSync('/proc').filter((name) => /^\d+$/.test(name)) : [];
-  const processes = pids.map(Number).flatMap(readProcess);
+  const processes = listPids().flatMap(readProcess);
   for (const meter of meters) meter.add(processes);
 }
 

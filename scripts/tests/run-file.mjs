@@ -15,7 +15,9 @@ import {
 import { constants, setPriority, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { root } from '../setup.mjs';
+import { mapStackTraces } from './bundles.mjs';
 import { CpuMeter } from './cpu-time.mjs';
+import { SharedMemoryTracker } from './shared-memory.mjs';
 
 const reporter = new URL('./outcome-reporter.mjs', import.meta.url).href;
 /** The time that a file gets to clean up after SIGTERM. */
@@ -90,6 +92,7 @@ export async function runFile({ file, environment = {} }, { timeoutMs, inBackgro
   chmodSync(temporary, 0o1777);
   const began = performance.now();
   const meter = new CpuMeter(temporary);
+  const sharedMemory = new SharedMemoryTracker(temporary);
   const child = spawn(process.execPath, [...reporters.flat(), file], {
     cwd: root,
     env: { ...process.env, ...environment, TMPDIR: temporary },
@@ -107,15 +110,17 @@ export async function runFile({ file, environment = {} }, { timeoutMs, inBackgro
   const [code, signal] = await once(child, 'exit');
   clearTimeout(timer);
   running.delete(child);
+  sharedMemory.sample();
   // A file that was killed has left its servers running.
   signalGroup(child, 'SIGKILL');
   endEverythingIn(temporary);
+  sharedMemory.removeLeftovers();
   rmSync(temporary, { recursive: true, force: true, maxRetries: 3 });
   // Start no further file. The signal handler exits.
   if (isInterrupted) await new Promise(() => undefined);
 
   const outcomes = readOutcomes(outcomesPath);
-  const text = readFileSync(outputPath, 'utf8');
+  const text = mapStackTraces(readFileSync(outputPath, 'utf8'), file);
   if (hasTimedOut || (code !== 0 && !outcomes.some(({ outcome }) => outcome === 'failed'))) {
     const name = hasTimedOut
       ? `timed out after ${timeoutMs / 1000} s`

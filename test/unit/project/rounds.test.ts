@@ -1,7 +1,7 @@
 /** The test runner retries a file that failed, unless the failure is a safety violation. */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -108,4 +108,25 @@ test('the CPU time of a file includes a process that has left it', () => {
   ]);
   assert.equal(status, 0, out);
   assert.match(out, / [23] s of CPU {2}round\n/);
+});
+
+const hasSegments = existsSync('/proc/sysvipc/shm') && spawnSync('perl', ['-v']).status === 0;
+
+test("a killed process's shared memory is removed, and a stranger's stays", {
+  skip: !hasSegments && 'it needs Linux and perl',
+}, (context) => {
+  const { status, out } = runRound([
+    `import { spawnSync } from 'node:child_process';
+     const script = '$| = 1; print 0 + (shmget(0, 56, 0600) // die); sleep 2; kill 9, $$';
+     const leak = (cwd) => spawnSync('perl', ['-e', script], { cwd, env: { PATH: process.env.PATH } }).stdout;
+     test('leaks', () => console.log('segments ' + leak(process.env.TMPDIR) + ' ' + leak('/')));`,
+  ]);
+  const [, own = '', strangers = ''] = /segments (\d+) (\d+)/.exec(out) ?? assert.fail(out);
+  const ids = readFileSync('/proc/sysvipc/shm', 'utf8')
+    .split('\n')
+    .map((row) => row.trim().split(/\s+/)[1]);
+  const left = [own, strangers].filter((id) => ids.includes(id));
+  for (const id of left) context.after(() => void spawnSync('ipcrm', ['-m', id]));
+  assert.equal(status, 0, out);
+  assert.deepEqual(left, [strangers]);
 });
