@@ -6,48 +6,66 @@ import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { readArguments, wrongUsage } from './arguments.mjs';
 import { build, compile, installDependencies, root, systemServer } from './setup.mjs';
-import { changedPaths, testsOf } from './tests/changes.mjs';
-import { saveDurations, slowestFirst, withEnvironment } from './tests/jobs.mjs';
+import { bundleTests } from './tests/bundles.mjs';
+import { testsOf } from './tests/changes.mjs';
+import { chooseForCi, describeChoice, runsOnNewest } from './tests/ci-choice.mjs';
+import { saveDurations, slowestFirst } from './tests/durations.mjs';
+import {
+  changedPaths,
+  changedSinceWholePass,
+  headCommit,
+  recordWholePass,
+  wholePassFile,
+} from './tests/git.mjs';
+import { withEnvironment } from './tests/jobs.mjs';
 import { keepServersInMemory } from './tests/memory-folder.mjs';
 import { measurePace } from './tests/pace.mjs';
-import { allRuns, describeRuns, isInMainPart } from './tests/plan.mjs';
+import { allRuns, describeRuns, isInMainPart, restRuns } from './tests/plan.mjs';
 import { fallbackMajor, Programs } from './tests/programs.mjs';
+import { mergePureUnits } from './tests/pure-units.mjs';
 import { expectRuns, minute, round } from './tests/rounds.mjs';
 import { runOnServers, withServers } from './tests/server-rounds.mjs';
-import { durations, finish, recordFailure } from './tests/summary.mjs';
+import { durations, finish, recordFailure, total } from './tests/summary.mjs';
 import { needsNewest, newestMajor } from './tests/versions.mjs';
 
 const usage = `npm test [-- [PATTERN] [options]]
   (nothing)          lint, types, unit tests, a short simulation, and the main paths on real servers
-  --rest             all that \`npm test\` leaves out
+  --rest             every file that \`npm test\` leaves out, once
+  --ci               a part of those within a fixed time: the essential files, changed ones, and others in turn
   --changed          lint, types, unit tests, and the files for what differs from the upstream branch or main
   --quick            lint, types, unit tests, and the simulation with few seeds
-  --all              both parts, the other versions of PostgreSQL, and the packages
+  --all              every file, also on the other versions of PostgreSQL and from older releases, and the packages
   PATTERN            the test files whose path contains it, on one version of PostgreSQL,
                      and with all seeds of the simulation
   --bin DIR          use only the PostgreSQL programs in DIR
   --list             print the chosen files, and run nothing
-  --save-durations   write the files' times to test/durations.json, by which later runs start the slowest first`;
+  --no-build         use what the previous run has compiled and built
+  --save-durations   write the files' times to test/durations.json, by which later runs choose and order the files`;
 const flag = { type: 'boolean' };
 const { values, positionals } = readArguments({
   usage,
   options: {
     rest: flag,
+    ci: flag,
     changed: flag,
     quick: flag,
     all: flag,
     bin: { type: 'string' },
     list: flag,
+    'no-build': flag,
     'save-durations': flag,
   },
   positionals: 1,
 });
 const [pattern = ''] = positionals;
-const given = ['rest', 'changed', 'quick', 'all'].filter((name) => values[name]);
+const given = ['rest', 'ci', 'changed', 'quick', 'all'].filter((name) => values[name]);
 if (given.length > 1) wrongUsage(`--${given[0]} and --${given[1]} exclude each other`, usage);
 const [part = pattern === '' ? 'main' : 'pattern'] = given;
 if (values['save-durations'] && (values.quick || pattern !== ''))
   wrongUsage('--save-durations needs the usual number of seeds: leave out --quick and the pattern', usage);
+const onlyMain = values.bin !== undefined;
+if (values['save-durations'] && onlyMain)
+  wrongUsage('--save-durations records the times of the usual versions: leave out --bin', usage);
 
 const isIn = (folder) => (job) => job.name.startsWith(`${folder}/`);
 const [isUnit, isSimulation] = [isIn('unit'), isIn('simulation')];
@@ -62,29 +80,32 @@ function changedTests() {
 }
 
 const changed = part === 'changed' ? changedTests() : null;
-const isChosen = {
-  main: isInMainPart,
-  rest: (job) => !isInMainPart(job),
-  changed: (job) => isUnit(job) || changed.has(job.name),
-  quick: (job) => !needsServer(job),
-  all: () => true,
-  pattern: () => true,
+const commit = headCommit();
+const changedForCi = part === 'ci' ? changedSinceWholePass() : null;
+const ciChoice = part === 'ci' ? chooseForCi({ commit, changedPaths: changedForCi ?? [] }) : null;
+
+const runsOfPart = {
+  main: (options) => allRuns(options).filter(isInMainPart),
+  rest: restRuns,
+  ci: (options) => [
+    ...restRuns(options).filter(({ name }) => ciChoice.names.includes(name)),
+    ...(onlyMain || options.mainMajor === options.newest ? [] : runsOnNewest(options.newest)),
+  ],
+  changed: (options) => allRuns(options).filter((job) => isUnit(job) || changed.has(job.name)),
+  quick: (options) => allRuns(options).filter((job) => !needsServer(job)),
+  all: (options) => allRuns({ ...options, all: true }),
+  pattern: (options) => allRuns({ ...options, packages: true }),
 }[part];
 
-function runsOn(mainMajor, newest) {
-  const isFew = part === 'changed' || (part !== 'all' && pattern !== '');
-  const versions = values.bin !== undefined ? 'main' : isFew ? 'one' : 'all';
-  return allRuns({
-    mainMajor,
-    newest,
-    versions,
-    all: part === 'all',
-    packages: part === 'all' || part === 'pattern',
-  });
-}
+const chosenOn = (mainMajor, newest = newestMajor) =>
+  runsOfPart({ mainMajor, newest, onlyMain }).filter(({ name }) => `test/${name}.test.ts`.includes(pattern));
 
-const chosenOn = (mainMajor, newest) =>
-  runsOn(mainMajor, newest).filter((job) => isChosen(job) && `test/${job.name}.test.ts`.includes(pattern));
+function describeLeftOut(mainMajor) {
+  if (part === 'main') return ['Left to `npm test -- --rest`:', ...describeRuns(restRuns({ mainMajor }))];
+  if (part !== 'ci') return [];
+  const noHistory = `No file counted as changed, because the git history lacks the commit in ${wholePassFile}.`;
+  return [...describeChoice(ciChoice), ...(changedForCi === null ? [noHistory] : [])];
+}
 
 function lint() {
   console.log('== lint');
@@ -95,19 +116,18 @@ function lint() {
 
 function simulate(jobs, inBackground) {
   const depth = pattern !== '' ? '' : part === 'quick' ? 'quick' : 'usual';
-  const ready = slowestFirst(withEnvironment(jobs, { PGKEEPER_TEST_PART: depth }));
+  // In the background, a file's elapsed time says only how busy the machine was.
+  const ready = slowestFirst(withEnvironment(jobs, { PGKEEPER_TEST_PART: depth }), 'cpuSeconds');
   return round('simulation', ready, { concurrency: 2, timeoutMs: 120 * minute, inBackground });
 }
 
 /** The keys of `programsFor` in programs.mjs. */
 function kindsOfPrograms(jobs) {
-  const onServers = jobs.filter(needsServer);
   return [
     ...(jobs.some(isUnit) ? ['unit'] : []),
     ...(part !== 'quick' && jobs.some(isIn('simulation/spin')) ? ['model'] : []),
-    ...(onServers.length > 0 ? ['mainPaths'] : []),
-    ...(onServers.every(isInMainPart) ? [] : ['servers']),
-    ...(jobs.some(isIn('packages')) ? ['packages'] : []),
+    ...(jobs.some(needsServer) ? ['mainPaths'] : []),
+    ...(jobs.some(isIn('packages')) ? ['servers', 'packages'] : []),
   ];
 }
 
@@ -126,20 +146,26 @@ if (values.list) {
   for (const { title } of expected) console.log(title);
   process.exit(0);
 }
-if (pattern === '' && part !== 'rest') lint();
-console.log('== types and build');
-compile();
-build();
-const programs = await Programs.prepare(kindsOfPrograms(expected));
+if (pattern === '' && part !== 'rest' && part !== 'ci') lint();
+if (!values['no-build']) {
+  console.log('== types and build');
+  compile();
+  build();
+}
+const beyondMainPaths = expected.filter((job) => needsServer(job) && !isInMainPart(job));
+const programs = await Programs.prepare(kindsOfPrograms(expected), beyondMainPaths);
 // An unusable PostgreSQL ends the run here, before any test starts.
 const main = expected.some(needsServer) ? await programs.mainServer(values.bin) : null;
 if (expected.some(needsServer) && main === null) recordFailure('there is no PostgreSQL to test with');
 const jobs = main === null ? expected.filter((job) => !needsServer(job)) : await jobsOn(main, programs);
-const onServers = await withServers(jobs.filter(needsServer), programs, main);
-expectRuns(jobs.filter((job) => !needsServer(job)).length + onServers.length, { showsTests: pattern !== '' });
+const onServers = await bundleTests(await withServers(jobs.filter(needsServer), programs, main));
+const units = pattern === '' ? mergePureUnits(jobs.filter(isUnit)) : jobs.filter(isUnit);
+expectRuns(units.length + jobs.filter(isSimulation).length + onServers.length, {
+  showsTests: pattern !== '',
+});
 const paceOf = onServers.length > 0 ? measurePace() : null;
 const simulation = paceOf === null ? null : simulate(jobs.filter(isSimulation), true);
-await round('unit tests', slowestFirst(jobs.filter(isUnit)), {
+await round('unit tests', units, {
   concurrency: Math.max(2, availableParallelism()),
   timeoutMs: 5 * minute,
 });
@@ -151,9 +177,14 @@ else {
 if (values['save-durations']) saveDurations(durations);
 const advice = programs.advice();
 if (advice.length > 0 && process.env.CI === 'true') recordFailure('with CI=true, no program may be missing');
-const left = part === 'main' ? runsOn(main?.major ?? fallbackMajor).filter((job) => !isChosen(job)) : [];
+const isWhole = (part === 'rest' || part === 'all') && pattern === '' && !onlyMain && advice.length === 0;
+const isWholePass = isWhole && total.failed === 0 && commit !== null;
+if (isWholePass) recordWholePass(commit);
 finish([
   ...programs.substitutes(),
   ...advice,
-  ...(left.length > 0 ? ['Left to `npm test -- --rest`:', ...describeRuns(left)] : []),
+  ...describeLeftOut(main?.major ?? fallbackMajor),
+  ...(isWholePass
+    ? [`Commit ${wholePassFile}, so that CI prefers the tests of what changes from now on.`]
+    : []),
 ]);

@@ -1,7 +1,5 @@
-// Finds the test files for `npm test -- --changed`.
-import { execFileSync } from 'node:child_process';
+// Finds the test files of a changed path, for `npm test -- --changed` and `--ci`.
 import { basename } from 'node:path';
-import { root } from '../setup.mjs';
 import { jobsIn, sourceOf } from './jobs.mjs';
 import { mainPaths } from './plan.mjs';
 
@@ -55,30 +53,6 @@ export const testsOfFolders = {
   'src/cli/': [...servers('commands-refused'), ...parallel('commands')],
   'test/simulation/': mainPaths.simulation,
 };
-
-const git = (...args) =>
-  execFileSync('git', args, { cwd: root, encoding: 'utf8', stdio: ['ignore', 'pipe', 'pipe'] })
-    .split(/\0|\n$/)
-    .filter((line) => line !== '');
-
-/** The commit at which this branch left its upstream branch or main. Without either, that is HEAD. */
-function branchPoint() {
-  for (const other of ['@{upstream}', 'main'])
-    try {
-      return git('merge-base', 'HEAD', other)[0];
-    } catch {
-      // There is no such branch.
-    }
-  return 'HEAD';
-}
-
-/** The paths that differ from the branch point, committed or not. Throws outside a git repository. */
-export function changedPaths() {
-  return [
-    ...git('diff', '--name-only', '-z', branchPoint()),
-    ...git('ls-files', '--others', '--exclude-standard', '-z'),
-  ];
-}
 
 /** The test files that import a file of test/support. If those are many, or none, two main paths stand in. */
 function usersOf(path) {

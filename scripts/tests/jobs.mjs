@@ -1,10 +1,7 @@
-// Lists the test files as jobs for rounds.mjs, and orders them by the durations in test/durations.json.
-import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+// Lists the test files as jobs for rounds.mjs, and says in which round each runs.
+import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { root } from '../setup.mjs';
-
-const durationsFile = join(root, 'test', 'durations.json');
-const recorded = JSON.parse(readFileSync(durationsFile, 'utf8'));
 
 /**
  * One job for each test file below this folder of test/ whose path contains `pattern`. `name` is the path
@@ -35,26 +32,19 @@ export function withEnvironment(jobs, environment) {
  * These files of test/faults run alone. Most of them load the processors or the disk. A power cut must unmount its
  * disk, and the hosts of another file would keep a copy of that mount.
  */
-const heavyFaults = ['five-hosts', 'nine-hosts', 'saturation', 'disks', 'power-cuts'];
+const heavyFaults = ['five-hosts', 'nine-hosts', 'saturation', 'busy-master', 'disks', 'power-cuts'];
 
 export const isHeavyFault = ({ name }) => heavyFaults.some((file) => name === `faults/${file}`);
 
-/** A round ends soonest if its slowest files start first. A file without a recorded duration counts as slow. */
-export function slowestFirst(jobs) {
-  const secondsOf = ({ name }) => recorded[name]?.seconds ?? Number.MAX_SAFE_INTEGER;
-  return jobs.toSorted((a, b) => secondsOf(b) - secondsOf(a));
+export function roundOf(job) {
+  const [folder] = job.name.split('/');
+  if (['unit', 'simulation', 'packages'].includes(folder)) return folder;
+  if (isHeavyFault(job)) return 'alone';
+  return /^(faults|integration\/serial)\//.test(job.name) ? 'pairs' : 'together';
 }
 
-/** Saves the longest run of each file. A file that did not run keeps its times, as long as it exists. */
-export function saveDurations(durations) {
-  const measured = durations
-    .toSorted((a, b) => a.seconds - b.seconds)
-    .map(({ job, seconds, cpuSeconds }) => [
-      job.name,
-      { seconds: Math.round(seconds), cpuSeconds: Math.round(cpuSeconds) },
-    ]);
-  const lines = Object.entries({ ...recorded, ...Object.fromEntries(measured) })
-    .filter(([name]) => !name.startsWith('unit/') && existsSync(join(root, 'test', `${name}.test.ts`)))
-    .map(([name, one]) => `  "${name}": { "seconds": ${one.seconds}, "cpuSeconds": ${one.cpuSeconds} }`);
-  writeFileSync(durationsFile, `{\n${lines.sort().join(',\n')}\n}\n`);
-}
+/**
+ * The concurrency of each round on real servers. Clusters often wait, so one more runs than there are cores. Four on
+ * two cores are no faster, and miss their leases.
+ */
+export const filesAtOnce = (cores) => ({ pairs: 2, alone: 1, together: Math.min(8, cores + 1), packages: 1 });

@@ -5,8 +5,9 @@ import {
   copiesData,
   dependsOnVersion,
   extraMajorOf,
+  majorsUpTo,
   newestMajor,
-  otherMajors,
+  olderReleasesFor,
 } from './versions.mjs';
 
 /** The main path of each capability, and a short simulation. `npm test` runs these and the unit tests. */
@@ -31,49 +32,61 @@ export const mainPaths = {
 
 const mainFiles = Object.values(mainPaths).flat();
 
-/** Whether `npm test` has this run. `--rest` has all others, so no file can fall between the two. */
-export const isInMainPart = ({ name, variant }) =>
-  variant === undefined && (name.startsWith('unit/') || mainFiles.includes(name));
+const isMainFile = ({ name }) => name.startsWith('unit/') || mainFiles.includes(name);
 
-/** A variant is a further run of a file, on another installation than the main one. */
-const onMajor = (job, major) => ({ ...job, title: `${job.title} on ${major}`, variant: { major } });
+/** Whether `npm test` has this run. */
+export const isInMainPart = (job) => job.variant === undefined && isMainFile(job);
+
+/** A variant is a further run of a file, on another installation than the main one or from an older release. */
+export const onMajor = (job, major) => ({ ...job, title: `${job.title} on ${major}`, variant: { major } });
 const onBareServer = (job) => ({
   ...job,
   title: `${job.title} without pg_rewind and pg_basebackup`,
   variant: { isBare: true },
 });
+const fromRelease = (job, release) => ({
+  ...job,
+  title: `${job.title} from ${release}`,
+  variant: { release },
+  environment: { PGKEEPER_TEST_RELEASE: release },
+});
 
-function integrationRuns(job, { mainMajor, newest, all, versions }) {
+function integrationRuns(job, { mainMajor, newest, all, onlyMain }) {
   const fitsMain = appliesTo(job, mainMajor, newest);
-  const isRepeated = versions === 'all' ? dependsOnVersion(job) : versions === 'one' && !fitsMain;
-  const majors = [
-    ...(isRepeated ? otherMajors(all, newest) : []),
-    ...(versions === 'all' || (versions === 'one' && !dependsOnVersion(job)) ? [extraMajorOf(job)] : []),
-  ];
+  const repeats = all && dependsOnVersion(job) ? majorsUpTo(newest) : [];
+  const fitting = fitsMain ? undefined : majorsUpTo(newest).find((one) => appliesTo(job, one, newest));
+  const majors = onlyMain ? [] : [...repeats, fitting, extraMajorOf(job)];
   const others = [...new Set(majors)].filter(
-    (one) => one !== undefined && one !== mainMajor && appliesTo(job, one, newest),
+    (one) => one !== undefined && one <= newest && one !== mainMajor && appliesTo(job, one, newest),
   );
   return [
     // A file that fits no version still runs, so that the summary lists it as skipped.
     ...(fitsMain || others.length === 0 ? [job] : []),
     ...others.map((major) => onMajor(job, major)),
-    ...(copiesData(job, all) ? [onBareServer(job)] : []),
+    ...(all && copiesData(job) ? [onBareServer(job)] : []),
+    ...(all ? olderReleasesFor(job).map((release) => fromRelease(job, release)) : []),
   ];
 }
 
 /**
- * `versions` says on which versions of PostgreSQL a file runs: 'all' that it depends on, 'one' that fits it, or
- * only the 'main' one. With `all`, these are more versions. `newest` is the newest version that can be had.
+ * `all` adds the other versions of PostgreSQL, the bare servers and the older releases. With `onlyMain`, no run uses
+ * another version than `mainMajor`. `newest` is the newest version that can be had.
  * `packages` adds test/packages.
  */
-export function allRuns({ mainMajor, newest = newestMajor, versions = 'all', all = false, packages = all }) {
+export function allRuns({ mainMajor, newest = newestMajor, onlyMain = false, all = false, packages = all }) {
   return [
     ...jobsIn('unit'),
     ...jobsIn('simulation'),
-    ...jobsIn('integration').flatMap((job) => integrationRuns(job, { mainMajor, newest, all, versions })),
+    ...jobsIn('integration').flatMap((job) => integrationRuns(job, { mainMajor, newest, all, onlyMain })),
     ...jobsIn('faults'),
     ...(packages ? jobsIn('packages') : []),
   ];
+}
+
+/** One run of each file that `npm test` lacks. Of two runs it takes the later, on whose version the file tests more. */
+export function restRuns(options) {
+  const runs = allRuns(options).filter((job) => !isMainFile(job));
+  return [...new Map(runs.map((job) => [job.name, job])).values()];
 }
 
 const kinds = [
@@ -84,10 +97,9 @@ const kinds = [
 
 /** Counts the runs by their kind, one kind a line. */
 export function describeRuns(jobs) {
-  const plain = jobs.filter(({ variant }) => variant === undefined);
-  const counts = [
-    ...kinds.map(([folder, text]) => [plain.filter(({ name }) => name.startsWith(folder)).length, text]),
-    [jobs.length - plain.length, 'runs on other installations of PostgreSQL'],
-  ];
+  const counts = kinds.map(([folder, text]) => [
+    jobs.filter(({ name }) => name.startsWith(folder)).length,
+    text,
+  ]);
   return counts.filter(([count]) => count > 0).map(([count, text]) => `${String(count).padStart(6)} ${text}`);
 }

@@ -9,6 +9,7 @@ import { debianManagers, debianServerHeaders, unpackDebianPackages } from '../de
 import { quoted, writeLauncher } from '../debian-release.mjs';
 import { debianUnstableServer, toolsOf } from '../debian-server.mjs';
 import { condaServer, loadSource, root, systemServer } from '../setup.mjs';
+import { readWithFixtures } from './sources.mjs';
 import { newestMajor, previousMajor } from './versions.mjs';
 
 /**
@@ -75,6 +76,17 @@ const programsFor = {
   faults: forFaults,
   packages: forPackages,
 };
+
+/**
+ * The programs that these files on real servers may need. A test or its fixture must name a program to look for it, so
+ * no test is skipped for a program that is missing here. A set of Debian 13's packages comes whole.
+ */
+export function programsNamedBy(jobs) {
+  const source = jobs.map(readWithFixtures).join('\n');
+  const named = programsFor.servers.filter(({ name }) => new RegExp(`\\b${name}\\b`).test(source));
+  const sets = named.flatMap(({ debian13 }) => debian13 ?? []);
+  return programsFor.servers.filter((one) => named.includes(one) || sets.includes(one.debian13));
+}
 
 /** The main version on a system without PostgreSQL. */
 export const fallbackMajor = 17;
@@ -158,16 +170,17 @@ export class Programs {
   /** The result of `server`, by major version. */
   #servers = new Map();
 
-  /** `kinds` has keys of `programsFor`. Sets PATH and PGKEEPER_TEST_PROGRAMS for all later child processes. */
-  static async prepare(kinds) {
+  /**
+   * Provides the programs of `kinds`, which has keys of `programsFor`, and those that the files of `jobs` name.
+   * Sets PATH and PGKEEPER_TEST_PROGRAMS for all later child processes.
+   */
+  static async prepare(kinds, jobs = []) {
     const programs = new Programs();
     programs.#folder = await folderForPrograms();
     const bin = join(programs.#folder, 'programs', 'bin');
     process.env.PATH = [process.env.PATH, '/usr/sbin', '/sbin', bin].join(delimiter);
     process.env.PGKEEPER_TEST_PROGRAMS = programs.#folder;
-    const needed = [
-      ...new Map(kinds.flatMap((kind) => programsFor[kind]).map((one) => [one.name, one])).values(),
-    ];
+    const needed = [...new Set([...kinds.flatMap((kind) => programsFor[kind]), ...programsNamedBy(jobs)])];
     const missing = () => needed.filter((one) => !isOnPath(one));
     removeBrokenLaunchers(needed, bin);
     const toFetch = missing();

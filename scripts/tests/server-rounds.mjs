@@ -1,12 +1,11 @@
 // Runs the test files that need real servers: gives each run its installation of PostgreSQL, and its round.
 import { availableParallelism } from 'node:os';
 import { bareServer } from '../setup.mjs';
-import { isHeavyFault, slowestFirst, withEnvironment } from './jobs.mjs';
+import { slowestFirst } from './durations.mjs';
+import { filesAtOnce, roundOf, withEnvironment } from './jobs.mjs';
 import { minute, round } from './rounds.mjs';
 import { needsNewest, newestMajor, upgradeTargets } from './versions.mjs';
 
-/** Clusters often wait, so one more runs than there are cores. Four on two cores are no faster, and miss their leases. */
-const clustersAtOnce = Math.min(8, availableParallelism() + 1);
 /** The timeout applies to each file. The longest takes 6 minutes, and twice that on a slow machine. */
 const onServers = { timeoutMs: 20 * minute, secondTry: true };
 
@@ -37,23 +36,18 @@ export async function withServers(jobs, programs, main) {
   return ready;
 }
 
-function roundOf(job) {
-  if (job.name.startsWith('packages/')) return 'packages';
-  if (isHeavyFault(job)) return 'alone';
-  return /^(faults|integration\/serial)\//.test(job.name) ? 'pairs' : 'together';
-}
-
 export async function runOnServers(jobs, paceOf) {
-  const run = (title, name, pace, options) => {
+  const run = (title, name, pace) => {
     const chosen = slowestFirst(jobs.filter((job) => roundOf(job) === name));
     const environment = paceOf(pace);
     // npm may need these certificates to reach its registry.
     if (name === 'packages') environment.NODE_EXTRA_CA_CERTS = process.env.NODE_EXTRA_CA_CERTS;
-    return round(title, withEnvironment(chosen, environment), { ...onServers, ...options });
+    const concurrency = filesAtOnce(availableParallelism())[name];
+    return round(title, withEnvironment(chosen, environment), { ...onServers, concurrency });
   };
-  await run('timing-sensitive clusters, and some faults on real hosts', 'pairs', 1, { concurrency: 2 });
-  await run('faults that load the machine', 'alone', 1, { concurrency: 1 });
+  await run('timing-sensitive clusters, and some faults on real hosts', 'pairs', 1);
+  await run('faults that load the machine', 'alone', 1);
   // Clusters that run together slow each other down, so they get a longer T.
-  await run('real servers and clusters', 'together', 1.25, { concurrency: clustersAtOnce });
-  await run('packages', 'packages', 1, { concurrency: 1 });
+  await run('real servers and clusters', 'together', 1.25);
+  await run('packages', 'packages', 1);
 }

@@ -1,7 +1,7 @@
 // Counts the results of a run, and prints its summary.
 
 export const total = { passed: 0, failed: 0, skipped: 0 };
-/** The duration of each run of a file, as { job, seconds, cpuSeconds }. */
+/** The duration of each run of a file, as { job, seconds, cpuSeconds, isComplete }. */
 export const durations = [];
 /** The names of the tests that failed. */
 export const failedTests = [];
@@ -21,7 +21,9 @@ function describeFailure(title, { name, reason, isUnsafe }) {
 
 /** Counts the last run of a file. `failedAtFirst` has the failures of its first run, if it needed two. */
 export function record(job, { outcomes, seconds, cpuSeconds }, failedAtFirst = []) {
-  durations.push({ job, seconds, cpuSeconds });
+  const has = (wanted) => outcomes.some(({ outcome }) => outcome === wanted);
+  const isComplete = !has('failed') && (has('passed') || !has('skipped'));
+  durations.push({ job, seconds, cpuSeconds, isComplete });
   firstFailures.push(...failedAtFirst.map((failure) => describeFailure(job.title, failure)));
   for (const test of outcomes) {
     total[test.outcome] += 1;

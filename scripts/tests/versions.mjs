@@ -1,4 +1,7 @@
-// Says which test files run on which installations of PostgreSQL. Every file runs on the main one.
+// Says which test files run on which installations of PostgreSQL, and with which releases of pgkeeper.
+import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { root } from '../setup.mjs';
 import { sourceOf } from './jobs.mjs';
 
 export const newestMajor = 19;
@@ -8,7 +11,7 @@ export const oldestMajor = 14;
 
 /**
  * These files depend on the major version: SQL, views and functions, votes, the gate, logical slots, rewind
- * and the change of master. They also run on the other versions.
+ * and the change of master. `--all` repeats them on the other versions.
  */
 const versionFiles = [
   'parallel/five-nodes',
@@ -50,12 +53,8 @@ const versionFiles = [
   'servers/warm-cache',
 ];
 
-/** Besides the main installation, these files always run on this version. */
+/** These files test more on this version than on the main one. */
 const alsoOn = {
-  // The gate is compiled for each version, and most upgrades start from the version before the newest.
-  'parallel/major-upgrade': previousMajor,
-  'servers/gate': previousMajor,
-  'servers/gate-subscription': previousMajor,
   // Only there can another process hold up a promotion.
   'serial/failover': newestMajor,
   'servers/promotion-watch': newestMajor,
@@ -74,9 +73,9 @@ const limits = {
   'parallel/major-upgrade': (major, newest) => major < newest,
 };
 
-/** These files copy data. They also run without pg_rewind and pg_basebackup, where other means are used. */
-const copyingFiles = ['servers/copy-source'];
-const moreCopyingFiles = [
+/** These files copy data. `--all` repeats them without pg_rewind and pg_basebackup, where other means are used. */
+const copyingFiles = [
+  'servers/copy-source',
   'parallel/clone',
   'parallel/rejoin',
   'parallel/rejoin-failures',
@@ -89,8 +88,8 @@ export const upgradeTargets = { 16: 17 };
 
 const keyOf = ({ name }) => name.replace(/^integration\//, '');
 
-export const otherMajors = (all, newest) =>
-  all ? Array.from({ length: newest - oldestMajor + 1 }, (_, back) => newest - back) : [newest, oldestMajor];
+export const majorsUpTo = (newest) =>
+  Array.from({ length: newest - oldestMajor + 1 }, (_, back) => newest - back);
 
 export const dependsOnVersion = (job) => versionFiles.includes(keyOf(job));
 
@@ -98,8 +97,16 @@ export const extraMajorOf = (job) => alsoOn[keyOf(job)];
 
 export const appliesTo = (job, major, newest) => limits[keyOf(job)]?.(major, newest) ?? true;
 
-export const copiesData = (job, all) =>
-  [...copyingFiles, ...(all ? moreCopyingFiles : [])].includes(keyOf(job));
+export const copiesData = (job) => copyingFiles.includes(keyOf(job));
+
+/** The releases of pgkeeper for which `--all` repeats a file. The file itself tests the last release. */
+export function olderReleasesFor(job) {
+  if (keyOf(job) !== 'parallel/rolling-upgrade') return [];
+  return readdirSync(join(root, 'extension', 'released'))
+    .flatMap((name) => /^pg_keeper--([\d.]+)\.sql$/.exec(name)?.[1] ?? [])
+    .sort((a, b) => a.localeCompare(b, 'en', { numeric: true }))
+    .slice(0, -1);
+}
 
 /** Whether a file also uses the newest version's programs: as the target of an upgrade, or as the reference libpq. */
 export const needsNewest = (job) => /PGKEEPER_TEST_NEWEST_BIN|\/upgrade-scene\.js'/.test(sourceOf(job));

@@ -28,10 +28,10 @@ test('the two parts share no run, and have every test file that needs no command
   const files = readdirSync(join(packageFolder, 'test'), { recursive: true, encoding: 'utf8' })
     .filter((path) => path.endsWith('.test.ts') && !/^(packages|hosts|containers)\//.test(path))
     .map((path) => path.replace('.test.ts', ''));
-  assert.deepEqual(new Set([...main, ...rest].map((title) => title.split(' ')[0])), new Set(files));
+  assert.deepEqual([...main, ...rest].map((title) => title.split(' ')[0]).sort(), files.sort());
   assert.match(
     readFileSync(join(packageFolder, '.ci', 'run'), 'utf8'),
-    /^npm test -- "\$@"\nexec npm test -- --rest "\$@"$/m,
+    /^npm test -- "\$@"\nexec npm test -- --ci --no-build "\$@"$/m,
   );
 });
 
@@ -42,18 +42,33 @@ test('a file runs on the versions that it depends on, and only where it has some
       .map((job: { title: string }) =>
         job.title.replace(`integration/${name}`, 'main').replace('main on ', ''),
       );
-  assert.deepEqual(titles('servers/poll', {}), ['main', '19', '14']);
-  assert.deepEqual(titles('servers/gate', {}), ['main', '19', '14', '18']);
-  assert.deepEqual(titles('parallel/major-upgrade', {}), ['main', '14', '18']);
-  assert.deepEqual(titles('servers/poll', { all: true }), ['main', '19', '18', '17', '16', '14']);
-  assert.deepEqual(titles('servers/poll', { versions: 'one' }), ['main']);
-  assert.deepEqual(titles('parallel/logical-leftovers', { versions: 'one' }), ['19']);
-  assert.deepEqual(titles('parallel/logical-leftovers', { versions: 'main' }), ['main']);
+  const all = true;
+  assert.deepEqual(titles('servers/poll', { all }), ['main', '19', '18', '17', '16', '14']);
+  assert.deepEqual(titles('servers/gate', { all }), ['main', '19', '18', '17', '16', '14']);
+  assert.deepEqual(titles('parallel/major-upgrade', { all }), ['main', '18', '17', '16', '14']);
+  assert.deepEqual(titles('serial/failover', { all }), ['main', '19']);
+  assert.deepEqual(titles('servers/copy-source', { all }), [
+    'main',
+    'main without pg_rewind and pg_basebackup',
+  ]);
+  assert.deepEqual(titles('servers/poll', {}), ['main']);
+  assert.deepEqual(titles('parallel/logical-leftovers', {}), ['19']);
+  assert.deepEqual(titles('parallel/logical-leftovers', { onlyMain: true }), ['main']);
   assert.deepEqual(titles('parallel/wal-room-logical', {}), ['16']);
   // Without the newest version, the one before takes its place, also as the target of the upgrade.
-  assert.deepEqual(titles('servers/poll', { newest: 18 }), ['main', '18', '14']);
-  assert.deepEqual(titles('servers/gate', { newest: 18 }), ['main', '18', '14']);
-  assert.deepEqual(titles('parallel/major-upgrade', { newest: 18 }), ['main', '14']);
+  assert.deepEqual(titles('parallel/logical-leftovers', { newest: 18 }), ['18']);
+  assert.deepEqual(titles('servers/poll', { all, newest: 18 }), ['main', '18', '17', '16', '14']);
+  assert.deepEqual(titles('parallel/major-upgrade', { all, newest: 18 }), ['main', '17', '16', '14']);
+});
+
+test('only --all repeats the rolling upgrade, from each release before the last', () => {
+  const releases = (all: boolean) =>
+    allRuns({ mainMajor: 15, all }).flatMap(
+      (job: { environment: NodeJS.ProcessEnv }) => job.environment['PGKEEPER_TEST_RELEASE'] ?? [],
+    );
+  assert.deepEqual(releases(false), []);
+  assert.deepEqual(releases(true).slice(0, 3), ['0.1.0', '0.2.0', '0.3.0']);
+  assert.equal(releases(true).length, readdirSync(join(packageFolder, 'extension', 'released')).length - 1);
 });
 
 test('the tests run on the versions that the program supports', async () => {

@@ -1,0 +1,31 @@
+// The files that every run of `npm test -- --ci` has. They guard the two guarantees and the upgrades.
+// Each is named, so that a new file does not join them by its folder. Their time is taken from the files that run in turn.
+
+const inFolder = (folder, names) => names.split(/\s+/).map((name) => `${folder}/${name}`);
+
+export const alwaysInCi = [
+  ...inFolder('simulation', 'new-epoch new-wish scenarios spin/protocol storms'),
+  ...inFolder('faults', 'busy-master'),
+  ...inFolder('integration/parallel', 'major-upgrade rolling-upgrade'),
+  ...inFolder(
+    'integration/serial',
+    'epoch-record gate-cluster guard guard-process kill later-timeline lost-disk notices partitions',
+  ),
+  ...inFolder(
+    'integration/servers',
+    `add-node-password as-root assumptions clone-command commands-refused copy-inside copy-source
+    former-master gate-build gate-subscription half-rewound harmful-settings hba-trial history-views
+    join-access libpq logical-stop login-trial master-again older-source poll private-server promotion-watch
+    registry-addresses registry-clone-name registry-concurrency registry-conninfo registry-defaults
+    registry-locks registry-polling registry-promoted registry-replicas registry-rights registry-settings
+    registry-tables registry-upgrade registry-worker-warning registry-writers replacement resignation
+    reused-sessions round-trips schema-drift server-unit version-facts vote-sessions vote-transfer
+    wal-comparison warm-cache`,
+  ),
+];
+
+/** These also run on the newest version of PostgreSQL. */
+export const alwaysOnNewest = inFolder(
+  'integration/servers',
+  'assumptions gate poll version-facts vote-sessions',
+);
