@@ -178,7 +178,7 @@ if (values['save-durations']) saveDurations(durations);
 const advice = programs.advice();
 if (advice.length > 0 && process.env.CI === 'true') recordFailure('with CI=true, no program may be missing');
 const isWhole = (part === 'rest' || part === 'all') && pattern === '' && !onlyMain && advice.length === 0;
-const isWholePass = isWhole && total.failed === 0 && commit !== null;
+const isWholePass = isWhole && total.failed === 0 && commit !== null && !values['no-build'];
 if (isWholePass) recordWholePass(commit);
 finish([
   ...programs.substitutes(),

@@ -58,6 +58,9 @@ const alsoOn = {
   // Only there can another process hold up a promotion.
   'serial/failover': newestMajor,
   'servers/promotion-watch': newestMajor,
+  // Parallel apply workers, and failover slots.
+  'servers/gate-subscription': newestMajor,
+  'parallel/logical-slots': newestMajor,
   // The builtin collation provider, and subscriptions that pg_upgrade carries over.
   'parallel/upgrade-contents': 17,
   // Only there do the workers copy logical slots.

@@ -88,14 +88,15 @@ async function stopStream(client: pg.Client, { dataDirectory }: Node): Promise<s
     await ask('select pg_reload_conf()');
   }
   // Blocked replay keeps the old stream alive.
-  for (const until = performance.now() + boundMs; performance.now() < until; await delay(50)) {
+  for (let deadline = Number.POSITIVE_INFINITY; ; await delay(50)) {
     const sql = `select current_setting('primary_conninfo') as conninfo where not exists (select from pg_stat_wal_receiver)`;
     const [stopped] = (await ask(sql)) as { readonly conninfo: string }[];
     if (stopped !== undefined && isMarkedAsCopy(stopped.conninfo))
       return 'This server no longer streams: its primary_conninfo leads nowhere.';
+    if (performance.now() > deadline) throw new Error('the new primary_conninfo has not taken effect');
     await endWalReceiver(dataDirectory ?? '');
+    deadline = Math.min(deadline, performance.now() + boundMs);
   }
-  throw new Error('the new primary_conninfo has not taken effect');
 }
 
 function refusalOf(nodeName: string, conninfo: string, outcome: string): CommandFailure {

@@ -21,13 +21,21 @@ function signalEach(processes: Iterable<ServerProcess>, signal: NodeJS.Signals):
   return found;
 }
 
+/** The postmaster is stopped before the host's processes are listed, so that the list has every session. */
+function stopAll(dataDirectory: string): readonly ServerProcess[] {
+  const [first] = scanServerProcesses(dataDirectory);
+  if (first === undefined) return [];
+  signalEach(scanServerProcesses(dataDirectory, [first.parent, first.pid]), 'SIGSTOP');
+  return signalEach(scanServerProcesses(dataDirectory), 'SIGSTOP');
+}
+
 /**
  * The first step of a fence: sends SIGSTOP to the server's processes, which then acknowledge nothing. It needs no
  * write, and no supervisor reacts to it. `killServer` must follow.
  */
 export function suspendServer(dataDirectory: string): void {
   try {
-    signalEach(scanServerProcesses(dataDirectory), 'SIGSTOP');
+    stopAll(dataDirectory);
   } catch {
     // `killServer` reports a directory that cannot be examined.
   }
@@ -39,7 +47,7 @@ export function suspendServer(dataDirectory: string): void {
  * would also take the CPU from this one, while others still commit.
  */
 function killOnce(dataDirectory: string): boolean {
-  const stopped = signalEach(scanServerProcesses(dataDirectory), 'SIGSTOP');
+  const stopped = stopAll(dataDirectory);
   // The postmaster goes last. A process that hides its working directory is recognised only by its parent.
   const parents = new Set(stopped.map(({ parent }) => parent));
   const pids = stopped.map(({ pid }) => pid).sort((a, b) => Number(parents.has(a)) - Number(parents.has(b)));

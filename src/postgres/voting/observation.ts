@@ -46,7 +46,7 @@ export const workersSql = (
 ): string => `(select json_agg(json_build_object(
     'name', w.name || case when octet_length(a.application_name) = 63 then '${cutMark}' else '' end,
     'silentMs', extract(epoch from clock_timestamp() - coalesce(a.state_change,
-      (select clock_timestamp() from pg_locks l where l.pid = a.pid and l.locktype = 'advisory' and l.objsubid = 1 limit 1), a.backend_start)) * 1000,
+      case when a.pid in (select l.pid from pg_locks l where l.locktype = 'advisory' and l.objsubid = 1) then clock_timestamp() end, a.backend_start)) * 1000,
     'rejoining', starts_with(a.application_name, 'pgk rejoining '),
     'fenced', a.application_name ~ '^pgk (${fencedStates.join('|')}) '))
     from pg_stat_activity a, substring(a.application_name from ${pattern}) as w(name) where w.name is not null

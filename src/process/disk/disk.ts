@@ -6,7 +6,7 @@
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
+import { setTimeout as delay, setImmediate as nextTurn } from 'node:timers/promises';
 import { messageOf } from '../../text/error-text.js';
 import { describeFailure, runProgram } from '../run-command.js';
 import { WriteShell } from './write-shell.js';
@@ -69,7 +69,9 @@ export class Disk {
   responds(place: DiskPlace, boundMs: number): Promise<boolean> {
     const { done } = this.write(place);
     const leftMs = Math.max(0, boundMs - this.waitingMs(place));
-    return Promise.race([done.then(() => true), delay(leftMs, false, { ref: false })]);
+    // After a delay of this process, timers run before the end of the write is noticed.
+    const late = delay(leftMs, undefined, { ref: false }).then(() => nextTurn(false));
+    return Promise.race([done.then(() => true), late]);
   }
 
   /** Resolves when a test write has ended on both disks, however long that takes. */

@@ -75,7 +75,7 @@ describe('killing a server', { skip: process.platform !== 'linux' && 'the test r
     await killServer(data, 1);
     await untilGone();
     assert.deepEqual(
-      sent.slice(0, all.length),
+      [...new Set(sent)].slice(0, all.length),
       all.map((pid) => `${pid} SIGSTOP`),
     );
   });
