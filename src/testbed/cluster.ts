@@ -168,11 +168,15 @@ export class TestCluster {
     const worker = new TestWorker({
       program: options.program,
       server,
-      conninfo: server.conninfo(keeperRole),
+      conninfo: this.workerConninfo(server),
     });
     const node = { name, server, worker };
     this.#nodes.set(name, node);
     return node;
+  }
+
+  protected workerConninfo(server: TestServer): string | null {
+    return server.conninfo(keeperRole);
   }
 
   async #localPlace(): Promise<{ readonly host: string; readonly port: number; readonly namespace: null }> {

@@ -19,7 +19,8 @@ export interface Decision {
 export interface WorkerOptions {
   readonly program: string;
   readonly server: TestServer;
-  readonly conninfo: string;
+  /** Null if the server's files have it, as after `init`. */
+  readonly conninfo: string | null;
 }
 
 export class TestWorker {
@@ -48,8 +49,7 @@ export class TestWorker {
       'worker',
       '-D',
       server.dataDirectory,
-      '-d',
-      conninfo,
+      ...(conninfo === null ? [] : ['-d', conninfo]),
       '--bin-directory',
       server.installation.binDirectory,
     ];

@@ -1,0 +1,69 @@
+/** A test cluster with what `init` and `join` install: their settings, T = 5 s, passwords, and the jobs' real periods. */
+import { execFile } from 'node:child_process';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { TestCluster, type TestNode } from '../../src/testbed/cluster.js';
+import { environment } from './command-line.js';
+import { linkLibrariesWithoutGate } from './gate-module.js';
+
+/** Of the options, `syncNames` only says whether sync is on. The gate is loaded only if `settings` name it. */
+export class InstalledCluster extends TestCluster {
+  readonly #passfile = join(this.folder, 'secret', 'pgpass');
+
+  override async create(): Promise<void> {
+    const { nodes, syncNames = '' } = this.options;
+    const first = await this.addServer('n1');
+    const network = ['--network', first.server.host.replace(/\d+$/, '0/24')];
+    const sync = syncNames === '' ? ['--async'] : [];
+    await this.#setUp(first, 'init', '--passfile', this.#passfile, ...network, ...sync);
+    for (let number = 2; number <= nodes; number++) await this.join(`n${number}`, first);
+    await this.untilSettled(first.name);
+  }
+
+  async join(name: string, { server }: TestNode): Promise<void> {
+    const from = ['--from', `${server.host}:${server.port}`, '--password-file', this.#passfile];
+    await this.#setUp(await this.addServer(name), 'join', ...from);
+  }
+
+  /** Runs a command on that node's host, and returns its output. Rejects if it fails. */
+  async run({ server }: TestNode, ...args: readonly string[]): Promise<string> {
+    const onHost = server.namespace === null ? [] : ['ip', 'netns', 'exec', server.namespace];
+    const [program = '', ...rest] = [
+      ...onHost,
+      process.execPath,
+      this.options.program,
+      ...args,
+      '-D',
+      server.dataDirectory,
+    ];
+    return (await promisify(execFile)(program, rest, { env: environment() })).stdout;
+  }
+
+  protected override workerConninfo(): null {
+    return null;
+  }
+
+  async #setUp(node: TestNode, ...command: readonly string[]): Promise<void> {
+    const { name, host, port, folder, dataDirectory, installation } = node.server;
+    const settings = {
+      // A killed server must leave nothing outside its folder.
+      unix_socket_directories: folder,
+      dynamic_shared_memory_type: 'mmap',
+      dynamic_library_path: linkLibrariesWithoutGate(installation, join(folder, 'libdir')),
+      ...this.options.settings,
+    };
+    await this.run(
+      node,
+      ...command,
+      ...['--name', name, '--host', host, '--port', String(port), '--no-service'],
+      ...['--bin-directory', installation.binDirectory],
+      ...Object.entries(settings).flatMap((setting) => ['--set', setting.join('=')]),
+    );
+    // The test's clients log in without a password.
+    const rules = join(dataDirectory, 'pg_hba.conf');
+    writeFileSync(rules, `host all postgres all trust\n${readFileSync(rules, 'utf8')}`);
+    process.kill(Number.parseInt(readFileSync(join(dataDirectory, 'postmaster.pid'), 'utf8'), 10), 'SIGHUP');
+    node.worker.start();
+  }
+}
