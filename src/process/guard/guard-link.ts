@@ -29,6 +29,8 @@ const retryMs = 250;
 const aheadMs = 1500;
 const startBoundMs = 5000;
 const endBoundMs = 500;
+/** A deadline that is nearer than this is extended at once. */
+const urgentMs = 2000;
 
 export class GuardLink implements Guard {
   readonly #options: GuardLinkOptions;
@@ -42,6 +44,8 @@ export class GuardLink implements Guard {
   #startedAt = Number.NEGATIVE_INFINITY;
   #timer: NodeJS.Timeout | null = null;
   #ahead: NodeJS.Timeout | null = null;
+  /** Set while the last order waits for the end of this round of the event loop. */
+  #deferred: NodeJS.Immediate | undefined;
   #ended = false;
   #connecting = false;
   #secret = '';
@@ -57,7 +61,14 @@ export class GuardLink implements Guard {
     if (order.kind === 'unchanged' && (order.stays !== true || this.#last !== null)) return;
     if (this.#last !== null && isSame(order, this.#last)) return;
     const isArmed = this.#last?.kind === 'end-at';
+    const mayWait = isEarlyExtension(this.#last, order);
+    if (!mayWait) this.#sendDeferred();
     this.#last = order;
+    if (this.#socket !== null && mayWait) {
+      // A write wakes the guard, which then takes the CPU on a busy host. So the renewals are sent first.
+      this.#deferred ??= setImmediate(() => this.#sendDeferred());
+      return;
+    }
     if (this.#socket !== null) {
       // A guard that was started in advance may belong to a data directory that has since been replaced. The
       // next worker would not find that guard, so it is dropped instead of armed.
@@ -77,6 +88,7 @@ export class GuardLink implements Guard {
   /** Stands the guard down when the worker stops. With `stays`, the guard keeps its order. */
   async end(stays: boolean): Promise<void> {
     this.#ended = true;
+    this.#sendDeferred();
     for (const timer of [this.#timer, this.#ahead]) if (timer !== null) clearTimeout(timer);
     const socket = this.#socket ?? this.#input;
     if (socket === null) return;
@@ -87,6 +99,12 @@ export class GuardLink implements Guard {
       else socket.end(this.#encoded({ kind: 'stand-down' }));
       setTimeout(resolve, endBoundMs);
     });
+  }
+
+  #sendDeferred(): void {
+    if (this.#deferred !== undefined && this.#last !== null) this.#socket?.write(this.#encoded(this.#last));
+    clearImmediate(this.#deferred);
+    this.#deferred = undefined;
   }
 
   #encoded(order: GuardOrder): string {
@@ -214,6 +232,14 @@ export class GuardLink implements Guard {
   get startedPid(): number | null {
     return this.#child?.pid ?? null;
   }
+}
+
+/** Whether `next` only postpones a deadline that is still far off. Until it is sent, the guard has the earlier one. */
+function isEarlyExtension(last: GuardOrder | null, next: GuardOrder): boolean {
+  if (last?.kind !== 'end-at' || next.kind !== 'end-at') return false;
+  return (
+    next.at > last.at && last.at - performance.now() > urgentMs && isSame(last, { ...next, at: last.at })
+  );
 }
 
 function isSame(a: GuardOrder, b: GuardOrder): boolean {

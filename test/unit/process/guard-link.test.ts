@@ -113,3 +113,33 @@ test('a guard started ahead of need is abandoned if the data directory is replac
     }
   }),
 );
+
+test('extensions of a far deadline are merged, and any other order keeps its place', { skip }, () =>
+  withDeafGuard(async (link, _, folder) => {
+    let received = '';
+    const guard = createServer((socket) =>
+      socket.on('data', (data) => {
+        received += data;
+      }),
+    );
+    const { socket, secret } = guardMeeting(folder);
+    guard.listen(socket);
+    const kinds = () => received.split('\n').flatMap((line) => decodeOrder(line, secret)?.kind ?? []);
+    const endIn = (...times: number[]) => {
+      for (const ms of times) link.tell({ ...endLater(), at: performance.now() + ms });
+    };
+    try {
+      endIn(60_000);
+      await until('the guard is connected', () => kinds().length === 1);
+      endIn(61_000, 62_000);
+      await until('the guard has the extension', () => kinds().length > 1);
+      assert.equal(kinds().length, 2);
+      endIn(63_000, 500, 600, 700);
+      link.tell({ kind: 'stand-down' });
+      await until('the guard stands down', () => kinds().at(-1) === 'stand-down');
+      assert.equal(kinds().length, 7);
+    } finally {
+      guard.close();
+    }
+  }),
+);
