@@ -32,13 +32,15 @@ export interface VoterSessions {
   close(voter: string): void;
   command(voter: string, id: number, command: Command, deadlineMs: number, heed: Heed): void;
   /** Shown as application_name of every session. */
-  setState(state: string): void;
+  setState(state: string, isOverloaded: boolean): void;
   end(): Promise<void>;
 }
 
 export interface Probe {
   indirectPoll(via: string, viaConninfo: string, target: string, round: number, deadlineMs: number): void;
   probeOwn(deadlineMs: number): void;
+  /** A login that gets no answer causes no event. */
+  probeLogin(timeoutMs: number): void;
   probeStandby(voter: string, conninfo: string, deadlineMs: number): void;
   compareWal(request: WalComparisonRequest): void;
 }

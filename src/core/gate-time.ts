@@ -84,3 +84,13 @@ function awaitsEpoch(k: Keeper, { cause, phase }: Election): boolean {
 function leaseWithoutSession(k: Keeper): number | null {
   return k.leads && hasLease(k) && !mayGoOn(k) ? leaseUntil(k) : null;
 }
+
+/**
+ * Whether the gate can do with the order that it has. A later time waits until it adds a quarter of what is left,
+ * because each vote's renewal moves the lease a little. An earlier time never waits.
+ */
+export function isOrderCurrent(delivered: GateOrder | null, wanted: GateOrder, now: number): boolean {
+  if (delivered?.run !== wanted.run || delivered.waitMs !== wanted.waitMs) return false;
+  if (delivered.until >= wanted.until) return delivered.until === wanted.until;
+  return delivered.until - now > 0.75 * (wanted.until - now);
+}

@@ -47,6 +47,8 @@ export interface NodeView {
   readonly isInTwoZones: boolean | null;
   /** This master's commits wait for a missing standby, because of a strict mode. */
   readonly waitsStrictly: boolean;
+  /** This master's server is slow to answer logins, or its worker is starved. */
+  readonly isOverloaded?: boolean;
   readonly isPaused: boolean;
   readonly priority: number;
   /** Null while the worker has no session on the local server. */
@@ -94,6 +96,7 @@ export function nodeView(k: Keeper, now: number): NodeView {
     },
     isInTwoZones: registry === null ? null : areCommitsInTwoZones(registry),
     waitsStrictly: role.kind === 'master' && waitsStrictly(role),
+    isOverloaded: role.kind === 'master' && role.isOverloaded,
     isPaused: isPaused(k),
     priority: priorityOf(registry, settings.name, settings.priority),
     server: local === null ? null : withoutSecrets(local),

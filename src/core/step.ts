@@ -12,6 +12,7 @@ import { ingestMasterPosition } from './election/failover-lag.js';
 import { forgetForced, ingestFailoverRequest, outdateLossByHearing } from './election/failover-request.js';
 import { trackLostWal } from './election/lost-wal.js';
 import { isPromisedInVain } from './history/ranking.js';
+import { watchRenewals } from './lease/late-renewal.js';
 import { finishReleases, ingestVote, renewVotes, tellVoters } from './lease/lease.js';
 import { ingestNotice } from './lease/notice.js';
 import { trackPause } from './lease/pause.js';
@@ -20,6 +21,7 @@ import {
   heartbeatMs,
   ingestLink,
   livingMaster,
+  markLateLinks,
   masterLink,
   matchLinks,
   observe,
@@ -28,6 +30,7 @@ import {
   seenSince,
 } from './links/links.js';
 import { ingestOwnRow } from './links/local-cluster-state.js';
+import { postponesLogin, trackDelays } from './links/starvation.js';
 import { due, isIdle, newTurn, note, send, type Turn } from './links/turn.js';
 import type { KeeperEvent } from './model/events.js';
 import { isInMaintenance, isMasterLeaving } from './model/plan.js';
@@ -60,8 +63,10 @@ export function step(k: Keeper, event: KeeperEvent, now: number): Turn {
   if (now < k.now) throw new Error('invariant: monotonic time went backwards');
   if (now - k.now > k.settings.leaseTtlMs) k.awakeSince = now;
   k.now = now;
+  trackDelays(k);
   const turn = newTurn();
   ingest(k, turn, event);
+  markLateLinks(k, turn, event);
   trackResignation(k);
   finishReleases(k, turn);
   searchMaster(k, turn);
@@ -76,10 +81,12 @@ export function step(k: Keeper, event: KeeperEvent, now: number): Turn {
   if (k.role.kind !== 'replica') warnOfTwoNodes(k, turn);
   watchPools(k, turn);
   renewVotes(k, turn);
+  watchRenewals(k, turn, event);
   tellVoters(k, turn);
   report(k, turn);
   openLinks(k, turn);
   listen(k, turn);
+  k.delays.wakeAt = turn.wakeAt;
   return turn;
 }
 
@@ -88,6 +95,7 @@ function ingest(k: Keeper, turn: Turn, event: KeeperEvent): void {
     k.settings = event.settings;
     // Restart the silence timer: a shorter T must not apply to polls that were sent at the old interval.
     if (k.role.kind === 'master') k.role.ownAliveAt = k.now;
+    k.renewals.majorityAt = null;
   }
   if (event.kind === 'note') note(k, turn, event.code, event.details);
   if (event.kind === 'disk-stalled') ingestDiskStall(k, turn, event);
@@ -223,6 +231,8 @@ function report(k: Keeper, turn: Turn): void {
   const state = stateName(k);
   if (k.journal.length === 0 && state === k.reportedState) return;
   if (!due(k, turn, k.reportAfter)) return;
+  // A master's report needs a login.
+  if (postponesLogin(k, k.journal[0]?.at ?? 0)) return;
   send(k, turn, link, { kind: 'report', events: k.journal.slice(0, 50), state });
 }
 

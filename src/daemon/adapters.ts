@@ -1,5 +1,5 @@
 /** Creates the adapters through which the core reaches the servers, the guard and the disk. */
-import { failoverTimeMs, pollDeadlineMs, startupPolls } from '../core/model/types.js';
+import { failoverTimeMs, loginTimeoutMs, pollDeadlineMs } from '../core/model/types.js';
 import type { Emit, Ports } from '../ports.js';
 import { DiskNotices } from '../postgres/reports/disk-notices.js';
 import { GateLink } from '../postgres/voting/gate-link.js';
@@ -12,6 +12,7 @@ import { DiskProbe } from '../process/disk/disk-probe.js';
 import { markBoundMs } from '../process/disk/frozen-fence.js';
 import { GuardLink } from '../process/guard/guard-link.js';
 import { LocalServer } from '../process/own-server.js';
+import { PostmasterProgress } from '../process/postmaster-progress.js';
 import { WalTail } from '../process/wal-tail.js';
 import type { LiveSettings } from './live-settings.js';
 import type { Host } from './worker-host.js';
@@ -26,13 +27,14 @@ export interface Adapters {
 export function adaptersOf(
   { control, logger }: Host,
   live: LiveSettings,
-  isServing: () => boolean,
+  { isServing, isStarved }: Readonly<Record<'isServing' | 'isStarved', () => boolean>>,
   emit: Emit,
 ): Adapters {
   const { nodeName, ownConninfo } = live.settings;
   const deadlineMs = (): number => pollDeadlineMs(live.core);
   const dataDirectory = (): string => live.settings.dataDirectory ?? '';
   const walTail = new WalTail(dataDirectory());
+  const progress = new PostmasterProgress(dataDirectory);
   const disk = new Disk(dataDirectory(), true);
   const server = new LocalServer(control, { nodeName, ownConninfo, disk }, emit);
   const notices = new DiskNotices(nodeName, () =>
@@ -43,6 +45,7 @@ export function adaptersOf(
     emit,
     failoverMs: () => failoverTimeMs(live.core),
     mayWrite: isServing,
+    isStarved,
     warn: (message) => logger.warn(message),
     onTroubles: (troubles) => notices.show(troubles),
   });
@@ -54,12 +57,12 @@ export function adaptersOf(
         ownConninfo,
         leaseTtlMs: () => live.settings.leaseTtlMs,
         connectTimeoutMs: deadlineMs,
-        startupTimeoutMs: () => startupPolls * deadlineMs(),
+        startupTimeoutMs: () => loginTimeoutMs(live.core),
         endsWithinRecord: (poll) => walTail.endsWithinRecord(poll),
       },
       emit,
     ),
-    probe: new PostgresProbe(ownConninfo, emit),
+    probe: new PostgresProbe(ownConninfo, () => progress.isEvident(), emit),
     guard: new GuardLink({
       dataDirectory,
       command: [

@@ -2,6 +2,7 @@
  * The worker while it takes part in the cluster. It connects the core, the jobs, the hooks and the listener, and
  * handles signals. It contains none of the worker's decisions.
  */
+
 import { howToSee, seesServer, whyUnseen } from '../cluster/connection/unseen-server.js';
 import type { Note } from '../core/model/reasons.js';
 import { failoverTimeMs } from '../core/model/types.js';
@@ -30,7 +31,13 @@ import { LiveSettings, outerSourceOf } from './live-settings.js';
 import { shownSettings } from './shown-settings.js';
 import { handOver } from './switchover-at-stop.js';
 import { targetWarming } from './target-warming.js';
-import { beforeHostStop, beforeUnitStop, type UnitStopOptions } from './unit-stop.js';
+import {
+  beforeHostStop,
+  beforeUnitStop,
+  beforeWorkerStop,
+  type UnitStopOptions,
+  unitStopBoundMs,
+} from './unit-stop.js';
 import { shippedWatchdogMs, watchdogTimeMs } from './watchdog-time.js';
 import { type Host, stopSignals } from './worker-host.js';
 
@@ -74,9 +81,11 @@ export class Daemon {
     this.#logger = logger;
     this.#service = host.service;
     this.#handover = handover;
+    const isStarved = (): boolean => this.#worker.isStarved();
     this.#scheduler = new Scheduler({
       ownConninfo: settings.ownConninfo,
       logger,
+      isStarved,
       testPeriods: process.env['PGKEEPER_TEST_PERIODS'],
     });
     this.#live = new LiveSettings(loaded, settings, {
@@ -101,7 +110,12 @@ export class Daemon {
     // The adapters send no event before the worker has started.
     let toWorker: Emit = () => undefined;
     const emit: Emit = (event) => toWorker(event);
-    const { ports, server, diskProbe } = adaptersOf(host, this.#live, () => this.#situation.isServing, emit);
+    const { ports, server, diskProbe } = adaptersOf(
+      host,
+      this.#live,
+      { isServing: () => this.#situation.isServing, isStarved },
+      emit,
+    );
     this.#diskProbe = diskProbe;
     const warming = targetWarming(
       { ...settings, conninfoOf: (node) => this.#worker.conninfoOf(node), situation: () => this.#situation },
@@ -260,7 +274,15 @@ export class Daemon {
       settings: this.settings,
       preparesUnitStop: () => this.#preparesUnitStop,
     }).catch((error: unknown) => this.#logger.warn(String(error)));
-    if (this.#handover) await handOver(this.settings, () => this.#situation.state, log);
+    if (this.#handover) return handOver(this.settings, () => this.#situation.state, log);
+    const { handoverOnWorkerStop, shutdownTimeoutMs } = this.settings;
+    const hasSuccessors = this.#situation.isMaster && this.#worker.otherNodes().length > 0;
+    if (!handoverOnWorkerStop || !hasSuccessors || !this.#host.unit.stopsOnlyWorker()) return;
+    this.#service.extendTimeout(unitStopBoundMs(shutdownTimeoutMs));
+    await beforeWorkerStop(
+      this.#stopOptions('systemd stops the worker'),
+      () => this.#situation.state.name === 'standby:connected',
+    );
   }
 
   /**

@@ -216,6 +216,7 @@ function jobsOf(options: JobOptions, parts: Parts): readonly Job<JobName>[] {
       name: 'logins',
       first: loginPeriods.soonMs,
       everyMs: loginPeriods.everyMs,
+      when: () => !worker.isStarved(),
       run: () => logins.run(),
       stop: () => logins.stop(),
     },

@@ -73,13 +73,30 @@ export async function beforeUnitStop(options: UnitStopOptions): Promise<void> {
 /** For `pgkeeper run`, which ends. Never rejects. The worker must still run, or the guard would kill a master. */
 export function beforeHostStop(options: UnitStopOptions): Promise<void> {
   const { settings, control, watch, log } = options;
-  const handingOver = { ...options, settings: () => ({ ...settings(), handoverOnStop: true }) };
   return watch.whileStopping(async () => {
-    await leaveCluster(handingOver, performance.now() + handoverBoundMs(settings())).catch((error: unknown) =>
-      log(`the node stops without a handover: ${maskedMessageOf(error)}`),
+    await leaveCluster(withHandover(options), performance.now() + handoverBoundMs(settings())).catch(
+      (error: unknown) => log(`the node stops without a handover: ${maskedMessageOf(error)}`),
     );
     await control.stopDirectly(settings().shutdownTimeoutMs).catch(() => undefined);
   });
+}
+
+/**
+ * For `systemctl stop pgkeeper` on the master, whose server would be killed by the guard. Returns when the server
+ * `isFollowing` its successor, because nobody else would start it. Never rejects.
+ */
+export async function beforeWorkerStop(options: UnitStopOptions, isFollowing: () => boolean): Promise<void> {
+  const deadline = performance.now() + handoverBoundMs(options.settings());
+  try {
+    await leaveCluster(withHandover(options), deadline);
+    while (!isFollowing() && !options.unit.hasStopJob() && performance.now() < deadline) await delay(pollMs);
+  } catch (error) {
+    options.log(`the worker stops without a handover: ${maskedMessageOf(error)}`);
+  }
+}
+
+function withHandover(options: UnitStopOptions): UnitStopOptions {
+  return { ...options, settings: () => ({ ...options.settings(), handoverOnStop: true }) };
 }
 
 async function leaveCluster(options: UnitStopOptions, until: number): Promise<void> {

@@ -27,6 +27,11 @@ export async function runWorker(request: LoadRequest, handover = false): Promise
   // Otherwise V8 discards the bytecode of rarely used code, such as an election, and has to compile it again
   // during a failover.
   setFlagsFromString('--no-flush-bytecode');
+  // Otherwise V8 compacts an idle heap three times in a row, every minute or two. Among a hundred running backends
+  // that takes longer than the lease. A full collection now comes only when the heap has grown.
+  setFlagsFromString('--no-incremental-marking');
+  // On a busy host, each collection would wait until its other threads get the CPU.
+  setFlagsFromString('--no-parallel-scavenge');
   optimizeLate();
   let loaded = await loadSettings({ ...request, finishesCopies: true });
   let settings = usableSettings(loaded);

@@ -142,6 +142,12 @@ export const settingsTable = {
     'off',
     "switch over before systemd stops the master's unit, as for a reboot or a package upgrade",
   ),
+  handoverOnWorkerStop: setting(
+    'handover_on_worker_stop',
+    onOff,
+    'off',
+    "switch over before systemd stops the master's worker, but not before it restarts it",
+  ),
   cloneCommand: setting(
     'clone_command',
     command,

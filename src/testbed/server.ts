@@ -195,6 +195,13 @@ export class TestServer {
     this.#signal('SIGCONT');
   }
 
+  signalPostmaster(signal: NodeJS.Signals): void {
+    process.kill(
+      Number.parseInt(readFileSync(join(this.dataDirectory, 'postmaster.pid'), 'utf8'), 10),
+      signal,
+    );
+  }
+
   #signal(...signals: readonly NodeJS.Signals[]): void {
     const processes = serverProcesses(this.dataDirectory);
     for (const signal of signals)

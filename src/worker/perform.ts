@@ -20,6 +20,8 @@ export function perform(effect: Effect, ports: Ports, conninfoOf: (voter: string
       );
     case 'probe-own':
       return ports.probe.probeOwn(effect.deadlineMs);
+    case 'probe-login':
+      return ports.probe.probeLogin(effect.timeoutMs);
     case 'probe-standby':
       return ports.probe.probeStandby(effect.voter, conninfoOf(effect.voter) ?? '', effect.deadlineMs);
     case 'compare-wal':

@@ -8,6 +8,7 @@ import { gateOrder } from '../core/gate-time.js';
 import { guardOrder } from '../core/guard-deadline.js';
 import { lapseVotes } from '../core/lease/lease.js';
 import { voterNamed, votersOf } from '../core/links/links.js';
+import { isStarvedMaster } from '../core/links/starvation.js';
 import type { KeeperEvent } from '../core/model/events.js';
 import { newKeeper } from '../core/model/new-keeper.js';
 import { comesBackFenced, isMasterLeaving } from '../core/model/plan.js';
@@ -246,12 +247,17 @@ export class Worker {
     this.#ports.server.remember?.(nodes?.filter(({ kind }) => kind === 'node') ?? [], isKept);
   }
 
+  isStarved(): boolean {
+    return isStarvedMaster(this.#keeper);
+  }
+
   isDrill(): boolean {
     return isDrill(this.#keeper.registry);
   }
 
   #show(state: string): void {
     const { role, registry } = this.#keeper;
+    this.#ports.voters.setState(state, role.kind === 'master' && role.isOverloaded);
     const view: WorkerView = {
       state,
       nodes: votersOf(this.#keeper).length,
@@ -261,7 +267,6 @@ export class Worker {
     };
     if ((Object.keys(view) as (keyof WorkerView)[]).every((key) => view[key] === this.#shown[key])) return;
     this.#shown = view;
-    this.#ports.voters.setState(state);
     this.#onView(this.#shown);
   }
 }

@@ -28,7 +28,7 @@ faultSuite('a busy master without synchronous replication', cluster, (step) => {
       step(name, { quick: isHung === (kind === 'idle') }, (scene) => {
         const { master } = scene;
         pinToCores(scene.cluster.nodes, [master]);
-        return withLoad(master.server, kind, clients, async () => {
+        return withLoad([master], kind, clients, async () => {
           await scene.untilWriting(master);
           scene.strike();
           if (isHung) master.worker.freeze();

@@ -21,6 +21,7 @@ import { PrimaryProbe } from './fault-primaries.js';
 import { type ClusterFacts, type Prediction, type ToldEvent, toldBy } from './fault-record.js';
 import { killGuards, losePower, signalGuardsIn } from './guards.js';
 import { Hosts } from './hosts.js';
+import { InstalledCluster } from './installed-cluster.js';
 import { preparedServers } from './prepared-servers.js';
 
 export const facts: ClusterFacts = { postgres: installation.version, failoverTimeMs, leaseTtlMs };
@@ -28,6 +29,8 @@ export const facts: ClusterFacts = { postgres: installation.version, failoverTim
 export interface SceneOptions extends Partial<ClusterOptions> {
   readonly nodes: number;
   readonly syncNames: string;
+  /** `init` and `join` set the nodes up. */
+  readonly isInstalled?: boolean;
   /** Starts the HTTP listeners, and asks every node for /primary throughout. */
   readonly asksPrimary?: boolean;
   /** Makes the clients this many times slower, so that those of many hosts do not take all the CPU. */
@@ -70,7 +73,7 @@ export class FaultScene {
         ? Object.keys(options.zones)
         : Array.from({ length: options.nodes }, (_, i) => `n${i + 1}`),
     );
-    this.cluster = new TestCluster({
+    this.cluster = new (options.isInstalled ? InstalledCluster : TestCluster)({
       installation,
       program,
       keepaliveTime: `${keepaliveMs}ms`,

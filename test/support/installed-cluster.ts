@@ -29,15 +29,9 @@ export class InstalledCluster extends TestCluster {
   /** Runs a command on that node's host, and returns its output. Rejects if it fails. */
   async run({ server }: TestNode, ...args: readonly string[]): Promise<string> {
     const onHost = server.namespace === null ? [] : ['ip', 'netns', 'exec', server.namespace];
-    const [program = '', ...rest] = [
-      ...onHost,
-      process.execPath,
-      this.options.program,
-      ...args,
-      '-D',
-      server.dataDirectory,
-    ];
-    return (await promisify(execFile)(program, rest, { env: environment() })).stdout;
+    const [program = '', ...rest] = [...onHost, process.execPath, this.options.program, ...args];
+    return (await promisify(execFile)(program, rest, { env: environment({ PGDATA: server.dataDirectory }) }))
+      .stdout;
   }
 
   protected override workerConninfo(): null {
@@ -52,18 +46,19 @@ export class InstalledCluster extends TestCluster {
       dynamic_shared_memory_type: 'mmap',
       dynamic_library_path: linkLibrariesWithoutGate(installation, join(folder, 'libdir')),
       ...this.options.settings,
+      ...this.options.settingsOf?.[name],
     };
     await this.run(
       node,
       ...command,
-      ...['--name', name, '--host', host, '--port', String(port), '--no-service'],
+      ...['-D', dataDirectory, '--name', name, '--host', host, '--port', String(port), '--no-service'],
       ...['--bin-directory', installation.binDirectory],
       ...Object.entries(settings).flatMap((setting) => ['--set', setting.join('=')]),
     );
     // The test's clients log in without a password.
     const rules = join(dataDirectory, 'pg_hba.conf');
     writeFileSync(rules, `host all postgres all trust\n${readFileSync(rules, 'utf8')}`);
-    process.kill(Number.parseInt(readFileSync(join(dataDirectory, 'postmaster.pid'), 'utf8'), 10), 'SIGHUP');
+    node.server.signalPostmaster('SIGHUP');
     node.worker.start();
   }
 }

@@ -1,6 +1,7 @@
-/** Puts the load of a production server on a test server: idle sessions and running queries. */
+/** Puts the load of a production server on a test server: idle sessions, running queries and logins. */
+
 import assert from 'node:assert/strict';
-import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
+import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { serverProcesses } from '../../src/process/processes.js';
@@ -27,51 +28,84 @@ export function pinToCores(all: readonly TestNode[], loaded: readonly TestNode[]
   }
 }
 
+/** Real-time priority for worker and guard stands in for the CPUWeight of their unit. It needs root. */
+export function favourWorker(node: TestNode, isFavoured: boolean): void {
+  const policy = isFavoured ? ['--rr', '--pid', '1'] : ['--other', '--pid', '0'];
+  for (const pid of [node.worker.pid, ...guardsOf(node)])
+    execFileSync('chrt', ['--all-tasks', '--reset-on-fork', ...policy, String(pid)]);
+}
+
+/** As the restore of `pg_dumpall --clean` does: each DROP DATABASE blocks logins for 5 s, and then fails. */
+export async function blockLogins(server: TestServer, times: number): Promise<void> {
+  for (let done = 0; done < times; done++)
+    await assert.rejects(server.query('drop database postgres', [], 'postgres', 'template1'), {
+      code: '55006',
+    });
+}
+
 const scripts = {
+  logins: 'select 1;\n',
   idle: '\\sleep 600 s\n',
   queries: 'select count(*) from (select generate_series(1, 500000)) s;\n',
 };
 
 /** A process may have only 1,024 open files by default. */
-const clientsPerProcess = 500;
+const clientsPerProcess = 1000;
 
-/** Runs `during` while `clients` sessions of pgbench are on the server. They run on its host, so no cut ends them. */
-export async function withLoad<T>(
+async function startLoad(
   server: TestServer,
+  kind: keyof typeof scripts,
+  clients: number,
+  children: ChildProcess[],
+): Promise<void> {
+  const name = 'load';
+  const pgbench = join(server.installation.binDirectory, 'pgbench');
+  const onHost = server.namespace === null ? [] : ['ip', 'netns', 'exec', server.namespace];
+  const countSql = 'select count(*)::int as count from pg_stat_activity where application_name = $1';
+  await until(
+    'the last load has ended',
+    async () => (await server.poll(countSql, [name]))[0]?.['count'] === 0,
+    90_000,
+    250,
+  );
+  for (let open = 0; open < clients; ) {
+    const more = Math.min(clientsPerProcess, clients - open);
+    open += more;
+    const args = [
+      '-n',
+      '-c',
+      `${more}`,
+      '-T',
+      '600',
+      '-f',
+      '-',
+      `${server.conninfo()} application_name=${name}`,
+    ];
+    // A thread of pgbench waits for each login, so every client needs its own.
+    const reconnects = kind === 'logins' ? ['-C', '-j', `${more}`] : [];
+    const child = spawn('taskset', ['--cpu-list', freeCores, ...onHost, pgbench, ...reconnects, ...args], {
+      stdio: ['pipe', 'ignore', 'ignore'],
+    });
+    children.push(child);
+    child.stdin.end(scripts[kind]);
+    const areOpen = async () => {
+      assert.deepEqual(await server.poll(countSql, [name]), [{ count: open }]);
+      return true;
+    };
+    if (kind !== 'logins') await until(`${open} sessions are open`, areOpen, 90_000, 250);
+  }
+}
+
+/** Runs `during` with `clients` sessions of pgbench on each node. They run on its host, so no cut ends them. */
+export async function withLoad<T>(
+  nodes: readonly TestNode[],
   kind: keyof typeof scripts,
   clients: number,
   during: () => Promise<T>,
 ): Promise<T> {
-  const name = `load-${kind}`;
-  const pgbench = join(server.installation.binDirectory, 'pgbench');
-  const onHost = server.namespace === null ? [] : ['ip', 'netns', 'exec', server.namespace];
-  const countSql = 'select count(*)::int as count from pg_stat_activity where application_name = $1';
   const children: ChildProcess[] = [];
   try {
-    for (let open = 0; open < clients; ) {
-      const more = Math.min(clientsPerProcess, clients - open);
-      open += more;
-      const args = [
-        '-n',
-        '-c',
-        `${more}`,
-        '-T',
-        '600',
-        '-f',
-        '-',
-        `${server.conninfo()} application_name=${name}`,
-      ];
-      const child = spawn('taskset', ['--cpu-list', freeCores, ...onHost, pgbench, ...args], {
-        stdio: ['pipe', 'ignore', 'ignore'],
-      });
-      children.push(child);
-      child.stdin.end(scripts[kind]);
-      const areOpen = async () => {
-        assert.deepEqual(await server.poll(countSql, [name]), [{ count: open }]);
-        return true;
-      };
-      await until(`${open} sessions are open`, areOpen, 90_000, 250);
-    }
+    await Promise.all(nodes.map(({ server }) => startLoad(server, kind, clients, children)));
     return await during();
   } finally {
     for (const child of children) child.kill('SIGKILL');

@@ -2,8 +2,10 @@
  * Turns a poll of the cluster into findings. Every command, the dashboard and the metrics choose from them, so
  * that they cannot contradict each other. To add a warning, add a condition to the file of its subject. Pure.
  */
+
 import type { ClusterPoll } from '../polls/cluster-poll.js';
 import type { Following } from '../polls/following-probe.js';
+import type { LateRenewal } from '../polls/late-renewals.js';
 import type { SeenEndDates } from '../polls/login-poll.js';
 import type { MoveFacts } from '../polls/move-facts.js';
 import type { Reach, ServerFacts } from '../polls/server-facts.js';
@@ -22,6 +24,7 @@ import { gateFindings } from './subjects/gate.js';
 import { hostFindings } from './subjects/hosts.js';
 import { identityFindings } from './subjects/identity.js';
 import { lagFindings } from './subjects/lag.js';
+import { lateRenewalFindings, overloadFindings } from './subjects/load.js';
 import { logicalFindings } from './subjects/logical-slots.js';
 import { loginFindings } from './subjects/logins.js';
 import { otherWalFindings } from './subjects/other-wal.js';
@@ -47,6 +50,7 @@ export interface Survey {
   readonly following?: Following | null;
   readonly moveFacts?: MoveFacts;
   readonly endDates?: SeenEndDates;
+  readonly lateRenewal?: LateRenewal | null;
 }
 
 export interface Diagnosis {
@@ -62,6 +66,7 @@ export function diagnose({
   following = null,
   moveFacts,
   endDates = new Map(),
+  lateRenewal = null,
 }: Survey): Diagnosis {
   const forecast = forecastOf(cluster);
   const findings = [
@@ -81,6 +86,8 @@ export function diagnose({
     ...streamingFindings(cluster),
     ...witnessFindings(cluster),
     ...quorumFindings(cluster),
+    ...overloadFindings(cluster),
+    ...lateRenewalFindings(cluster, lateRenewal),
     ...plannedFindings(cluster),
     ...syncFindings(cluster),
     ...durabilityFindings(cluster),

@@ -346,7 +346,7 @@ function rankOf(server: string, name: string, master: string | null): number {
 }
 
 /** application_name is cut at 63 bytes, so a long name may have lost its end. */
-export function isSameNode(worker: WorkerSession, name: string): boolean {
+export function isSameNode(worker: Omit<WorkerSession, 'silentMs'>, name: string): boolean {
   const full = Buffer.from(`pgk ${worker.state.text} ${name}`);
   return (
     worker.node === name ||
@@ -412,9 +412,5 @@ export function heldByMaster({ nodes, registry }: ClusterPoll): ReadonlySet<stri
 }
 
 function isHolder(holder: string | null, master: string | null): boolean {
-  return (
-    holder !== null &&
-    master !== null &&
-    isSameNode({ node: holder, state: parseState(''), silentMs: 0 }, master)
-  );
+  return holder !== null && master !== null && isSameNode({ node: holder, state: parseState('') }, master);
 }

@@ -23,6 +23,7 @@ import {
 import { streamingErrorIn, streamingErrorSql } from '../../postgres/reports/streaming-error.js';
 import { type ZoneMode, zoneModeSql } from '../../postgres/reports/zone-notice.js';
 import { archiverStateSql } from '../../postgres/upkeep/archiver.js';
+import { overloadedSql } from '../../postgres/voting/overload-lock.js';
 import { observeBy } from '../../postgres/voting/poll.js';
 import { isVoteLockSql } from '../../postgres/voting/vote-lock.js';
 import {
@@ -91,6 +92,8 @@ export interface Answered {
   readonly diskNotices?: readonly string[];
   /** The same for the server's program and unit (postgres/reports/host-notices.ts). */
   readonly hostNotices?: readonly string[];
+  /** The workers that report an overload of their master. */
+  readonly overloaded?: readonly Omit<WorkerSession, 'silentMs'>[];
   /**
    * Why this standby does not stream, as its worker reports it: one line, without passwords or control characters.
    * Null without a worker, with one of an older release, and until the worker has found an error. The worker
@@ -126,7 +129,7 @@ select current_setting('server_version_num')::int as server_version,
   ${shownNameSql} as worker_shows, ${durabilityNoticeSql} as durability_notice, ${zoneModeSql} as zone_mode,
   has_table_privilege('pg_file_settings', 'select') and has_function_privilege('pg_show_all_file_settings()', 'execute') as may_read_files,
   ${streamingErrorSql} as streaming_error, ${loginReportSql} as login_report,
-  ${roomNoticeSql} as room_notice, ${unappliedSql} as unapplied,
+  ${roomNoticeSql} as room_notice, ${unappliedSql} as unapplied, ${overloadedSql} as overloaded,
   array(select name from pg_settings where pending_restart order by name) as pending_restart,
   exists (select from pg_replication_slots where slot_type = 'logical') as has_logical_slots,
   current_setting('pg_keeper.gate_run', true) is not null and current_setting('pg_keeper.gate_version', true) is null as has_older_gate,
@@ -174,6 +177,7 @@ interface DetailsRow {
   readonly disk_notices: readonly string[] | null;
   readonly host_notices: readonly string[] | null;
   readonly workers: readonly { readonly name: string; readonly silentMs: number }[] | null;
+  readonly overloaded: readonly string[];
   readonly holder: string | null;
   readonly obstacle_facts: ObstacleFacts;
   readonly registered: readonly RegisteredNode[] | null;
@@ -275,6 +279,7 @@ async function readDetails(
     archiver: details.archiver,
     diskNotices: details.disk_notices ?? [],
     hostNotices: details.host_notices ?? [],
+    overloaded: details.overloaded.flatMap((name) => workerOf(name) ?? []),
     syncStates: new Map(Object.entries(details.sync_states ?? {})),
   };
 }

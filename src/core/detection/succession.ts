@@ -2,7 +2,7 @@
  * A switchover as the nodes without the lease see it. The target starts its election as soon as the master
  * has stopped, and the former master lets it go first. In a pause no other node stands.
  */
-import { linkOf, masterLink, observe, ownLink, seenSince } from '../links/links.js';
+import { isConnected, linkOf, masterLink, observe, ownLink, seenSince } from '../links/links.js';
 import type { Turn } from '../links/turn.js';
 import { forbidsPromotion, handoverIn, isHandedTo, isInMaintenance } from '../model/plan.js';
 import type { Keeper, Link } from '../model/state.js';
@@ -12,7 +12,7 @@ const stopped: ReadonlySet<LinkFailure> = new Set<LinkFailure>(['planned-stop', 
 
 /** True if the master's session ended with the announced stop, or its server is a standby by now. */
 function hasStopped(master: Link): boolean {
-  if (master.session === 'open') return master.obs?.inRecovery === true;
+  if (isConnected(master)) return master.obs?.inRecovery === true;
   return (
     (master.cut !== null && stopped.has(master.cut)) ||
     (master.failure !== null && stopped.has(master.failure))

@@ -122,7 +122,20 @@ function hasCrashEvidence(k: Keeper, link: Link): boolean {
  * The evidence is then its worker's report that the server is fenced.
  */
 function hangsFenced(k: Keeper, link: Link): boolean {
-  return (link.cut === 'timeout' || link.failure === 'timeout') && isSaidToBeFenced(k, link);
+  return (
+    (link.session === 'late' || link.cut === 'timeout' || link.failure === 'timeout') &&
+    isSaidToBeFenced(k, link)
+  );
+}
+
+/** No poll of the master is overdue. If its last answer is old all the same, this worker was too slow to ask. */
+function answersInTime(link: Link): boolean {
+  return (
+    link.session === 'open' &&
+    link.obsAt >= link.openedAt &&
+    link.obs?.inRecovery === false &&
+    link.busy?.command.kind === 'observe'
+  );
 }
 
 /** No peer is asked about a master that is already known to be a standby or fenced. */
@@ -151,7 +164,7 @@ export function watchMaster(k: Keeper, turn: Turn, role: Standby): void {
   ) {
     role.suspectAfter = Math.min(role.suspectAfter, k.now);
   }
-  if (!due(k, turn, role.suspectAfter)) return;
+  if (!due(k, turn, role.suspectAfter) || answersInTime(link)) return;
   const fast = hasCrashEvidence(k, link);
   const silentAt = lastMasterLife(k, link) + failoverTimeMs(k.settings);
   const askMs = pollDeadlineMs(k.settings);
@@ -295,7 +308,7 @@ export function judgeSuspicion(k: Keeper, turn: Turn, role: Standby): Verdict {
     askToPoll(k, turn, suspicion);
   if ((pending || !isPolled) && !late) return 'pending';
   if (!suspicion.fast && !late) return 'pending';
-  return 'gone';
+  return answersInTime(link) ? 'pending' : 'gone';
 }
 
 function ended(

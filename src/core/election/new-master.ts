@@ -47,6 +47,8 @@ export function newMaster(k: Keeper, oldMaster: string | null, fileWish: string 
     successors: null,
     probedAt: k.now,
     ownAliveAt: k.now,
+    logins: { sentAt: k.now, waitingSince: null, areSlow: false },
+    isOverloaded: false,
     usability: {
       faults: new Map(),
       hasWorked: new Set(),

@@ -2,9 +2,10 @@
  * Votes and the lease. A vote is an advisory lock in a session. It is valid for lease_ttl - margin after its
  * last answered renewal was sent, by this worker's monotonic clock. The lease is a majority of valid votes.
  */
+
 import { endSession, everybody, linkOf, observe, seenSince, votersOf } from '../links/links.js';
 import { noticePollMs, runsOutAt } from '../links/renewal.js';
-import { due, isIdle, note, send, type Turn, wake } from '../links/turn.js';
+import { due, isIdle, note, outlastsVote, send, type Turn, wake } from '../links/turn.js';
 import type { Arrived, Keeper, Link } from '../model/state.js';
 import { failoverTimeMs, type Registry, type Voter } from '../model/types.js';
 import { noticeEndsAt, noticeSent, noticeWanted } from './notice.js';
@@ -106,7 +107,8 @@ export function renewVotes(k: Keeper, turn: Turn): void {
   for (const link of k.links.values()) {
     if (link.vote === null) continue;
     if (!isVoteGood(k, link)) {
-      endSession(k, turn, link);
+      if (outlastsVote(k, link)) releaseVote(k, turn, link);
+      else endSession(k, turn, link);
       continue;
     }
     wake(k, turn, goodUntil(k, link));

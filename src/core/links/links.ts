@@ -16,6 +16,7 @@ import {
   isSignOfLife,
   isStopping,
   type LinkFailure,
+  loginTimeoutMs,
   type Observation,
   pollDeadlineMs,
   type Registry,
@@ -23,7 +24,7 @@ import {
 } from '../model/types.js';
 import { ingestRenewal } from './renewal.js';
 import { adopt, followTrace, lastSeenOf, noteMaster } from './signs-of-life.js';
-import { due, isIdle, note, send, type Turn } from './turn.js';
+import { due, isIdle, note, send, type Turn, wake } from './turn.js';
 
 export function linkOf(k: Keeper, name: string): Link | undefined {
   return k.links.get(name);
@@ -172,7 +173,7 @@ export function openLinks(k: Keeper, turn: Turn): void {
 
 /** Longer than any connection attempt should take. Each stage of an attempt has its own deadline. */
 function openingBoundMs(k: Keeper): number {
-  return 4 * pollDeadlineMs(k.settings) + 1000;
+  return loginTimeoutMs(k.settings) + pollDeadlineMs(k.settings) + 1000;
 }
 
 function giveUpOpening(k: Keeper, turn: Turn, link: Link): void {
@@ -186,6 +187,23 @@ function giveUpOpening(k: Keeper, turn: Turn, link: Link): void {
     detail: 'the connection attempt timed out',
   });
   link.attempt += 1;
+}
+
+/**
+ * Marks the sessions whose poll is overdue. Only a wake-up does so, because that comes after the sockets have been
+ * read. At any other event, the answer may just be waiting for this worker.
+ */
+export function markLateLinks(k: Keeper, turn: Turn, event: KeeperEvent): void {
+  for (const link of k.links.values()) {
+    const lateAt = link.session === 'open' ? link.busy?.lateAt : undefined;
+    if (lateAt === undefined) continue;
+    if (event.kind === 'wake' && k.now >= lateAt) link.session = 'late';
+    else wake(k, turn, lateAt);
+  }
+}
+
+export function isConnected(link: Link | undefined): boolean {
+  return link?.session === 'open' || link?.session === 'late';
 }
 
 /** Polls a server when the last poll is `everyMs` old. */
@@ -230,7 +248,7 @@ function lost(
   link: Link,
   event: Extract<KeeperEvent, { kind: 'session-lost' }>,
 ): void {
-  const wasOpen = link.session === 'open';
+  const wasOpen = isConnected(link);
   const before = link.failure;
   if (wasOpen) link.lastHeldAt = link.vote?.renewedAt ?? Number.NEGATIVE_INFINITY;
   link.session = 'none';
@@ -317,6 +335,7 @@ export function ingestLink(k: Keeper, turn: Turn, event: KeeperEvent): Arrived |
   if (link.busy === null || link.busy.id !== event.id) return null;
   const { command, sentAt } = link.busy;
   link.busy = null;
+  link.session = 'open';
   signOfLife(link, sentAt);
   ingestRenewal(k, link, sentAt, event.underNotice);
   if (event.answer.kind === 'observed') {

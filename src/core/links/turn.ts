@@ -31,6 +31,14 @@ export function due(k: Keeper, turn: Turn, at: number): boolean {
   return false;
 }
 
+/**
+ * The time from `since` to the next multiple of `everyMs`. Periodic work then shares its wake-ups, which cost more
+ * CPU time than the work.
+ */
+export function alignedMs(since: number, everyMs: number): number {
+  return everyMs > 0 && since > 0 ? everyMs - (since % everyMs) : everyMs;
+}
+
 export function note(
   k: Keeper,
   turn: Turn,
@@ -115,8 +123,8 @@ const slowCommands: ReadonlySet<Command['kind']> = new Set<Command['kind']>([
 ]);
 
 /**
- * A missed deadline ends the session, and a new one costs a busy server more than the late answer would. So
- * only a poll of the master, by which its failure is detected, has a short deadline.
+ * After this time the server counts as silent. Most commands then end their session, and a new one costs a busy
+ * server more than the late answer would. So only a poll of the master, by which its failure is detected, has a short deadline.
  */
 function leastDeadlineMs({ settings, registry, own, role }: Keeper, link: Link, { kind }: Command): number {
   const pollMs = pollDeadlineMs(settings);
@@ -143,11 +151,50 @@ function patienceMs(k: Keeper, link: Link): number {
   return link === k.own && isInEffect ? leftMs : leftMs - 2 * leaseMarginMs(k.settings);
 }
 
+/** Nothing depends on when such a command runs, so its session can wait for it (links.ts). */
+function mayBeLate({ role }: Keeper, { vote }: Link, { kind }: Command): boolean {
+  const isWatching = role.kind === 'standby' || role.kind === 'replica';
+  return isWatching && vote === null && (kind === 'observe' || kind === 'report');
+}
+
+/**
+ * Whether the master's local session stays if its vote expires during the present command. Its answer shows that
+ * the server lives, long before a new login could. A command that changes the cluster must end with the vote.
+ */
+export function outlastsVote({ role, own }: Keeper, link: Link): boolean {
+  return (
+    role.kind === 'master' &&
+    link === own &&
+    link.busy !== null &&
+    harmlessCommands.has(link.busy.command.kind)
+  );
+}
+
+const harmlessCommands: ReadonlySet<Command['kind']> = new Set([
+  'observe',
+  'renew',
+  'release',
+  'try-vote',
+  'read-wish',
+  'report',
+]);
+
+/** A firewall may have forgotten a remote connection. Its replacement must be able to answer before T. */
+export function keptMs({ settings, own }: Keeper, link: Link): number {
+  return (
+    failoverTimeMs(settings) - (link === own ? 0 : settings.keepaliveTimeMs + 2 * pollDeadlineMs(settings))
+  );
+}
+
 /** Sends a command on a voter's session when that is idle. */
 export function send(k: Keeper, turn: Turn, link: Link, command: Command): boolean {
   if (!isIdle(link)) return false;
   const id = k.nextId++;
-  link.busy = { id, command, sentAt: k.now };
+  const timeoutMs = Math.max(leastDeadlineMs(k, link, command), patienceMs(k, link));
+  const lateAt = mayBeLate(k, link, command) ? k.now + timeoutMs : undefined;
+  link.busy = { id, command, sentAt: k.now, lateAt };
+  if (lateAt !== undefined) wake(k, turn, lateAt);
+  const keepsSession = lateAt !== undefined || outlastsVote(k, link);
   if (command.kind === 'set-names' && link === k.own) k.namesInDoubt = command.names === holdNames;
   if (writesRow(command)) k.rowInDoubt = true;
   turn.effects.push({
@@ -156,7 +203,7 @@ export function send(k: Keeper, turn: Turn, link: Link, command: Command): boole
     id,
     command,
     heed: heedOf(k, link, command),
-    deadlineMs: Math.max(leastDeadlineMs(k, link, command), patienceMs(k, link)),
+    deadlineMs: keepsSession ? Math.max(timeoutMs, keptMs(k, link)) : timeoutMs,
   });
   return true;
 }

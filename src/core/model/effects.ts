@@ -163,6 +163,7 @@ export type Effect =
       readonly deadlineMs: number;
     }
   | { readonly kind: 'probe-own'; readonly deadlineMs: number }
+  | { readonly kind: 'probe-login'; readonly timeoutMs: number }
   | { readonly kind: 'probe-standby'; readonly voter: string; readonly deadlineMs: number }
   | ({ readonly kind: 'compare-wal' } & WalComparisonRequest)
   | { readonly kind: 'listen'; readonly conninfo: string | null; readonly voter: string | null }

@@ -93,10 +93,11 @@ export type KeeperEvent =
       readonly round: number;
       readonly sees: boolean | null;
     }
-  /** The result of a new connection to the local server: did anything answer in PostgreSQL's protocol? */
+  /** Whether the local postmaster makes progress. */
+  | { readonly kind: 'own-probe'; readonly alive: boolean }
+  /** The local server has accepted or refused a trial login. */
   | {
-      readonly kind: 'own-probe';
-      readonly alive: boolean;
+      readonly kind: 'login-answered';
       /** The server refused the session because it is damaged or misconfigured. */
       readonly internalError?: string;
     }

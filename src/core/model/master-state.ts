@@ -72,7 +72,11 @@ export interface Master {
   flagsSent: string;
   successors: Successors | null;
   probedAt: number;
+  /** When the local postmaster last made progress. */
   ownAliveAt: number;
+  /** The trial logins (own-server/logins.ts). `waitingSince`: when the first since the last answer was sent. */
+  readonly logins: { sentAt: number; waitingSince: number | null; areSlow: boolean };
+  isOverloaded: boolean;
   readonly usability: Usability;
   /** When the lease was due to expire, as computed while it was last held. */
   leaseUntil: number;

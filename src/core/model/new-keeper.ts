@@ -93,6 +93,8 @@ export function newKeeper(settings: CoreSettings, now: number): Keeper {
     awakeSince: now,
     isLossOutdated: false,
     walProgress: null,
+    renewals: { majorityAt: null, reportedAt: now, comfortableMs: 0 },
+    delays: { wakeAt: Number.POSITIVE_INFINITY, lastAt: now, sumMs: 0 },
     diskStallLoggedAt: Number.NEGATIVE_INFINITY,
     masterLostWalIn: null,
     masterPosition: null,

@@ -19,8 +19,11 @@ export const reasons = {
   'server-crashed': 'the local PostgreSQL server crashed',
   'server-found-fenced':
     'the local PostgreSQL server is down and marked as fenced: its guard or an earlier worker killed it, or it stopped after being fenced',
-  'server-frozen':
-    'the local PostgreSQL server has not answered a new connection for {silentMs} ms; killing it',
+  'server-frozen': 'the local PostgreSQL server has made no progress for {silentMs} ms; killing it',
+  'server-overloaded': 'the local PostgreSQL server is overloaded: {sign}; it stays master',
+  'overload-ended': 'the local PostgreSQL server is no longer overloaded',
+  'renewal-late':
+    'the lease was renewed {lateMs} ms late, and it ends after a delay of {slackMs} ms; T = {comfortableMs} ms would have been comfortable',
   'server-unusable':
     'for {forMs} ms now, the local PostgreSQL server {fault}; killing it, so that a standby takes over',
   'unusable-master-kept': 'for {forMs} ms now, the local PostgreSQL server {fault}; it stays master: {why}',
@@ -226,6 +229,8 @@ const warnings: ReadonlySet<ReasonCode> = new Set<ReasonCode>([
   'server-crashed',
   'server-found-fenced',
   'server-frozen',
+  'server-overloaded',
+  'renewal-late',
   'server-unusable',
   'unusable-master-kept',
   'server-refuses',

@@ -54,7 +54,8 @@ export interface Link {
   database: string | null;
   /** Null for a node. */
   witness: WitnessKey | null;
-  session: 'none' | 'opening' | 'open';
+  /** 'late': a poll is overdue. The server counts as silent, but the connection stays for its answer. */
+  session: 'none' | 'opening' | 'open' | 'late';
   attempt: number;
   openingSince: number;
   /** When the present session was ready. */
@@ -73,7 +74,13 @@ export interface Link {
   lastAlive: number;
   /** Polls failed since then. */
   misses: number;
-  busy: { readonly id: number; readonly command: Command; readonly sentAt: number } | null;
+  busy: {
+    readonly id: number;
+    readonly command: Command;
+    readonly sentAt: number;
+    /** When the session becomes 'late'. Missing if it just ends at the command's deadline. */
+    readonly lateAt?: number | undefined;
+  } | null;
   vote: Vote | null;
   /** Release the vote as soon as the running command is answered. */
   releasing: boolean;
@@ -361,6 +368,10 @@ export interface Keeper {
   isLossOutdated: boolean;
   /** The local server's WAL position, and when it was first seen there. */
   walProgress: { readonly position: Lsn; readonly at: number } | null;
+  /** When this master last renewed a majority of its votes, and its last report (lease/late-renewal.ts). */
+  readonly renewals: { majorityAt: number | null; reportedAt: number; comfortableMs: number };
+  /** When the next step is due, and the recent delays of steps (links/starvation.ts). */
+  readonly delays: { wakeAt: number; lastAt: number; sumMs: number };
   diskStallLoggedAt: number;
   /** The epoch whose master was seen to lack WAL of its own (election/lost-wal.ts). */
   masterLostWalIn: number | null;

@@ -303,11 +303,16 @@ export function pollDeadlineMs(settings: CoreSettings): number {
   return Math.min(1000, Math.max(100, settings.keepaliveTimeMs / 2));
 }
 
+/** How many poll deadlines a probe on a new connection gets. */
+export const startupPolls = 3;
+
 /**
- * How many poll deadlines a server gets from the connection to the first query. Reconnecting to an overloaded
+ * How long a server that has accepted a connection may take to open the session. Reconnecting to an overloaded
  * server adds load: N x N sessions that time out and reopen can keep slow machines busy forever.
  */
-export const startupPolls = 3;
+export function loginTimeoutMs(settings: CoreSettings): number {
+  return Math.max(startupPolls * pollDeadlineMs(settings), Math.min(5000, failoverTimeMs(settings)));
+}
 
 /** Safety margin between the holder's idea of a lease and the voter's: 5 %, at least 20 ms. */
 export function leaseMarginMs(settings: Pick<CoreSettings, 'leaseTtlMs'>): number {

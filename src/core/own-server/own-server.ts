@@ -9,7 +9,7 @@ import { votesAnotherByItsName } from '../history/same-voter.js';
 import { hasLease, heldVoters, neededVotes, releaseVotes } from '../lease/lease.js';
 import { isLeftAlone } from '../lease/pause.js';
 import { endSession, everybody, livingMaster, ownLink, votersOf } from '../links/links.js';
-import { due, note, type Turn } from '../links/turn.js';
+import { alignedMs, due, note, type Turn } from '../links/turn.js';
 import type { KeeperEvent } from '../model/events.js';
 import type { Keeper, Role } from '../model/state.js';
 import { failoverTimeMs, holdNames, pollDeadlineMs } from '../model/types.js';
@@ -336,11 +336,11 @@ function ingestInspection(
 }
 
 /**
- * Checks at least twice in T that the master's server accepts a *new* connection. Otherwise the worker could
+ * Checks at least twice in T that the master's postmaster makes progress. Otherwise the worker could
  * keep the votes for a dead server.
  */
 export function probeOwnServer(k: Keeper, turn: Turn, role: Extract<Role, { kind: 'master' }>): void {
-  if (!due(k, turn, role.probedAt + probeEveryMs(k))) return;
+  if (!due(k, turn, role.probedAt + alignedMs(role.probedAt, probeEveryMs(k)))) return;
   role.probedAt = k.now;
   // A probe waits until the next one begins, so a hung server that resumes before T always answers one.
   turn.effects.push({ kind: 'probe-own', deadlineMs: Math.max(probeDeadlineMs(k), probeEveryMs(k)) });

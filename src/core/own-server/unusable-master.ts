@@ -1,6 +1,6 @@
 /**
- * A master can hold its lease and still serve nobody: it ends every new session with an internal error, or its
- * commit gate stays closed. Such a master is replaced, but only by a standby that is better off.
+ * A master can hold its lease and still serve nobody: it ends every new session with an internal error, all
+ * logins hang, or its commit gate stays closed. Such a master is replaced, but only by a standby that is better off.
  */
 
 import { isLeftAlone } from '../lease/pause.js';
@@ -11,6 +11,7 @@ import type { Fault, FaultKind, Master, Usability } from '../model/master-state.
 import type { Arrived, Keeper } from '../model/state.js';
 import { failoverTimeMs } from '../model/types.js';
 import { problemOf } from '../switchover/switchover-target.js';
+import { hungLoginsMs } from './logins.js';
 import { probeDeadlineMs, probeEveryMs, retire } from './own-server.js';
 import { hasSuccessor } from './successor.js';
 
@@ -27,7 +28,7 @@ export function ingestUsability(
   event: KeeperEvent,
   arrived: Arrived | null,
 ): void {
-  if (event.kind === 'own-probe' && event.alive) {
+  if (event.kind === 'login-answered') {
     const { internalError } = event;
     record(
       k,
@@ -59,14 +60,19 @@ function record(k: Keeper, usability: Usability, kind: FaultKind, text: string |
 }
 
 /** True if the local server is being stopped. */
-export function replaceIfUnusable(k: Keeper, turn: Turn, { usability }: Master): boolean {
+export function replaceIfUnusable(k: Keeper, turn: Turn, { usability, logins }: Master): boolean {
+  // Like every fault, this one must then last for T.
+  const hangsFrom =
+    (logins.waitingSince ?? Infinity) + Math.max(hungLoginsMs - failoverTimeMs(k.settings), hungLoginsMs / 2);
+  if (due(k, turn, hangsFrom)) record(k, usability, 'sessions', 'answers no login');
   const faults = [...usability.faults.values()];
   // The gate is closed for a moment after every election.
   if (!faults.some(({ since, seenAt }) => seenAt > since)) return false;
   probeStandbys(k, turn, usability);
   const fault = faults.find(({ since, seenAt }) => seenAt - since >= failoverTimeMs(k.settings));
   if (fault === undefined) return false;
-  const details = { fault: fault.text, forMs: Math.round(fault.seenAt - fault.since) };
+  const since = k.now >= hangsFrom && fault.kind === 'sessions' ? logins.waitingSince : null;
+  const details = { fault: fault.text, forMs: Math.round(fault.seenAt - (since ?? fault.since)) };
   const why = whyNotReplaced(k, usability, fault);
   if (why === null) {
     note(k, turn, 'server-unusable', details);

@@ -12,9 +12,9 @@ import { isSameSpan } from '../detection/wal-comparison.js';
 import { isSameName } from '../formats/standby-names.js';
 import { isSettled } from '../history/ranking.js';
 import { observe, ownLink, seenSince, voterNamed } from '../links/links.js';
-import { due, note, type Turn } from '../links/turn.js';
+import { due, keptMs, note, type Turn } from '../links/turn.js';
 import type { Keeper, Link } from '../model/state.js';
-import { failoverTimeMs, type Observation, type ReplicationRow } from '../model/types.js';
+import { failoverTimeMs, type Observation, pollDeadlineMs, type ReplicationRow } from '../model/types.js';
 import { mayEndStreams } from './foreign-senders.js';
 
 export function endStalledReceiver(k: Keeper, turn: Turn, master: Link): void {
@@ -23,7 +23,8 @@ export function endStalledReceiver(k: Keeper, turn: Turn, master: Link): void {
   if (ours === null || theirs === null) return;
   if (ours.received >= theirs.received) k.endedReceivers = 0;
   const position = waitingPosition(k, master.voter, ours, theirs);
-  if (position !== k.stall?.position) k.stall = position === null ? null : { position, since: k.now };
+  if (position !== k.stall?.position)
+    k.stall = position === null ? null : { position, since: k.now - blindMs(k, master) };
   if (k.stall === null) return;
   // PostgreSQL shows only whole messages, of up to 128 kB. The doubling lets a link work that needs longer than
   // T for one of them.
@@ -36,6 +37,12 @@ export function endStalledReceiver(k: Keeper, turn: Turn, master: Link): void {
   turn.effects.push({ kind: 'end-wal-receiver' });
   k.stall = null;
   k.endedReceivers += 1;
+}
+
+/** The firewall may have forgotten this worker's session too. The wait for its late poll then counts. */
+function blindMs(k: Keeper, master: Link): number {
+  if (master.cut !== 'timeout' || k.now - master.cutAt >= k.settings.keepaliveTimeMs) return 0;
+  return Math.max(0, keptMs(k, master) - pollDeadlineMs(k.settings));
 }
 
 /**

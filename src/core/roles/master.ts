@@ -32,13 +32,15 @@ import {
   votersOf,
 } from '../links/links.js';
 import { trustsLocalClusterState } from '../links/local-cluster-state.js';
-import { due, note, send, type Turn, wake } from '../links/turn.js';
+import { isStarvedMaster } from '../links/starvation.js';
+import { alignedMs, due, note, send, type Turn, wake } from '../links/turn.js';
 import type { KeeperEvent } from '../model/events.js';
 import type { Master } from '../model/master-state.js';
 import { isInMaintenance, openRequest } from '../model/plan.js';
 import type { Arrived, Keeper, Link } from '../model/state.js';
 import { failoverTimeMs, holdNames, isOnThisHistory, type Observation, type Voter } from '../model/types.js';
-import { enterDown, probeOwnServer, retire } from '../own-server/own-server.js';
+import { ingestLogin, probeLogins } from '../own-server/logins.js';
+import { enterDown, probeOwnServer, retire, silenceBoundMs } from '../own-server/own-server.js';
 import { ingestUsability, replaceIfUnusable } from '../own-server/unusable-master.js';
 import { mayNeverSettle, watchArchiveReaders } from '../replication/archive-readers.js';
 import { mayWitnessesHave, trackEstablished } from '../replication/established.js';
@@ -55,6 +57,8 @@ import { reconcileStandby } from './reconcile-standbys.js';
 function ownPollMs(k: Keeper, m: Master): number {
   // A new master resumes the pools only after its first poll, and their clients wait.
   if (namesPools(k) && openRequest(k.registry) !== null && !seenSince(ownLink(k), m.since)) return 0;
+  // A standby that no poll has shown for T would leave the synchronous set.
+  if (isStarvedMaster(k)) return failoverTimeMs(k.settings) / 3;
   return Math.min(1000, k.settings.keepaliveTimeMs / 2);
 }
 
@@ -79,21 +83,23 @@ export function decideMaster(k: Keeper, turn: Turn, m: Master): void {
     k.role = { kind: 'starting' };
     return;
   }
-  if (k.now - m.ownAliveAt >= failoverTimeMs(k.settings) && !isLeftAlone(k)) {
-    note(k, turn, 'server-frozen', { silentMs: Math.round(k.now - m.ownAliveAt) });
+  // The postmaster must make progress, and the open session must answer.
+  const frozenAt = Math.min(m.ownAliveAt + failoverTimeMs(k.settings), own.lastAlive + silenceBoundMs(k));
+  if (!isLeftAlone(k) && due(k, turn, frozenAt)) {
+    note(k, turn, 'server-frozen', { silentMs: Math.round(k.now - Math.min(m.ownAliveAt, own.lastAlive)) });
     return retire(k, turn);
   }
-  wake(k, turn, m.ownAliveAt + failoverTimeMs(k.settings));
   // Check this before reconciling standbys: against another master's cluster state, no ballot seems too high.
   if (isOverruled(k, own.obs)) {
     note(k, turn, 'newer-master', { master: k.registry?.master ?? 'nobody', epoch: k.registry?.epoch ?? 0 });
     return retire(k, turn);
   }
   probeOwnServer(k, turn, m);
+  probeLogins(k, turn, m);
   if (replaceIfUnusable(k, turn, m)) return;
   tryVotes(k, turn, unheld(k, turn, m), Math.min(500, k.settings.leaseTtlMs / 6));
   letLeave(k, turn, (voter) => mayLeaveNow(k, turn, m, voter));
-  const everyMs = heartbeatMs(k);
+  const everyMs = isStarvedMaster(k) ? failoverTimeMs(k.settings) : heartbeatMs(k);
   const fought = m.lapsedAt === null ? outvotedBy(k) : undefined;
   const leftOver = fought === undefined || isLeftOver(k, turn, fought);
   if (fought !== undefined && leftOver === false) return noteOutvoted(k, turn, m, fought);
@@ -101,7 +107,7 @@ export function decideMaster(k: Keeper, turn: Turn, m: Master): void {
     const isNew = isNewlyHeld(link);
     // Skip every voter with a higher ballot, because re-pointing it would overwrite that ballot.
     const isInDoubt = leftOver === null && link.obs !== null && isOutvoted(k, link.obs);
-    observe(k, turn, link, isNew ? 0 : link === own ? ownPollMs(k, m) : everyMs);
+    observe(k, turn, link, isNew ? 0 : alignedMs(link.obsAt, link === own ? ownPollMs(k, m) : everyMs));
     if (link !== own && m.lapsedAt === null && !isNew && !isInDoubt) reconcileStandby(k, turn, link);
   }
   // Change nothing while a ballot is in doubt. That election may have produced a cluster state that lacks
@@ -238,6 +244,7 @@ export function ingestMaster(
   arrived: Arrived | null,
 ): void {
   if (event.kind === 'own-probe' && event.alive) m.ownAliveAt = k.now;
+  if (event.kind === 'login-answered') ingestLogin(k, m);
   ingestUsability(k, m, event, arrived);
   if (event.kind === 'hook-done' && event.hook === 'after') m.commandRuns = false;
   ingestHandover(k, turn, m, event, arrived);

@@ -10,6 +10,7 @@ import { isAskedToPromote } from '../history/ranking.js';
 import { releaseVotes } from '../lease/lease.js';
 import { isTwoNodeAuto } from '../lease/two-nodes.js';
 import {
+  isConnected,
   linkOf,
   livingMaster,
   masterLink,
@@ -39,6 +40,7 @@ export function decideStandby(k: Keeper, turn: Turn, role: Standby): void {
   const own = ownLink(k);
   if (own.session !== 'open') {
     if (isGone(own)) return enterDown(k, turn, false);
+    if (own.session === 'late') watchVoters(k, turn);
     return;
   }
   watchVoters(k, turn);
@@ -161,7 +163,7 @@ export function standbyState(k: Keeper, role: Standby): string {
   if (isInMaintenance(k.registry, k.settings.name)) return 'maintenance';
   if (own.obs?.fenced === true) return 'fenced';
   if (role.blocked !== null) return 'standby:blocked';
-  const isMasterThere = masterLink(k)?.session === 'open';
+  const isMasterThere = isConnected(masterLink(k));
   // Report "alone" even during a suspicion. Without a majority, suspicions repeat and lead nowhere.
   if (!isMasterThere && !reachesMajority(k)) return 'standby:alone';
   if (role.suspicion !== null) return 'standby:suspecting';

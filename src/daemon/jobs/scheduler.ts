@@ -10,6 +10,8 @@ import { SharedSession } from './shared-session.js';
 import { Warnings } from './warnings.js';
 
 const connectMs = 3000;
+/** The time between two jobs of a starved worker. */
+const starvedPauseMs = 5000;
 
 /**
  * When a job runs next: at the next tick of `everyMs` or of `busyMs`, after that many milliseconds, or when it is
@@ -36,7 +38,7 @@ export interface Job<Name extends string = string> {
   readonly busyForMs?: number;
   /** The first run. Default: 'idle'. */
   readonly first?: Next;
-  /** Safety depends on the period, so tests cannot shorten it. */
+  /** Tests cannot shorten the period, and a starved worker keeps it. */
   readonly isFixed?: true;
   /** While this is false, each run is left out. */
   readonly when?: () => boolean;
@@ -49,6 +51,8 @@ export interface Job<Name extends string = string> {
 export interface SchedulerOptions {
   readonly ownConninfo: string;
   readonly logger: Pick<Logger, 'warn' | 'debug'>;
+  /** The worker needs its CPU time for the lease. Jobs without a fixed period then take turns. */
+  readonly isStarved?: () => boolean;
   /** Shorter values of `everyMs` for test clusters, such as `slots=2000,requests=1000`. */
   readonly testPeriods?: string | undefined;
 }
@@ -73,6 +77,7 @@ export class Scheduler<Name extends string = string> {
   #entries: readonly Entry[] = [];
   #timer: NodeJS.Timeout | undefined;
   #timerAt = Infinity;
+  #pausedUntil = 0;
   #hasStopped = false;
 
   constructor(options: SchedulerOptions) {
@@ -123,8 +128,12 @@ export class Scheduler<Name extends string = string> {
     this.#session.end();
   }
 
+  #dueAt(entry: Entry): number {
+    return Math.max(dueAt(entry), entry.job.isFixed === true ? 0 : this.#pausedUntil);
+  }
+
   #setTimer(): void {
-    const at = Math.min(...this.#entries.map(dueAt));
+    const at = Math.min(...this.#entries.map((entry) => this.#dueAt(entry)));
     if (this.#hasStopped || at === this.#timerAt) return;
     clearTimeout(this.#timer);
     this.#timerAt = at;
@@ -135,8 +144,13 @@ export class Scheduler<Name extends string = string> {
   #tick(): void {
     this.#timerAt = Infinity;
     const until = performance.now() + earlyMs;
-    for (const entry of this.#entries) {
-      if (this.#hasStopped || dueAt(entry) > until) continue;
+    const isStarved = this.#options.isStarved?.() === true;
+    if (!isStarved) this.#pausedUntil = 0;
+    else this.#pausedUntil ||= until + starvedPauseMs;
+    for (const entry of isStarved ? this.#entries.toSorted((a, b) => dueAt(a) - dueAt(b)) : this.#entries) {
+      if (this.#hasStopped || this.#dueAt(entry) > until) continue;
+      if (isStarved && entry.job.isFixed !== true && entry.job.when?.() !== false)
+        this.#pausedUntil = until + starvedPauseMs;
       if (entry.wakeAt <= until) entry.wakeAt = Infinity;
       void this.#run(entry);
     }

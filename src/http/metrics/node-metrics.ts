@@ -10,6 +10,11 @@ export function addNodeMetrics(scrape: Scrape, view: NodeView, figures: ServerFi
   addRole(scrape, view);
   addQuorum(scrape, view);
   scrape.gauge('server_up', 'Whether the worker has a session on the local server.', view.server !== null);
+  scrape.gauge(
+    'server_overloaded',
+    'Whether this master is slow to answer logins, or its worker lacks CPU time.',
+    view.isOverloaded === true,
+  );
   scrape.gauge('streaming', 'Whether the local server receives WAL from another.', isStreaming(view));
   scrape.gauge('replay_lag_bytes', "How far this standby's replay trails the master.", view.lagBytes);
   if (view.server !== null) addServer(scrape, view.server, view.waitsStrictly);

@@ -40,6 +40,8 @@ export interface OpenOptions {
   readonly whenFull?: 'fail' | 'any-sender';
   /** Ignores PGPASSWORD: the password must come from the conninfo or the password file. */
   readonly ownPasswordOnly?: boolean;
+  /** The caller sends no statement, so the session needs no settings. */
+  readonly isLoginOnly?: boolean;
   /** The target is PgBouncer's admin console, which does not accept SQL. */
   readonly adminConsole?: boolean;
   /**
@@ -157,7 +159,7 @@ async function start(client: pg.Client, options: OpenOptions): Promise<void> {
   const major = watchVersion(client);
   try {
     await client.connect();
-    if (options.replication === true || options.adminConsole === true) return;
+    if (options.replication === true || options.adminConsole === true || options.isLoginOnly === true) return;
     const deadlineMs = options.startupTimeoutMs ?? options.connectTimeoutMs;
     await queryWithDeadline(client, sessionSettingsSql(major(), usesWalSender(client)), [], deadlineMs);
   } catch (error) {

@@ -6,7 +6,7 @@
 import { X509Certificate } from 'node:crypto';
 import { EventEmitter } from 'node:events';
 import { appendFile } from 'node:fs';
-import { Socket } from 'node:net';
+import { type NetConnectOpts, Socket } from 'node:net';
 import { connect as connectTls, type PeerCertificate, TLSSocket } from 'node:tls';
 import { isSocketHost } from '../../core/formats/conninfo-rules.js';
 import { messageOf } from '../../text/error-text.js';
@@ -32,6 +32,11 @@ export interface StreamPlan {
 }
 
 const sslRequest = Buffer.from('0000000804d2162f', 'hex');
+
+/** A leading @ names a socket in Linux's abstract namespace. */
+export function socketAddress({ host, port }: Target): NetConnectOpts {
+  return isSocketHost(host) ? { path: `${host.replace(/^@/, '\0')}/.s.PGSQL.${port}` } : { host, port };
+}
 
 /** Has the methods and events of net.Socket that `pg` uses. `connect` is emitted after the TLS handshake. */
 export class ServerStream extends EventEmitter {
@@ -67,10 +72,7 @@ export class ServerStream extends EventEmitter {
       for (const event of ['connect', 'close']) socket.once(event, cancel);
     }
     socket.once('connect', () => this.#guarded(() => this.#negotiate()));
-    // A leading @ names a socket in Linux's abstract namespace.
-    if (isSocketHost(target.host))
-      socket.connect(`${target.host.replace(/^@/, '\0')}/.s.PGSQL.${target.port}`);
-    else socket.connect(target.port, target.host);
+    socket.connect(socketAddress(target));
   }
 
   #negotiate(): void {

@@ -2,8 +2,10 @@
  * Passes the core's orders to the commit gate. It has a session of its own on the local server, because a
  * slow command on the session that holds the vote must not close the gate.
  */
+
 import type pg from 'pg';
 import type { GateOrder } from '../../core/gate-time.js';
+import { isOrderCurrent } from '../../core/gate-time.js';
 import type { Gate } from '../../ports.js';
 import { maskedMessageOf } from '../../text/error-text.js';
 import { queryWithDeadline, withClient } from '../client/connect.js';
@@ -19,7 +21,8 @@ export interface GateLinkOptions {
 }
 
 const applicationName = 'pgkeeper gate';
-const deadlineMs = 3000;
+/** A new session would take a busy server longer than the late answer. */
+const deadlineMs = 5000;
 const firstRetryMs = 20;
 const longestRetryMs = 1000;
 /** The gate may close this much too early. */
@@ -63,7 +66,7 @@ export class GateLink implements Gate {
   #send(): void {
     const order = this.#wanted;
     if (order === null || this.#ended || this.#isSending || this.#retry !== null) return;
-    if (isSame(order, this.#delivered)) return;
+    if (isOrderCurrent(this.#delivered, order, performance.now())) return;
     this.#isSending = true;
     this.#delivered = null;
     const offsetMs = this.#wantedOffsetMs;
@@ -99,17 +102,17 @@ export class GateLink implements Gate {
 
   async #deliver(client: pg.Client, order: GateOrder, offsetMs: number | null): Promise<void> {
     const needsOffset = Number.isFinite(order.until);
-    const sql = needsOffset && offsetMs === null ? '' : `${orderSql(client, order, offsetMs ?? 0)};`;
+    const sql = needsOffset && offsetMs === null ? clockSql : orderSql(client, order, offsetMs ?? 0);
     const measuredMs = await this.#measure(client, order.run, sql);
     // With no offset or one that was too small, the order must be computed and sent again.
     if (!needsOffset || (offsetMs !== null && measuredMs - offsetMs < toleranceMs)) this.#delivered = order;
     else this.#options.recompute();
   }
 
-  /** Runs `sql`, then reads the gate's clock. Returns the best offset that is known. */
+  /** Runs `sql`, whose first statement reads the gate's clock. Returns the best offset that is known. */
   async #measure(client: pg.Client, run: string, sql: string): Promise<number> {
-    const results = [await queryWithDeadline(client, `${sql} ${clockSql}`, [], deadlineMs)].flat();
-    const clock = (results.at(-1)?.rows[0] as { readonly clock: string | null } | undefined)?.clock ?? null;
+    const results = [await queryWithDeadline(client, sql, [], deadlineMs)].flat();
+    const clock = (results[0]?.rows[0] as { readonly clock: string | null } | undefined)?.clock ?? null;
     if (clock === null) throw new Error('the module is no longer loaded');
     const known = this.#offset?.run === run ? this.#offset.ms : Number.NEGATIVE_INFINITY;
     this.#offset = { run, ms: Math.max(known, Number(clock) - performance.now()) };
@@ -137,15 +140,11 @@ export class GateLink implements Gate {
   }
 }
 
-function isSame(a: GateOrder, b: GateOrder | null): boolean {
-  return a.run === b?.run && a.waitMs === b.waitMs && a.until === b.until;
-}
-
 function orderSql(client: pg.Client, { run, waitMs, until }: GateOrder, offsetMs: number): string {
   const time = until === Number.POSITIVE_INFINITY ? 'forever' : Math.max(0, Math.floor(until + offsetMs));
   const text = client.escapeLiteral(`${run} ${waitMs} ${time}`);
   // pg_stat_statements would keep an entry for each SET with another value.
-  return `select set_config('pg_keeper.gate_order', ${text}, false); set pg_keeper.gate_order from current`;
+  return `${clockSql}, set_config('pg_keeper.gate_order', ${text}, false); set pg_keeper.gate_order from current`;
 }
 
 /** For a server that leaves the cluster without its worker. Does nothing if the module is not loaded. */

@@ -18,6 +18,10 @@ const retryPauseMs = 1000;
 /** Lets a new master finish its promotion first, because each listener starts a process there. */
 const newMasterPauseMs = 250;
 
+/** The polls make up for a dead subscriber, and replacing a slow one would cost a busy server two logins. */
+const checkEveryMs = 30_000;
+const timeoutMs = 15_000;
+
 type Subscriber = ReturnType<typeof pgListen.default>;
 
 export class PostgresNotifications implements Notifications {
@@ -55,17 +59,20 @@ export class PostgresNotifications implements Notifications {
 
   async #subscribe(generation: number): Promise<void> {
     if (this.#target === null) return;
-    const deadlineMs = this.#deadlineMs();
-    const options = { applicationName: 'pgkeeper listen', connectTimeoutMs: deadlineMs };
-    const config = await clientConfigOf(this.#target, options, (client) => refuseStandby(client, deadlineMs));
+    const options = {
+      applicationName: 'pgkeeper listen',
+      connectTimeoutMs: this.#deadlineMs(),
+      startupTimeoutMs: timeoutMs,
+    };
+    const config = await clientConfigOf(this.#target, options, refuseStandby);
     if (generation !== this.#generation) return;
     const subscriber = pgListen.default(
-      { ...config, options: withoutLimits(config.options), query_timeout: deadlineMs },
+      { ...config, options: withoutLimits(config.options), query_timeout: timeoutMs },
       {
         parse: (payload: string) => payload,
         // pg-listen must not retry: each try starts a process on a server that may be shutting down.
         retryLimit: 1,
-        paranoidChecking: Math.max(1000, deadlineMs * 2),
+        paranoidChecking: checkEveryMs,
       },
     );
     this.#subscriber = subscriber;
@@ -112,7 +119,7 @@ export class PostgresNotifications implements Notifications {
  * A standby rejects LISTEN and logs an error each time. The target can still be a standby during its
  * election.
  */
-async function refuseStandby(client: pg.Client, deadlineMs: number): Promise<void> {
-  const { rows } = await queryWithDeadline(client, 'select pg_is_in_recovery() as standby', [], deadlineMs);
+async function refuseStandby(client: pg.Client): Promise<void> {
+  const { rows } = await queryWithDeadline(client, 'select pg_is_in_recovery() as standby', [], timeoutMs);
   if (rows[0]?.standby !== false) throw new Error('not a master yet');
 }

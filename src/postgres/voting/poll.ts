@@ -32,6 +32,7 @@ export const keepsReadersOut = `l.mode = 'AccessExclusiveLock' and l.relation = 
   and l.database = (select oid from pg_database where datname = current_database())`;
 
 const undefinedTable = '42P01';
+const queryCanceled = '57014';
 
 export async function observe(session: SessionContext): Promise<Answer> {
   const { client, witness } = session;
@@ -45,8 +46,8 @@ export async function observe(session: SessionContext): Promise<Answer> {
     const isUnreadable = code === noRight || code === lockTimeout;
     if (code === undefinedTable || isUnreadable) session.schemaKnown = false;
     // A server never goes back into recovery, so one retry is enough. Without the retry, a promotion could
-    // end the session that holds the vote.
-    else if (code !== recoveryEnded && code !== recoveryConflict) throw error;
+    // end the session that holds the vote. So could a stall, by statement_timeout.
+    else if (code !== recoveryEnded && code !== recoveryConflict && code !== queryCanceled) throw error;
     return withMemory(session, await observeOnce(session), isUnreadable);
   }
 }

@@ -6,15 +6,20 @@ import type pg from 'pg';
 import type { WalComparisonRequest } from '../../core/model/effects.js';
 import { startupPolls, type WalVerdict } from '../../core/model/types.js';
 import type { Emit, Probe } from '../../ports.js';
-import { discardClient, openClient, queryWithDeadline, withClient } from '../client/connect.js';
+import { discardClient, openClient, queryWithDeadline, targetOf, withClient } from '../client/connect.js';
 import { classifyFailure, isInternalError, speaksProtocol } from '../client/failure.js';
+import { pingPostmaster } from '../client/ping.js';
 import { compareWal } from './wal-comparison.js';
 
 export class PostgresProbe implements Probe {
   readonly #ownConninfo: string;
+  readonly #showsProgress: () => boolean;
   readonly #emit: Emit;
+  #waitingLogins = 0;
 
-  constructor(ownConninfo: string, emit: Emit) {
+  /** `showsProgress` is true if the operating system shows that the local postmaster works. */
+  constructor(ownConninfo: string, showsProgress: () => boolean, emit: Emit) {
+    this.#showsProgress = showsProgress;
     this.#ownConninfo = ownConninfo;
     this.#emit = emit;
   }
@@ -26,23 +31,39 @@ export class PostgresProbe implements Probe {
     );
   }
 
-  /**
-   * Any answer in PostgreSQL's protocol means that the server is alive, even "too many clients". So does a
-   * slow answer: a busy server can need longer than `deadlineMs` for every new session.
-   */
   probeOwn(deadlineMs: number): void {
-    const bounds = { connectTimeoutMs: deadlineMs, startupTimeoutMs: startupPolls * deadlineMs };
-    openClient(this.#ownConninfo, { applicationName: 'pgkeeper probe', ...bounds }).then(
-      (client) => {
-        client.end().catch(() => undefined);
-        this.#emit({ kind: 'own-probe', alive: true });
-      },
-      (error: unknown) => {
-        const { kind, message } = classifyFailure(error);
-        const detail = isInternalError(error) ? { internalError: message } : {};
-        this.#emit({ kind: 'own-probe', alive: speaksProtocol(kind), ...detail });
-      },
-    );
+    const probe = async (): Promise<boolean> =>
+      this.#showsProgress() || pingPostmaster(targetOf(this.#ownConninfo), startupPolls * deadlineMs);
+    const emit = (alive: boolean): void => this.#emit({ kind: 'own-probe', alive });
+    probe().then(emit, () => emit(false));
+  }
+
+  probeLogin(timeoutMs: number): void {
+    const options = {
+      applicationName: 'pgkeeper probe',
+      connectTimeoutMs: timeoutMs,
+      isLoginOnly: true,
+      whenFull: 'fail',
+    } as const;
+    this.#waitingLogins += 1;
+    openClient(this.#ownConninfo, options)
+      .finally(() => {
+        this.#waitingLogins -= 1;
+      })
+      .then(
+        (client) => {
+          client.end().catch(() => undefined);
+          this.#emit({ kind: 'login-answered' });
+        },
+        (error: unknown) => {
+          const { kind, message } = classifyFailure(error);
+          // Hung logins fill the server. That refusal does not end their wait.
+          if (kind === 'too-many-connections' && this.#waitingLogins > 0) return;
+          if (isInternalError(error) || kind === 'refused' || kind === 'cut')
+            this.#emit({ kind: 'login-answered', internalError: message });
+          else if (speaksProtocol(kind)) this.#emit({ kind: 'login-answered' });
+        },
+      );
   }
 
   probeStandby(voter: string, conninfo: string, deadlineMs: number): void {

@@ -17,6 +17,7 @@ import { CutRecovery } from './cut-recovery.js';
 import { linkFailureOf } from './link-failure.js';
 import { LocalReports } from './local-reports.js';
 import { endNotices, hasNotice } from './notices.js';
+import { showOverload } from './overload-lock.js';
 import { together } from './pipeline.js';
 import { rehearseElection } from './rehearsal.js';
 import { CommandError, type SessionContext } from './session-context.js';
@@ -95,13 +96,15 @@ export class PostgresVoterSessions implements VoterSessions {
   readonly #memories = new Map<string, SessionContext['memory']>();
   readonly #reports = new LocalReports();
   #state = 'starting';
+  #isOverloaded = false;
 
   constructor(options: SessionOptions, emit: Emit) {
     this.#options = options;
     this.#emit = emit;
   }
 
-  setState(state: string): void {
+  setState(state: string, isOverloaded = false): void {
+    this.#isOverloaded = isOverloaded;
     this.#state = state;
   }
 
@@ -124,6 +127,7 @@ export class PostgresVoterSessions implements VoterSessions {
         pipeline: true,
         ...(conninfo === null ? { whenFull: 'any-sender' as const } : {}),
       });
+    const began = performance.now();
     const client = await open();
     if (session.ended) return discardClient(client);
     this.#attach(session, client);
@@ -158,7 +162,9 @@ export class PostgresVoterSessions implements VoterSessions {
           ? (context, events, state) => this.#reports.send(context, target, events, state)
           : null,
     };
-    rehearseElection(session.context, conninfo === null);
+    // On a slow server, the first poll and the vote must not wait for that.
+    if (performance.now() - began < this.#options.connectTimeoutMs())
+      rehearseElection(session.context, conninfo === null);
     this.#emit({ kind: 'session-opened', voter: session.voter, attempt: session.attempt });
   }
 
@@ -177,7 +183,7 @@ export class PostgresVoterSessions implements VoterSessions {
     const sql = `${sessionSettingsSql(this.#options.leaseTtlMs())} ${backendSql}`;
     try {
       // `pg` returns one result for each statement.
-      const results = [await queryWithDeadline(client, sql, [], this.#options.connectTimeoutMs())].flat();
+      const results = [await queryWithDeadline(client, sql, [], this.#options.startupTimeoutMs())].flat();
       return { client, backend: results.at(-1)?.rows[0] as Backend };
     } catch (error) {
       discardClient(client);
@@ -205,6 +211,12 @@ export class PostgresVoterSessions implements VoterSessions {
   command(voter: string, id: number, command: Command, deadlineMs: number, heed: Heed): void {
     const session = this.#sessions.get(voter);
     if (session?.context === null || session?.context === undefined) return;
+    // A release frees every lock of the session, and so can a refused vote.
+    if (session.context.witness === null)
+      showOverload(
+        session.context.client,
+        this.#isOverloaded && command.kind !== 'release' && command.kind !== 'try-vote',
+      );
     const giveUp = (): void =>
       this.#lose(session, new CommandError('timeout', `no answer to ${command.kind} in ${deadlineMs} ms`));
     let cancel = onDeadline(deadlineMs, () => {

@@ -50,6 +50,8 @@ export interface InstalledUnit {
   readonly startSocket: string;
   /** systemd skips every start of the unit while this file exists. The file ends with the worker. */
   readonly rejoinMark: string;
+  /** This folder appears before systemd stops the worker, and not before it restarts it. */
+  readonly workerStopMark: string;
   /** This folder appears when the unit's start job has ended. */
   readonly startedMark: string;
 }
@@ -59,6 +61,7 @@ export function runtimePathsOf(worker: string): Omit<InstalledUnit, 'name'> {
   return {
     startSocket: `/run/${worker}-start.socket`,
     rejoinMark: `/run/${worker}/rejoining`,
+    workerStopMark: `/run/${worker}/stopping`,
     startedMark: `/run/${worker}-handover`,
   };
 }

@@ -71,6 +71,12 @@ export class ServerUnit {
     return unit !== null && !existsSync(unit.startSocket);
   }
 
+  /** Whether systemd stops the worker for good, and has announced no stop of the server. */
+  stopsOnlyWorker(): boolean {
+    const unit = this.#unit;
+    return unit !== null && existsSync(unit.workerStopMark) && !(this.hasStopJob() && this.#sawStopJob);
+  }
+
   /** The name of the unit while root or the package manager keeps it stopped, or else null. */
   async keptStopped(): Promise<string | null> {
     const unit = this.#options.obeysStop ? this.#unit : null;

@@ -50,7 +50,10 @@ export function failoverTimeUnless(named: readonly string[]): SettingValues {
   return isChosen ? {} : { 'pg_keeper.keepalive_time': '1s', 'pg_keeper.keepalive_count': '5' };
 }
 
-export const handoverSetting = 'pg_keeper.handover_on_stop';
+export const handoverSettings: SettingValues = {
+  'pg_keeper.handover_on_stop': 'on',
+  'pg_keeper.handover_on_worker_stop': 'on',
+};
 
 /** A server that no package manages keeps one log file for each day of the week. */
 export const weeklyLog: SettingValues = {

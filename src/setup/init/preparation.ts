@@ -42,7 +42,7 @@ import { givenPassword, newPassfile, storedPassword, workerRole } from '../host/
 import {
   betterDefaults,
   failoverTimeUnless,
-  handoverSetting,
+  handoverSettings,
   refuseBadSettings,
   replicationRoom,
   settingsInBlock,
@@ -115,7 +115,7 @@ export const autoSync = 'pg_keeper.auto_sync';
 
 /** What suits a worker under systemd, apart from the `named` settings. */
 export function serviceDefaults({ service }: InitOptions, named: readonly string[]): SettingValues {
-  const defaults = service ? { 'pg_keeper.log_format': 'text', [handoverSetting]: 'on' } : {};
+  const defaults: SettingValues = service ? { 'pg_keeper.log_format': 'text', ...handoverSettings } : {};
   return Object.fromEntries(Object.entries(defaults).filter(([name]) => !named.includes(name)));
 }
 

@@ -79,24 +79,27 @@ WantedBy=sockets.target
 }
 
 function startService({ server }: Ownership, stem: string): string {
-  const script = '[ ! -S "$0" ] || exec systemctl restart --job-mode=fail -- "$1"';
+  const { startSocket, workerStopMark } = runtimePathsOf(stem);
+  const script = `[ -S "$0" ] || exit 0; [ -d "$2" ] || exec systemctl restart --job-mode=fail -- "$1"; ${hasJob('$1', 'stop')} || exec systemctl restart ${aheadOfOrder} -- "$1"`;
   return `[Unit]
 Description=pgkeeper: start of ${server}
 CollectMode=inactive-or-failed
 
 [Service]
 # This reads nothing from the caller. It uses restart, because systemd may still count the last start as
-# running. With --job-mode=fail it never cancels a stop job.
-ExecStart=-${command(['/bin/sh', '-c', script, runtimePathsOf(stem).startSocket, server])}
+# running. With --job-mode=fail it never cancels a stop job. A worker that hands over before its own stop waits
+# for this start, so the start must not wait for that stop. That mode would replace a stop job, so it looks first.
+ExecStart=-${command(['/bin/sh', '-c', script, startSocket, server, workerStopMark])}
 StandardInput=null
 StandardOutput=socket
 StandardError=socket
 `;
 }
 
+const hasJob = (unit: string, types: string): string =>
+  `systemctl list-jobs --no-legend -- "${unit}" | grep -qE " (${types}) "`;
+
 function handoverService({ server, worker, program, dataDirectory }: Ownership, stem: string): string {
-  const hasJob = (unit: string, types: string): string =>
-    `systemctl list-jobs --no-legend -- "${unit}" | grep -qE " (${types}) "`;
   const isActive = 'systemctl is-active --quiet -- "$0"';
   const awaitJobs = `${isActive} || exit 0; sleep ${jointJobsMs / 1000}`;
   const handOver = `${hasJob('$0', 'stop')} || exit 0; exec "$@"`;
@@ -153,8 +156,9 @@ ${startConditions(dataDirectory, stem)}`;
 /** ProtectSystem=full makes these read-only. */
 const protectedFolder = /^\/(usr|etc|boot|efi)\/./;
 
-function workerDropIn({ writtenFolders, systemdVersion }: Ownership, stem: string): string {
+function workerDropIn({ worker, writtenFolders, systemdVersion }: Ownership, stem: string): string {
   const writable = [...new Set(writtenFolders)].filter((folder) => protectedFolder.test(folder));
+  const markStop = `${hasJob('$0', 'stop')} || exit 0; exec mkdir -- "$1"`;
   const withoutNotify = oldSystemdNotes(systemdVersion).map(
     (note) => `# ${note}.\nType=simple\nWatchdogSec=0\n`,
   );
@@ -162,5 +166,7 @@ function workerDropIn({ writtenFolders, systemdVersion }: Ownership, stem: strin
 ${withoutNotify.join('')}RuntimeDirectory=${stem}
 # A busy server must not starve its worker, or the watchdog would take it for hung.
 CPUWeight=1000
+# Tells the worker a stop from a restart, for handover_on_worker_stop. Without D-Bus, only root can list jobs.
+ExecStop=-+${command(['/bin/sh', '-c', markStop, worker, runtimePathsOf(stem).workerStopMark])}
 ${writable.map((folder) => `ReadWritePaths=${unitPath(`-${folder}`)}\n`).join('')}`;
 }

@@ -28,6 +28,7 @@ const installed = {
   name: 'pg.service',
   startSocket: join(folder, 'start'),
   rejoinMark: join(folder, 'rejoining'),
+  workerStopMark: join(folder, 'stopping'),
   startedMark: folder,
 };
 const dataDirectory = () => servers.master.dataDirectory;
@@ -148,6 +149,7 @@ test('the worker notices a program that is replaced, and a server outside its un
     dataDirectory: folder,
     ownConninfo: servers.master.conninfo(),
     otherConninfos: () => [],
+
     unit,
     warnings: new Warnings((text) => warnings.push(text)),
   });

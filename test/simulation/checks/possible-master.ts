@@ -52,7 +52,8 @@ function isSound(cluster: Cluster, server: Server, state: Registry): boolean {
   const host = hostOf(cluster, server);
   if (host === undefined) return server.life === 'up';
   if (host.worker === null || host.stalled || server.startFails || server.connectionsFull) return false;
-  if (server.diskMs > 0 || server.checkpointerBusyUntil > cluster.world.now) return false;
+  if (server.diskMs > 0 || server.loginMs > 0 || server.checkpointerBusyUntil > cluster.world.now)
+    return false;
   if (server.replayDelayMs > 0 || server.recovery.paused) return false;
   if ([...server.sessions].some(({ blocksReplay }) => blocksReplay)) return false;
   if (isInMaintenance(state, host.name)) return false;

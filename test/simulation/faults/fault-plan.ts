@@ -60,6 +60,7 @@ const faultKinds = [
   'block-replay',
   'slow-replay',
   'slow-disk',
+  'slow-server',
   'connections-full',
   'jump-wall',
   'start-fails',
@@ -95,6 +96,7 @@ export const harmlessKinds: readonly FaultKind[] = [
   'pause-replay',
   'block-replay',
   'slow-replay',
+  'slow-server',
   'jump-wall',
 ];
 

@@ -100,7 +100,14 @@ export function healAll(cluster: Cluster): void {
     host.resumeWorker();
     if (!host.powered) boot(cluster, host);
     else host.startWorker();
-    Object.assign(server, { replayDelayMs: 0, diskMs: 0, connectionsFull: false, startFails: false });
+    Object.assign(server, {
+      replayDelayMs: 0,
+      diskMs: 0,
+      answerMs: 0,
+      loginMs: 0,
+      connectionsFull: false,
+      startFails: false,
+    });
     server.checkpointerBusyUntil = 0;
     server.recovery.paused = false;
     // Undo the stalled disk of a scenario that ended before it could release it.

@@ -28,6 +28,7 @@ const onStandbysOnly: readonly FaultKind[] = [
  */
 const maxChoice: ReadonlyMap<FaultKind, number> = new Map([
   ['slow-path', 0.4],
+  ['slow-server', 0.3],
   ['jump-wall', 0.5],
 ]);
 

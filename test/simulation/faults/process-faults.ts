@@ -143,6 +143,14 @@ export const processEffects = {
       host.server.diskMs = 0;
     };
   },
+  'slow-server': (_cluster, { server, settings }, fault) => {
+    server.answerMs = settings.leaseTtlMs * fault.choice ** 2;
+    server.loginMs = Math.min(fault.forMs, 30_000, 20 * server.answerMs);
+    return () => {
+      server.answerMs = 0;
+      server.loginMs = 0;
+    };
+  },
   'connections-full': (_cluster, host) => {
     host.server.connectionsFull = true;
     return () => {

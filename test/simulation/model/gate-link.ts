@@ -2,7 +2,9 @@
  * The worker's session with the commit gate. This is the model of src/postgres/voting/gate-link.ts. One order is
  * under way at a time. It can be lost or late, and it can arrive after its worker has ended.
  */
+
 import type { GateOrder } from '../../../src/core/gate-time.js';
+import { isOrderCurrent } from '../../../src/core/gate-time.js';
 import type { Gate } from '../../../src/ports.js';
 import type { GateModel } from './gate.js';
 import type { Host } from './host.js';
@@ -39,7 +41,12 @@ export class GateLinkModel implements Gate {
 
   #send(): void {
     const order = this.#wanted;
-    if (order === null || this.#isBusy || isSame(order, this.#delivered)) return;
+    if (
+      order === null ||
+      this.#isBusy ||
+      isOrderCurrent(this.#delivered, order, this.#host.clock.monotonicMs())
+    )
+      return;
     this.#isBusy = true;
     this.#delivered = null;
     const offsetMs = this.#wantedOffsetMs;
@@ -79,8 +86,4 @@ export class GateLinkModel implements Gate {
       });
     });
   }
-}
-
-function isSame(a: GateOrder, b: GateOrder | null): boolean {
-  return a.run === b?.run && a.waitMs === b.waitMs && a.until === b.until;
 }

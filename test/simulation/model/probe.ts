@@ -104,10 +104,18 @@ export class ProbeModel implements Probe {
     server.around.world.after(forkSearchMs, () => emit(hasOwnWal ? 'differs' : 'restored'));
   }
 
+  /** Load does not hide a postmaster's progress. A hung one answers if it resumes in time. */
   probeOwn(deadlineMs: number): void {
-    const { server } = this.#host;
-    ask(this.#host, server, deadlineMs, null, (outcome) =>
-      this.#emit({ kind: 'own-probe', alive: outcome !== null }),
+    const { server, world } = this.#host;
+    const deadline = world.now + deadlineMs;
+    server.after(0.1, () =>
+      this.#emit({ kind: 'own-probe', alive: server.life !== 'down' && world.now <= deadline }),
     );
+  }
+
+  probeLogin(timeoutMs: number): void {
+    ask(this.#host, this.#host.server, timeoutMs, null, (outcome) => {
+      if (outcome !== null) this.#emit({ kind: 'login-answered' });
+    });
   }
 }

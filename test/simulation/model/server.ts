@@ -90,6 +90,9 @@ export class Server extends Execution {
   // Faults.
   /** How long a request for the vote needs to read pg_locks. */
   lockScanMs = 0;
+  /** Under load: how long a worker's statement waits for the CPU, and how long a login takes. */
+  answerMs = 0;
+  loginMs = 0;
   /** The extra time that a flush to disk takes. */
   diskMs = 0;
   /** Until this time, the checkpointer is busy with fsyncs and does not process a reload. */
@@ -270,7 +273,7 @@ export class Server extends Execution {
     answer: (result: Session | LinkFailure) => void,
   ): void {
     if (this.life === 'down') return answer('refused');
-    this.receiveMessage(() => {
+    const logIn = () => {
       // The client has given up in the meantime. A backend exits when it finds its socket closed.
       if (!connection.open[1]) return;
       if (this.life === 'down') answer('refused');
@@ -283,7 +286,9 @@ export class Server extends Execution {
         connection.onEnd[1] = () => this.receiveMessage(() => this.forgetSession(session));
         answer(session);
       }
-    });
+    };
+    if (this.loginMs > 0) this.after(this.loginMs, logIn);
+    else this.receiveMessage(logIn);
   }
 
   forgetSession(session: Session): void {

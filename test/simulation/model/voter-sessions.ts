@@ -1,8 +1,9 @@
 /** A worker's sessions on the voters. This is the model of src/postgres/voting/voter-sessions.ts. */
+
 import type { Command, Heed } from '../../../src/core/model/effects.js';
 import type { Answer } from '../../../src/core/model/events.js';
 import type { LinkFailure, Registry } from '../../../src/core/model/types.js';
-import { fencedStates, pollDeadlineMs, startupPolls } from '../../../src/core/model/types.js';
+import { fencedStates, loginTimeoutMs, pollDeadlineMs } from '../../../src/core/model/types.js';
 import type { Emit, SessionRequest, VoterSessions } from '../../../src/ports.js';
 import { withMemory } from '../../../src/postgres/voting/poll.js';
 import { changesElsewhere, sendApart } from '../mutations/late-statements.js';
@@ -98,7 +99,8 @@ class VoterSession {
 
   /** A message from the client has arrived. The backend reads it when it next runs. */
   readonly #arrive = () => {
-    if (this.server.frozen) this.server.receiveMessage(this.#read);
+    if (this.server.answerMs > 0) this.server.after(this.server.answerMs, this.#read);
+    else if (this.server.frozen) this.server.receiveMessage(this.#read);
     else this.#read();
   };
 
@@ -236,7 +238,7 @@ export class SessionsModel implements VoterSessions {
 
   /**
    * Gives up after one poll deadline if the connection is not accepted. Otherwise the server gets
-   * `startupPolls` deadlines to become ready.
+   * `loginTimeoutMs` to become ready.
    */
   #watchOpening(link: VoterSession): void {
     const { world, clock, settings } = this.#host;
@@ -245,7 +247,7 @@ export class SessionsModel implements VoterSessions {
     world.after(pollMs, () => {
       if (link.session !== null || link.ended) return;
       if (!link.accepted) return giveUp('the connection was not accepted');
-      world.after((startupPolls - 1) * pollMs, () => {
+      world.after(loginTimeoutMs(settings) / clock.rate - pollMs, () => {
         if (link.session === null) giveUp('the server took too long to be ready');
       });
     });

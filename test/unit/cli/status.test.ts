@@ -187,8 +187,8 @@ test('a name that application_name has cut off is still recognised', () => {
   const name = 'x'.repeat(60);
   const state = parseState('standby:connected');
   const cut = `pgk ${state.text} ${name}`.slice(0, 63).slice(`pgk ${state.text} `.length);
-  assert.ok(isSameNode({ node: cut, state, silentMs: 0 }, name));
-  assert.ok(!isSameNode({ node: 'n1', state, silentMs: 0 }, 'n11'));
+  assert.ok(isSameNode({ node: cut, state }, name));
+  assert.ok(!isSameNode({ node: 'n1', state }, 'n11'));
 });
 
 test("the votes needed follow the master's quorum setting, and differing settings get a warning", () => {

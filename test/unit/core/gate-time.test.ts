@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { enterPhase, startElection } from '../../../src/core/election/election-round.js';
 import { newMaster } from '../../../src/core/election/new-master.js';
 import type { Lsn } from '../../../src/core/formats/lsn.js';
-import { gateOrder } from '../../../src/core/gate-time.js';
+import { gateOrder, isOrderCurrent } from '../../../src/core/gate-time.js';
 import { newTurn } from '../../../src/core/links/turn.js';
 import { newKeeper, newLink } from '../../../src/core/model/new-keeper.js';
 import type { Keeper, Role } from '../../../src/core/model/state.js';
@@ -95,4 +95,14 @@ test('a master whose server refuses it a session keeps the gate open while it ha
     k.now = open.until;
     assert.equal(gateOrder(k), null, role.kind);
   }
+});
+
+test('only a small extension of an open gate may wait', () => {
+  const order = (leftMs: number, run = '1') => ({ run, waitMs: 5000, until: now + leftMs });
+  assert.ok(isOrderCurrent(order(2600), order(3100), now));
+  assert.ok(!isOrderCurrent(order(2600), order(3100), now + 2000));
+  for (const wanted of [order(2599), order(3600), order(Infinity), order(-Infinity), order(2600, '2')])
+    assert.ok(!isOrderCurrent(order(2600), wanted, now));
+  for (const delivered of [null, order(-Infinity), order(Infinity)])
+    assert.ok(!isOrderCurrent(delivered, order(3100), now));
 });

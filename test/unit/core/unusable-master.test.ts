@@ -45,7 +45,7 @@ function logOf({ refuses = (s: number) => s > 0, passes = (_: number) => true, p
   for (let second = 0; second <= 2 * seconds; second++) {
     keeper.now = second * 1000;
     const error = refuses(second) ? { internalError: 'x' } : {};
-    ingestUsability(keeper, master, { kind: 'own-probe', alive: true, ...error }, null);
+    ingestUsability(keeper, master, { kind: 'login-answered', ...error }, null);
     ingestUsability(keeper, master, { kind: 'standby-probe', voter: 'n2', passed: passes(second) }, null);
     const turn = newTurn();
     const isStopped = replaceIfUnusable(keeper, turn, master);

@@ -27,7 +27,7 @@ function mockTime(context: TestContext) {
 }
 
 /** Starts the jobs at time 0. `runs` has the times at which each one began. */
-function schedule(context: TestContext, jobs: readonly Job[], testPeriods?: string) {
+function schedule(context: TestContext, jobs: readonly Job[], testPeriods?: string, isStarved = () => false) {
   const { clock, passUntil } = mockTime(context);
   context.mock.method(
     KeptSession.prototype,
@@ -36,7 +36,7 @@ function schedule(context: TestContext, jobs: readonly Job[], testPeriods?: stri
   );
   const warned: unknown[] = [];
   const logger = { warn: (text: unknown) => void warned.push(text), debug: () => undefined };
-  const scheduler = new Scheduler({ ownConninfo: '', logger, testPeriods });
+  const scheduler = new Scheduler({ ownConninfo: '', logger, testPeriods, isStarved });
   const runs: Record<string, number[]> = Object.fromEntries(jobs.map(({ name }) => [name, []]));
   scheduler.start(
     jobs.map((job) => ({
@@ -260,4 +260,17 @@ test('a warning is logged when it appears, changes or returns', () => {
     ['x', 'x', '', 'x'].map((text) => warnings.isNews('one', text)),
     [true, false, false, true],
   );
+});
+
+test('the jobs of a starved worker take turns, except those with a fixed period', async (context) => {
+  const job = (name: string, more = {}): Job => ({ name, everyMs: 1000, run: () => 'idle', ...more });
+  const jobs = [job('off', { when: () => false }), job('a'), job('b'), job('fixed', { isFixed: true })];
+  let isStarved = true;
+  const { runs, passUntil } = schedule(context, jobs, undefined, () => isStarved);
+  const counts = () => Object.values(runs).map(({ length }) => length);
+  await passUntil(12_500);
+  assert.deepEqual(counts(), [0, 1, 1, 12]);
+  isStarved = false;
+  await passUntil(14_500);
+  assert.deepEqual(counts(), [0, 3, 3, 14]);
 });

@@ -51,6 +51,7 @@ test('the worker finds the unit of its own server', () => {
     name: server,
     startSocket: '/run/pgkeeper-n2-start.socket',
     rejoinMark: '/run/pgkeeper-n2/rejoining',
+    workerStopMark: '/run/pgkeeper-n2/stopping',
     startedMark: '/run/pgkeeper-n2-handover',
   });
   assert.equal(installedUnit('/usr/local/other', folder), null);

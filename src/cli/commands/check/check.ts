@@ -15,6 +15,7 @@ import { leftSlotFindings } from '../../../cluster/diagnosis/subjects/frozen-slo
 import { fileFindings } from '../../../cluster/file-obstacles.js';
 import type { ClusterPoll } from '../../../cluster/polls/cluster-poll.js';
 import { pollFollowing } from '../../../cluster/polls/following-probe.js';
+import { readLateRenewal } from '../../../cluster/polls/late-renewals.js';
 import { tryLogicalPoll } from '../../../cluster/polls/logical-poll.js';
 import { pollEndDates, pollWithFreshLogins } from '../../../cluster/polls/login-poll.js';
 import { pollMoveFacts, searchBoundsMs } from '../../../cluster/polls/move-facts.js';
@@ -142,7 +143,7 @@ async function serverFindings(
 /** Adds the diagnosis, what only this host can see, and last the verdict on all of it. */
 async function withClusterFindings(
   earlier: readonly Finding[],
-  { settings, facts, postmaster }: Local,
+  { session, settings, facts, postmaster }: Local,
   cluster: ClusterPoll,
   { facts: servers, reach }: Peers,
 ): Promise<readonly Finding[]> {
@@ -155,6 +156,7 @@ async function withClusterFindings(
     following,
     moveFacts,
     endDates: await pollEndDates(cluster),
+    lateRenewal: await readLateRenewal(session.client),
   });
   const diagnosed = findingsFor('check', diagnosis);
   const master = servers.find(({ inRecovery }) => !inRecovery);

@@ -56,7 +56,8 @@ function loggingFindings(facts: ServerFacts): readonly Finding[] {
     // A superuser's worker turns log_statement off for ALTER SYSTEM. Only `all` logs its other statements.
     const isHandled = name === 'log_statement' && facts.superuser && value !== 'all';
     if (value === off || isHandled) return [];
-    const text = `${name} = ${value}: some statements of role ${facts.role} contain a conninfo, so its password can reach the server log`;
+    const volume = value === 'all' ? "; the workers' polls also add hundreds of entries a minute" : '';
+    const text = `${name} = ${value}: some statements of role ${facts.role} contain a conninfo, so its password can reach the server log${volume}`;
     return [finding('warning', facts, name, text, alterRole(facts, name, off))];
   });
 }

@@ -12,6 +12,7 @@ import type { Finding } from '../finding.js';
 import { about, condition, nodeFinding } from '../finding.js';
 import { newAddressAdvice, setAddressAdvice } from '../new-address-advice.js';
 import { hostConditionsOf } from './hosts.js';
+import { isOverloaded } from './load.js';
 
 const unreachable = condition('unreachable', 'problem', 'reachability');
 /** All other nodes reach the server, so only this host is affected. */
@@ -88,6 +89,7 @@ function grantFix(cluster: ClusterPoll, { kind, conninfo }: Voter, { message }: 
 /** Null unless the node's worker shows why its server is down. */
 function fixFor(cluster: ClusterPoll, name: string): string | null {
   if (hostConditionsOf(cluster, name).includes('stopped')) return 'start its unit';
+  if (isOverloaded(cluster, name)) return 'it runs, but is overloaded';
   if (workerStateOf(cluster, name)?.name !== 'rejoining') return null;
   return 'do not start it: its worker rewinds or copies it from the master, and starts it afterwards';
 }

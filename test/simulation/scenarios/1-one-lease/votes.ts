@@ -190,7 +190,7 @@ export const votes: readonly Scenario[] = [
       const others = ['n3', 'n4', 'n5'];
       stage.writeAll();
       stage.cut('n1', 'n2');
-      stage.run(11_000);
+      stage.run(10_000);
       seemsDead(stage, 'n1', others);
       expectDead(stage, 'n1', 'promoting');
       stage.untilAnyMaster(['n2', ...others]);

@@ -71,11 +71,6 @@ export const pauseWithUncertainState: readonly Scenario[] = [
     why: 'its standbys show no cluster state, and it cannot record a new epoch',
     setting: { nodes: 3, names: '' },
     script: (stage) => isCutWhileLocked(stage, 0),
-    knownGap: {
-      heading: 'A lapsed lease while the cluster state is locked',
-      seeds: [12],
-      shows: /n1 decided server-retired/,
-    },
   },
   {
     name: 'I25 the registry is locked, and a paused master gets its votes back one by one',

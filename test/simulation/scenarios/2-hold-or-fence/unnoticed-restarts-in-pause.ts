@@ -4,6 +4,7 @@
 
 import { barmanStreams } from '../5-joint-configuration/changed-settings.js';
 import type { Scenario } from '../scenario.js';
+import { one } from '../scenario.js';
 import type { Stage } from '../stage.js';
 import { writesOn } from '../steps/cluster.js';
 import { anySession, pausedAndAlone, servesAfterCut, withoutEnd } from '../steps/pauses.js';
@@ -93,7 +94,14 @@ export const unnoticedRestartsInPause: readonly Scenario[] = [
       pausedAndAlone(stage);
       isReplacedUnseen(stage);
     },
-    without: anySession,
+    without: {
+      ...anySession,
+      // A session that is kept for its poll would report the restart. One that has sent a write is not kept.
+      replacements: [
+        ...anySession.replacements,
+        ...one('core/lease/lease.js', 'if (outlastsVote(k, link))', 'if (false)'),
+      ],
+    },
   },
   {
     name: 'I29 a paused master is replaced, comes up as a standby, and is made writable by hand while its checkpointer is busy',

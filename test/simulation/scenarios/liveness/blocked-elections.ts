@@ -72,11 +72,7 @@ export const blockedElections: readonly Scenario[] = [
     without: {
       rule: 'a server that takes no new connection for T is ended',
       replacements: [
-        ...one(
-          'core/roles/master.js',
-          'if (k.now - m.ownAliveAt >= failoverTimeMs(k.settings) && !isLeftAlone(k)) {',
-          'if (false) {',
-        ),
+        ...one('core/roles/master.js', 'if (!isLeftAlone(k) && due(k, turn, frozenAt)) {', 'if (false) {'),
         ...one(
           'core/own-server/own-server.js',
           'if (role.wasMaster && silentMs >= silenceBoundMs(k) && !isLeftAlone(k)) {',

@@ -30,7 +30,11 @@ export const longCopies: readonly Scenario[] = [
     },
     without: {
       rule: 'the others are polled during a rejoin',
-      replacements: one('core/own-server/rejoin.js', 'watchWithoutServer(k, turn);', ''),
+      replacements: [
+        ...one('core/own-server/rejoin.js', 'watchWithoutServer(k, turn);', ''),
+        // The first poll after the copy would be awaited.
+        ...one('core/detection/suspicion.js', ' || answersInTime(link)', ''),
+      ],
       shows: /master-suspected/,
     },
   },

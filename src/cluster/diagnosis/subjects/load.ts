@@ -1,0 +1,56 @@
+/** An overloaded master, and a recent stall that nearly cost it its lease. Pure. */
+
+import { formatDuration } from '../../../text/duration.js';
+import {
+  answered,
+  answerOf,
+  type ClusterPoll,
+  isSameNode,
+  settingsOfNode,
+} from '../../polls/cluster-poll.js';
+import type { LateRenewal } from '../../polls/late-renewals.js';
+import { about, condition, type Finding, nodeFinding } from '../finding.js';
+
+const overloaded = condition('overloaded', 'warning', 'load', ['status', 'check', 'explain']);
+
+export function isOverloaded({ nodes }: ClusterPoll, name: string): boolean {
+  return nodes.some((node) => answered(node)?.overloaded?.some((worker) => isSameNode(worker, name)));
+}
+
+export function overloadFindings(cluster: ClusterPoll): readonly Finding[] {
+  const { master } = cluster.registry;
+  if (master === null || !isOverloaded(cluster, master)) return [];
+  const text =
+    'is overloaded: its logins or its worker are slow, but its open sessions answer, so it stays master';
+  return [
+    nodeFinding(
+      overloaded,
+      master,
+      text,
+      'reduce its load, or end the session whose lock the logins wait for',
+    ),
+  ];
+}
+
+/** The warning ends as soon as T is long enough. */
+export function lateRenewalFindings(cluster: ClusterPoll, late: LateRenewal | null): readonly Finding[] {
+  const { master } = cluster.registry;
+  const poll = answerOf(cluster, master);
+  const settings = poll ? settingsOfNode(poll, master ?? '').settings : null;
+  if (late === null || settings === null) return [];
+  const { node, at, lateMs, slackMs, comfortableMs } = late;
+  const count = Math.ceil(comfortableMs / settings.keepaliveTimeMs);
+  if (count <= settings.keepaliveCount) return [];
+  // Unless it is set, lease_ttl follows T.
+  const leaseTtlMs = Math.floor((settings.leaseTtlMs * count) / settings.keepaliveCount);
+  const lease = poll?.keeperSettings['lease_ttl'] ? ` pg_keeper.lease_ttl=${leaseTtlMs}ms` : '';
+  return [
+    about(
+      'warning',
+      node,
+      'lease slack',
+      `renewed its lease ${lateMs} ms late at ${at.toISOString().slice(0, 19)}Z, and the lease ends after a delay of ${slackMs} ms; T = ${formatDuration(comfortableMs)} would have been comfortable`,
+      `find what stalled the hosts or the network then, or raise T:\npgkeeper set pg_keeper.keepalive_count=${count}${lease}`,
+    ),
+  ];
+}
