@@ -46,7 +46,7 @@ const paceOf = measurePace();
 
 /** The order of the report, from simple faults to combined ones. */
 const order =
-  'cuts five-hosts zones links freezes workers standbys held-up-replay clocks resources saturation busy-master disks power-cuts double-faults second-faults sync-off gate one-address nine-hosts'.split(
+  'cuts five-hosts zones links freezes workers standbys held-up-replay clocks resources saturation busy-master production disks power-cuts double-faults second-faults sync-off gate one-address nine-hosts'.split(
     ' ',
   );
 const place = ({ name }) => [...order, basename(name)].indexOf(basename(name));

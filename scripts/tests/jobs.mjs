@@ -32,7 +32,15 @@ export function withEnvironment(jobs, environment) {
  * These files of test/faults run alone. Most of them load the processors or the disk. A power cut must unmount its
  * disk, and the hosts of another file would keep a copy of that mount.
  */
-const heavyFaults = ['five-hosts', 'nine-hosts', 'saturation', 'busy-master', 'disks', 'power-cuts'];
+const heavyFaults = [
+  'five-hosts',
+  'nine-hosts',
+  'saturation',
+  'busy-master',
+  'production',
+  'disks',
+  'power-cuts',
+];
 
 export const isHeavyFault = ({ name }) => heavyFaults.some((file) => name === `faults/${file}`);
 
