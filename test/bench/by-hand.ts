@@ -13,16 +13,17 @@ import { underPgbench } from './pgbench.js';
 import type { Site } from './site.js';
 import { warmUp } from './warm-up.js';
 
-const boundMs = 3000;
-const tries = 5;
+const usualLimits = { timeoutMs: 3000, tries: 5 };
 
 export class ByHand {
   readonly #site: Site;
   readonly #cluster: TestCluster;
+  readonly #limits: typeof usualLimits;
   #master: TestServer;
 
   /** `cluster` has three servers and no workers. */
-  constructor(site: Site, cluster: TestCluster) {
+  constructor(site: Site, cluster: TestCluster, limits = usualLimits) {
+    this.#limits = limits;
     this.#site = site;
     this.#cluster = cluster;
     this.#master = cluster.node('n1').server;
@@ -33,6 +34,7 @@ export class ByHand {
    * re-pointed standby may be ahead and unable to follow. Such a run does not count, and is repeated.
    */
   async crash(isBusy = false): Promise<number> {
+    const { tries } = this.#limits;
     for (let tried = 0; tried < tries; tried++) {
       const ms = await (isBusy ? underPgbench(this.#master, () => this.#failOver()) : this.#failOver());
       await this.#replaceStandbys();
@@ -41,19 +43,32 @@ export class ByHand {
     throw new Error(`by hand, the other standby did not follow the promoted one in ${tries} tries`);
   }
 
-  async #failOver(): Promise<number | null> {
+  /** The same after a checkpoint and a fast shutdown, from the old master's last acknowledged write. */
+  async switchover(): Promise<number> {
+    const ms = await this.#failOver(true);
+    await this.#replaceStandbys();
+    if (ms === null) throw new Error('by hand, the promoted server acknowledged no write');
+    return ms;
+  }
+
+  async #failOver(isPlanned = false): Promise<number | null> {
     const old = this.#master;
     const [next, other] = await this.#standbysByPosition();
     const [onNext, onOther] = await Promise.all([next.connect(), other.connect()]);
     const writer = await warmUp(this.#site, this.#cluster, old);
     try {
+      if (isPlanned) await old.query('checkpoint');
       const at = performance.now();
-      old.kill();
+      if (isPlanned) await old.stop();
+      else old.kill();
       await Promise.all([onNext.query('select pg_promote(false)'), repoint(onOther, other, next)]);
       this.#master = next;
       const probe = () => writer.firstSince(at, old.name);
-      const first = await until('another server acknowledges a write', probe, boundMs).catch(() => null);
-      return first === null ? null : first.at - at;
+      const first = await until('another server acknowledges a write', probe, this.#limits.timeoutMs).catch(
+        () => null,
+      );
+      const last = isPlanned ? writer.acknowledged.findLast(({ server }) => server === old.name) : undefined;
+      return first === null ? null : first.at - (last?.at ?? at);
     } finally {
       await Promise.all([writer.stop(), onNext.end(), onOther.end()]);
     }

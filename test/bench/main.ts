@@ -1,4 +1,5 @@
 /** `npm run bench`: measures whole clusters over repeated runs on this machine. --help shows the options. */
+
 import { randomInt } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { cpus, totalmem } from 'node:os';
@@ -17,14 +18,17 @@ import { type Figure, figureTables, merged, type Results, ratioTable } from './f
 import { measureGate } from './gate.js';
 import { measureHaproxy } from './haproxy.js';
 import { measureCommits, measureIdle } from './idle.js';
+import { measureLoads, measureMaxLoads } from './load.js';
 import { measureManyNodes, measureSlowLinks, measureThreeNodes, measureUnderPgbench } from './outages.js';
 import { measureRandomFaults } from './random-faults.js';
-import { measureRelease } from './release.js';
+import { measureDetection, measureRelease } from './release.js';
 import { measureRoleChecks } from './role-checks.js';
 import { measureSecondFaults } from './second-faults.js';
+import { measureSessions } from './sessions.js';
 import { Site } from './site.js';
 import { measureManyTables, measureUpgrade } from './upgrade.js';
 import { measureWarming } from './warm.js';
+import { measureWatching } from './watching.js';
 
 /** By the name that --only takes. */
 const cases = {
@@ -47,6 +51,17 @@ const cases = {
   random: { runs: 1, what: 'a random fault or repair every 1 to 6 s for 3 minutes; needs root' },
   gate: { runs: 8, what: 'a crash and pgbench with the commit gate, against the same without it' },
   release: { runs: 8, what: 'a crash and pgbench with the commit gate, against the last release' },
+  detection: { runs: 5, what: 'a crash, a frozen host and a stopped postmaster, against the last release' },
+  load: { runs: 3, what: 'whether the master stays under queries, logins and ending sessions; needs root' },
+  maxload: { runs: 1, what: 'the same loads, doubled until the master is killed; needs root' },
+  sessions: {
+    runs: 3,
+    what: 'a crash and a switchover with 100 and 1,000 sessions, against the same by hand',
+  },
+  watching: {
+    runs: 1,
+    what: "an idle master's statements, logins and CPU after init, against the last release",
+  },
   idle: { runs: 1, what: 'CPU and memory of worker and guard with default settings' },
   commits: { runs: 1, what: 'commits a second with and without workers' },
   http: { runs: 1, what: 'the latency of GET /primary' },
@@ -71,6 +86,7 @@ const usage = `npm run bench [-- options]
   --http SECONDS    the length of a run of http (default 10)
   --tables N        the tables of tables (default 10000)
   --rows KIND       only the frozen or only the new rows of warm
+  --gate on|off     load, maxload, sessions and watching only with or only without the commit gate
   --bin DIR         PostgreSQL's programs in DIR
   --json FILE       writes every measured value there too
 
@@ -91,6 +107,7 @@ const { values } = readArguments({
     http: { type: 'string', default: '10' },
     tables: { type: 'string', default: '10000' },
     rows: { type: 'string' },
+    gate: { type: 'string' },
     only: { type: 'string' },
     bin: { type: 'string' },
     json: { type: 'string' },
@@ -105,6 +122,9 @@ for (const name of ['runs', 'freezes', 'switchovers', 'seed', 'tables'] as const
 
 const rowKinds = (['frozen', 'new'] as const).filter((kind) => kind === (values.rows ?? kind));
 if (rowKinds.length === 0) wrongUsage(`--rows takes frozen or new, not "${values.rows}"`, usage);
+
+const gates = ['off', 'on'].filter((one) => one === (values.gate ?? one));
+if (gates.length === 0) wrongUsage(`--gate takes on or off, not "${values.gate}"`, usage);
 
 /** 0 for a case that is left out. */
 function runsOf(name: CaseName): number {
@@ -185,6 +205,15 @@ await run(
   (runs) => measureRelease(site, installation, runs),
   () => (gateFolder(installation) === null ? whyNoGate : null),
 );
+await run(['detection'], (runs) => measureDetection(site, runs));
+for (const hasGate of gates.map((one) => one === 'on')) {
+  const whyNot = () => (hasGate && gateFolder(installation) === null ? whyNoGate : null);
+  const whyNoLoad = () => (process.getuid?.() === 0 ? whyNot() : 'only root can favour a worker');
+  await run(['load'], (runs) => measureLoads(site, hasGate, runs), whyNoLoad);
+  await run(['maxload'], () => measureMaxLoads(site, hasGate), whyNoLoad);
+  await run(['sessions'], (runs) => measureSessions(site, hasGate, runs), whyNot);
+  await run(['watching'], () => measureWatching(site, hasGate), whyNot);
+}
 await run(['idle'], (runs) => measureIdle(site, Number(values.idle), runs));
 await run(['commits'], (runs) => measureCommits(site, runs));
 await run(['http'], roleChecks);

@@ -1,27 +1,38 @@
-/** Benchmark case `release`: a crash and commits with the commit gate, against the last release with its gate. */
+/** Benchmark cases `release` and `detection`, which compare with the last release. */
+
 import type { PostgresInstallation } from '../../src/process/find-postgres.js';
 import { gateFolder, whyNoGate } from '../support/gate-module.js';
-import { ReleasedProgram, releases } from '../support/released-program.js';
+import { lastRelease, ReleasedProgram } from '../support/released-program.js';
 import type { Results } from './figure.js';
 import { gatedCluster, ratePairs } from './gate.js';
 import { crashesOn, lostRows } from './outages.js';
 import type { Site } from './site.js';
-import { betweenBases } from './turns.js';
+import { initTimes } from './site.js';
+import { betweenBases, inTurns } from './turns.js';
+import { WithPgkeeper } from './with-pgkeeper.js';
 
-export async function measureRelease(
+export async function withLastRelease<T>(work: (release: ReleasedProgram) => Promise<T>): Promise<T> {
+  const release = ReleasedProgram.build(lastRelease);
+  if (release === null) throw new Error(`the git history lacks release ${lastRelease}`);
+  try {
+    return await work(release);
+  } finally {
+    release.end();
+  }
+}
+
+/** A crash and commits with the commit gate. */
+export function measureRelease(
   site: Site,
   installation: PostgresInstallation,
   runs: number,
 ): Promise<Results> {
-  const version = Object.keys(releases).at(-1) ?? '';
-  const release = ReleasedProgram.build(version);
-  if (release === null) throw new Error(`the git history lacks release ${version}`);
-  try {
+  return withLastRelease(async (release) => {
     const [folder, releasedFolder] = [gateFolder(installation), gateFolder(installation, release.extension)];
     if (folder === null || releasedFolder === null) throw new Error(whyNoGate);
     const present = () => gatedCluster(site, folder);
     const released = () => gatedCluster(site, releasedFolder, { release });
-    const [name, baseName] = ['crash with this release', `crash with ${version}`];
+    const [name, baseName] = ['crash with this release', `crash with ${lastRelease}`];
     const { measured, bases } = await betweenBases(
       site,
       runs,
@@ -34,7 +45,7 @@ export async function measureRelease(
       ratios: [{ name, values: measured.values, baseName, base: bases[0] ?? [], target: 1.1 }],
       figures: [
         {
-          name: `pgbench: change since ${version}, in each pair of runs`,
+          name: `pgbench: change since ${lastRelease}, in each pair of runs`,
           unit: '%',
           values: changes,
           digits: 1,
@@ -42,7 +53,37 @@ export async function measureRelease(
         lostRows(name, measured.keeper),
       ],
     };
-  } finally {
-    release.end();
-  }
+  });
+}
+
+/** The faults alternate between two clusters from `init` and `join`, one of each release. */
+export function measureDetection(site: Site, runs: number): Promise<Results> {
+  return withLastRelease(async (release) => {
+    const present = new WithPgkeeper(site, await site.installed({ hasGate: false }), initTimes);
+    const released = new WithPgkeeper(site, await site.installed({ hasGate: false, release }), initTimes);
+    const faults = [
+      ['crash', 'crash', 0],
+      ['frozen host', 'freeze', 5000],
+      ['stopped postmaster', 'stopPostmaster', 5000],
+    ] as const;
+    const times = await inTurns(
+      faults.flatMap(([name, fault, waitMs]) =>
+        [present, released].map((keeper) => ({
+          name,
+          runs,
+          measure: async () => waitMs + (await keeper[fault]()),
+        })),
+      ),
+    );
+    return {
+      ratios: faults.map(([name], i) => ({
+        name: `${name} at T = 5 s`,
+        values: times[2 * i] ?? [],
+        baseName: `the same with ${lastRelease}`,
+        base: times[2 * i + 1] ?? [],
+        target: 1,
+      })),
+      figures: [lostRows('detection', present)],
+    };
+  });
 }

@@ -9,7 +9,9 @@ import { createWritesTable, Writer } from '../../src/testbed/writer.js';
 import { atExit } from '../support/at-exit.js';
 import { program } from '../support/command-line.js';
 import { FaultScene } from '../support/fault-scene.js';
+import { gateFolder, gateSettings, whyNoGate } from '../support/gate-module.js';
 import { Hosts } from '../support/hosts.js';
+import { InstalledCluster } from '../support/installed-cluster.js';
 import { preparedServers } from '../support/prepared-servers.js';
 import type { ReleasedProgram } from '../support/released-program.js';
 import { addReplica, untilReplicasStream } from './replicas.js';
@@ -22,11 +24,14 @@ export interface Layout {
   readonly keepaliveMs?: number;
   /** The round trip between two nodes. The client's is half of it. Default: all nodes are on loopback. */
   readonly roundTripMs?: number;
-  /** Extra settings for every server of a cluster with workers. */
+  /** Extra settings for every server. */
   readonly settings?: Readonly<Record<string, string>>;
   /** Takes the workers and SQL objects of that release. */
   readonly release?: ReleasedProgram;
 }
+
+/** For `WithPgkeeper` on a cluster from `init`, whose T is 5 s. */
+export const initTimes: Layout = { keepaliveMs: 5000 / 3 };
 
 export const keepaliveMsOf = ({ keepaliveMs = 1000 }: Layout): number => keepaliveMs;
 
@@ -72,16 +77,42 @@ export class Site {
     return cluster;
   }
 
-  /** The same servers without workers. They retry streaming as often as pgkeeper makes them in a failover. */
+  /** Three nodes from `init` and `join`, with sync on. n1 is the master, and has every vote. */
+  async installed({
+    hasGate,
+    release,
+    settings = {},
+  }: Pick<Layout, 'settings' | 'release'> & { readonly hasGate: boolean }): Promise<TestCluster> {
+    const installation = this.#installation;
+    const gate = hasGate ? gateFolder(installation, release?.extension) : null;
+    if (hasGate && gate === null) throw new Error(whyNoGate);
+    const libraries = ['pg_keeper', settings['shared_preload_libraries'] ?? []].flat().join();
+    const cluster = new InstalledCluster({
+      nodes: 3,
+      installation,
+      program: release?.path ?? program,
+      syncNames: 'ANY 1 (*)',
+      settings: { ...settings, ...(gate && { ...gateSettings(gate), shared_preload_libraries: libraries }) },
+    });
+    this.#clusters.push(cluster);
+    await cluster.create();
+    await createWritesTable(cluster.node('n1').server);
+    return cluster;
+  }
+
+  /** The servers of `managed` without workers. They retry streaming as often as pgkeeper makes them in a failover. */
   async unmanaged(layout: Layout = {}): Promise<TestCluster> {
     const names = namesOf(layout);
     const cluster = await this.#cluster(layout, {
       settings: {
-        synchronous_standby_names: `ANY 1 (${names.join(', ')})`,
         wal_retrieve_retry_interval: shortRetryInterval,
+        ...layout.settings,
       },
+      ...(layout.settings && { makeServers }),
     });
     await cluster.options.makeServers?.(cluster, names);
+    for (const { server } of cluster.nodes)
+      await server.changeSettings({ synchronous_standby_names: `ANY 1 (${names.join(', ')})` });
     await createWritesTable(cluster.node('n1').server);
     return cluster;
   }

@@ -52,6 +52,18 @@ export class WithPgkeeper {
     return (await this.#failOver(await this.#restedMaster(), 'freeze')) - 3 * this.#keepaliveMs;
   }
 
+  /** Like `freeze`, but only the postmaster is stopped. */
+  async stopPostmaster(): Promise<number> {
+    const old = await this.#restedMaster();
+    const writer = await warmUp(this.#site, this.#cluster, old.server);
+    await delay(Math.random() * this.#keepaliveMs);
+    const at = performance.now();
+    old.server.signalPostmaster('SIGSTOP');
+    const first = await until('another server acknowledges a write', () => writer.firstSince(at, old.name));
+    await this.#settle(writer, this.#cluster.node(first.server));
+    return first.at - at - 3 * this.#keepaliveMs;
+  }
+
   /** From the old master's last acknowledged write to the new master's first. */
   async switchover(): Promise<number> {
     const old = await this.#restedMaster();
