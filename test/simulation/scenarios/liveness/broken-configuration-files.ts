@@ -67,7 +67,7 @@ export const brokenConfigurationFiles: readonly Scenario[] = [
       inModel(cluster) {
         for (const { server } of cluster.hosts) server.endsForNames = true;
       },
-      shows: /lease-lapsed|^L1: no writes/,
+      shows: /^L1: no writes/,
     },
   },
   {
