@@ -160,6 +160,7 @@ const events: readonly KeeperEvent[] = [
   ...[true, false, null].map((sees): KeeperEvent => ({ kind: 'indirect-answer', via: 'n3', round: 1, sees })),
   ...[true, false].flatMap((ok): KeeperEvent[] => [
     { kind: 'own-probe', alive: ok },
+    { kind: 'own-probe', alive: ok },
     { kind: 'login-answered', ...(ok ? {} : { internalError: 'x' }) },
     { kind: 'standby-probe', voter: 'n2', passed: ok },
     { kind: 'wal-compared', voter: 'n2', verdict: ok ? 'same' : 'restored' },
