@@ -109,6 +109,7 @@ function jobsOf(options: JobOptions, parts: Parts): readonly Job<JobName>[] {
     },
     {
       name: 'housekeeping',
+      servesCommands: true,
       first: 0,
       everyMs: upkeepMs,
       busyMs: 1000,
@@ -151,6 +152,7 @@ function jobsOf(options: JobOptions, parts: Parts): readonly Job<JobName>[] {
     },
     {
       name: 'requests',
+      servesCommands: true,
       everyMs: 3000,
       // A command probes every worker before its real request.
       busyMs: 500,
@@ -160,6 +162,7 @@ function jobsOf(options: JobOptions, parts: Parts): readonly Job<JobName>[] {
     },
     {
       name: 'settings',
+      servesCommands: true,
       everyMs: 2000,
       // The next step of `pgkeeper set` or `pgkeeper hba` follows at once.
       busyMs: 250,

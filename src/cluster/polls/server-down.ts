@@ -38,7 +38,7 @@ export interface PollFrom {
 /** The connect_timeout for the other nodes, which are tried in parallel. */
 const connectSeconds = '3';
 
-/** Polls through the requested server. If that is a local server and down, uses another node that it knew. */
+/** Polls through the requested server. If that is a local server, and down or too slow, uses another node that it knew. */
 export async function pollFromAnywhere(conninfo: string): Promise<PollFrom> {
   try {
     return { cluster: await withReusedSession(conninfo, pollWithReplicas), notes: [] };
@@ -49,8 +49,10 @@ export async function pollFromAnywhere(conninfo: string): Promise<PollFrom> {
     const directory = localDirectory(conninfo);
     if (directory === null)
       throw new CommandFailure(error.exitCode, error.message, [...error.hints, unknownDirectory]);
-    if (hasServerProcess(directory.path)) throw error;
-    return await pollFromElsewhere(directory, error);
+    if (!hasServerProcess(directory.path)) return await pollFromElsewhere(directory, error);
+    if (error.kind !== 'timeout') throw error;
+    const others = knownNodes(directory.path).filter(({ name }) => name !== nodeNameOf(directory));
+    return await pollThroughOthers(others, error);
   }
 }
 
@@ -59,12 +61,21 @@ export async function pollWithFallback(conninfo: string, others: readonly KnownN
   try {
     return await pollFromAnywhere(conninfo);
   } catch (error) {
-    for (const node of await answering(others)) {
-      const cluster = await pollThrough(node, null);
-      if (cluster !== null) return { cluster, notes: [messageOf(error), viewText(node)] };
-    }
-    throw error;
+    return await pollThroughOthers(others, error);
   }
+}
+
+/** Throws `error` if no other node answers either. */
+async function pollThroughOthers(others: readonly KnownNode[], error: unknown): Promise<PollFrom> {
+  for (const node of await answering(others)) {
+    const cluster = await pollThrough(node, null);
+    if (cluster !== null) return { cluster, notes: [messageOf(error), viewText(node)] };
+  }
+  throw error;
+}
+
+function nodeNameOf({ contents }: DataDirectory): string | null {
+  return lastValue(contents.entries, 'pg_keeper.node_name') ?? process.env['PGKEEPER_NODE_NAME'] ?? null;
 }
 
 function viewText({ name, conninfo }: KnownNode): string {
@@ -80,9 +91,8 @@ export function sayNotes(notes: readonly string[]): void {
 }
 
 async function pollFromElsewhere(directory: DataDirectory, failure: CommandFailure): Promise<PollFrom> {
-  const { path, contents } = directory;
-  const name =
-    lastValue(contents.entries, 'pg_keeper.node_name') ?? process.env['PGKEEPER_NODE_NAME'] ?? null;
+  const { path } = directory;
+  const name = nodeNameOf(directory);
   const hasWorker = await workerRuns(path);
   const log = await latestLogOf(directory);
   const facts = [

@@ -40,6 +40,8 @@ export interface Job<Name extends string = string> {
   readonly first?: Next;
   /** Tests cannot shorten the period, and a starved worker keeps it. */
   readonly isFixed?: true;
+  /** A command waits for it, so a starved worker runs it in every turn. */
+  readonly servesCommands?: true;
   /** While this is false, each run is left out. */
   readonly when?: () => boolean;
   /** No result means 'idle'. */
@@ -147,8 +149,10 @@ export class Scheduler<Name extends string = string> {
     const isStarved = this.#options.isStarved?.() === true;
     if (!isStarved) this.#pausedUntil = 0;
     else this.#pausedUntil ||= until + starvedPauseMs;
+    const hasTurnBegun = this.#pausedUntil <= until;
     for (const entry of isStarved ? this.#entries.toSorted((a, b) => dueAt(a) - dueAt(b)) : this.#entries) {
-      if (this.#hasStopped || this.#dueAt(entry) > until) continue;
+      const at = hasTurnBegun && entry.job.servesCommands ? dueAt(entry) : this.#dueAt(entry);
+      if (this.#hasStopped || at > until) continue;
       if (isStarved && entry.job.isFixed !== true && entry.job.when?.() !== false)
         this.#pausedUntil = until + starvedPauseMs;
       if (entry.wakeAt <= until) entry.wakeAt = Infinity;

@@ -45,6 +45,8 @@ test('status, an event and a metric show slow logins, until they end', async () 
       1000,
     );
     assert.match(await metrics(), /^pgkeeper_server_overloaded\S* 1$/m);
+    await delayLogins(15);
+    assert.match(await run('n1', 'status'), /n1 is overloaded/);
   } finally {
     await delayLogins(0).finally(() => session.end());
   }

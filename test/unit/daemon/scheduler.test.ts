@@ -274,3 +274,11 @@ test('the jobs of a starved worker take turns, except those with a fixed period'
   await passUntil(14_500);
   assert.deepEqual(counts(), [0, 3, 3, 14]);
 });
+
+test('a starved worker serves commands in every turn, and the other jobs still get theirs', async (context) => {
+  const job = (name: string, more = {}): Job => ({ name, everyMs: 1000, run: () => 'idle', ...more });
+  const jobs = [job('a'), job('b'), job('c'), job('set', { servesCommands: true })];
+  const { runs, passUntil } = schedule(context, jobs, undefined, () => true);
+  await passUntil(17_000);
+  assert.deepEqual(Object.values(runs).map(({ length }) => length), [1, 1, 1, 3]);
+});
