@@ -46,7 +46,7 @@ else
 MODULE_big = pg_keeper
 PG_CPPFLAGS = -I'$(SERVER_HEADERS)'
 OBJS       = src/cancel.o src/commit.o src/gate.o src/irreversible.o src/mark.o src/pg_keeper.o \
-             src/standby_names.o src/standby_start.o src/subscription.o
+             src/restore_command.o src/settings.o src/standby_names.o src/standby_start.o src/subscription.o
 PGFILEDESC = "pg_keeper - the commit gate of pgkeeper"
 # The module has nothing that the JIT could inline, so it does not need clang.
 override with_llvm = no

@@ -15,7 +15,7 @@
 // For a release, copy the joined script (make -C extension) to extension/released, then raise the version.
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { newlyDumped, upgradeSteps } from './upgrade-steps.mjs';
+import { extensionSteps, upgradeSteps } from './upgrade-steps.mjs';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 const read = (path) => readFileSync(`${root}/${path}`, 'utf8');
@@ -75,7 +75,7 @@ const files = {
     head,
     `\\echo Use "ALTER EXTENSION pg_keeper UPDATE TO '${version}'" to load this file. \\quit`,
     ...up,
-    ...newlyDumped(released, now),
+    ...extensionSteps(released, now),
   ],
   [`migrations/${number}_pg_keeper-${version}.sql`]: [
     head,

@@ -48,6 +48,7 @@ const kinds = [
   [/^alter table (pgkeeper\.\w+) enable always trigger /, 'firing'],
   [/^set local (\w+) /, 'setting'],
   [/^do (\$\w+\$)/, 'closing'],
+  [/^delete from pg_catalog\.(pg_depend) /, 'dependency'],
   [/^select pg_catalog\.pg_extension_config_dump\('([^']+)'/, 'dumped'],
 ];
 

@@ -59,15 +59,31 @@ export function upgradeSteps(oldScript, newScript, byHand) {
     ...inOrder.filter(({ kind }) => kind === 'comment').map(({ text }) => text),
     ...newlyMade.map(({ name }) => `revoke all on function ${name} from public;`),
     copyPrivileges(tables, of(fresh, 'view'), newlyMade),
-    ...of([...after.values()], 'closing').map(({ text }) => text),
+    ...of([...after.values()], 'closing').map(({ text }) =>
+      limitedTo([...of(fresh, 'table', 'view'), ...newlyMade], text),
+    ),
   ].filter((step) => step !== '');
 }
 
-/** The new pg_extension_config_dump calls. Only the extension's script needs them. */
-export function newlyDumped(oldScript, newScript) {
+/** Limits the revocation of default privileges to new objects. An operator may have granted rights on the others. */
+function limitedTo(objects, text) {
+  const names = objects.flatMap((object) =>
+    object.kind === 'function'
+      ? `function ${object.name.replaceAll(', ', ',')}`
+      : [`table ${object.name}`, ...sequencesOf(object).map((name) => `sequence ${name}`)],
+  );
+  const condition = 'where a.grantee <> o.owner';
+  if (!text.includes(condition)) throw new Error(`the closing statement lacks "${condition}"`);
+  return names.length === 0
+    ? ''
+    : text.replace(condition, `${condition} and o.name in ('${names.join("', '")}')`);
+}
+
+/** The new pg_extension_config_dump calls, and the removal of a dependency. Only the extension's script needs them. */
+export function extensionSteps(oldScript, newScript) {
   const before = objectsOf(oldScript);
   return [...objectsOf(newScript)]
-    .filter(([key, { kind }]) => kind === 'dumped' && !before.has(key))
+    .filter(([key, { kind }]) => kind === 'dependency' || (kind === 'dumped' && !before.has(key)))
     .map(([, { text }]) => text);
 }
 

@@ -50,6 +50,13 @@ extern void GateAllowCancel(void);
 extern bool GateIsIrreversibleStatement(Node *stmt);
 extern bool GateIsIrreversibleFunction(Oid function);
 
+/* restore_command.c */
+extern void GateGuardRestoreCommand(void);
+
+/* settings.c */
+extern struct config_generic *GateFindSetting(const char *name);
+extern struct config_string *GateStringOf(struct config_generic *setting);
+
 /* standby_names.c */
 extern void GateWatchStandbyNames(void);
 

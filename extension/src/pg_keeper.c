@@ -138,7 +138,7 @@ gate_object_access(ObjectAccessType access, Oid classId, Oid objectId,
 static const char *
 show_version(void)
 {
-	return "2";
+	return "3";
 }
 
 static void
@@ -189,6 +189,7 @@ _PG_init(void)
 				  "Shows the version of the loaded commit gate.",
 				  &gate_version, show_version);
 	GateWatchStandbyNames();
+	GateGuardRestoreCommand();
 
 #if PG_VERSION_NUM >= 150000
 	prev_shmem_request_hook = shmem_request_hook;

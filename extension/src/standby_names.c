@@ -30,27 +30,10 @@ assign_standby_names(const char *names, void *extra)
 	GateAssignStandbyNames(names);
 }
 
-static struct config_string *
-find_setting(void)
-{
-#if PG_VERSION_NUM >= 190000
-	return &find_option(NAMES_SETTING, false, false, ERROR)->_string;
-#elif PG_VERSION_NUM >= 160000
-	return (struct config_string *) find_option(NAMES_SETTING, false, false, ERROR);
-#else
-	struct config_generic **settings = get_guc_variables();
-
-	for (int i = 0; i < GetNumConfigOptions(); i++)
-		if (strcmp(settings[i]->name, NAMES_SETTING) == 0)
-			return (struct config_string *) settings[i];
-	elog(ERROR, "the commit gate of pgkeeper could not find %s", NAMES_SETTING);
-#endif
-}
-
 void
 GateWatchStandbyNames(void)
 {
-	struct config_string *setting = find_setting();
+	struct config_string *setting = GateStringOf(GateFindSetting(NAMES_SETTING));
 
 	prev_assign_hook = setting->assign_hook;
 	setting->assign_hook = assign_standby_names;

@@ -4,10 +4,214 @@
 
 set local search_path = pg_catalog, pg_temp;
 
+alter table pgkeeper.settings add column system_identifier text;
+alter table pgkeeper.hba add column system_identifier text;
+
+-- The rows belong to the cluster that the registry describes, which is another one after the restore of a dump.
+with origin as (
+    select coalesce(c.system_identifier, c.promotions -> -1 ->> 'drill', s.system_identifier::text) as identifier
+    from pgkeeper.cluster_state c, pg_control_system() s),
+  marked as (update pgkeeper.settings set system_identifier = (select identifier from origin))
+update pgkeeper.hba set system_identifier = (select identifier from origin);
+
 create or replace function pgkeeper.version() returns text
 language sql immutable parallel safe
 set search_path = pg_catalog, pg_temp
 as $$ select '0.6.0'::text $$;
+
+create or replace function pgkeeper.add_node(node_name text, conninfo text) returns boolean
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+set lock_timeout = '60s'
+set pg_keeper.edit_node_info = 'on'
+as $$
+declare
+  facts     jsonb;
+  first     boolean;
+  own       text := nullif(current_setting('pg_keeper.node_name', true), '');
+  identity  text;
+  promotion uuid := gen_random_uuid();
+  logged    text := pgkeeper.hide_statement();
+  done      text;
+begin
+  done := pgkeeper.begin_change('add_node', conninfo);
+  if done is not null then
+    -- dblink does not pass on the warning of the second session.
+    perform pgkeeper.warn_without_worker(node_name, conninfo);
+    return done::boolean;
+  end if;
+  if conninfo is null or btrim(conninfo) = '' then
+    raise exception 'conninfo must not be %', case when conninfo is null then 'NULL' else 'empty' end
+      using errcode = case when conninfo is null then 'null_value_not_allowed' else 'invalid_parameter_value' end,
+            hint = 'Give a libpq connection string by which every node reaches this one, such as ''host=... port=5432 dbname=... user=...''.';
+  end if;
+  lock table pgkeeper.node_info in share update exclusive mode;
+  perform pgkeeper.check_node_name(node_name);
+  perform pgkeeper.check_conninfo(node_name, conninfo);
+  first := not exists (select from pgkeeper.node_info);
+  select c.system_identifier into identity from pgkeeper.cluster_state c;
+
+  if first and own <> node_name then
+    raise exception 'register the master first: no node is registered yet, and this server is "%" (pg_keeper.node_name), not "%"', own, node_name
+      using errcode = 'invalid_parameter_value',
+            hint = format('Register this server as "%s" with SELECT pgkeeper.add_node(...), then each standby.', own);
+  end if;
+
+  if first then
+    facts := pgkeeper.server_facts(conninfo);
+    perform pgkeeper.check_first_node(facts);
+  else
+    -- A call of set_zone in the same statement checks this with the node's zone.
+    if current_query() collate "C" !~* 'set_zone' then
+      perform pgkeeper.refuse_one_zone(node_name, null, true);
+    end if;
+    perform pgkeeper.check_joining(node_name, conninfo);
+    facts := pgkeeper.standby_facts(conninfo);
+    perform pgkeeper.check_standby_node(node_name, conninfo, facts);
+    perform pgkeeper.refuse_beside_lost_node();
+  end if;
+  perform pgkeeper.check_database(facts);
+  perform pgkeeper.warn_without_worker(node_name, conninfo);
+
+  perform from pgkeeper.cluster_state c for update;
+  if first then
+    -- Delete what an earlier cluster left behind. Its witnesses would become voters of this cluster.
+    delete from pgkeeper.witness_info;
+    delete from pgkeeper.node_plan;
+    -- pg_upgrade and a restored dump also bring the open request, the pause and the synchronous set of that cluster.
+    if identity <> facts ->> 'identifier' then
+      update pgkeeper.requests r set state = 'refused', reason = 'it was made in another cluster', changed_at = clock_timestamp()
+        where r.state in ('asked', 'running', 'handing-over');
+      update pgkeeper.cluster_plan c set pause = 'off' where c.pause <> 'off';
+      update pgkeeper.cluster_state c set sync_wish = '', sync_members = '{}', sync_needed = 0, sync_wished = 0;
+    end if;
+  end if;
+  insert into pgkeeper.node_info (name, conninfo, is_master) values (node_name, add_node.conninfo, first);
+  perform pgkeeper.refresh_flags();
+  if first then
+    update pgkeeper.cluster_state c
+      set epoch = c.epoch + 1, promotion_id = promotion, system_identifier = facts ->> 'identifier',
+          promotions = jsonb_build_array(jsonb_build_object(
+            'timeline', ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::int, 'id', promotion)),
+          master = node_name, voters = pgkeeper.registry_json();
+  end if;
+  insert into pgkeeper.events (epoch, node, code, sentence, details)
+    select c.epoch, node_name, 'node-added',
+           format('%s was registered as %s', node_name, case when first then 'master' else 'standby' end),
+           jsonb_build_object('version', c.version, 'nodes', jsonb_array_length(c.nodes))
+    from pgkeeper.cluster_state c;
+  perform pgkeeper.show_statement(logged);
+  return true;
+end
+$$;
+
+create or replace function pgkeeper.node_info_changed() returns trigger
+language plpgsql
+set search_path = pg_catalog, pg_temp
+as $$
+begin
+  if tg_table_name in ('node_info', 'witness_info', 'replica_info') then
+    perform pgkeeper.refuse_edit_by_hand(split_part(tg_table_name, '_', 1), tg_op, to_jsonb(old), to_jsonb(new));
+    -- Check only a changed conninfo: rows stored by an earlier release must stay usable and restorable.
+    if tg_op = 'UPDATE' and new.conninfo <> old.conninfo then
+      perform pgkeeper.check_conninfo(new.name, new.conninfo);
+    end if;
+  elsif tg_op = 'INSERT' and current_setting('check_function_bodies') = 'off'
+        and current_query() collate "C" ~ '(COPY|INSERT INTO) pgkeeper[.]' then
+    -- That is how a dump loads its rows. They would apply to the nodes of the same names.
+    if exists (select from pgkeeper.cluster_state c, pg_control_system() s
+               where c.master is not null and coalesce(c.system_identifier, c.promotions -> -1 ->> 'drill') = s.system_identifier::text) then
+      raise exception 'pgkeeper.% cannot be restored into a running cluster', tg_table_name
+        using errcode = 'object_not_in_prerequisite_state', hint = 'Leave out the schemas of pgkeeper: pg_dump -N ''pgkeeper*''.';
+    end if;
+  end if;
+  perform from pgkeeper.cluster_state c for update;
+  if tg_table_name = 'node_info' and tg_level = 'ROW' then
+    perform pgkeeper.forget_replication_host(to_jsonb(old), to_jsonb(new));
+  end if;
+  if tg_table_name = 'replica_info' and tg_op in ('INSERT', 'UPDATE') then
+    -- A restore may load a replica before its upstream. The cluster state has no master then.
+    if (select c.master is not null from pgkeeper.cluster_state c) then
+      perform pgkeeper.check_upstream(new.name, new.upstream);
+    end if;
+  elsif tg_table_name in ('node_info', 'replica_info') and tg_op <> 'UPDATE' then
+    -- This is done here because a worker of 0.2.0 that adopts a witness's cluster state writes only the nodes.
+    -- A node replaces the replica of its name, and the replicas go with the last node.
+    delete from pgkeeper.replica_info r
+      where r.name in (select n.name from pgkeeper.node_info n) and tg_op = 'INSERT' or not exists (select from pgkeeper.node_info);
+    -- A replica whose upstream was removed streams from the master.
+    update pgkeeper.replica_info r set upstream = null
+      where tg_op <> 'INSERT'
+        and r.upstream not in (select n.name from pgkeeper.node_info n union all select o.name from pgkeeper.replica_info o);
+  end if;
+  -- A zone goes with its server. It stays when a node becomes a replica, and the other way round.
+  if tg_table_name in ('node_info', 'witness_info', 'replica_info') and tg_op in ('DELETE', 'TRUNCATE') then
+    delete from pgkeeper.zones z where z.name not in (
+      select n.name from pgkeeper.node_info n union all select w.name from pgkeeper.witness_info w
+      union all select r.name from pgkeeper.replica_info r);
+  end if;
+  update pgkeeper.cluster_state c set nodes = pgkeeper.registry_json(), version = pgkeeper.next_version(c.version);
+  return null;
+end
+$$;
+
+create or replace function pgkeeper.mark_cluster() returns trigger
+language plpgsql
+set search_path = pg_catalog, pg_temp
+as $$
+begin
+  if tg_op = 'INSERT' or new.set_at <> old.set_at then
+    new.system_identifier := case when new.set_at between now() and greatest(now(), clock_timestamp())
+      then (select s.system_identifier::text from pg_control_system() s) end;
+  end if;
+  return new;
+end
+$$;
+
+create or replace trigger mark before insert or update on pgkeeper.settings
+  for each row execute function pgkeeper.mark_cluster();
+
+create or replace trigger mark before insert or update on pgkeeper.hba
+  for each row execute function pgkeeper.mark_cluster();
+
+alter table pgkeeper.settings enable always trigger guard, enable always trigger guard_rows, enable always trigger mark;
+
+alter table pgkeeper.hba enable always trigger guard, enable always trigger guard_rows, enable always trigger mark;
+
+comment on column pgkeeper.settings.system_identifier is 'The cluster in which the row was made; NULL if it was restored. Workers apply only the rows of their cluster.';
+
+comment on column pgkeeper.hba.system_identifier is 'The cluster in which the row was made; NULL if it was restored. Workers apply only the rows of their cluster.';
+
+comment on function pgkeeper.mark_cluster() is 'Sets system_identifier of a row that is made in this cluster.';
+
+comment on trigger mark on pgkeeper.settings is 'Tells the rows of this cluster from restored ones.';
+
+comment on trigger mark on pgkeeper.hba is 'Tells the rows of this cluster from restored ones.';
+
+revoke all on function pgkeeper.mark_cluster() from public;
+
+-- Roles that may use an old object of the kind may use the new one.
+do $do$
+declare
+  given record;
+begin
+  for given in
+    select pg_catalog.format('grant %s on %s %s to %I', x.privilege_type, n.kind, n.made, r.rolname) as statement
+    from (values ('function', 'pgkeeper.mark_cluster()', 'pgkeeper.next_version(bigint)')) as n(kind, made, alike)
+    cross join lateral (
+      select c.relacl as acl, c.relowner as owner from pg_catalog.pg_class c
+        where c.oid = case when n.kind <> 'function' then pg_catalog.to_regclass(n.alike) end
+      union all
+      select p.proacl, p.proowner from pg_catalog.pg_proc p
+        where p.oid = case when n.kind = 'function' then pg_catalog.to_regprocedure(n.alike) end) old
+    cross join lateral pg_catalog.aclexplode(old.acl) x
+    join pg_catalog.pg_roles r on r.oid = x.grantee
+    where x.grantee <> old.owner
+  loop
+    execute given.statement;
+  end loop;
+end
+$do$;
 
 do $do$
 declare
@@ -28,7 +232,7 @@ begin
     select case a.grantee when 0 then 'public' else a.grantee::regrole::text end as grantee,
         array_agg(format('%s on %s', a.privilege_type, o.name)) as rights
       from objects o, aclexplode(o.acl) a
-      where a.grantee <> o.owner
+      where a.grantee <> o.owner and o.name in ('function pgkeeper.mark_cluster()')
         and case a.grantee when 0 then true else not has_function_privilege(a.grantee, 'pg_promote(boolean, integer)', 'execute') end
         and not (in_use and (a.privilege_type in ('SELECT', 'EXECUTE') or o.type = 'n' and a.privilege_type = 'USAGE'))
         and exists (
@@ -45,3 +249,7 @@ begin
   end loop;
 end
 $do$;
+
+delete from pg_catalog.pg_depend d using pg_catalog.pg_extension own, pg_catalog.pg_extension required
+  where own.extname = 'pg_keeper' and d.classid = own.tableoid and d.objid = own.oid
+    and required.extname = 'dblink' and d.refclassid = required.tableoid and d.refobjid = required.oid;

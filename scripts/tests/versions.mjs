@@ -26,6 +26,7 @@ const versionFiles = [
   'serial/later-timeline',
   'servers/assumptions',
   'servers/gate',
+  'servers/gate-archive',
   'servers/gate-build',
   'servers/gate-subscription',
   'servers/half-rewound',

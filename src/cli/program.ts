@@ -10,6 +10,7 @@ import type { Finish } from '../terminal/exit-codes.js';
 import { programVersion } from '../terminal/version.js';
 import { addConnectionOptions, addWaitOptions } from './connection-flags.js';
 import { addCompletion, addHelp, addMan, addVersion, configureHelp } from './help.js';
+import { addPassword } from './password-command.js';
 import { addPlannedWork } from './planned-commands.js';
 import { addProxyConfig } from './proxy-command.js';
 import { addReplicas, addTakeOver } from './replica-commands.js';
@@ -46,6 +47,7 @@ function addCommands(program: Command, finish: Finish): void {
   program.commandsGroup('Planned work:');
   addPlannedWork(program, finish);
   addSet(program, finish);
+  addPassword(program, finish);
 
   program.commandsGroup('Emergencies:');
   addFailover(program, finish);

@@ -85,6 +85,7 @@ export function addRejoin(program: Command, finish: Finish): void {
   addSettingsOptions(addConnectionOptions(command), settingsOfRejoin)
     .option('--from <conninfo>', 'the master (default: ask the nodes that this server knows)')
     .option('--copy', 'make a fresh copy without trying pg_rewind')
+    .option('--remove-old', 'with --copy: delete data that cannot start, instead of moving them aside')
     .option('--timeout <duration>', 'how long each step may go without progress', '60s')
     .option('--json', 'print JSON')
     .action(async (options) => {

@@ -59,6 +59,7 @@ export function adaptersOf(
         connectTimeoutMs: deadlineMs,
         startupTimeoutMs: () => loginTimeoutMs(live.core),
         endsWithinRecord: (poll) => walTail.endsWithinRecord(poll),
+        warn: (message) => logger.warn(message),
       },
       emit,
     ),

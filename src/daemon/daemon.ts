@@ -106,6 +106,7 @@ export class Daemon {
     const log = decisionLog(logger, (record) => {
       tally.add(record);
       this.#hooks.event.take(record);
+      this.#jobs.parts.startWatch.onDecision(record);
     });
     // The adapters send no event before the worker has started.
     let toWorker: Emit = () => undefined;

@@ -49,6 +49,8 @@ export class JobList {
     if (!mayBePromoted(now)) this.parts.promotion.reset();
     if (masterLeaves || now.state.name === 'standby:electing') streaming.interrupt();
     if (now.isCalm && !before.isCalm) scheduler.wake('logical-slots', soonMs / 2);
+    if (now.state.role !== before.state.role || nodes !== before.view.nodes)
+      scheduler.wake('archive-access', 0);
     if (now.takesRequests && !before.takesRequests) scheduler.wake('requests', soonMs / 4);
     if (nodes !== before.view.nodes || now.isCalm !== before.isCalm) this.#upkeepSoon();
   }
@@ -57,6 +59,7 @@ export class JobList {
     this.parts.keepWarm.review();
     this.#upkeepSoon();
     this.#options.scheduler.resume('durability');
+    this.#options.scheduler.wake('archive-access', 0);
   }
 
   /**
@@ -138,6 +141,14 @@ function jobsOf(options: JobOptions, parts: Parts): readonly Job<JobName>[] {
       when: () => slots.keepsSlots(),
       run: (withSession) => withSession((client) => archive.tend(client)),
       stop: () => archive.interrupt(),
+    },
+    {
+      name: 'archive-access',
+      servesCommands: true,
+      everyMs: upkeepMs,
+      // A rewind or a copy may be changing the files.
+      when: () => !['unknown', 'unreachable', 'fenced', 'rejoining'].includes(situation().state.name),
+      run: () => parts.archiveAccess.run(),
     },
     // A segment that is completed after the last poll cannot be judged, so the master is polled often.
     { name: 'master-archiver', first: 'asleep', everyMs: 500, run: () => archive.watchMaster() },
@@ -222,6 +233,21 @@ function jobsOf(options: JobOptions, parts: Parts): readonly Job<JobName>[] {
       when: () => !worker.isStarved(),
       run: () => logins.run(),
       stop: () => logins.stop(),
+    },
+    {
+      name: 'password',
+      first: 0,
+      everyMs: 4000,
+      busyMs: 1000,
+      run: () => parts.password.run(),
+      stop: () => parts.password.stop(),
+    },
+    {
+      name: 'start-failure',
+      first: 'asleep',
+      everyMs: 2000,
+      run: () => parts.startWatch.run(),
+      stop: () => parts.startWatch.stop(),
     },
     { name: 'cluster-start', first: 0, everyMs: 200, run: () => clusterStart.run() },
     {

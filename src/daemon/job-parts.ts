@@ -15,6 +15,7 @@ import type { CommandFailure } from '../terminal/exit-codes.js';
 import { UpgradeService } from '../upgrade/worker/service.js';
 import type { Worker } from '../worker/worker.js';
 import { AddressWatch } from './jobs/address-watch.js';
+import { ArchiveAccess } from './jobs/archive-access.js';
 import { ArchiveUpkeep } from './jobs/archive-upkeep.js';
 import { ClusterStart } from './jobs/cluster-start.js';
 import { DurabilityNotice } from './jobs/durability-notice.js';
@@ -23,6 +24,7 @@ import { Housekeeping } from './jobs/housekeeping.js';
 import { KeepWarm } from './jobs/keep-warm.js';
 import { LogicalUpkeep } from './jobs/logical-upkeep.js';
 import { LoginWatch } from './jobs/login-watch.js';
+import { PasswordWatch } from './jobs/password-watch.js';
 import { PromotionWatch } from './jobs/promotion-watch.js';
 import { RestartService } from './jobs/restart-service.js';
 import { RoomWatch } from './jobs/room-watch.js';
@@ -31,6 +33,7 @@ import { SettingsUpkeep } from './jobs/settings-upkeep.js';
 import { SharedSession } from './jobs/shared-session.js';
 import type { Situation } from './jobs/situation.js';
 import { SlotUpkeep } from './jobs/slot-upkeep.js';
+import { StartWatch } from './jobs/start-watch.js';
 import { StreamingWatch } from './jobs/streaming-watch.js';
 import { TakeOverWatch } from './jobs/take-over-watch.js';
 import type { Host } from './worker-host.js';
@@ -49,6 +52,7 @@ export type JobName =
   | 'slots'
   | 'logical-slots'
   | 'archive'
+  | 'archive-access'
   | 'master-archiver'
   | 'rehearsal'
   | 'requests'
@@ -62,6 +66,8 @@ export type JobName =
   | 'streaming'
   | 'promotion'
   | 'logins'
+  | 'password'
+  | 'start-failure'
   | 'cluster-start'
   | 'upgrade';
 
@@ -97,6 +103,7 @@ export interface Parts {
   readonly slots: SlotUpkeep;
   readonly logical: LogicalUpkeep;
   readonly archive: ArchiveUpkeep;
+  readonly archiveAccess: ArchiveAccess;
   readonly restarts: RestartService;
   readonly clusterSettings: SettingsUpkeep;
   readonly keepWarm: KeepWarm;
@@ -107,6 +114,8 @@ export interface Parts {
   readonly streaming: StreamingWatch;
   readonly promotion: PromotionWatch;
   readonly logins: LoginWatch;
+  readonly password: PasswordWatch;
+  readonly startWatch: StartWatch;
   readonly clusterStart: ClusterStart;
   readonly upgrades: UpgradeService;
 }
@@ -161,6 +170,7 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
       onPostponed: upkeepSoon,
     }),
     archive: new ArchiveUpkeep({ ...common, onMasterArchives: () => scheduler.resume('master-archiver') }),
+    archiveAccess: new ArchiveAccess({ ...common, isNode: () => worker.isNode() }),
     restarts: new RestartService({
       ...common,
       view: () => situation().view,
@@ -171,7 +181,11 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
       ownConninfo: () => ownConninfo,
       otherConninfos: () => others(options.server.nodes()),
     }),
-    clusterSettings: new SettingsUpkeep({ ...common, onReload: () => options.onAnswer(true) }),
+    clusterSettings: new SettingsUpkeep({
+      ...common,
+      readsArchiveByDefault: () => parts.archiveAccess.readsByDefault(),
+      onReload: () => options.onAnswer(true),
+    }),
     keepWarm: new KeepWarm({ ...common, registry: () => worker.registry }),
     durability: new DurabilityNotice(() => ({
       ...settings(),
@@ -191,6 +205,17 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
       ...common,
       registry: () => (situation().view.masterLeaves ? null : worker.registry),
       wake: (inMs) => scheduler.wake('logins', inMs),
+    }),
+    password: new PasswordWatch({
+      ...common,
+      registry: () => worker.registry,
+      nodes: () => options.server.nodes(),
+    }),
+    startWatch: new StartWatch({
+      ...common,
+      nodes: () => options.server.nodes(),
+      knowsRegistry: () => worker.registry !== null,
+      onFailure: () => scheduler.resume('start-failure'),
     }),
     clusterStart: new ClusterStart(common),
     upgrades: new UpgradeService({

@@ -3,10 +3,11 @@
 import { setFlagsFromString } from 'node:v8';
 import { usableSettings } from '../cluster/connection/usable-settings.js';
 import { optimizeLate } from '../process/optimize-late.js';
+import { followPasswordChange } from '../process/password-change.js';
 import { localPlatform } from '../process/platform.js';
 import { claimDataDirectory } from '../process/single-worker.js';
 import { isMarkedStopped } from '../process/stop-mark.js';
-import { type LoadRequest, loadSettings } from '../settings/load.js';
+import { isLockedOut, type LoadRequest, loadSettings } from '../settings/load.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
 import { howTo } from '../text/platform-advice.js';
 import type { UpgradeContext } from '../upgrade/worker/context.js';
@@ -34,6 +35,9 @@ export async function runWorker(request: LoadRequest, handover = false): Promise
   setFlagsFromString('--no-parallel-scavenge');
   optimizeLate();
   let loaded = await loadSettings({ ...request, finishesCopies: true });
+  // The server may have replayed a prepared change of the password while no worker ran.
+  if (isLockedOut(loaded.server) && (await followPasswordChange(loaded.ownConninfo, [], false)) !== null)
+    loaded = await loadSettings({ ...request, finishesCopies: true });
   let settings = usableSettings(loaded);
   const dataDirectory = settings.dataDirectory ?? '';
   if (!(await claimDataDirectory(dataDirectory, async () => daemon?.beforeUnitStop())))

@@ -2,6 +2,7 @@
 
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { noArchiveFile } from '../core/formats/restore-command.js';
 import type { Note } from '../core/model/reasons.js';
 import { parseList } from '../text/setting-values.js';
 import { changeConfiguration } from './configuration-change.js';
@@ -35,7 +36,11 @@ export function withoutGate(list: string): string {
  * Looks for pg_keeper.so as the server would. 'unknown' if $libdir cannot be found, or if the file is
  * unreadable or another library of that name, such as that of pg_keeper 1.0.
  */
-export function gateLibrary(binDirectory: string, setting: SettingOf): 'installed' | 'missing' | 'unknown' {
+export function gateLibrary(
+  binDirectory: string,
+  setting: SettingOf,
+  content = 'pg_keeper.gate_order',
+): 'installed' | 'missing' | 'unknown' {
   const libdir = libraryFolder(binDirectory);
   if (libdir === undefined) return 'unknown';
   const isInLibdir = /\$libdir\/pg_keeper\b/.test(setting(preloadSetting) ?? '');
@@ -46,12 +51,19 @@ export function gateLibrary(binDirectory: string, setting: SettingOf): 'installe
       'pg_keeper.so',
     );
     try {
-      return readFileSync(file).includes('pg_keeper.gate_order') ? 'installed' : 'unknown';
+      return readFileSync(file).includes(content) ? 'installed' : 'unknown';
     } catch (error) {
       if (!['ENOENT', 'ENOTDIR'].includes((error as NodeJS.ErrnoException).code ?? '')) return 'unknown';
     }
   }
   return 'missing';
+}
+
+/** True if the server will start with a gate that guards restore_command. */
+export function loadsGuardingGate(binDirectory: string, setting: SettingOf): boolean {
+  return (
+    namesGate(setting(preloadSetting)) && gateLibrary(binDirectory, setting, noArchiveFile) === 'installed'
+  );
 }
 
 /** True if the server would not start, because its configuration names the library and this host lacks it. */

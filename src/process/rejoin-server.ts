@@ -11,6 +11,7 @@ import type { Note } from '../core/model/reasons.js';
 import { queryWithDeadline, withClient } from '../postgres/client/connect.js';
 import { usableSlot } from '../postgres/voting/observation.js';
 import { messageOf } from '../text/error-text.js';
+import type { DamagedData } from './copy/replacement.js';
 import { findMaster } from './known-nodes.js';
 import type { ServerControl } from './server-control.js';
 
@@ -31,6 +32,8 @@ export interface RejoinRequest {
   readonly copyBecause: string | null;
   /** The old data may be removed first, if the copy cannot be made beside them. */
   readonly mayEmpty: boolean;
+  /** Set if the old data cannot start. */
+  readonly damaged?: DamagedData | undefined;
   /** primary_conninfo with which the server comes back. */
   readonly follow: string;
   /** This server's last timeline has the same number as a timeline of the source, but different WAL. */
@@ -46,10 +49,10 @@ export async function rejoinServer(control: ServerControl, request: RejoinReques
   // Check first, so that a running server is not stopped for a rejoin that cannot be made.
   control.refuseUnknownFormat();
   if (request.copyBecause !== null || control.unfinished() !== null)
-    await control.prepareCopy(source, request.mayEmpty);
+    await control.prepareCopy(source, request.mayEmpty, request.damaged);
   await control.prepareRejoin();
   const detail = await control.withoutStarts(async () => {
-    await control.stop('fast', stopBoundMs);
+    await control.stop(request.damaged === undefined ? 'fast' : 'immediate', stopBoundMs);
     // Now that the server is stopped, no session can change its ballot. A candidate that re-pointed it relies
     // on that ballot.
     if (ballotOf(control.followed()) > ballotOf(follow)) return null;
@@ -113,7 +116,7 @@ async function renew(control: ServerControl, asked: RejoinRequest): Promise<stri
   const { copyBecause } = request;
   const notKept = (await setAside(control, request)) + (await archive(control, request));
   if (copyBecause !== null) {
-    const left = await control.copy(source, mayEmpty, epoch);
+    const left = await control.copy(source, mayEmpty, epoch, request.damaged);
     return `fresh copy: ${copyBecause}${notKept}${left}`;
   }
   const rewind = await control.rewind(source, epoch);

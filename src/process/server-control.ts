@@ -9,6 +9,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { LostWal } from '../core/model/events.js';
 import type { Note } from '../core/model/reasons.js';
 import { shortRetryInterval } from '../postgres/voting/observation.js';
+import { writeArchiveAccess } from './archive/archive-access.js';
 import { archiveUpToFork, protectPendingWal } from './archive/before-rejoin.js';
 import {
   allowMasterAgain,
@@ -25,6 +26,7 @@ import type { CloneCommand } from './copy/fill-options.js';
 import { restoreFromAside } from './copy/kept-files.js';
 import { setLostWalAside } from './copy/lost-wal.js';
 import { hasOtherWal } from './copy/other-wal.js';
+import type { DamagedData } from './copy/replacement.js';
 import { type RewindOutcome, rewindTo } from './copy/rewind.js';
 import { endOrphanedRewind, finishSwap, readUnfinished, type Unfinished } from './copy/unfinished-data.js';
 import { forgetHandover, writeFence, writeStandbySignal } from './fence-files.js';
@@ -70,7 +72,7 @@ export interface ServerControlOptions {
   readonly callersCommands?: () => readonly string[] | undefined;
   /** The worker's view of the server's unit. The default suits an operator's command. */
   readonly unit?: ServerUnit;
-  /** clone_command, and the node name for its placeholder. */
+  /** clone_command, and the name of this server. */
   readonly cloneCommand?: () => Pick<CloneCommand, 'text' | 'nodeName'>;
   /** How much of the WAL that rewinds and copies discard is set aside. */
   readonly lostWalLimitBytes?: () => number;
@@ -134,9 +136,9 @@ export interface ServerControl {
    * Throws if no copy can be made. The server may still be running. `mayEmpty`: the old data may be removed
    * before the copy exists.
    */
-  prepareCopy(source: string, mayEmpty: boolean): Promise<void>;
+  prepareCopy(source: string, mayEmpty: boolean, damaged?: DamagedData): Promise<void>;
   /** Resolves with remarks on the method and on old data that could not be removed, or with ''. */
-  copy(source: string, mayEmpty: boolean, epoch?: number): Promise<string>;
+  copy(source: string, mayEmpty: boolean, epoch?: number, damaged?: DamagedData): Promise<string>;
   /** Before a rewind or copy: saves the WAL that only this server has. Null if there is none. */
   setLostWalAside(source: string, sameNumberTwice: boolean): Promise<LostWal | null>;
   /**
@@ -465,6 +467,7 @@ class LocalServerControl implements ServerControl {
   }
 
   rewind(source: string, epoch = 0): Promise<RewindOutcome> {
+    this.#guardArchive();
     return rewindTo({
       epoch,
       source,
@@ -474,8 +477,17 @@ class LocalServerControl implements ServerControl {
     });
   }
 
-  #copyRequest(source: string, mayEmpty: boolean): CopyRequest {
+  /** A node that was restored from a backup has lost the file that the guard tests. */
+  #guardArchive(): void {
+    const name = this.#options.cloneCommand?.().nodeName;
+    if (this.nodes().some((node) => node.name === name))
+      writeArchiveAccess(this.#data, configuredSettings(this.#data), true);
+  }
+
+  #copyRequest(source: string, mayEmpty: boolean, damaged?: DamagedData): CopyRequest {
     return {
+      keepOld: damaged === 'keep',
+      isOutdated: damaged === 'remove',
       source,
       mayEmpty,
       dataDirectory: this.#data,
@@ -484,13 +496,13 @@ class LocalServerControl implements ServerControl {
     };
   }
 
-  async prepareCopy(source: string, mayEmpty: boolean): Promise<void> {
-    await prepareCopy(this.#copyRequest(source, mayEmpty));
+  async prepareCopy(source: string, mayEmpty: boolean, damaged?: DamagedData): Promise<void> {
+    await prepareCopy(this.#copyRequest(source, mayEmpty, damaged));
   }
 
-  async copy(source: string, mayEmpty: boolean, epoch = 0): Promise<string> {
+  async copy(source: string, mayEmpty: boolean, epoch = 0, damaged?: DamagedData): Promise<string> {
     const { how, old, trouble } = await copyFrom({
-      ...this.#copyRequest(source, mayEmpty),
+      ...this.#copyRequest(source, mayEmpty, damaged),
       epoch,
       command: {
         ...(this.#options.cloneCommand?.() ?? { text: '', nodeName: '' }),
@@ -502,8 +514,10 @@ class LocalServerControl implements ServerControl {
       finish: (folder) =>
         changeConfiguration(join(folder, 'postgresql.auto.conf'), { 'pg_keeper.diverged': null }),
     });
+    this.#guardArchive();
     const method = how === 'clone_command' ? '; made by clone_command' : '';
-    return trouble === undefined ? method : `${method}; the old data are still in ${old}: ${trouble}`;
+    if (trouble !== undefined) return `${method}; the old data are still in ${old}: ${trouble}`;
+    return old === null ? method : `${method}; the old data are in ${old}, until you remove them`;
   }
 
   setLostWalAside(source: string, sameNumberTwice: boolean): Promise<LostWal | null> {

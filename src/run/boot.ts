@@ -1,15 +1,18 @@
 /** Starts and stops the server of `pgkeeper run`. Every start is a boot: the server comes up as a standby. */
+
 import { chmodSync, existsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { holdNames } from '../core/model/types.js';
+import { writeArchiveDefault } from '../process/archive/archive-access.js';
 import { bareControl } from '../process/bare-control.js';
 import { changeConfiguration } from '../process/configuration-change.js';
 import { lastValue, readConfigurationFile } from '../process/configuration-file.js';
 import { endOrphanedRewind } from '../process/copy/unfinished-data.js';
 import { replaceFile } from '../process/files/durable.js';
+import { findMaster } from '../process/known-nodes.js';
 import { unknownControlFormat } from '../process/readable-formats.js';
 import { standbyLimits } from '../process/standby-limits.js';
-import { lastBinDirectory, writeFirstOptions } from '../process/start-configuration.js';
+import { configuredSettings, lastBinDirectory, writeFirstOptions } from '../process/start-configuration.js';
 import { isMarkedStopped } from '../process/stop-mark.js';
 import { textOf } from '../process/text-of.js';
 import { isUpgrading } from '../process/upgrade-journal.js';
@@ -49,6 +52,8 @@ export function raisedLimits(dataDirectory: string, { given }: NodeFiles): reado
 export function prepareNode({ options, logger }: Run, files: NodeFiles, programs: Programs): void {
   const [{ dataDirectory }, { owner, binDirectory }] = [options, programs];
   correctMode(dataDirectory);
+  // The files still show whether an earlier release read the archive.
+  writeArchiveDefault(dataDirectory, configuredSettings(dataDirectory));
   writeNodeFiles(dataDirectory, options, files, programs);
   for (const warning of settingWarnings(dataDirectory, files)) logger.warn(warning);
   const raised = isRunning(dataDirectory) ? [] : raisedLimits(dataDirectory, files);
@@ -67,7 +72,7 @@ export function prepareNode({ options, logger }: Run, files: NodeFiles, programs
 }
 
 /** Another node may have become master since this server last ran, also if it was stopped cleanly. */
-export async function bootServer({ options: { dataDirectory }, logger }: Run): Promise<void> {
+export async function bootServer({ options: { dataDirectory, name }, logger }: Run): Promise<void> {
   if (isRunning(dataDirectory)) return;
   const control = bareControl(() => dataDirectory);
   if (!isStandby(dataDirectory)) {
@@ -78,8 +83,11 @@ export async function bootServer({ options: { dataDirectory }, logger }: Run): P
   }
   // The worker knows what to do with these.
   if (isMarkedStopped(dataDirectory) || isUpgrading(dataDirectory) || control.unfinished() !== null) return;
-  await control.start(startBoundMs).catch((error: unknown) => {
-    throw new Error(`the server does not start: ${maskedMessageOf(error)}`);
+  await control.start(startBoundMs).catch(async (error: unknown) => {
+    const message = `the server does not start: ${maskedMessageOf(error)}`;
+    // Beside a master, the worker shows the error on every node, and tries again.
+    if ((await findMaster(control.nodes(), name).catch(() => null)) === null) throw new Error(message);
+    logger.error(message);
   });
 }
 

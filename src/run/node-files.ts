@@ -2,15 +2,18 @@
  * Writes what the options of `pgkeeper run` say into the server's files: settings, and client rules. That happens at
  * every start, so a value that is no longer given is gone.
  */
+
 import { statfsSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { usualArchiveTimeout } from '../cluster/diagnosis/prerequisites/archiving.js';
+import { withGuard } from '../core/formats/restore-command.js';
+import { mayNodeReadArchive } from '../process/archive/archive-access.js';
 import { settingLine } from '../process/configuration-change.js';
 import { parseLine, readConfigurationFile } from '../process/configuration-file.js';
 import { readDataDirectory } from '../process/data-directory.js';
 import { nearestExisting } from '../process/disk/free-space.js';
 import { replaceFile } from '../process/files/durable.js';
-import { preloadSetting } from '../process/gate-library.js';
+import { loadsGuardingGate, preloadSetting } from '../process/gate-library.js';
 import { runSettingsName } from '../process/platform.js';
 import { bytesOfText } from '../process/raw-text.js';
 import { textOf } from '../process/text-of.js';
@@ -152,6 +155,15 @@ function writeSettings(folder: string, settings: SettingValues): void {
     replaceFile(join(folder, runSettingsName), bytesOfText(text));
 }
 
+function withArchiveGuard(settings: SettingValues, folder: string, binDirectory: string): SettingValues {
+  const { restore_command: command } = settings;
+  if (command === undefined) return settings;
+  const others = new Map(otherSettings(folder));
+  const setting = (name: string): string | undefined => settings[name] ?? others.get(name);
+  if (mayNodeReadArchive(folder, setting) || loadsGuardingGate(binDirectory, setting)) return settings;
+  return { ...settings, restore_command: withGuard(command) };
+}
+
 export function writeNodeFiles(
   folder: string,
   options: RunOptions,
@@ -162,7 +174,7 @@ export function writeNodeFiles(
     preloadSetting in files.given
       ? planGate({ dataDirectory: folder, binDirectory }, [], files.given).settings
       : {};
-  writeSettings(folder, { ...settingsOf(options, files), ...gate });
+  writeSettings(folder, withArchiveGuard({ ...settingsOf(options, files), ...gate }, folder, binDirectory));
   replaceFile(
     join(folder, lastValidName),
     JSON.stringify({ inFile: files.inFile, rules: files.rules, method: files.method }),

@@ -154,6 +154,12 @@ export const settingsTable = {
     '',
     'shell command that restores a backup into the empty directory %d (default pg_basebackup)',
   ),
+  readArchive: setting(
+    'read_archive',
+    onOff,
+    null,
+    'let this node use its restore_command (default off, but on if it did so before release 0.6.0)',
+  ),
   commandTimeoutMs: setting(
     'command_timeout',
     duration(1),

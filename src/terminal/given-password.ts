@@ -21,6 +21,10 @@ export function passwordInFile(
   flag = '--password-file',
 ): string {
   const [line = ''] = withoutByteOrderMark(textIn(file, hintsIfMissing, flag)).split(/\r?\n/);
+  if (line === '# BEGIN pgkeeper password')
+    throw new CommandFailure(exitCodes.usage, `${flag} ${file} was copied during a change of the password`, [
+      'Give a file with only the new password.',
+    ]);
   const password = /^\*:\*:\*:[^:]+:(.*)$/.exec(line)?.[1]?.replace(/\\(.)/g, '$1') ?? line;
   return checked(password, `${flag} ${file}`);
 }

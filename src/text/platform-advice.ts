@@ -1,4 +1,5 @@
 /** Tells an operator how to start and stop a node's worker or server, and where their logs are. */
+import { shellWord } from './shell-word.js';
 
 /**
  * What runs a node: systemd, `pgkeeper run` (mostly in a container), or the operator. Workers do not report it,
@@ -53,4 +54,11 @@ const ways = {
 export function howTo(task: keyof typeof ways, platform: Platform = 'unknown'): string {
   const way = ways[task];
   return platform === 'unknown' ? `${way.systemd}, or ${way.container}` : way[platform];
+}
+
+/** How a node whose data are damaged gets a fresh copy. */
+export function howToReplaceData(dataDirectory: string, platform: Platform): string {
+  if (platform === 'run')
+    return `${howTo('stop-worker', platform)}, move ${dataDirectory} aside or give it an empty volume, and start it again`;
+  return `stop its worker (${howTo('stop-worker', platform)}), and run on its host: pgkeeper rejoin -D ${shellWord(dataDirectory)} --copy`;
 }

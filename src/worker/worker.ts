@@ -109,14 +109,20 @@ export class Worker {
     return standbysInDoubt(this.#keeper);
   }
 
-  /** Whether every other node was seen to have this replication slot. */
+  /** Whether every other node that answers has this replication slot. */
   slotIsEverywhere(slot: string): boolean {
-    const { registry, links, settings } = this.#keeper;
-    const others =
-      registry?.nodes.filter(({ kind, name }) => kind === 'node' && name !== settings.name) ?? [];
-    return (
-      others.length > 0 && others.every(({ name }) => links.get(name)?.obs?.slots?.includes(slot) === true)
-    );
+    const answering = this.otherNodes()
+      .map(({ name }) => this.#keeper.links.get(name))
+      .filter((link) => link === undefined || link.failure === null);
+    return answering.length > 0 && answering.every((link) => link?.obs?.slots?.includes(slot) === true);
+  }
+
+  /** False for a replica and a removed node. Null while the server is not known to be registered. */
+  isNode(): boolean | null {
+    const { role, registry, settings } = this.#keeper;
+    if (role.kind === 'idle' && role.removed === true) return false;
+    if (registry?.nodes.some(({ name }) => name === settings.name)) return true;
+    return role.kind === 'replica' ? false : null;
   }
 
   /** A liveness check: runs a turn even if nothing is due, and returns whether it completed. */

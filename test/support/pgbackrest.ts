@@ -1,12 +1,11 @@
-/** A pgBackRest repository for the nodes of a LoopbackCluster. */
+/** A pgBackRest repository for the nodes of a test cluster. */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { runShell } from '../../src/process/run-command.js';
 import { freshFolder } from '../../src/testbed/owned-folder.js';
-import type { LoopbackCluster } from './loopback-cluster.js';
-import { installation, type SetupHost } from './setup-host.js';
+import { installation } from './setup-host.js';
 
 /** The first release 2.N of pgBackRest that supports each major version of PostgreSQL. */
 const firstRelease: Readonly<Record<number, number>> = { 14: 35, 15: 41, 16: 46, 17: 53, 18: 55, 19: 60 };
@@ -26,16 +25,14 @@ export class PgBackRest {
   readonly repository: string;
   /** The start of each command line. */
   readonly tool: string;
-  readonly #cluster: LoopbackCluster;
 
-  constructor(cluster: LoopbackCluster) {
+  constructor(cluster: { readonly folder: string }) {
     const repository = freshFolder(cluster.folder, 'repository');
     const file = join(cluster.folder, 'pgbackrest.conf');
     const options = `repo1-path=${repository}\nlock-path=${repository}/lock\nspool-path=${repository}/spool`;
     writeFileSync(file, `[global]\n${options}\nlog-level-file=off\ncompress-type=lz4\nstart-fast=y\n`);
     this.repository = repository;
     this.tool = `pgbackrest --config=${file} --stanza=main`;
-    this.#cluster = cluster;
   }
 
   /** Runs as the owner of the servers. */
@@ -45,10 +42,10 @@ export class PgBackRest {
   }
 
   /** The nodes share this host, so each call names its node. */
-  async on(host: SetupHost, command: string): Promise<void> {
-    const [row] = await host.query('show unix_socket_directories');
-    const socket = String(row?.unix_socket_directories).split(',')[0];
-    const node = `--pg1-path=${host.data} --pg1-port=${this.#cluster.portOf(host)} --pg1-socket-path=${socket}`;
+  async on(host: { query(sql: string): Promise<Record<string, unknown>[]> }, command: string): Promise<void> {
+    const [{ node } = {}] =
+      await host.query(`select format('--pg1-path=%s --pg1-port=%s --pg1-socket-path=%s',
+      current_setting('data_directory'), current_setting('port'), split_part(current_setting('unix_socket_directories'), ',', 1)) as node`);
     await this.shell(`${this.tool} ${node} ${command}`);
   }
 }

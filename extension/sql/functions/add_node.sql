@@ -64,8 +64,10 @@ begin
     -- Delete what an earlier cluster left behind. Its witnesses would become voters of this cluster.
     delete from pgkeeper.witness_info;
     delete from pgkeeper.node_plan;
-    -- pg_upgrade and a restored dump also bring the pause and the synchronous set of that cluster.
+    -- pg_upgrade and a restored dump also bring the open request, the pause and the synchronous set of that cluster.
     if identity <> facts ->> 'identifier' then
+      update pgkeeper.requests r set state = 'refused', reason = 'it was made in another cluster', changed_at = clock_timestamp()
+        where r.state in ('asked', 'running', 'handing-over');
       update pgkeeper.cluster_plan c set pause = 'off' where c.pause <> 'off';
       update pgkeeper.cluster_state c set sync_wish = '', sync_members = '{}', sync_needed = 0, sync_wished = 0;
     end if;

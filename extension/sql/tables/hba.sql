@@ -7,6 +7,7 @@ create table pgkeeper.hba (
   rules  bytea       not null,
   set_at timestamptz not null,
   set_by text        not null,
+  system_identifier text,
   constraint hba_pkey primary key (stage),
   constraint hba_stage_check check (stage in ('current', 'trial'))
 );
@@ -16,3 +17,4 @@ comment on column pgkeeper.hba.stage is 'current: the rules that the nodes apply
 comment on column pgkeeper.hba.rules is 'The file as it was given. pg_hba.conf has no declared encoding.';
 comment on column pgkeeper.hba.set_at is 'Time of the change. It identifies the change in the answers of the workers.';
 comment on column pgkeeper.hba.set_by is 'The role that made the change.';
+comment on column pgkeeper.hba.system_identifier is 'The cluster in which the row was made; NULL if it was restored. Workers apply only the rows of their cluster.';

@@ -7,6 +7,7 @@ create table pgkeeper.settings (
   value  text,
   set_at timestamptz not null,
   set_by text        not null,
+  system_identifier text,
   constraint settings_pkey primary key (name)
 );
 
@@ -15,3 +16,4 @@ comment on column pgkeeper.settings.name is 'Name of the setting, in lower case.
 comment on column pgkeeper.settings.value is 'The value, as in postgresql.conf. NULL after a reset.';
 comment on column pgkeeper.settings.set_at is 'Time of the change. A worker applies a row again when this changes.';
 comment on column pgkeeper.settings.set_by is 'The role that made the change.';
+comment on column pgkeeper.settings.system_identifier is 'The cluster in which the row was made; NULL if it was restored. Workers apply only the rows of their cluster.';

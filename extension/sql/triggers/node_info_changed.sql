@@ -13,6 +13,14 @@ begin
     if tg_op = 'UPDATE' and new.conninfo <> old.conninfo then
       perform pgkeeper.check_conninfo(new.name, new.conninfo);
     end if;
+  elsif tg_op = 'INSERT' and current_setting('check_function_bodies') = 'off'
+        and current_query() collate "C" ~ '(COPY|INSERT INTO) pgkeeper[.]' then
+    -- That is how a dump loads its rows. They would apply to the nodes of the same names.
+    if exists (select from pgkeeper.cluster_state c, pg_control_system() s
+               where c.master is not null and coalesce(c.system_identifier, c.promotions -> -1 ->> 'drill') = s.system_identifier::text) then
+      raise exception 'pgkeeper.% cannot be restored into a running cluster', tg_table_name
+        using errcode = 'object_not_in_prerequisite_state', hint = 'Leave out the schemas of pgkeeper: pg_dump -N ''pgkeeper*''.';
+    end if;
   end if;
   perform from pgkeeper.cluster_state c for update;
   if tg_table_name = 'node_info' and tg_level = 'ROW' then

@@ -30,7 +30,7 @@ create trigger guard before insert or update or delete or truncate on pgkeeper.s
   for each statement execute function pgkeeper.require_grant();
 create trigger guard_rows after insert or update or delete on pgkeeper.settings
   for each row execute function pgkeeper.require_grant();
-alter table pgkeeper.settings enable always trigger guard, enable always trigger guard_rows;
+alter table pgkeeper.settings enable always trigger guard, enable always trigger guard_rows, enable always trigger mark;
 
 comment on trigger guard on pgkeeper.settings is 'Keeps out members of pg_write_all_data.';
 comment on trigger guard_rows on pgkeeper.settings is 'Keeps out their subscriptions.';
@@ -48,7 +48,7 @@ create trigger guard before insert or update or delete or truncate on pgkeeper.h
   for each statement execute function pgkeeper.require_grant();
 create trigger guard_rows after insert or update or delete on pgkeeper.hba
   for each row execute function pgkeeper.require_grant();
-alter table pgkeeper.hba enable always trigger guard, enable always trigger guard_rows;
+alter table pgkeeper.hba enable always trigger guard, enable always trigger guard_rows, enable always trigger mark;
 
 comment on trigger guard on pgkeeper.hba is 'Keeps out members of pg_write_all_data.';
 comment on trigger guard_rows on pgkeeper.hba is 'Keeps out their subscriptions.';

@@ -14,6 +14,7 @@ import {
 import { borrowClient, useBorrowed } from '../../postgres/client/reused-sessions.js';
 import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
 import { oneLine } from '../../text/one-line.js';
+import { changedPasswordFix, isWrongPassword } from '../../text/password-advice.js';
 import { failureText } from './failure-text.js';
 import { deniedPrivileges, grantStatement, grantsCommand } from './grant-advice.js';
 import { ownCall, ownerHint } from './server-owner.js';
@@ -106,7 +107,10 @@ export function unreachable(
   dataDirectory: string | null = process.env['PGDATA'] || null,
 ): ConnectionFailure {
   const hint =
-    rootsHint(conninfo, failure, dataDirectory) ?? privilegeHint(conninfo, failure) ?? advice[failure.kind];
+    rootsHint(conninfo, failure, dataDirectory) ??
+    privilegeHint(conninfo, failure) ??
+    passwordHint(conninfo, failure) ??
+    advice[failure.kind];
   return new ConnectionFailure(
     failure.kind,
     `cannot connect to ${describeTarget(conninfo)}: ${oneLine(failureText(failure))}`,
@@ -122,6 +126,17 @@ function privilegeHint(conninfo: string, { kind, message }: Failure): string | n
     ...deniedPrivileges(target.database, message).map((one) => grantStatement(one, target.user)),
     `-- Only for the workers' role, also while commits wait: ${grantsCommand(target)}`,
   ].join('\n');
+}
+
+/** True if the server rejects the password in the file of `init` or `join`. */
+export function rejectsWorkersPassword(conninfo: string, { message }: Failure): boolean {
+  const keywords = keywordsOf(conninfo);
+  const usesFile = keywords.has('passfile') && !keywords.get('password');
+  return isWrongPassword(message) && usesFile && keywords.get('user') === 'pgkeeper';
+}
+
+function passwordHint(conninfo: string, failure: Failure): string | null {
+  return rejectsWorkersPassword(conninfo, failure) ? `Probably ${changedPasswordFix}.` : null;
 }
 
 function rootsHint(conninfo: string, { kind }: Failure, dataDirectory: string | null): string | null {

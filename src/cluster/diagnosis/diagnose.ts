@@ -3,6 +3,7 @@
  * that they cannot contradict each other. To add a warning, add a condition to the file of its subject. Pure.
  */
 
+import type { ForeignRows } from '../../postgres/registry/foreign-rows.js';
 import type { ClusterPoll } from '../polls/cluster-poll.js';
 import type { Following } from '../polls/following-probe.js';
 import type { LateRenewal } from '../polls/late-renewals.js';
@@ -15,6 +16,7 @@ import { forecastOf } from './forecast/forecast.js';
 import { failoverLosses, lossFindings } from './moves/losses.js';
 import { comparisonFindings } from './prerequisites/comparison.js';
 import { archiveFindings } from './subjects/archive.js';
+import { archiveReaderFindings } from './subjects/archive-readers.js';
 import { clockFindings } from './subjects/clocks.js';
 import { diskFindings } from './subjects/disks.js';
 import { durabilityFindings } from './subjects/durability.js';
@@ -31,7 +33,7 @@ import { otherWalFindings } from './subjects/other-wal.js';
 import { plannedFindings } from './subjects/planned-work.js';
 import { quorumFindings } from './subjects/quorum.js';
 import { reachabilityFindings } from './subjects/reachability.js';
-import { registryFindings } from './subjects/registry.js';
+import { foreignRowFindings, registryFindings } from './subjects/registry.js';
 import { replicaTroubles } from './subjects/replicas.js';
 import { streamingFindings } from './subjects/streaming.js';
 import { syncFindings } from './subjects/sync.js';
@@ -50,6 +52,7 @@ export interface Survey {
   readonly following?: Following | null;
   readonly moveFacts?: MoveFacts;
   readonly endDates?: SeenEndDates;
+  readonly foreignRows?: ForeignRows | null;
   readonly lateRenewal?: LateRenewal | null;
 }
 
@@ -67,6 +70,7 @@ export function diagnose({
   moveFacts,
   endDates = new Map(),
   lateRenewal = null,
+  foreignRows = null,
 }: Survey): Diagnosis {
   const forecast = forecastOf(cluster);
   const findings = [
@@ -78,6 +82,7 @@ export function diagnose({
     ...diskFindings(cluster),
     ...walRoomFindings(cluster),
     ...archiveFindings(cluster),
+    ...archiveReaderFindings(cluster),
     ...hostFindings(cluster),
     ...unappliedFindings(cluster),
     ...versionFindings(cluster),
@@ -95,6 +100,7 @@ export function diagnose({
     ...replicaTroubles(cluster),
     ...lagFindings(cluster),
     ...registryFindings(cluster),
+    ...foreignRowFindings(foreignRows),
     ...clockFindings(cluster),
     ...(servers === undefined ? [] : comparisonFindings(cluster, servers)),
     ...(following === null

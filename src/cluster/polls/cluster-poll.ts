@@ -101,9 +101,9 @@ export async function pollDirectly(
 }
 
 /** Polls the connected server. A failure ends the command. */
-export async function pollAsked(session: Session): Promise<Answered> {
+export async function pollAsked(session: Session, deadlineMs = 2 * serverPollDeadlineMs): Promise<Answered> {
   try {
-    return await pollServer(session.client, true, null, serverPollDeadlineMs * 2);
+    return await pollServer(session.client, true, null, deadlineMs);
   } catch (error) {
     if (isMissingObject(error)) throw await missingObjects(session);
     const { kind, message } = classifyFailure(error);
@@ -131,8 +131,9 @@ export async function pollCluster(
   session: Session,
   onBehalfOf: AskedNode | null = null,
   withReplicas = false,
+  askedDeadlineMs?: number,
 ): Promise<ClusterPoll | null> {
-  const asked = await pollAsked(session);
+  const asked = await pollAsked(session, askedDeadlineMs);
   let registry = asked.observation.registry;
   if (registry === null) {
     await refuseOtherDatabase(session);

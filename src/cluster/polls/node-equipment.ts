@@ -26,6 +26,8 @@ export interface EquippedNode {
   readonly isLogical: boolean;
   /** The usable logical slots. */
   readonly logicalSlots: readonly string[];
+  /** The base backups that are being taken from it. */
+  readonly backups?: readonly { readonly pid: number; readonly application: string }[];
   readonly values: Readonly<Record<string, ValueInForce>>;
   /** The extensions whose files are installed. Null if unknown. */
   readonly extensions: readonly string[] | null;
@@ -33,7 +35,13 @@ export interface EquippedNode {
   readonly collations: Readonly<Record<string, string>>;
 }
 
-const equipmentSql = `select (${valuesInForceSql}) as "values",
+/** PostgreSQL does not show a backup of pg_backup_start(). Its session's last statement does, or pgBackRest's name. */
+const backupsSql = `select coalesce(json_agg(json_build_object('pid', pid, 'application', application_name)), '[]')
+  from pg_stat_activity where pid in (select pid from pg_stat_replication where state = 'backup')
+    or application_name = 'pgBackRest [backup]'
+    or query collate "C" ~* '^ *select [^'']*pg_(backup_start|start_backup) *[(]'`;
+
+const equipmentSql = `select (${valuesInForceSql}) as "values", (${backupsSql}) as backups,
   current_setting('max_replication_slots')::int
     - (select count(*)::int from pg_replication_slots where not ${isRepackSlotSql}) as "freeSlots",
   coalesce(current_setting('effective_wal_level', true), current_setting('wal_level')) = 'logical' as "isLogical",
@@ -54,7 +62,7 @@ export function readEquipment({ name, conninfo }: Voter, poll: Answered): Promis
     const [row] = (await queryWithDeadline(client, equipmentSql, [], serverPollDeadlineMs)).rows;
     const own = row as Pick<
       EquippedNode,
-      'values' | 'freeSlots' | 'segmentBytes' | 'isLogical' | 'logicalSlots'
+      'values' | 'backups' | 'freeSlots' | 'segmentBytes' | 'isLogical' | 'logicalSlots'
     >;
     const extensions = await optional<readonly string[]>(client, extensionsSql);
     const collations =

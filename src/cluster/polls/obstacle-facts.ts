@@ -1,5 +1,7 @@
 /** Reads what can keep a server out of an election: held-up replay, and foreign sessions on its vote lock. */
-import { bufferPinWaitsSql } from '../../core/formats/postgres-versions.js';
+
+import { bufferPinWaitsSql, serverMajorSql } from '../../core/formats/postgres-versions.js';
+import { readsArchiveSql } from '../../core/formats/restore-command.js';
 import { isCommandSessionSql, isWorkerSessionSql, isWorkerSql } from '../../postgres/client/worker-role.js';
 import { isVoteLockSql } from '../../postgres/voting/vote-lock.js';
 import { standbyLimits } from '../../process/standby-limits.js';
@@ -26,6 +28,8 @@ export interface ObstacleFacts {
   readonly mayResumeReplay: boolean;
   /** max_connections and the other settings that must be at least as high on a standby as on its master. */
   readonly limits?: Readonly<Record<string, number>>;
+  /** The startup process, while it waits for restore_command. */
+  readonly archiveWaitPid?: number | null;
   /** The recovery conflict in which the startup process waits now. */
   readonly conflict: ConflictKind | null;
   /** Oldest transaction first. PostgreSQL shows the culprits of a lock conflict only; others are suspects. */
@@ -57,6 +61,15 @@ const isInConflictSql = `case (select kind from conflict)
   when 'buffer-pin' then a.xact_start is not null
   when 'tablespace' then a.xact_start is not null end`;
 
+/**
+ * A guarded command ends at once. A call that hangs outlasts the removal of the command. PostgreSQL 14 has no wait
+ * event for it, so there a standby counts that is busy although it has replayed what it has received.
+ */
+const archiveWaitSql = `(select pid from pg_stat_activity where backend_type = 'startup'
+  and case when wait_event = 'RestoreCommand' then ${readsArchiveSql} or current_setting('restore_command') = ''
+    else ${serverMajorSql} = 14 and wait_event is null and ${readsArchiveSql}
+      and not exists (select from pg_stat_wal_receiver) and pg_last_wal_replay_lsn() >= pg_last_wal_receive_lsn() end)`;
+
 /** An expression that gives ObstacleFacts. `key`: as for isVoteLockSql. */
 export const obstacleFactsSql = (key: string): string => `(
   with locks as materialized (select * from pg_locks),
@@ -71,6 +84,7 @@ export const obstacleFactsSql = (key: string): string => `(
     'mayResumeReplay', has_function_privilege('pg_catalog.pg_wal_replay_resume()', 'execute'),
     'limits', (select json_object_agg(name, setting::int) from pg_settings
       where name in (${standbyLimits.map((name) => `'${name}'`).join(', ')})),
+    'archiveWaitPid', ${archiveWaitSql},
     'conflict', (select kind from conflict),
     'conflictSessions', ${sessionsSql(isInConflictSql)},
     'voteLockSessions', ${sessionsSql(`a.pid = any (array(select l.pid from locks l where ${isVoteLockSql(key)}))`)}))`;

@@ -141,7 +141,6 @@ const settingNames = [
   'primary_conninfo',
   'archive_mode',
   'archive_timeout',
-  'restore_command',
   'recovery_min_apply_delay',
   'recovery_target_timeline',
   'wal_retrieve_retry_interval',

@@ -1,6 +1,7 @@
 /** Polls one server on an open session: its role, the workers' sessions on it, and its settings. */
 
 import type pg from 'pg';
+import { gateGuardsSql } from '../../core/formats/restore-command.js';
 import { isManualPromotion } from '../../core/history/ranking.js';
 import type { WitnessKey } from '../../core/model/effects.js';
 import type { Observation } from '../../core/model/types.js';
@@ -20,6 +21,11 @@ import {
   unappliedIn,
   unappliedSql,
 } from '../../postgres/reports/run-report.js';
+import {
+  parseStartFailure,
+  type StartFailure,
+  startFailuresSql,
+} from '../../postgres/reports/start-failure.js';
 import { streamingErrorIn, streamingErrorSql } from '../../postgres/reports/streaming-error.js';
 import { type ZoneMode, zoneModeSql } from '../../postgres/reports/zone-notice.js';
 import { archiverStateSql } from '../../postgres/upkeep/archiver.js';
@@ -92,6 +98,8 @@ export interface Answered {
   readonly diskNotices?: readonly string[];
   /** The same for the server's program and unit (postgres/reports/host-notices.ts). */
   readonly hostNotices?: readonly string[];
+  /** What the workers of other servers report here. */
+  readonly startFailures?: readonly StartFailure[];
   /** The workers that report an overload of their master. */
   readonly overloaded?: readonly Omit<WorkerSession, 'silentMs'>[];
   /**
@@ -110,6 +118,8 @@ export interface Answered {
   readonly pendingRestart?: readonly string[];
   /** The loaded commit gate is of a release before 0.5.0. */
   readonly hasOlderGate?: boolean;
+  /** `command` is restore_command, and may hold a secret. */
+  readonly restore?: { readonly command: string; readonly gateGuards: boolean };
   readonly hasLogicalSlots?: boolean;
   /** Null unless this server is meant to archive now. `failsOn` is the segment of its last attempt, if that failed. */
   readonly archiver?: { readonly failsOn: string | null; readonly isSuspended: boolean } | null;
@@ -128,12 +138,13 @@ select current_setting('server_version_num')::int as server_version,
    from unnest($1::text[]) as n(name)) as keeper_settings,
   ${shownNameSql} as worker_shows, ${durabilityNoticeSql} as durability_notice, ${zoneModeSql} as zone_mode,
   has_table_privilege('pg_file_settings', 'select') and has_function_privilege('pg_show_all_file_settings()', 'execute') as may_read_files,
-  ${streamingErrorSql} as streaming_error, ${loginReportSql} as login_report,
+  ${streamingErrorSql} as streaming_error, ${loginReportSql} as login_report, ${startFailuresSql} as start_failures,
   ${roomNoticeSql} as room_notice, ${unappliedSql} as unapplied, ${overloadedSql} as overloaded,
   array(select name from pg_settings where pending_restart order by name) as pending_restart,
   exists (select from pg_replication_slots where slot_type = 'logical') as has_logical_slots,
   current_setting('pg_keeper.gate_run', true) is not null and current_setting('pg_keeper.gate_version', true) is null as has_older_gate,
   ${archiverStateSql} as archiver,
+  json_build_object('command', current_setting('restore_command'), 'gateGuards', ${gateGuardsSql}) as restore,
   (select json_object_agg(coalesce(r.application_name, ''), r.sync_state) from pg_stat_replication r) as sync_states,
   (select json_agg(a.application_name) from pg_stat_activity a
    where a.application_name like 'pgkeeper disk %' and ${isMonitorSql}) as disk_notices,
@@ -166,11 +177,13 @@ interface DetailsRow {
   readonly zone_mode: ZoneMode | null;
   readonly may_read_files: boolean;
   readonly streaming_error: string | null;
+  readonly start_failures: readonly string[];
   readonly login_report: string | null;
   readonly unapplied: UnappliedComments;
   readonly room_notice: string | null;
   readonly pending_restart: readonly string[];
   readonly has_older_gate: boolean;
+  readonly restore: NonNullable<Answered['restore']>;
   readonly has_logical_slots: boolean;
   readonly archiver: NonNullable<Answered['archiver']> | null;
   readonly sync_states: Readonly<Record<string, string | null>> | null;
@@ -270,6 +283,7 @@ async function readDetails(
     zoneMode: details.zone_mode,
     configuredNames: (files?.rows[0] as { readonly names: string | null } | undefined)?.names,
     streamingError: streamingErrorIn(details.streaming_error),
+    startFailures: details.start_failures.map(parseStartFailure),
     logins: loginReportIn(details.login_report),
     unapplied: unappliedIn(details.unapplied),
     walRoom: roomIn(details.room_notice),
@@ -277,6 +291,7 @@ async function readDetails(
     hasOlderGate: details.has_older_gate,
     hasLogicalSlots: details.has_logical_slots,
     archiver: details.archiver,
+    restore: details.restore,
     diskNotices: details.disk_notices ?? [],
     hostNotices: details.host_notices ?? [],
     overloaded: details.overloaded.flatMap((name) => workerOf(name) ?? []),

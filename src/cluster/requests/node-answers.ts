@@ -46,6 +46,8 @@ export interface Answers {
 }
 
 const pollMs = 400;
+/** The master may be overloaded, and this change may be the remedy. */
+const masterDeadlineMs = 20_000;
 
 export class NodeAnswers {
   readonly #master: Session;
@@ -60,7 +62,7 @@ export class NodeAnswers {
   }
 
   async read(): Promise<Answers> {
-    const cluster = await pollCluster(this.#master);
+    const cluster = await pollCluster(this.#master, null, false, masterDeadlineMs);
     if (cluster === null)
       throw new CommandFailure(exitCodes.refused, 'no node is registered', [
         'On the master: pgkeeper add-node NAME CONNINFO',
@@ -97,7 +99,11 @@ export class NodeAnswers {
     this.#sessions.set(name, session);
     try {
       const read = (file: string): Promise<string | null> =>
-        session.run(conninfo, serverPollDeadlineMs, (client) => readServerFile(client, file));
+        session.run(
+          conninfo,
+          name === cluster.registry.master ? masterDeadlineMs : serverPollDeadlineMs,
+          (client) => readServerFile(client, file),
+        );
       return {
         name,
         away: whyAway(cluster, name, this.#sawStrictWait),

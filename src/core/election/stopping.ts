@@ -78,6 +78,12 @@ export function whyNoMajority(k: Keeper, e: Election): string {
     );
   });
   const why = 'less than a majority can follow or be compared';
+  const readers = heldVoters(k).filter(({ name }) => {
+    const obs = linkOf(k, name)?.obs;
+    return obs?.inRecovery && obs.readsArchive && !obs.waitsForWal && !obs.replayHeldUp;
+  });
+  if (readers.length > 0)
+    return `${why}: replay on ${readers.map(({ name }) => name).join(', ')} may wait in restore_command (pgkeeper explain has the fix)`;
   if (replaying.length === 0) return why;
   return `${why}: replay has not ended on ${replaying.map(({ name }) => name).join(', ')} (pgkeeper explain names the cause)`;
 }

@@ -199,7 +199,7 @@ export interface Observation {
   readonly isDelayed?: boolean;
   /** The server's wal_sender_shutdown_timeout, if it has one. */
   readonly senderTimeout?: string;
-  /** restore_command is set: as a standby it takes WAL from an archive, too. */
+  /** restore_command is set and not guarded: as a standby it takes WAL from an archive, too. */
   readonly readsArchive: boolean;
   readonly walReceiver: WalReceiver | null;
   readonly primaryConninfo: string;

@@ -1,11 +1,13 @@
 /**
- * Detects configuration reloads, checks the installed objects, deletes old events, and locates the server log. It
- * also shows the worker's settings in the name of the shared session.
+ * Detects configuration reloads, checks the installed objects, deletes old events, repairs sequences, and locates
+ * the server log. It also shows the worker's settings in the name of the shared session.
  */
+
 import type pg from 'pg';
 import type { Logger } from '../../logging.js';
-import { type InstalledSchema, judgeSchema } from '../../postgres/registry/schema-version.js';
+import { compareMinor, type InstalledSchema, judgeSchema } from '../../postgres/registry/schema-version.js';
 import { eventBatch, runUpkeep } from '../../postgres/upkeep/housekeeping.js';
+import { advanceSequences } from '../../postgres/upkeep/sequences.js';
 import { nameThatShows } from '../../postgres/voting/worker-settings.js';
 import { learnLogFile } from '../../process/log-file.js';
 import type { Settings } from '../../settings/settings.js';
@@ -64,6 +66,7 @@ export class Housekeeping {
     this.#confLoadedAt = found.confLoadedAt;
     onAnswer(reloaded);
     if (this.#confLoadedAt !== this.#logFileNotedFor) onLogFileDue();
+    if (situation().isMaster && situation().isCalm) await this.#advanceSequences(client, found.schema);
     return isSpare ? 'busy' : 'idle';
   }
 
@@ -77,6 +80,15 @@ export class Housekeeping {
       logger.debug(`could not note the log file: ${messageOf(error)}`);
     }
     return 'asleep';
+  }
+
+  async #advanceSequences(client: pg.Client, schema: InstalledSchema | null): Promise<void> {
+    if (schema === null || !('version' in schema) || compareMinor(schema.version, '0.3.0') < 0) return;
+    const moved = await advanceSequences(client, deadlineMs).catch(() => []);
+    if (moved.length > 0)
+      this.#options.logger.warn(
+        `these sequences had gone back, as after the restore of a dump, and were moved forward: ${moved.join(', ')}`,
+      );
   }
 
   #takeDeleted(deletedEvents: number): void {

@@ -6,6 +6,7 @@
 
 import { join } from 'node:path';
 import type pg from 'pg';
+import { withGuard } from '../../core/formats/restore-command.js';
 import type { Logger } from '../../logging.js';
 import {
   type Changes,
@@ -16,6 +17,8 @@ import {
   reloadServer,
   type StoredSettings,
 } from '../../postgres/registry/cluster-settings.js';
+import { foreignRowsText, readForeignRows } from '../../postgres/registry/foreign-rows.js';
+import { readArchiveSetting } from '../../process/archive/archive-access.js';
 import { type DataDirectory, readDataDirectory } from '../../process/data-directory.js';
 import { replaceFileAsync } from '../../process/files/durable-async.js';
 import { standbyNames } from '../../settings/cluster/names.js';
@@ -36,6 +39,7 @@ import {
 import { tryChanges, type WorkerSources } from '../../settings/cluster/trial.js';
 import type { Settings } from '../../settings/settings.js';
 import { messageOf } from '../../text/error-text.js';
+import { parseBoolean } from '../../text/setting-values.js';
 import { HbaUpkeep } from './hba-upkeep.js';
 import type { Next } from './scheduler.js';
 import type { Warnings } from './warnings.js';
@@ -49,6 +53,7 @@ export interface SettingsUpkeepOptions {
   readonly logger: Logger;
   readonly warnings: Warnings;
   readonly isReplica: () => boolean;
+  readonly readsArchiveByDefault: () => boolean;
   readonly onReload: () => void;
 }
 
@@ -60,6 +65,8 @@ export class SettingsUpkeep {
   /** What the last run acted on. */
   #handled = '';
   #tables = '';
+  /** The state of the tables at the last search for foreign rows. */
+  #searched = '';
   /** This run has found a table changed. */
   #hasChanged = false;
   #retryAt = Number.POSITIVE_INFINITY;
@@ -89,6 +96,7 @@ export class SettingsUpkeep {
     const stored = await this.#read(client).catch(failed('settings'));
     if (stored === null) return 'idle';
     this.#hasChanged = false;
+    await this.#reportForeignRows(client, stored);
     await this.#followSettings(client, stored).catch(failed('settings'));
     await this.#hba.follow(client, stored).catch(failed('hba'));
     return this.#hasChanged ? 'busy' : 'idle';
@@ -102,12 +110,24 @@ export class SettingsUpkeep {
     return null;
   }
 
+  async #reportForeignRows(client: pg.Client, { foreignNames, hbaVersion }: StoredSettings): Promise<void> {
+    const state = foreignNames.join() + (hbaVersion ?? '');
+    if (state === this.#searched) return;
+    this.#searched = state;
+    const found = await readForeignRows(client);
+    this.#options.warnings.warn(
+      'foreign rows',
+      found === null ? '' : `${foreignRowsText(found)}; see pgkeeper check`,
+    );
+  }
+
   async #followSettings(client: pg.Client, stored: StoredSettings): Promise<void> {
     if (stored.rows.length === 0 && stored.trial === null) return;
     const { isReplica, settings } = this.#options;
     // A delayed replica keeps its delay when it is removed, so its feedback must stay off.
     const isRemoved = stored.isDelayed && !stored.nodes.includes(settings().nodeName);
-    const safe = stored.maySyncSlots ? stored.rows : rowsWithoutSlotSync(stored.rows);
+    const guarded = stored.gateGuards ? stored.rows : this.#withArchiveGuard(stored.rows);
+    const safe = stored.maySyncSlots ? guarded : rowsWithoutSlotSync(guarded);
     const rows = isReplica() || isRemoved ? rowsForReplica(safe, stored.isDelayed) : safe;
     const tables = JSON.stringify([rows, stored.trial]);
     if (tables !== this.#tables) this.#hasChanged = true;
@@ -116,6 +136,17 @@ export class SettingsUpkeep {
     this.#handled = tables + stored.loadedAt;
     this.#retryAt = performance.now() + retryMs;
     if (await this.#follow(client, rows, stored)) this.#retryAt = Number.POSITIVE_INFINITY;
+  }
+
+  /** A stored read_archive counts at once, because it may come in one change with the command. */
+  #withArchiveGuard(rows: readonly SetLine[]): readonly SetLine[] {
+    const { settings, readsArchiveByDefault } = this.#options;
+    const stored = parseBoolean(rows.find(({ name }) => name === readArchiveSetting)?.value ?? '');
+    return rows.map((row) => {
+      if (row.name !== 'restore_command' || row.value === null) return row;
+      const mayRead = stored ?? settings().readArchive ?? readsArchiveByDefault();
+      return mayRead ? row : { ...row, value: withGuard(row.value) };
+    });
   }
 
   #directory(): DataDirectory {

@@ -34,7 +34,7 @@ export interface SlotUpkeepOptions {
   readonly note: (note: Note) => void;
   readonly memory: SlotMemoryStore;
   readonly sessionOnMaster: SharedSession;
-  /** Was every other node seen to have the replication slot of this one? */
+  /** Does every other node that answers have the replication slot of this one? */
   readonly slotIsEverywhere: () => boolean;
   /** The standbys whose WAL may differ from the master's. */
   readonly standbysInDoubt: () => readonly string[];

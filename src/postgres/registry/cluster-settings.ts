@@ -2,7 +2,9 @@
 
 import type pg from 'pg';
 import { hasEffectiveWalLevelSql, serverMajorSql } from '../../core/formats/postgres-versions.js';
+import { gateGuardsSql } from '../../core/formats/restore-command.js';
 import { queryWithDeadline } from '../client/connect.js';
+import { foreignSettingsSql, isOwnRowSql } from './foreign-rows.js';
 
 /** New values by setting name. Null resets a setting. */
 export type Changes = Readonly<Record<string, string | null>>;
@@ -23,6 +25,8 @@ export interface Trial {
 
 export interface StoredSettings {
   readonly rows: readonly SettingRow[];
+  /** The settings of other clusters. They are not among `rows`. */
+  readonly foreignNames: readonly string[];
   readonly trial: Trial | null;
   /** Changes with every reload and every new session. */
   readonly loadedAt: string;
@@ -32,6 +36,8 @@ export interface StoredSettings {
   readonly isDelayed: boolean;
   /** The server runs on with sync_replication_slots: wal_level = logical is in force, or is not needed. */
   readonly maySyncSlots: boolean;
+  /** The commit gate guards restore_command. */
+  readonly gateGuards: boolean;
   /** The names of the registered nodes. */
   readonly nodes: readonly string[];
   /** Changes with every write of pgkeeper.hba. Null if that table is empty, and missing if it was not read. */
@@ -63,10 +69,11 @@ export async function canReadSettings(client: pg.Client): Promise<boolean> {
 const hbaVersionSql = `(select string_agg(concat_ws(' ', stage, xmin, set_at), ' ' order by stage) from pgkeeper.hba)`;
 
 const storedSql = `select coalesce((select json_agg(json_build_object('name', name, 'value', value,
-    'setAt', ${timeSql('set_at')}, 'setBy', set_by) order by name) from pgkeeper.settings), '[]') as rows,
+    'setAt', ${timeSql('set_at')}, 'setBy', set_by) order by name) from pgkeeper.settings r where ${isOwnRowSql}), '[]') as rows,
+  ${foreignSettingsSql} as "foreignNames",
   (select to_json(t) from pgkeeper.settings_trial t limit 1) as trial, pg_conf_load_time()::text as "loadedAt",
   current_setting('recovery_min_apply_delay') <> '0' as "isDelayed", array(select name::text from pgkeeper.node_info) as nodes,
-  current_setting('wal_level') = 'logical' or ${hasEffectiveWalLevelSql} as "maySyncSlots",
+  current_setting('wal_level') = 'logical' or ${hasEffectiveWalLevelSql} as "maySyncSlots", ${gateGuardsSql} as "gateGuards",
   case when pg_is_in_recovery() then coalesce(${timeSql('pg_last_xact_replay_timestamp()')}, '') end as "replayedUntil"`;
 
 /** `withHba` needs the table pgkeeper.hba. It saves a worker's poll a second query. */

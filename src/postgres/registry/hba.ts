@@ -1,8 +1,10 @@
 /** The SQL of `pgkeeper hba`: its table, and what a server knows about its pg_hba.conf and its clients. */
+
 import type pg from 'pg';
 import { serverMajorSql } from '../../core/formats/postgres-versions.js';
 import { isMonitorSql } from '../client/worker-role.js';
 import { ask, timeSql } from './cluster-settings.js';
+import { isOwnRowSql } from './foreign-rows.js';
 
 export type Stage = 'current' | 'trial';
 
@@ -22,7 +24,8 @@ export async function canReadHba(client: pg.Client): Promise<boolean> {
 }
 
 export async function readStoredRules(client: pg.Client, stage: Stage): Promise<StoredRules | null> {
-  const sql = `select rules, ${timeSql('set_at')} as "setAt", set_by as "setBy" from pgkeeper.hba where stage = $1`;
+  const sql = `select rules, ${timeSql('set_at')} as "setAt", set_by as "setBy" from pgkeeper.hba r
+    where stage = $1 and ${isOwnRowSql}`;
   return (await ask<StoredRules>(client, sql, [stage]))[0] ?? null;
 }
 

@@ -5,11 +5,12 @@
  */
 
 import pg from 'pg';
+import { keywordOf } from '../../core/formats/conninfo.js';
 import { serverMajorSql } from '../../core/formats/postgres-versions.js';
 import { unknownVersion } from '../../text/unknown-version.js';
 import { sessionSettingsSql, watchVersion } from '../client/session-settings.js';
 import { migrationsFolder } from './migrations-folder.js';
-import { grantPublicRights } from './public-rights.js';
+import { grantPublicRights, workerRolesSql } from './public-rights.js';
 import { type InstalledSchema, installedSchema } from './schema-version.js';
 
 export type MigrationOutcome =
@@ -70,7 +71,7 @@ export function migrateUp(options: MigrationOptions): Promise<MigrationOutcome> 
         'restore that schema from the same backup as the objects',
       );
     }
-    await installDblink(client);
+    if ((await installDblink(client)) && installed.kind === 'migration') await grantDblinkAgain(client);
     const outcome = await runFiles(client, 'up', options);
     const roles = await grantPublicRights(
       async (sql, values = []) => (await client.query(sql, [...values])).rows,
@@ -81,7 +82,7 @@ export function migrateUp(options: MigrationOptions): Promise<MigrationOutcome> 
 }
 
 /** Hardening may drop the schema public, and dblink with it. The session's search_path has no schema to create in. */
-async function installDblink(client: pg.Client): Promise<void> {
+async function installDblink(client: pg.Client): Promise<boolean> {
   const { rows } = await client.query<{ schema: string | null }>(
     `select coalesce(to_regnamespace('public'), to_regnamespace('pgkeeper_dblink'))::text as schema
       where not exists (select from pg_extension where extname = 'dblink')`,
@@ -92,6 +93,21 @@ async function installDblink(client: pg.Client): Promise<void> {
         ? 'create schema pgkeeper_dblink; create extension dblink schema pgkeeper_dblink'
         : `create extension dblink schema ${schema}`,
     );
+  return rows.length > 0;
+}
+
+/** The grant went with dblink. A registered conninfo without a password shows that its role had it. */
+async function grantDblinkAgain(client: pg.Client): Promise<void> {
+  const nodes = await client.query<{ conninfo: string }>('select conninfo from pgkeeper.node_info');
+  const users = nodes.rows.flatMap(({ conninfo }) =>
+    keywordOf(conninfo, 'password') ? [] : (keywordOf(conninfo, 'user') ?? []),
+  );
+  const { rows } = await client.query<{ statement: string }>(
+    `select format('grant execute on function %s.dblink_connect_u(text, text) to %I', pgkeeper.dblink_schema(), name) as statement
+      from (${workerRolesSql}) roles where name = any($1)`,
+    [users],
+  );
+  for (const { statement } of rows) await client.query(statement);
 }
 
 /** `confirm` receives the registered nodes, the master first. It throws to keep the registry. */

@@ -106,6 +106,7 @@ export interface SettingsTable {
   readonly value: string | null;
   readonly set_at: Date;
   readonly set_by: string;
+  readonly system_identifier: string | null;
 }
 
 export interface SettingsTrialTable {
@@ -118,6 +119,7 @@ export interface HbaTable {
   readonly rules: Buffer;
   readonly set_at: Date;
   readonly set_by: string;
+  readonly system_identifier: string | null;
 }
 
 export interface UpgradeTable {

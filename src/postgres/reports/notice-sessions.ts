@@ -18,23 +18,24 @@ export class NoticeSessions {
     this.#conninfos = conninfos;
   }
 
-  /** Call it regularly: it opens lost sessions again. Null ends all sessions. Never rejects. */
-  async show(notice: string | null): Promise<void> {
+  /** Call it regularly: it opens lost sessions again. Null ends all sessions. `comment` must be one line. Never rejects. */
+  async show(notice: string | null, comment = ''): Promise<void> {
     if (notice !== this.#notice) {
       for (const session of this.#sessions.values()) session.end();
       this.#sessions.clear();
       this.#notice = notice;
     }
-    if (notice !== null) await Promise.all(this.#conninfos().map((one) => this.#keepOpen(one, notice)));
+    const sql = comment === '' ? 'select' : `select -- ${comment}`;
+    if (notice !== null) await Promise.all(this.#conninfos().map((one) => this.#keepOpen(one, notice, sql)));
   }
 
-  async #keepOpen(conninfo: string, notice: string): Promise<void> {
+  async #keepOpen(conninfo: string, notice: string, sql: string): Promise<void> {
     const session = this.#sessions.get(conninfo) ?? new KeptSession(notice);
     this.#sessions.set(conninfo, session);
     if (this.#busy.has(session)) return;
     this.#busy.add(session);
     await session
-      .run(conninfo, deadlineMs, (client) => queryWithDeadline(client, 'select', [], deadlineMs))
+      .run(conninfo, deadlineMs, (client) => queryWithDeadline(client, sql, [], deadlineMs))
       .catch(() => undefined);
     this.#busy.delete(session);
     // The notice ended while the session was being opened.

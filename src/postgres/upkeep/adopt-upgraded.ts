@@ -1,7 +1,9 @@
 /** Makes the registry that pg_upgrade has carried over describe the new cluster. No client can connect yet. */
+
 import pg from 'pg';
 import type { Voter } from '../../core/model/types.js';
 import { ask, storeChanges } from '../registry/cluster-settings.js';
+import { markUpgradedRows } from '../registry/foreign-rows.js';
 import { grantsAfter } from '../registry/grants.js';
 import { grantPublicRights, workerRolesSql } from '../registry/public-rights.js';
 import { type PendingStep, recordEvent, type UpgradePlan } from '../registry/upgrade.js';
@@ -68,6 +70,7 @@ export async function adoptUpgraded(client: pg.Client, adoption: Adoption): Prom
   await ask(client, 'begin isolation level read committed; set local session_replication_role = origin');
   const [before] = (await ask(client, quorumSql)) as [Quorum & Adopted];
   const { voters, syncMembers, syncNeeded } = quorumAfterUpgrade(before, master, linked);
+  await markUpgradedRows(client);
   await ask(client, identitySql, [JSON.stringify(voters), syncMembers, syncNeeded]);
   // Before version 17, only this keeps the users' event triggers from firing on a grant.
   await ask(client, 'set local session_replication_role = replica');

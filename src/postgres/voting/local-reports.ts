@@ -22,7 +22,13 @@ type Outcome = Answer | null;
 export class LocalReports {
   /** The core sends an event again if its write was slow, although that write may have succeeded since. */
   readonly #written = new WeakSet<ReasonRecord>();
+  readonly #warn: (message: string) => void;
   #isWriting = false;
+  #lastError: string | undefined;
+
+  constructor(warn: (message: string) => void = () => undefined) {
+    this.#warn = warn;
+  }
 
   /**
    * Answers `busy` if the write is slow, and lets it go on. `conninfo` leads to the server and database of
@@ -61,6 +67,10 @@ export class LocalReports {
       await client.query(`set ${backstopFor(writeBoundMs)}`);
       const answer = await report({ client, ownName }, events, state, 'local');
       if (answer.kind === 'done') for (const record of events) this.#written.add(record);
+      const error = answer.kind === 'busy' ? answer.detail : undefined;
+      if (error !== undefined && error !== this.#lastError)
+        this.#warn(`events wait, because pgkeeper.events cannot be written: ${error}`);
+      this.#lastError = error;
       return answer;
     } catch (error) {
       return client === null && classifyFailure(error).kind !== 'timeout' ? null : busy;

@@ -3,7 +3,7 @@
 import { withReplicationHosts } from '../../core/detection/replication-host.js';
 import { parseLsn } from '../../core/formats/lsn.js';
 import { bufferPinWaitsSql } from '../../core/formats/postgres-versions.js';
-import { onlyForCopies } from '../../core/formats/restore-command.js';
+import { readsArchiveSql } from '../../core/formats/restore-command.js';
 import { cutMark } from '../../core/formats/worker-names.js';
 import { ballotOf } from '../../core/history/ballot.js';
 import {
@@ -128,7 +128,7 @@ select set_config('application_name', $1, false),
     and (wait_event in ('RecoveryPause', 'RecoveryApplyDelay', ${bufferPinWaitsSql}) or wait_event like 'RecoveryConflict%'
       or wait_event_type = 'Lock')) else false end as held_up,
   ${walReceiverSql} as wal_receiver,
-  current_setting('restore_command') <> '' and not starts_with(current_setting('restore_command'), '${onlyForCopies}') as reads_archive,
+  ${readsArchiveSql} as reads_archive,
   current_setting('recovery_min_apply_delay') <> '0' as is_delayed,
   case when current_setting('${senderTimeoutSetting}', true) <> '-1' then (select setting from pg_settings
     where name = '${senderTimeoutSetting}' and source in ('configuration file', 'command line')) end as sender_timeout,

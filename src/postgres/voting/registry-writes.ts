@@ -237,7 +237,7 @@ export async function report(
     return { kind: 'done' };
   } catch (error) {
     // A full disk or a missing privilege must not end a session that holds a vote. Events can wait.
-    if (isRefusal(error)) return { kind: 'busy' };
+    if (isRefusal(error)) return { kind: 'busy', detail: messageOf(error) };
     throw error;
   }
 }

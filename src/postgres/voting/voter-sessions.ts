@@ -34,6 +34,7 @@ export interface SessionOptions {
   readonly startupTimeoutMs: () => number;
   /** Whether an incomplete WAL record is all that the local server has left to replay. */
   readonly endsWithinRecord: (poll: Observation) => boolean;
+  readonly warn?: (message: string) => void;
 }
 
 interface Session {
@@ -94,13 +95,14 @@ export class PostgresVoterSessions implements VoterSessions {
   readonly #sessions = new Map<string, Session>();
   readonly #closing = new Set<Promise<void>>();
   readonly #memories = new Map<string, SessionContext['memory']>();
-  readonly #reports = new LocalReports();
+  readonly #reports: LocalReports;
   #state = 'starting';
   #isOverloaded = false;
 
   constructor(options: SessionOptions, emit: Emit) {
     this.#options = options;
     this.#emit = emit;
+    this.#reports = new LocalReports(options.warn);
   }
 
   setState(state: string, isOverloaded = false): void {

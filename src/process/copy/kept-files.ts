@@ -47,7 +47,7 @@ export type KeptFiles = ReadonlyMap<string, KeptFile>;
  * next worker would not find the armed guard.
  */
 const kinds =
-  /\.(conf|crt|cer|key|pem|der|crl|keytab)$|^\.pgpass$|^postmaster\.opts$|^pgkeeper\.(addresses|guard|nodes|run\.json|run\.ca|stderr|unfinished|upgrade)$/;
+  /\.(conf|crt|cer|key|pem|der|crl|keytab)$|^\.pgpass$|^postmaster\.opts$|^pgkeeper\.(addresses|archive|guard|no-archive|nodes|run\.json|run\.ca|stderr|unfinished|upgrade)$/;
 /** Settings that point to configuration files, which may have any name. */
 const fileSettings = `hba_file ident_file krb_server_keyfile ssl_ca_file ssl_cert_file ssl_crl_file
   ssl_dh_params_file ssl_key_file pg_keeper.http_cert_file pg_keeper.http_key_file pg_keeper.http_token_file`.split(

@@ -26,12 +26,18 @@ import { hasRoomInside, lackOfRoom, lackOfRoomAfterRemoval } from './room.js';
 import { refuseUnreadableSource } from './source-files.js';
 import { mayLieBeside, readUnfinished } from './unfinished-data.js';
 
+/** What becomes of data that cannot start. */
+export type DamagedData = 'keep' | 'remove';
+
+/** The copy does not fit beside the old data. */
+export class NoRoomBeside extends Error {}
+
 export interface Replacement extends FillOptions {
   /** Replaced by the copy. May be missing or empty. */
   readonly dataDirectory: string;
   /** May the old data be removed before the copy is complete? Default: yes. */
   readonly mayEmpty?: boolean;
-  /** The old data are of an earlier major version, so they may go to make room. */
+  /** The old data are damaged, or of an earlier major version, so they may go to make room. */
   readonly isOutdated?: boolean;
   /** No copy follows, so even an empty lost+found stays. */
   readonly isTrial?: boolean;
@@ -56,7 +62,7 @@ export async function planReplacement(request: Replacement): Promise<Replacement
   if (canReplace(dataDirectory)) {
     const lack = lackOfRoom(dataDirectory, source.bytes);
     if (lack === null) return { where: 'beside', tablespaces: given };
-    if (!isWorthless && request.isOutdated !== true) throw new Error(lack);
+    if (!isWorthless && request.isOutdated !== true) throw new NoRoomBeside(lack);
   }
   const tablespaces = mappingsFor(dataDirectory, source.tablespaces, given);
   refuseShared(dataDirectory, source.tablespaces, tablespaces, request.isTrial);

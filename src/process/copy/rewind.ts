@@ -8,9 +8,10 @@ import { dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { formatLsn, parseLsn } from '../../core/formats/lsn.js';
 import { since } from '../../core/formats/postgres-versions.js';
-import { readsArchive } from '../../core/formats/restore-command.js';
+import { noArchiveFile } from '../../core/formats/restore-command.js';
 import { targetOf } from '../../postgres/client/connect.js';
 import { messageOf } from '../../text/error-text.js';
+import { recoveryReadsArchive } from '../archive/archive-access.js';
 import { configuredArchive } from '../archive/archive-command.js';
 import { dropReadyFilesOfSource } from '../archive/pending-wal.js';
 import { lastValue } from '../configuration-file.js';
@@ -112,6 +113,7 @@ async function rewindUnlocked(request: RewindRequest): Promise<Ran> {
   await moveOwnFilesBack(dataDirectory);
   restoreConfiguration(dataDirectory, kept);
   removeOtherKeys(dataDirectory, kept);
+  if (!kept.has(noArchiveFile)) removeEntry(join(dataDirectory, noArchiveFile));
   forgetAside(dataDirectory);
   if (ran.kind === 'rewound' && configuredArchive(dataDirectory).mode === 'on')
     await dropReadyFilesOfSource(dataDirectory);
@@ -212,7 +214,9 @@ async function runWith(
       const ran = await runProgram(program, args, {
         deadlineMs: null,
         asOwnerOf: dataDirectory,
-        environment: { ...access.environment, LC_ALL: 'C' },
+        // A guarded restore_command tests PGKEEPER_EVENT. It also expects the server's working directory.
+        environment: { ...access.environment, LC_ALL: 'C', PGKEEPER_EVENT: 'clone' },
+        cwd: dataDirectory,
         signal: AbortSignal.any([signal, search.signal]),
         readsAll: true,
       });
@@ -233,7 +237,7 @@ async function runWith(
  * that the source has removed. The server would then wait for it forever and accept no connections.
  */
 function checkWal(dataDirectory: string, archive: Archive | null, outcome: Ran): Ran {
-  if (outcome.kind !== 'rewound' || archive !== null) return outcome;
+  if (outcome.kind !== 'rewound' || archive?.servesRecovery === true) return outcome;
   const label = textOf(join(dataDirectory, 'backup_label'));
   const start = /^START WAL LOCATION: ([0-9A-F]+\/[0-9A-F]+)/m.exec(label)?.[1];
   const missing = start === undefined ? null : missingFrom(dataDirectory, parseLsn(start));
@@ -253,14 +257,17 @@ function reasonOf(result: Parameters<typeof describeFailure>[1]): string {
 interface Archive {
   /** The main configuration file, from which pg_rewind can read the command. */
   readonly configFile: string;
+  /** The rewound server reads the archive too. */
+  readonly servesRecovery: boolean;
 }
 
 /** Call this before pg_rewind, which overwrites the configuration with the source's. */
 function restoreCommand(dataDirectory: string): Archive | null {
   const directory = readDataDirectory(dataDirectory);
   if (typeof directory === 'string') return null;
-  const command = lastValue(directory.contents.entries, 'restore_command') ?? '';
-  return readsArchive(command) ? directory : null;
+  const setting = (name: string): string | undefined => lastValue(directory.contents.entries, name);
+  if (!setting('restore_command')) return null;
+  return { configFile: directory.configFile, servesRecovery: recoveryReadsArchive(dataDirectory, setting) };
 }
 
 /**

@@ -1,6 +1,17 @@
 /** The changes of durable.ts, made in a thread. The event loop goes on while the disk hangs. */
 import { constants } from 'node:fs';
-import { type FileHandle, lstat, open, readdir, rename, rm, stat, unlink } from 'node:fs/promises';
+import {
+  type FileHandle,
+  lchown,
+  lstat,
+  mkdir,
+  open,
+  readdir,
+  rename,
+  rm,
+  stat,
+  unlink,
+} from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { type Access, fileBehind, hasCode, mayKeepOwner, temporaryFor } from './access.js';
 
@@ -56,6 +67,14 @@ export async function extendFileAsync(path: string, text: string): Promise<void>
     await file.appendFile(text);
     await file.sync();
   });
+}
+
+/** Makes one folder, with the owner of its parent. It may exist. */
+export async function makeFolderAsync(path: string): Promise<void> {
+  const { uid, gid } = await stat(dirname(path));
+  if ((await mkdir(path, { mode: 0o700, recursive: true })) === undefined) return;
+  if (process.geteuid?.() === 0) await lchown(path, uid, gid);
+  await flushAsync(dirname(path));
 }
 
 export async function removeEntryAsync(path: string): Promise<void> {

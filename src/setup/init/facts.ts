@@ -1,6 +1,8 @@
 /** `pgkeeper init`: examines a running master, and finds the settings that it lacks. */
+
 import type pg from 'pg';
 import { ownUseSql, type ServerUse } from '../../postgres/registry/cluster-settings.js';
+import { type ForeignRows, isOwnRegistrySql, readForeignRows } from '../../postgres/registry/foreign-rows.js';
 import { type InstalledSchema, installedSchema } from '../../postgres/registry/schema-version.js';
 import { neededOn } from '../../settings/cluster/needs.js';
 import { refused } from '../../terminal/exit-codes.js';
@@ -19,6 +21,9 @@ export interface MasterFacts {
   readonly settings: Readonly<Record<string, Setting>>;
   readonly schema: InstalledSchema;
   readonly nodes: readonly { readonly name: string; readonly conninfo: string }[];
+  /** The registry came from a dump of another cluster. */
+  readonly isRegistryForeign?: boolean;
+  readonly foreignRows?: ForeignRows | null;
   readonly hasDblink: boolean;
   readonly slots: readonly { readonly name: string; readonly active: boolean }[];
   readonly use: Omit<ServerUse, 'nodes' | 'workerSessions'>;
@@ -48,8 +53,14 @@ export async function readMasterFacts(client: pg.Client): Promise<MasterFacts> {
     async (sql) => (await client.query<Record<string, unknown>>(sql)).rows,
   );
   const hasRegistry = schema.kind === 'extension' || schema.kind === 'migration';
-  const nodes = hasRegistry ? (await client.query('select name, conninfo from pgkeeper.node_info')).rows : [];
-  return { ...(rows[0] as MasterFacts), schema, nodes };
+  const facts = { ...(rows[0] as MasterFacts), schema, nodes: [] };
+  if (!hasRegistry) return facts;
+  return {
+    ...facts,
+    nodes: (await client.query('select name, conninfo from pgkeeper.node_info')).rows,
+    isRegistryForeign: (await client.query(`select where not ${isOwnRegistrySql}`)).rows.length > 0,
+    foreignRows: await readForeignRows(client),
+  };
 }
 
 /** The owner of a database can create that schema. This superuser's session would then run its functions. */

@@ -20,6 +20,7 @@ import { storePassword, workerRole } from '../host/password.js';
 import { dryRunEnd, runSteps, type Step, showPlan } from '../host/plan.js';
 import { makeSocketFolder, removeSettings, writeSettings } from '../host/server-settings.js';
 import { migrationAs, withSuperuser } from '../host/superuser.js';
+import { guardArchive } from '../node/archive-guard.js';
 import { directoryAt, isRunning, refuseRestartWithoutConsent } from '../node/local-server.js';
 import {
   configurationStep,
@@ -87,6 +88,14 @@ function serverSteps(ready: PreparedInit, options: InitOptions): readonly Step[]
   const stale = ready.staleSettings.filter((name) =>
     directory?.contents.entries.some((one) => one.name === name),
   );
+  const guard = (folder: string, configFile: string): void =>
+    guardArchive({
+      folder,
+      configFile,
+      binDirectory,
+      isGatePending: ready.isGatePending,
+      startsAsNode: true,
+    });
   const steps: Step[] = [];
   if (directory === null)
     steps.push({
@@ -107,6 +116,7 @@ function serverSteps(ready: PreparedInit, options: InitOptions): readonly Step[]
             rules(join(folder, 'pg_hba.conf'));
             writeSettings(join(folder, 'postgresql.conf'), folder, settings);
             await options.newServer?.complete(folder);
+            guard(folder, join(folder, 'postgresql.conf'));
           },
           options.newServer?.initdbArguments,
         ),
@@ -118,6 +128,7 @@ function serverSteps(ready: PreparedInit, options: InitOptions): readonly Step[]
         run: () => {
           writeSettings(directory.configFile, dataDirectory, settings);
           removeSettings(directoryAt(dataDirectory), (name) => ready.staleSettings.includes(name));
+          guard(dataDirectory, directory.configFile);
         },
       },
       { text: `add to ${ready.hbaFile}: ${access}`, run: () => rules(ready.hbaFile) },

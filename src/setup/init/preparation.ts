@@ -7,6 +7,7 @@ import { formatConninfo, keywordOf } from '../../core/formats/conninfo.js';
 import { isKnownMajor } from '../../core/formats/postgres-versions.js';
 import { parseStandbyNames } from '../../core/formats/standby-names.js';
 import { generatePassword } from '../../postgres/client/new-password.js';
+import { foreignRowsText } from '../../postgres/registry/foreign-rows.js';
 import { type DataDirectory, dataPlaceOf } from '../../process/data-directory.js';
 import { majorOfData } from '../../process/data-version.js';
 import { findPostgres } from '../../process/find-postgres.js';
@@ -85,6 +86,7 @@ export interface PreparedInit extends ServerPart {
   readonly hasTls: boolean;
   readonly trial: InitTrial;
   readonly gateAdvice: readonly string[];
+  readonly isGatePending: boolean;
   readonly networks: readonly string[];
   readonly passfile: string;
   readonly password: string;
@@ -227,6 +229,7 @@ export async function prepareInit(options: InitOptions): Promise<PreparedInit> {
       ...(inherited?.notes ?? []),
       ...part.notes,
       ...faults,
+      ...(facts?.foreignRows ? [foreignRowsText(facts.foreignRows)] : []),
       ...riskWarnings(request.settings),
       ...(services?.notes ?? []),
       ...gate.notes,
@@ -240,6 +243,7 @@ export async function prepareInit(options: InitOptions): Promise<PreparedInit> {
     hasTls,
     trial,
     gateAdvice: gate.advice,
+    isGatePending: isGatePending && !restarts,
     networks: place.networks,
     passfile,
     password,
@@ -290,7 +294,9 @@ function refuseUnfitMaster(facts: MasterFacts, { name }: InitOptions, earlier: S
   const names = facts.nodes.map((node) => node.name);
   if (names.length > 0 && !(names.includes(name) && earlier['pg_keeper.node_name'] === name))
     throw refused(`this server already has a registry, with the nodes ${names.join(', ')}`, [
-      'Add further hosts with pgkeeper join. To start again, run pgkeeper uninstall first.',
+      facts.isRegistryForeign === true
+        ? 'They are the nodes of another cluster, as after the restore of a dump. Remove them first: DELETE FROM pgkeeper.node_info;'
+        : 'Add further hosts with pgkeeper join. To start again, run pgkeeper uninstall first.',
     ]);
 }
 

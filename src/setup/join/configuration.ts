@@ -1,4 +1,5 @@
 /** `pgkeeper join`: writes the configuration of the new node. */
+
 import { existsSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { replicationConninfo } from '../../core/detection/replication-host.js';
@@ -27,6 +28,7 @@ import {
   writeSetFile,
   writeSettings,
 } from '../host/server-settings.js';
+import { guardArchive } from '../node/archive-guard.js';
 import { directoryAt } from '../node/local-server.js';
 import { pathWithin, writeContents } from './files.js';
 import type { PreparedJoin } from './preparation.js';
@@ -60,11 +62,14 @@ export function configure(ready: PreparedJoin, name: string, folder: string): vo
   });
   writeSetFile(configFile, folder, clusterSettings(source.settings));
   dropMissingGate(folder, server.binDirectory, settingsInFiles(folder, configFile));
+  const left = leftSettings(source.settings, entries(), { ...ready.taken, ...ready.settings });
+  // An adopted standby may need the archive to catch up.
+  const startsAsNode = ready.replica === null && (copies || isRegistered);
+  guardArchive({ ...server, folder, configFile, isGatePending: ready.isGatePending, startsAsNode });
   // A registered node's primary_conninfo is its worker's.
   if (isRegistered && !copies) return;
   pointAtMaster(ready, name, folder);
   if (!copies && formerManagers(folder).length > 0) removeOverridden(folder, configFile);
-  const left = leftSettings(source.settings, entries(), { ...ready.taken, ...ready.settings });
   if (left.length > 0) say(`note: these settings of the master were not taken over: ${left.join(', ')}`);
 }
 

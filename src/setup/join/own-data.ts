@@ -1,9 +1,10 @@
 /** `pgkeeper join`: finds out whether the data on this host need a new copy, and whether they are worth keeping. */
+
 import { join } from 'node:path';
 import { formatLsn, parseLsn } from '../../core/formats/lsn.js';
-import { readsArchive } from '../../core/formats/restore-command.js';
 import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
 import { isWalRemoved, readReceiver } from '../../postgres/client/receiver-trial.js';
+import { recoveryReadsArchive } from '../../process/archive/archive-access.js';
 import { lastValue } from '../../process/configuration-file.js';
 import { isAncestorOf } from '../../process/copy/ancestor.js';
 import { hasOtherWal } from '../../process/copy/other-wal.js';
@@ -28,7 +29,9 @@ export async function blameOwnData(error: unknown, ready: PreparedJoin): Promise
 
 /** Waiting is useless then. A registered node has a worker that repairs it, and an archive may have the WAL. */
 export async function isHopeless(ready: PreparedJoin): Promise<boolean> {
-  const hasArchive = readsArchive(lastValue(ready.target.entries, 'restore_command') ?? '');
+  const hasArchive = recoveryReadsArchive(ready.server.dataDirectory, (name) =>
+    lastValue(ready.target.entries, name),
+  );
   return !ready.copies && !ready.isRegistered && !hasArchive && (await whyNeverStreams(ready)) !== null;
 }
 

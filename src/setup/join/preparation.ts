@@ -100,6 +100,7 @@ export interface PreparedJoin {
   readonly conninfo: string;
   /** A running standby does not listen at its address. */
   readonly needsRestart: boolean;
+  readonly isGatePending: boolean;
   /** The directory holds a running server that nobody has used, such as the one that Debian's package creates. */
   readonly replacesUnused: boolean;
   /** The lines of this host's pg_hba.conf that the master's lacks. */
@@ -274,6 +275,7 @@ async function decide(
     settings: { ...own, ...gate.settings },
     isRegistered: registered !== undefined,
     needsRestart,
+    isGatePending,
     replacesUnused,
     lostRules: ready.rules.lostLines ?? [],
   };

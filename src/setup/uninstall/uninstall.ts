@@ -8,6 +8,7 @@ import type { Session } from '../../cluster/connection/session.js';
 import { leavingWarnings, uninstallWarnings } from '../../cluster/diagnosis/subjects/frozen-slots.js';
 import { tryLogicalPoll } from '../../cluster/polls/logical-poll.js';
 import { keywordOf } from '../../core/formats/conninfo.js';
+import { noArchiveFile } from '../../core/formats/restore-command.js';
 import { disarmGate } from '../../postgres/voting/gate-link.js';
 import { lastValue } from '../../process/configuration-file.js';
 import type { DataDirectory } from '../../process/data-directory.js';
@@ -28,6 +29,7 @@ import { isRoot, ownerFor } from '../host/owner.js';
 import { dryRunEnd, runSteps, type Step, showPlan } from '../host/plan.js';
 import { removeFromAutoConf } from '../host/server-settings.js';
 import { type Login, withSuperuser } from '../host/superuser.js';
+import { removeGuardFromFiles } from '../node/archive-guard.js';
 import { removeGateFromFiles } from '../node/gate-setting.js';
 import { directoryAt, hbaFileOf, isRunning } from '../node/local-server.js';
 import {
@@ -52,6 +54,7 @@ export interface UninstallOptions {
 const workerFiles = [
   'guard',
   'probe',
+  'archive',
   'stderr',
   'boot',
   'nodes',
@@ -191,6 +194,8 @@ function localSteps(
 async function removeTraces(given: DataDirectory, hbaFile: string): Promise<void> {
   await keepAsPlainSettings(given);
   const directory = directoryAt(dirname(given.configFile));
+  removeGuardFromFiles(directory.contents.entries);
+  removeEntry(join(directory.path, dirname(noArchiveFile)));
   removeGateFromFiles(directory.contents.entries);
   const isOurs = (line: string): boolean => /^\s*pg_keeper\./i.test(line);
   const files = directory.contents.entries.filter(({ name }) => isOurs(name)).map(({ path }) => path);

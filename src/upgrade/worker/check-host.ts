@@ -2,9 +2,11 @@
  * `pgkeeper upgrade-check`: tests whether this host can take part in a major upgrade, and writes the report. The
  * worker starts it. It only reads from the running server, and tries the new programs on a scratch cluster.
  */
+
 import { accessSync, constants, existsSync, readdirSync, readlinkSync, realpathSync } from 'node:fs';
 import { dirname, isAbsolute, join } from 'node:path';
 import type pg from 'pg';
+import { withoutGuard } from '../../core/formats/restore-command.js';
 import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
 import { ask } from '../../postgres/registry/cluster-settings.js';
 import { isLink, isMountPoint, tablespacesOf } from '../../process/copy/outside-places.js';
@@ -53,7 +55,7 @@ export async function runHostCheck(): Promise<ExitCode> {
   const { id, node, dataDirectory, ownConninfo, cloneCommand } = input;
   const readers = Object.entries({
     'pg_keeper.clone_command': cloneCommand,
-    restore_command: settingsOfServer(dataDirectory).get('restore_command') ?? '',
+    restore_command: withoutGuard(settingsOfServer(dataDirectory).get('restore_command') ?? ''),
   }).filter(([, value]) => value.trim() !== '');
   const target = targetOf(input);
   const findings =

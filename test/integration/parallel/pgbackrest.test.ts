@@ -3,7 +3,6 @@ import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, describe } from 'node:test';
-import { onlyForCopies } from '../../../src/core/formats/restore-command.js';
 import { markUnfinished } from '../../../src/process/copy/unfinished-data.js';
 import { until } from '../../../src/testbed/until.js';
 import { LoopbackCluster, succeeds } from '../../support/loopback-cluster.js';
@@ -79,14 +78,4 @@ describe('pgBackRest', { concurrency: false, skip: whyNoPgBackRest() }, () => {
       await until('n1 has every row', async () => (await rowsOf(n1)).length === 6);
     },
   );
-
-  cluster.step('check warns of a restore_command on a node, unless it is guarded', async () => {
-    const warns = async (command: string): Promise<boolean> => {
-      await succeeds(cluster.run(master, 'set', `restore_command=${command}`));
-      const { findings } = JSON.parse((await cluster.run(n1, 'check', '--json')).out);
-      return findings.some(({ topic }: { topic: string }) => topic === 'restore_command');
-    };
-    assert.equal(await warns(`${tool} archive-get %f "%p"`), true);
-    assert.equal(await warns(`${onlyForCopies} ${tool} archive-get %f "%p"`), false);
-  });
 });

@@ -91,7 +91,10 @@ async function rowsIn(database: string, tables?: readonly string[]): Promise<Rec
   );
   const found: Record<string, unknown> = {};
   for (const table of tables ?? all.map(({ name }) => name))
-    found[table] = await sql(database, `select to_jsonb(t) as row from pgkeeper.${table} t order by 1`);
+    found[table] = await sql(
+      database,
+      `select to_jsonb(t) - '${['settings', 'hba'].includes(table) ? 'system_identifier' : ''}' as row from pgkeeper.${table} t order by 1`,
+    );
   return found;
 }
 
@@ -279,3 +282,27 @@ for (const release of releases)
       assert.deepEqual(row, { epoch: '1', version });
     });
   });
+
+test('DROP SCHEMA public leaves the registry of a new and of an upgraded extension', async (context) => {
+  if (!needsExtension(context)) return;
+  const ways = ['cascade', `version '0.5.0' cascade; alter extension pg_keeper update`];
+  for (const [i, way] of ways.entries()) {
+    const database = await newDatabase(`reset_${i}`);
+    await sql(database, `create extension pg_keeper ${way}; ${commonRows}`);
+    assert.deepEqual(await sql(database, 'select pgkeeper.dblink_schema() as name'), [{ name: 'public' }]);
+    await sql(database, 'drop schema public cascade');
+    assert.equal((await sql(database, 'table pgkeeper.node_info')).length, 2);
+  }
+});
+
+test('an upgrade keeps a right that was granted again after default privileges were revoked', async () => {
+  const database = await newDatabase('granted_again');
+  await sql(database, 'alter default privileges grant all on tables to monitor');
+  await migrateTo(5, database);
+  await sql(database, `${commonRows}; grant insert on pgkeeper.events to monitor`);
+  await migrateTo(migrations.length, database);
+  assert.equal(
+    (await sql(database, `select where has_table_privilege('monitor', 'pgkeeper.events', 'insert')`)).length,
+    1,
+  );
+});

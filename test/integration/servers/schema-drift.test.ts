@@ -146,6 +146,7 @@ const described: Described = {
     value: ['text', 'NULL', 'may be left out'],
     set_at: ['timestamp with time zone', 'NOT NULL', 'must be given'],
     set_by: ['text', 'NOT NULL', 'must be given'],
+    system_identifier: ['text', 'NULL', 'may be left out'],
   },
   upgrade: {
     id: ['text', 'NOT NULL', 'must be given'],
@@ -162,6 +163,7 @@ const described: Described = {
     rules: ['bytea', 'NOT NULL', 'must be given'],
     set_at: ['timestamp with time zone', 'NOT NULL', 'must be given'],
     set_by: ['text', 'NOT NULL', 'must be given'],
+    system_identifier: ['text', 'NULL', 'may be left out'],
   },
   lag_samples: {
     id: ['bigint', 'NOT NULL', 'may be left out'],

@@ -26,6 +26,7 @@ import { conninfoReaders, factsOf, type ServerFacts } from '../../../cluster/pol
 import { pollWriters } from '../../../cluster/polls/writers.js';
 import { keywordOf } from '../../../core/formats/conninfo.js';
 import { targetOf } from '../../../postgres/client/connect.js';
+import { readForeignRows } from '../../../postgres/registry/foreign-rows.js';
 import { type LoadedSettings, type LoadRequest, loadSettings } from '../../../settings/load.js';
 import { type ExitCode, exitCodes } from '../../../terminal/exit-codes.js';
 import { print, printJson } from '../../../terminal/output.js';
@@ -156,6 +157,7 @@ async function withClusterFindings(
     following,
     moveFacts,
     endDates: await pollEndDates(cluster),
+    foreignRows: await readForeignRows(session.client),
     lateRenewal: await readLateRenewal(session.client),
   });
   const diagnosed = findingsFor('check', diagnosis);

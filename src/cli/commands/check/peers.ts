@@ -28,7 +28,10 @@ export async function askPeers(cluster: ClusterPoll): Promise<Peers> {
             const facts = await factsOf(client, voter.name);
             const others = nodes.map((node) => node.voter).filter((other) => other.name !== voter.name);
             // The test needs PL/pgSQL and dblink. If they do not load, it would blame the network.
-            const reach = isReplaced(cluster, voter.name) ? [] : await reachFrom(client, voter.name, others);
+            const reach =
+              !facts.dblink || isReplaced(cluster, voter.name)
+                ? []
+                : await reachFrom(client, voter.name, others);
             return { facts: [facts], reach, failed: [] };
           });
         } catch (error) {

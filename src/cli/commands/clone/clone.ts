@@ -3,9 +3,12 @@
  * source and the target first. Old data is moved aside, and only after the copy is complete.
  */
 
+import { join } from 'node:path';
 import { targetOf } from '../../../postgres/client/connect.js';
 import type { CopyOutcome } from '../../../process/copy/base-copy.js';
 import { removeEntry } from '../../../process/files/durable.js';
+import { knownNodes } from '../../../process/known-nodes.js';
+import { guardArchive } from '../../../setup/node/archive-guard.js';
 import { CopyDisplay } from '../../../setup/standby/copy-display.js';
 import { KeptWal } from '../../../setup/standby/kept-wal.js';
 import { upstreamOf } from '../../../setup/standby/source.js';
@@ -32,7 +35,17 @@ export async function runClone(options: CloneOptions): Promise<ExitCode> {
     say(
       `copying ${host}:${port} (${formatBytes(source.bytes) ?? 'size unknown'}) to ${target.dataDirectory}`,
     );
-    const outcome = await copyStandby(source, target, { ...plan, name, binDirectory, command }, display);
+    const configure = (folder: string): void => {
+      const configFile = target.configFile ?? join(folder, 'postgresql.conf');
+      if (options.register === true || knownNodes(folder).some((node) => node.name === name))
+        guardArchive({ folder, configFile, binDirectory, isGatePending: false, startsAsNode: true });
+    };
+    const outcome = await copyStandby(
+      source,
+      target,
+      { ...plan, name, binDirectory, command, configure },
+      display,
+    );
     // Report the old data now, because starting the server may still fail.
     const old = keepOrRemove(outcome.old, options.removeOld === true);
     if (old !== null) say(`the old data is in ${old}; remove it when you do not need it any more`);

@@ -21,6 +21,7 @@ import { targetOf } from '../../../postgres/client/connect.js';
 import { typedConninfo } from '../../../postgres/client/connection-parameters.js';
 import { tell } from '../../../postgres/voting/registry-writes.js';
 import { identityOf } from '../../../process/control-file.js';
+import { type DamagedData, NoRoomBeside } from '../../../process/copy/replacement.js';
 import { readUnfinished } from '../../../process/copy/unfinished-data.js';
 import { conninfoOfServer, readDataDirectory } from '../../../process/data-directory.js';
 import { whyUnsafeForRoot } from '../../../process/files/foreign-links.js';
@@ -35,22 +36,31 @@ import { claimDataDirectory } from '../../../process/single-worker.js';
 import { type LoadRequest, loadSettings } from '../../../settings/load.js';
 import type { Settings } from '../../../settings/settings.js';
 import { replayOf } from '../../../setup/standby/streaming.js';
-import { CommandFailure, type ExitCode, exitCodes, refused } from '../../../terminal/exit-codes.js';
+import {
+  CommandFailure,
+  type ExitCode,
+  exitCodes,
+  refused,
+  wrongUsage,
+} from '../../../terminal/exit-codes.js';
 import { printJson, say } from '../../../terminal/output.js';
 import { timeoutOf } from '../../../terminal/timeout-option.js';
 import { messageOf } from '../../../text/error-text.js';
 import { howTo } from '../../../text/platform-advice.js';
+import { copyHint, discardHint, planDamagedCopy } from './damaged-data.js';
 import { delayAt, suspendDelay } from './delay.js';
 import { comesUpFenced, isInPlace, nextStep, ownPast, type Past, pollSource, streamsUnder } from './polls.js';
 
 export interface RejoinOptions {
   readonly from?: string;
   readonly copy?: boolean;
+  readonly removeOld?: boolean;
   readonly timeout: string;
   readonly json?: boolean;
 }
 
 export async function runRejoin(request: LoadRequest, options: RejoinOptions): Promise<ExitCode> {
+  if (options.removeOld === true && options.copy !== true) throw wrongUsage('--remove-old needs --copy');
   const loaded = await loadSettings({ ...request, finishesCopies: true, byDataDirectory: true });
   const settings = usableSettings(loaded);
   const dataDirectory = settings.dataDirectory ?? '';
@@ -65,7 +75,7 @@ export async function runRejoin(request: LoadRequest, options: RejoinOptions): P
   await refuseWritable(settings, dataDirectory);
   const source = await sourceOf(settings, dataDirectory, options);
   const theirs = await pollSource(source);
-  refuseForeign(dataDirectory, theirs);
+  refuseForeign(dataDirectory, theirs, options);
   const notes: Note[] = [];
   const onNote = (note: Note) => {
     notes.push(note);
@@ -208,15 +218,22 @@ async function sourceOf(settings: Settings, dataDirectory: string, options: Rejo
   }
 }
 
-function refuseForeign(dataDirectory: string, { observation, major }: Past): void {
+function refuseForeign(dataDirectory: string, { observation, major }: Past, { copy }: RejoinOptions): void {
   if (observation.inRecovery)
     throw refused('the source is a standby itself', ['Give the master with --from.']);
   const own = readFileSync(join(dataDirectory, 'PG_VERSION'), 'utf8').trim();
   if (own !== String(major))
     throw refused(`the source runs PostgreSQL ${major}, but the local data directory is of version ${own}`);
   const { systemIdentifier, fault } = identityOf(dataDirectory);
-  if (fault !== null && readUnfinished(dataDirectory) === null)
-    throw refused(fault, ['To replace the local data by a copy: pgkeeper clone --force']);
+  if (fault !== null && readUnfinished(dataDirectory) === null && copy !== true)
+    throw refused(fault, [copyHint]);
+  const known = knownNodes(dataDirectory).map(({ conninfo }) => conninfo);
+  const isKnown = observation.registry?.nodes.some(({ conninfo }) => known.includes(conninfo)) === true;
+  if (fault !== null && systemIdentifier === null && readUnfinished(dataDirectory) === null && !isKnown)
+    throw refused(
+      `${fault}, and the source has none of the nodes that this one knew, so it may be another cluster`,
+      ['To replace the local data anyway: pgkeeper clone --force'],
+    );
   if (systemIdentifier !== null && systemIdentifier !== observation.systemIdentifier)
     throw refused(
       `another cluster: the data here have system identifier ${systemIdentifier}, the source ${observation.systemIdentifier}`,
@@ -258,14 +275,21 @@ async function bringBack(
   const self: Voter = { name: settings.nodeName, kind: 'node', conninfo: '', database: '', seqno: 0 };
   const copyAsked = options.copy === true ? copyReasons.asked : null;
   let lost: LostWal | null = null;
+  let damaged: DamagedData | undefined;
   try {
-    const sameNumberTwice =
-      control.unfinished() === null &&
-      (await isOnOtherHistory(control, settings, source, timeoutOf(options)));
+    const ours =
+      control.unfinished() === null
+        ? await replayOwnWal(control, settings, timeoutOf(options)).catch(async (error: unknown) => {
+            damaged = await planDamagedCopy(error, settings, source, options);
+            return null;
+          })
+        : null;
+    const sameNumberTwice = ours !== null && (await isOnOtherHistory(ours, source));
     const detail = await rejoinServer(control, {
       source,
       copyBecause: sameNumberTwice ? copyReasons['copy-other-history'] : copyAsked,
       mayEmpty: true,
+      damaged,
       follow: followConninfo(
         self,
         present,
@@ -282,21 +306,21 @@ async function bringBack(
   } catch (error) {
     const exitCode = error instanceof CommandFailure ? error.exitCode : exitCodes.failed;
     throw new CommandFailure(exitCode, `not brought back: ${messageOf(error)}`, [
+      ...(error instanceof CommandFailure ? error.hints : []),
+      ...(damaged === 'keep' && error instanceof NoRoomBeside
+        ? [discardHint(settings.dataDirectory ?? '')]
+        : []),
       'The server can only start as a standby. Fix the cause and run the same command again, or start its worker.',
     ]);
   }
 }
 
-/**
- * Runs crash recovery, then finds out whether the two timelines share a number but not their history.
- * pg_rewind would not notice that.
- */
-async function isOnOtherHistory(
+/** Runs crash recovery, and polls the server. */
+async function replayOwnWal(
   control: ServerControl,
   settings: Settings,
-  source: string,
   timeoutMs: number,
-): Promise<boolean> {
+): Promise<Observation> {
   const dataDirectory = settings.dataDirectory ?? '';
   const isDelayed = delayAt(dataDirectory) !== null;
   // The restart also ends a pause of the replay, which an operator sets to save data.
@@ -314,6 +338,11 @@ async function isOnOtherHistory(
     timeoutMs,
     ...(isDelayed ? { onHeldUp: () => suspendDelay(dataDirectory) } : {}),
   });
+  return ours;
+}
+
+/** True if the two timelines share a number but not their history. pg_rewind would not notice that. */
+async function isOnOtherHistory(ours: Observation, source: string): Promise<boolean> {
   // Poll the source last, so that a standby that streams from it never appears to be ahead.
   const { observation: theirs } = await pollSource(source);
   // Compare the epochs as well as the ballot. A master that was re-elected has no ballot of that epoch, and

@@ -17,6 +17,7 @@ import {
   readParameters,
   readStoredSettings,
 } from '../../../postgres/registry/cluster-settings.js';
+import { foreignRowsText } from '../../../postgres/registry/foreign-rows.js';
 import { riskWarnings } from '../../../settings/cluster/risks.js';
 import { type ExitCode, exitCodes } from '../../../terminal/exit-codes.js';
 import { print, printJson, say } from '../../../terminal/output.js';
@@ -24,6 +25,7 @@ import { timeoutOf } from '../../../terminal/timeout-option.js';
 import { changesOf } from './arguments.js';
 import { bareNumberWarnings } from './bare-numbers.js';
 import { keepingGate } from './keep-gate.js';
+import { archiveWarnings, isArchiveAccessApplied, withCommonCommand } from './restore-command.js';
 
 export interface SetOptions extends ConnectionOptions {
   readonly reset?: readonly string[];
@@ -59,9 +61,12 @@ export async function runSet(assignments: readonly string[], options: SetOptions
 /** A reset is listed only until every node has applied it. */
 async function list(session: Session, answers: NodeAnswers): Promise<Result> {
   const { nodes } = await answers.read();
-  const all = outcomesOf((await readStoredSettings(session.client)).rows, nodes);
+  const { rows, foreignNames } = await readStoredSettings(session.client);
+  const all = outcomesOf(rows, nodes);
+  const warnings =
+    foreignNames.length === 0 ? [] : [foreignRowsText({ settings: foreignNames, hasRules: false })];
   const isOpen = (one: SettingOutcome) => one.nodes.some(({ state }) => state !== 'applied');
-  return { settings: all.filter((one) => one.value !== null || isOpen(one)), warnings: [] };
+  return { settings: all.filter((one) => one.value !== null || isOpen(one)), warnings };
 }
 
 async function change(
@@ -73,7 +78,7 @@ async function change(
   const { cluster, nodes } = await answers.read();
   await beginChange(master, cluster, 'set');
   const gates = nodes.flatMap(({ poll }) => (poll === null ? [] : [poll.observation.gate?.state]));
-  const { changes, warnings: completions } = keepingGate(given, gates);
+  const { changes, warnings: completions } = keepingGate(withCommonCommand(given, { cluster, nodes }), gates);
   const warnings = [
     ...completions,
     ...riskWarnings(changes),
@@ -88,5 +93,7 @@ async function change(
   const rows = (await readStoredSettings(master.client)).rows.filter(({ name }) =>
     Object.hasOwn(changes, name),
   );
-  return { settings: outcomesOf(rows, (await answers.read()).nodes), warnings };
+  const after = await answers.until(timeoutMs, (found) => isArchiveAccessApplied(changes, found.nodes));
+  warnings.push(...archiveWarnings(changes, after.nodes));
+  return { settings: outcomesOf(rows, after.nodes), warnings };
 }

@@ -81,11 +81,13 @@ export interface Forecast {
   readonly firstWithoutObstacles: string | null;
 }
 
-export function forecastOf(cluster: ClusterPoll): Forecast {
+export function forecastOf(
+  cluster: ClusterPoll,
+  found: readonly Obstacle[] = obstaclesOf(cluster),
+): Forecast {
   const { registry } = cluster;
   const masterAlive = masterOf(cluster) !== null;
   const others = cluster.nodes.filter(({ voter }) => !(masterAlive && voter.name === registry.master));
-  const found = obstaclesOf(cluster);
   const lasting = found.filter(
     ({ node, lasting }) => lasting && others.some(({ voter }) => voter.name === node),
   );

@@ -14,7 +14,13 @@ import { missingCommitsText } from './missing-commits.js';
 
 export interface Obstacle extends Advice {
   readonly node: string;
-  readonly cause: 'apply-delay' | 'recovery-conflict' | 'replay-paused' | 'vote-lock' | 'other-history';
+  readonly cause:
+    | 'apply-delay'
+    | 'archive'
+    | 'recovery-conflict'
+    | 'replay-paused'
+    | 'vote-lock'
+    | 'other-history';
   /** True: the node is of no use to an election until the operator acts. False: it only slows one down. */
   readonly lasting: boolean;
 }
@@ -30,6 +36,7 @@ export function obstaclesOf(cluster: ClusterPoll): readonly Obstacle[] {
       kind === 'node' && poll.observation.inRecovery
         ? [
             applyDelay(name, poll, master !== null),
+            archiveWait(name, poll, master !== null),
             recoveryConflict(name, poll),
             pausedReplay(name, poll, master),
           ]
@@ -66,6 +73,19 @@ function applyDelay(node: string, poll: Answered, isMasterAlive: boolean): Obsta
     lasting: hasToWait && applyDelayMs > shortWaitMs,
     text: `${node} has recovery_min_apply_delay = ${formatDuration(applyDelayMs)}, so it may take that long before it can be promoted or follow a new master`,
     mend: `on ${node}: ${endApplyDelay}`,
+  };
+}
+
+/** Beside a master, the standby may only be catching up. The fix needs no master. */
+function archiveWait(node: string, { obstacleFacts }: Answered, isMasterAlive: boolean): Obstacle | null {
+  const pid = obstacleFacts.archiveWaitPid ?? null;
+  if (pid === null) return null;
+  return {
+    node,
+    cause: 'archive',
+    lasting: !isMasterAlive,
+    text: `replay on ${node} waits for the archive, in restore_command`,
+    mend: `if that lasts, on ${node}, as a superuser: ALTER SYSTEM SET restore_command = ''; SELECT pg_reload_conf(); If the running call hangs, end it with pkill -KILL -P ${pid}, and the worker restarts that server`,
   };
 }
 

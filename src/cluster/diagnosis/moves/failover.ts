@@ -11,6 +11,7 @@ import type { Blocker, Forecast } from '../forecast/forecast.js';
 import { forecastOf } from '../forecast/forecast.js';
 import { missingCommitsText } from '../forecast/missing-commits.js';
 import type { Obstacle } from '../forecast/obstacles.js';
+import { obstaclesOf } from '../forecast/obstacles.js';
 
 /** What the operator must know before confirming. `failover --json` prints it, with `blockers` as sentences. */
 export interface Outlook {
@@ -50,7 +51,11 @@ export interface Outlook {
 const withoutLoss: ReadonlySet<Blocker['code']> = new Set(['no-candidate', 'paused', 'lagging']);
 
 export function outlookOf(cluster: ClusterPoll, node: NodePoll): Outlook {
-  const forecast = forecastOf(cluster);
+  // A poll may see a call of restore_command that ends a moment later, so that must not refuse the command.
+  const forecast = forecastOf(
+    cluster,
+    obstaclesOf(cluster).filter(({ cause }) => cause !== 'archive'),
+  );
   const observation = answered(node)?.observation;
   const gone = cluster.nodes.filter(({ poll }) => poll.kind === 'silent').map(({ voter }) => voter.name);
   const others = cluster.nodes.filter((other) => other !== node && other.voter.kind === 'node');

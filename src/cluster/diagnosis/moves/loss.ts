@@ -12,7 +12,7 @@ export interface LossKind {
   readonly handover: 'refuses' | 'avoids' | 'ignores';
   /** How long a switchover waits for a passing loss. */
   readonly waitMs?: number;
-  /** `check` has a finding of its own for the cause, and so does not list the loss. */
+  /** `check` does not list the loss: it has a finding of its own for the cause, or nothing is wrong. */
   readonly hasOwnCheck?: true;
 }
 

@@ -32,6 +32,24 @@ const lostClients: LossKind = {
   hasOwnCheck: true,
 };
 
+const endedBackup: LossKind = {
+  code: 'ended-backup',
+  topic: 'backup',
+  outlook: 'curable',
+  handover: 'ignores',
+  hasOwnCheck: true,
+};
+
+/** A backup ends when its server stops or is promoted. */
+function backupLosses({ name, backups = [] }: EquippedNode): readonly Loss[] {
+  return backups.map(({ pid, application }) =>
+    lossOf(endedBackup, name, {
+      text: `a base backup of ${name} is running, and would fail (pid ${pid}, application ${JSON.stringify(application)})`,
+      mend: 'wait for its end, or repeat it afterwards',
+    }),
+  );
+}
+
 /** What a switchover to `target` would lose. */
 export function lossesOf(facts: MoveFacts, target: string | null): readonly Loss[] {
   const { cluster, contents = null } = facts;
@@ -43,6 +61,7 @@ export function lossesOf(facts: MoveFacts, target: string | null): readonly Loss
   return [
     ...clientLosses(facts, target),
     ...slots,
+    ...[master, standby].flatMap((node) => (node === null ? [] : backupLosses(node))),
     ...(master === null || standby === null ? [] : userSlotLosses(master, standby, cluster.registry)),
     ...(standby === null ? [] : equipmentLosses(master, standby, contents)),
     ...(contents === null ? [] : unloggedLosses(contents)),

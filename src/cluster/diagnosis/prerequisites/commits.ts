@@ -3,14 +3,13 @@
  * let commits bypass the commit hold.
  */
 
-import { readsArchive } from '../../../core/formats/restore-command.js';
 import { parseBoolean } from '../../../text/setting-values.js';
 import { type ServerFacts, settingOf } from '../../polls/server-facts.js';
 import { type Finding, finding } from '../finding.js';
 
 export function commitFindings(facts: ServerFacts): readonly Finding[] {
   const isWished = (facts.syncWish ?? settingOf(facts, 'synchronous_standby_names')) !== '';
-  return isWished ? [...waitFindings(facts), ...archiveFindings(facts)] : holdFindings(facts);
+  return isWished ? waitFindings(facts) : holdFindings(facts);
 }
 
 const topic = 'synchronous_commit';
@@ -41,18 +40,4 @@ function waitFindings(facts: ServerFacts): readonly Finding[] {
   if (!waitsForNobody(value)) return [];
   const text = `${topic} is ${value}: commits do not wait for the standbys in synchronous_standby_names`;
   return [finding('problem', facts, topic, text, mend)];
-}
-
-/** See P41 in docs/internals/postgresql.md. The command itself is not shown: it may hold a secret. */
-function archiveFindings(facts: ServerFacts): readonly Finding[] {
-  if (!readsArchive(settingOf(facts, 'restore_command') ?? '')) return [];
-  return [
-    finding(
-      'warning',
-      facts,
-      'restore_command',
-      'restore_command is set: at its start a standby follows the newest timeline in the archive, also that of a promotion that failed, and can drop commits it has confirmed (docs/backups.md)',
-      "no node needs it: replication slots keep the WAL, and pg_keeper.clone_command reads the archive for a new copy\nALTER SYSTEM SET restore_command = ''; SELECT pg_reload_conf();",
-    ),
-  ];
 }

@@ -1,5 +1,6 @@
 /** Finds PostgreSQL settings that differ between nodes, and so would change with a failover. Pure. */
 
+import { withoutGuard } from '../../../core/formats/restore-command.js';
 import { standbyLimits } from '../../../process/standby-limits.js';
 import { differsByNature, hasPassword } from '../../../settings/cluster/names.js';
 import { shellWord } from '../../../terminal/command-advice.js';
@@ -41,7 +42,7 @@ function driftOf(name: string, servers: readonly Omit<Server, 'inRecovery'>[]): 
     const found = server.valuesInForce?.[name];
     if (found === undefined) continue;
     isConfigured ||= found.isConfigured;
-    const shown = withUnit(found.value, found.unit);
+    const shown = withUnit(withoutGuard(found.value), found.unit);
     nodesByValue.set(shown, [...(nodesByValue.get(shown) ?? []), server.name]);
   }
   if (nodesByValue.size < 2 || !isConfigured) return null;

@@ -119,7 +119,7 @@ function rightFindings(facts: ServerFacts, context: RoleContext): readonly Findi
     ...missingRightFindings(facts.name, grantee, facts.missingRights ?? []),
     ...publicRightFindings(facts, grantee),
   );
-  if (!facts.dblinkWithoutPassword && !context.hasPassword)
+  if (facts.dblink && !facts.dblinkWithoutPassword && !context.hasPassword)
     found.push(
       finding(
         'problem',

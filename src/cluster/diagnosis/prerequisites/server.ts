@@ -176,7 +176,9 @@ function schemaFindings(facts: ServerFacts, context: ServerContext): readonly Fi
         facts,
         'dblink',
         'the extension dblink is not installed: the workers cannot ask a node whether it reaches the master',
-        'on the master: pgkeeper migrate; or CREATE EXTENSION dblink; (package postgresql-contrib)',
+        facts.schema.kind === 'extension'
+          ? 'on the master: CREATE EXTENSION dblink; then run deploy/grants.sql again'
+          : 'on the master, as a superuser: pgkeeper migrate',
       ),
     );
   return found;

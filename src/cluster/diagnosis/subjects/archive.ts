@@ -5,6 +5,14 @@ import { condition, type Finding, nodeFinding } from '../finding.js';
 const failing = condition('archive-failing', 'warning', 'archive');
 const suspended = condition('archive-suspended', 'warning', 'archive');
 
+const repairFix =
+  'its server log has the reason; repair the archive, or correct archive_command with pgkeeper set';
+
+/** A promotion does not ask the archive for a free number, because the archive may hang. */
+function takenTimelineFix(file: string): string {
+  return `${repairFix}. If the log says that the file exists, another server has archived this timeline, as a test restore does. Then stop that server, move its files ${file.slice(0, 8)}* out of the archive, and take a new backup (docs/backups.md)`;
+}
+
 export function archiveFindings(cluster: ClusterPoll): readonly Finding[] {
   return answeringNodes(cluster).flatMap(({ voter: { name }, poll: { archiver } }) => {
     if (archiver?.failsOn)
@@ -12,7 +20,7 @@ export function archiveFindings(cluster: ClusterPoll): readonly Finding[] {
         failing,
         name,
         `cannot archive ${archiver.failsOn}, so its WAL piles up`,
-        'its server log has the reason; repair the archive, or correct archive_command with pgkeeper set',
+        archiver.failsOn.startsWith('00000001') ? repairFix : takenTimelineFix(archiver.failsOn),
       );
     if (archiver?.isSuspended !== true) return [];
     return nodeFinding(

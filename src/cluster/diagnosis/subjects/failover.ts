@@ -13,6 +13,7 @@ import { startupGraceFindings } from './startup-grace.js';
 
 const topics: Readonly<Record<Obstacle['cause'], string>> = {
   'apply-delay': 'recovery_min_apply_delay',
+  archive: 'restore_command',
   'recovery-conflict': 'replay',
   'replay-paused': 'replay',
   'vote-lock': 'votes',
@@ -47,7 +48,8 @@ function obstacleFinding({ blocks, node, cause, text, mend }: Forecast['obstacle
   }
   const isPaused = cause === 'replay-paused';
   const level = isPaused || cause === 'vote-lock' ? 'problem' : 'warning';
-  const views: readonly View[] = isPaused ? ['status', 'check', 'explain'] : ['check', 'explain'];
+  const views: readonly View[] =
+    isPaused || cause === 'archive' ? ['status', 'check', 'explain'] : ['check', 'explain'];
   return findingOf(condition(cause, level, topics[cause], views), node, text, mend);
 }
 

@@ -63,14 +63,14 @@ function olderGates({ nodes }: ClusterPoll): readonly Finding[] {
     );
 }
 
-/** The module is optional. It is worth a warning where only a timely kill prevents two masters. */
 function missingGate({ registry }: ClusterPoll): Finding {
-  if (syncOf(registry) === 'on' || nodeNamesOf(registry).length < 2)
+  if (nodeNamesOf(registry).length < 2) return about('ok', null, topic, 'a single node needs no commit gate');
+  if (syncOf(registry) === 'on')
     return about(
-      'ok',
+      'warning',
       null,
       topic,
-      'no node has the optional commit gate, so more faults can lose a commit: docs/gate.md',
+      'without the commit gate, more faults can lose a commit: docs/gate.md',
     );
   return about(
     'warning',

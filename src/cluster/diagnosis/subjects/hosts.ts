@@ -2,8 +2,8 @@
 
 import { conditionsIn, type HostCondition } from '../../../postgres/reports/host-notices.js';
 import { howTo } from '../../../text/platform-advice.js';
-import type { ClusterPoll } from '../../polls/cluster-poll.js';
-import type { Condition } from '../finding.js';
+import { answered, type ClusterPoll, masterOf } from '../../polls/cluster-poll.js';
+import type { Advice, Condition } from '../finding.js';
 import { condition, type Finding, findingOf } from '../finding.js';
 
 export function hostConditionsOf(cluster: ClusterPoll, name: string): readonly HostCondition[] {
@@ -11,6 +11,19 @@ export function hostConditionsOf(cluster: ClusterPoll, name: string): readonly H
     poll.kind === 'answered' ? (poll.hostNotices ?? []) : [],
   );
   return conditionsIn(notices, name);
+}
+
+/** Null unless the worker of that server reports a failed start. `text` continues the server's name. */
+export function startFailureOf(cluster: ClusterPoll, name: string): Advice | null {
+  const failure = cluster.nodes
+    .flatMap((node) => answered(node)?.startFailures ?? [])
+    .find(({ node }) => node === name);
+  if (failure === undefined) return null;
+  const repair = masterOf(cluster) === null ? '' : `. If its data are damaged, ${failure.repair}`;
+  return {
+    text: `does not start: ${failure.error}`,
+    mend: `correct what the error names, and its worker starts it${repair}`,
+  };
 }
 
 export function isReplaced(cluster: ClusterPoll, name: string): boolean {

@@ -1,5 +1,6 @@
 /** Logins that the workers could not repeat, listeners that they could not open, and logins that will stop working at a known date. Pure. */
 
+import { keywordOf } from '../../../core/formats/conninfo.js';
 import {
   type EndDate,
   endDateKey,
@@ -8,6 +9,7 @@ import {
   firstOfEach,
 } from '../../../postgres/client/end-dates.js';
 import { grouped, type LoginFailure, loginName } from '../../../postgres/reports/login-report.js';
+import { changedPasswordFix, isWrongPassword } from '../../../text/password-advice.js';
 import { answered, type ClusterPoll, type NodePoll } from '../../polls/cluster-poll.js';
 import type { SeenEndDates } from '../../polls/login-poll.js';
 import { condition, type Finding, findingOf, nodeFinding } from '../finding.js';
@@ -37,25 +39,29 @@ function listenerFindings(node: NodePoll): readonly Finding[] {
 }
 
 function failureFindings(node: NodePoll, isVoter: boolean): readonly Finding[] {
-  const { name } = node.voter;
+  const { name, conninfo } = node.voter;
+  const usesPassfile = keywordOf(conninfo, 'passfile') !== undefined;
   return grouped(answered(node)?.logins?.failures ?? []).map((one) => {
     const effect = isVoter ? 'a failover may fail' : 'it may not follow the next master';
     const text = `cannot open ${loginName({ ...one, server: one.servers.join(', ') })}, so ${effect}: ${one.error}`;
-    return nodeFinding(isVoter && one.isRejected ? loginFails : loginInDoubt, name, text, fixOf(name, one));
+    return nodeFinding(
+      isVoter && one.isRejected ? loginFails : loginInDoubt,
+      name,
+      text,
+      fixOf(name, one, usesPassfile),
+    );
   });
 }
 
-function fixOf(name: string, { login, isRejected, error }: LoginFailure): string {
-  const rotation = /password authentication/.test(error)
-    ? '; if the role has a new password, write it into the password file of every node'
-    : '';
+function fixOf(name: string, { login, isRejected, error }: LoginFailure, usesPassfile: boolean): string {
+  if (usesPassfile && isWrongPassword(error)) return changedPasswordFix;
   const conninfo = {
     local: "its worker's conninfo",
     worker: 'the registered conninfo',
     replication: 'the user of primary_conninfo',
   };
   return isRejected
-    ? `correct what the error names, until psql works on the host of ${name} with ${conninfo[login]}${rotation}`
+    ? `correct what the error names, until psql works on the host of ${name} with ${conninfo[login]}`
     : 'look at the connection limits of the server and of the role, at the load, and at firewalls';
 }
 

@@ -4,14 +4,16 @@ import { keywordOf } from '../../../core/formats/conninfo.js';
 import type { Voter } from '../../../core/model/types.js';
 import { targetOf } from '../../../postgres/client/connect.js';
 import { type Failure, speaksProtocol } from '../../../postgres/client/failure.js';
+import { changedPasswordFix } from '../../../text/password-advice.js';
 import { failureText } from '../../connection/failure-text.js';
 import { deniedPrivileges, grantAdvice } from '../../connection/grant-advice.js';
+import { rejectsWorkersPassword } from '../../connection/session.js';
 import { type ClusterPoll, masterOf, nodeOf, workerStateOf } from '../../polls/cluster-poll.js';
 import type { Reach } from '../../polls/server-facts.js';
 import type { Finding } from '../finding.js';
 import { about, condition, nodeFinding } from '../finding.js';
 import { newAddressAdvice, setAddressAdvice } from '../new-address-advice.js';
-import { hostConditionsOf } from './hosts.js';
+import { hostConditionsOf, startFailureOf } from './hosts.js';
 import { isOverloaded } from './load.js';
 
 const unreachable = condition('unreachable', 'problem', 'reachability');
@@ -46,7 +48,7 @@ function silentFinding(
   failure: Failure,
   reach: readonly Reach[],
 ): Finding {
-  const { name, kind } = voter;
+  const { name } = voter;
   // The workers use the same role, so it does not help that other nodes reach the server.
   if (failure.kind === 'privilege')
     return nodeFinding(
@@ -62,6 +64,8 @@ function silentFinding(
       'runs, but has no free connection, so its state is unknown',
       freeConnections,
     );
+  const failedStart = startFailureOf(cluster, name);
+  if (failedStart !== null) return nodeFinding(unreachable, name, failedStart.text, failedStart.mend);
   const asked = reach.filter(({ to }) => to === name);
   const failed = asked.filter(({ reached }) => !reached);
   const names = (list: readonly Reach[]): string => list.map(({ from }) => from).join(', ');
@@ -74,7 +78,7 @@ function silentFinding(
     unreachable,
     name,
     `cannot be reached from here${nor}: ${failureText(failure)}`,
-    fixFor(cluster, name) ?? fixOf(cluster, kind, failure),
+    fixFor(cluster, name) ?? fixOf(cluster, voter, failure),
   );
 }
 
@@ -94,7 +98,9 @@ function fixFor(cluster: ClusterPoll, name: string): string | null {
   return 'do not start it: its worker rewinds or copies it from the master, and starts it afterwards';
 }
 
-function fixOf(cluster: ClusterPoll, kind: Voter['kind'], failure: Failure): string {
+function fixOf(cluster: ClusterPoll, { kind, conninfo }: Voter, failure: Failure): string {
+  if (kind === 'node' && rejectsWorkersPassword(conninfo, failure))
+    return `${changedPasswordFix}${masterOf(cluster) === null ? `. After a change of addresses, ${setAddressAdvice}` : ''}`;
   if (failure.kind === 'auth' && masterOf(cluster) === null)
     return `a server runs there, but rejects the login: correct the password file, or pg_hba.conf there; after a change of addresses, ${setAddressAdvice}`;
   if (failure.kind === 'auth')

@@ -2,6 +2,11 @@
  * Checks that node_info matches the cluster state, on which the workers decide. They differ after an edit
  * that the trigger missed or allowed. Pure.
  */
+import {
+  type ForeignRows,
+  foreignRowsFix,
+  foreignRowsText,
+} from '../../../postgres/registry/foreign-rows.js';
 import type { ClusterPoll } from '../../polls/cluster-poll.js';
 import { about, type Finding } from '../finding.js';
 
@@ -59,4 +64,10 @@ export function registryFindings({ registry, registered }: ClusterPoll): readonl
   return found.length > 0
     ? found
     : [about('ok', null, 'registry', 'pgkeeper.node_info matches the cluster state')];
+}
+
+export function foreignRowFindings(found: ForeignRows | null): readonly Finding[] {
+  return found === null
+    ? []
+    : [about('warning', null, 'foreign rows', foreignRowsText(found), foreignRowsFix)];
 }

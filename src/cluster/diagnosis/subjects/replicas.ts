@@ -9,16 +9,17 @@ import type { ReplicaStatus } from '../cluster-status.js';
 import type { Finding, Level } from '../finding.js';
 import { condition, nodeFinding } from '../finding.js';
 import { replicaStatus } from '../replica-status.js';
+import { startFailureOf } from './hosts.js';
 import { streamingFailure } from './streaming.js';
 
 /** Only a promoted replica is a problem: no other blocks a failover. */
 export function replicaTroubles(cluster: ClusterPoll): readonly Finding[] {
   return (cluster.replicas ?? []).flatMap((replica) =>
-    findingsOf(replicaStatus(cluster, replica), answered(replica)),
+    findingsOf(cluster, replicaStatus(cluster, replica), answered(replica)),
   );
 }
 
-function findingsOf(replica: ReplicaStatus, poll: Answered | null): readonly Finding[] {
+function findingsOf(cluster: ClusterPoll, replica: ReplicaStatus, poll: Answered | null): readonly Finding[] {
   const { name, state, upstream, streams_from: sender, pending_restart: pending } = replica;
   const one = (text: string, mend: string, level: Level = 'warning'): readonly Finding[] => [
     {
@@ -28,6 +29,8 @@ function findingsOf(replica: ReplicaStatus, poll: Answered | null): readonly Fin
   ];
   const remove = `pgkeeper del-replica ${name}`;
   const rejoin = 'stop its worker, run pgkeeper rejoin on its host, and start the worker again';
+  const failedStart = poll === null ? startFailureOf(cluster, name) : null;
+  if (failedStart !== null) return one(failedStart.text, failedStart.mend);
   if (poll === null)
     return one(`cannot be reached (${replica.error})`, `start it, or if it is gone for good: ${remove}`);
   if (replica.role === 'promoted')

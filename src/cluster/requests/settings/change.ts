@@ -72,7 +72,8 @@ export async function checkOnNodes(change: Change): Promise<Answers> {
   await storeTrial(master.client, { id, changes });
   const found = await answers
     .until(timeoutMs, ({ nodes }) => !nodes.some(isSilent))
-    .finally(() => storeTrial(master.client, null));
+    // A row that stays does no harm, and this error would hide that of the wait.
+    .finally(() => storeTrial(master.client, null).catch(() => undefined));
   const ignored = endsStrictMode(before.cluster, changes) ? nodesIgnoringZones(found.cluster) : [];
   const judging = found.nodes.filter(({ name }) => !ignored.includes(name));
   const problems = byMessage(judging, (node) => verdictOf(node)?.problems ?? []);
