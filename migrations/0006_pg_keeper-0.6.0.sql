@@ -4,6 +4,17 @@
 
 set local search_path = pg_catalog, pg_temp;
 
+create table pgkeeper.rebuilds (
+  name         text        not null,
+  state        text        not null default 'asked',
+  detail       text        not null default '',
+  promotion_id uuid,
+  asked_at     timestamptz not null default clock_timestamp(),
+  changed_at   timestamptz not null default clock_timestamp(),
+  constraint rebuilds_pkey primary key (name),
+  constraint rebuilds_state_check check (state in ('asked', 'running', 'done', 'failed', 'refused', 'expired'))
+);
+
 alter table pgkeeper.settings add column system_identifier text;
 alter table pgkeeper.hba add column system_identifier text;
 
@@ -14,10 +25,42 @@ with origin as (
   marked as (update pgkeeper.settings set system_identifier = (select identifier from origin))
 update pgkeeper.hba set system_identifier = (select identifier from origin);
 
+-- The standbys get the exact value, as in node_info_changed.
+select setval('pgkeeper.node_info_seqno_seq', s.last_value, s.is_called) from pgkeeper.node_info_seqno_seq s;
+
 create or replace function pgkeeper.version() returns text
 language sql immutable parallel safe
 set search_path = pg_catalog, pg_temp
 as $$ select '0.6.0'::text $$;
+
+create or replace function pgkeeper.refresh_flags() returns void
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+  wish text := pgkeeper.sync_wish();
+  next integer;
+begin
+  select n.seqno into next
+    from pgkeeper.node_info n
+    left join pgkeeper.wished_names(wish) w on lower(w.name collate "C") in (lower(n.name collate "C"), '*')
+    where not n.is_master
+      and not exists (select from pgkeeper.node_plan p where p.name = n.name and (p.maintenance or p.priority = 0))
+      and (n.is_nextmaster or not pgkeeper.worker_beside((select c.master from pgkeeper.cluster_state c)))
+    order by w.place nulls last, n.seqno
+    limit 1;
+  update pgkeeper.node_info n set is_nextmaster = false
+    where n.is_nextmaster and n.seqno is distinct from next;
+  update pgkeeper.node_info n
+    set is_nextmaster = coalesce(want.nextmaster, false), is_sync = want.sync
+    from (select m.seqno, m.seqno = next as nextmaster,
+                 not m.is_master and exists (select from pgkeeper.wished_names(wish) w
+                                             where lower(w.name collate "C") in (lower(m.name collate "C"), '*')) as sync
+          from pgkeeper.node_info m) as want
+    where want.seqno = n.seqno
+      and (n.is_nextmaster, n.is_sync) is distinct from (coalesce(want.nextmaster, false), want.sync);
+end
+$$;
 
 create or replace function pgkeeper.add_node(node_name text, conninfo text) returns boolean
 language plpgsql volatile
@@ -105,6 +148,201 @@ begin
 end
 $$;
 
+create or replace function pgkeeper.remove_node(wanted_name text, wanted_seqno integer) returns boolean
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+set lock_timeout = '60s'
+set pg_keeper.edit_node_info = 'on'
+as $$
+declare
+  node record;
+  done text;
+begin
+  done := pgkeeper.begin_change('del_node', null);
+  if done is not null then
+    return done::boolean;
+  end if;
+  if wanted_name is null and wanted_seqno is null then
+    raise exception 'the node to remove must not be NULL'
+      using errcode = 'null_value_not_allowed', hint = 'Give its name or its seqno, as in pgkeeper.node_info.';
+  end if;
+  lock table pgkeeper.node_info in share update exclusive mode;
+  -- Check this before locking a row. After a row lock the commit waits for standbys, which may be down for
+  -- long.
+  if not exists (select from pgkeeper.node_info n where n.name = wanted_name or n.seqno = wanted_seqno) then
+    if exists (select from pgkeeper.node_info n where n.seqno::text = wanted_name) then
+      raise notice 'no node has the name "%"', wanted_name
+        using hint = format('To remove the node with that seqno, leave out the quotes: SELECT pgkeeper.del_node(%s);', wanted_name);
+    end if;
+    return false;
+  end if;
+  perform from pgkeeper.cluster_state c for update;
+  select n.seqno, n.name, n.is_master into node
+    from pgkeeper.node_info n where n.name = wanted_name or n.seqno = wanted_seqno
+    for update;
+  if not found then
+    return false;
+  -- Check cluster_state too, because a forced manual edit may have left is_master wrong.
+  elsif node.is_master or node.name = (select c.master from pgkeeper.cluster_state c) then
+    raise exception 'node "%" is the master and cannot be removed', node.name
+      using errcode = 'object_not_in_prerequisite_state',
+            hint = 'Make another node master first; to remove the whole registry: DROP EXTENSION pg_keeper, or pgkeeper migrate --down.';
+  end if;
+  perform pgkeeper.refuse_last_standby(node.name);
+  delete from pgkeeper.node_info n where n.seqno = node.seqno;
+  delete from pgkeeper.node_state s where s.name = node.name;
+  delete from pgkeeper.node_plan p where p.name = node.name;
+  perform pgkeeper.refresh_flags();
+  insert into pgkeeper.events (epoch, node, code, sentence, details)
+    select c.epoch, node.name, 'node-removed', format('%s was removed from the registry', node.name),
+           jsonb_build_object('version', c.version, 'nodes', jsonb_array_length(c.nodes))
+    from pgkeeper.cluster_state c;
+  return true;
+end
+$$;
+
+create or replace function pgkeeper.set_maintenance(node text, "on" boolean, accept_no_candidate boolean default false) returns boolean
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+set lock_timeout = '10s'
+as $$
+declare
+  is_master boolean;
+  epoch     bigint;
+  done      text;
+begin
+  done := pgkeeper.begin_change('set_maintenance', null);
+  if done is not null then
+    return done::boolean;
+  end if;
+  is_master := pgkeeper.check_planned_node('set_maintenance', node);
+  if "on" is null or accept_no_candidate is null then
+    raise exception 'set_maintenance: % must not be NULL', case when "on" is null then '"on"' else 'accept_no_candidate' end
+      using errcode = 'null_value_not_allowed', hint = 'Give true or false.';
+  end if;
+  perform pgkeeper.give_way(); -- Call this before locking: a call that changes nothing commits too.
+  select c.epoch into strict epoch from pgkeeper.cluster_state c for update;
+  if (select coalesce((select p.maintenance from pgkeeper.node_plan p where p.name = node), false)) = "on" then
+    return false;
+  end if;
+  if "on" and is_master then
+    raise exception 'set_maintenance: "%" is the master', node
+      using errcode = 'object_not_in_prerequisite_state', hint = 'Make another node master first: SELECT pgkeeper.switchover().';
+  elsif "on" and not accept_no_candidate and not pgkeeper.candidate_beside(node) then
+    raise exception 'set_maintenance: "%" is the last node that could replace the master', node
+      using errcode = 'object_not_in_prerequisite_state',
+            hint = case when exists (select from pgkeeper.node_plan p join pgkeeper.node_info n on n.name = p.name
+                                     where p.maintenance and not n.is_master and n.name <> node)
+                        then 'End the maintenance of another node first. ' else '' end
+                   || format('To continue without a failover candidate: SELECT pgkeeper.set_maintenance(%L, true, accept_no_candidate => true).', node);
+  end if;
+  if "on" and pgkeeper.candidate_beside(node) and not exists (
+    select from pgkeeper.node_info n left join pgkeeper.node_plan p on p.name = n.name
+    where not n.is_master and n.name <> node and not coalesce(p.maintenance, false) and coalesce(p.priority, 1) > 0
+      and pgkeeper.worker_beside(n.name) and n.name in (select r.application_name from pg_stat_replication r)
+  ) then
+    raise warning 'no node could replace the master now: every other candidate is down, or has no running worker';
+  end if;
+  insert into pgkeeper.node_plan as p (name, maintenance) values (node, "on")
+    on conflict (name) do update set maintenance = excluded.maintenance;
+  insert into pgkeeper.events (epoch, node, code, sentence)
+    values (epoch, node, case when "on" then 'maintenance-begun' else 'maintenance-ended' end,
+            case when "on" then format('%s is in maintenance: it will not be promoted, and its worker leaves its server alone', node)
+                 else format('maintenance of %s has ended', node) end);
+  return true;
+end
+$$;
+
+create or replace function pgkeeper.check_rebuild(node text) returns void
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+  other text;
+begin
+  if not has_function_privilege('pgkeeper.switchover(text)', 'execute') then
+    raise exception 'rebuild: permission denied; it needs the right to run a switchover' using errcode = 'insufficient_privilege';
+  end if;
+  if not exists (select from pgkeeper.replica_info r where r.name = node) then
+    if pgkeeper.check_planned_node('rebuild', node) then
+      raise exception 'rebuild: "%" is the master', node
+        using errcode = 'object_not_in_prerequisite_state', hint = 'Make another node master first: SELECT pgkeeper.switchover().';
+    end if;
+  end if;
+  select r.name into other from pgkeeper.rebuilds r
+    where r.state in ('asked', 'running') and r.changed_at > clock_timestamp() - interval '1 min';
+  if found then
+    raise exception 'rebuild: "%" is being rebuilt, and only one rebuild runs at a time', other
+      using errcode = 'object_not_in_prerequisite_state', hint = 'Wait for its end. SELECT * FROM pgkeeper.rebuilds shows the progress.';
+  end if;
+  -- Older workers give this session no node name. One that has just started or changed its master needs a moment.
+  for attempt in 1 .. 40 loop
+    if exists (select from pg_stat_activity a
+               where a.application_name = left('pgkeeper upkeep ' || node, 63) and pg_has_role(a.usesysid, 'pg_monitor', 'member')) then
+      return;
+    end if;
+    perform pg_sleep(0.1), pg_stat_clear_snapshot();
+  end loop;
+  raise exception 'rebuild: the worker of "%" is not connected, or is older than release 0.6.0', node
+    using errcode = 'object_not_in_prerequisite_state', hint = 'Start or upgrade that worker. Or stop it, and run pgkeeper rejoin --copy on its host.';
+end
+$$;
+
+create or replace function pgkeeper.rebuild(node text) returns boolean
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+set lock_timeout = '10s'
+as $$
+declare
+  done text;
+begin
+  done := pgkeeper.begin_change('rebuild', null);
+  if done is not null then
+    return done::boolean;
+  end if;
+  lock table pgkeeper.rebuilds in share update exclusive mode;
+  perform pgkeeper.check_rebuild(node);
+  -- The commit must not wait for the standby that is to be repaired.
+  perform pgkeeper.give_way();
+  delete from pgkeeper.rebuilds r where r.name = node;
+  insert into pgkeeper.rebuilds (name, promotion_id) select node, c.promotion_id from pgkeeper.cluster_state c;
+  insert into pgkeeper.events (epoch, node, code, sentence)
+    select c.epoch, node, 'rebuild-requested', format('%s has requested a fresh copy for %s', session_user, node) from pgkeeper.cluster_state c;
+  return true;
+end
+$$;
+
+create or replace function pgkeeper.diagnosis(wait boolean) returns jsonb
+language plpgsql volatile security definer
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+  deadline constant timestamptz := clock_timestamp() + interval '3 s';
+  report   jsonb;
+  written  timestamptz;
+  worker   record;
+begin
+  loop
+    perform pg_stat_clear_snapshot();
+    report := convert_from(pg_read_binary_file('pg_stat_tmp/pgkeeper.diagnosis', 0, 1048576, true), 'SQL_ASCII');
+    written := to_timestamp((report ->> 'writtenAt')::numeric / 1000);
+    select min(a.backend_start) as since, max(a.state_change) as polled into worker from pg_stat_get_activity(null) a
+      where left('pgk ' || split_part(a.application_name, ' ', 2) || ' ' || coalesce(report ->> 'node', pgkeeper.own_name()), 63) = a.application_name
+        and pg_has_role(a.usesysid, 'pg_monitor', 'member')
+        and has_function_privilege(a.usesysid, 'pg_catalog.pg_promote(boolean, integer)', 'execute');
+    if worker.since is null or worker.polled < clock_timestamp() - (report ->> 'maxSilenceMs')::numeric * interval '1 ms' then
+      return jsonb_build_object('unknown', 'no worker runs beside this server, so nobody keeps this answer current');
+    elsif written >= greatest(worker.since, clock_timestamp() - interval '150 s')
+      and (select (c.epoch, c.version) <= ((report ->> 'epoch')::bigint, (report ->> 'version')::bigint) from pgkeeper.cluster_state c) then
+      return report;
+    end if;
+    exit when wait is not true or clock_timestamp() > deadline;
+    perform pg_sleep(0.05);
+  end loop;
+  return jsonb_build_object('unknown', 'the worker beside this server has no current diagnosis: it is busy, or older than release 0.6.0');
+end
+$$;
+
 create or replace function pgkeeper.node_info_changed() returns trigger
 language plpgsql
 set search_path = pg_catalog, pg_temp
@@ -126,6 +364,11 @@ begin
     end if;
   end if;
   perform from pgkeeper.cluster_state c for update;
+  -- nextval logs 32 values ahead, which the next master would skip. setval logs the exact one.
+  if tg_table_name like '%info' and tg_op = 'INSERT' and has_sequence_privilege('pgkeeper.node_info_seqno_seq', 'update')
+     and has_sequence_privilege('pgkeeper.node_info_seqno_seq', 'select') then
+    perform setval('pgkeeper.node_info_seqno_seq', s.last_value, s.is_called) from pgkeeper.node_info_seqno_seq s;
+  end if;
   if tg_table_name = 'node_info' and tg_level = 'ROW' then
     perform pgkeeper.forget_replication_host(to_jsonb(old), to_jsonb(new));
   end if;
@@ -174,13 +417,123 @@ create or replace trigger mark before insert or update on pgkeeper.settings
 create or replace trigger mark before insert or update on pgkeeper.hba
   for each row execute function pgkeeper.mark_cluster();
 
+create or replace trigger guard before insert or update or delete or truncate on pgkeeper.rebuilds
+  for each statement execute function pgkeeper.require_grant();
+
+create or replace trigger guard_rows after insert or update or delete on pgkeeper.rebuilds
+  for each row execute function pgkeeper.require_grant();
+
+create or replace view pgkeeper.status as
+  select s.name, s.role, s.state, s.is_nextmaster and not s.maintenance and cluster.pause = 'off' as is_nextmaster,
+         s.is_sync, s.timeline, s.lsn, s.lag_bytes, s.since, s.lease,
+         case when s.conninfo ~ '^postgres(ql)?://'
+           then coalesce(substring(s.conninfo from '[?&]host=([^&]*)'), substring(s.conninfo from '://(?:[^/@]*@)?([^/?@]*)(?:[/?]|$)'))
+                || coalesce(':' || substring(s.conninfo from '[?&]port=([0-9]+)'), '')
+           else case when given.host like '%:%' then '[' || given.host || ']' else given.host end || coalesce(':' || given.port, '') end as address,
+         cluster.pause <> 'off' as paused, s.maintenance, s.confirms_commits
+  from (
+  select n.seqno,
+         n.name,
+         case when n.is_master then 'master' else 'standby' end as role,
+         coalesce(worker.state, 'unreachable') as state,
+         n.is_nextmaster,
+         n.is_sync,
+         -- Without a stream, the control data of a standby lag behind the promotion that it has replayed.
+         case when n.name = here.name and pg_catalog.pg_is_in_recovery() then greatest(here.timeline, (c.promotions -> -1 ->> 'timeline')::integer)
+              when n.name = here.name or stream.state = 'streaming' then here.timeline end as timeline,
+         case when n.name = here.name then here.lsn else stream.replay_lsn end as lsn,
+         case when n.name = here.name then here.lag_bytes
+              when stream.replay_lsn is not null
+              then greatest(pg_catalog.pg_wal_lsn_diff(here.lsn, stream.replay_lsn), 0)::bigint end as lag_bytes,
+         known.since,
+         case when n.name = here.name then pgkeeper.vote_holder() end as lease,
+         n.conninfo,
+         coalesce(plan.maintenance, false) as maintenance,
+         c.sync_needed > 0 and n.name = any (c.sync_members)
+           and (pg_catalog.pg_is_in_recovery() or coalesce(stream.sync_state in ('sync', 'quorum'), false)) as confirms_commits
+  from pgkeeper.node_info n
+  cross join pgkeeper.cluster_state c
+  left join pgkeeper.node_plan plan on plan.name = n.name
+  cross join (select pgkeeper.own_name() as name, p.timeline, p.lsn, p.lag_bytes
+              from pgkeeper.own_position() p offset 0) here
+  left join lateral (
+    select pg_catalog.split_part(a.application_name, ' ', 2) as state
+    from pg_catalog.pg_stat_activity a
+    where a.application_name like 'pgk %'
+      and (pg_catalog.pg_get_userbyid(a.usesysid) = current_user or pg_catalog.pg_has_role(a.usesysid, 'pg_monitor', 'member')
+           and (pg_catalog.pg_has_role(a.usesysid, 'pg_signal_backend', 'member')
+                or pg_catalog.has_function_privilege(a.usesysid, 'pg_catalog.pg_promote(boolean, integer)', 'execute')))
+      and pg_catalog.left('pgk ' || pg_catalog.split_part(a.application_name, ' ', 2) || ' ' || n.name, 63) = a.application_name
+    order by a.backend_start desc
+    limit 1) worker on true
+  left join lateral (
+    select r.state, r.replay_lsn, r.sync_state
+    from pg_catalog.pg_stat_replication r
+    where r.application_name = n.name and not pg_catalog.pg_is_in_recovery()
+    order by r.state = 'streaming' desc, r.replay_lsn desc
+    limit 1) stream on true
+  left join pgkeeper.node_state known on known.name = n.name and known.state = coalesce(worker.state, 'unreachable')
+  union all
+  select w.seqno, w.name, 'witness' as role, 'witness' as state, false as is_nextmaster, false as is_sync, null::integer as timeline,
+         null::pg_lsn as lsn, null::bigint as lag_bytes, null::timestamptz as since, null::text as lease,
+         w.conninfo, false as maintenance, false as confirms_commits
+  from pgkeeper.witness_info w) s
+  cross join pgkeeper.cluster_plan cluster
+  cross join lateral (
+    select coalesce(k.pairs ->> 'host', k.pairs ->> 'hostaddr') as host, k.pairs ->> 'port' as port
+    from (select pg_catalog.jsonb_object_agg(m[1], nullif(pg_catalog.btrim(m[2], ''''), '')) as pairs
+          from pg_catalog.regexp_matches(s.conninfo collate "C", $$(\w+)\s*=\s*('(?:[^'\\]|\\.)*'|(?!')(?:[^\s\\]|\\.)*)$$, 'g') m) k) given
+  order by s.seqno;
+
+create or replace view pgkeeper.health as
+  select case when d ? 'unknown' then c.master else d ->> 'master' end as master,
+         (d ->> 'canFailOver')::boolean as can_fail_over,
+         d ->> 'nextMaster' as next_master,
+         coalesce(d ->> 'unknown', d ->> 'reason') as reason
+  from pgkeeper.diagnosis(true) d, pgkeeper.cluster_state c;
+
+create or replace view pgkeeper.findings as
+  select f.severity, f.node, f.topic, f.message, f.fix
+  from pgkeeper.diagnosis(true) d,
+       pg_catalog.jsonb_to_recordset(coalesce(d -> 'findings', pg_catalog.jsonb_build_array(pg_catalog.jsonb_build_object(
+         'severity', 'problem', 'topic', 'worker', 'message', d ->> 'unknown', 'fix', 'ask another node, or run pgkeeper check'))))
+         as f (severity text, node text, topic text, message text, fix text);
+
 alter table pgkeeper.settings enable always trigger guard, enable always trigger guard_rows, enable always trigger mark;
 
 alter table pgkeeper.hba enable always trigger guard, enable always trigger guard_rows, enable always trigger mark;
 
+alter table pgkeeper.rebuilds enable always trigger guard, enable always trigger guard_rows;
+
+comment on column pgkeeper.node_info.is_nextmaster is 'The node that would be promoted now; at most one row.';
+
 comment on column pgkeeper.settings.system_identifier is 'The cluster in which the row was made; NULL if it was restored. Workers apply only the rows of their cluster.';
 
 comment on column pgkeeper.hba.system_identifier is 'The cluster in which the row was made; NULL if it was restored. Workers apply only the rows of their cluster.';
+
+comment on table pgkeeper.rebuilds is 'The last request of pgkeeper.rebuild for each server, and its outcome.';
+
+comment on column pgkeeper.rebuilds.name is 'Name of the node or replica.';
+
+comment on column pgkeeper.rebuilds.state is 'asked, running, then done, failed, refused or expired.';
+
+comment on column pgkeeper.rebuilds.detail is 'The progress, or the reason for the state.';
+
+comment on column pgkeeper.rebuilds.promotion_id is 'That of cluster_state at the request. No other master or cluster starts it.';
+
+comment on column pgkeeper.rebuilds.asked_at is 'When the request was made.';
+
+comment on column pgkeeper.rebuilds.changed_at is 'When the worker last reported.';
+
+comment on function pgkeeper.refresh_flags() is
+  'Sets is_sync from the configured synchronous_standby_names, and is_nextmaster while no worker does.';
+
+comment on function pgkeeper.check_rebuild(text) is 'Refuses a rebuild that cannot be requested now.';
+
+comment on function pgkeeper.rebuild(text) is
+  'Requests a fresh copy for a standby or a replica. Returns true once the request is stored; see pgkeeper.rebuilds.';
+
+comment on function pgkeeper.diagnosis(boolean) is 'The last diagnosis of the local worker. Internal: read the views health and findings.';
 
 comment on function pgkeeper.mark_cluster() is 'Sets system_identifier of a row that is made in this cluster.';
 
@@ -188,7 +541,23 @@ comment on trigger mark on pgkeeper.settings is 'Tells the rows of this cluster 
 
 comment on trigger mark on pgkeeper.hba is 'Tells the rows of this cluster from restored ones.';
 
+comment on trigger guard on pgkeeper.rebuilds is 'Keeps out members of pg_write_all_data.';
+
+comment on trigger guard_rows on pgkeeper.rebuilds is 'Keeps out their subscriptions.';
+
+comment on view pgkeeper.health is 'One row: whether a failover would work now (NULL if unknown), who would take over, and otherwise why not.';
+
+comment on view pgkeeper.findings is 'The problems and warnings of the cluster, each with its fix.';
+
+revoke all on function pgkeeper.check_rebuild(text) from public;
+
+revoke all on function pgkeeper.rebuild(text) from public;
+
+revoke all on function pgkeeper.diagnosis(boolean) from public;
+
 revoke all on function pgkeeper.mark_cluster() from public;
+
+grant execute on function pgkeeper.diagnosis(boolean) to pg_monitor;
 
 -- Roles that may use an old object of the kind may use the new one.
 do $do$
@@ -197,7 +566,13 @@ declare
 begin
   for given in
     select pg_catalog.format('grant %s on %s %s to %I', x.privilege_type, n.kind, n.made, r.rolname) as statement
-    from (values ('function', 'pgkeeper.mark_cluster()', 'pgkeeper.next_version(bigint)')) as n(kind, made, alike)
+    from (values ('table', 'pgkeeper.rebuilds', 'pgkeeper.requests'),
+                 ('table', 'pgkeeper.health', 'pgkeeper.status'),
+                 ('table', 'pgkeeper.findings', 'pgkeeper.status'),
+                 ('function', 'pgkeeper.check_rebuild(text)', 'pgkeeper.switchover(text)'),
+                 ('function', 'pgkeeper.rebuild(text)', 'pgkeeper.switchover(text)'),
+                 ('function', 'pgkeeper.diagnosis(boolean)', 'pgkeeper.next_version(bigint)'),
+                 ('function', 'pgkeeper.mark_cluster()', 'pgkeeper.next_version(bigint)')) as n(kind, made, alike)
     cross join lateral (
       select c.relacl as acl, c.relowner as owner from pg_catalog.pg_class c
         where c.oid = case when n.kind <> 'function' then pg_catalog.to_regclass(n.alike) end
@@ -232,7 +607,7 @@ begin
     select case a.grantee when 0 then 'public' else a.grantee::regrole::text end as grantee,
         array_agg(format('%s on %s', a.privilege_type, o.name)) as rights
       from objects o, aclexplode(o.acl) a
-      where a.grantee <> o.owner and o.name in ('function pgkeeper.mark_cluster()')
+      where a.grantee <> o.owner and o.name in ('table pgkeeper.rebuilds', 'table pgkeeper.health', 'table pgkeeper.findings', 'function pgkeeper.check_rebuild(text)', 'function pgkeeper.rebuild(text)', 'function pgkeeper.diagnosis(boolean)', 'function pgkeeper.mark_cluster()')
         and case a.grantee when 0 then true else not has_function_privilege(a.grantee, 'pg_promote(boolean, integer)', 'execute') end
         and not (in_use and (a.privilege_type in ('SELECT', 'EXECUTE') or o.type = 'n' and a.privilege_type = 'USAGE'))
         and exists (
@@ -260,10 +635,40 @@ delete from pgkeeper.hba where system_identifier is distinct from (select system
 alter table pgkeeper.settings drop column system_identifier;
 alter table pgkeeper.hba drop column system_identifier;
 
+-- A replaced view cannot lose columns. Its grants go with it.
+drop view pgkeeper.status;
+
 create or replace function pgkeeper.version() returns text
 language sql immutable parallel safe
 set search_path = pg_catalog, pg_temp
 as $$ select '0.5.0'::text $$;
+
+create or replace function pgkeeper.refresh_flags() returns void
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+  wish text := pgkeeper.sync_wish();
+  next integer;
+begin
+  select n.seqno into next
+    from pgkeeper.node_info n
+    left join pgkeeper.wished_names(wish) w on lower(w.name collate "C") in (lower(n.name collate "C"), '*')
+    where not n.is_master
+    order by w.place nulls last, n.seqno
+    limit 1;
+  update pgkeeper.node_info n set is_nextmaster = false
+    where n.is_nextmaster and n.seqno is distinct from next;
+  update pgkeeper.node_info n
+    set is_nextmaster = coalesce(want.nextmaster, false), is_sync = want.sync
+    from (select m.seqno, m.seqno = next as nextmaster,
+                 not m.is_master and exists (select from pgkeeper.wished_names(wish) w
+                                             where lower(w.name collate "C") in (lower(m.name collate "C"), '*')) as sync
+          from pgkeeper.node_info m) as want
+    where want.seqno = n.seqno
+      and (n.is_nextmaster, n.is_sync) is distinct from (coalesce(want.nextmaster, false), want.sync);
+end
+$$;
 
 create or replace function pgkeeper.add_node(node_name text, conninfo text) returns boolean
 language plpgsql volatile
@@ -349,6 +754,100 @@ begin
 end
 $$;
 
+create or replace function pgkeeper.remove_node(wanted_name text, wanted_seqno integer) returns boolean
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+set lock_timeout = '60s'
+set pg_keeper.edit_node_info = 'on'
+as $$
+declare
+  node record;
+  done text;
+begin
+  done := pgkeeper.begin_change('del_node', null);
+  if done is not null then
+    return done::boolean;
+  end if;
+  if wanted_name is null and wanted_seqno is null then
+    raise exception 'the node to remove must not be NULL'
+      using errcode = 'null_value_not_allowed', hint = 'Give its name or its seqno, as in pgkeeper.node_info.';
+  end if;
+  lock table pgkeeper.node_info in share update exclusive mode;
+  -- Check this before locking a row. After a row lock the commit waits for standbys, which may be down for
+  -- long.
+  if not exists (select from pgkeeper.node_info n where n.name = wanted_name or n.seqno = wanted_seqno) then
+    return false;
+  end if;
+  perform from pgkeeper.cluster_state c for update;
+  select n.seqno, n.name, n.is_master into node
+    from pgkeeper.node_info n where n.name = wanted_name or n.seqno = wanted_seqno
+    for update;
+  if not found then
+    return false;
+  -- Check cluster_state too, because a forced manual edit may have left is_master wrong.
+  elsif node.is_master or node.name = (select c.master from pgkeeper.cluster_state c) then
+    raise exception 'node "%" is the master and cannot be removed', node.name
+      using errcode = 'object_not_in_prerequisite_state',
+            hint = 'Make another node master first; to remove the whole registry: DROP EXTENSION pg_keeper, or pgkeeper migrate --down.';
+  end if;
+  perform pgkeeper.refuse_last_standby(node.name);
+  delete from pgkeeper.node_info n where n.seqno = node.seqno;
+  delete from pgkeeper.node_state s where s.name = node.name;
+  delete from pgkeeper.node_plan p where p.name = node.name;
+  perform pgkeeper.refresh_flags();
+  insert into pgkeeper.events (epoch, node, code, sentence, details)
+    select c.epoch, node.name, 'node-removed', format('%s was removed from the registry', node.name),
+           jsonb_build_object('version', c.version, 'nodes', jsonb_array_length(c.nodes))
+    from pgkeeper.cluster_state c;
+  return true;
+end
+$$;
+
+create or replace function pgkeeper.set_maintenance(node text, "on" boolean, accept_no_candidate boolean default false) returns boolean
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+set lock_timeout = '10s'
+as $$
+declare
+  is_master boolean;
+  epoch     bigint;
+  done      text;
+begin
+  done := pgkeeper.begin_change('set_maintenance', null);
+  if done is not null then
+    return done::boolean;
+  end if;
+  is_master := pgkeeper.check_planned_node('set_maintenance', node);
+  if "on" is null or accept_no_candidate is null then
+    raise exception 'set_maintenance: % must not be NULL', case when "on" is null then '"on"' else 'accept_no_candidate' end
+      using errcode = 'null_value_not_allowed', hint = 'Give true or false.';
+  end if;
+  perform pgkeeper.give_way(); -- Call this before locking: a call that changes nothing commits too.
+  select c.epoch into strict epoch from pgkeeper.cluster_state c for update;
+  if (select coalesce((select p.maintenance from pgkeeper.node_plan p where p.name = node), false)) = "on" then
+    return false;
+  end if;
+  if "on" and is_master then
+    raise exception 'set_maintenance: "%" is the master', node
+      using errcode = 'object_not_in_prerequisite_state', hint = 'Make another node master first: SELECT pgkeeper.switchover().';
+  elsif "on" and not accept_no_candidate and not pgkeeper.candidate_beside(node) then
+    raise exception 'set_maintenance: "%" is the last node that could replace the master', node
+      using errcode = 'object_not_in_prerequisite_state',
+            hint = case when exists (select from pgkeeper.node_plan p join pgkeeper.node_info n on n.name = p.name
+                                     where p.maintenance and not n.is_master and n.name <> node)
+                        then 'End the maintenance of another node first. ' else '' end
+                   || format('To continue without a failover candidate: SELECT pgkeeper.set_maintenance(%L, true, accept_no_candidate => true).', node);
+  end if;
+  insert into pgkeeper.node_plan as p (name, maintenance) values (node, "on")
+    on conflict (name) do update set maintenance = excluded.maintenance;
+  insert into pgkeeper.events (epoch, node, code, sentence)
+    values (epoch, node, case when "on" then 'maintenance-begun' else 'maintenance-ended' end,
+            case when "on" then format('%s is in maintenance: it will not be promoted, and its worker leaves its server alone', node)
+                 else format('maintenance of %s has ended', node) end);
+  return true;
+end
+$$;
+
 create or replace function pgkeeper.node_info_changed() returns trigger
 language plpgsql
 set search_path = pg_catalog, pg_temp
@@ -391,8 +890,71 @@ begin
 end
 $$;
 
+create or replace view pgkeeper.status as
+  select s.name, s.role, s.state, s.is_nextmaster, s.is_sync, s.timeline, s.lsn, s.lag_bytes, s.since, s.lease
+  from (
+  select n.seqno,
+         n.name,
+         case when n.is_master then 'master' else 'standby' end as role,
+         coalesce(worker.state, 'unreachable') as state,
+         n.is_nextmaster,
+         n.is_sync,
+         case when n.name = here.name or stream.state = 'streaming' then here.timeline end as timeline,
+         case when n.name = here.name then here.lsn else stream.replay_lsn end as lsn,
+         case when n.name = here.name then here.lag_bytes
+              when stream.replay_lsn is not null
+              then greatest(pg_catalog.pg_wal_lsn_diff(here.lsn, stream.replay_lsn), 0)::bigint end as lag_bytes,
+         known.since,
+         case when n.name = here.name then pgkeeper.vote_holder() end as lease
+  from pgkeeper.node_info n
+  cross join (select pgkeeper.own_name() as name, p.timeline, p.lsn, p.lag_bytes
+              from pgkeeper.own_position() p offset 0) here
+  left join lateral (
+    select pg_catalog.split_part(a.application_name, ' ', 2) as state
+    from pg_catalog.pg_stat_activity a
+    where a.application_name like 'pgk %'
+      and (pg_catalog.pg_get_userbyid(a.usesysid) = current_user or pg_catalog.pg_has_role(a.usesysid, 'pg_monitor', 'member')
+           and (pg_catalog.pg_has_role(a.usesysid, 'pg_signal_backend', 'member')
+                or pg_catalog.has_function_privilege(a.usesysid, 'pg_catalog.pg_promote(boolean, integer)', 'execute')))
+      and pg_catalog.left('pgk ' || pg_catalog.split_part(a.application_name, ' ', 2) || ' ' || n.name, 63) = a.application_name
+    order by a.backend_start desc
+    limit 1) worker on true
+  left join lateral (
+    select r.state, r.replay_lsn
+    from pg_catalog.pg_stat_replication r
+    where r.application_name = n.name and not pg_catalog.pg_is_in_recovery()
+    order by r.state = 'streaming' desc, r.replay_lsn desc
+    limit 1) stream on true
+  left join pgkeeper.node_state known on known.name = n.name and known.state = coalesce(worker.state, 'unreachable')
+  union all
+  select w.seqno, w.name, 'witness' as role, 'witness' as state, false as is_nextmaster, false as is_sync, null::integer as timeline,
+         null::pg_lsn as lsn, null::bigint as lag_bytes, null::timestamptz as since, null::text as lease
+  from pgkeeper.witness_info w) s
+  order by s.seqno;
+
+drop view pgkeeper.findings;
+
+drop view pgkeeper.health;
+
+drop trigger guard_rows on pgkeeper.rebuilds;
+
+drop trigger guard on pgkeeper.rebuilds;
+
 drop trigger mark on pgkeeper.hba;
 
 drop trigger mark on pgkeeper.settings;
 
 drop function pgkeeper.mark_cluster();
+
+drop function pgkeeper.diagnosis(boolean);
+
+drop function pgkeeper.rebuild(text);
+
+drop function pgkeeper.check_rebuild(text);
+
+drop table pgkeeper.rebuilds;
+
+comment on column pgkeeper.node_info.is_nextmaster is 'Preferred next master; at most one row.';
+
+comment on function pgkeeper.refresh_flags() is
+  'Sets is_sync and is_nextmaster of all nodes from the configured synchronous_standby_names.';

@@ -44,6 +44,7 @@ const kinds = [
   [/^create view (pgkeeper\.\w+) as/, 'view'],
   [/^create trigger (\w+) [\s\S]*? on (pgkeeper\.\w+)/, 'trigger'],
   [/^comment on ((?:\w+) [\s\S]+?)\s+is\s/, 'comment'],
+  [/^grant [\s\S]+/, 'grant'],
   [/^revoke [\s\S]+/, 'right'],
   [/^alter table (pgkeeper\.\w+) enable always trigger /, 'firing'],
   [/^set local (\w+) /, 'setting'],

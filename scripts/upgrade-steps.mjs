@@ -16,8 +16,12 @@ const privilegesLike = {
   function: 'pgkeeper.next_version(bigint)',
 };
 
-/** New tables that only the writers of another table may change. */
-const writersLike = { 'pgkeeper.hba': 'pgkeeper.settings', 'pgkeeper.upgrade': 'pgkeeper.settings' };
+/** New objects that get the privileges of another object than their kind's. */
+const usersLike = {
+  'pgkeeper.rebuilds': 'pgkeeper.requests',
+  'pgkeeper.rebuild(text)': 'pgkeeper.switchover(text)',
+  'pgkeeper.check_rebuild(text)': 'pgkeeper.switchover(text)',
+};
 
 /** No function or operator of another role is bound to an object, or called. */
 const safePath = 'set local search_path = pg_catalog, pg_temp;';
@@ -58,6 +62,7 @@ export function upgradeSteps(oldScript, newScript, byHand) {
       .map(dropStatement),
     ...inOrder.filter(({ kind }) => kind === 'comment').map(({ text }) => text),
     ...newlyMade.map(({ name }) => `revoke all on function ${name} from public;`),
+    ...of(fresh, 'grant').map(({ text }) => text),
     copyPrivileges(tables, of(fresh, 'view'), newlyMade),
     ...of([...after.values()], 'closing').map(({ text }) =>
       limitedTo([...of(fresh, 'table', 'view'), ...newlyMade], text),
@@ -117,12 +122,12 @@ function copyPrivileges(tables, views, functions) {
     ...tables.map(({ name, text }) => [
       'table',
       name,
-      writersLike[name] ??
+      usersLike[name] ??
         (/^ +only_row /m.test(text) ? privilegesLike['table of one row'] : privilegesLike.table),
     ]),
     ...tables.flatMap(sequencesOf).map((name) => ['sequence', name, privilegesLike.sequence]),
     ...views.map(({ name }) => ['table', name, privilegesLike.view]),
-    ...functions.map(({ name }) => ['function', name, privilegesLike.function]),
+    ...functions.map(({ name }) => ['function', name, usersLike[name] ?? privilegesLike.function]),
   ];
   if (rows.length === 0) return '';
   return `-- Roles that may use an old object of the kind may use the new one.

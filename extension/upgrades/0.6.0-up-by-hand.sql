@@ -7,3 +7,6 @@ with origin as (
     from pgkeeper.cluster_state c, pg_control_system() s),
   marked as (update pgkeeper.settings set system_identifier = (select identifier from origin))
 update pgkeeper.hba set system_identifier = (select identifier from origin);
+
+-- The standbys get the exact value, as in node_info_changed.
+select setval('pgkeeper.node_info_seqno_seq', s.last_value, s.is_called) from pgkeeper.node_info_seqno_seq s;

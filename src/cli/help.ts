@@ -98,6 +98,7 @@ const pointers: ReadonlyMap<string, string> = new Map([
   ['list', useStatus],
   ['show', useStatus],
   ['topology', useStatus],
+  ['reinit', 'To give a standby a fresh copy, use "pgkeeper rebuild NODE".'],
   ['cluster', `${useStatus}\nTo see what happened, use "pgkeeper events".`],
   [
     'promote',

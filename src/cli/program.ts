@@ -16,7 +16,7 @@ import { addProxyConfig } from './proxy-command.js';
 import { addReplicas, addTakeOver } from './replica-commands.js';
 import { addSet } from './set-command.js';
 import { addInstallation, addNewNode } from './setup-commands.js';
-import { addClone, addRejoin } from './standby-commands.js';
+import { addClone, addRebuild, addRejoin } from './standby-commands.js';
 
 export function createProgram(finish: Finish): Command {
   const program = new Command('pgkeeper')
@@ -52,6 +52,7 @@ function addCommands(program: Command, finish: Finish): void {
   program.commandsGroup('Emergencies:');
   addFailover(program, finish);
   addTakeOver(program, finish);
+  addRebuild(program, finish);
   addRejoin(program, finish);
 
   program.commandsGroup('Nodes and witnesses:');

@@ -93,3 +93,23 @@ export function addRejoin(program: Command, finish: Finish): void {
       finish(await runRejoin(loadRequestOf(options), options));
     });
 }
+
+export function addRebuild(program: Command, finish: Finish): void {
+  const command = program
+    .command('rebuild')
+    .summary('Give a standby or replica a fresh copy')
+    .description(
+      'Replace the data of a standby or replica by a fresh copy of the master. Its worker makes the copy, also ' +
+        'if its server cannot start. Run it on any node.',
+    )
+    .argument('<node>', 'the standby or replica');
+  addConnectionOptions(command)
+    .option('--dry-run', 'only check that the cluster can do without it')
+    .option('--yes', 'do not ask for confirmation')
+    .option('--timeout <duration>', 'how long each step may go without progress', '60s')
+    .option('--json', 'print JSON')
+    .action(async (node: string, options) => {
+      const { runRebuild } = await import('./commands/rebuild.js');
+      finish(await runRebuild(node, options));
+    });
+}

@@ -106,7 +106,7 @@ export class Daemon {
     const log = decisionLog(logger, (record) => {
       tally.add(record);
       this.#hooks.event.take(record);
-      this.#jobs.parts.startWatch.onDecision(record);
+      this.#jobs.onDecision(record);
     });
     // The adapters send no event before the worker has started.
     let toWorker: Emit = () => undefined;
@@ -129,7 +129,10 @@ export class Daemon {
         return { ...ports, ...this.#hooks.portsFor(emit), warming, log };
       },
       (view) => this.#show(view),
-      () => this.#hooks.role.check(),
+      () => {
+        this.#hooks.role.check();
+        this.#jobs.onTurn();
+      },
     );
     this.#jobs = new JobList({
       scheduler: this.#scheduler,

@@ -2,6 +2,7 @@
  * The worker's periodic jobs, and the events that bring them forward. No job makes a failover decision. The lease, the
  * guard, the disk probe and role_command have their own timers, so that a fault of the scheduler cannot affect them.
  */
+import type { ReasonRecord } from '../core/model/reasons.js';
 import { hasZones } from '../core/model/zones.js';
 import { zoneNoticeOf } from '../postgres/reports/zone-notice.js';
 import { rehearseEpoch } from '../postgres/voting/rehearsal.js';
@@ -24,6 +25,7 @@ const mayBePromoted = ({ state }: Situation): boolean =>
 export class JobList {
   readonly parts: Parts;
   readonly #options: JobOptions;
+  #version: number | undefined;
 
   constructor(options: JobOptions) {
     this.#options = options;
@@ -41,6 +43,7 @@ export class JobList {
     slots.show(before, now);
     if (masterLeaves && !before.view.masterLeaves) {
       sessionOnMaster.end();
+      this.parts.diagnosis.stop();
       if (now.isMaster) scheduler.endSession();
     }
     if (!now.isCalm) for (const part of [archive, logical, room]) part.interrupt();
@@ -53,6 +56,19 @@ export class JobList {
       scheduler.wake('archive-access', 0);
     if (now.takesRequests && !before.takesRequests) scheduler.wake('requests', soonMs / 4);
     if (nodes !== before.view.nodes || now.isCalm !== before.isCalm) this.#upkeepSoon();
+  }
+
+  onDecision(record: ReasonRecord): void {
+    this.parts.startWatch.onDecision(record);
+    this.parts.rebuilds.onDecision(record);
+  }
+
+  /** A reader of pgkeeper.health waits for the diagnosis of a new cluster state. */
+  onTurn(): void {
+    const { worker, scheduler } = this.#options;
+    if (worker.registry?.version === this.#version) return;
+    this.#version = worker.registry?.version;
+    scheduler.wake('diagnosis', 50);
   }
 
   onSettings(): void {
@@ -248,6 +264,27 @@ function jobsOf(options: JobOptions, parts: Parts): readonly Job<JobName>[] {
       everyMs: 2000,
       run: () => parts.startWatch.run(),
       stop: () => parts.startWatch.stop(),
+    },
+    // A starved worker must still withdraw its diagnosis.
+    {
+      name: 'diagnosis',
+      servesCommands: true,
+      everyMs: 1000,
+      busyMs: 250,
+      run: () => parts.diagnosis.run(),
+      stop: () => parts.diagnosis.stop(),
+    },
+    {
+      name: 'rebuild',
+      servesCommands: true,
+      everyMs: 3000,
+      busyMs: 1000,
+      when: () => {
+        const { isMaster, isCalm, state, view } = situation();
+        return !isMaster && !view.masterLeaves && !worker.isIdle() && (isCalm || state.role === null);
+      },
+      run: () => parts.rebuilds.run(),
+      stop: () => parts.sessionOnMaster.end(),
     },
     { name: 'cluster-start', first: 0, everyMs: 200, run: () => clusterStart.run() },
     {

@@ -4,6 +4,7 @@ import { slotNameOf } from '../core/formats/slot-names.js';
 import type { Note } from '../core/model/reasons.js';
 import type { Registry } from '../core/model/types.js';
 import type { EndDate } from '../postgres/client/end-dates.js';
+import { sessionOnMasterName } from '../postgres/registry/rebuilds.js';
 import { NoticeSessions } from '../postgres/reports/notice-sessions.js';
 import { logicalConsumers } from '../process/clean-stop.js';
 import type { KnownNode } from '../process/known-nodes.js';
@@ -18,6 +19,7 @@ import { AddressWatch } from './jobs/address-watch.js';
 import { ArchiveAccess } from './jobs/archive-access.js';
 import { ArchiveUpkeep } from './jobs/archive-upkeep.js';
 import { ClusterStart } from './jobs/cluster-start.js';
+import { DiagnosisPublisher } from './jobs/diagnosis-publisher.js';
 import { DurabilityNotice } from './jobs/durability-notice.js';
 import { HostWatch } from './jobs/host-watch.js';
 import { Housekeeping } from './jobs/housekeeping.js';
@@ -26,6 +28,7 @@ import { LogicalUpkeep } from './jobs/logical-upkeep.js';
 import { LoginWatch } from './jobs/login-watch.js';
 import { PasswordWatch } from './jobs/password-watch.js';
 import { PromotionWatch } from './jobs/promotion-watch.js';
+import { RebuildService } from './jobs/rebuild-service.js';
 import { RestartService } from './jobs/restart-service.js';
 import { RoomWatch } from './jobs/room-watch.js';
 import type { Scheduler } from './jobs/scheduler.js';
@@ -67,6 +70,8 @@ export type JobName =
   | 'promotion'
   | 'logins'
   | 'password'
+  | 'diagnosis'
+  | 'rebuild'
   | 'start-failure'
   | 'cluster-start'
   | 'upgrade';
@@ -95,7 +100,7 @@ export interface JobOptions {
 }
 
 export interface Parts {
-  /** The upkeep of slots and of the archive share it. */
+  /** The jobs of a standby share it. */
   readonly sessionOnMaster: SharedSession;
   readonly takeOver: TakeOverWatch;
   readonly room: RoomWatch;
@@ -114,6 +119,8 @@ export interface Parts {
   readonly streaming: StreamingWatch;
   readonly promotion: PromotionWatch;
   readonly logins: LoginWatch;
+  readonly diagnosis: DiagnosisPublisher;
+  readonly rebuilds: RebuildService;
   readonly password: PasswordWatch;
   readonly startWatch: StartWatch;
   readonly clusterStart: ClusterStart;
@@ -124,7 +131,7 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
   const { scheduler, host, worker, settings, situation } = options;
   const { control, unit, logger } = host;
   const { nodeName, ownConninfo } = settings();
-  const sessionOnMaster = new SharedSession('pgkeeper upkeep');
+  const sessionOnMaster = new SharedSession(sessionOnMasterName(nodeName));
   const memory = new SlotMemoryFile(() => settings().dataDirectory);
   const others = (nodes: readonly KnownNode[]): readonly string[] =>
     nodes.flatMap(({ name, conninfo }) => (name === nodeName ? [] : [conninfo]));
@@ -217,6 +224,11 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
       knowsRegistry: () => worker.registry !== null,
       onFailure: () => scheduler.resume('start-failure'),
     }),
+    diagnosis: new DiagnosisPublisher({
+      ...common,
+      hasViews: () => parts.housekeeping.hasObjectsOf('0.6.0'),
+    }),
+    rebuilds: new RebuildService({ ...common, followed: () => control.followed() }),
     clusterStart: new ClusterStart(common),
     upgrades: new UpgradeService({
       ...common,

@@ -18,7 +18,13 @@ import { isKilled, killServer, suspendServer } from './kill.js';
 import { isRemembered, type KnownNode, NoMasterFound } from './known-nodes.js';
 import { hasServerProcess } from './processes.js';
 import { unknownControlFormat } from './readable-formats.js';
-import { copyReasons, finishUnfinished, rejoinServer } from './rejoin-server.js';
+import {
+  copyReasons,
+  finishUnfinished,
+  type RejoinRequest,
+  type RejoinWatcher,
+  rejoinServer,
+} from './rejoin-server.js';
 import type { ServerControl } from './server-control.js';
 
 const endBoundMs = 10_000;
@@ -43,6 +49,7 @@ export class LocalServer implements OwnServer {
   #nodes: readonly KnownNode[] = [];
   #isKept: boolean | null = null;
   #isRemembering = false;
+  #watcher: RejoinWatcher = {};
   /**
    * Counts fencings. A start as master fails if one happened while it waited, or it would remove the fence.
    */
@@ -226,9 +233,15 @@ export class LocalServer implements OwnServer {
     );
   }
 
+  watchNextRejoin(watcher: RejoinWatcher): void {
+    this.#watcher = watcher;
+  }
+
   rejoin(source: string, mode: RejoinMode, follow: string, mayEmpty: boolean): void {
     let lost: LostWal | null = null;
-    const request = {
+    const request: RejoinRequest = {
+      ...this.#watcher,
+      damaged: mode === 'copy-damaged' ? 'keep' : undefined,
       source,
       copyBecause: mode === 'rewind-or-copy' ? null : copyReasons[mode],
       mayEmpty,
@@ -239,6 +252,7 @@ export class LocalServer implements OwnServer {
       },
       onNote: (note: Note) => this.#emit({ kind: 'note', ...note }),
     };
+    this.#watcher = {};
     const rejoined = this.#untilDiskIsUsable().then(() => rejoinServer(this.#control, request));
     rejoined.then(
       (detail) => this.#emit({ kind: 'server-rejoined', ok: true, detail, lost }),

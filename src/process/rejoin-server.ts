@@ -11,6 +11,7 @@ import type { Note } from '../core/model/reasons.js';
 import { queryWithDeadline, withClient } from '../postgres/client/connect.js';
 import { usableSlot } from '../postgres/voting/observation.js';
 import { messageOf } from '../text/error-text.js';
+import type { CopyProgress } from './copy/fill-options.js';
 import type { DamagedData } from './copy/replacement.js';
 import { findMaster } from './known-nodes.js';
 import type { ServerControl } from './server-control.js';
@@ -23,10 +24,17 @@ export const copyReasons = {
   'copy-other-history': 'the same timeline number on another history',
   'copy-missing-wal': 'the master has removed the WAL that was needed',
   'other-wal': 'it wrote WAL of its own on the timeline of an earlier master, as after a restore',
-  asked: 'asked for',
+  'copy-asked': 'asked for',
+  'copy-damaged': 'asked for, and the server did not run',
 } as const;
 
-export interface RejoinRequest {
+export interface RejoinWatcher {
+  /** Throws to leave the server as it is. */
+  readonly beforeStop?: () => Promise<void>;
+  readonly onProgress?: (progress: CopyProgress) => void;
+}
+
+export interface RejoinRequest extends RejoinWatcher {
   readonly source: string;
   /** Why a fresh copy is required. Null if a rewind may be enough. */
   readonly copyBecause: string | null;
@@ -51,8 +59,11 @@ export async function rejoinServer(control: ServerControl, request: RejoinReques
   if (request.copyBecause !== null || control.unfinished() !== null)
     await control.prepareCopy(source, request.mayEmpty, request.damaged);
   await control.prepareRejoin();
+  await request.beforeStop?.();
   const detail = await control.withoutStarts(async () => {
-    await control.stop(request.damaged === undefined ? 'fast' : 'immediate', stopBoundMs);
+    // After a clean stop, a restarted worker would leave the server down.
+    const isRebuild = request.beforeStop !== undefined && !request.sameNumberTwice;
+    await control.stop(isRebuild || request.damaged !== undefined ? 'immediate' : 'fast', stopBoundMs);
     // Now that the server is stopped, no session can change its ballot. A candidate that re-pointed it relies
     // on that ballot.
     if (ballotOf(control.followed()) > ballotOf(follow)) return null;
@@ -116,7 +127,7 @@ async function renew(control: ServerControl, asked: RejoinRequest): Promise<stri
   const { copyBecause } = request;
   const notKept = (await setAside(control, request)) + (await archive(control, request));
   if (copyBecause !== null) {
-    const left = await control.copy(source, mayEmpty, epoch, request.damaged);
+    const left = await control.copy(source, mayEmpty, epoch, request);
     return `fresh copy: ${copyBecause}${notKept}${left}`;
   }
   const rewind = await control.rewind(source, epoch);

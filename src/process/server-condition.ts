@@ -1,4 +1,5 @@
 /** Determines from its processes and files whether a server is running, and how it stopped. */
+
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { isMarkedFenced, wasHandingOver } from './clean-stop.js';
@@ -6,6 +7,7 @@ import { isCleanEnd, readControlHead } from './control-file.js';
 import { restoreFromAside } from './copy/kept-files.js';
 import { finishSwap, readUnfinished } from './copy/unfinished-data.js';
 import { canServerRun } from './kill.js';
+import { scanServerProcesses } from './processes.js';
 
 export type ServerCondition =
   | { readonly kind: 'running' }
@@ -18,9 +20,16 @@ export type ServerCondition =
       readonly unfinished: boolean;
     };
 
+/** The logger outlives a crash while a hanging archive_command or restore_command holds its pipe. */
+function isRunning(data: string): boolean {
+  if (!canServerRun(data)) return false;
+  const [first, second] = scanServerProcesses(data);
+  return second !== undefined || !first?.title.endsWith(': logger');
+}
+
 export function inspectServer(data: string): ServerCondition {
   finishSwap(data);
-  if (canServerRun(data)) return { kind: 'running' };
+  if (isRunning(data)) return { kind: 'running' };
   restoreFromAside(data);
   if (readUnfinished(data) !== null)
     return { kind: 'stopped', clean: false, standbySignal: true, fenced: true, unfinished: true };
@@ -29,7 +38,7 @@ export function inspectServer(data: string): ServerCondition {
   const standbySignal = !handingOver && existsSync(join(data, 'standby.signal'));
   const clean = isCleanEnd(readControlHead(data).state);
   // Check again after reading the files, because the server may have been started meanwhile.
-  if (canServerRun(data)) return { kind: 'running' };
+  if (isRunning(data)) return { kind: 'running' };
   const fenced = isMarkedFenced(data) || handingOver;
   return { kind: 'stopped', clean, standbySignal, fenced, unfinished: false };
 }

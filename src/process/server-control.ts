@@ -82,6 +82,10 @@ export interface ServerControlOptions {
 
 export const defaultLostWalLimitBytes = 1024 ** 3;
 
+interface CopyOptions extends Pick<CopyRequest, 'onProgress'> {
+  readonly damaged?: DamagedData | undefined;
+}
+
 export interface ServerControl {
   inspect(): Promise<ServerCondition>;
   endAllProcesses(boundMs: number): Promise<boolean>;
@@ -138,7 +142,7 @@ export interface ServerControl {
    */
   prepareCopy(source: string, mayEmpty: boolean, damaged?: DamagedData): Promise<void>;
   /** Resolves with remarks on the method and on old data that could not be removed, or with ''. */
-  copy(source: string, mayEmpty: boolean, epoch?: number, damaged?: DamagedData): Promise<string>;
+  copy(source: string, mayEmpty: boolean, epoch?: number, options?: CopyOptions): Promise<string>;
   /** Before a rewind or copy: saves the WAL that only this server has. Null if there is none. */
   setLostWalAside(source: string, sameNumberTwice: boolean): Promise<LostWal | null>;
   /**
@@ -500,10 +504,16 @@ class LocalServerControl implements ServerControl {
     await prepareCopy(this.#copyRequest(source, mayEmpty, damaged));
   }
 
-  async copy(source: string, mayEmpty: boolean, epoch = 0, damaged?: DamagedData): Promise<string> {
+  async copy(
+    source: string,
+    mayEmpty: boolean,
+    epoch = 0,
+    { damaged, onProgress }: CopyOptions = {},
+  ): Promise<string> {
     const { how, old, trouble } = await copyFrom({
       ...this.#copyRequest(source, mayEmpty, damaged),
       epoch,
+      ...(onProgress && { onProgress }),
       command: {
         ...(this.#options.cloneCommand?.() ?? { text: '', nodeName: '' }),
         environment: serverEnvironment(this.#data),

@@ -24,6 +24,7 @@ const commands: Readonly<Record<string, readonly [command: string, argumentsOf: 
   make_node: ['make-node', positional],
   make_replica: ['make-replica', positional],
   switchover: ['switchover', positional],
+  rebuild: ['rebuild', positional],
   failover: ['failover', positional],
   pause: ['pause', none],
   resume: ['resume', (_, named) => (named.get('master_is_down') === 'true' ? ['--master-is-down'] : [])],

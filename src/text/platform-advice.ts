@@ -57,8 +57,7 @@ export function howTo(task: keyof typeof ways, platform: Platform = 'unknown'): 
 }
 
 /** How a node whose data are damaged gets a fresh copy. */
-export function howToReplaceData(dataDirectory: string, platform: Platform): string {
-  if (platform === 'run')
-    return `${howTo('stop-worker', platform)}, move ${dataDirectory} aside or give it an empty volume, and start it again`;
-  return `stop its worker (${howTo('stop-worker', platform)}), and run on its host: pgkeeper rejoin -D ${shellWord(dataDirectory)} --copy`;
+export function howToReplaceData(node: string, dataDirectory: string, platform: Platform): string {
+  const byHand = `, or with its worker stopped: pgkeeper rejoin -D ${shellWord(dataDirectory)} --copy`;
+  return `run pgkeeper rebuild ${shellWord(node)}${platform === 'run' ? ', or start it with an empty volume' : byHand}`;
 }

@@ -3,13 +3,14 @@
  * decisions and does no I/O itself.
  */
 
+import { type ClusterDigest, clusterDigest } from '../core/cluster-digest.js';
 import { standbysInDoubt } from '../core/detection/wal-comparison.js';
 import { gateOrder } from '../core/gate-time.js';
 import { guardOrder } from '../core/guard-deadline.js';
 import { lapseVotes } from '../core/lease/lease.js';
 import { voterNamed, votersOf } from '../core/links/links.js';
 import { isStarvedMaster } from '../core/links/starvation.js';
-import type { KeeperEvent } from '../core/model/events.js';
+import type { KeeperEvent, Rebuild } from '../core/model/events.js';
 import { newKeeper } from '../core/model/new-keeper.js';
 import { comesBackFenced, isMasterLeaving } from '../core/model/plan.js';
 import type { Note } from '../core/model/reasons.js';
@@ -22,6 +23,7 @@ import {
   type Voter,
 } from '../core/model/types.js';
 import { type NodeView, nodeView } from '../core/node-view.js';
+import { mayRebuild } from '../core/own-server/rejoin.js';
 import { stateName, step } from '../core/step.js';
 import { stopKeeper } from '../core/stop.js';
 import type { Ports } from '../ports.js';
@@ -148,6 +150,32 @@ export class Worker {
   /** Logs the note, and writes it to the events table when a master takes writes. */
   note(note: Note): void {
     this.#receive({ kind: 'note', ...note });
+  }
+
+  digest(): ClusterDigest {
+    return clusterDigest(this.#keeper);
+  }
+
+  /** It has won its election. */
+  isMaster(): boolean {
+    return this.#keeper.role.kind === 'master';
+  }
+
+  /** Its server is not registered. */
+  isIdle(): boolean {
+    return this.#keeper.role.kind === 'idle';
+  }
+
+  setNextMaster(name: string | null, epoch: number): void {
+    this.#receive({ kind: 'next-master', name, epoch });
+  }
+
+  mayRebuild(rebuild: Rebuild): boolean {
+    return !this.#stopped && mayRebuild(this.#keeper, rebuild);
+  }
+
+  rebuild(rebuild: Rebuild): void {
+    this.#receive({ kind: 'rebuild', ...rebuild });
   }
 
   changeSettings(settings: CoreSettings): void {

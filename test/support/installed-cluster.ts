@@ -27,9 +27,9 @@ export class InstalledCluster extends TestCluster {
     await this.untilSettled(first.name);
   }
 
-  async join(name: string, { server }: TestNode, ...more: readonly string[]): Promise<void> {
+  async join(name: string, { server }: TestNode, ...more: readonly string[]): Promise<string> {
     const from = ['--from', `${server.host}:${server.port}`, '--password-file', this.passfile];
-    await this.#setUp(await this.addServer(name), 'join', ...from, ...more);
+    return this.#setUp(await this.addServer(name), 'join', ...from, ...more);
   }
 
   /** Runs a command on that node's host, and returns its output. Rejects if it fails. */
@@ -84,7 +84,8 @@ export class InstalledCluster extends TestCluster {
     return null;
   }
 
-  async #setUp(node: TestNode, ...command: readonly string[]): Promise<void> {
+  /** Returns the command's output. */
+  async #setUp(node: TestNode, ...command: readonly string[]): Promise<string> {
     const { name, host, port, folder, dataDirectory, installation } = node.server;
     const settings = {
       // A killed server must leave nothing outside its folder.
@@ -94,17 +95,17 @@ export class InstalledCluster extends TestCluster {
       ...this.options.settings,
       ...this.options.settingsOf?.[name],
     };
-    await this.run(
-      node,
+    const { stdout, stderr } = await this.#execute(node, [
       ...command,
       ...['-D', dataDirectory, '--name', name, '--host', host, '--port', String(port), '--no-service'],
       ...['--bin-directory', installation.binDirectory],
       ...Object.entries(settings).flatMap((setting) => ['--set', setting.join('=')]),
-    );
+    ]);
     // The test's clients log in without a password.
     const rules = join(dataDirectory, 'pg_hba.conf');
     writeFileSync(rules, `host all postgres all trust\n${readFileSync(rules, 'utf8')}`);
     node.server.signalPostmaster('SIGHUP');
     node.worker.start();
+    return stdout + stderr;
   }
 }

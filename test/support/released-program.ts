@@ -1,6 +1,6 @@
 /** Builds the program and SQL objects of a past release from git history, in a temporary folder. */
 import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync, symlinkSync } from 'node:fs';
+import { chmodSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { packageFolder } from './extension-files.js';
@@ -38,6 +38,8 @@ export class ReleasedProgram {
     const archive = git('archive', commit);
     if (archive.status !== 0) return null;
     const folder = mkdtempSync(join(tmpdir(), 'pgkeeper-released-'));
+    // Root's commands become the owner of the server.
+    chmodSync(folder, 0o755);
     execFileSync('tar', ['x', '-C', folder], { input: archive.stdout });
     symlinkSync(join(packageFolder, 'node_modules'), join(folder, 'node_modules'));
     execFileSync(process.execPath, [join(folder, 'scripts', 'build.mjs')], { stdio: 'pipe' });

@@ -1,7 +1,6 @@
--- Sets is_sync and is_nextmaster by the rule of pg_keeper 2.0. A standby is_sync if the configured
--- synchronous_standby_names lists it; case is ignored, and "*" matches every node. The first of those is the
--- preferred next master. If there is none, it is the standby with the lowest seqno.
--- This function does not know which nodes are alive, so the master's worker may prefer another node.
+-- Sets is_sync: the configured synchronous_standby_names lists the standby. Case is ignored, and "*" matches every node.
+-- is_nextmaster belongs to the master's worker, which knows the election's ranking. Only while none runs does it follow
+-- the rule of pg_keeper 2.0: the first listed standby, or else that with the lowest seqno.
 -- It takes two updates, because the unique index forbids two next masters even within one statement.
 
 create function pgkeeper.refresh_flags() returns void
@@ -16,6 +15,8 @@ begin
     from pgkeeper.node_info n
     left join pgkeeper.wished_names(wish) w on lower(w.name collate "C") in (lower(n.name collate "C"), '*')
     where not n.is_master
+      and not exists (select from pgkeeper.node_plan p where p.name = n.name and (p.maintenance or p.priority = 0))
+      and (n.is_nextmaster or not pgkeeper.worker_beside((select c.master from pgkeeper.cluster_state c)))
     order by w.place nulls last, n.seqno
     limit 1;
   update pgkeeper.node_info n set is_nextmaster = false
@@ -32,4 +33,4 @@ end
 $$;
 
 comment on function pgkeeper.refresh_flags() is
-  'Sets is_sync and is_nextmaster of all nodes from the configured synchronous_standby_names.';
+  'Sets is_sync from the configured synchronous_standby_names, and is_nextmaster while no worker does.';

@@ -23,6 +23,10 @@ begin
   -- Check this before locking a row. After a row lock the commit waits for standbys, which may be down for
   -- long.
   if not exists (select from pgkeeper.node_info n where n.name = wanted_name or n.seqno = wanted_seqno) then
+    if exists (select from pgkeeper.node_info n where n.seqno::text = wanted_name) then
+      raise notice 'no node has the name "%"', wanted_name
+        using hint = format('To remove the node with that seqno, leave out the quotes: SELECT pgkeeper.del_node(%s);', wanted_name);
+    end if;
     return false;
   end if;
   perform from pgkeeper.cluster_state c for update;

@@ -36,6 +36,13 @@ begin
                         then 'End the maintenance of another node first. ' else '' end
                    || format('To continue without a failover candidate: SELECT pgkeeper.set_maintenance(%L, true, accept_no_candidate => true).', node);
   end if;
+  if "on" and pgkeeper.candidate_beside(node) and not exists (
+    select from pgkeeper.node_info n left join pgkeeper.node_plan p on p.name = n.name
+    where not n.is_master and n.name <> node and not coalesce(p.maintenance, false) and coalesce(p.priority, 1) > 0
+      and pgkeeper.worker_beside(n.name) and n.name in (select r.application_name from pg_stat_replication r)
+  ) then
+    raise warning 'no node could replace the master now: every other candidate is down, or has no running worker';
+  end if;
   insert into pgkeeper.node_plan as p (name, maintenance) values (node, "on")
     on conflict (name) do update set maintenance = excluded.maintenance;
   insert into pgkeeper.events (epoch, node, code, sentence)

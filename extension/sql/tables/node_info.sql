@@ -25,7 +25,7 @@ comment on column pgkeeper.node_info.name is 'Name of the node; equals applicati
 comment on column pgkeeper.node_info.conninfo is
   'libpq connection string by which the workers reach the node. It may contain a password.';
 comment on column pgkeeper.node_info.is_master is 'The master of the current epoch; at most one row.';
-comment on column pgkeeper.node_info.is_nextmaster is 'Preferred next master; at most one row.';
+comment on column pgkeeper.node_info.is_nextmaster is 'The node that would be promoted now; at most one row.';
 comment on column pgkeeper.node_info.is_sync is 'Named in synchronous_standby_names.';
 comment on sequence pgkeeper.node_info_seqno_seq is 'Generates node_info.seqno.';
 comment on index pgkeeper.node_info_one_master is 'At most one master.';

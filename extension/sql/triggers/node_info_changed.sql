@@ -23,6 +23,11 @@ begin
     end if;
   end if;
   perform from pgkeeper.cluster_state c for update;
+  -- nextval logs 32 values ahead, which the next master would skip. setval logs the exact one.
+  if tg_table_name like '%info' and tg_op = 'INSERT' and has_sequence_privilege('pgkeeper.node_info_seqno_seq', 'update')
+     and has_sequence_privilege('pgkeeper.node_info_seqno_seq', 'select') then
+    perform setval('pgkeeper.node_info_seqno_seq', s.last_value, s.is_called) from pgkeeper.node_info_seqno_seq s;
+  end if;
   if tg_table_name = 'node_info' and tg_level = 'ROW' then
     perform pgkeeper.forget_replication_host(to_jsonb(old), to_jsonb(new));
   end if;

@@ -61,3 +61,12 @@ alter table pgkeeper.upgrade enable always trigger guard, enable always trigger 
 
 comment on trigger guard on pgkeeper.upgrade is 'Keeps out members of pg_write_all_data.';
 comment on trigger guard_rows on pgkeeper.upgrade is 'Keeps out their subscriptions.';
+
+create trigger guard before insert or update or delete or truncate on pgkeeper.rebuilds
+  for each statement execute function pgkeeper.require_grant();
+create trigger guard_rows after insert or update or delete on pgkeeper.rebuilds
+  for each row execute function pgkeeper.require_grant();
+alter table pgkeeper.rebuilds enable always trigger guard, enable always trigger guard_rows;
+
+comment on trigger guard on pgkeeper.rebuilds is 'Keeps out members of pg_write_all_data.';
+comment on trigger guard_rows on pgkeeper.rebuilds is 'Keeps out their subscriptions.';

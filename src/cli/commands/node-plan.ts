@@ -28,18 +28,21 @@ export async function runMaintenance(
   if (wanted !== 'on' && wanted !== 'off')
     throw new CommandFailure(exitCodes.usage, `maintenance must be "on" or "off", not "${wanted}"`);
   const values = [node, wanted === 'on', options.acceptNoCandidate === true];
-  const { changed, warning } = await onMaster(conninfoOf(options), async (session) => ({
-    changed: await call(session.client, 'select pgkeeper.set_maintenance($1, $2, $3) as done', values),
-    warning: wanted === 'on' ? await votesWarning(session, node) : null,
-  }));
-  if (options.json === true)
-    printJson({ node, maintenance: wanted === 'on', changed, warnings: warning === null ? [] : [warning] });
+  const warnings: string[] = [];
+  const changed = await onMaster(conninfoOf(options), async (session) => {
+    session.client.on('notice', ({ message }) => warnings.push(message ?? ''));
+    const done = await call(session.client, 'select pgkeeper.set_maintenance($1, $2, $3) as done', values);
+    const ofVotes = wanted === 'on' ? await votesWarning(session, node) : null;
+    if (ofVotes !== null) warnings.unshift(ofVotes);
+    return done;
+  });
+  if (options.json === true) printJson({ node, maintenance: wanted === 'on', changed, warnings });
   const what =
     wanted === 'on'
       ? 'is in maintenance: it will not be promoted, and its worker leaves its server alone'
       : 'is not in maintenance';
   say(`${node} ${what}${changed ? '' : ', as before'}`);
-  if (warning !== null) say(`warning: ${warning}`);
+  for (const warning of warnings) say(`warning: ${warning}`);
   return exitCodes.done;
 }
 

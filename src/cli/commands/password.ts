@@ -3,7 +3,6 @@ import { resolve } from 'node:path';
 import pg from 'pg';
 import { withSession } from '../../cluster/connection/session.js';
 import { answered, type ClusterPoll, pollWithReplicas } from '../../cluster/polls/cluster-poll.js';
-import { onMaster } from '../../cluster/polls/on-master.js';
 import { keywordOf, withKeywords } from '../../core/formats/conninfo.js';
 import { targetOf } from '../../postgres/client/connect.js';
 import { scramVerifier } from '../../postgres/client/new-password.js';
@@ -146,7 +145,11 @@ async function restore(local: Local, username: string | undefined): Promise<void
 }
 
 /** Before PostgreSQL 16, only a superuser may alter a role with REPLICATION. */
-async function alterRole({ place, login, role }: Local, password: string, username: string | undefined): Promise<void> {
+async function alterRole(
+  { place, login, role }: Local,
+  password: string,
+  username: string | undefined,
+): Promise<void> {
   const directory = directoryAt(place);
   const superuser = { owner: ownerFor(directory.path), username, dbname: targetOf(login).database };
   await withSuperuser(directory, superuser, async ({ client }) => {

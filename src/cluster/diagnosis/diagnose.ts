@@ -30,6 +30,7 @@ import { lateRenewalFindings, overloadFindings } from './subjects/load.js';
 import { logicalFindings } from './subjects/logical-slots.js';
 import { loginFindings } from './subjects/logins.js';
 import { otherWalFindings } from './subjects/other-wal.js';
+import { outageFindings } from './subjects/outage.js';
 import { plannedFindings } from './subjects/planned-work.js';
 import { quorumFindings } from './subjects/quorum.js';
 import { reachabilityFindings } from './subjects/reachability.js';
@@ -74,6 +75,7 @@ export function diagnose({
 }: Survey): Diagnosis {
   const forecast = forecastOf(cluster);
   const findings = [
+    ...outageFindings(cluster, reach),
     ...identityFindings(cluster),
     ...otherWalFindings(cluster),
     ...reachabilityFindings(cluster, reach),

@@ -44,13 +44,13 @@ export function statusFrom(diagnosis: Diagnosis): ClusterStatus {
     sync_set: syncSetOf(registry),
     pause: pauseOf(registry),
     quorum: votesOfMaster(cluster),
-    nodes: cluster.nodes.map((node) => nodeStatus(cluster, node, master)),
+    nodes: cluster.nodes.map((node) => nodeStatus(diagnosis, node, master)),
     replicas: replicaStatuses(cluster),
     warnings: findingsFor('status', diagnosis).map(warningText),
   };
 }
 
-function nodeStatus(cluster: ClusterPoll, node: NodePoll, master: Answered | null): NodeStatus {
+function nodeStatus({ cluster, forecast }: Diagnosis, node: NodePoll, master: Answered | null): NodeStatus {
   const { voter } = node;
   const poll = answered(node);
   const observation = poll?.observation ?? null;
@@ -68,7 +68,7 @@ function nodeStatus(cluster: ClusterPoll, node: NodePoll, master: Answered | nul
     role: isWitness ? 'witness' : isMaster ? 'master' : 'standby',
     state: isWitness && poll !== null ? 'witness' : (state ?? 'unreachable'),
     reachable: poll !== null,
-    is_nextmaster: registered?.is_nextmaster ?? false,
+    is_nextmaster: forecast.would_promote === voter.name,
     is_sync: syncSetOf(cluster.registry).members.includes(voter.name) && !walDiffers,
     sync_state:
       master?.observation.inRecovery === false && (observation === null || hasStream(observation))

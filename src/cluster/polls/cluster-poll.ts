@@ -120,6 +120,12 @@ function votersOf(registry: Registry): readonly Voter[] {
   return [...known.values()].sort((a, b) => a.seqno - b.seqno);
 }
 
+interface ConnectedServer {
+  readonly deadlineMs?: number;
+  /** If the caller knows it, that node is not polled again at its registered address. */
+  readonly name?: string;
+}
+
 /** A newer registry may list servers that the connected server does not know. Each round polls those. */
 const pollRounds = 3;
 
@@ -131,9 +137,9 @@ export async function pollCluster(
   session: Session,
   onBehalfOf: AskedNode | null = null,
   withReplicas = false,
-  askedDeadlineMs?: number,
+  connected: ConnectedServer = {},
 ): Promise<ClusterPoll | null> {
-  const asked = await pollAsked(session, askedDeadlineMs);
+  const asked = await pollAsked(session, connected.deadlineMs);
   let registry = asked.observation.registry;
   if (registry === null) {
     await refuseOtherDatabase(session);
@@ -152,7 +158,10 @@ export async function pollCluster(
     if (missing.length === 0) break;
     const found = await Promise.all(
       missing.map(async (voter) => {
-        const poll = await pollOrAsked(known, voter, asked, voter.kind === 'node');
+        const poll =
+          voter.name === connected.name
+            ? asked
+            : await pollOrAsked(known, voter, asked, voter.kind === 'node');
         if (poll.kind === 'answered') void pollReplicas(poll.observation.registry);
         return { voter, poll };
       }),

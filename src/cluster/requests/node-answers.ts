@@ -62,7 +62,7 @@ export class NodeAnswers {
   }
 
   async read(): Promise<Answers> {
-    const cluster = await pollCluster(this.#master, null, false, masterDeadlineMs);
+    const cluster = await pollCluster(this.#master, null, false, { deadlineMs: masterDeadlineMs });
     if (cluster === null)
       throw new CommandFailure(exitCodes.refused, 'no node is registered', [
         'On the master: pgkeeper add-node NAME CONNINFO',

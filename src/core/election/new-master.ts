@@ -44,7 +44,7 @@ export function newMaster(k: Keeper, oldMaster: string | null, fileWish: string 
     leavingSince: new Map(),
     wishAt: Number.NEGATIVE_INFINITY,
     flagsSent: '',
-    successors: null,
+    nextMaster: undefined,
     probedAt: k.now,
     ownAliveAt: k.now,
     logins: { sentAt: k.now, waitingSince: null, areSlow: false },

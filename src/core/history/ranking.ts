@@ -331,6 +331,17 @@ export function mustBeRemade(obs: Observation, target: Observation): boolean {
 /** The catch-up fetches this much WAL in a moment. */
 const nearBytes = 16n * 1024n * 1024n;
 
+/** The streams of that server that are near the most advanced one. Their positions were all read at one moment. */
+export function standbysKeepingUp({ replication }: Observation): readonly string[] {
+  const streams = replication.filter(({ state }) => state === 'streaming');
+  return streams
+    .filter(
+      ({ flushLsn }) =>
+        flushLsn !== null && streams.every((other) => (other.flushLsn ?? 0n) - flushLsn < nearBytes),
+    )
+    .map(({ name }) => name);
+}
+
 /** True for a candidate in the last master's zone, unless another one has far more WAL. */
 export function leadsByZone(candidate: Candidate, all: readonly Candidate[]): boolean {
   const isNear = (other: Candidate): boolean =>

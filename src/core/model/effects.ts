@@ -71,7 +71,8 @@ export type Command =
   | { readonly kind: 'write-voters'; readonly voters: readonly Voter[] }
   | {
       readonly kind: 'write-flags';
-      readonly nextMaster: string | null;
+      /** Undefined leaves that flag as it is. */
+      readonly nextMaster: string | null | undefined;
       readonly syncNames: readonly string[];
     }
   /** Asks whether the master still has the WAL from this position on. */
@@ -117,7 +118,12 @@ export interface WitnessKey {
 }
 
 /** How a server rejoins: by pg_rewind if possible, or by a fresh copy for the reason given. */
-export type RejoinMode = 'rewind-or-copy' | 'copy-other-history' | 'copy-missing-wal';
+export type RejoinMode =
+  | 'rewind-or-copy'
+  | 'copy-other-history'
+  | 'copy-missing-wal'
+  | 'copy-asked'
+  | 'copy-damaged';
 
 /** One run of a server. A null conninfo means the local server. */
 export interface ComparedServer {

@@ -1,5 +1,7 @@
 /** Everything that can happen to a keeper. Every event comes with the worker's monotonic time (see step.ts). */
+
 import type { Lsn } from '../formats/lsn.js';
+import type { RejoinMode } from './effects.js';
 import type { Note } from './reasons.js';
 import type { LinkFailure, Observation, Registry, WalVerdict } from './types.js';
 
@@ -67,6 +69,9 @@ export type KeeperEvent =
     }
   /** A replica shows that it took over while every node was down. `registry` is its cluster state. */
   | { readonly kind: 'taken-over'; readonly registry: Registry }
+  /** The diagnosis of that epoch names the node that would be promoted now. */
+  | { readonly kind: 'next-master'; readonly name: string | null; readonly epoch: number }
+  | ({ readonly kind: 'rebuild' } & Rebuild)
   | { readonly kind: 'session-opened'; readonly voter: string; readonly attempt: number }
   | {
       readonly kind: 'session-lost';
@@ -169,3 +174,14 @@ export type KeeperEvent =
       readonly ran: boolean;
     }
   | { readonly kind: 'settings'; readonly settings: import('./types.js').CoreSettings };
+
+/** An operator's request for a fresh copy. The worker has verified that `master` holds a majority in `epoch`. */
+export interface Rebuild {
+  readonly master: string;
+  readonly epoch: number;
+  /** These four are as in the effect `rejoin-server`. */
+  readonly source: string;
+  readonly mode: RejoinMode;
+  readonly follow: string;
+  readonly mayEmpty: boolean;
+}

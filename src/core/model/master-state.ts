@@ -70,7 +70,8 @@ export interface Master {
   readonly leavingSince: Map<string, number>;
   wishAt: number;
   flagsSent: string;
-  successors: Successors | null;
+  /** The node that would be promoted now. Undefined until the first diagnosis. */
+  nextMaster: string | null | undefined;
   probedAt: number;
   /** When the local postmaster last made progress. */
   ownAliveAt: number;
@@ -165,17 +166,6 @@ export interface Handover {
   lsn: Lsn | null;
   /** What to write to the request if the switchover ends on this node. */
   outcome: { readonly state: RequestState; readonly reason: string } | null;
-}
-
-/**
- * The possible next masters in order, the inputs that they were computed from, and what was last published.
- */
-export interface Successors {
-  readonly nodes: readonly Voter[];
-  readonly wished: readonly string[];
-  readonly names: readonly string[];
-  readonly next: string | null;
-  readonly told: string;
 }
 
 /** The user's desired synchronous configuration, resolved for one master. */

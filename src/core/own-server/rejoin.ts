@@ -7,7 +7,7 @@ import { ballotText } from '../history/ballot.js';
 import { linkOf, livingMaster, ownLink, serverNamed, voterNamed } from '../links/links.js';
 import { due, note, type Turn } from '../links/turn.js';
 import type { RejoinMode } from '../model/effects.js';
-import type { KeeperEvent, LostWal } from '../model/events.js';
+import type { KeeperEvent, LostWal, Rebuild } from '../model/events.js';
 import type { ReasonRecord } from '../model/reasons.js';
 import type { Keeper, Link, Role } from '../model/state.js';
 import { isOnThisHistory } from '../model/types.js';
@@ -45,18 +45,58 @@ export function enterRejoin(k: Keeper, turn: Turn, source: Link, mode: RejoinMod
     ballotText(ballot),
     source.obs?.primaryConninfo ?? '',
   );
-  note(k, turn, 'rejoin-started', { master: source.voter, why, mode });
-  k.role = {
-    kind: 'rejoining',
-    since: k.now,
-    source: source.voter,
-    pausedUntil: Number.POSITIVE_INFINITY,
-    tries: k.rejoinTries,
-  };
   // A standby that only lacks WAL has intact data, and the master may die before the copy is complete. So
   // those data may be deleted first only if another standby streams.
   const mayEmpty = mode !== 'copy-missing-wal' || hasOtherStandby(k, source);
-  turn.effects.push({ kind: 'rejoin-server', source: replicationConninfo(master), mode, follow, mayEmpty });
+  beginRejoin(
+    k,
+    turn,
+    { master: source.voter, source: replicationConninfo(master), mode, follow, mayEmpty },
+    why,
+  );
+}
+
+function beginRejoin(
+  k: Keeper,
+  turn: Turn,
+  { master, source, mode, follow, mayEmpty }: Omit<Rebuild, 'epoch'>,
+  why: string,
+): void {
+  note(k, turn, 'rejoin-started', { master, why, mode });
+  k.role = {
+    kind: 'rejoining',
+    since: k.now,
+    source: master,
+    pausedUntil: Number.POSITIVE_INFINITY,
+    tries: k.rejoinTries,
+  };
+  turn.effects.push({ kind: 'rejoin-server', source, mode, follow, mayEmpty });
+}
+
+/** False while the local server may be a master, and while this worker elects, starts, fences or copies it. */
+export function mayRebuild(k: Keeper, { epoch }: Rebuild): boolean {
+  const { role } = k;
+  if ((k.registry?.epoch ?? 0) > epoch) return false;
+  switch (role.kind) {
+    case 'standby':
+      return role.suspicion === null;
+    case 'replica':
+      return true;
+    case 'starting':
+      return role.wasMaster !== true && ownLink(k).failure === 'speaks';
+    case 'down':
+      return ['crashed', 'retired', ...(role.wasMaster ? [] : ['stopped-clean', 'unknown'])].includes(
+        role.server,
+      );
+    case 'rejoining':
+      return Number.isFinite(role.pausedUntil);
+    default:
+      return false;
+  }
+}
+
+export function ingestRebuild(k: Keeper, turn: Turn, rebuild: Rebuild): void {
+  if (mayRebuild(k, rebuild)) beginRejoin(k, turn, rebuild, 'an operator has requested a fresh copy');
 }
 
 function hasOtherStandby(k: Keeper, { obs }: Link): boolean {

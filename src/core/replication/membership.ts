@@ -8,10 +8,10 @@ import { canSpare, isVoteGood, majorityOf, neededOf, neededVotes } from '../leas
 import { keepsRow } from '../lease/witness.js';
 import { linkOf, ownLink, votersOf } from '../links/links.js';
 import { due, isIdle, note, send, type Turn } from '../links/turn.js';
-import type { Master, Successors } from '../model/master-state.js';
+import type { KeeperEvent } from '../model/events.js';
+import type { Master } from '../model/master-state.js';
 import type { Arrived, Keeper } from '../model/state.js';
 import { failoverTimeMs, holdNames, type Registry, type Voter } from '../model/types.js';
-import { isInHomeZone } from '../model/zones.js';
 import { flushedBy } from './established.js';
 
 export function decideMembership(k: Keeper, turn: Turn, m: Master): void {
@@ -199,51 +199,29 @@ function withoutPlan(voter: Voter): Voter {
   return rest;
 }
 
-/**
- * Writes is_nextmaster (the first live node of the desired configuration, else the live node with the lowest
- * seqno) and is_sync (the nodes of the desired configuration).
- */
+/** Writes is_nextmaster (from the worker's diagnosis) and is_sync (the nodes of the desired configuration). */
 function writeFlags(k: Keeper, turn: Turn, m: Master, registry: Registry): void {
-  const wished = m.wishedMembers;
-  const successors = successorsOf(k, m, registry);
-  const aliveSince = k.now - failoverTimeMs(k.settings);
-  const next =
-    successors.names.find((name) => (m.streamingAt.get(name) ?? Number.NEGATIVE_INFINITY) > aliveSince) ??
-    null;
-  if (m.flagsSent !== '' && m.flagsSent === successors.told && successors.next === next) return;
-  const key = JSON.stringify([next, wished, [...successors.names].sort()]);
-  m.successors = { ...successors, next, told: key };
-  if (key === m.flagsSent) return;
-  if (!send(k, turn, ownLink(k), { kind: 'write-flags', nextMaster: next, syncNames: wished })) return;
-  m.flagsSent = key;
-  note(k, turn, 'next-master', { next: next ?? 'nobody' });
+  const { wishedMembers: syncNames } = m;
+  // A busy worker makes no new diagnosis.
+  const streamedAt = m.streamingAt.get(m.nextMaster ?? '') ?? k.now;
+  const isGone =
+    k.now - streamedAt > failoverTimeMs(k.settings) && k.links.get(m.nextMaster ?? '')?.session !== 'open';
+  const nextMaster = isGone ? null : m.nextMaster;
+  // add_node and del_node write is_sync too.
+  const key = JSON.stringify([{ nextMaster }, syncNames, registry.nodes.map(({ seqno }) => seqno)]);
+  if (key !== m.flagsSent && send(k, turn, ownLink(k), { kind: 'write-flags', nextMaster, syncNames }))
+    m.flagsSent = key;
 }
 
-/**
- * The possible successors, best first: the desired standbys, then the rest by seqno. Of each, those in the
- * master's zone come first.
- */
-function successorsOf(k: Keeper, m: Master, registry: Registry): Successors {
-  const { wishedMembers: wished } = m;
-  if (m.successors?.nodes === registry.nodes && m.successors.wished === wished) return m.successors;
-  const standbys = registry.nodes.filter(
-    ({ kind, name, maintenance, priority }) =>
-      kind === 'node' && name !== k.settings.name && maintenance !== true && priority !== 0,
-  );
-  const homeFirst = (a: string, b: string): number =>
-    Number(isInHomeZone(registry, b)) - Number(isInHomeZone(registry, a));
-  const bySeqno = [...standbys]
-    .sort((a, b) => a.seqno - b.seqno)
-    .map((node) => node.name)
-    .sort(homeFirst);
-  const inWish = wished.filter((name) => bySeqno.includes(name)).sort(homeFirst);
-  return {
-    nodes: registry.nodes,
-    wished,
-    names: [...new Set([...inWish, ...bySeqno])],
-    next: null,
-    told: '',
-  };
+/** No election reads the flag. */
+export function ingestNextMaster(
+  k: Keeper,
+  turn: Turn,
+  { name, epoch }: Extract<KeeperEvent, { kind: 'next-master' }>,
+): void {
+  if (k.role.kind !== 'master' || epoch !== k.registry?.epoch || name === k.role.nextMaster) return;
+  k.role.nextMaster = name;
+  note(k, turn, 'next-master', { next: name ?? 'nobody' });
 }
 
 export function ingestMembership(m: Master, { command, answer }: Arrived): void {

@@ -1,8 +1,8 @@
 /** `GET /metrics/cluster`: the findings of a poll. Unlike `/metrics`, it connects to every node. */
 
-import { diagnose, troublesOf } from '../../cluster/diagnosis/diagnose.js';
+import { diagnose } from '../../cluster/diagnosis/diagnose.js';
 import type { Finding } from '../../cluster/diagnosis/finding.js';
-import { verdictFindings } from '../../cluster/diagnosis/subjects/failover.js';
+import { troublesWithVerdict } from '../../cluster/diagnosis/published.js';
 import type { ClusterPoll } from '../../cluster/polls/cluster-poll.js';
 import { Scrape } from '../../http/metrics/scrape.js';
 import type { Answer, NodeSource, Route } from '../../http/route.js';
@@ -24,11 +24,8 @@ export function findingMetricsRoute(source: NodeSource, snapshot: ClusterSnapsho
   return { isOpen: false, answer };
 }
 
-/** The dashboard's warnings, and a blocked failover, which it shows in a panel of its own. */
 export function measuredFindings(cluster: ClusterPoll): readonly Finding[] {
-  const diagnosis = diagnose({ cluster });
-  const verdict = verdictFindings(diagnosis.forecast, diagnosis.findings);
-  return [...troublesOf(diagnosis), ...verdict.filter(({ level }) => level === 'problem')];
+  return troublesWithVerdict(diagnose({ cluster }));
 }
 
 /** `found` is null if no server could be polled. */

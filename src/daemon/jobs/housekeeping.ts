@@ -5,6 +5,7 @@
 
 import type pg from 'pg';
 import type { Logger } from '../../logging.js';
+import { expireRebuilds } from '../../postgres/registry/rebuilds.js';
 import { compareMinor, type InstalledSchema, judgeSchema } from '../../postgres/registry/schema-version.js';
 import { eventBatch, runUpkeep } from '../../postgres/upkeep/housekeeping.js';
 import { advanceSequences } from '../../postgres/upkeep/sequences.js';
@@ -40,6 +41,7 @@ export class Housekeeping {
   /** The value of #confLoadedAt for which the log file was noted. */
   #logFileNotedFor: string | null = null;
   #retentionAt = 0;
+  #schema: InstalledSchema | null = null;
 
   constructor(options: HousekeepingOptions) {
     this.#options = options;
@@ -61,13 +63,23 @@ export class Housekeeping {
       deadlineMs,
     );
     if (tidies) this.#takeDeleted(found.deletedEvents);
+    this.#schema = found.schema ?? this.#schema;
     this.#judge(found.schema);
     const reloaded = this.#confLoadedAt !== null && this.#confLoadedAt !== found.confLoadedAt;
     this.#confLoadedAt = found.confLoadedAt;
     onAnswer(reloaded);
     if (this.#confLoadedAt !== this.#logFileNotedFor) onLogFileDue();
-    if (situation().isMaster && situation().isCalm) await this.#advanceSequences(client, found.schema);
+    if (situation().isMaster && situation().isCalm) {
+      await this.#advanceSequences(client);
+      await expireRebuilds(client).catch(() => undefined);
+    }
     return isSpare ? 'busy' : 'idle';
+  }
+
+  /** Whether the local server had the SQL objects of that release, or newer ones, at the last run. */
+  hasObjectsOf(version: string): boolean {
+    const schema = this.#schema;
+    return schema !== null && 'version' in schema && compareMinor(schema.version, version) >= 0;
   }
 
   async noteLogFile(): Promise<Next> {
@@ -82,8 +94,8 @@ export class Housekeeping {
     return 'asleep';
   }
 
-  async #advanceSequences(client: pg.Client, schema: InstalledSchema | null): Promise<void> {
-    if (schema === null || !('version' in schema) || compareMinor(schema.version, '0.3.0') < 0) return;
+  async #advanceSequences(client: pg.Client): Promise<void> {
+    if (!this.hasObjectsOf('0.3.0')) return;
     const moved = await advanceSequences(client, deadlineMs).catch(() => []);
     if (moved.length > 0)
       this.#options.logger.warn(

@@ -54,7 +54,7 @@ export class StartWatch {
       this.stop();
       return 'asleep';
     }
-    const repair = howToReplaceData(dataDirectory, localPlatform(dataDirectory));
+    const repair = howToReplaceData(node, dataDirectory, localPlatform(dataDirectory));
     warnings.warn(
       'start',
       `the server does not start; if its data are damaged, and another node is master, ${repair}`,

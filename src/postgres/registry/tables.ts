@@ -184,6 +184,34 @@ export interface StatusView {
   readonly lag_bytes: ColumnType<string | null, never, never>;
   readonly since: ColumnType<Date | null, never, never>;
   readonly lease: ColumnType<string | null, never, never>;
+  readonly address: ColumnType<string | null, never, never>;
+  readonly paused: ColumnType<boolean, never, never>;
+  readonly maintenance: ColumnType<boolean, never, never>;
+  readonly confirms_commits: ColumnType<boolean, never, never>;
+}
+
+export interface HealthView {
+  readonly master: ColumnType<string | null, never, never>;
+  readonly can_fail_over: ColumnType<boolean | null, never, never>;
+  readonly next_master: ColumnType<string | null, never, never>;
+  readonly reason: ColumnType<string | null, never, never>;
+}
+
+export interface FindingsView {
+  readonly severity: ColumnType<string, never, never>;
+  readonly node: ColumnType<string | null, never, never>;
+  readonly topic: ColumnType<string, never, never>;
+  readonly message: ColumnType<string, never, never>;
+  readonly fix: ColumnType<string, never, never>;
+}
+
+export interface RebuildsTable {
+  readonly name: string;
+  readonly state: Generated<string>;
+  readonly detail: Generated<string>;
+  readonly promotion_id: string | null;
+  readonly asked_at: Generated<Date>;
+  readonly changed_at: Generated<Date>;
 }
 
 /** The view; never written. */
@@ -241,6 +269,9 @@ export interface Database {
   readonly zones: ZonesTable;
   readonly cluster_plan: ClusterPlanTable;
   readonly status: StatusView;
+  readonly health: HealthView;
+  readonly findings: FindingsView;
+  readonly rebuilds: RebuildsTable;
   readonly repl_status: ReplStatusView;
   readonly lag_samples: LagSamplesTable;
   readonly settings: SettingsTable;

@@ -181,11 +181,12 @@ export function writeVoters(session: SessionContext, voters: readonly Voter[]): 
 /** Updates only the rows that differ, so that unchanged flags do not count as a registry change. */
 export function writeFlags(
   session: SessionContext,
-  nextMaster: string | null,
+  nextMaster: string | null | undefined,
   syncNames: readonly string[],
 ): Promise<Answer> {
   return writtenOrBusy(session, async (trx) => {
-    const next = nextMaster ?? ''; // matches no node
+    const flagged = trx.selectFrom('node_info').select('name').where('is_nextmaster', '=', true);
+    const next = (nextMaster === undefined ? (await flagged.executeTakeFirst())?.name : nextMaster) ?? ''; // matches no node
     await trx
       .updateTable('node_info')
       .set({ is_nextmaster: false })

@@ -38,10 +38,12 @@ export async function runInit(options: InitOptions): Promise<ExitCode> {
   const { server, directory, restartFor } = ready;
   const steps = initSteps(ready, options);
   const what = directory === null ? 'a new server' : 'the server';
-  showPlan(`Plan for ${options.name}, ${what} in ${server.dataDirectory}:`, steps, [
-    ...ready.notes,
-    ...ready.gateAdvice,
-  ]);
+  const asks = restartFor.length > 0 && options.restart !== true;
+  showPlan(
+    `Plan for ${options.name}, ${what} in ${server.dataDirectory}:`,
+    asks || options.dryRun ? steps : [],
+    [...ready.notes, ...ready.gateAdvice],
+  );
   if (options.dryRun !== true) {
     if (restartFor.length > 0) await refuseRestartWithoutConsent(options, restartFor.join(', '));
     await runSteps(steps);

@@ -56,7 +56,13 @@ export async function runJoin(options: JoinOptions): Promise<ExitCode> {
   const { dataDirectory } = ready.server;
   const { steps, outcome } = planJoin(ready, options);
   const what = ready.copies ? `a copy of ${ready.source.master.name}` : 'the standby';
-  showPlan(`Plan for ${options.name}, ${what} in ${dataDirectory}:`, steps, ready.notes);
+  const asks =
+    (ready.replacesUnused && options.force !== true) || (ready.needsRestart && options.restart !== true);
+  showPlan(
+    `Plan for ${options.name}, ${what} in ${dataDirectory}:`,
+    asks || options.dryRun ? steps : [],
+    ready.notes,
+  );
   if (options.dryRun !== true) {
     if (ready.replacesUnused && options.force !== true && !(await agrees('Replace that server?')))
       throw refused(`${dataDirectory} is not empty: it holds an unused server; nothing was changed`, [

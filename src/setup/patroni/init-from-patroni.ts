@@ -56,10 +56,11 @@ export async function runInitFromPatroni(given: MoveOptions<InitOptions>): Promi
   const steps = aroundPatroni(survey, ready.server, initSteps(ready, options), true);
   const wayBack = wayBackOf(survey, ready.server);
   showVerdict(verdict);
-  showPlan(`Plan for ${survey.name}, Patroni's leader in ${survey.dataDirectory}:`, steps, [
-    ...ready.notes,
-    ...ready.gateAdvice,
-  ]);
+  showPlan(
+    `Plan for ${survey.name}, Patroni's leader in ${survey.dataDirectory}:`,
+    options.dryRun ? steps : [],
+    [...ready.notes, ...ready.gateAdvice],
+  );
   if (options.dryRun !== true) {
     await refuseLossesWithoutConsent(verdict, given);
     await runMove(survey, steps, wayBack);

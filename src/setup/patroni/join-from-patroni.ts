@@ -69,7 +69,11 @@ export async function runJoinFromPatroni(
       : [...aroundPatroni(survey, ready.server, [...voters.before, ...ordinary], false), ...voters.after];
   const wayBack = wayBackOf(survey, ready.server);
   showVerdict(verdict);
-  showPlan(`Plan for ${name}, Patroni's standby in ${dataDirectory}:`, steps, ready.notes);
+  showPlan(
+    `Plan for ${name}, Patroni's standby in ${dataDirectory}:`,
+    options.dryRun ? steps : [],
+    ready.notes,
+  );
   if (options.dryRun !== true) {
     await refuseLossesWithoutConsent(verdict, given);
     await runMove(survey, steps, wayBack);

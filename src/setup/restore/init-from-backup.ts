@@ -46,7 +46,12 @@ export async function runInitFromBackup(options: BackupOptions): Promise<ExitCod
   const { dataDirectory } = ready.server;
   const { passfile, targetTime } = ready.request;
   const { steps, node } = planRestore(ready, options);
-  showPlan(`Plan for ${options.name}, a restored backup in ${dataDirectory}:`, steps, ready.notes);
+  const asks = ready.replaces === 'unused' && options.force !== true;
+  showPlan(
+    `Plan for ${options.name}, a restored backup in ${dataDirectory}:`,
+    asks || options.dryRun ? steps : [],
+    ready.notes,
+  );
   if (options.dryRun !== true) {
     if (ready.replaces === 'unused' && options.force !== true && !(await agrees('Replace that server?')))
       throw refused(`${dataDirectory} is not empty: it holds an unused server; nothing was changed`, [

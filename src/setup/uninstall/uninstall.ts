@@ -111,9 +111,10 @@ export async function runUninstall(options: UninstallOptions): Promise<ExitCode>
       ...(unit === null ? [] : [unitNote(unit)]),
       ...(membership.isStandby ? uninstallWarnings(logical) : leavingWarnings(logical, others)),
     ];
-    showPlan(`Plan for the server in ${directory.path}:`, steps, notes);
+    const asks = endsCluster && options.yes !== true && process.stdin.isTTY;
+    showPlan(`Plan for the server in ${directory.path}:`, asks || options.dryRun ? steps : [], notes);
     if (options.dryRun !== true) {
-      if (endsCluster && options.yes !== true && process.stdin.isTTY) await confirm(membership.name);
+      if (asks) await confirm(membership.name);
       await runSteps(steps);
     }
     if (options.json === true)

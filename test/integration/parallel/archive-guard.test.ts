@@ -15,7 +15,8 @@ import { InstalledCluster } from '../../support/installed-cluster.js';
 import { PgBackRest, whyNoPgBackRest } from '../../support/pgbackrest.js';
 import { installation } from '../../support/setup-host.js';
 
-const switchWal = (server: TestServer) => server.query(`select pg_create_restore_point('x'), pg_switch_wal()`);
+const switchWal = (server: TestServer) =>
+  server.query(`select pg_create_restore_point('x'), pg_switch_wal()`);
 
 for (const hasGate of [true, false]) {
   const gate = hasGate ? gateFolder(installation) : null;
@@ -127,6 +128,7 @@ for (const hasGate of [true, false]) {
         /cannot archive 00000002.*another server has archived this timeline/,
       );
       await backups.shell(`rm -r ${backups.repository}/archive/main/*/00000002????????`);
+      await master.server.query('checkpoint');
       await switchWal(master.server);
       await backups.on(master.server, 'backup');
     });
@@ -142,7 +144,7 @@ for (const hasGate of [true, false]) {
       // The old master gets WAL of its own, and loses the segment with the last common checkpoint.
       const { dataDirectory } = old.server;
       await backups.shell(
-        `rm ${dataDirectory}/postmaster.pid && ${installation.binDirectory}/postgres --single -D ${dataDirectory} postgres < /dev/null`,
+        `rm ${old.server.folder}/.s.PGSQL.*.lock ${dataDirectory}/postmaster.pid && ${installation.binDirectory}/postgres --single -D ${dataDirectory} postgres < /dev/null`,
       );
       rmSync(join(dataDirectory, 'pg_wal', row?.['file']));
       writeFileSync(join(dataDirectory, 'standby.signal'), '');

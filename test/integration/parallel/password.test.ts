@@ -48,7 +48,10 @@ cluster.step('apply refuses until every worker is prepared', async () => {
 
 cluster.step('a failover works while the servers have different passwords', async () => {
   await cluster.node('n3').server.query('select pg_wal_replay_pause()');
-  assert.match((await cluster.attempt(cluster.node('n2'), 'password', 'apply')).text, /Run this on the master/);
+  assert.match(
+    (await cluster.attempt(cluster.node('n2'), 'password', 'apply')).text,
+    /Run this on the master/,
+  );
   const { code, text } = await cluster.attempt(master, 'password', 'apply', '--timeout', '6s');
   assert.equal(code, 0, text);
   assert.match(text, /some servers still have the old one/);

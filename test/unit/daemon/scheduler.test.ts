@@ -280,5 +280,8 @@ test('a starved worker serves commands in every turn, and the other jobs still g
   const jobs = [job('a'), job('b'), job('c'), job('set', { servesCommands: true })];
   const { runs, passUntil } = schedule(context, jobs, undefined, () => true);
   await passUntil(17_000);
-  assert.deepEqual(Object.values(runs).map(({ length }) => length), [1, 1, 1, 3]);
+  assert.deepEqual(
+    Object.values(runs).map(({ length }) => length),
+    [1, 1, 1, 3],
+  );
 });

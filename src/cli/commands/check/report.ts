@@ -10,6 +10,7 @@ import { maskConsoles } from '../../../settings/pgbouncer.js';
 import { definitions, type SettingName } from '../../../settings/settings.js';
 import { describeSource } from '../../../settings/sources.js';
 import { counted, wrapped } from '../../../terminal/output.js';
+import { byCause, type Cause, merged } from './causes.js';
 
 export interface Report {
   readonly settings: LoadedSettings;
@@ -58,48 +59,34 @@ export interface ReportStyle {
 
 export function reportLines(report: Report, { verbose = false, width }: ReportStyle = {}): readonly string[] {
   const at = (level: Level) => report.findings.filter((finding) => finding.level === level);
-  const linesOf = (level: Level) => merged(at(level)).map((group) => findingLines(group, width));
+  const linesOf = (level: Level) => byCause(at(level)).map((cause) => causeLines(cause, width));
   const forecasts = merged(at('ok').filter(({ code }) => code === survivedLoss.code));
   const details = verbose
     ? [linesOf('ok').flat(), settingLines(report.settings, width)]
-    : [forecasts.flatMap((one) => findingLines(one, width))];
+    : [forecasts.flatMap((one) => causeLines([one], width))];
   const paragraphs = [...linesOf('problem'), ...linesOf('warning'), ...details];
   const passed = at('ok').length;
   const summary = [
-    counted(at('problem').length, 'problem'),
-    counted(at('warning').length, 'warning'),
+    counted(linesOf('problem').length, 'problem'),
+    counted(linesOf('warning').length, 'warning'),
     `${counted(passed, 'check')} passed${verbose || passed === 0 ? '' : ' (--verbose lists them)'}`,
   ];
   return [...paragraphs.flatMap((lines) => (lines.length === 0 ? [] : [...lines, ''])), summary.join(', ')];
 }
 
-/** A finding with every node that it applies to. `nodes` is empty if it is about the whole cluster. */
-interface MergedFinding extends Finding {
-  readonly nodes: readonly string[];
-}
-
-/** Merges findings that differ only in their node. Findings about the whole cluster come last. */
-function merged(findings: readonly Finding[]): readonly MergedFinding[] {
-  const groups = new Map<string, MergedFinding>();
-  for (const finding of findings) {
-    const { node, text, mend } = finding;
-    const key = JSON.stringify([node === null, text, mend]);
-    const nodes = new Set([...(groups.get(key)?.nodes ?? []), ...(node === null ? [] : [node])]);
-    groups.set(key, { ...finding, nodes: [...nodes] });
-  }
-  return [...groups.values()].sort((a, b) => Number(a.node === null) - Number(b.node === null));
-}
-
-function findingLines({ level, nodes, text, mend }: MergedFinding, width?: number): readonly string[] {
+function causeLines(cause: Cause, width?: number): readonly string[] {
+  const [{ level, mend }] = cause;
   const indent = ' '.repeat(labels[level].length);
-  const subject = nodes.length === 0 ? '' : `${nodes.join(', ')}: `;
-  const finding = labels[level] + wrapped(subject + text, indent, width);
-  if (level === 'ok' || mend === null) return [finding];
+  const facts = cause.map(({ nodes, text }, i) => {
+    const subject = nodes.length === 0 ? '' : `${nodes.join(', ')}: `;
+    return (i === 0 ? labels[level] : indent) + wrapped(subject + text, indent, width);
+  });
+  if (level === 'ok' || mend === null) return facts;
   // The lines after the first are commands or file contents. Wrapping would break them.
   const [advice = '', ...commands] = mend.split('\n');
   const fixIndent = `${indent}   `;
   return [
-    finding,
+    ...facts,
     `${indent}-> ${wrapped(advice, fixIndent, width)}`,
     ...commands.map((command) => fixIndent + command),
   ];

@@ -273,7 +273,7 @@ async function bringBack(
   control.forbidWritableStart();
   await standDownGuard(settings.dataDirectory ?? '');
   const self: Voter = { name: settings.nodeName, kind: 'node', conninfo: '', database: '', seqno: 0 };
-  const copyAsked = options.copy === true ? copyReasons.asked : null;
+  const copyAsked = options.copy === true ? copyReasons['copy-asked'] : null;
   let lost: LostWal | null = null;
   let damaged: DamagedData | undefined;
   try {

@@ -5,7 +5,14 @@
 
 import { preferredOf } from '../../../core/election/candidacy.js';
 import { showsLostWal } from '../../../core/election/lost-wal.js';
-import { type Candidate, candidateOf, rank, restriction } from '../../../core/history/ranking.js';
+import {
+  type Candidate,
+  candidateOf,
+  compareWal,
+  rank,
+  restriction,
+  standbysKeepingUp,
+} from '../../../core/history/ranking.js';
 import { neededOf } from '../../../core/lease/lease.js';
 import { pauseOf } from '../../../core/model/plan.js';
 import type { Observation, Registry } from '../../../core/model/types.js';
@@ -146,7 +153,7 @@ function isOfAbsence({ code }: Blocker): boolean {
 }
 
 export function unknownText({ unknown }: Pick<Forecast, 'unknown'>): string {
-  return `whether a failover would succeed is unknown: this command got no session on ${unknown.join(', ')}`;
+  return `whether a failover would succeed is unknown: got no session on ${unknown.join(', ')}`;
 }
 
 function laggingOf(
@@ -173,12 +180,25 @@ function hasAllItsWal(former: Observation, nodes: readonly NodePoll[]): boolean 
   return former.diverged !== true && !others.some((other) => showsLostWal(former, other));
 }
 
+/** Which of the standbys that keep up has the last bytes is chance, so a forecast treats them as equal. */
+function withEqualWal(cluster: ClusterPoll, candidates: readonly Candidate[]): readonly Candidate[] {
+  const master = masterOf(cluster);
+  const names = master === null ? [] : standbysKeepingUp(master.observation);
+  const [best] = candidates.filter(({ name }) => names.includes(name)).sort((a, b) => compareWal(b, a));
+  return candidates.map((one) =>
+    best !== undefined && names.includes(one.name) ? { ...one, received: best.received } : one,
+  );
+}
+
 /** An election in which only `nodes` take part. */
 function electionAmong(cluster: ClusterPoll, nodes: readonly NodePoll[]): Election {
   const { registry } = cluster;
   const counted = nodes.filter((node) => isCounted(node) && isVoter(registry, node));
   const ranking = rank(
-    nodes.flatMap((node) => candidateFor(registry, node) ?? []),
+    withEqualWal(
+      cluster,
+      nodes.flatMap((node) => candidateFor(registry, node) ?? []),
+    ),
     preferredOf(registry),
   );
   const working = ranking.filter((candidate) => workerStateOf(cluster, candidate.name) !== null);

@@ -8,7 +8,7 @@ import type { Registry } from '../../../core/model/types.js';
 import { formatBytes } from '../../../text/bytes.js';
 import { failureText } from '../../connection/failure-text.js';
 import type { ClusterPoll, NodePoll } from '../../polls/cluster-poll.js';
-import { workerStateOf } from '../../polls/cluster-poll.js';
+import { answered, workerStateOf } from '../../polls/cluster-poll.js';
 import { lagBlockOf } from '../../polls/durability.js';
 import type { Obstacle } from './obstacles.js';
 import { isOfReplay } from './obstacles.js';
@@ -61,7 +61,7 @@ export function rankedPlace(
   const self = active[place];
   const better = active[place - 1];
   if (self === undefined) return { name, place: null, reason: whyNot(cluster, node, obstacles) };
-  const position = `timeline ${self.timeline}, LSN ${formatLsn(self.received)}, priority ${self.priority}`;
+  const position = `timeline ${self.timeline}, LSN ${formatLsn(answered(node)?.observation.received ?? self.received)}, priority ${self.priority}`;
   if (better === undefined) return { name, place: 1, reason: position };
   return { name, place: place + 1, reason: `${position}; ${advantage(better, self, active, registry)}` };
 }

@@ -2,14 +2,13 @@
 
 import type { ClusterStatus, NodeStatus, ReplicaStatus } from '../../../cluster/diagnosis/cluster-status.js';
 import { diagnose, troublesOf } from '../../../cluster/diagnosis/diagnose.js';
-import { shortMend } from '../../../cluster/diagnosis/finding.js';
 import type { Forecast } from '../../../cluster/diagnosis/forecast/forecast.js';
 import { unknownText } from '../../../cluster/diagnosis/forecast/forecast.js';
+import { publishedFinding } from '../../../cluster/diagnosis/published.js';
 import { senderOf } from '../../../cluster/diagnosis/replica-status.js';
 import { statusFrom } from '../../../cluster/diagnosis/status.js';
 import { farBehind } from '../../../cluster/diagnosis/subjects/lag.js';
 import { commitsWait } from '../../../cluster/diagnosis/subjects/sync.js';
-import { notApplied } from '../../../cluster/diagnosis/subjects/unapplied.js';
 import type { ClusterPoll } from '../../../cluster/polls/cluster-poll.js';
 import { nodeOf } from '../../../cluster/polls/cluster-poll.js';
 import { maskConninfo } from '../../../core/formats/conninfo.js';
@@ -37,12 +36,7 @@ export function overviewOf(poll: ClusterPoll): Pick<Overview, 'health'> & { read
       ...status.replicas.map((replica) => replicaMember(poll, replica, troubled.has(replica.name))),
     ],
     takeover: takeoverOf(forecast),
-    warnings: troubles.map((found) => ({
-      // The reason may quote a setting or a rule, and the dashboard may ask for no token.
-      text:
-        found.code === notApplied.code ? found.sentence.replace(/: .*/, '') : maskConninfo(found.sentence),
-      remedy: maskConninfo(shortMend(found) ?? 'run pgkeeper check'),
-    })),
+    warnings: troubles.map(publishedFinding).map(({ message, fix }) => ({ text: message, remedy: fix })),
   };
   return { health: healthOf(status, cluster, isHolding), cluster };
 }

@@ -1,0 +1,40 @@
+-- Reads the diagnosis that the worker beside this server has written (src/postgres/reports/diagnosis-file.ts). A file
+-- needs no WAL, works on a standby, and cannot be written by an ordinary role.
+-- The file counts only while its worker polls this server, and if it knows this server's cluster state. Otherwise the
+-- result has only the key "unknown". With "wait", a running worker gets 3 s to catch up, as after pause().
+
+create function pgkeeper.diagnosis(wait boolean) returns jsonb
+language plpgsql volatile security definer
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+  deadline constant timestamptz := clock_timestamp() + interval '3 s';
+  report   jsonb;
+  written  timestamptz;
+  worker   record;
+begin
+  loop
+    perform pg_stat_clear_snapshot();
+    report := convert_from(pg_read_binary_file('pg_stat_tmp/pgkeeper.diagnosis', 0, 1048576, true), 'SQL_ASCII');
+    written := to_timestamp((report ->> 'writtenAt')::numeric / 1000);
+    select min(a.backend_start) as since, max(a.state_change) as polled into worker from pg_stat_get_activity(null) a
+      where left('pgk ' || split_part(a.application_name, ' ', 2) || ' ' || coalesce(report ->> 'node', pgkeeper.own_name()), 63) = a.application_name
+        and pg_has_role(a.usesysid, 'pg_monitor', 'member')
+        and has_function_privilege(a.usesysid, 'pg_catalog.pg_promote(boolean, integer)', 'execute');
+    if worker.since is null or worker.polled < clock_timestamp() - (report ->> 'maxSilenceMs')::numeric * interval '1 ms' then
+      return jsonb_build_object('unknown', 'no worker runs beside this server, so nobody keeps this answer current');
+    elsif written >= greatest(worker.since, clock_timestamp() - interval '150 s')
+      and (select (c.epoch, c.version) <= ((report ->> 'epoch')::bigint, (report ->> 'version')::bigint) from pgkeeper.cluster_state c) then
+      return report;
+    end if;
+    exit when wait is not true or clock_timestamp() > deadline;
+    perform pg_sleep(0.05);
+  end loop;
+  return jsonb_build_object('unknown', 'the worker beside this server has no current diagnosis: it is busy, or older than release 0.6.0');
+end
+$$;
+
+comment on function pgkeeper.diagnosis(boolean) is 'The last diagnosis of the local worker. Internal: read the views health and findings.';
+
+-- A view calls its functions with the rights of the reader.
+grant execute on function pgkeeper.diagnosis(boolean) to pg_monitor;

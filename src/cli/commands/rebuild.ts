@@ -1,0 +1,123 @@
+/** `pgkeeper rebuild`: asks the worker of a standby or replica for a fresh copy, and shows the progress. */
+
+import { setTimeout as delay } from 'node:timers/promises';
+import { call } from '../../cluster/connection/call.js';
+import { type ConnectionOptions, conninfoOf } from '../../cluster/connection/connection-options.js';
+import { type Session, withReusedSession } from '../../cluster/connection/session.js';
+import { forecastOf } from '../../cluster/diagnosis/forecast/forecast.js';
+import { rebuildProblem, serverObservation } from '../../cluster/diagnosis/moves/rebuild.js';
+import { type ClusterPoll, nodeOf, pollWithReplicas } from '../../cluster/polls/cluster-poll.js';
+import { onMaster } from '../../cluster/polls/on-master.js';
+import { pollFromAnywhere } from '../../cluster/polls/server-down.js';
+import { type RebuildReport, readRebuild } from '../../postgres/registry/rebuilds.js';
+import { findMaster } from '../../process/known-nodes.js';
+import { confirm } from '../../terminal/confirmation.js';
+import { CommandFailure, type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
+import { printJson, say } from '../../terminal/output.js';
+import { whileItGetsOn } from '../../terminal/patience.js';
+import { timeoutOf } from '../../terminal/timeout-option.js';
+
+export interface RebuildOptions extends ConnectionOptions {
+  readonly yes?: boolean;
+  readonly dryRun?: boolean;
+  readonly timeout: string;
+  readonly json?: boolean;
+}
+
+const pollMs = 500;
+
+export async function runRebuild(node: string, options: RebuildOptions): Promise<ExitCode> {
+  const timeoutMs = timeoutOf(options);
+  const given = conninfoOf(options);
+  const { cluster, notes } = await pollFromAnywhere(given);
+  if (cluster === null) throw refused('no node is registered');
+  const { master } = cluster.registry;
+  // The local server may be the one that cannot start.
+  const conninfo = notes.length === 0 ? given : (nodeOf(cluster, master)?.voter.conninfo ?? given);
+  const source = await onMaster(conninfo, async (session) => {
+    await call(session.client, 'select pgkeeper.check_rebuild($1)', [node]);
+    const problem = rebuildProblem(cluster, node);
+    if (problem !== null) throw refused(`${node} is not rebuilt: ${problem}`);
+    say(
+      `The worker of ${node} stops its server, and replaces its data by a fresh copy of ${master}. WAL that ${master} lacks is set aside.`,
+    );
+    if (serverObservation(cluster, node)?.isDelayed === true)
+      say(`warning: ${node} is delayed, and loses the past that it holds`);
+    const others = { ...cluster, nodes: cluster.nodes.filter(({ voter }) => voter.name !== node) };
+    if (forecastOf(others).would_promote === null)
+      say(`warning: no other node can become master until ${node} is back`);
+    if (options.dryRun === true) return null;
+    if (options.yes !== true) await confirm(node);
+    await call(session.client, 'select pgkeeper.rebuild($1) as done', [node]);
+    return session.conninfo;
+  });
+  const detail = source === null ? null : await follow(new MasterReader(source, cluster), node, timeoutMs);
+  say(detail === null ? 'dry run: nothing was changed' : `${node} streams again (${detail})`);
+  if (options.json === true) printJson({ node, master, dry_run: source === null, detail });
+  return exitCodes.done;
+}
+
+/** Reads on the master, also after a switchover. */
+class MasterReader {
+  #conninfo: string;
+  readonly #cluster: ClusterPoll;
+
+  constructor(conninfo: string, cluster: ClusterPoll) {
+    this.#conninfo = conninfo;
+    this.#cluster = cluster;
+  }
+
+  async read<T>(work: (session: Session) => Promise<T>): Promise<T | null> {
+    try {
+      return await withReusedSession(this.#conninfo, work);
+    } catch {
+      const nodes = this.#cluster.registry.nodes.filter(({ kind }) => kind === 'node');
+      this.#conninfo = (await findMaster(nodes, '').catch(() => null))?.conninfo ?? this.#conninfo;
+      return null;
+    }
+  }
+}
+
+/** Returns the worker's description of the copy, once the server streams. */
+async function follow(master: MasterReader, node: string, timeoutMs: number): Promise<string> {
+  const { state, detail } = await awaitOutcome(master, node, timeoutMs);
+  if (state === 'expired')
+    throw new CommandFailure(
+      exitCodes.timeout,
+      `the request has expired: the worker of ${node} is silent, or the master has changed`,
+      ['See pgkeeper status.'],
+    );
+  if (state !== 'done')
+    throw new CommandFailure(
+      state === 'refused' ? exitCodes.refused : exitCodes.failed,
+      `${node} is not rebuilt: ${detail}`,
+    );
+  let position = '';
+  const streams = await whileItGetsOn({ progress: () => position, timeoutMs }, pollMs, async () => {
+    const cluster = await master.read(pollWithReplicas);
+    const seen = cluster && serverObservation(cluster, node);
+    position = String(seen?.replayed);
+    return seen?.walReceiver?.status === 'streaming' || seen?.isDelayed === true || null;
+  });
+  if (streams === null)
+    throw new CommandFailure(exitCodes.timeout, `${node} has its copy, but does not stream yet`, [
+      'See pgkeeper status.',
+    ]);
+  return detail;
+}
+
+/** A copy has no time limit while its worker reports. */
+async function awaitOutcome(master: MasterReader, node: string, timeoutMs: number): Promise<RebuildReport> {
+  let shown = '';
+  for (let readAt = performance.now(); performance.now() - readAt < timeoutMs; await delay(pollMs)) {
+    const report = await master.read(({ client }) => readRebuild(client, node));
+    if (report === null) continue;
+    if (report.state !== 'asked' && report.state !== 'running') return report;
+    readAt = performance.now();
+    if (report.detail !== shown) say(`${node}: ${report.detail}`);
+    shown = report.detail;
+  }
+  throw new CommandFailure(exitCodes.timeout, 'no master shows the request any more', [
+    'The copy may go on. See pgkeeper status.',
+  ]);
+}

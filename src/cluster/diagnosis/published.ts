@@ -1,0 +1,44 @@
+/** The diagnosis for readers who may see no secret: the dashboard, the metrics, and the views health and findings. Pure. */
+import { maskConninfo } from '../../core/formats/conninfo.js';
+import type { PublishedDiagnosis, PublishedFinding } from '../../postgres/reports/diagnosis-file.js';
+import { type Diagnosis, troublesOf } from './diagnose.js';
+import { type Finding, shortMend } from './finding.js';
+import { unknownText } from './forecast/forecast.js';
+import { verdictFindings } from './subjects/failover.js';
+import { notApplied } from './subjects/unapplied.js';
+
+/** The dashboard's warnings, and a blocked failover, which it shows in a panel of its own. */
+export function troublesWithVerdict(diagnosis: Diagnosis): readonly Finding[] {
+  const verdict = verdictFindings(diagnosis.forecast, diagnosis.findings);
+  return [...troublesOf(diagnosis), ...verdict.filter(({ level }) => level === 'problem')];
+}
+
+export function publishedFinding(found: Finding): PublishedFinding {
+  const { level, node, topic, code, sentence } = found;
+  // That reason may quote a setting or a rule.
+  const message = code === notApplied.code ? sentence.replace(/: .*/, '') : maskConninfo(sentence);
+  return {
+    severity: level,
+    node,
+    topic,
+    message,
+    fix: maskConninfo(shortMend(found) ?? 'run pgkeeper check'),
+  };
+}
+
+export function publishedDiagnosis(diagnosis: Diagnosis): PublishedDiagnosis {
+  const { cluster, forecast } = diagnosis;
+  const isUnknown = forecast.unknown.length > 0;
+  const reason = isUnknown ? unknownText(forecast) : forecast.blockers.map(({ text }) => text).join('; ');
+  return {
+    epoch: cluster.registry.epoch,
+    version: cluster.registry.version,
+    master: forecast.master_alive ? forecast.master : null,
+    canFailOver: isUnknown ? null : forecast.would_promote !== null,
+    nextMaster: forecast.would_promote,
+    reason: maskConninfo(reason) || null,
+    findings: troublesWithVerdict(diagnosis)
+      .toSorted((a, b) => Number(b.level === 'problem') - Number(a.level === 'problem'))
+      .map(publishedFinding),
+  };
+}

@@ -1,0 +1,29 @@
+/** A cluster without a master. Pure. */
+import { isSilence } from '../../../postgres/client/failure.js';
+import { type ClusterPoll, nodeOf } from '../../polls/cluster-poll.js';
+import { votesOfMaster } from '../../polls/quorum.js';
+import type { Reach } from '../../polls/server-facts.js';
+import { condition, type Finding, findingOf } from '../finding.js';
+
+/** `status` and `explain` say it in their first line. */
+export const noMaster = condition('no-master', 'problem', 'master', ['check']);
+
+export function outageFindings(cluster: ClusterPoll, reach: readonly Reach[]): readonly Finding[] {
+  const { master } = cluster.registry;
+  const poll = nodeOf(cluster, master)?.poll;
+  const finding = (fact: string): readonly Finding[] => [
+    findingOf(
+      noMaster,
+      null,
+      `no master is in sight: ${master} ${fact}`,
+      'pgkeeper explain shows what a failover waits for',
+    ),
+  ];
+  if (poll?.kind !== 'silent') return poll?.observation.inRecovery ? finding('is a standby now') : [];
+  const { held, needed } = votesOfMaster(cluster);
+  const mayRun =
+    !isSilence(poll.failure.kind) ||
+    held >= needed ||
+    reach.some(({ to, reached }) => to === master && reached);
+  return mayRun ? [] : finding('does not answer');
+}

@@ -1,0 +1,47 @@
+/** Sums up what a worker's own polls show, so that it diagnoses the cluster only after a change. No decision depends on it. */
+import { standbysKeepingUp } from './history/ranking.js';
+import { heldVoters } from './lease/lease.js';
+import type { Keeper, Link } from './model/state.js';
+import { failoverTimeMs, type Observation } from './model/types.js';
+
+export interface ClusterDigest {
+  /** Changes with the cluster state, and when a server, a worker, a stream or a vote comes or goes. */
+  readonly members: string;
+  /** Changes when a standby falls behind or catches up, which a busy one does often. */
+  readonly progress: string;
+}
+
+export function clusterDigest(k: Keeper): ClusterDigest {
+  const links = [...k.links.values()];
+  const maxSilenceMs = 2 * Math.max(5000, failoverTimeMs(k.settings));
+  const maxLag = k.settings.maxFailoverLagBytes ?? 0;
+  const overMaxLag = ({ received, replication }: Observation): number =>
+    replication.filter(({ flushLsn }) => maxLag > 0 && (received ?? 0n) - (flushLsn ?? 0n) > maxLag).length;
+  const serverOf = ({ session, openedAt, obs }: Link): unknown =>
+    session === 'open' &&
+    obs !== null && [
+      [
+        openedAt,
+        obs.inRecovery,
+        obs.fenced,
+        obs.priority,
+        obs.replayPaused,
+        obs.isDelayed,
+        obs.names,
+        obs.gate?.state,
+      ],
+      obs.workers.flatMap(({ name, silentMs }) => (silentMs < maxSilenceMs ? name : [])).sort(),
+      obs.replication.flatMap(({ name, state }) => (state === 'streaming' ? name : [])).sort(),
+    ];
+  return {
+    members: JSON.stringify([
+      k.registry?.epoch,
+      k.registry?.version,
+      heldVoters(k).length,
+      links.map(serverOf),
+    ]),
+    progress: JSON.stringify(
+      links.map(({ obs }) => obs && [obs.replayHeldUp, overMaxLag(obs), standbysKeepingUp(obs).toSorted()]),
+    ),
+  };
+}

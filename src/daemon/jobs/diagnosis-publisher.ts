@@ -1,0 +1,144 @@
+/**
+ * Keeps the diagnosis current that the views health and findings show, and from which the master takes is_nextmaster.
+ * The master's worker polls the cluster after a change, and every minute. The others copy its result, and poll only
+ * while it has none.
+ */
+import { join } from 'node:path';
+import { diagnose } from '../../cluster/diagnosis/diagnose.js';
+import { publishedDiagnosis } from '../../cluster/diagnosis/published.js';
+import { pollCluster } from '../../cluster/polls/cluster-poll.js';
+import type { ClusterDigest } from '../../core/cluster-digest.js';
+import { KeptSession } from '../../postgres/client/kept-session.js';
+import {
+  diagnosisFile,
+  formatDiagnosis,
+  type PublishedDiagnosis,
+  readDiagnosis,
+} from '../../postgres/reports/diagnosis-file.js';
+import { removeEntryAsync, replaceFileAsync } from '../../process/files/durable-async.js';
+import type { Settings } from '../../settings/settings.js';
+import type { Worker } from '../../worker/worker.js';
+import type { Next } from './scheduler.js';
+import type { SharedSession } from './shared-session.js';
+import type { Situation } from './situation.js';
+
+const deadlineMs = 3000;
+const copyEveryMs = 4000;
+/** A failover takes less. Until then, a standby's polls would only slow it down. */
+const waitForMasterMs = 3000;
+const newMasterPauseMs = 500;
+const pollAfterMs = { change: 300, settling: 5000, progress: 10_000, problem: 15_000, healthy: 60_000 };
+
+export interface DiagnosisPublisherOptions {
+  readonly worker: Worker;
+  readonly settings: () => Settings;
+  readonly situation: () => Situation;
+  readonly sessionOnMaster: SharedSession;
+  readonly masterConninfo: () => string | null;
+  /** False with the SQL objects of an older release. */
+  readonly hasViews: () => boolean;
+}
+
+export class DiagnosisPublisher {
+  readonly #options: DiagnosisPublisherOptions;
+  readonly #session = new KeptSession('pgkeeper diagnosis');
+  #polled: { readonly digest: ClusterDigest; readonly at: number; readonly againMs: number } | null = null;
+  #copied = { members: '', text: '', at: 0, changedAt: 0 };
+  #uncopiedSince: number | null = null;
+  #masterSince: number | null = null;
+
+  constructor(options: DiagnosisPublisherOptions) {
+    this.#options = options;
+  }
+
+  async run(): Promise<Next> {
+    const { worker, situation, hasViews } = this.#options;
+    const { isMaster, isCalm, view, state } = situation();
+    const now = performance.now();
+    this.#masterSince = worker.isMaster() ? (this.#masterSince ?? now) : null;
+    if (state.name === 'rejoining') return 'idle';
+    const isUp = view.nodes > 0 && worker.view().server !== null;
+    if (!isUp || view.masterLeaves || worker.isStarved() || !(isMaster || hasViews()))
+      return this.#withdraw('idle');
+    if (this.#masterSince !== null) return now - this.#masterSince < newMasterPauseMs ? 'busy' : this.#poll();
+    if (isCalm && !isMaster && (await this.#copy())) {
+      this.#uncopiedSince = null;
+      this.stop();
+      return 'idle';
+    }
+    this.#uncopiedSince ??= now;
+    return now - this.#uncopiedSince < waitForMasterMs ? this.#withdraw('busy') : this.#poll();
+  }
+
+  stop(): void {
+    this.#polled = null;
+    this.#session.end();
+  }
+
+  async #withdraw(next: Next): Promise<Next> {
+    this.stop();
+    this.#copied = { ...this.#copied, members: '' };
+    await this.#write(null);
+    return next;
+  }
+
+  /** The master's worker sees a change about when this one does, so its result is read more often after one. */
+  async #copy(): Promise<boolean> {
+    const { worker, sessionOnMaster, masterConninfo } = this.#options;
+    const [{ members }, conninfo, last, at] = [
+      worker.digest(),
+      masterConninfo(),
+      this.#copied,
+      performance.now(),
+    ];
+    const changedAt = members === last.members ? last.changedAt : at;
+    if (at - changedAt > copyEveryMs && at - last.at < copyEveryMs) return true;
+    if (conninfo === null) return false;
+    const diagnosis = await sessionOnMaster
+      .use((session) => session.run(conninfo, deadlineMs, (client) => readDiagnosis(client, deadlineMs)))
+      .catch(() => null);
+    if (!diagnosis) return false;
+    const text = JSON.stringify(diagnosis);
+    if (text !== last.text || members !== last.members) await this.#write(diagnosis);
+    this.#copied = { members, text, at, changedAt };
+    return true;
+  }
+
+  async #poll(): Promise<Next> {
+    const { worker, settings } = this.#options;
+    const [digest, last] = [worker.digest(), this.#polled];
+    const hasChanged = digest.members !== last?.digest.members;
+    if (last !== null) {
+      const ageMs = performance.now() - last.at;
+      // Each attempt of a blocked election changes the digest.
+      if (hasChanged && ageMs < (worker.isMaster() ? pollAfterMs.change : waitForMasterMs)) return 'busy';
+      const hasProgressed = digest.progress !== last.digest.progress && ageMs > pollAfterMs.progress;
+      if (!hasChanged && !hasProgressed && ageMs < last.againMs) return 'idle';
+    }
+    const { ownConninfo: conninfo, nodeName } = settings();
+    const cluster = await this.#session
+      .run(conninfo, deadlineMs, (client) =>
+        pollCluster({ client, conninfo }, null, true, { name: nodeName }),
+      )
+      .catch(() => null);
+    const diagnosis = cluster && publishedDiagnosis(diagnose({ cluster }));
+    const isHealthy = diagnosis?.findings.every(({ severity }) => severity !== 'problem') === true;
+    const againMs = pollAfterMs[hasChanged ? 'settling' : isHealthy ? 'healthy' : 'problem'];
+    this.#polled = { digest, at: performance.now(), againMs };
+    // A turn must not run inside a job: the scheduler would catch the error of a broken invariant.
+    if (diagnosis !== null && diagnosis.canFailOver !== null)
+      queueMicrotask(() => worker.setNextMaster(diagnosis.nextMaster, diagnosis.epoch));
+    await this.#write(diagnosis);
+    return 'idle';
+  }
+
+  /** On a full disk the old file is removed, so that it does not pass for current. */
+  async #write(diagnosis: PublishedDiagnosis | null): Promise<void> {
+    const { dataDirectory, nodeName, keepaliveTimeMs, keepaliveCount } = this.#options.settings();
+    const file = join(dataDirectory ?? '', diagnosisFile);
+    const remove = (): Promise<void> => removeEntryAsync(file).catch(() => undefined);
+    if (diagnosis === null) return remove();
+    const maxSilenceMs = Math.max(5000, keepaliveTimeMs * (keepaliveCount + 1));
+    await replaceFileAsync(file, formatDiagnosis(diagnosis, nodeName, maxSilenceMs)).catch(remove);
+  }
+}
