@@ -417,6 +417,24 @@ create or replace trigger mark before insert or update on pgkeeper.settings
 create or replace trigger mark before insert or update on pgkeeper.hba
   for each row execute function pgkeeper.mark_cluster();
 
+create or replace function pgkeeper.keep_registry() returns event_trigger
+language plpgsql
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+  home    constant text := (select n.nspname from pg_extension e join pg_namespace n on n.oid = e.extnamespace where e.extname = 'dblink');
+  callers text;
+begin
+  get diagnostics callers = pg_context;
+  if exists (select from regexp_matches((current_query() || ';' || callers) collate "C", 'drop\s+schema([^;]*)\mcascade', 'gi') m
+             where lower(home) = any (regexp_split_to_array(lower(m[1]), '[\s,"]+'))) then
+    raise exception 'dropping the schema "%" would drop dblink, and with it the registry of pgkeeper', home
+      using errcode = 'dependent_objects_still_exist',
+            hint = 'Move dblink first: CREATE SCHEMA pgkeeper_dblink; GRANT USAGE ON SCHEMA pgkeeper_dblink TO PUBLIC; ALTER EXTENSION dblink SET SCHEMA pgkeeper_dblink;';
+  end if;
+end
+$$;
+
 create or replace trigger guard before insert or update or delete or truncate on pgkeeper.rebuilds
   for each statement execute function pgkeeper.require_grant();
 
@@ -541,6 +559,8 @@ comment on trigger mark on pgkeeper.settings is 'Tells the rows of this cluster 
 
 comment on trigger mark on pgkeeper.hba is 'Tells the rows of this cluster from restored ones.';
 
+comment on function pgkeeper.keep_registry() is 'Refuses to drop the schema of dblink, on which the extension depends.';
+
 comment on trigger guard on pgkeeper.rebuilds is 'Keeps out members of pg_write_all_data.';
 
 comment on trigger guard_rows on pgkeeper.rebuilds is 'Keeps out their subscriptions.';
@@ -557,6 +577,8 @@ revoke all on function pgkeeper.diagnosis(boolean) from public;
 
 revoke all on function pgkeeper.mark_cluster() from public;
 
+revoke all on function pgkeeper.keep_registry() from public;
+
 grant execute on function pgkeeper.diagnosis(boolean) to pg_monitor;
 
 -- Roles that may use an old object of the kind may use the new one.
@@ -572,7 +594,8 @@ begin
                  ('function', 'pgkeeper.check_rebuild(text)', 'pgkeeper.switchover(text)'),
                  ('function', 'pgkeeper.rebuild(text)', 'pgkeeper.switchover(text)'),
                  ('function', 'pgkeeper.diagnosis(boolean)', 'pgkeeper.next_version(bigint)'),
-                 ('function', 'pgkeeper.mark_cluster()', 'pgkeeper.next_version(bigint)')) as n(kind, made, alike)
+                 ('function', 'pgkeeper.mark_cluster()', 'pgkeeper.next_version(bigint)'),
+                 ('function', 'pgkeeper.keep_registry()', 'pgkeeper.next_version(bigint)')) as n(kind, made, alike)
     cross join lateral (
       select c.relacl as acl, c.relowner as owner from pg_catalog.pg_class c
         where c.oid = case when n.kind <> 'function' then pg_catalog.to_regclass(n.alike) end
@@ -607,7 +630,7 @@ begin
     select case a.grantee when 0 then 'public' else a.grantee::regrole::text end as grantee,
         array_agg(format('%s on %s', a.privilege_type, o.name)) as rights
       from objects o, aclexplode(o.acl) a
-      where a.grantee <> o.owner and o.name in ('table pgkeeper.rebuilds', 'table pgkeeper.health', 'table pgkeeper.findings', 'function pgkeeper.check_rebuild(text)', 'function pgkeeper.rebuild(text)', 'function pgkeeper.diagnosis(boolean)', 'function pgkeeper.mark_cluster()')
+      where a.grantee <> o.owner and o.name in ('table pgkeeper.rebuilds', 'table pgkeeper.health', 'table pgkeeper.findings', 'function pgkeeper.check_rebuild(text)', 'function pgkeeper.rebuild(text)', 'function pgkeeper.diagnosis(boolean)', 'function pgkeeper.mark_cluster()', 'function pgkeeper.keep_registry()')
         and case a.grantee when 0 then true else not has_function_privilege(a.grantee, 'pg_promote(boolean, integer)', 'execute') end
         and not (in_use and (a.privilege_type in ('SELECT', 'EXECUTE') or o.type = 'n' and a.privilege_type = 'USAGE'))
         and exists (
@@ -943,6 +966,8 @@ drop trigger guard on pgkeeper.rebuilds;
 drop trigger mark on pgkeeper.hba;
 
 drop trigger mark on pgkeeper.settings;
+
+drop function pgkeeper.keep_registry();
 
 drop function pgkeeper.mark_cluster();
 

@@ -49,7 +49,7 @@ const kinds = [
   [/^alter table (pgkeeper\.\w+) enable always trigger /, 'firing'],
   [/^set local (\w+) /, 'setting'],
   [/^do (\$\w+\$)/, 'closing'],
-  [/^delete from pg_catalog\.(pg_depend) /, 'dependency'],
+  [/^create event trigger (\w+) /, 'event trigger'],
   [/^select pg_catalog\.pg_extension_config_dump\('([^']+)'/, 'dumped'],
 ];
 

@@ -84,11 +84,11 @@ function limitedTo(objects, text) {
     : text.replace(condition, `${condition} and o.name in ('${names.join("', '")}')`);
 }
 
-/** The new pg_extension_config_dump calls, and the removal of a dependency. Only the extension's script needs them. */
+/** The new pg_extension_config_dump calls and event triggers. Only the extension's script needs them. */
 export function extensionSteps(oldScript, newScript) {
   const before = objectsOf(oldScript);
   return [...objectsOf(newScript)]
-    .filter(([key, { kind }]) => kind === 'dependency' || (kind === 'dumped' && !before.has(key)))
+    .filter(([key, { kind }]) => ['dumped', 'event trigger'].includes(kind) && !before.has(key))
     .map(([, { text }]) => text);
 }
 

@@ -110,6 +110,7 @@ services:
       # The dashboard asks for no password.
       - 127.0.0.1:${DASHBOARD_PORT:-8008}:8008
     environment:
+      READ_BALANCE: ${READ_BALANCE:-leastconn}
       ADDRESSES: |-
         Writes:     ${LISTEN_ADDRESS:-127.0.0.1}:${WRITE_PORT:-5432}
         Reads:      ${LISTEN_ADDRESS:-127.0.0.1}:${READ_PORT:-5433}

@@ -13,8 +13,6 @@ select pg_catalog.pg_extension_config_dump('pgkeeper.zones', '');
 select pg_catalog.pg_extension_config_dump('pgkeeper.events', '');
 select pg_catalog.pg_extension_config_dump('pgkeeper.events_id_seq', '');
 
--- dblink is usually in the schema public. With this dependency, DROP SCHEMA public CASCADE would drop the registry.
--- No object refers to dblink except at run time. ALTER EXTENSION UPDATE records the dependency again.
-delete from pg_catalog.pg_depend d using pg_catalog.pg_extension own, pg_catalog.pg_extension required
-  where own.extname = 'pg_keeper' and d.classid = own.tableoid and d.objid = own.oid
-    and required.extname = 'dblink' and d.refclassid = required.tableoid and d.refobjid = required.oid;
+-- The extension depends on dblink. pg_dump needs that dependency, because it orders the two by it.
+create event trigger pgkeeper_keep_registry on ddl_command_start when tag in ('DROP SCHEMA')
+  execute function pgkeeper.keep_registry();

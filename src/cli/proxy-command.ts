@@ -3,6 +3,7 @@
 import { type Command, Option } from 'commander';
 import type { Finish } from '../terminal/exit-codes.js';
 import { addConnectionOptions } from './connection-flags.js';
+import { collected } from './standby-commands.js';
 
 export function addProxyConfig(program: Command, finish: Finish): void {
   const command = program
@@ -10,7 +11,7 @@ export function addProxyConfig(program: Command, finish: Finish): void {
     .summary('Write the files of HAProxy and PgBouncer for clients')
     .description(
       'Write a haproxy.cfg for this cluster, and with --pooler the files of a PgBouncer in front of it. ' +
-        'Print how to start them, and what the cluster still needs. It can be repeated.',
+        'Print how to start them, and what the cluster still needs. The folder remembers the options.',
     );
   addConnectionOptions(command)
     .option('--out <directory>', 'the folder for the files')
@@ -18,7 +19,21 @@ export function addProxyConfig(program: Command, finish: Finish): void {
     .option('--write-port <port>', 'leads to the master', '5000')
     .option('--read-port <port>', 'leads to the standbys', '5001')
     .option('--check-interval <duration>', 'at least two round trips from the proxy to a node', '100ms')
+    .option('--tcp-timeout <duration>', 'ends the sessions on a silent host (default: 15s, or T)')
+    .option('--max-lag <size>', 'a standby further behind gets no new reads; or off')
+    .addOption(
+      new Option('--balance <method>', 'of the read port; a cancel needs source').choices([
+        'leastconn',
+        'source',
+      ]),
+    )
+    .option('--replicas', 'the read port also leads to replicas without a delay')
+    .option('--no-replicas', 'leave them out again')
+    .option('--haproxy <SECTION:LINE>', 'a line for haproxy.cfg; may be repeated', collected)
+    .option('--set <NAME=VALUE>', 'setting of PgBouncer; may be repeated', collected)
+    .option('--unset <name>', 'forget a setting of --set, or a line of --haproxy', collected)
     .option('--pooler', 'add a PgBouncer, whose clients get no error in a switchover')
+    .option('--no-pooler', 'stop writing its files')
     .option('--pool-port <port>', 'the port of that PgBouncer', '6432')
     .option('--tls-cert <file>', "the pool's certificate, if the servers have TLS (default: self-signed)")
     .option('--tls-key <file>', 'the key of that certificate')
@@ -29,10 +44,16 @@ export function addProxyConfig(program: Command, finish: Finish): void {
         'pooler',
       ]),
     )
+    .addOption(
+      new Option('--renew-pools', "replace all pools' sessions, as after a migration").conflicts([
+        'out',
+        'removePool',
+      ]),
+    )
     .option('--timeout <duration>', 'how long to wait for the workers in each step', '30s')
     .option('--json', 'print JSON')
     .action(async (options) => {
       const { runProxyConfig } = await import('./commands/proxy-config/proxy-config.js');
-      finish(await runProxyConfig(options));
+      finish(await runProxyConfig(options, (name) => command.getOptionValueSource(name) === 'cli'));
     });
 }

@@ -251,6 +251,12 @@ function jobsOf(options: JobOptions, parts: Parts): readonly Job<JobName>[] {
       stop: () => logins.stop(),
     },
     {
+      name: 'proxies',
+      everyMs: 1000,
+      when: () => options.settings().http !== null,
+      run: () => parts.proxies.run(),
+    },
+    {
       name: 'password',
       first: 0,
       everyMs: 4000,

@@ -28,6 +28,7 @@ import { LogicalUpkeep } from './jobs/logical-upkeep.js';
 import { LoginWatch } from './jobs/login-watch.js';
 import { PasswordWatch } from './jobs/password-watch.js';
 import { PromotionWatch } from './jobs/promotion-watch.js';
+import { ProxyWatch } from './jobs/proxy-watch.js';
 import { RebuildService } from './jobs/rebuild-service.js';
 import { RestartService } from './jobs/restart-service.js';
 import { RoomWatch } from './jobs/room-watch.js';
@@ -69,6 +70,7 @@ export type JobName =
   | 'streaming'
   | 'promotion'
   | 'logins'
+  | 'proxies'
   | 'password'
   | 'diagnosis'
   | 'rebuild'
@@ -118,6 +120,7 @@ export interface Parts {
   readonly addresses: AddressWatch;
   readonly streaming: StreamingWatch;
   readonly promotion: PromotionWatch;
+  readonly proxies: ProxyWatch;
   readonly logins: LoginWatch;
   readonly diagnosis: DiagnosisPublisher;
   readonly rebuilds: RebuildService;
@@ -208,8 +211,10 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
     }),
     promotion: new PromotionWatch(common),
     streaming: new StreamingWatch(common),
+    proxies: new ProxyWatch({ ...common, onChange: () => void parts.logins.publish() }),
     logins: new LoginWatch({
       ...common,
+      proxyGaps: () => parts.proxies.gaps,
       registry: () => (situation().view.masterLeaves ? null : worker.registry),
       wake: (inMs) => scheduler.wake('logins', inMs),
     }),

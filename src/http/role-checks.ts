@@ -42,6 +42,7 @@ export function roleChecks(node: NodeSource): Routes {
   const route = (check: Check, defaults: Readonly<Record<string, string>> = {}): Route => ({
     isOpen: true,
     answer: (query, isAuthorized) => {
+      node.onRoleCheck?.(query);
       for (const [key, value] of Object.entries(defaults)) if (!query.has(key)) query.set(key, value);
       return judge(node, check, query, isAuthorized);
     },

@@ -7,6 +7,8 @@ export interface Endpoint {
 
 export interface ProxyNode {
   readonly name: string;
+  /** It serves only reads. */
+  readonly isReplica?: boolean;
   readonly server: Endpoint;
   /** The worker's HTTP listener. */
   readonly listener: Endpoint & { readonly hasTls: boolean };
@@ -24,6 +26,35 @@ export interface HaproxyPlan {
   readonly failoverMs: number;
   /** The time between two checks, and the longest that a connection to a node may take. */
   readonly checkMs: number;
+  readonly tcpTimeoutMs?: number | undefined;
+  readonly maxLagBytes?: number | undefined;
+  /** Of the read port. */
+  readonly balance?: string | undefined;
+  /** The host names that HAProxy looks up again while it runs. */
+  readonly dnsNames?: readonly string[];
+  /** The operator's own, as `SECTION: LINE`. */
+  readonly lines?: readonly string[];
+}
+
+export const haproxySections = ['global', 'defaults', 'resolvers', 'write', 'read'] as const;
+
+function ownLines({ lines = [] }: HaproxyPlan, section: (typeof haproxySections)[number]): string {
+  return lines
+    .filter((line) => line.startsWith(`${section}:`))
+    .map((line) => `\n    ${line.slice(section.length + 1).trim()}`)
+    .join('');
+}
+
+function resolversOf(plan: HaproxyPlan): string {
+  const own = ownLines(plan, 'resolvers');
+  return `
+resolvers dns${own.includes('nameserver') ? '' : '\n    parse-resolv-conf'}
+    # A node keeps its last address while the name servers fail.
+    hold nx 7d
+    hold other 7d
+    hold refused 7d
+    hold timeout 7d${own}
+`;
 }
 
 export function endpointText({ host, port }: Endpoint): string {
@@ -42,13 +73,21 @@ function labelOf(name: string, place: number): string {
 }
 
 export function haproxyCfg(plan: HaproxyPlan): string {
-  const { bind, writePort, readPort, failoverMs, checkMs } = plan;
-  const each = (line: (label: string, node: ProxyNode) => string): string =>
-    plan.nodes.map((node, place) => `    ${line(labelOf(node.name, place), node)}`).join('\n');
-  const silence = `tcp-ut ${Math.max(15, Math.ceil(failoverMs / 1000))}s`;
+  const { bind, writePort, readPort, failoverMs, checkMs, maxLagBytes, dnsNames = [] } = plan;
+  const linesFor =
+    (nodes: readonly ProxyNode[]) =>
+    (line: (label: string, node: ProxyNode) => string): string =>
+      nodes.map((node) => `    ${line(labelOf(node.name, plan.nodes.indexOf(node)), node)}`).join('\n');
+  const candidates = plan.nodes.filter(({ isReplica }) => !isReplica);
+  const [each, eachReader] = [linesFor(candidates), linesFor(plan.nodes)];
+  const list = `proxy=${bind.slice(0, 70) || '*'}:${writePort}&nodes=${candidates.map(({ server }) => `${server.host}:${server.port}`).join()}`;
+  const address = (endpoint: Endpoint): string =>
+    endpointText(endpoint) +
+    (dnsNames.includes(endpoint.host) ? ' resolvers dns resolve-prefer ipv4 resolve-opts allow-dup-ip' : '');
+  const silence = `tcp-ut ${Math.ceil(Math.max(plan.tcpTimeoutMs ?? 15_000, failoverMs) / 1000)}s`;
   // A role check shows no secret, and the certificate may be for another name.
   const asking = ({ listener }: ProxyNode): string =>
-    `${endpointText(listener)} check${listener.hasTls ? ' check-ssl verify none' : ''}`;
+    `${address(listener)} check${listener.hasTls ? ' check-ssl verify none' : ''}`;
   const judge = `abns@pgkeeper-${bind.replace(/[^\w.-]/g, '_').slice(0, 60)}-${writePort}`;
   const waitMs = waitMsOf(failoverMs);
   return `${plan.heading.map((line) => `# ${line}`).join('\n')}
@@ -63,8 +102,8 @@ global
     maxconn 8100
     log stdout format short daemon notice
     # HAProxy takes every server for up until its first check, so run the first checks at once.
-    max-spread-checks 1ms
-
+    max-spread-checks 1ms${ownLines(plan, 'global')}
+${dnsNames.length > 0 ? resolversOf(plan) : ''}
 defaults
     mode tcp
     log global
@@ -90,23 +129,37 @@ defaults
     srvtcpka-idle 5s
     srvtcpka-intvl 1s
     srvtcpka-cnt 60
-    default-server rise 1 fall 1 init-addr libc,none
+    default-server rise 1 fall 1 init-addr libc,none${ownLines(plan, 'defaults')}
 
+# With the list, pgkeeper warns of a node that this file lacks.
 backend primary
-    option httpchk HEAD /primary
+    option httpchk HEAD /primary?${list}
     http-check expect status 200
 ${each((label, node) => `server ${label} ${asking(node)} inter ${checkMs}ms`)}
 
 backend replica
-    option httpchk HEAD /replica
+    option httpchk HEAD /replica${maxLagBytes === undefined ? '' : `?lag=${maxLagBytes}`}
     http-check expect status 200
-${each((label, node) => `server ${label} ${asking(node)} inter ${5 * checkMs}ms`)}
+${eachReader((label, node) => `server ${label} ${asking(node)} inter ${5 * checkMs}ms`)}
+
+# Asks the server itself whether it offers GSS encryption, which needs no login. Two failures span T.
+backend alive
+    timeout check 0
+    option tcp-check
+    tcp-check connect default linger
+    tcp-check send-binary 0000000804d21630
+    tcp-check expect rstring ^[GNE]
+${eachReader((label, { server }) => `server ${label} ${address(server)} check inter ${Math.ceil(failoverMs / 2)}ms fall 2`)}
 
 # Judges the node that a check names: 200 for the master, 503 if another node is master, and 404 while none is.
 # So sessions outlast a restart of the master's worker, and end as soon as a silent master has a successor.
+# For /reader: 200 for a standby in service, 404 while its server still answers, and otherwise 503.
 frontend judge
     mode http
     bind ${judge}
+${eachReader((label) => `http-request return status 200 if { srv_is_up(replica/${label}) } { req.fhdr(x-haproxy-server-state) -m sub "name=reader/${label};" }`)}
+${eachReader((label) => `http-request return status 404 if { srv_is_up(alive/${label}) } { req.fhdr(x-haproxy-server-state) -m sub "name=reader/${label};" }`)}
+    http-request return status 503 if { path /reader }
     http-request return status 404 unless { nbsrv(primary) eq 1 }
 ${each((label) => `http-request return status 200 if { srv_is_up(primary/${label}) } { req.fhdr(x-haproxy-server-state) -m sub "name=verdict/${label};" }`)}
     http-request return status 503
@@ -118,12 +171,18 @@ backend verdict
     http-check disable-on-404
 ${each((label) => `server ${label} ${judge} check inter 30ms fall 3`)}
 
+backend reader
+    option httpchk HEAD /reader
+    http-check send-state
+    http-check disable-on-404
+${eachReader((label) => `server ${label} ${judge} check inter 100ms fall 3`)}
+
 listen write
-    bind ${endpointText({ host: bind, port: writePort })}
+    bind ${endpointText({ host: bind, port: writePort })}${ownLines(plan, 'write')}
     # HAProxy passes on a 404 of a tracked server only with these two lines.
     option httpchk
     http-check disable-on-404
-${each((label, { server }) => `server ${label} ${endpointText(server)} ${silence} track verdict/${label} on-marked-down shutdown-sessions`)}
+${each((label, { server }) => `server ${label} ${address(server)} ${silence} track verdict/${label} on-marked-down shutdown-sessions`)}
     # With no server up, HAProxy would close new connections. Nothing listens here, so they are retried.
     server wait 127.0.0.1:1 backup
     # Several servers are up only while a check is outstanding, as after a start or a reload of HAProxy.
@@ -131,10 +190,13 @@ ${each((label, { server }) => `server ${label} ${endpointText(server)} ${silence
 
 listen read
     bind ${endpointText({ host: bind, port: readPort })}
-    balance leastconn
-${each((label, { server }) => `server ${label} ${endpointText(server)} ${silence} track replica/${label}`)}
-    # With no standby left, the master serves the reads. Delete these lines to make them wait instead.
-${each((label, { server }) => `server ${label}-as-master ${endpointText(server)} ${silence} track primary/${label} backup`)}
+    balance ${plan.balance ?? 'leastconn'}
+    hash-type consistent${ownLines(plan, 'read')}
+    option httpchk
+    http-check disable-on-404
+${eachReader((label, { server }) => `server ${label} ${address(server)} ${silence} track reader/${label} on-marked-down shutdown-sessions`)}
+    # With no standby left, the master serves the reads.
+${each((label, { server }) => `server ${label}-as-master ${address(server)} ${silence} track verdict/${label} on-marked-down shutdown-sessions backup`)}
     server wait 127.0.0.1:1 backup
 `;
 }

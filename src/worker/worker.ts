@@ -170,6 +170,10 @@ export class Worker {
     this.#receive({ kind: 'next-master', name, epoch });
   }
 
+  avoidTargets(names: readonly string[]): void {
+    this.#receive({ kind: 'avoided-targets', names });
+  }
+
   mayRebuild(rebuild: Rebuild): boolean {
     return !this.#stopped && mayRebuild(this.#keeper, rebuild);
   }

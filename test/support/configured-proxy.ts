@@ -79,6 +79,11 @@ export class ConfiguredProxy {
     }).catch((error: unknown) => assert.fail(`${error}\n${this.log}`));
   }
 
+  async stop(program: string): Promise<void> {
+    const child = this.#children.get(program);
+    if (child?.kill('SIGKILL')) await once(child, 'exit');
+  }
+
   signal(program: 'haproxy' | 'pgbouncer-13', signal: NodeJS.Signals): void {
     this.#children.get(program)?.kill(signal);
   }

@@ -151,6 +151,8 @@ proxy:
   image: ''
   # For writes, and as many for reads.
   maxConnections: 4000
+  # With `source`, a client's host keeps one standby, so that a cancel reaches its query.
+  readBalance: leastconn
   resources:
     requests: {cpu: 50m, memory: 64Mi}
 

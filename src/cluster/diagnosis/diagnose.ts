@@ -32,6 +32,7 @@ import { loginFindings } from './subjects/logins.js';
 import { otherWalFindings } from './subjects/other-wal.js';
 import { outageFindings } from './subjects/outage.js';
 import { plannedFindings } from './subjects/planned-work.js';
+import { proxyFindings } from './subjects/proxies.js';
 import { quorumFindings } from './subjects/quorum.js';
 import { reachabilityFindings } from './subjects/reachability.js';
 import { foreignRowFindings, registryFindings } from './subjects/registry.js';
@@ -85,6 +86,7 @@ export function diagnose({
     ...walRoomFindings(cluster),
     ...archiveFindings(cluster),
     ...archiveReaderFindings(cluster),
+    ...proxyFindings(cluster),
     ...hostFindings(cluster),
     ...unappliedFindings(cluster),
     ...versionFindings(cluster),

@@ -1,13 +1,19 @@
-/** Asks each configured PgBouncer whether it accepts admin commands. */
-import { placeOf } from '../../core/formats/conninfo.js';
+/** Asks each configured PgBouncer whether it accepts admin commands, and whether it leads to the master. */
+
+import { placeOf, withKeywords } from '../../core/formats/conninfo.js';
+import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
+import { examineConsole, isStopped } from '../../postgres/upkeep/pool-console.js';
 import { fetchPoolPassword, isOwnPool, withPoolPassword } from '../../postgres/upkeep/pool-login.js';
-import { examineConsole } from '../../postgres/upkeep/pools.js';
 import type { LoadedSettings } from '../../settings/load.js';
 import { type ParsedConsoles, parseConsoles } from '../../settings/pgbouncer.js';
+import { maskedMessageOf } from '../../text/error-text.js';
 
 export interface PoolPoll {
   readonly ok: boolean;
   readonly text: string;
+  readonly isStopped?: boolean;
+  /** The console's conninfo with its password, if it works. */
+  readonly login?: string;
 }
 
 export function consolesOf(settings: LoadedSettings): ParsedConsoles {
@@ -25,8 +31,10 @@ export async function pollEach(conninfos: readonly string[], server: string): Pr
           ok: true,
           text: `${place} was not tested: only a superuser or the workers' role may read its password`,
         };
-      const problem = await examineConsole(withPoolPassword(conninfo, password ?? null), 'pgkeeper');
-      return { ok: problem === null, text: problem ?? `${place} answers and accepts admin commands` };
+      const login = withPoolPassword(conninfo, password ?? null);
+      const problem = await examineConsole(login, 'pgkeeper');
+      if (problem === null) return { ok: true, text: `${place} answers and accepts admin commands`, login };
+      return { ok: false, text: problem, isStopped: await isStopped(login) };
     }),
   );
 }
@@ -37,4 +45,22 @@ export async function pollPools(settings: LoadedSettings, server: string): Promi
   return consoles.kind === 'problem'
     ? [{ ok: false, text: `pg_keeper.pgbouncer: ${consoles.message}` }]
     : pollEach(consoles.conninfos, server);
+}
+
+const pathTimeoutMs = 4000;
+
+/** Logs in through a pool of pgkeeper as its clients do. Returns why the node `master` does not answer there, or null. */
+export async function pathProblem(
+  login: string,
+  database: string,
+  master: string | null,
+): Promise<string | null> {
+  // The usual settings of a session would stay in the pool.
+  const options = { applicationName: 'pgkeeper', connectTimeoutMs: pathTimeoutMs, adminConsole: true };
+  const sql = `select pg_is_in_recovery() as "isStandby", nullif(current_setting('pg_keeper.node_name', true), '') as name`;
+  const why = await withClient(withKeywords(login, { dbname: database }), options, async (client) => {
+    const [{ isStandby, name }] = (await queryWithDeadline(client, sql, [], pathTimeoutMs)).rows;
+    return isStandby || (name ?? master) !== master ? `it leads to ${name ?? 'a standby'}` : null;
+  }).catch(maskedMessageOf);
+  return why && `clients of the pool ${placeOf(login)} do not reach the master: ${why}`;
 }

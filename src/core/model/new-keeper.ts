@@ -80,6 +80,7 @@ export function newKeeper(settings: CoreSettings, now: number): Keeper {
     saidPaused: false,
     overruledIn: null,
     handoverTrouble: null,
+    avoidedTargets: [],
     poolsPaused: null,
     yields: null,
     brokenElections: 0,

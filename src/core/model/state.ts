@@ -339,6 +339,8 @@ export interface Keeper {
   /** The epoch in which an operator overruled the pause on this server because the master was gone. */
   overruledIn: number | null;
   handoverTrouble: string | null;
+  /** The nodes that a proxy does not know. No election reads this. */
+  avoidedTargets: readonly string[];
   /** This worker paused the PgBouncers for that request and epoch, and has not seen them resumed. */
   poolsPaused: { readonly request: number; readonly epoch: number; readonly until: number } | null;
   /** This node handed over and gives the target time to become master. */

@@ -53,7 +53,7 @@ export function judgeRequest(
   if (!arePolled(k, turn, since, names) && !late) return { kind: 'wait' };
   const judged = names.map((name) => ({ name, problem: problemOf(k, registry, obs, name) }));
   const able = judged.filter(({ problem }) => problem === null).map(({ name }) => name);
-  const target = bestTarget(registry, able, (name) => linkOf(k, name)?.obs?.priority ?? 0);
+  const target = bestTarget(registry, able, (name) => linkOf(k, name)?.obs?.priority ?? 0, k.avoidedTargets);
   if (target === null && !late && isVoteOnItsWay(k, turn)) return { kind: 'wait' };
   // Degraded sync ends within seconds once a standby streams again.
   const isDegraded = registry.syncWished > 0 && registry.syncNeeded === 0;

@@ -20,15 +20,16 @@ export function compareTargets(registry: Registry, a: string, b: string, setting
   );
 }
 
-/** Among equal nodes, the one that was registered first. */
+/** The `avoided` nodes come last. Among equal nodes, the one that was registered first. */
 export function bestTarget(
   registry: Registry,
   names: readonly string[],
   settingOf: PrioritySetting,
+  avoided: readonly string[] = [],
 ): string | null {
   const seqnoOf = (name: string): number => registry.nodes.find((node) => node.name === name)?.seqno ?? 0;
   const sorted = [...names].sort(
     (a, b) => compareTargets(registry, a, b, settingOf) || seqnoOf(a) - seqnoOf(b),
   );
-  return sorted[0] ?? null;
+  return sorted.find((name) => !avoided.includes(name)) ?? sorted[0] ?? null;
 }

@@ -72,6 +72,7 @@ export function hooksOf(
           nodeName,
           consoles: () => outward().pgbouncer,
           password: () => fetchPoolPassword(settings().ownConninfo),
+          ownConninfo: () => settings().ownConninfo,
           isStopping,
           warn: (message) => logger.warn(message),
         },

@@ -27,6 +27,7 @@ import {
   loginName,
   loginReportSession,
   loginRetryMs,
+  type ProxyGap,
   showLoginReport,
 } from '../../postgres/reports/login-report.js';
 import { postmasterEnvironment } from '../../process/postmaster.js';
@@ -53,6 +54,7 @@ export interface LoginWatchOptions {
   readonly dataDirectory: string;
   readonly listenerDates: () => readonly EndDate[];
   readonly listenerError: () => string | undefined;
+  readonly proxyGaps: () => readonly ProxyGap[];
   readonly note: (note: Note) => void;
   /** Asks for an early run. */
   readonly wake: (inMs: number) => void;
@@ -80,6 +82,7 @@ export class LoginWatch {
   /** When all logins are tried next, by the monotonic clock. */
   #allAt = 0;
   #hasEnded = false;
+  #published: Promise<void> = Promise.resolve();
 
   constructor(options: LoginWatchOptions) {
     this.#options = options;
@@ -139,7 +142,7 @@ export class LoginWatch {
     attempts: readonly Attempt[],
     only: ReadonlySet<string> | null,
   ): Promise<void> {
-    const { nodeName, ownConninfo, listenerDates, listenerError } = this.#options;
+    const { nodeName, listenerDates } = this.#options;
     const servers = serversFor(registry, nodeName);
     for (const [key, { server }] of this.#logins) {
       const isLeftOut = (only?.has(server) ?? true) && !attempts.some((one) => keyOf(one) === key);
@@ -155,11 +158,26 @@ export class LoginWatch {
     this.#endDates = firstOfEach(dates.filter((one) => !isOfOtherNode(one)));
     const endDates = this.#endDates.filter((one) => endsSoon(one, Date.now()));
     this.#announce(endDates);
-    const failures = logins.flatMap(({ failure }) => failure ?? []);
-    const report = { failures, endDates, listenerError: listenerError() };
-    await this.#session
-      .run(ownConninfo, soonMs, (client) => showLoginReport(client, report))
+    await this.publish();
+  }
+
+  /** Shows the present report to the commands. Never rejects. */
+  publish(): Promise<void> {
+    const { ownConninfo, listenerError, proxyGaps } = this.#options;
+    const report = {
+      failures: [...this.#logins.values()].flatMap(({ failure }) => failure ?? []),
+      endDates: this.#endDates.filter((one) => endsSoon(one, Date.now())),
+      listenerError: listenerError(),
+      proxyGaps: proxyGaps(),
+    };
+    this.#published = this.#published
+      .then(() =>
+        this.#hasEnded
+          ? undefined
+          : this.#session.run(ownConninfo, soonMs, (client) => showLoginReport(client, report)),
+      )
       .catch(() => undefined);
+    return this.#published;
   }
 
   /** A node need not reach its own registered address, as behind NAT. It goes there to see its certificate. */

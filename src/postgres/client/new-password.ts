@@ -6,8 +6,8 @@ export function generatePassword(): string {
 }
 
 /** What pg_authid stores (RFC 5803). The server accepts it in place of the password, which is then not logged. */
-export function scramVerifier(password: string): string {
-  const [salt, iterations] = [randomBytes(16), 4096];
+export function scramVerifier(password: string, salt: Buffer = randomBytes(16)): string {
+  const iterations = 4096;
   const salted = pbkdf2Sync(password.normalize('NFKC'), salt, iterations, 32, 'sha256');
   const keyFor = (side: string): Buffer => createHmac('sha256', salted).update(`${side} Key`).digest();
   const stored = createHash('sha256').update(keyFor('Client')).digest('base64');

@@ -1,5 +1,5 @@
 /**
- * How commands learn what a worker's trial logins have found, and whether its HTTP listener is open. The worker keeps a
+ * How commands learn what a worker's trial logins have found, and what its HTTP listener has seen. The worker keeps a
  * session on its server, whose last statement has the report as a comment. That session is always open, because it
  * could not be opened once the logins fail.
  */
@@ -22,7 +22,14 @@ export interface LoginFailure {
   readonly isRejected: boolean;
 }
 
+export interface ProxyGap {
+  readonly proxy: string;
+  /** The registered nodes that its file lacks. */
+  readonly nodes: readonly string[];
+}
+
 export interface LoginReport {
+  readonly proxyGaps?: readonly ProxyGap[];
   readonly failures: readonly LoginFailure[];
   /** Only those that are near. */
   readonly endDates: readonly EndDate[];
@@ -53,10 +60,11 @@ const mostErrorCharacters = 160;
 type Entry =
   | readonly ['failure', LoginFailure['login'], boolean, string, ...string[]]
   | readonly ['date', EndDate['kind'], string, number]
+  | readonly ['proxy', string, ...string[]]
   | readonly ['listener', string];
 
 /** Leaves out the entries that do not fit. The log and the metrics have all. */
-export function reportComment({ failures, endDates, listenerError }: LoginReport): string {
+export function reportComment({ failures, endDates, listenerError, proxyGaps = [] }: LoginReport): string {
   const entries = [
     ...grouped(failures).map(
       ({ login, isRejected, error, servers }): Entry => [
@@ -70,6 +78,7 @@ export function reportComment({ failures, endDates, listenerError }: LoginReport
     ...endDates.map(({ kind, subject, at }): Entry => ['date', kind, subject, at]),
   ];
   if (listenerError !== undefined) entries.push(['listener', listenerError.slice(0, mostErrorCharacters)]);
+  for (const { proxy, nodes } of proxyGaps) entries.push(['proxy', proxy, ...nodes]);
   const kept: Entry[] = [];
   for (const entry of entries) if (inAscii([...kept, entry]).length <= mostCharacters) kept.push(entry);
   return inAscii(kept);
@@ -94,6 +103,7 @@ export const loginReportSql = `(select substring(a.query from '^select -- (.*)$'
 export function loginReportIn(comment: string | null): LoginReport {
   const report = { failures: [] as LoginFailure[], endDates: [] as EndDate[] };
   let listener = {};
+  const proxyGaps: ProxyGap[] = [];
   try {
     for (const entry of JSON.parse(comment ?? '[]') as readonly Entry[]) {
       if (entry[0] === 'failure') {
@@ -103,9 +113,10 @@ export function loginReportIn(comment: string | null): LoginReport {
       } else if (entry[0] === 'date') {
         const date = { kind: entry[1], subject: oneLine(entry[2]), at: new Date(entry[3]).getTime() };
         if (endDateName(date) !== undefined && !Number.isNaN(date.at)) report.endDates.push(date);
-      } else if (entry[0] === 'listener') listener = { listenerError: oneLine(entry[1]) };
+      } else if (entry[0] === 'proxy') proxyGaps.push({ proxy: oneLine(entry[1]), nodes: entry.slice(2) });
+      else if (entry[0] === 'listener') listener = { listenerError: oneLine(entry[1]) };
     }
-    return { ...report, ...listener };
+    return { ...report, ...listener, ...(proxyGaps.length > 0 && { proxyGaps }) };
   } catch {
     return { failures: [], endDates: [] };
   }

@@ -90,7 +90,22 @@ export async function readPoolPassword(client: pg.Client): Promise<string | null
   return (rows[0] as { password: string | null }).password;
 }
 
-/** The same in a session of its own. Rejects if the objects are not installed. */
+/** Whether the role and its objects still work. Null unless a superuser asks. */
+export async function isPoolLoginIntact(client: pg.Client): Promise<boolean | null> {
+  const rowsOf = async (sql: string): Promise<readonly Record<string, string>[]> =>
+    (await queryWithDeadline(client, sql, [], answerMs)).rows;
+  if ((await rowsOf(`select where current_setting('is_superuser')::boolean`)).length === 0) return null;
+  const password = await readPoolPassword(client).catch(() => null);
+  if (!password) return false;
+  const [row] = await rowsOf(`select rolpassword from pg_authid where rolname = '${poolRole}' and rolcanlogin
+    and coalesce(rolvaliduntil > now(), true) and has_database_privilege(oid, current_database(), 'connect')
+    and has_schema_privilege('public', '${poolRole}', 'usage') and has_function_privilege('public', '${poolRole}.password()', 'execute')
+    and has_function_privilege(oid, to_regprocedure('${poolRole}.login(text)'), 'execute')`);
+  const stored = row?.['rolpassword'] ?? '';
+  return stored === scramVerifier(password, Buffer.from(stored.split(/[$:]/)[2] ?? '', 'base64'));
+}
+
+/** Reads the password in a session of its own. Rejects if the objects are not installed. */
 export async function fetchPoolPassword(conninfo: string): Promise<string | null> {
   const options = { applicationName: 'pgkeeper pools', connectTimeoutMs: answerMs };
   const password = await withClient(conninfo, options, readPoolPassword);

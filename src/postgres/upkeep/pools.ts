@@ -5,23 +5,26 @@
  */
 
 import { setTimeout as delay } from 'node:timers/promises';
-import type pg from 'pg';
 import { placeOf } from '../../core/formats/conninfo.js';
 import type { Emit, Pools } from '../../ports.js';
 import { maskedMessageOf } from '../../text/error-text.js';
-import { discardClient, openClient, queryWithDeadline } from '../client/connect.js';
-import { classifyFailure, NoPasswordError } from '../client/failure.js';
+import { queryWithDeadline } from '../client/connect.js';
+import { classifyFailure } from '../client/failure.js';
+import {
+  commandBoundMs,
+  consoleText,
+  examineConsole,
+  isStopped,
+  oldTransactions,
+  pausedAlready,
+  withConsole,
+} from './pool-console.js';
 import { isOwnPool, withPoolPassword } from './pool-login.js';
 
-const connectBoundMs = 2000;
-/** A healthy PgBouncer answers every command except PAUSE at once. */
-const commandBoundMs = 2000;
 /** A supervisor kills a node that takes long to stop. */
 const stoppingPauseMs = 5000;
 const retryMs = 250;
 const givenUpAfterMs = 600_000;
-/** One message for both cases: a pause by an operator looks the same as one by a worker that has died. */
-const pausedAlready = 'it is paused already; RESUME it first';
 
 /**
  * A PgBouncer that does not answer is reported after `toldAfterMs`, and then retried every `askedEveryMs`.
@@ -38,6 +41,7 @@ export interface PoolsOptions {
   readonly password?: () => Promise<string | null>;
   /** A node that stops hands over with whichever pools can be paused. */
   readonly isStopping?: () => boolean;
+  readonly ownConninfo?: () => string;
   readonly warn?: (message: string) => void;
   readonly patience?: Patience;
 }
@@ -105,11 +109,13 @@ export class PgBouncerPools implements Pools {
   }
 
   /**
-   * Pauses all PgBouncers or none. It first resumes any that this worker left paused, so a pause that is
+   * Pauses all running PgBouncers or none. It first resumes any that this worker left paused, so a pause that is
    * found afterwards is somebody else's.
    */
   async #pause(deadlineMs: number, turn: number): Promise<void> {
-    const consoles = this.#options.consoles();
+    const named = this.#options.consoles();
+    const stopped = await Promise.all(named.map((one) => isStopped(withPoolPassword(one, this.#password))));
+    const consoles = named.filter((_, place) => !stopped[place]);
     const left = await this.#resumeAll(this.#paused, 0, turn);
     let problems = consoles.flatMap((conninfo) => left.get(conninfo) ?? []).filter(isProblem);
     if (problems.length === 0)
@@ -121,9 +127,21 @@ export class PgBouncerPools implements Pools {
       problems = outcomes.flatMap(({ problem }) => problem ?? []);
       const ours = consoles.filter((_, place) => outcomes[place]?.mayBePaused === true);
       this.#paused = [...this.#paused, ...ours];
-      if (problems.length > 0) await this.#resumeAll(ours, this.#patience.toldAfterMs / 2, turn);
+      if (problems.length > 0) {
+        await this.#resumeAll(ours, this.#patience.toldAfterMs / 2, turn);
+        problems.push(...(await this.#oldTransactions(ours, deadlineMs)));
+      }
     }
     this.#emit({ kind: 'pools-paused', ok: problems.length === 0, detail: problems.join('; ') });
+  }
+
+  async #oldTransactions(consoles: readonly string[], minAgeMs: number): Promise<readonly string[]> {
+    const master = this.#options.ownConninfo?.();
+    if (master === undefined) return [];
+    const found = await Promise.all(
+      consoles.map((one) => oldTransactions(withPoolPassword(one, this.#password), master, minAgeMs)),
+    );
+    return found.filter(Boolean).map((text) => `still open: ${text}`);
   }
 
   async #pauseOne(
@@ -225,73 +243,4 @@ export class PgBouncerPools implements Pools {
 
 function isProblem(outcome: boolean | string | undefined): outcome is string {
   return typeof outcome === 'string';
-}
-
-async function withConsole<T>(
-  conninfo: string,
-  applicationName: string,
-  work: (client: pg.Client) => Promise<T>,
-): Promise<T> {
-  const client = await openClient(conninfo, {
-    applicationName,
-    connectTimeoutMs: connectBoundMs,
-    adminConsole: true,
-  });
-  return work(client).finally(() => discardClient(client));
-}
-
-/** Returns why this PgBouncer cannot be paused, or null if it can. Changes nothing there. */
-export async function examineConsole(conninfo: string, applicationName: string): Promise<string | null> {
-  const problem = await withConsole(conninfo, applicationName, async (client) => {
-    const { rows } = await queryWithDeadline(client, 'SHOW VERSION', [], commandBoundMs);
-    if (!JSON.stringify(rows).includes('PgBouncer')) return 'that is not PgBouncer';
-    if (!(await mayCommand(client))) return 'the user is not among its admin_users';
-    return (await isPaused(client)) ? pausedAlready : null;
-  }).catch(consoleText);
-  return problem === null ? null : `PgBouncer ${placeOf(conninfo)}: ${problem}`;
-}
-
-/** The host and port of each database that this PgBouncer knows. None if it does not answer. */
-export async function targetsOfConsole(
-  conninfo: string,
-): Promise<readonly { readonly host: string; readonly port: number }[]> {
-  const { rows } = await withConsole(conninfo, 'pgkeeper', (client) =>
-    queryWithDeadline(client, 'SHOW DATABASES', [], commandBoundMs),
-  ).catch(() => ({ rows: [] }));
-  return (rows as { host: string | null; port: number }[]).flatMap(({ host, port }) =>
-    host ? [{ host, port }] : [],
-  );
-}
-
-/** Says where the password of a console belongs, if none was given. */
-function consoleText(error: unknown): string {
-  return error instanceof NoPasswordError
-    ? 'it asks for a password and none is given; add one for database pgbouncer to ~/.pgpass of the user the worker runs as'
-    : maskedMessageOf(error);
-}
-
-/**
- * Tests for admin rights by setting a parameter that does not exist. Only a user without those rights gets
- * the "admin access" error.
- */
-async function mayCommand(client: pg.Client): Promise<boolean> {
-  try {
-    await queryWithDeadline(client, `SET pgkeeper_probe = '1'`, [], commandBoundMs);
-  } catch (error) {
-    return !/admin access/i.test(maskedMessageOf(error));
-  }
-  return true;
-}
-
-/** Before PgBouncer 1.19 there is no SHOW STATE, and only a PAUSE reveals an existing pause. */
-async function isPaused(client: pg.Client): Promise<boolean> {
-  try {
-    const { rows } = await queryWithDeadline(client, 'SHOW STATE', [], commandBoundMs);
-    return (rows as { key: string; value: string }[]).some(
-      ({ key, value }) => key !== 'active' && value === 'yes',
-    );
-  } catch (error) {
-    if (/invalid command/i.test(maskedMessageOf(error))) return false;
-    throw error;
-  }
 }

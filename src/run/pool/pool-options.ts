@@ -1,6 +1,8 @@
 /** The options of `pgkeeper run-pool`, and the files of PgBouncer that follow from them. */
+
 import { join, resolve } from 'node:path';
 import { type PoolTls, pgbouncerIni } from '../../proxy/pgbouncer-ini.js';
+import { settingLines } from '../../proxy/pool-settings.js';
 import { parseListenAddress } from '../../settings/http.js';
 import { wrongUsage } from '../../terminal/exit-codes.js';
 import { parsePeers } from '../peer-list.js';
@@ -16,8 +18,6 @@ export interface PoolFlags {
   readonly set?: readonly string[];
 }
 
-/** The pause, the lookup of clients and the required TLS depend on these. */
-const fixedNames = /^(pool_mode|admin_users|listen_\w+|auth_\w+|\w+_tls_(sslmode|\w+_file))$/;
 /** The HAProxy of the image waits 30 s for a master, as it does for this T. */
 const failoverMs = 15_000;
 
@@ -34,18 +34,6 @@ export function tlsOf({ tlsCert, tlsKey, serverCaFile, requireTls = false }: Poo
   if (requireTls || (tlsCert ?? tlsKey ?? serverCaFile) !== undefined)
     throw wrongUsage('TLS needs both --tls-cert and --tls-key');
   return null;
-}
-
-function settingLines(texts: readonly string[]): readonly string[] {
-  const lines = texts.flatMap((text) => text.split(/[\r\n]/)).filter((line) => line.trim() !== '');
-  return lines.map((line) => {
-    const [, name, value] = /^\s*(\w+)\s*=(.*)$/.exec(line) ?? [];
-    if (name === undefined || value === undefined)
-      throw wrongUsage('--set takes NAME=VALUE, such as default_pool_size=30');
-    if (fixedNames.test(name.toLowerCase()))
-      throw wrongUsage(`pgkeeper run-pool decides ${name}; leave it out`);
-    return `${name.toLowerCase()} = ${value.trim()}\n`;
-  });
 }
 
 /** In pgbouncer.ini, the last line for a name counts. */

@@ -2,8 +2,8 @@
 import type pg from 'pg';
 import { placeOf } from '../../core/formats/conninfo.js';
 import type { Changes } from '../../postgres/registry/cluster-settings.js';
+import { examineConsole } from '../../postgres/upkeep/pool-console.js';
 import { isOwnPool, readPoolPassword, withPoolPassword } from '../../postgres/upkeep/pool-login.js';
-import { examineConsole } from '../../postgres/upkeep/pools.js';
 import { consolesSetting, parseConsoles } from '../pgbouncer.js';
 import type { Verdict } from './report.js';
 

@@ -1,8 +1,10 @@
 /** What Helm renders from the chart's values. test/containers has all that needs an API server. */
+
 import assert from 'node:assert/strict';
 import { cpSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
+import { newPoolSettings } from '../../../src/proxy/pool-settings.js';
 import { misspeltVariables } from '../../../src/settings/misspellings.js';
 import {
   chart,
@@ -11,6 +13,7 @@ import {
   temporaryFolder,
   whyNoHelm,
 } from '../../support/kubernetes-chart.js';
+import { shippedConfig } from '../../support/shipped-config.js';
 import { skipLoudly } from '../../support/skip.js';
 
 const backup = 'backup: {enabled: true, existingClaim: backups}\n';
@@ -198,6 +201,23 @@ describe('the values of the chart', { skip: whyNoHelm() }, () => {
       ]);
   });
 
+  test('hosts, Compose and the chart have the same rules for HAProxy, and for a new pool', () => {
+    // What is left out is about addresses, logs and sizes.
+    const rulesIn = (text: string) =>
+      (/^defaults.*127.0.0.1:1 backup/ms.exec(text)?.[0] ?? assert.fail())
+        .replace(/db-pgkeeper-(\d)/g, (_, number) => `n${Number(number) + 1}`)
+        .replace(
+          /^ *(#|\.|bind|log|maxconn).*|(abns@|\?proxy=)\S+|\S+(?=:5432|:8008)| (resolve\S+|init-addr) \S+|"\$\{READ_BALANCE-|\}"/gm,
+          '',
+        )
+        .split('\n')
+        .filter((line) => line.trim() !== '');
+    for (const text of [shippedConfig('container/haproxy.cfg'), new RenderedChart('').file('haproxy.cfg')])
+      assert.deepEqual(rulesIn(text), rulesIn(shippedConfig('haproxy.cfg')));
+    for (const setting of newPoolSettings(20))
+      assert.ok(shippedConfig('container/pool').includes(setting), setting);
+  });
+
   test('a pinned pool does not change with the nodes, has its own address, and gets no other password', () => {
     const values = `${allContainers}pooler: {enabled: true, image: pool, settings: {max_client_conn: 1000000}}\n`;
     const rendered = new RenderedChart(values, ['--set', 'tls.required=true']);
@@ -206,8 +226,9 @@ describe('the values of the chart', { skip: whyNoHelm() }, () => {
     assert.deepEqual(new RenderedChart(values, ['--set', changes]).manifest('StatefulSet', '-pool'), pools);
     assert.match(JSON.stringify(pools), /"passwords"/);
     assert.match(JSON.stringify(pools), /"items":\[\{"key":"pool-password","path":"password"\}\]/);
-    assert.deepEqual(rendered.container('pgbouncer').args?.slice(-2), [
+    assert.deepEqual(rendered.container('pgbouncer').args?.slice(-5), [
       '--require-tls',
+      ...newPoolSettings(20).map((one) => `--set=${one}`),
       '--set=max_client_conn=1000000',
     ]);
     const variables = rendered.variables('postgres');

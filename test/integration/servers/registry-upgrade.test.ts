@@ -290,6 +290,15 @@ test('DROP SCHEMA public leaves the registry of a new and of an upgraded extensi
     const database = await newDatabase(`reset_${i}`);
     await sql(database, `create extension pg_keeper ${way}; ${commonRows}`);
     assert.deepEqual(await sql(database, 'select pgkeeper.dblink_schema() as name'), [{ name: 'public' }]);
+    await assert.rejects(
+      sql(database, `do $$ begin execute format('drop schema %I cascade', 'public'); end $$`),
+      /would drop dblink/,
+    );
+    await sql(database, 'create schema public_2; drop schema public_2 cascade');
+    await sql(
+      database,
+      await sql(database, 'DROP SCHEMA IF EXISTS "public" CASCADE').catch(({ hint }) => hint.split(': ')[1]),
+    );
     await sql(database, 'drop schema public cascade');
     assert.equal((await sql(database, 'table pgkeeper.node_info')).length, 2);
   }

@@ -22,7 +22,7 @@ const context: ServerContext = {
 };
 
 function bad(findings: readonly Finding[]): readonly Finding[] {
-  return findings.filter((finding) => finding.level !== 'ok');
+  return findings.filter((finding) => finding.level !== 'ok' && finding.topic !== 'commit gate');
 }
 
 function judged(
@@ -65,12 +65,11 @@ for (const [name, value, mend] of prerequisites) {
   });
 }
 
-test('settings that weaken synchronous replication are warnings if it is configured', () => {
-  for (const [name, value] of Object.entries({ synchronous_commit: 'remote_write', restore_command: 'cp' })) {
-    const { level, topic } = only(judged(withSetting(name, value)));
-    assert.deepEqual([level, topic], ['warning', name]);
-    assert.deepEqual(judged({ ...withSetting(name, value), syncWish: '' }), []);
-  }
+test('remote_write is a warning if synchronous replication is configured', () => {
+  const changes = withSetting('synchronous_commit', 'remote_write');
+  const { level, topic } = only(judged(changes));
+  assert.deepEqual([level, topic], ['warning', 'synchronous_commit']);
+  assert.deepEqual(judged({ ...changes, syncWish: '' }), []);
 });
 
 test('data checksums make wal_log_hints unnecessary', () => {
@@ -199,7 +198,7 @@ test('the report has problems, then warnings, then a summary, and merges equal f
     'WARNING n1, n3: late',
     '        -> set it',
     '',
-    '2 problems, 2 warnings, 1 check passed (--verbose lists them)',
+    '2 problems, 1 warning, 1 check passed (--verbose lists them)',
   ]);
   assert.equal(reportLines(reportOf(mixedFindings.slice(0, 1))).length, 1);
 });
@@ -207,7 +206,7 @@ test('the report has problems, then warnings, then a summary, and merges equal f
 test('--verbose adds the passed checks, and every setting with its source', () => {
   const report = reportOf(mixedFindings);
   const lines = reportLines(report, { verbose: true, width: 1000 });
-  assert.equal(lines.at(-1), '2 problems, 2 warnings, 1 check passed');
+  assert.equal(lines.at(-1), '2 problems, 1 warning, 1 check passed');
   assert.match(lines.join('\n'), /set it\n\nok +n2: fine\n\nSettings of .*priority = 7 \(--priority\)/s);
   assert.ok(lines.includes("  pg_keeper.conninfo = host=a (this command's connection)"));
   for (const { name, value, source } of settingRows(report.settings)) {

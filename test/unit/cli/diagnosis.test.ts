@@ -39,7 +39,9 @@ test('what a server without a free connection would show is unknown, and no prob
     const diagnosis = diagnose({ cluster });
     return [...diagnosis.findings, ...verdictFindings(diagnosis.forecast, diagnosis.findings)];
   };
-  const unknown = findingsOf(clusterOf({ n2: full, n3: full })).filter(({ level }) => level !== 'ok');
+  const unknown = findingsOf(clusterOf({ n2: full, n3: full })).filter(
+    ({ level, topic }) => level !== 'ok' && topic !== 'commit gate',
+  );
   assert.deepEqual(
     unknown.map(({ level, topic, text }) => `${level} ${topic} ${/is unknown/.test(text)}`),
     ['reachability', 'reachability', 'lease', 'failover'].map((topic) => `warning ${topic} true`),

@@ -27,8 +27,10 @@ test('with equal data the node named first in synchronous_standby_names would be
   assert.equal(forecast.commits.must_be_present, 2, '|R| - k + 1');
 });
 
-test('the node with more WAL ranks first, and the difference is shown', () => {
-  const forecast = explained(clusterOf({ n3: { observation: { received: parseLsn('0/5000400') } } }));
+test('a little more WAL counts only once the master is gone, and the difference is shown', () => {
+  const n3 = { observation: { received: parseLsn('0/5000400') } };
+  assert.equal(explained(clusterOf({ n3 })).would_promote, 'n2');
+  const forecast = explained(clusterOf({ n1: { failure: gone }, n3 }));
   assert.equal(forecast.would_promote, 'n3');
   assert.match(forecast.why, /n3 has received 1\.0 kB more than n2/);
 });

@@ -124,7 +124,7 @@ test('status and check show the gates', () => {
     gateFindings(cluster(...states))
       .map(({ level, text }) => `${level}: ${text}`)
       .join('\n');
-  assert.match(found(), /^ok: no node has the optional commit gate[^\n]*$/);
+  assert.match(found(), /^warning: without the commit gate[^\n]*$/);
   assert.match(found('open', 'closed', 'closed'), /^ok: [^\n]*$/);
   assert.match(found('closed', 'closed', 'closed'), /^problem: the commit gate of n1 is closed[^\n]*$/);
   assert.match(found('open', 'off', 'unarmed'), /^warning: .* n2 is off.*\nwarning: .* n3 is not armed/);

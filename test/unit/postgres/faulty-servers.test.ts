@@ -7,7 +7,7 @@ import fc from 'fast-check';
 import { clientConfigOf, openClient } from '../../../src/postgres/client/connect.js';
 import { classifyFailure, type Failure, type FailureKind } from '../../../src/postgres/client/failure.js';
 import { migrateUp } from '../../../src/postgres/registry/migrations.js';
-import { examineConsole } from '../../../src/postgres/upkeep/pools.js';
+import { examineConsole } from '../../../src/postgres/upkeep/pool-console.js';
 import { PostgresNotifications } from '../../../src/postgres/voting/notifications.js';
 import { until } from '../../../src/testbed/until.js';
 

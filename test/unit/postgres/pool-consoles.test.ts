@@ -1,8 +1,10 @@
 /** The worker's commands to PgBouncer admin consoles, including under network failures. */
+
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import type { KeeperEvent } from '../../../src/core/model/events.js';
-import { examineConsole, PgBouncerPools } from '../../../src/postgres/upkeep/pools.js';
+import { examineConsole } from '../../../src/postgres/upkeep/pool-console.js';
+import { PgBouncerPools } from '../../../src/postgres/upkeep/pools.js';
 import { until } from '../../../src/testbed/until.js';
 import { type Answer, ScriptedServer } from '../../support/scripted-server.js';
 

@@ -40,7 +40,7 @@ test('the shipped haproxy.cfg is what the command writes for three nodes', () =>
 test("a node's name stays one word, and differs from every other server's", () => {
   const names = ['a b', 'a"b', 'wait', 'a_b.1', 'x\nglobal', 'pg-1'];
   const text = haproxyCfg({ ...example, nodes: names.map((name) => nodeAt(name, 'fd00::1')) });
-  const labels = [...text.matchAll(/server (\S+) \[fd00::1\]:5432 .* track verdict/g)].map(
+  const labels = [...text.matchAll(/server (\S+) \[fd00::1\]:5432 .* track verdict\S+ \S+ \S+$/gm)].map(
     ([, label]) => label,
   );
   assert.deepEqual(labels, ['a_b.1', 'a_b.2', 'wait.3', 'a_b_1.4', 'x_global.5', 'pg-1']);

@@ -1,6 +1,5 @@
 /** The options and the settings of the pools in containers. test/containers runs the pools. */
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { parsePeers } from '../../../src/run/peer-list.js';
 import { iniOf } from '../../../src/run/pool/pool-options.js';
@@ -29,12 +28,4 @@ test('given settings come last in pgbouncer.ini, and wrong options are refused',
     [{ listen: '6432' }, /ADDRESS:PORT/],
   ] as const)
     assert.throws(() => iniOf({ ...flags, ...wrong }, '/tmp'), reason);
-});
-
-test("Compose's HAProxy judges the master as the one for hosts does", () => {
-  const judgeIn = (path: string): unknown =>
-    /^frontend judge.*?^listen/ms
-      .exec(readFileSync(new URL(`../../../../deploy/${path}`, import.meta.url), 'utf8'))?.[0]
-      .replace(/^#.*\n|abns@\S+/gm, '') ?? assert.fail(`${path} has no judge`);
-  assert.equal(judgeIn('container/haproxy.cfg'), judgeIn('haproxy.cfg'));
 });

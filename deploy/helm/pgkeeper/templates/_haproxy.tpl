@@ -46,9 +46,27 @@ defaults
     default-server rise 1 fall 1
 
 backend primary
-    option httpchk HEAD /primary
+    option httpchk HEAD /primary?proxy=chart&nodes={{ join ":5432," $nodes }}:5432
+    http-check expect status 200
     {{- range $nodes }}
     server {{ . }} {{ get $addresses . }}:8008 check inter 100ms
+    {{- end }}
+
+backend replica
+    option httpchk HEAD /replica
+    http-check expect status 200
+    {{- range $nodes }}
+    server {{ . }} {{ get $addresses . }}:8008 check inter 500ms
+    {{- end }}
+
+backend alive
+    timeout check 0
+    option tcp-check
+    tcp-check connect default linger
+    tcp-check send-binary 0000000804d21630
+    tcp-check expect rstring ^[GNE]
+    {{- range $nodes }}
+    server {{ . }} {{ get $addresses . }}:5432 check inter 7500ms fall 2
     {{- end }}
 
 # Judges the node that a check names: 200 for the master, 503 if another node is master, and 404 while none is.
@@ -57,6 +75,13 @@ frontend judge
     mode http
     maxconn 50
     bind abns@pgkeeper-judge
+    {{- range $nodes }}
+    http-request return status 200 if { srv_is_up(replica/{{ . }}) } { req.fhdr(x-haproxy-server-state) -m sub "name=reader/{{ . }};" }
+    {{- end }}
+    {{- range $nodes }}
+    http-request return status 404 if { srv_is_up(alive/{{ . }}) } { req.fhdr(x-haproxy-server-state) -m sub "name=reader/{{ . }};" }
+    {{- end }}
+    http-request return status 503 if { path /reader }
     http-request return status 404 unless { nbsrv(primary) eq 1 }
     {{- range $nodes }}
     http-request return status 200 if { srv_is_up(primary/{{ . }}) } { req.fhdr(x-haproxy-server-state) -m sub "name=verdict/{{ . }};" }
@@ -70,6 +95,14 @@ backend verdict
     http-check disable-on-404
     {{- range $nodes }}
     server {{ . }} abns@pgkeeper-judge check inter 30ms fall 3
+    {{- end }}
+
+backend reader
+    option httpchk HEAD /reader
+    http-check send-state
+    http-check disable-on-404
+    {{- range $nodes }}
+    server {{ . }} abns@pgkeeper-judge check inter 100ms fall 3
     {{- end }}
 
 listen write
@@ -86,14 +119,16 @@ listen write
 
 listen read
     {{ include "pgkeeper.bind" 5001 }}
-    balance leastconn
-    option httpchk HEAD /replica
+    balance {{ .Values.proxy.readBalance | default "leastconn" }}
+    hash-type consistent
+    option httpchk
+    http-check disable-on-404
     {{- range $nodes }}
-    server {{ . }} {{ get $addresses . }}:5432 tcp-ut 15s check port 8008 inter 500ms
+    server {{ . }} {{ get $addresses . }}:5432 tcp-ut 15s track reader/{{ . }} on-marked-down shutdown-sessions
     {{- end }}
     # With no standby left, the master serves the reads.
     {{- range $nodes }}
-    server {{ . }}-as-master {{ get $addresses . }}:5432 tcp-ut 15s track primary/{{ . }} backup
+    server {{ . }}-as-master {{ get $addresses . }}:5432 tcp-ut 15s track verdict/{{ . }} on-marked-down shutdown-sessions backup
     {{- end }}
     server wait 127.0.0.1:1 backup
 

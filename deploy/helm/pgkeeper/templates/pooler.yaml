@@ -69,6 +69,15 @@ spec:
             {{- if .Values.tls.verifyNodes }}
             - --server-ca-file=/etc/pgkeeper/tls/ca.crt
             {{- end }}
+            {{- /* A pool that an earlier chart has created keeps its behaviour. */}}
+            {{- $deployed := lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-pool" $name) }}
+            {{- if or (not $deployed) (toJson $deployed | contains "RESET ALL; RESET ROLE") }}
+            {{- if not (.Values.pooler.settings).default_pool_size }}
+            - --set=max_db_connections=20
+            {{- end }}
+            - --set=server_idle_timeout=10
+            - --set=server_reset_query=RESET ALL; RESET ROLE
+            {{- end }}
             {{- range $setting, $value := .Values.pooler.settings }}
             - {{ printf "--set=%s=%s" $setting $value | replace "$" "$$" | quote }}
             {{- end }}

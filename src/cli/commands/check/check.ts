@@ -102,7 +102,7 @@ async function examine(session: Session, settings: LoadedSettings): Promise<Repo
           ...gateLibraryFindings(name, dataDirectory),
           ...markerPlaceFindings(name, dataDirectory),
         ]),
-    ...(await poolFindings(settings, name, session.conninfo, cluster)),
+    ...(await poolFindings(settings, name, session, cluster)),
   ];
   const findings =
     cluster === null

@@ -1,21 +1,24 @@
 /** Checks that each configured PgBouncer answers, can be paused, and leads to the master. */
 
+import type { Session } from '../../../cluster/connection/session.js';
 import { about, type Finding } from '../../../cluster/diagnosis/finding.js';
-import { answerOf, type ClusterPoll } from '../../../cluster/polls/cluster-poll.js';
-import { consolesOf, pollEach } from '../../../cluster/polls/pool-poll.js';
+import { answerOf, type ClusterPoll, masterOf } from '../../../cluster/polls/cluster-poll.js';
+import { consolesOf, pathProblem, pollEach } from '../../../cluster/polls/pool-poll.js';
 import { addressOf } from '../../../core/detection/suspicion.js';
 import { placeOf } from '../../../core/formats/conninfo.js';
+import { targetOf } from '../../../postgres/client/connect.js';
+import { targetsOfConsole } from '../../../postgres/upkeep/pool-console.js';
 import { isOwnPool } from '../../../postgres/upkeep/pool-login.js';
-import { targetsOfConsole } from '../../../postgres/upkeep/pools.js';
 import { localPlatform } from '../../../process/platform.js';
+import { type Capacity, capPerDatabase, maxSessionsOf, readCapacity } from '../../../proxy/pool-capacity.js';
 import { addressesOf } from '../../../settings/hba/known-logins.js';
 import type { LoadedSettings } from '../../../settings/load.js';
+import { poolPathFix } from '../../../text/proxy-advice.js';
 
-/** `server` is the conninfo of the command's session. */
 export async function poolFindings(
   settings: LoadedSettings,
   node: string,
-  server: string,
+  { client, conninfo: server }: Session,
   cluster: ClusterPoll | null,
 ): Promise<readonly Finding[]> {
   const consoles = consolesOf(settings);
@@ -23,7 +26,7 @@ export async function poolFindings(
   if (consoles.kind === 'problem') return [];
   const polls = await pollEach(consoles.conninfos, server);
   const findings = consoles.conninfos.map(async (conninfo, place) => {
-    const { ok = false, text = '' } = polls[place] ?? {};
+    const { ok = false, text = '', isStopped, login } = polls[place] ?? {};
     const removal = isOwnPool(conninfo)
       ? localPlatform() === 'run'
         ? 'take it out of --pools'
@@ -35,8 +38,14 @@ export async function poolFindings(
         node,
         'pgbouncer',
         text,
-        `a switchover would fail: fix this PgBouncer, or ${removal}`,
+        `${isStopped ? 'start' : 'a switchover would fail: fix'} this PgBouncer, or ${removal}`,
       );
+    if (login !== undefined && isOwnPool(login) && cluster !== null && masterOf(cluster) !== null) {
+      const problem = await pathProblem(login, targetOf(server).database, cluster.registry.master);
+      return problem === null
+        ? about('ok', node, 'pgbouncer', `${text}, and leads to the master`)
+        : about('warning', null, 'pgbouncer', problem, poolPathFix);
+    }
     const standby = cluster === null || isOwnPool(conninfo) ? null : await standbyBehind(conninfo, cluster);
     if (standby === null) return about('ok', node, 'pgbouncer', text, null);
     return about(
@@ -47,7 +56,26 @@ export async function poolFindings(
       `run pg_keeper.after_command by hand on ${cluster?.registry.master}; a pool of pgkeeper proxy-config --pooler follows the master by itself`,
     );
   });
-  return Promise.all(findings);
+  const own = polls.flatMap(({ login }) => login ?? []).filter(isOwnPool);
+  const capacity =
+    own.length === 0 ? null : await readCapacity(client, cluster?.nodes.length ?? 1).catch(() => null);
+  return [
+    ...(await Promise.all(findings)),
+    ...(capacity === null ? [] : await capacityFindings(own, capacity)),
+  ];
+}
+
+async function capacityFindings(logins: readonly string[], capacity: Capacity): Promise<readonly Finding[]> {
+  const { available, maxConnections, databases } = capacity;
+  const total = (await Promise.all(logins.map((one) => maxSessionsOf(one, capacity)))).reduce(
+    (a, b) => a + b,
+  );
+  if (total <= available) return [];
+  const text = `the pools (${logins.map(placeOf).join(', ')}) may open ${total} sessions in ${databases.length} databases, but max_connections = ${maxConnections} leaves them ${available}: a burst locks other clients out`;
+  const how =
+    localPlatform() === 'run' ? 'in POOL_SET or pooler.settings' : 'with pgkeeper proxy-config --set';
+  const fix = `raise max_connections, or give each pool max_db_connections=${capPerDatabase(capacity, logins.length)} ${how}`;
+  return [about('warning', null, 'pool size', text, fix)];
 }
 
 /** Null if any of its databases leads to the master: the others may be meant for reads. */

@@ -93,7 +93,7 @@ export class ClusterChanges {
     });
   }
 
-  /** Returns why the pool was not registered, or nothing. A switchover fails while it cannot pause a registered pool. */
+  /** Returns why the pool was not registered, or nothing. A switchover fails while it cannot pause a running pool. */
   async register(conninfo: string): Promise<readonly string[]> {
     const place = placeOf(conninfo);
     const others = splitConsoles(await consolesOn(this.#master)).filter((one) => placeOf(one) !== place);

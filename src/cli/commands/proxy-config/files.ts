@@ -1,24 +1,34 @@
 /** Writes the proxy's files into their folder. */
+
 import { spawnSync } from 'node:child_process';
-import { existsSync } from 'node:fs';
+import { createHash } from 'node:crypto';
+import { existsSync, mkdtempSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createSecureContext } from 'node:tls';
+import { placeOf } from '../../../core/formats/conninfo.js';
 import { generatePassword } from '../../../postgres/client/new-password.js';
 import { type Account, accountOf } from '../../../process/accounts.js';
-import { makeFolder, replaceFile } from '../../../process/files/durable.js';
+import { makeFolder, removeEntry, replaceFile } from '../../../process/files/durable.js';
 import { textOf } from '../../../process/text-of.js';
 import { requiresTls, takesMd5 } from '../../../proxy/client-rules.js';
 import { haproxyCfg } from '../../../proxy/haproxy-cfg.js';
 import { type PoolTls, passwordInUserlist, pgbouncerIni, userlistOf } from '../../../proxy/pgbouncer-ini.js';
+import { capPerDatabase } from '../../../proxy/pool-capacity.js';
+import { newPoolSettings, settingLines } from '../../../proxy/pool-settings.js';
+import { splitConsoles } from '../../../settings/pgbouncer.js';
 import { CommandFailure, exitCodes, refused, wrongUsage } from '../../../terminal/exit-codes.js';
 import { messageOf } from '../../../text/error-text.js';
 import type { ProxyRequest } from './options.js';
+import { type Saved, savedFileName } from './saved-options.js';
 import type { Survey } from './survey.js';
 
 export interface Written {
   readonly files: readonly string[];
   /** The files that had another content before, so that a running program must load them again. */
   readonly changed: readonly string[];
+  /** The copies of files that were edited, or may have been. */
+  readonly copies: readonly string[];
   /** Null without a pool. */
   readonly pool: {
     readonly password: string;
@@ -29,12 +39,12 @@ export interface Written {
 
 const writtenBy = 'Written by pgkeeper proxy-config. Run it again when nodes, their addresses or T change.';
 
-export function writeFiles(request: ProxyRequest, found: Survey): Written {
+export function writeFiles(request: ProxyRequest, found: Survey, saved: Saved): Written {
   const { folder, bind, writePort, poolPort } = request;
-  const { nodes, failoverMs, facts } = found;
+  const { nodes, failoverMs, facts, dnsNames } = found;
   const heading = [writtenBy];
   const contents = new Map([
-    ['haproxy.cfg', haproxyCfg({ ...request, bind: bind ?? '', heading, nodes, failoverMs })],
+    ['haproxy.cfg', haproxyCfg({ ...request, bind: bind ?? '', heading, nodes, failoverMs, dnsNames })],
   ]);
   // PgBouncer does not run as root. Red Hat's package has a user of its own, and Debian's takes postgres.
   const owner =
@@ -60,7 +70,7 @@ export function writeFiles(request: ProxyRequest, found: Survey): Written {
         takesMd5: takesMd5(facts),
         tls,
         failoverMs,
-      }),
+      }) + furtherPoolLines(request, found, saved),
     );
     pool = { password, tls, user: owner };
   }
@@ -78,8 +88,22 @@ export function writeFiles(request: ProxyRequest, found: Survey): Written {
     throw refused(`${foreign.path} exists, and this command did not write it`, [
       'Move it away, or name another folder with --out.',
     ]);
+  if (request.lines?.length) refuseInvalidCfg(contents.get('haproxy.cfg') ?? '');
+  const changed = files.filter(({ before, text }) => before !== '' && before !== text);
+  const editable = files.filter(({ name }) => /\.(cfg|ini)$/.test(name));
+  const copies = changed
+    .filter((file) => editable.includes(file) && hashOf(file.before) !== saved.hashes[file.name])
+    .map(({ path, before }) => ({ path: `${path}.${hashOf(before).slice(0, 8)}.old`, before }));
+  const hashes = {
+    ...saved.hashes,
+    ...Object.fromEntries(editable.map(({ name, text }) => [name, hashOf(text)])),
+  };
   try {
     makeFolder(folder, 0o755);
+    for (const { path, before } of copies) replaceFile(path, before, { mode: 0o600 });
+    replaceFile(join(folder, savedFileName), `${JSON.stringify({ ...saved, hashes }, null, 2)}\n`, {
+      mode: 0o644,
+    });
     for (const { name, path, text } of files)
       replaceFile(path, text, /^userlist|\.key$/.test(name) ? { mode: 0o600, ...owner } : { mode: 0o644 });
   } catch (error) {
@@ -87,8 +111,47 @@ export function writeFiles(request: ProxyRequest, found: Survey): Written {
       'Name a folder that you may write to with --out.',
     ]);
   }
-  const changed = files.filter(({ before, text }) => before !== '' && before !== text);
-  return { files: files.map(({ path }) => path), changed: changed.map(({ path }) => path), pool };
+  return {
+    copies: copies.map(({ path }) => path),
+    files: files.map(({ path }) => path),
+    changed: changed.map(({ path }) => path),
+    pool,
+  };
+}
+
+const hashOf = (text: string): string => createHash('sha256').update(text).digest('hex');
+
+/** In pgbouncer.ini, the last line for a name counts. */
+function furtherPoolLines(
+  { poolPort, poolLines }: ProxyRequest,
+  { capacity, consoles, poolHost }: Survey,
+  { isOldPool }: Saved,
+): string {
+  const pools = new Set([...splitConsoles(consoles), `host=${poolHost} port=${poolPort}`].map(placeOf)).size;
+  const lines = [
+    ...(isOldPool ? [] : settingLines(newPoolSettings(capPerDatabase(capacity, pools)))),
+    ...poolLines,
+  ];
+  return lines.length === 0 ? '' : `\n; Change these with --set.\n${lines.join('')}`;
+}
+
+/** Does nothing if this host has no HAProxy. */
+function refuseInvalidCfg(text: string): void {
+  const folder = mkdtempSync(join(tmpdir(), 'pgkeeper-proxy-'));
+  replaceFile(join(folder, 'haproxy.cfg'), text);
+  const env = { PATH: `${process.env['PATH']}:/usr/sbin` };
+  const { status, stderr } = spawnSync('haproxy', ['-c', '-f', 'haproxy.cfg'], {
+    cwd: folder,
+    env,
+    encoding: 'utf8',
+    timeout: 10_000,
+  });
+  removeEntry(folder);
+  if (status === 1)
+    throw wrongUsage(
+      'HAProxy refuses the lines of --haproxy; nothing was written',
+      stderr.match(/^\[ALERT\].*/gm) ?? [],
+    );
 }
 
 /** All pools of a cluster share one password. Until it is installed, the folder keeps it. */

@@ -11,6 +11,8 @@ export const usualListener = '*:8008';
 
 export interface ProxyNodes {
   readonly nodes: readonly ProxyNode[];
+  /** The replicas that the read port does not lead to. */
+  readonly omitted: readonly string[];
   /** No node has a listener. The files expect `usualListener`. */
   readonly lacksListeners: boolean;
   /** The nodes that did not answer. The files expect the port of the others there. */
@@ -35,8 +37,12 @@ export function hasListenerReports(cluster: ClusterPoll): boolean {
   );
 }
 
-export function proxyNodesOf(cluster: ClusterPoll): ProxyNodes {
-  const polls = dataNodesOf(cluster);
+export function proxyNodesOf(cluster: ClusterPoll, withReplicas: boolean): ProxyNodes {
+  const { replicas = [] } = cluster;
+  const readers: readonly NodePoll[] = replicas.filter(
+    (one) => withReplicas && answered(one) !== null && !answered(one)?.observation.isDelayed,
+  );
+  const polls = [...dataNodesOf(cluster), ...readers];
   const settingsOf = (node: NodePoll) => answered(node)?.keeperSettings;
   const listenOf = (node: NodePoll) => parseListenAddress(settingsOf(node)?.['http_listen'] ?? '');
   const model = polls.find((node) => listenOf(node) !== null);
@@ -58,7 +64,7 @@ export function proxyNodesOf(cluster: ClusterPoll): ProxyNodes {
         [`For every node: pgkeeper set 'pg_keeper.http_listen=${usualListener}'`],
       );
     const hasTls = Boolean(like && settingsOf(like)?.['http_cert_file']);
-    return { name, server, listener: { host, port: listen.port, hasTls } };
+    return { name, server, isReplica: readers.includes(node), listener: { host, port: listen.port, hasTls } };
   });
   const places = nodes.map(({ listener }) => endpointText(listener));
   const shared = nodes.filter(
@@ -72,5 +78,12 @@ export function proxyNodesOf(cluster: ClusterPoll): ProxyNodes {
       ],
     );
   const silent = polls.filter((node) => settingsOf(node) === undefined).map(({ voter }) => voter.name);
-  return { nodes, lacksListeners: model === undefined, silent, closedListeners: closedListenersOf(cluster) };
+  const omitted = replicas.filter((one) => !readers.includes(one)).map(({ voter }) => voter.name);
+  return {
+    nodes,
+    omitted,
+    lacksListeners: model === undefined,
+    silent,
+    closedListeners: closedListenersOf(cluster),
+  };
 }

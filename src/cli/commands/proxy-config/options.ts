@@ -1,10 +1,14 @@
 /** The options of `pgkeeper proxy-config`, and their checks. */
+
 import { isIP } from 'node:net';
 import { resolve } from 'node:path';
 import type { ConnectionOptions } from '../../../cluster/connection/connection-options.js';
 import type { Account } from '../../../process/accounts.js';
+import { type HaproxyPlan, haproxySections } from '../../../proxy/haproxy-cfg.js';
+import { settingLines } from '../../../proxy/pool-settings.js';
 import { wrongUsage } from '../../../terminal/exit-codes.js';
 import { parseDuration } from '../../../text/duration.js';
+import { parseSize } from '../../../text/setting-values.js';
 
 export interface ProxyOptions extends ConnectionOptions {
   readonly out?: string;
@@ -12,6 +16,14 @@ export interface ProxyOptions extends ConnectionOptions {
   readonly writePort: string;
   readonly readPort: string;
   readonly checkInterval: string;
+  readonly tcpTimeout?: string;
+  readonly maxLag?: string;
+  readonly balance?: string;
+  readonly replicas?: boolean;
+  readonly haproxy?: readonly string[];
+  readonly set?: readonly string[];
+  readonly unset?: readonly string[];
+  readonly renewPools?: boolean;
   readonly pooler?: boolean;
   readonly poolPort: string;
   readonly tlsCert?: string;
@@ -24,8 +36,13 @@ export interface ProxyOptions extends ConnectionOptions {
   readonly actsAs?: Account;
 }
 
-export interface ProxyRequest {
+type Tuning = Pick<HaproxyPlan, 'tcpTimeoutMs' | 'maxLagBytes' | 'balance' | 'lines'>;
+
+export interface ProxyRequest extends Tuning {
   readonly folder: string;
+  readonly withReplicas: boolean;
+  /** Lines for pgbouncer.ini. */
+  readonly poolLines: readonly string[];
   /** An address or a host name. Null = every address. */
   readonly bind: string | null;
   readonly writePort: number;
@@ -53,9 +70,32 @@ function pathOf(flag: string, text: string): string {
   return path;
 }
 
-export function requestOf(options: ProxyOptions): ProxyRequest {
-  const { out, pooler, tlsCert, tlsKey } = options;
+export function folderOf({ out }: ProxyOptions): string {
   if (out === undefined) throw wrongUsage('name the folder for the files: --out DIRECTORY');
+  return pathOf('--out', out);
+}
+
+function tuningOf({
+  tcpTimeout = '15s',
+  maxLag = 'off',
+  balance,
+  haproxy: lines = [],
+}: ProxyOptions): Tuning {
+  const timeout = parseDuration(tcpTimeout);
+  if (timeout.kind === 'problem' || timeout.ms > 86_400_000)
+    throw wrongUsage('--tcp-timeout: give a duration of up to a day');
+  const maxLagBytes = maxLag === 'off' ? undefined : parseSize(maxLag);
+  if (maxLagBytes === null) throw wrongUsage('--max-lag: give a size such as 16MB, or off');
+  const form = new RegExp(`^(${haproxySections.join('|')}): *\\w\\P{Cc}*$`, 'u');
+  if (!lines.every((line) => form.test(line)))
+    throw wrongUsage("--haproxy takes SECTION:LINE, such as 'read: maxconn 500'", [
+      `The sections are ${haproxySections.join(', ')}.`,
+    ]);
+  return { tcpTimeoutMs: timeout.ms, maxLagBytes, balance, lines };
+}
+
+export function requestOf(options: ProxyOptions): ProxyRequest {
+  const { pooler, tlsCert, tlsKey } = options;
   const bind = options.bind.replace(/^\[(.*)\]$/, '$1');
   if (bind !== '*' && !isPlainHost(bind))
     throw wrongUsage(
@@ -73,7 +113,10 @@ export function requestOf(options: ProxyOptions): ProxyRequest {
   if ((tlsCert === undefined) !== (tlsKey === undefined) || (tlsCert !== undefined && pooler !== true))
     throw wrongUsage('give --tls-cert and --tls-key together, and with --pooler');
   return {
-    folder: pathOf('--out', out),
+    ...tuningOf(options),
+    withReplicas: options.replicas === true,
+    poolLines: settingLines(options.set ?? []),
+    folder: folderOf(options),
     bind: ['*', '0.0.0.0'].includes(bind) ? null : bind,
     writePort,
     readPort,

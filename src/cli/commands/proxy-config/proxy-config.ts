@@ -1,4 +1,5 @@
 /** `pgkeeper proxy-config`: writes the files of HAProxy and PgBouncer, and prepares the cluster for them. */
+
 import { conninfoOf } from '../../../cluster/connection/connection-options.js';
 import { withSession } from '../../../cluster/connection/session.js';
 import { onMaster } from '../../../cluster/polls/on-master.js';
@@ -13,8 +14,10 @@ import { timeoutOf } from '../../../terminal/timeout-option.js';
 import { ClusterChanges, consoleAt } from './changes.js';
 import { type Written, writeFiles } from './files.js';
 import { usualListener } from './nodes.js';
-import { type ProxyOptions, type ProxyRequest, requestOf } from './options.js';
+import { folderOf, type ProxyOptions, type ProxyRequest, requestOf } from './options.js';
+import { renewPools } from './renew-pools.js';
 import { type Progress, report } from './report.js';
+import { readSaved, withGiven } from './saved-options.js';
 import { type Survey, survey } from './survey.js';
 
 /** A change that the cluster needs. `make` returns why it is not possible yet, or nothing. */
@@ -23,7 +26,10 @@ interface Need {
   readonly make: (changes: ClusterChanges) => Promise<readonly string[] | undefined> | Promise<void>;
 }
 
-export async function runProxyConfig(options: ProxyOptions): Promise<ExitCode> {
+export async function runProxyConfig(
+  options: ProxyOptions,
+  isGiven: (name: string) => boolean,
+): Promise<ExitCode> {
   const { actsAs, removePool } = options;
   const [conninfo, timeoutMs] = [conninfoOf(options), timeoutOf(options)];
   const asLogin = <T>(work: () => Promise<T>): Promise<T> => (actsAs ? actingAs(actsAs, work) : work());
@@ -35,9 +41,14 @@ export async function runProxyConfig(options: ProxyOptions): Promise<ExitCode> {
     else print(removed ? `${removePool} is no longer paused in a switchover` : 'no pool is registered');
     return exitCodes.done;
   }
-  const request = requestOf(options);
+  if (options.renewPools === true)
+    return asLogin(() =>
+      onMaster(conninfo, (master) => renewPools(master, timeoutMs, options.json === true)),
+    );
+  const saved = withGiven(readSaved(folderOf(options)), options, isGiven);
+  const request = requestOf({ ...options, ...saved.options });
   const found = await asLogin(() => withSession(conninfo, (session) => survey(session, request)));
-  const written = writeFiles(request, found);
+  const written = writeFiles(request, found, saved);
   const pool =
     request.poolPort === null || found.poolHost === null
       ? null
@@ -74,9 +85,9 @@ function preparationsOf(found: Survey, { pool }: Written): readonly Need[] {
       make: (changes) => changes.startListeners(),
     });
   if (pool === null) return needs;
-  if (found.password === undefined)
+  if (found.password === undefined || found.isLoginBroken)
     needs.push({
-      text: `create the role and the schema ${poolRole}, by which the pool checks the passwords of clients`,
+      text: `${found.password === undefined ? 'create' : 'repair'} the role and the schema ${poolRole}, by which the pool checks the passwords of clients`,
       make: (changes) => changes.installLogin(pool.password),
     });
   const lines = missingPoolRules(found.facts);

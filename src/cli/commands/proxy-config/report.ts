@@ -34,8 +34,19 @@ interface Result {
 
 const versionMs = 5000;
 
-function warningsOf({ request, found, written: { pool } }: Result): readonly Item[] {
-  const texts: string[] = [];
+function warningsOf({ request, found, written: { pool, copies } }: Result): readonly Item[] {
+  const texts = copies.map(
+    (path) =>
+      `a file that was edited, or written by an older release, is kept as ${path}; to make an edit last, give it with --set, --haproxy or another option`,
+  );
+  if (found.omitted.length > 0)
+    texts.push(
+      `the read port leaves out the replicas ${found.omitted.join(', ')}; with --replicas it takes those that answer and have no delay`,
+    );
+  if (found.fixedNames.length > 0)
+    texts.push(
+      `HAProxy looks up ${found.fixedNames.join(', ')} only at its start, because of /etc/hosts or a search domain; reload it when an address changes`,
+    );
   if (found.silent.length > 0)
     texts.push(
       `${found.silent.join(', ')} did not answer, so the files expect the other nodes' HTTP port there`,
@@ -115,11 +126,13 @@ export function report(result: Result, { json, apply }: ProxyOptions): void {
   };
   print(`Wrote ${written.files.join(', ')}.`);
   section('Clients connect to:', [
-    `${write}  the master`,
-    `${read}  the standbys`,
     ...(pool === null
       ? []
-      : [`${pool}  the master, through the pool${isRegistered ? ', which a switchover pauses' : ''}`]),
+      : [
+          `${pool}  applications          the master, through the pool${isRegistered ? ', which a switchover pauses' : ''}`,
+        ]),
+    `${write}  ${pool === null ? 'writes and dumps     ' : 'migrations and dumps '} the master`,
+    `${read}  reports               the standbys${request.balance === 'source' ? '' : '; a cancel may miss its query without --balance source'}`,
   ]);
   if (written.pool !== null) section('The pool:', poolNotes(result));
   const where = found.isHere ? '' : ` on ${request.bind}, with a copy of ${request.folder} at the same path`;
@@ -147,6 +160,8 @@ function poolNotes({ request, written: { pool } }: Result): readonly string[] {
   return [
     `needs PgBouncer ${oldestPgBouncer} or newer, for prepared statements`,
     'takes password logins of ordinary roles; superusers, LISTEN, SET and session locks need the other ports',
+    'passes a SET on to other clients, as that of pg_dump, unless you give --set server_reset_query_always=1',
+    'needs pgkeeper proxy-config --renew-pools after a migration that changes columns',
     ...(tls
       ? [`${tls.isRequired ? 'requires TLS, as your client rules do' : 'offers TLS'}, with ${tls.certFile}`]
       : []),

@@ -1,23 +1,29 @@
 /** Reads what the proxy's files depend on. It changes nothing. */
+
 import { createSocket } from 'node:dgram';
 import { isIP } from 'node:net';
 import type { Session } from '../../../cluster/connection/session.js';
 import { sqlFailure } from '../../../cluster/connection/sql-failure.js';
-import { answered, type ClusterPoll, pollCluster } from '../../../cluster/polls/cluster-poll.js';
+import { answered, type ClusterPoll, pollWithReplicas } from '../../../cluster/polls/cluster-poll.js';
 import { keywordOf } from '../../../core/formats/conninfo.js';
 import { readFileRules, readHbaServer, readMemberships } from '../../../postgres/registry/hba.js';
-import { readPoolPassword } from '../../../postgres/upkeep/pool-login.js';
+import { isPoolLoginIntact, readPoolPassword } from '../../../postgres/upkeep/pool-login.js';
 import { textOf } from '../../../process/text-of.js';
 import type { RuleFacts } from '../../../proxy/client-rules.js';
 import type { Endpoint } from '../../../proxy/haproxy-cfg.js';
+import { type Capacity, readCapacity } from '../../../proxy/pool-capacity.js';
 import { addressOf, isLoopback } from '../../../settings/hba/addresses.js';
 import { addressesOf, interfacesOfHost } from '../../../settings/hba/known-logins.js';
 import { placeText, ruleOfRow } from '../../../settings/hba/rules.js';
 import { refused, wrongUsage } from '../../../terminal/exit-codes.js';
+import { type HostNames, hostNamesOf } from './host-names.js';
 import { type ProxyNodes, proxyNodesOf } from './nodes.js';
 import type { ProxyRequest } from './options.js';
 
-export interface Survey extends ProxyNodes {
+export interface Survey extends ProxyNodes, HostNames {
+  readonly capacity: Capacity;
+  /** The pool's role, or one of its objects or grants, was changed. */
+  readonly isLoginBroken: boolean;
   /** T. */
   readonly failoverMs: number;
   readonly facts: RuleFacts;
@@ -37,7 +43,7 @@ export interface Survey extends ProxyNodes {
 const defaultFailoverMs = 15_000;
 
 export async function registeredCluster(session: Session): Promise<ClusterPoll> {
-  const cluster = await pollCluster(session);
+  const cluster = await pollWithReplicas(session);
   if (cluster === null) throw refused('no node is registered', ['On the first node: pgkeeper init']);
   return cluster;
 }
@@ -51,7 +57,7 @@ export async function consolesOn({ client }: Session): Promise<string> {
 
 export async function survey(session: Session, request: ProxyRequest): Promise<Survey> {
   const cluster = await registeredCluster(session);
-  const found = proxyNodesOf(cluster);
+  const found = proxyNodesOf(cluster, request.withReplicas);
   const servers = found.nodes.map(({ server }) => server);
   const place = await placeOfProxy(request.bind, servers);
   const times = cluster.nodes
@@ -73,13 +79,21 @@ export async function survey(session: Session, request: ProxyRequest): Promise<S
       hasTls,
       sources: place.sources,
     };
+    const isLoginBroken = request.poolPort !== null && (await isPoolLoginIntact(client)) === false;
+    const readPassword = async (): Promise<Survey['password']> =>
+      isLoginBroken
+        ? ((await readPoolPassword(client).catch(() => null)) ?? undefined)
+        : readPoolPassword(client);
     return {
       ...found,
+      ...(await hostNamesOf(found.nodes)),
+      capacity: await readCapacity(client, cluster.nodes.length),
+      isLoginBroken,
       ...place,
       failoverMs: times.length === 0 ? defaultFailoverMs : Math.max(...times),
       facts,
       consoles: await consolesOn(session),
-      password: request.poolPort === null ? undefined : await readPoolPassword(client),
+      password: request.poolPort === null ? undefined : await readPassword(),
       serverCa: verifying.length === 0 ? null : [...authorities].join('\n').trim(),
     };
   } catch (error) {

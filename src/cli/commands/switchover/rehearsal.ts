@@ -6,7 +6,6 @@
 import type { ConnectionOptions } from '../../../cluster/connection/connection-options.js';
 import { conninfoOf } from '../../../cluster/connection/connection-options.js';
 import { type Session, withSession } from '../../../cluster/connection/session.js';
-import { loadRequestOf } from '../../../cluster/connection/settings-options.js';
 import { warningText } from '../../../cluster/diagnosis/finding.js';
 import { lossesOf } from '../../../cluster/diagnosis/moves/losses.js';
 import type { Rehearsal } from '../../../cluster/diagnosis/moves/switchover.js';
@@ -14,14 +13,13 @@ import { rehearsalOf } from '../../../cluster/diagnosis/moves/switchover.js';
 import { pollCluster } from '../../../cluster/polls/cluster-poll.js';
 import { pollMoveFacts } from '../../../cluster/polls/move-facts.js';
 import { isRefusal, onMaster } from '../../../cluster/polls/on-master.js';
-import { pollPools } from '../../../cluster/polls/pool-poll.js';
 import { controlLayoutOf } from '../../../core/formats/postgres-versions.js';
 import { UnknownFormat } from '../../../core/formats/unknown-format.js';
 import type { Registry } from '../../../core/model/types.js';
-import { loadSettings } from '../../../settings/load.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../../../terminal/exit-codes.js';
 import { print, printJson, say } from '../../../terminal/output.js';
 import { unknownNode } from '../../../terminal/unknown-node.js';
+import { pollPoolsOf, poolWarnings } from './pools.js';
 
 export interface SwitchoverOptions extends ConnectionOptions {
   readonly json?: boolean;
@@ -49,19 +47,21 @@ export async function rehearse(target: string | null, options: SwitchoverOptions
       'On the master: pgkeeper add-node NAME CONNINFO',
     ]);
   if (target !== null) refuseTarget(cluster.registry, target);
-  // The master's worker pauses the pools, so the master's settings count.
-  const pools = await pollPools(
-    await loadSettings(loadRequestOf(conninfo === '' ? {} : { dbname: conninfo })),
-    conninfo,
-  );
+  const pools = await pollPoolsOf(conninfo);
   const judged = rehearsalOf(cluster, target);
-  const further = [...pools, ...(unreadable === null ? [] : [{ ok: false, text: unreadable }])];
+  const further = [
+    ...pools.filter(({ isStopped }) => !isStopped),
+    ...(unreadable === null ? [] : [{ ok: false, text: unreadable }]),
+  ];
   const result: Rehearsal = {
     ...judged,
     would_be_done: judged.would_be_done && further.every(({ ok }) => ok),
-    checks: [...judged.checks, ...further.map((check) => ({ ...check, node: null }))],
+    checks: [...judged.checks, ...further.map(({ ok, text }) => ({ ok, text, node: null }))],
   };
-  const warnings = lossesOf(await pollMoveFacts(cluster), result.target).map(warningText);
+  const warnings = [
+    ...lossesOf(await pollMoveFacts(cluster), result.target).map(warningText),
+    ...(await poolWarnings(pools, conninfo)),
+  ];
   if (options.json === true) printJson({ ...result, ...(warnings.length === 0 ? {} : { warnings }) });
   else {
     for (const { node, ok, text } of result.checks)

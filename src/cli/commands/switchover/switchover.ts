@@ -24,6 +24,7 @@ import { timeoutOf } from '../../../terminal/timeout-option.js';
 import { unknownNode } from '../../../terminal/unknown-node.js';
 import { backLine, type FormerMaster, untilBack } from './former-master.js';
 import { warnOfLosses } from './losses.js';
+import { pollPoolsOf, poolWarnings, verifyPools } from './pools.js';
 import { rehearse, type SwitchoverOptions } from './rehearsal.js';
 
 interface NodeRow extends FormerMaster {
@@ -48,9 +49,13 @@ export async function runSwitchover(
   const timeoutMs = timeoutOf(options);
   if (options.dryRun === true) return rehearse(target, options);
   const until = performance.now() + timeoutMs;
-  const { id, nodes, master, warnings } = await onMaster(conninfoOf(options), async (session) => {
+  const { id, nodes, master, warnings, pools } = await onMaster(conninfoOf(options), async (session) => {
     const { client, conninfo } = session;
-    const warnings = await warnOfLosses(conninfo, target, timeoutMs);
+    const losses = await warnOfLosses(conninfo, target, timeoutMs);
+    const pools = await pollPoolsOf(conninfo).catch(() => []);
+    const ofPools = await poolWarnings(pools, conninfo);
+    for (const text of ofPools) say(`warning: ${text}`);
+    const warnings = [...losses, ...ofPools];
     try {
       const ask = async (text: string, values: readonly unknown[] = []) =>
         (await queryWithDeadline(client, text, values, answerBoundMs(until))).rows;
@@ -59,7 +64,7 @@ export async function runSwitchover(
         'select name, conninfo, is_master from pgkeeper.node_info order by seqno',
       );
       const whole = nodes.map((node) => ({ ...node, conninfo: wholeConninfo(node.conninfo) }));
-      return { id: Number((asked as { id: number }).id), nodes: whole, master: conninfo, warnings };
+      return { id: Number((asked as { id: number }).id), nodes: whole, master: conninfo, warnings, pools };
     } catch (error) {
       const registry =
         (await pollAsked({ client, conninfo }).catch(() => null))?.observation.registry ?? null;
@@ -79,6 +84,10 @@ export async function runSwitchover(
     new WarmingLines(say),
   );
   stopTelling();
+  if (request?.state === 'done') {
+    say(saidOnce(request.reason));
+    warnings.push(...(await verifyPools(pools, master, request.target)));
+  }
   return finish(request, id, options, nodes.find((node) => node.is_master) ?? null, until, warnings);
 }
 
@@ -108,7 +117,6 @@ async function finish(
   const { target, state } = request;
   const reason = saidOnce(request.reason);
   const done = state === 'done';
-  if (done) say(reason);
   const former_master = done && former !== null ? await waitFor(former, until) : null;
   if (options.json === true)
     printJson({

@@ -11,6 +11,7 @@ import type { MoveFacts } from '../../polls/move-facts.js';
 import type { EquippedNode } from '../../polls/node-equipment.js';
 import type { Finding } from '../finding.js';
 import { slotRisks } from '../subjects/logical-slots.js';
+import { proxyFindings } from '../subjects/proxies.js';
 import { type Loss, type LossKind, lossOf, someOf } from './loss.js';
 import { commitLosses, unloggedLosses } from './lost-contents.js';
 import { equipmentLosses } from './lost-equipment.js';
@@ -31,6 +32,7 @@ const lostClients: LossKind = {
   handover: 'avoids',
   hasOwnCheck: true,
 };
+const lostProxy: LossKind = { ...lostClients, code: 'lost-proxy', topic: 'proxy' };
 
 const endedBackup: LossKind = {
   code: 'ended-backup',
@@ -60,6 +62,9 @@ export function lossesOf(facts: MoveFacts, target: string | null): readonly Loss
   const [master, standby] = [equippedMaster(facts), equippedNode(facts, target)];
   return [
     ...clientLosses(facts, target),
+    ...proxyFindings(cluster)
+      .filter(({ node }) => node === target)
+      .map(({ sentence, mend }) => lossOf(lostProxy, target, { text: sentence, mend: mend ?? '' })),
     ...slots,
     ...[master, standby].flatMap((node) => (node === null ? [] : backupLosses(node))),
     ...(master === null || standby === null ? [] : userSlotLosses(master, standby, cluster.registry)),

@@ -8,6 +8,7 @@ import type { ClusterPoll } from '../../polls/cluster-poll.js';
 import { answered, answerOf, heldByMaster, nodeOf, workerStateOf } from '../../polls/cluster-poll.js';
 import type { MoveFacts } from '../../polls/move-facts.js';
 import { quorumOf } from '../../polls/quorum.js';
+import { proxyFindings } from '../subjects/proxies.js';
 import type { Loss } from './loss.js';
 import { lossesOf } from './losses.js';
 
@@ -80,7 +81,12 @@ export function rehearsalOf(cluster: ClusterPoll, target: string | null): Rehear
 
 /** The node that the worker would choose among `names`. */
 export function bestOf(cluster: ClusterPoll, names: readonly string[]): string | null {
-  return bestTarget(cluster.registry, names, (name) => answerOf(cluster, name)?.observation.priority ?? 0);
+  return bestTarget(
+    cluster.registry,
+    names,
+    (name) => answerOf(cluster, name)?.observation.priority ?? 0,
+    proxyFindings(cluster).flatMap(({ node }) => node ?? []),
+  );
 }
 
 /** Without a target, these are the losses at the node that the master's worker would choose. */

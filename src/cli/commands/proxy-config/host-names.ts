@@ -1,0 +1,33 @@
+/**
+ * Finds the host names that HAProxy can look up while it runs. It then knows neither /etc/hosts nor search domains, and
+ * would take a node with such a name out of service.
+ */
+
+import { Resolver } from 'node:dns/promises';
+import { isIP } from 'node:net';
+import { textOf } from '../../../process/text-of.js';
+import type { ProxyNode } from '../../../proxy/haproxy-cfg.js';
+import { addressesOf } from '../../../settings/hba/known-logins.js';
+
+export interface HostNames {
+  readonly dnsNames: readonly string[];
+  /** HAProxy looks these up only at its start. */
+  readonly fixedNames: readonly string[];
+}
+
+export async function hostNamesOf(nodes: readonly ProxyNode[]): Promise<HostNames> {
+  const names = [...new Set(nodes.flatMap(({ server, listener }) => [server.host, listener.host]))].filter(
+    (host) => isIP(host) === 0 && host !== 'localhost',
+  );
+  const found = await Promise.all(names.map(isDnsName));
+  return { dnsNames: names.filter((_, i) => found[i]), fixedNames: names.filter((_, i) => !found[i]) };
+}
+
+async function isDnsName(name: string): Promise<boolean> {
+  if (textOf('/etc/hosts').replace(/#.*/g, '').toLowerCase().split(/\s+/).includes(name.toLowerCase()))
+    return false;
+  const resolver = new Resolver({ timeout: 1000, tries: 2 });
+  if (await Promise.any([resolver.resolve4(name), resolver.resolve6(name)]).catch(() => false)) return true;
+  // A full name without an address may get one later.
+  return name.includes('.') && (await addressesOf(name)).includes(name);
+}

@@ -1,0 +1,91 @@
+/** The file in which the folder of `proxy-config` remembers the operator's options. */
+
+import { join } from 'node:path';
+import { poolAuthQuery } from '../../../postgres/upkeep/pool-login.js';
+import { textOf } from '../../../process/text-of.js';
+import { settingLines } from '../../../proxy/pool-settings.js';
+import { refused, wrongUsage } from '../../../terminal/exit-codes.js';
+import { say } from '../../../terminal/output.js';
+import { withoutByteOrderMark } from '../../../text/byte-order-mark.js';
+import { messageOf } from '../../../text/error-text.js';
+import type { ProxyOptions } from './options.js';
+
+export const savedFileName = 'proxy-config.json';
+
+const remembered = [
+  'bind',
+  'writePort',
+  'readPort',
+  'poolPort',
+  'checkInterval',
+  'tcpTimeout',
+  'maxLag',
+  'balance',
+  'replicas',
+  'pooler',
+] as const;
+
+export interface Saved {
+  readonly options: Partial<Pick<ProxyOptions, (typeof remembered)[number] | 'set' | 'haproxy'>>;
+  /** The SHA-256 of each file as it was written, which reveals an edit. */
+  readonly hashes: Readonly<Record<string, string>>;
+  /** The pool is from release 0.5.0, and gets no newer defaults. */
+  readonly isOldPool: boolean;
+}
+
+export function readSaved(folder: string): Saved {
+  const path = join(folder, savedFileName);
+  const text = withoutByteOrderMark(textOf(path));
+  if (text === '') return fromOldFiles(folder);
+  try {
+    const { options, hashes, isOldPool } = JSON.parse(text);
+    return { options: { ...options }, hashes: { ...hashes }, isOldPool: isOldPool === true };
+  } catch (error) {
+    throw refused(`${path} is damaged: ${messageOf(error)}`, [
+      'Correct it, or remove it and give the options again.',
+    ]);
+  }
+}
+
+/** Release 0.5.0 saved no options. */
+function fromOldFiles(folder: string): Saved {
+  const [cfg, ini] = [textOf(join(folder, 'haproxy.cfg')), textOf(join(folder, 'pgbouncer.ini'))];
+  const [, bind, writePort] = /^listen write\s+bind (\S*):(\d+)/m.exec(cfg) ?? [];
+  const found = {
+    bind: bind === '' ? '*' : bind,
+    writePort,
+    readPort: /^listen read\s+bind \S*:(\d+)/m.exec(cfg)?.[1],
+    checkInterval: /^ *timeout connect (\d+ms)/m.exec(cfg)?.[1],
+    maxLag: /HEAD \/replica\?lag=(\w+)/.exec(cfg)?.[1],
+    poolPort: /^listen_port = (\d+)/m.exec(ini)?.[1],
+    pooler: ini.includes(poolAuthQuery),
+  };
+  return {
+    options: Object.fromEntries(Object.entries(found).filter(([, value]) => value)),
+    hashes: {},
+    isOldPool: found.pooler,
+  };
+}
+
+/** A given option replaces the saved one. --set and --haproxy add to theirs. */
+export function withGiven(saved: Saved, given: ProxyOptions, isGiven: (name: string) => boolean): Saved {
+  const { set = [], haproxy = [] } = saved.options;
+  const { unset = [] } = given;
+  const settings = new Map(
+    settingLines([...set, ...(given.set ?? [])]).map((line) => [line.split(' ')[0], line.trim()]),
+  );
+  const lines = new Set([...haproxy, ...(given.haproxy ?? [])].map(spaced));
+  for (const name of unset)
+    if (!settings.delete(name.toLowerCase()) && !lines.delete(spaced(name)))
+      say(`note: "${name}" was not set`);
+  const values = remembered.map((name) => [
+    name,
+    isGiven(name) ? given[name] : (saved.options[name] ?? given[name]),
+  ]);
+  const options = { ...Object.fromEntries(values), set: [...settings.values()], haproxy: [...lines] };
+  if (given.set !== undefined && options.pooler !== true)
+    throw wrongUsage('--set is for PgBouncer, so it needs --pooler');
+  return { ...saved, options };
+}
+
+const spaced = (line: string): string => line.trim().replace(/: */, ': ');

@@ -1,0 +1,111 @@
+/** Reads from PgBouncer's admin console, which accepts only its own commands. */
+
+import type pg from 'pg';
+import { placeOf } from '../../core/formats/conninfo.js';
+import { maskedMessageOf } from '../../text/error-text.js';
+import { oneLine } from '../../text/one-line.js';
+import { discardClient, openClient, queryWithDeadline, withClient } from '../client/connect.js';
+import { classifyFailure, NoPasswordError } from '../client/failure.js';
+
+const connectBoundMs = 2000;
+/** A healthy PgBouncer answers every command except PAUSE at once. */
+export const commandBoundMs = 2000;
+/** One message for both cases: a pause by an operator looks the same as one by a worker that has died. */
+export const pausedAlready = 'it is paused already; RESUME it first';
+
+export async function withConsole<T>(
+  conninfo: string,
+  applicationName: string,
+  work: (client: pg.Client) => Promise<T>,
+): Promise<T> {
+  const client = await openClient(conninfo, {
+    applicationName,
+    connectTimeoutMs: connectBoundMs,
+    adminConsole: true,
+  });
+  return work(client).finally(() => discardClient(client));
+}
+
+/** Returns why this PgBouncer cannot be paused, or null if it can. Changes nothing there. */
+export async function examineConsole(conninfo: string, applicationName: string): Promise<string | null> {
+  const problem = await withConsole(conninfo, applicationName, async (client) => {
+    const { rows } = await queryWithDeadline(client, 'SHOW VERSION', [], commandBoundMs);
+    if (!JSON.stringify(rows).includes('PgBouncer')) return 'that is not PgBouncer';
+    if (!(await mayCommand(client))) return 'the user is not among its admin_users';
+    return (await isPaused(client)) ? pausedAlready : null;
+  }).catch(consoleText);
+  return problem === null ? null : `PgBouncer ${placeOf(conninfo)}: ${problem}`;
+}
+
+/** The host and port of each database that this PgBouncer knows. None if it does not answer. */
+export async function targetsOfConsole(
+  conninfo: string,
+): Promise<readonly { readonly host: string; readonly port: number }[]> {
+  return (await show<{ host: string | null; port: number }>(conninfo, 'DATABASES')).flatMap(
+    ({ host, port }) => (host ? [{ host, port }] : []),
+  );
+}
+
+/** Says where the password of a console belongs, if none was given. */
+export function consoleText(error: unknown): string {
+  return error instanceof NoPasswordError
+    ? 'it asks for a password and none is given; add one for database pgbouncer to ~/.pgpass of the user the worker runs as'
+    : maskedMessageOf(error);
+}
+
+/**
+ * Tests for admin rights by setting a parameter that does not exist. Only a user without those rights gets
+ * the "admin access" error.
+ */
+async function mayCommand(client: pg.Client): Promise<boolean> {
+  try {
+    await queryWithDeadline(client, `SET pgkeeper_probe = '1'`, [], commandBoundMs);
+  } catch (error) {
+    return !/admin access/i.test(maskedMessageOf(error));
+  }
+  return true;
+}
+
+/** Before PgBouncer 1.19 there is no SHOW STATE, and only a PAUSE reveals an existing pause. */
+async function isPaused(client: pg.Client): Promise<boolean> {
+  try {
+    const { rows } = await queryWithDeadline(client, 'SHOW STATE', [], commandBoundMs);
+    return (rows as { key: string; value: string }[]).some(
+      ({ key, value }) => key !== 'active' && value === 'yes',
+    );
+  } catch (error) {
+    if (/invalid command/i.test(maskedMessageOf(error))) return false;
+    throw error;
+  }
+}
+
+/** True if nothing listens at its address. A PgBouncer that does not run has no clients. */
+export function isStopped(conninfo: string): Promise<boolean> {
+  return withConsole(conninfo, 'pgkeeper', async () => false).catch(
+    (error: unknown) => classifyFailure(error).kind === 'refused',
+  );
+}
+
+/** No rows if it does not answer. */
+export async function show<Row>(conninfo: string, what: string): Promise<readonly Row[]> {
+  const read = (client: pg.Client): Promise<pg.QueryResult> =>
+    queryWithDeadline(client, `SHOW ${what}`, [], commandBoundMs);
+  return (await withConsole(conninfo, 'pgkeeper', read).catch(() => ({ rows: [] }))).rows;
+}
+
+/** Names the oldest transactions that this PgBouncer's clients have open on the server `master`, or returns ''. */
+export async function oldTransactions(conninfo: string, master: string, minAgeMs: number): Promise<string> {
+  const sessions = await show<{ state: string; remote_pid: number }>(conninfo, 'SERVERS');
+  const pids = sessions.filter(({ state }) => state === 'active').map(({ remote_pid }) => remote_pid);
+  if (pids.length === 0) return '';
+  // A failed transaction has no xact_start.
+  const sql = `select format('pid %s, role %I, %s s old, %s', pid, usename, extract(epoch from age)::int, state) as text
+    from pg_stat_activity, lateral (select now() - coalesce(xact_start, state_change) as age) a
+    where pid = any($1::int[]) and state <> 'idle' and age >= $2::int * interval '1 ms' order by age desc limit 3`;
+  const { rows } = await withClient(
+    master,
+    { applicationName: 'pgkeeper pools', connectTimeoutMs: connectBoundMs },
+    (client) => queryWithDeadline(client, sql, [pids, Math.round(minAgeMs)], commandBoundMs),
+  ).catch(() => ({ rows: [] }));
+  return oneLine(rows.map(({ text }) => text).join('; '));
+}
