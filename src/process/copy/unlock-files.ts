@@ -6,6 +6,7 @@
 import { chmod, copyFile, lchown, lstat, rmdir } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { flushAsync, moveEntryAsync } from '../files/durable-async.js';
+import { isServerData } from './data-layout.js';
 import { type OddFile, oddFiles } from './odd-files.js';
 import { giveToOwner } from './side-folder.js';
 
@@ -28,7 +29,9 @@ export async function unlockFiles(dataDirectory: string): Promise<Unlocked> {
     for (const file of locked) {
       seen.add(file.path);
       try {
-        if (await unlock(dataDirectory, file)) changed.push(file);
+        // The server must be able to write its own files afterwards.
+        const isServers = isServerData(file.path) || /^(backup_label|tablespace_map)$/.test(file.path);
+        if ((await unlock(dataDirectory, file)) && !isServers) changed.push(file);
       } catch {
         if (file.stats.isDirectory()) lockedFolders.push(join(dataDirectory, file.path));
       }

@@ -45,7 +45,7 @@ cluster.step('the master, an unknown name and a role without the right are refus
 
 cluster.step('the command works from another standby, and shows the progress', async () => {
   mark();
-  await cluster.run(other, 'rebuild', standby.name, '--dry-run');
+  await until('all nodes vote', () => cluster.run(other, 'rebuild', standby.name, '--dry-run'));
   assert.deepEqual(await master.server.query('table pgkeeper.rebuilds'), []);
   const { code, text } = await cluster.attempt(other, 'rebuild', standby.name, '--yes');
   assert.equal(code, 0, text);
@@ -67,7 +67,7 @@ cluster.step('the worker refuses while the majority needs its server', async () 
 });
 
 cluster.step('one request is open at a time; it blocks no switchover, and expires with it', async () => {
-  await cluster.run(master, 'rebuild', standby.name, '--dry-run');
+  await until('all nodes vote', () => cluster.run(master, 'rebuild', standby.name, '--dry-run'));
   standby.worker.freeze();
   await request(standby.name).finally(() => standby.worker.kill());
   await assert.rejects(request(other.name), /only one rebuild/);
