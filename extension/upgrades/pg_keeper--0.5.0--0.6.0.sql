@@ -62,6 +62,73 @@ begin
 end
 $$;
 
+create or replace function pgkeeper.refuse_one_zone(node text, zone text, stays boolean) returns void
+language plpgsql stable
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+  way_out   constant text := 'run: pgkeeper set pg_keeper.zone_mode=auto';
+  state     record;
+  before    record;
+  after     record;
+  own_list  boolean := pgkeeper.sync_wish() not like '%(*)';
+  -- `*` and its name make a new node a member.
+  is_listed boolean := pgkeeper.sync_wish() like '%*%' or strpos(pgkeeper.sync_wish(), node) > 0;
+begin
+  if lower(current_setting('pg_keeper.zone_mode', true)) is distinct from 'strict' then
+    return;
+  end if;
+  select c.master, c.sync_wished, c.sync_needed, c.sync_members into state from pgkeeper.cluster_state c;
+  select count(z.zone) > 0 as has_zones,
+         count(*) filter (where z.zone <> home.zone and n.name = any (state.sync_members)
+                            and n.name in (select r.application_name from pg_stat_replication r)) > 0 as is_served
+    into before
+    from pgkeeper.node_info n
+    left join pgkeeper.zones z on z.name = n.name
+    left join pgkeeper.zones home on home.name = state.master;
+  if before.has_zones and state.sync_wished > 0 and not before.is_served then
+    return;
+  end if;
+  if has_table_privilege('pg_file_settings', 'select') and has_function_privilege('pg_show_all_file_settings()', 'execute') then
+    own_list := own_list or exists (select from pg_file_settings f
+      where lower(f.name collate "C") = 'synchronous_standby_names' and f.sourcefile not like '%postgresql.auto.conf');
+  end if;
+  with nodes as (
+    select n.name, z.zone, n.name = any (state.sync_members) and state.sync_needed > 0 as is_member,
+           n.name in (select r.application_name from pg_stat_replication r) as streams
+      from pgkeeper.node_info n left join pgkeeper.zones z on z.name = n.name where n.name <> node
+    union all
+    select node, refuse_one_zone.zone, is_listed,
+           node in (select r.application_name from pg_stat_replication r) or node not in (select n.name from pgkeeper.node_info n)
+      where stays)
+  select count(*) as nodes, count(n.zone) > 0 as has_zones,
+         count(*) filter (where n.zone <> home.zone and n.streams) as away,
+         count(*) filter (where n.zone <> home.zone and n.streams and n.is_member) as members_away,
+         count(*) filter (where n.is_member and (n.zone <> home.zone) is not true) as members_at_home
+    into after
+    from nodes n left join nodes home on home.name = state.master;
+  if not after.has_zones
+     or state.sync_wished = 0 and (after.nodes < 2 or coalesce(lower(current_setting('pg_keeper.auto_sync', true)), '') !~ '^ *(on|t|y|1)') then
+    return;
+  elsif stays and zone is null then
+    raise exception 'zone_mode is strict, so node "%" needs a zone: as master, it would make every commit wait', node
+      using errcode = 'object_not_in_prerequisite_state',
+            hint = case when node in (select n.name from pgkeeper.node_info n union all select r.name from pgkeeper.replica_info r)
+                        then 'Give it one with pgkeeper zone; or '
+                        else 'Give it one with --zone, or with set_zone in the same statement; or ' end || way_out;
+  elsif not before.has_zones and after.away = 0 then
+    raise exception 'zone_mode is strict, and every commit would wait as soon as one node has a zone'
+      using errcode = 'object_not_in_prerequisite_state', hint = 'First ' || way_out || '; give each node its zone; then set strict again.';
+  -- auto_sync follows the zones. An operator's own list keeps its members and its count.
+  elsif after.away = 0
+        or own_list and state.sync_wished > 0
+           and (after.members_away = 0 or after.members_at_home >= state.sync_wished) then
+    raise exception 'zone_mode is strict, and every commit would wait: no standby outside the zone of "%" would have to confirm it', state.master
+      using errcode = 'object_not_in_prerequisite_state', hint = 'Add a node in another zone first, or ' || way_out;
+  end if;
+end
+$$;
+
 create or replace function pgkeeper.add_node(node_name text, conninfo text) returns boolean
 language plpgsql volatile
 set search_path = pg_catalog, pg_temp
@@ -106,7 +173,7 @@ begin
   else
     -- A call of set_zone in the same statement checks this with the node's zone.
     if current_query() collate "C" !~* 'set_zone' then
-      perform pgkeeper.refuse_one_zone(node_name, null, true);
+      perform pgkeeper.refuse_one_zone(node_name, (select z.zone from pgkeeper.zones z where z.name = node_name), true);
     end if;
     perform pgkeeper.check_joining(node_name, conninfo);
     facts := pgkeeper.standby_facts(conninfo);
@@ -201,6 +268,33 @@ begin
 end
 $$;
 
+create or replace function pgkeeper.failover_here(accept_data_loss boolean default false) returns void
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+as $$
+begin
+  if not pg_is_in_recovery() then
+    raise exception 'this server is not a standby: it accepts writes'
+      using errcode = 'object_not_in_prerequisite_state', hint = 'Run this on the standby that is to take over, and only when there is no master.';
+  elsif accept_data_loss is null then
+    raise exception 'accept_data_loss must not be NULL' using errcode = 'null_value_not_allowed', hint = 'Give true or false.';
+  end if;
+  -- A role that may not read cluster_plan cannot end a pause either, so it needs no warning.
+  if accept_data_loss and has_table_privilege('pgkeeper.cluster_plan', 'select') then
+    if (select p.pause <> 'off' from pgkeeper.cluster_plan p) then
+      raise warning 'the cluster is paused, so the master was not fenced: if it is only unreachable, it still accepts writes, and they would be lost'
+        using hint = 'Make sure that it is down before you end the pause with pgkeeper.resume(). If you have already ended the pause and are not sure, end this session now.';
+    end if;
+  end if;
+  perform pg_advisory_unlock(1885825894, l.objid::integer) from pg_locks l
+    where l.pid = pg_backend_pid() and l.locktype = 'advisory' and l.objsubid = 2 and l.classid = 1885825894;
+  perform pg_advisory_lock(1885825894, case when accept_data_loss then 2 else 1 end);
+  raise notice 'the worker of this server is asked to take over once no master answers; keep this session open until pg_is_in_recovery() is false'
+    using detail = 'A master that does not answer may still run, because a broken link looks the same. Make sure that it is down before you accept a loss.',
+          hint = 'Nothing happens while a master answers; in that case use pgkeeper.switchover on the master. pgkeeper events and the log of the worker show the progress. To cancel the request, end this session.';
+end
+$$;
+
 create or replace function pgkeeper.set_maintenance(node text, "on" boolean, accept_no_candidate boolean default false) returns boolean
 language plpgsql volatile
 set search_path = pg_catalog, pg_temp
@@ -210,6 +304,7 @@ declare
   is_master boolean;
   epoch     bigint;
   done      text;
+  outage    text;
 begin
   done := pgkeeper.begin_change('set_maintenance', null);
   if done is not null then
@@ -225,6 +320,13 @@ begin
   if (select coalesce((select p.maintenance from pgkeeper.node_plan p where p.name = node), false)) = "on" then
     return false;
   end if;
+  select format('without the nodes in maintenance, %s of %s voters are left, so writes stop while those nodes are down. '
+                'To switch them off, first make them replicas with pgkeeper make-replica, and afterwards nodes with make-node', v.others, v.total)
+    into outage
+    from (select count(*) as total, count(*) filter (where one ->> 'name' <> node and p.maintenance is not true) as others
+          from pgkeeper.cluster_state c cross join jsonb_array_elements(c.voters) one
+          left join pgkeeper.node_plan p on p.name = one ->> 'name') v
+    where "on" and v.others * 2 <= v.total and (v.total > 2 or v.total = 2 and lower(current_setting('pg_keeper.quorum', true)) = 'strict');
   if "on" and is_master then
     raise exception 'set_maintenance: "%" is the master', node
       using errcode = 'object_not_in_prerequisite_state', hint = 'Make another node master first: SELECT pgkeeper.switchover().';
@@ -234,7 +336,10 @@ begin
             hint = case when exists (select from pgkeeper.node_plan p join pgkeeper.node_info n on n.name = p.name
                                      where p.maintenance and not n.is_master and n.name <> node)
                         then 'End the maintenance of another node first. ' else '' end
-                   || format('To continue without a failover candidate: SELECT pgkeeper.set_maintenance(%L, true, accept_no_candidate => true).', node);
+                   || format('To continue without a failover candidate: SELECT pgkeeper.set_maintenance(%L, true, accept_no_candidate => true).', node)
+                   || coalesce(' But ' || outage || '.', '');
+  elsif outage is not null then
+    raise warning '%', outage;
   end if;
   if "on" and pgkeeper.candidate_beside(node) and not exists (
     select from pgkeeper.node_info n left join pgkeeper.node_plan p on p.name = n.name
@@ -388,8 +493,10 @@ begin
         and r.upstream not in (select n.name from pgkeeper.node_info n union all select o.name from pgkeeper.replica_info o);
   end if;
   -- A zone goes with its server. It stays when a node becomes a replica, and the other way round.
+  -- A forced failover leaves the zones of the lost servers for their return. Those go with the last node.
   if tg_table_name in ('node_info', 'witness_info', 'replica_info') and tg_op in ('DELETE', 'TRUNCATE') then
-    delete from pgkeeper.zones z where z.name not in (
+    delete from pgkeeper.zones z where (z.name = to_jsonb(old) ->> 'name' or tg_op = 'TRUNCATE' or not exists (select from pgkeeper.node_info))
+      and z.name not in (
       select n.name from pgkeeper.node_info n union all select w.name from pgkeeper.witness_info w
       union all select r.name from pgkeeper.replica_info r);
   end if;

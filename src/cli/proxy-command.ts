@@ -29,6 +29,8 @@ export function addProxyConfig(program: Command, finish: Finish): void {
     )
     .option('--replicas', 'the read port also leads to replicas without a delay')
     .option('--no-replicas', 'leave them out again')
+    .option('--dns', 'HAProxy follows all host names in DNS (default: as they resolve here)')
+    .option('--no-dns', 'it looks them up only at its start')
     .option('--haproxy <SECTION:LINE>', 'a line for haproxy.cfg; may be repeated', collected)
     .option('--set <NAME=VALUE>', 'setting of PgBouncer; may be repeated', collected)
     .option('--unset <name>', 'forget a setting of --set, or a line of --haproxy', collected)

@@ -138,6 +138,7 @@ function addUninstall(program: Command, finish: Finish): void {
     .requiredOption('-D, --data-directory <dir>', directoryHelp)
     .option('-U, --username <user>', 'superuser of the server (default: the owner of the directory)')
     .option('-d, --dbname <database>', "database of the registry (default: the worker's)")
+    .option('--patroni-config <file>', "take the superuser's password from there")
     .option('--yes', 'do not ask for confirmation')
     .option('--timeout <duration>', 'how long each step may take', '60s')
     .option('--dry-run', 'only check everything and show the plan')

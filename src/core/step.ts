@@ -102,6 +102,7 @@ function ingest(k: Keeper, turn: Turn, event: KeeperEvent): void {
   if (event.kind === 'disk-stalled') ingestDiskStall(k, turn, event);
   if (event.kind === 'taken-over') ingestTakeOver(k, turn, event.registry);
   if (event.kind === 'next-master') ingestNextMaster(k, turn, event);
+  if (event.kind === 'await-replicas') k.awaitsReplicasUntil = k.now + event.forMs;
   if (event.kind === 'avoided-targets') k.avoidedTargets = event.names;
   if (event.kind === 'rebuild') ingestRebuild(k, turn, event);
   if (event.kind === 'wal-compared') ingestWalComparison(k, turn, event);

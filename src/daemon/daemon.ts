@@ -158,6 +158,7 @@ export class Daemon {
         isLive: () => !this.#stopping,
         clusterName: () => this.settings.clusterName || 'pgkeeper',
         version: programVersion(),
+        hasPatroniMetrics: () => this.settings.patroniMetrics,
         onRoleCheck: (query) => this.#jobs.parts.proxies.lists.add(query, performance.now()),
         tally,
         settings: () => this.settings,

@@ -60,6 +60,7 @@ export class JobList {
 
   onDecision(record: ReasonRecord): void {
     this.parts.startWatch.onDecision(record);
+    this.parts.removal.onDecision(record);
     this.parts.rebuilds.onDecision(record);
   }
 
@@ -106,6 +107,7 @@ function jobsOf(options: JobOptions, parts: Parts): readonly Job<JobName>[] {
       isFixed: true,
       run: () => takeOver.run(),
     },
+    { name: 'removal', everyMs: 5000, busyMs: 500, servesCommands: true, run: () => parts.removal.run() },
     {
       name: 'copied-node',
       first: 1000,

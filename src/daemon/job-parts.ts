@@ -30,6 +30,7 @@ import { PasswordWatch } from './jobs/password-watch.js';
 import { PromotionWatch } from './jobs/promotion-watch.js';
 import { ProxyWatch } from './jobs/proxy-watch.js';
 import { RebuildService } from './jobs/rebuild-service.js';
+import { RemovedNode } from './jobs/removed-node.js';
 import { RestartService } from './jobs/restart-service.js';
 import { RoomWatch } from './jobs/room-watch.js';
 import type { Scheduler } from './jobs/scheduler.js';
@@ -49,6 +50,7 @@ const restartBoundMs = 3_600_000;
 
 export type JobName =
   | 'take-over'
+  | 'removal'
   | 'copied-node'
   | 'room'
   | 'housekeeping'
@@ -105,6 +107,7 @@ export interface Parts {
   /** The jobs of a standby share it. */
   readonly sessionOnMaster: SharedSession;
   readonly takeOver: TakeOverWatch;
+  readonly removal: RemovedNode;
   readonly room: RoomWatch;
   readonly housekeeping: Housekeeping;
   readonly slots: SlotUpkeep;
@@ -163,7 +166,12 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
   const parts: Parts = {
     sessionOnMaster,
     logical,
-    takeOver: new TakeOverWatch(common),
+    takeOver: new TakeOverWatch({
+      ...common,
+      isUrgent: () => worker.awaitsReplicas(),
+      delayElection: (forMs) => queueMicrotask(() => worker.awaitReplicas(forMs)),
+    }),
+    removal: new RemovedNode({ ...common, control, wake: () => scheduler.resume('removal') }),
     room: new RoomWatch({
       ...common,
       logical,
@@ -185,6 +193,7 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
       ...common,
       view: () => situation().view,
       restart: async () => control.restart(restartBoundMs, await logicalConsumers(ownConninfo)),
+      whyNoRestart: () => control.whyNoRestart(),
       stop: options.stopForCluster,
       upgrade: (requests) => parts.upgrades.take(requests),
       isReplaced: () => parts.hostWatch.conditions.includes('replaced'),

@@ -25,6 +25,7 @@ export interface NodeSource {
   /** False once the worker stops. A hung worker gives no answer, because it shares the event loop. */
   readonly isLive: () => boolean;
   readonly version: string;
+  readonly hasPatroniMetrics?: () => boolean;
   readonly onRoleCheck?: (query: URLSearchParams) => void;
 }
 

@@ -49,6 +49,7 @@ import {
   withoutRecoveryTarget,
 } from './start-configuration.js';
 import { removeStaleLocks, ServerLog, setLaterTimelinesAside } from './start-traces.js';
+import { startProblem } from './systemd/next-start.js';
 import { ServerUnit } from './systemd/server-unit.js';
 import { endLogicalWalSenders, endWalReceiver, endWalSender } from './terminate.js';
 
@@ -123,6 +124,8 @@ export interface ServerControl {
   stopDirectly(boundMs: number): Promise<void>;
   /** Whether stop_command is running. */
   isStoppingByCommand(): boolean;
+  /** Null unless a restart would certainly leave the server down. */
+  whyNoRestart(): string | null;
   /**
    * Stops the server and starts it in the same role, as an operator would. It never removes a fence.
    * `consumers` has the pids of the logical walsenders, which are terminated if they delay the stop.
@@ -400,7 +403,14 @@ class LocalServerControl implements ServerControl {
     if (failure !== null) throw new Error(failure);
   }
 
+  whyNoRestart(): string | null {
+    const problem = startProblem(this.#data, this.#options.startCommand());
+    return problem && `its server would not start again: ${problem.text}; ${problem.fix}`;
+  }
+
   async restart(boundMs: number, consumers: readonly number[] = []): Promise<void> {
+    const problem = this.whyNoRestart();
+    if (problem !== null) throw new Error(problem);
     const fencings = this.#fencings;
     await this.#refuseStoppedUnit();
     await learnLogFile(this.#data).catch(() => undefined);

@@ -72,8 +72,10 @@ export function commandLineWords(dataDirectory: string): readonly string[] {
 }
 
 /** The options of the last start that have the form -c NAME=VALUE or --NAME=VALUE. */
-export function commandLineSettings(dataDirectory: string): ReadonlyMap<string, string> {
-  const words = commandLineWords(dataDirectory);
+export function commandLineSettings(
+  dataDirectory: string,
+  words = commandLineWords(dataDirectory),
+): ReadonlyMap<string, string> {
   return new Map(
     words.flatMap((word, i) => {
       const [, name, value = ''] =

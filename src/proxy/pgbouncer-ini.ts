@@ -1,5 +1,5 @@
 /** Writes the files of a PgBouncer in front of HAProxy's write port. Pure. */
-import { poolAuthQuery, poolRole } from '../postgres/upkeep/pool-login.js';
+import { poolAuthDatabase, poolAuthQuery, poolRole } from '../postgres/upkeep/pool-login.js';
 import { type Endpoint, waitMsOf } from './haproxy-cfg.js';
 
 /** An older one knows neither prepared statements in transaction mode nor all of these settings. */
@@ -63,6 +63,8 @@ export function pgbouncerIni(plan: PoolPlan): string {
 
 [databases]
 * = host=${target.host} port=${target.port} auth_user=${poolRole}
+; The lookup of passwords has its own sessions, so a busy database blocks no login.
+${poolAuthDatabase} = host=${target.host} port=${target.port} dbname='${plan.database.replaceAll("'", "''")}' pool_size=2
 
 [pgbouncer]
 listen_addr = ${listen.host}
@@ -80,7 +82,7 @@ max_client_conn = 800
 
 auth_type = ${plan.takesMd5 ? 'md5' : 'scram-sha-256'}
 auth_file = ${plan.userlistFile}
-auth_dbname = ${plan.database}
+auth_dbname = ${poolAuthDatabase}
 auth_query = ${poolAuthQuery}
 
 ; HAProxy keeps a new connection waiting until there is a master. PgBouncer refuses clients after a failed login.

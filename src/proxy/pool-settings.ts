@@ -16,6 +16,8 @@ export function settingLines(texts: readonly string[]): readonly string[] {
   });
 }
 
+export const mildReset = 'server_reset_query=RESET ALL; RESET ROLE';
+
 /**
  * A pool of release 0.5.0 goes on without these. Compose and the chart have their own copy. The reset keeps prepared
  * statements and session locks, and runs only with server_reset_query_always.
@@ -23,7 +25,9 @@ export function settingLines(texts: readonly string[]): readonly string[] {
 export function newPoolSettings(capPerDatabase: number): readonly string[] {
   return [
     `max_db_connections=${capPerDatabase}`,
+    // One busy role must leave sessions to the others.
+    `default_pool_size=${Math.min(20, Math.floor(0.75 * capPerDatabase))}`,
     'server_idle_timeout=10',
-    'server_reset_query=RESET ALL; RESET ROLE',
+    mildReset,
   ];
 }

@@ -288,6 +288,7 @@ export const settingsTable = {
     '',
     'file with the bearer token that every path but the role checks then requires',
   ),
+  patroniMetrics: setting('patroni_metrics', onOff, 'off', "/metrics also has Patroni's series"),
   backupStatusFile: setting(
     'backup_status_file',
     anyText('FILE'),
@@ -356,6 +357,16 @@ const byName: ReadonlyMap<string, Definition> = new Map(
 /** Looks a setting up by its name or an alias. */
 export function definitionOf(name: string): Definition | undefined {
   return byName.get(name.toLowerCase());
+}
+
+/** Reads a server's text as the worker does. A missing or invalid one gives the default. */
+export function parseSetting<T>(
+  { type, fallback }: Setting<string, T, string>,
+  text: string | null | undefined,
+): T {
+  const problems: string[] = [];
+  const value = type.parse(text || fallback, (why) => problems.push(why));
+  return problems.length === 0 ? value : type.parse(fallback, () => undefined);
 }
 
 /** PGKEEPER_KEEPALIVE_TIME */

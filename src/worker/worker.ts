@@ -170,6 +170,15 @@ export class Worker {
     this.#receive({ kind: 'next-master', name, epoch });
   }
 
+  awaitsReplicas(): boolean {
+    const { now, awaitsReplicasUntil } = this.#keeper;
+    return now <= (awaitsReplicasUntil ?? now);
+  }
+
+  awaitReplicas(forMs: number): void {
+    this.#receive({ kind: 'await-replicas', forMs });
+  }
+
   avoidTargets(names: readonly string[]): void {
     this.#receive({ kind: 'avoided-targets', names });
   }

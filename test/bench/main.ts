@@ -20,6 +20,7 @@ import { measureHaproxy } from './haproxy.js';
 import { measureCommits, measureIdle } from './idle.js';
 import { measureLoads, measureMaxLoads } from './load.js';
 import { measureManyNodes, measureSlowLinks, measureThreeNodes, measureUnderPgbench } from './outages.js';
+import { measurePoolReset } from './pool-reset.js';
 import { measureRandomFaults } from './random-faults.js';
 import { measureDetection, measureRelease } from './release.js';
 import { measureRoleChecks } from './role-checks.js';
@@ -68,6 +69,7 @@ const cases = {
   upgrade: { runs: 3, what: 'a major upgrade to 18 at two sizes, against pg_upgrade --link alone' },
   tables: { runs: 1, what: "a major upgrade of many tables: pgkeeper's own time, and the workers' memory" },
   warm: { runs: 3, what: 'reads of 750 MB after a switchover to a cold and to a warmed standby' },
+  reset: { runs: 3, what: "what the reset of a pool's sessions costs" },
   haproxy: { runs: 5, what: 'what HAProxy adds to a crash' },
   applications: {
     runs: 3,
@@ -224,6 +226,11 @@ await run(
   () => whyNoUpgrade || null,
 );
 await run(['warm'], (runs) => measureWarming(site, rowKinds, runs), whyNoEviction);
+await run(
+  ['reset'],
+  async (runs) => measurePoolReset(await site.managed(), runs),
+  () => whyMissing('haproxy', 'pgbouncer-13'),
+);
 await run(['haproxy'], throughHaproxy, () => whyMissing('haproxy'));
 await run(['applications'], (runs) => measureApplications(site, runs), whyNoApplications);
 

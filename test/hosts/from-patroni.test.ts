@@ -55,6 +55,9 @@ test('plain init refuses, and so does a move without consent', async () => {
     (await leader.attempt(`${asPostgres} pgkeeper check -D ${debianData}`)).text,
     /Patroni manages this server/,
   );
+  await leader.run('systemctl mask postgresql@15-main');
+  assert.match((await leader.attempt(`pgkeeper init ${move} --accept-losses`)).text, /is masked/);
+  await leader.run('systemctl unmask postgresql@15-main');
   const unagreed = await leader.attempt(`pgkeeper init ${move}`);
   assert.equal(unagreed.status, 4, unagreed.text);
   assert.match(unagreed.text, /Lost:.*slot barman.*noloadbalance of pg-3/s);
@@ -68,12 +71,12 @@ cluster.step(
     const [first, leader, third] = hosts();
     // A unit that would kill the server with Patroni, and start Patroni again.
     await first.run(`cd /etc/systemd/system && mkdir patroni@15-main.service.d &&
-      printf '[Service]\\nKillMode=mixed\\nRestart=always\\n' > patroni@15-main.service.d/own.conf && systemctl daemon-reload`);
+      printf '[Service]\\nKillMode=mixed\\nRestart=always\\nLimitNOFILE=8192\\n' > patroni@15-main.service.d/own.conf && systemctl daemon-reload`);
     const before = await postmasters();
     const endSession = await openSession(third);
     const checks = [watchRoleCheck(leader, '/primary'), watchRoleCheck(first, '/replica')];
     note(await leader.run(`pgkeeper init ${move} --accept-losses`));
-    note(await first.run(`pgkeeper join ${move} --accept-losses`));
+    assert.match(await first.run(`pgkeeper join ${move} --accept-losses`), /LimitNOFILE/);
     const last = await third.run(`pgkeeper join ${move} --accept-losses`);
     // The first step after Patroni's pause stores the password.
     const pausedAt = Number(await leader.run('stat -c %.3Y ~postgres/.pgkeeper/*.pgpass'));
@@ -105,6 +108,12 @@ cluster.step(
 cluster.step(
   'after pgkeeper restart, check finds no problem, and the settings are those of Patroni',
   async (note) => {
+    const before = await postmasters();
+    await hosts()[2].run('systemctl mask postgresql@15-main');
+    for (const command of ['check', 'restart'])
+      assert.match((await hosts()[2].attempt(`pgkeeper ${command}`)).text, /would not start again.*masked/s);
+    assert.deepEqual(await postmasters(), before);
+    await hosts()[2].run('systemctl unmask postgresql@15-main');
     note(await hosts()[0].run('pgkeeper restart'));
     const { master } = await cluster.untilWhole();
     for (const host of cluster.hosts) {
@@ -199,3 +208,37 @@ cluster.step(
   },
   { inUnits: false },
 );
+
+test('a member whose configuration lies outside its data starts in its new unit', async () => {
+  const [host] = hosts();
+  const config = {
+    ...{ scope: 'e1', name: 'apart', etcd3: { host: `${host.host}:2379` }, watchdog: { mode: 'off' } },
+    restapi: { listen: `${host.host}:8009` },
+    bootstrap: { dcs: {}, initdb: ['no-sync'] },
+    postgresql: {
+      ...{
+        listen: `${host.host}:5440`,
+        data_dir: '/var/lib/postgresql/apart',
+        config_dir: '/var/lib/postgresql/conf',
+        bin_dir: '/usr/lib/postgresql/15/bin',
+      },
+      authentication: {
+        superuser: { username: 'postgres' },
+        replication: { username: 'replicator', password: 'x' },
+      },
+      pg_hba: ['local all all trust', 'host all postgres all trust'],
+      pg_ident: ['none a b'],
+    },
+  };
+  const psql = (sql: string) => host.run(`${asPostgres} psql -p 5440 -Atc '${sql}'`);
+  await host.run(`echo '${JSON.stringify(config)}' > /etc/apart.yml && cd ~postgres && ${asPostgres} mkdir conf && ${asPostgres} touch conf/postgresql.conf conf/pg_hba.conf conf/pg_ident.conf &&
+    printf '[Service]\\nUser=postgres\\nKillMode=process\\nExecStart=/usr/bin/patroni /etc/apart.yml\\n' > /etc/systemd/system/apart.service && systemctl start apart`);
+  await until('Patroni leads', async () => (await fetch(`http://${host.host}:8009/primary`)).ok, 60_000, 500);
+  await psql('alter system set max_connections = 40');
+  await host.run(
+    'pgkeeper init --from-patroni /etc/apart.yml --password-file /srv/share/password --accept-losses',
+  );
+  await host.run(`${asPostgres} pgkeeper restart -p 5440 --in-place`);
+  assert.match(await host.run('systemctl is-active postgresql-pgkeeper'), /^active/);
+  assert.match(await psql('show max_connections'), /^100$/m);
+});

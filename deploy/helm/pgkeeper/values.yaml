@@ -165,6 +165,8 @@ pooler:
   # A pgkeeper image with PgBouncer 1.22 or later. The default is the nodes' image, so a new one ends the pools'
   # sessions. Name one here to leave them running.
   image: ''
+  # Leaves out the caps of a new pool. Helm does that for the pools of chart 0.5.0 by itself; Argo CD cannot.
+  plainDefaults: false
   # pgbouncer.ini, such as `default_pool_size: 30`. A change replaces the pools.
   settings: {}
   # For each of the two containers. The default is a small request, and a small limit where `resources` has one.

@@ -49,7 +49,7 @@ begin
   else
     -- A call of set_zone in the same statement checks this with the node's zone.
     if current_query() collate "C" !~* 'set_zone' then
-      perform pgkeeper.refuse_one_zone(node_name, null, true);
+      perform pgkeeper.refuse_one_zone(node_name, (select z.zone from pgkeeper.zones z where z.name = node_name), true);
     end if;
     perform pgkeeper.check_joining(node_name, conninfo);
     facts := pgkeeper.standby_facts(conninfo);

@@ -24,7 +24,8 @@ begin
     where l.pid = pg_backend_pid() and l.locktype = 'advisory' and l.objsubid = 2 and l.classid = 1885825894;
   perform pg_advisory_lock(1885825894, case when accept_data_loss then 2 else 1 end);
   raise notice 'the worker of this server is asked to take over once no master answers; keep this session open until pg_is_in_recovery() is false'
-    using hint = 'Nothing happens while a master answers; in that case use pgkeeper.switchover on the master. pgkeeper events and the log of the worker show the progress. To cancel the request, end this session.';
+    using detail = 'A master that does not answer may still run, because a broken link looks the same. Make sure that it is down before you accept a loss.',
+          hint = 'Nothing happens while a master answers; in that case use pgkeeper.switchover on the master. pgkeeper events and the log of the worker show the progress. To cancel the request, end this session.';
 end
 $$;
 

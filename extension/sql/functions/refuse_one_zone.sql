@@ -47,7 +47,7 @@ begin
     into after
     from nodes n left join nodes home on home.name = state.master;
   if not after.has_zones
-     or state.sync_wished = 0 and (after.nodes < 2 or coalesce(lower(current_setting('pg_keeper.auto_sync', true)), '') not in ('on', 'true', 'yes', '1')) then
+     or state.sync_wished = 0 and (after.nodes < 2 or coalesce(lower(current_setting('pg_keeper.auto_sync', true)), '') !~ '^ *(on|t|y|1)') then
     return;
   elsif stays and zone is null then
     raise exception 'zone_mode is strict, so node "%" needs a zone: as master, it would make every commit wait', node

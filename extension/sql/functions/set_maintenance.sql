@@ -10,6 +10,7 @@ declare
   is_master boolean;
   epoch     bigint;
   done      text;
+  outage    text;
 begin
   done := pgkeeper.begin_change('set_maintenance', null);
   if done is not null then
@@ -25,6 +26,13 @@ begin
   if (select coalesce((select p.maintenance from pgkeeper.node_plan p where p.name = node), false)) = "on" then
     return false;
   end if;
+  select format('without the nodes in maintenance, %s of %s voters are left, so writes stop while those nodes are down. '
+                'To switch them off, first make them replicas with pgkeeper make-replica, and afterwards nodes with make-node', v.others, v.total)
+    into outage
+    from (select count(*) as total, count(*) filter (where one ->> 'name' <> node and p.maintenance is not true) as others
+          from pgkeeper.cluster_state c cross join jsonb_array_elements(c.voters) one
+          left join pgkeeper.node_plan p on p.name = one ->> 'name') v
+    where "on" and v.others * 2 <= v.total and (v.total > 2 or v.total = 2 and lower(current_setting('pg_keeper.quorum', true)) = 'strict');
   if "on" and is_master then
     raise exception 'set_maintenance: "%" is the master', node
       using errcode = 'object_not_in_prerequisite_state', hint = 'Make another node master first: SELECT pgkeeper.switchover().';
@@ -34,7 +42,10 @@ begin
             hint = case when exists (select from pgkeeper.node_plan p join pgkeeper.node_info n on n.name = p.name
                                      where p.maintenance and not n.is_master and n.name <> node)
                         then 'End the maintenance of another node first. ' else '' end
-                   || format('To continue without a failover candidate: SELECT pgkeeper.set_maintenance(%L, true, accept_no_candidate => true).', node);
+                   || format('To continue without a failover candidate: SELECT pgkeeper.set_maintenance(%L, true, accept_no_candidate => true).', node)
+                   || coalesce(' But ' || outage || '.', '');
+  elsif outage is not null then
+    raise warning '%', outage;
   end if;
   if "on" and pgkeeper.candidate_beside(node) and not exists (
     select from pgkeeper.node_info n left join pgkeeper.node_plan p on p.name = n.name

@@ -47,8 +47,10 @@ begin
         and r.upstream not in (select n.name from pgkeeper.node_info n union all select o.name from pgkeeper.replica_info o);
   end if;
   -- A zone goes with its server. It stays when a node becomes a replica, and the other way round.
+  -- A forced failover leaves the zones of the lost servers for their return. Those go with the last node.
   if tg_table_name in ('node_info', 'witness_info', 'replica_info') and tg_op in ('DELETE', 'TRUNCATE') then
-    delete from pgkeeper.zones z where z.name not in (
+    delete from pgkeeper.zones z where (z.name = to_jsonb(old) ->> 'name' or tg_op = 'TRUNCATE' or not exists (select from pgkeeper.node_info))
+      and z.name not in (
       select n.name from pgkeeper.node_info n union all select w.name from pgkeeper.witness_info w
       union all select r.name from pgkeeper.replica_info r);
   end if;

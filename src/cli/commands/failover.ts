@@ -11,6 +11,7 @@ import { type ConnectionOptions, conninfoOf } from '../../cluster/connection/con
 import { answerBoundMs, connect, withSession } from '../../cluster/connection/session.js';
 import { warningText } from '../../cluster/diagnosis/finding.js';
 import { forecastOf } from '../../cluster/diagnosis/forecast/forecast.js';
+import { silentMasterWarning } from '../../cluster/diagnosis/forecast/way-out.js';
 import type { Outlook } from '../../cluster/diagnosis/moves/failover.js';
 import { outlookOf } from '../../cluster/diagnosis/moves/failover.js';
 import { failoverLosses } from '../../cluster/diagnosis/moves/losses.js';
@@ -61,6 +62,8 @@ export async function runFailover(target: string, options: FailoverOptions): Pro
   const warnings = failoverLosses(await pollMoveFacts(cluster, searchBoundsMs.urgent), target).map(
     warningText,
   );
+  const silent = outlook.needs_acceptance ? silentMasterWarning(cluster) : null;
+  if (silent !== null) warnings.push(silent);
   for (const warning of warnings) say(`warning: ${warning}`);
   const report = { ...failoverJson(outlook), ...(warnings.length === 0 ? {} : { warnings }) };
   if (options.dryRun === true) {

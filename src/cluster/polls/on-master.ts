@@ -2,11 +2,13 @@
  * For commands that write. On a standby, they find the master and run there. If there is none, they say what
  * to do.
  */
+
 import { secretKeywords, withKeywords } from '../../core/formats/conninfo.js';
 import { queryWithDeadline } from '../../postgres/client/connect.js';
 import { shellWord } from '../../terminal/command-advice.js';
 import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
 import { say } from '../../terminal/output.js';
+import { mayStillRun } from '../../text/forced-advice.js';
 import { failureText } from '../connection/failure-text.js';
 import { ownCall } from '../connection/server-owner.js';
 import {
@@ -148,6 +150,7 @@ export function notOnStandby(
       ...hints,
       'pgkeeper explain shows which node would be promoted, and what blocks it.',
       'If the missing nodes are permanently lost: pgkeeper failover NODE',
+      `${mayStillRun}.`,
     ],
   );
 }

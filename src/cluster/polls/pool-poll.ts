@@ -2,8 +2,13 @@
 
 import { placeOf, withKeywords } from '../../core/formats/conninfo.js';
 import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
-import { examineConsole, isStopped } from '../../postgres/upkeep/pool-console.js';
-import { fetchPoolPassword, isOwnPool, withPoolPassword } from '../../postgres/upkeep/pool-login.js';
+import { examineConsole, isStopped, show } from '../../postgres/upkeep/pool-console.js';
+import {
+  fetchPoolPassword,
+  isOwnPool,
+  poolAuthDatabase,
+  withPoolPassword,
+} from '../../postgres/upkeep/pool-login.js';
 import type { LoadedSettings } from '../../settings/load.js';
 import { type ParsedConsoles, parseConsoles } from '../../settings/pgbouncer.js';
 import { maskedMessageOf } from '../../text/error-text.js';
@@ -58,9 +63,16 @@ export async function pathProblem(
   // The usual settings of a session would stay in the pool.
   const options = { applicationName: 'pgkeeper', connectTimeoutMs: pathTimeoutMs, adminConsole: true };
   const sql = `select pg_is_in_recovery() as "isStandby", nullif(current_setting('pg_keeper.node_name', true), '') as name`;
-  const why = await withClient(withKeywords(login, { dbname: database }), options, async (client) => {
-    const [{ isStandby, name }] = (await queryWithDeadline(client, sql, [], pathTimeoutMs)).rows;
-    return isStandby || (name ?? master) !== master ? `it leads to ${name ?? 'a standby'}` : null;
-  }).catch(maskedMessageOf);
+  const hasOwn = (await show<{ name: string }>(login, 'DATABASES')).some(
+    ({ name }) => name === poolAuthDatabase,
+  );
+  const why = await withClient(
+    withKeywords(login, { dbname: hasOwn ? poolAuthDatabase : database }),
+    options,
+    async (client) => {
+      const [{ isStandby, name }] = (await queryWithDeadline(client, sql, [], pathTimeoutMs)).rows;
+      return isStandby || (name ?? master) !== master ? `it leads to ${name ?? 'a standby'}` : null;
+    },
+  ).catch(maskedMessageOf);
   return why && `clients of the pool ${placeOf(login)} do not reach the master: ${why}`;
 }

@@ -1,6 +1,7 @@
 /** The quorum mode of the workers. Each worker uses its own setting, so the mode is per node. Pure. */
 
 import { neededOf } from '../../core/lease/lease.js';
+import { parseSetting, settingsTable } from '../../settings/settings.js';
 import { answered, type ClusterPoll, heldByMaster, type NodePoll } from './cluster-poll.js';
 
 type Quorum = 'auto' | 'strict';
@@ -17,7 +18,10 @@ export function quorumOf(cluster: ClusterPoll, name: string | null): Quorum {
 
 function isStrict(node: NodePoll): boolean {
   const poll = answered(node);
-  return (poll?.workerSettings?.quorum ?? poll?.keeperSettings['quorum']) === 'strict';
+  return (
+    (poll?.workerSettings?.quorum ?? parseSetting(settingsTable.quorum, poll?.keeperSettings['quorum'])) ===
+    'strict'
+  );
 }
 
 /** How many voters there are, how many votes the master needs, and how many it is seen to hold. */

@@ -18,7 +18,14 @@ export async function addVoter(
 ): Promise<void> {
   await refuseZone(client, name, zone, kind === 'node');
   const add = `select pgkeeper.add_${kind}($1, $2) as done`;
-  if (zone === undefined) return void (await call(client, add, [name, conninfo]));
+  if (zone === undefined) {
+    await call(client, add, [name, conninfo]);
+    const sql = `select n ->> 'zone' as zone from pgkeeper.cluster_state, jsonb_array_elements(nodes) n where n ->> 'name' = $1`;
+    const [kept] = (await client.query(sql, [name]).catch(() => ({ rows: [] }))).rows;
+    if (kept?.zone)
+      say(`${name} keeps its former zone ${kept.zone}; if it has moved, correct that with pgkeeper zone`);
+    return;
+  }
   await call(client, `${add}, pgkeeper.set_zone($1, $3)`, [name, conninfo, zone]);
   await sayZones(client);
 }

@@ -19,6 +19,7 @@ import { isAwaited, linkOf, masterLink, observe, ownLink, seenSince, votersOf } 
 import { due, isIdle, note, randomBetween, send, type Turn } from '../links/turn.js';
 import type { Election } from '../model/election-state.js';
 import { forbidsPromotion } from '../model/plan.js';
+import { replicasOf } from '../model/replicas.js';
 import type { Keeper, Link } from '../model/state.js';
 import { failoverTimeMs, pollDeadlineMs, type Registry } from '../model/types.js';
 import { abandon, enterPhase, failClaim } from './election-round.js';
@@ -74,6 +75,8 @@ export function walkGather(k: Keeper, turn: Turn, e: Election): void {
   // No election can be won without the local vote, so take no other votes until it can be granted.
   const youthMs = ownYouthMs(k);
   if (youthMs > 0) return abandon(k, turn, e, youthMs);
+  if (e.cause === 'failover' && !e.byOperator && awaitsReplicas(k, registry))
+    return abandon(k, turn, e, rankDelayMs);
   if (standsAside(k, turn, e)) return;
   const other = writableElsewhere(k, e, registry);
   if (other !== null) return newerMaster(k, turn, e, other, registry);
@@ -85,6 +88,11 @@ export function walkGather(k: Keeper, turn: Turn, e: Election): void {
   const polls = reachable.flatMap(({ name }) => linkOf(k, name) ?? []);
   e.roundTripMs = Math.max(0, ...polls.map(({ obsAt, obsDoneAt }) => obsDoneAt - obsAt));
   enterPhase(k, e, 'vote');
+}
+
+/** A replica may have taken over while this site was down. A node that has seen a master knows that none has. */
+function awaitsReplicas(k: Keeper, registry: Registry): boolean {
+  return k.seenMasterEpoch < 0 && replicasOf(registry).length > 0 && k.now < (k.awaitsReplicasUntil ?? k.now);
 }
 
 /**

@@ -71,6 +71,7 @@ export type KeeperEvent =
   | { readonly kind: 'taken-over'; readonly registry: Registry }
   /** The diagnosis of that epoch names the node that would be promoted now. */
   | { readonly kind: 'next-master'; readonly name: string | null; readonly epoch: number }
+  | { readonly kind: 'await-replicas'; readonly forMs: number }
   | { readonly kind: 'avoided-targets'; readonly names: readonly string[] }
   | ({ readonly kind: 'rebuild' } & Rebuild)
   | { readonly kind: 'session-opened'; readonly voter: string; readonly attempt: number }

@@ -81,6 +81,7 @@ export function newKeeper(settings: CoreSettings, now: number): Keeper {
     overruledIn: null,
     handoverTrouble: null,
     avoidedTargets: [],
+    awaitsReplicasUntil: null,
     poolsPaused: null,
     yields: null,
     brokenElections: 0,

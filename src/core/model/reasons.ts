@@ -171,6 +171,8 @@ export const reasons = {
     'another server answers in the place of witness {voter} (system identifier {identifier}, timeline {timeline}, address {address}, in recovery: {inRecovery}); its vote is void: add it under another name, then remove {voter}',
   'master-left':
     "the master's worker is stopping: unless it is restarted within {leftMs} ms, another node takes over, and the guard kills this server if it still runs",
+  'commits-left-behind':
+    'this removed node has {commits} commits that {master} lacks, from {from} to {to}; keep its data until you have saved them',
   'site-replaced':
     'the cluster went on at a second site while this one was down: {master} is master of epoch {epoch}; this node takes no writes and stands for no election',
   removed:
@@ -275,6 +277,7 @@ const warnings: ReadonlySet<ReasonCode> = new Set<ReasonCode>([
   'promotion-void',
   'master-left',
   'removed',
+  'commits-left-behind',
   'site-replaced',
   'switchover-refused',
   'switchover-failed',

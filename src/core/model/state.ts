@@ -341,6 +341,8 @@ export interface Keeper {
   handoverTrouble: string | null;
   /** The nodes that a proxy does not know. No election reads this. */
   avoidedTargets: readonly string[];
+  /** Until when a first election waits for the replicas. Null until the local server has answered. */
+  awaitsReplicasUntil: number | null;
   /** This worker paused the PgBouncers for that request and epoch, and has not seen them resumed. */
   poolsPaused: { readonly request: number; readonly epoch: number; readonly until: number } | null;
   /** This node handed over and gives the target time to become master. */

@@ -10,6 +10,7 @@ import { heartbeatMs, observe, ownLink, voterNamed, votersOf } from '../links/li
 import { note, type Turn } from '../links/turn.js';
 import { isReplica } from '../model/replicas.js';
 import type { Keeper, Link } from '../model/state.js';
+import { failoverTimeMs } from '../model/types.js';
 import { enterDown, enterStandby, lapseWhileDown, mustFence } from '../own-server/own-server.js';
 
 export function isRegistered(k: Keeper): boolean {
@@ -27,6 +28,7 @@ export function decideStarting(k: Keeper, turn: Turn): void {
   if (own.session !== 'open') return awaitOwnSession(k, turn, own);
   observe(k, turn, own, Math.min(1000, heartbeatMs(k)));
   if (own.obs === null || !Number.isFinite(own.obsAt)) return;
+  k.awaitsReplicasUntil ??= k.now + failoverTimeMs(k.settings);
   if (isReplica(k)) return enterReplica(k, turn);
   if (!isRegistered(k)) {
     note(k, turn, 'not-registered');

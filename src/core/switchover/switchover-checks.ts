@@ -127,7 +127,7 @@ export function switchoverChecks(facts: SwitchoverFacts): readonly SwitchoverChe
   check(
     slow.length === 0,
     'no other replication client would delay the shutdown of the master',
-    `${slow.map(({ name }) => name).join(', ')} is far behind: the master can shut down only when every replication client has all its WAL`,
+    `${slow.map(({ name }) => name).join(', ')} is far behind: the master can shut down only when every replication client has all its WAL; if that host is switched off, end its sender in pg_stat_replication with pg_terminate_backend`,
   );
   const left = registry.voters.filter(({ name }) => name !== registry.master && held.has(name)).length;
   const needed = neededOf(registry, quorum);

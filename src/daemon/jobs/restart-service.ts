@@ -17,6 +17,7 @@ import type { WorkerView } from '../../worker/worker.js';
 export interface RestartServiceOptions {
   readonly view: () => WorkerView;
   readonly isReplaced: () => boolean;
+  readonly whyNoRestart: () => string | null;
   readonly restart: () => Promise<void>;
   /** Leaves the cluster and stops the server. Throws if it cannot. */
   readonly stop: (endsPause: boolean) => void;
@@ -74,9 +75,12 @@ export class RestartService {
   }
 
   #handle({ kind, token }: RestartRequest): void {
-    const { view, ownConninfo, isReplaced } = this.#options;
+    const { view, ownConninfo, isReplaced, whyNoRestart } = this.#options;
+    const problem = kind.includes('stop') ? null : whyNoRestart();
     const refusal =
-      this.#running === null ? restartRefusal(kind, view(), isReplaced()) : 'it is restarting already';
+      this.#running === null
+        ? (problem ?? restartRefusal(kind, view(), isReplaced()))
+        : 'it is restarting already';
     if (refusal !== null) this.#answer([ownConninfo()], token, { verdict: 'refused', detail: refusal });
     else if (kind === 'probe' || kind === 'probe-stop')
       this.#answer([ownConninfo()], token, { verdict: 'ready', detail: 'ready' });

@@ -16,6 +16,9 @@ export interface TakeOverWatchOptions {
   readonly nodeName: string;
   readonly ownConninfo: string;
   readonly onTakeOver: (registry: Registry) => void;
+  readonly delayElection?: (forMs: number) => void;
+  /** The first election may be waiting. */
+  readonly isUrgent?: () => boolean;
 }
 
 /** Asks from the worker's start until every replica has answered, because the link may return after the hosts. */
@@ -35,7 +38,9 @@ export class TakeOverWatch {
     if (ours === null || !everybody(ours).has(watch.nodeName)) return 'asleep';
     const conninfos = replicasOf(ours).map(({ conninfo }) => conninfo);
     const ask = (conninfo: string): Promise<boolean> => askReplica(conninfo, ours, watch);
-    return (await askRemaining(conninfos, this.#answered, ask)) ? 'asleep' : 'idle';
+    if (!(await askRemaining(conninfos, this.#answered, ask))) return watch.isUrgent?.() ? 'busy' : 'idle';
+    watch.delayElection?.(0);
+    return 'asleep';
   }
 }
 
@@ -60,14 +65,17 @@ export async function askRemaining(
 async function askReplica(
   conninfo: string,
   ours: Registry,
-  { nodeName, onTakeOver }: TakeOverWatchOptions,
+  { nodeName, onTakeOver, delayElection }: TakeOverWatchOptions,
 ): Promise<boolean> {
   const theirs = await registryAt(conninfo);
   if (theirs?.systemIdentifier !== ours.systemIdentifier) return false;
   if (theirs.epoch <= ours.epoch || everybody(theirs).has(nodeName)) return true;
   if (isDrill(theirs) !== isDrill(ours) || isRestoredCopy(theirs, ours)) return true;
+  const askedAt = performance.now();
   const ageMs = await numberAt(conninfo, takeOverAgeSql, [ours.epoch]);
-  if (ageMs !== null && !(await hasRunThroughout(ours, ageMs))) onTakeOver(theirs);
+  // A dead host takes the whole timeout.
+  if (ageMs !== null) delayElection?.(3 * deadlineMs);
+  if (ageMs !== null && !(await hasRunThroughout(ours, askedAt - ageMs))) onTakeOver(theirs);
   return ageMs !== null;
 }
 
@@ -85,12 +93,16 @@ const serverAgeSql =
 
 /**
  * True if a node's server is older than the take-over. This site was not lost then. The take-over may be an undeclared
- * drill, which must not stop the cluster. Only durations are compared, each from one clock.
+ * drill, which must not stop the cluster. Only durations are compared, each from one clock. `takenOverAt` is by this
+ * process's clock, so that a slow answer does not make a server seem older.
  */
-async function hasRunThroughout(ours: Registry, takeOverAgeMs: number): Promise<boolean> {
+async function hasRunThroughout(ours: Registry, takenOverAt: number): Promise<boolean> {
   const nodes = ours.nodes.filter(({ kind }) => kind === 'node');
-  const ages = await Promise.all(nodes.map(({ conninfo }) => numberAt(conninfo, serverAgeSql, [])));
-  return ages.some((ageMs) => ageMs !== null && ageMs > takeOverAgeMs);
+  const areOlder = nodes.map(async ({ conninfo }) => {
+    const ageMs = await numberAt(conninfo, serverAgeSql, []);
+    return ageMs !== null && performance.now() - ageMs < takenOverAt;
+  });
+  return (await Promise.all(areOlder)).includes(true);
 }
 
 /** Undefined if the server does not answer, and null if it has no cluster state. */

@@ -36,27 +36,26 @@ export function metricsRoute(
     // The role may have changed during that wait.
     const view = source.view();
     const cluster = source.clusterName();
-    const scrape = new Scrape(
-      format,
-      format === 'patroni'
-        ? { scope: cluster, name: view.name }
-        : { cluster_name: cluster, node_name: view.name },
+    const asPatroni = (): Promise<Answer> => {
+      const scrape = new Scrape('patroni', { scope: cluster, name: view.name });
+      addPatroniMetrics(scrape, view, figures);
+      return scrape.answer();
+    };
+    if (format === 'patroni') return asPatroni();
+    const scrape = new Scrape(format, { cluster_name: cluster, node_name: view.name });
+    addNodeMetrics(scrape, view, figures);
+    scrape.gauge(
+      'server_query_ok',
+      'Whether the local server answered the query of this scrape.',
+      figures !== null,
     );
-    if (format === 'patroni') addPatroniMetrics(scrape, view, figures);
-    else {
-      addNodeMetrics(scrape, view, figures);
-      scrape.gauge(
-        'server_query_ok',
-        'Whether the local server answered the query of this scrape.',
-        figures !== null,
-      );
-      if (figures !== null) addArchiveMetrics(scrape, figures.archive);
-      if (backup !== null) addBackupMetrics(scrape, backup);
-      addHostMetrics(scrape, hostConditions());
-      addLoginMetrics(scrape, logins());
-      worker.addTo(scrape);
-    }
-    return scrape.answer();
+    if (figures !== null) addArchiveMetrics(scrape, figures.archive);
+    if (backup !== null) addBackupMetrics(scrape, backup);
+    addHostMetrics(scrape, hostConditions());
+    addLoginMetrics(scrape, logins());
+    worker.addTo(scrape);
+    const own = await scrape.answer();
+    return source.hasPatroniMetrics?.() ? { ...own, body: `${own.body}\n${(await asPatroni()).body}` } : own;
   };
   return { isOpen: false, answer };
 }

@@ -12,6 +12,9 @@ import { scramVerifier } from '../client/new-password.js';
 /** Also the name of the schema. */
 export const poolRole = 'pgkeeper_pool';
 
+/** A pool's own name for the registry's database. A pool of release 0.5.0 lacks it. */
+export const poolAuthDatabase = 'pgkeeper_auth';
+
 export const poolAuthQuery = `select name, secret from ${poolRole}.login($1)`;
 
 const answerMs = 2000;

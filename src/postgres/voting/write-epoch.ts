@@ -112,7 +112,7 @@ async function takeOver(trx: Transaction<Database>, row: RegistryJson, basis: Re
   if (ours === null || compareRegistry(basis, ours) <= 0) return;
   const nodes = basis.nodes.filter(({ kind }) => kind === 'node');
   const witnesses = basis.nodes.filter(({ kind }) => kind === 'witness');
-  const replicaZones = await replicaZonesIn(trx);
+  const zones = await zonesIn(trx);
   await trx.deleteFrom('node_info').where('name', 'not in', namesOf(nodes)).execute();
   for (const { seqno, name, conninfo } of nodes) {
     await trx.deleteFrom('node_info').where('seqno', '=', seqno).where('name', '<>', name).execute();
@@ -143,7 +143,7 @@ async function takeOver(trx: Transaction<Database>, row: RegistryJson, basis: Re
       .execute();
   }
   await takeOverReplicas(trx, basis);
-  if (replicaZones !== null) await takeOverZones(trx, basis, replicaZones);
+  if (zones !== null) await takeOverZones(trx, basis, zones, row);
   const lastSeqno = Math.max(...[...basis.nodes, ...replicasOf(basis)].map(({ seqno }) => seqno));
   await sql`select setval('pgkeeper.node_info_seqno_seq', greatest(${lastSeqno}::bigint, last_value))
     from pgkeeper.node_info_seqno_seq`.execute(trx);
@@ -196,19 +196,26 @@ async function takeOverReplicationHosts(trx: Transaction<Database>, nodes: reado
 
 type Zones = ReadonlyMap<string, string>;
 
-/** The cluster state does not have these. Null for a registry of release 0.4.0, which lacks the table. */
-async function replicaZonesIn(trx: Transaction<Database>): Promise<Zones | null> {
+/** Null for a registry of release 0.4.0, which lacks the table. */
+async function zonesIn(trx: Transaction<Database>): Promise<Zones | null> {
   const { rows } = await sql`select where to_regclass('pgkeeper.zones') is not null`.execute(trx);
   if (rows.length === 0) return null;
-  const replicas = trx.selectFrom('replica_info').select('name');
-  const zones = await trx.selectFrom('zones').selectAll().where('name', 'in', replicas).execute();
+  const zones = await trx.selectFrom('zones').selectAll().execute();
   return new Map(zones.map(({ name, zone }) => [name, zone]));
 }
 
-async function takeOverZones(trx: Transaction<Database>, basis: Registry, ofReplicas: Zones): Promise<void> {
+/** The cluster state lacks the zones of replicas. A removed server keeps its zone, for the day that it joins again. */
+async function takeOverZones(
+  trx: Transaction<Database>,
+  basis: Registry,
+  before: Zones,
+  row: RegistryJson,
+): Promise<void> {
   await trx.deleteFrom('zones').execute();
-  for (const { name } of [...basis.nodes, ...replicasOf(basis)]) {
-    const zone = zoneOf(basis, name) ?? ofReplicas.get(name);
+  const stays = (name: string): boolean =>
+    [basis, row].every(({ nodes }) => nodes.some((node) => node.name === name));
+  for (const name of new Set([...basis.nodes.map((node) => node.name), ...before.keys()])) {
+    const zone = zoneOf(basis, name) ?? (stays(name) ? undefined : before.get(name));
     if (zone !== undefined) await trx.insertInto('zones').values({ name, zone }).execute();
   }
 }

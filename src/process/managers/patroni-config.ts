@@ -1,9 +1,11 @@
 /** Reads Patroni's local configuration: a YAML file or a folder of them, and the variables that override it. */
+
 import { statSync } from 'node:fs';
-import { parse, YAMLError } from 'yaml';
+import { YAMLError } from 'yaml';
 import { withoutByteOrderMark } from '../../text/byte-order-mark.js';
 import { pathsIn } from '../files/lookup.js';
 import { readUsersFile } from '../files/user-rights.js';
+import { parseAsPyYaml } from './pyyaml.js';
 
 export type Section = Readonly<Record<string, unknown>>;
 
@@ -26,6 +28,14 @@ export function textAt(top: Section, path: string): string | undefined {
   return value === undefined || value === '' || typeof value === 'object' ? undefined : String(value);
 }
 
+export function superuserOf(config: Section): { readonly user: string; readonly password?: string } {
+  const password = textAt(config, 'postgresql.authentication.superuser.password');
+  return {
+    user: textAt(config, 'postgresql.authentication.superuser.username') ?? 'postgres',
+    ...(password === undefined ? {} : { password }),
+  };
+}
+
 /** The later value wins, and null removes a key. */
 export function merged(earlier: Section, later: Section): Section {
   const entries = Object.entries({ ...earlier, ...later }).map(([key, value]) => {
@@ -35,13 +45,20 @@ export function merged(earlier: Section, later: Section): Section {
   return Object.fromEntries(entries.filter(([, value]) => value !== null));
 }
 
-/** The keys that the move reads and that a variable can set. */
+/** The keys that the move reads and that a variable can set. Patroni's other variables set irrelevant ones (known-keys.ts). */
 const keysOfVariables: ReadonlyMap<string, string> = new Map([
   ...`name scope citus.group citus.database postgresql.listen postgresql.connect_address postgresql.data_dir
     postgresql.bin_dir restapi.listen restapi.connect_address restapi.certfile restapi.keyfile
-    restapi.keyfile_password restapi.verify_client ctl.insecure ctl.certfile ctl.keyfile ctl.keyfile_password`
+    restapi.keyfile_password restapi.verify_client ctl.insecure ctl.certfile ctl.keyfile ctl.keyfile_password
+    restapi.ciphers restapi.http_extra_headers restapi.https_extra_headers consul.register_service kubernetes.labels`
     .split(/\s+/)
     .map((key) => [key.replace('.', '_'), key] as const),
+  ...['sslmode', 'sslcert', 'gssencmode', 'channel_binding'].map(
+    (key) => [`replication_${key}`, `postgresql.authentication.replication.${key}`] as const,
+  ),
+  ...['pg_ctl', 'postgres', 'pg_basebackup', 'pg_rewind'].map(
+    (key) => [`postgresql_bin_${key}`, `postgresql.bin_name.${key}`] as const,
+  ),
   ...['username', 'password'].flatMap((key) => [
     [`restapi_${key}`, `restapi.authentication.${key}`] as const,
     [`ctl_${key}`, `ctl.authentication.${key}`] as const,
@@ -79,8 +96,7 @@ function filesAt(path: string): readonly string[] {
 function sectionIn(source: string, text: string): Section {
   let value: unknown;
   try {
-    // Patroni reads YAML 1.1, in which yes and on are true. The last of two equal keys wins.
-    value = parse(withoutByteOrderMark(text), { version: '1.1', uniqueKeys: false, logLevel: 'error' });
+    value = parseAsPyYaml(withoutByteOrderMark(text));
   } catch (error) {
     // The library's message quotes the line, which may have a password.
     const line = error instanceof YAMLError ? error.linePos?.[0].line : undefined;

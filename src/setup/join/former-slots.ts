@@ -2,11 +2,13 @@
  * `pgkeeper join`: moves an adopted standby off the slot that its former manager made, and drops such slots.
  * No node would make them again, so the standby could not follow the next master, and they would keep WAL for ever.
  */
+
 import type pg from 'pg';
 import { connect } from '../../cluster/connection/session.js';
 import { slotNameOf } from '../../core/formats/slot-names.js';
 import { lastValue } from '../../process/configuration-file.js';
 import { reloadBySignal } from '../../process/reload.js';
+import { parseSetting, settingsTable } from '../../settings/settings.js';
 import { whileItGetsOn } from '../../terminal/patience.js';
 import type { Step } from '../host/plan.js';
 import { removeSettings } from '../host/server-settings.js';
@@ -59,14 +61,16 @@ const newSlotBoundMs = 15_000;
 /** The new slot begins at the last checkpoint. A standby that is further behind still needs the old one. */
 async function untilWalIsKept(client: pg.Client, { server }: PreparedJoin, name: string): Promise<void> {
   const sql = `select s.restart_lsn is not null as "hasSlot", coalesce(r.flush_lsn >= s.restart_lsn, false) as "isKept",
-      coalesce(current_setting('pg_keeper.manage_slots', true), 'on') <> 'off'
-        and exists (select from pg_stat_activity where application_name like 'pgk master:%') as "isComing"
+      current_setting('pg_keeper.manage_slots', true) as manages,
+      exists (select from pg_stat_activity where application_name like 'pgk master:%') as "hasWorker"
     from (select) one left join pg_replication_slots s on s.slot_name = $1
       left join pg_stat_replication r on r.application_name = $2`;
   const until = performance.now() + newSlotBoundMs;
   const patience = { progress: () => replayOf(server.dataDirectory), timeoutMs: server.timeoutMs };
   const isSafe = await whileItGetsOn(patience, 100, async () => {
-    const { hasSlot, isKept, isComing } = (await client.query(sql, [slotNameOf(name), name])).rows[0];
+    const { hasSlot, isKept, manages, hasWorker } = (await client.query(sql, [slotNameOf(name), name]))
+      .rows[0];
+    const isComing = hasWorker && parseSetting(settingsTable.manageSlots, manages);
     return (hasSlot ? isKept : !isComing || performance.now() > until) || null;
   });
   if (isSafe === null) throw new Error(`${name} has not received the WAL up to the start of its new slot`);

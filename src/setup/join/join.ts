@@ -9,6 +9,7 @@ import { targetOf } from '../../postgres/client/connect.js';
 import { KeptSession } from '../../postgres/client/kept-session.js';
 import { canReplace } from '../../process/copy/replacement.js';
 import { claimDataDirectory, releaseDataDirectory } from '../../process/single-worker.js';
+import { parseSetting, settingsTable } from '../../settings/settings.js';
 import { shellWord } from '../../terminal/command-advice.js';
 import { agrees } from '../../terminal/confirmation.js';
 import { CommandFailure, type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
@@ -236,14 +237,14 @@ async function untilItStreams(ready: PreparedJoin, name: string): Promise<void> 
 
 const membersSql = `select jsonb_array_length(voters) as voters,
   coalesce(current_setting('pg_keeper.auto_sync', true), '') as auto, current_setting('synchronous_standby_names') as names,
-  coalesce(current_setting('pg_keeper.quorum', true), '') = 'strict' as "isStrict",
-  coalesce(current_setting('pg_keeper.http_listen', true), '') not in ('', 'off') as "hasListener",
+  current_setting('pg_keeper.quorum', true) as quorum,
+  current_setting('pg_keeper.http_listen', true) as listen,
   to_jsonb(sync_members) as members from pgkeeper.cluster_state`;
 
 interface Members {
   readonly voters: number;
-  readonly isStrict: boolean;
-  readonly hasListener: boolean;
+  readonly quorum: string | null;
+  readonly listen: string | null;
   readonly auto: string;
   readonly names: string;
   readonly members: readonly string[];
@@ -264,12 +265,13 @@ async function untilItCounts(
   outcome.voting = waited === 'done';
   const read = async (): Promise<Members> => (await client.query(membersSql)).rows[0] as Members;
   const isSettled = ({ auto, names, members }: Members): boolean =>
-    auto !== 'on' || (members.includes(name) && names !== holdNames && names.includes(name));
+    !parseSetting(settingsTable.autoSync, auto) ||
+    (members.includes(name) && names !== holdNames && names.includes(name));
   const patience = { progress: () => '', timeoutMs: outcome.voting ? syncBoundMs : 0 };
   await whileItGetsOn(patience, 100, async () => isSettled(await read()) || null);
-  const { voters, names, isStrict, hasListener } = await read();
-  outcome.hasListener = hasListener;
-  outcome.isStrict = isStrict;
+  const { voters, names, quorum, listen } = await read();
+  outcome.hasListener = parseSetting(settingsTable.httpListen, listen) !== null;
+  outcome.isStrict = parseSetting(settingsTable.quorum, quorum) === 'strict';
   outcome.voters = voters;
   outcome.synchronous = names === '' ? '' : `commits wait for ${names}`;
 }

@@ -1,5 +1,6 @@
 /** `pgkeeper join`: logs in to the cluster, finds its master, and reads what the new node takes over. */
 
+import { isIP } from 'node:net';
 import { isatty } from 'node:tty';
 import { ConnectionFailure, connect, type Session, withSession } from '../../cluster/connection/session.js';
 import { refuseUnknownServer } from '../../cluster/requests/known-version.js';
@@ -9,6 +10,7 @@ import { passwordIn, resolveKeywords, typedConninfo } from '../../postgres/clien
 import { fileSettingNameSql } from '../../postgres/client/file-settings.js';
 import { textOfBytes } from '../../process/raw-text.js';
 import { refused, wrongUsage } from '../../terminal/exit-codes.js';
+import { wordOf } from '../../text/authentication-lines.js';
 import type { SetupOptions } from '../host/options.js';
 import { askPassword, givenPassword, workerRole } from '../host/password.js';
 
@@ -70,6 +72,19 @@ export function withPassword(conninfo: string, password: string | undefined): st
   return password === undefined ? conninfo : withKeywords(conninfo, { password });
 }
 
+/** The server's message has this host's address as the server sees it, in any language. */
+function missingRules(message: string, user: string): readonly string[] {
+  const address = message
+    .slice(message.indexOf('pg_hba'))
+    .match(/[\da-f.:]+/g)
+    ?.find(isIP);
+  const network = address === undefined ? 'NETWORK' : `${address}/${isIP(address) === 4 ? 32 : 128}`;
+  return [
+    'If this host is outside the network that was given to init, add these lines to the rules of pgkeeper hba, or to pg_hba.conf on every node. With TLS, write hostssl:',
+    ...['all', 'replication'].map((database) => `host ${database} ${wordOf(user)} ${network} scram-sha-256`),
+  ];
+}
+
 /** `stored` is the password that an earlier run left on this host. */
 async function logIn(options: JoinOptions, stored: string | undefined): Promise<Session> {
   const from = sourceConninfo(options.from);
@@ -81,11 +96,10 @@ async function logIn(options: JoinOptions, stored: string | undefined): Promise<
     if (!(error instanceof ConnectionFailure) || error.kind !== 'auth') throw error;
     if (password === undefined && options.password !== false && isatty(0))
       return connect(withPassword(from, await askPassword(user)));
-    throw new ConnectionFailure(error.kind, error.message, [
-      /pg_hba/.test(error.message)
-        ? 'If this host is outside the network that was given to init, add lines for it to pg_hba.conf on every node.'
-        : 'Copy the password file that init named to this host, and give it with --password-file.',
-    ]);
+    const hints = /pg_hba/.test(error.message)
+      ? missingRules(error.message, user)
+      : ['Copy the password file that init named to this host, and give it with --password-file.'];
+    throw new ConnectionFailure(error.kind, error.message, hints);
   }
 }
 

@@ -22,6 +22,7 @@ export interface LeaderFacts {
     readonly failover: boolean;
     readonly heldBytes: number;
   }[];
+  readonly standbyNames?: string;
   readonly hasSlotLimit: boolean;
   /** pgkeeper's max_slot_wal_keep_size for this disk. */
   readonly usualSlotLimit: string;
@@ -40,6 +41,10 @@ export function clusterVerdict(cluster: ClusterFacts, leader: LeaderFacts, given
   const ranked = members.filter(({ tags }) => priorityOf(tags) !== 100);
   return combined([
     synchronousPart(cluster, given),
+    // Patroni never relaxes the operator's own list.
+    !isSynchronous(dynamic) && leader.standbyNames
+      ? carried(`your own ${standbyNames}`, { 'pg_keeper.sync_mode': 'strict' }, given)
+      : {},
     // pgkeeper refuses 0, which elsewhere means no limit.
     carried('maximum_lag_on_failover', { 'pg_keeper.max_failover_lag': `${Math.max(lagBytes, 1)}B` }, given),
     slotPart(cluster, leader, given),
@@ -84,8 +89,11 @@ const isQuorum = (dynamic: Section): boolean =>
 export const isSynchronous = (dynamic: Section): boolean =>
   isQuorum(dynamic) || isOn(dynamic, 'synchronous_mode');
 
-/** The present synchronous standbys come first, and the leader last. */
-const placeInList = ({ role }: Member): number => (role === 'leader' ? 2 : role === 'replica' ? 1 : 0);
+/** The present synchronous standbys come first. As with Patroni, members that are never promoted come last. */
+function placeInList({ role, tags }: Member): number {
+  if (priorityOf(tags) === 0) return 3;
+  return role === 'leader' ? 2 : Number(role === 'replica');
+}
 
 function synchronousPart({ dynamic, members }: ClusterFacts, given: SettingValues): Part {
   if (!isSynchronous(dynamic))

@@ -104,6 +104,7 @@ async function verdictOf(survey: Survey, cluster: ClusterFacts, options: InitOpt
 }
 
 const factsSql = `select current_setting('max_slot_wal_keep_size') <> '-1' as "hasSlotLimit",
+  current_setting('synchronous_standby_names') as "standbyNames",
   (select coalesce(json_agg(json_build_object('name', slot_name, 'isLogical', slot_type = 'logical', 'isActive', active,
       'failover', coalesce((to_jsonb(s) ->> 'failover')::boolean, false),
       'heldBytes', coalesce(pg_current_wal_lsn() - restart_lsn, 0)) order by slot_name), '[]')
@@ -116,7 +117,7 @@ async function leaderFacts({ dataDirectory }: Survey, options: InitOptions): Pro
     client.query(factsSql),
   );
   return {
-    ...(rows[0] as Pick<LeaderFacts, 'hasSlotLimit' | 'slots'>),
+    ...(rows[0] as Pick<LeaderFacts, 'hasSlotLimit' | 'standbyNames' | 'slots'>),
     major: majorOfData(dataDirectory),
     usualSlotLimit: betterDefaults(dataDirectory)['max_slot_wal_keep_size'] ?? '',
   };

@@ -1,14 +1,17 @@
 /** `pgkeeper join --from-patroni`: makes a standby of Patroni a node, without a restart. */
+
 import { formatConninfo, keywordOf } from '../../core/formats/conninfo.js';
 import { lastValue } from '../../process/configuration-file.js';
-import { maskRules } from '../../settings/hba/secrets.js';
+import { debianUnit } from '../../process/systemd/installed-units.js';
 import { type ExitCode, exitCodes, refused, wrongUsage } from '../../terminal/exit-codes.js';
+import { passwordInFile } from '../../terminal/given-password.js';
 import { printJson, say } from '../../terminal/output.js';
 import { dryRunEnd, showPlan } from '../host/plan.js';
 import { joinJson, planJoin, reportJoin } from '../join/join.js';
 import { prepareJoin } from '../join/preparation.js';
 import type { JoinOptions } from '../join/source.js';
 import { directoryAt, isStandby } from '../node/local-server.js';
+import { refuseMaskedUnit } from '../units/services.js';
 import { isOn, isSynchronous } from './cluster-verdict.js';
 import { memberVerdict } from './member-verdict.js';
 import {
@@ -26,6 +29,7 @@ import {
   wayBackOf,
   withSettings,
 } from './move.js';
+import { compareRules, lostRuleText } from './own-rules.js';
 import { stopObstacles } from './stop-patroni.js';
 import type { ClusterFacts, Survey } from './survey.js';
 import { combined, type Verdict } from './verdict.js';
@@ -39,7 +43,7 @@ export async function runJoinFromPatroni(
   const own = { ...placeOf(survey), ...given, name, dataDirectory };
   const member = cluster === null ? combined([]) : await ownVerdict(survey, cluster, own);
   if (cluster !== null && survey.process !== null && !isOn(cluster.dynamic, 'pause'))
-    return beforeInit(cluster, member, own);
+    return beforeInit(survey, cluster, member, own);
   const options: JoinOptions = {
     ...own,
     from: given.from ?? upstreamOf(survey),
@@ -58,9 +62,7 @@ export async function runJoinFromPatroni(
     witness: given.witness,
     isSynchronous: isSynchronous(cluster?.dynamic ?? {}),
   });
-  const lostRules = ready.lostRules.map(
-    (line) => `a client rule that the master lacks: ${maskRules(line).trim().replace(/\s+/g, ' ')}`,
-  );
+  const lostRules = ready.lostRules.map(lostRuleText);
   const verdict = cluster === null ? member : combined([member, { lost: [...lostRules, ...voters.lost] }]);
   const { steps: ordinary, outcome } = planJoin(ready, options);
   const steps =
@@ -109,15 +111,23 @@ async function ownVerdict(
 }
 
 /** `init` pauses Patroni. Before that, a dry run can still show what this member would lose. */
-function beforeInit({ members }: ClusterFacts, own: Verdict, options: Omit<JoinOptions, 'from'>): ExitCode {
+async function beforeInit(
+  survey: Survey,
+  { members }: ClusterFacts,
+  own: Verdict,
+  options: Omit<JoinOptions, 'from'>,
+): Promise<ExitCode> {
   const leader = members.find(({ role }) => role === 'leader')?.name ?? 'the leader';
   if (options.dryRun !== true)
     throw refused('Patroni is not paused, so it may still change the leader; nothing was changed', [
       `Run pgkeeper init --from-patroni on ${leader} first. If that is done, somebody has resumed Patroni: pause it at once.`,
     ]);
+  if (options.passwordFile !== undefined) passwordInFile(options.passwordFile);
+  if (options.service) refuseMaskedUnit(debianUnit(directoryAt(survey.dataDirectory).configFile));
   const leavesTwo = options.replica === true && members.length === 3;
   const verdict = combined([
     own,
+    await compareRules(survey, () => upstreamOf(survey)),
     { lost: leavesTwo ? [`${pausedForGood}. To keep failover, give one join --witness CONNINFO`] : [] },
   ]);
   showVerdict(verdict);
@@ -129,7 +139,9 @@ function beforeInit({ members }: ClusterFacts, own: Verdict, options: Omit<JoinO
       dryRun: true,
       ...verdictJson(verdict, []),
     });
-  say(`The steps can be planned once pgkeeper init --from-patroni has run on ${leader}.\n${dryRunEnd}`);
+  say(
+    `The workers' login and the master's settings were not checked. That and the steps follow once pgkeeper init --from-patroni has run on ${leader}.\n${dryRunEnd}`,
+  );
   return exitCodes.done;
 }
 

@@ -1,31 +1,89 @@
-/** The keys of Patroni 2 to 4 that the move has an answer for. Pure. */
+/** What the move does with each key of Patroni 2 to 4. Pure. */
 import { isSection, type Section, sectionAt, valueAt } from '../../process/managers/patroni-config.js';
 
 const words = (text: string): readonly string[] => text.split(/\s+/);
 
-const postgresql = words(`listen connect_address proxy_address data_dir config_dir bin_dir pgpass database
-  authentication parameters recovery_conf custom_conf pg_hba pg_ident pg_ctl_timeout use_unix_socket
-  use_unix_socket_repl use_pg_rewind use_slots rewind basebackup remove_data_directory_on_rewind_failure
-  remove_data_directory_on_diverged_timelines create_replica_methods create_replica_method callbacks pre_promote
-  before_stop`);
+/** Carried over, named as lost, or refused by member-verdict.ts, cluster-verdict.ts and tags.ts. */
+const handled = {
+  file: 'name scope restapi postgresql watchdog tags citus consul kubernetes',
+  restapi:
+    'listen certfile keyfile keyfile_password ciphers verify_client http_extra_headers https_extra_headers',
+  postgresql: `listen connect_address data_dir config_dir bin_dir authentication parameters recovery_conf custom_conf pg_hba
+    pg_ident use_slots create_replica_methods create_replica_method callbacks pre_promote before_stop`,
+  dcs: `ttl maximum_lag_on_failover synchronous_mode synchronous_mode_strict synchronous_node_count pause postgresql
+    standby_cluster slots permanent_slots permanent_replication_slots`,
+};
+
+type Place = keyof typeof handled;
+type Row = readonly [place: Place, keys: string, text: string];
+
+const irrelevant: readonly Row[] = [
+  ['file', 'namespace etcd etcd3 zookeeper exhibitor raft', 'there is no DCS'],
+  ['file', 'log ctl thread_pool_size thread_stack_size', "they concern Patroni's own programs"],
+  ['file', 'bootstrap', 'it applies only to a new cluster'],
+  [
+    'restapi',
+    'authentication auth allowlist allowlist_include_members cafile',
+    'they guard the writing methods, which are gone',
+  ],
+  [
+    'restapi',
+    'connect_address request_queue_size server_tokens thread_pool_size',
+    "they concern Patroni's own web server",
+  ],
+  [
+    'postgresql',
+    'pgpass database use_unix_socket use_unix_socket_repl',
+    "they concern Patroni's own sessions",
+  ],
+  ['postgresql', 'pg_ctl_timeout', 'the worker waits while a start makes progress'],
+  ['postgresql', 'proxy_address', 'it is only published in the DCS'],
+  ['dcs', 'loop_wait retry_timeout failsafe_mode max_timelines_history', 'there is no DCS'],
+  ['dcs', 'check_timeline', 'every election compares the timelines'],
+  ['dcs', 'ignore_slots', 'the workers drop no slot of a user on the master'],
+];
+
+/** Named unless the value is `true`, with which Patroni behaves as pgkeeper does. use_pg_rewind is off by default. */
+const changed: readonly Row[] = [
+  [
+    'postgresql',
+    'basebackup',
+    'copies use pg_basebackup without these options, unless you set pg_keeper.clone_command',
+  ],
+  ['postgresql', 'rewind', 'pg_rewind runs without these options'],
+  ['postgresql', 'bin_name', 'the programs must have their usual names'],
+  ['postgresql', 'use_pg_rewind', 'a former master is rewound, and the WAL that only it had is set aside'],
+  [
+    'postgresql',
+    'remove_data_directory_on_rewind_failure remove_data_directory_on_diverged_timelines',
+    'a node that cannot be rewound gets a fresh copy',
+  ],
+  ['dcs', 'primary_start_timeout master_start_timeout', 'a crashed master is replaced at once'],
+  ['dcs', 'primary_stop_timeout master_stop_timeout', 'pg_keeper.shutdown_timeout limits a stop'],
+  ['dcs', 'maximum_lag_on_syncnode', 'a synchronous standby is replaced only when it stops confirming'],
+  ['dcs', 'member_slots_ttl', "an absent node's slot stays until del-node, or until max_slot_wal_keep_size"],
+];
+
+const keysAt = (place: Place): readonly string[] =>
+  [
+    handled[place],
+    ...[...irrelevant, ...changed].flatMap(([at, keys]) => (at === place ? keys : [])),
+  ].flatMap(words);
 
 /** By section. The keys of a section that is not listed here need no answer of their own. */
-const inFile: Readonly<Record<string, readonly string[]>> = {
-  '': words(`name scope namespace log ctl bootstrap restapi postgresql watchdog tags citus thread_pool_size
-    thread_stack_size etcd etcd3 consul zookeeper exhibitor kubernetes raft`),
-  restapi: words(`listen connect_address authentication auth certfile keyfile keyfile_password cafile ciphers
-    verify_client allowlist allowlist_include_members http_extra_headers https_extra_headers request_queue_size
-    server_tokens thread_pool_size`),
-  postgresql,
-};
+const inFile = { '': keysAt('file'), restapi: keysAt('restapi'), postgresql: keysAt('postgresql') };
+const inDcs = { '': keysAt('dcs'), postgresql: inFile.postgresql };
 
-const inDcs: Readonly<Record<string, readonly string[]>> = {
-  '': words(`ttl loop_wait retry_timeout maximum_lag_on_failover maximum_lag_on_syncnode max_timelines_history
-    primary_start_timeout master_start_timeout primary_stop_timeout master_stop_timeout synchronous_mode
-    synchronous_mode_strict synchronous_node_count failsafe_mode check_timeline pause postgresql standby_cluster
-    slots permanent_slots permanent_replication_slots ignore_slots member_slots_ttl`),
-  postgresql,
-};
+export function changedKeys(config: Section): readonly string[] {
+  return changed.flatMap(([place, keys, text]) =>
+    words(keys)
+      .filter(
+        (key) =>
+          (valueAt(config, place === 'dcs' ? key : `${place}.${key}`) ?? key !== 'use_pg_rewind') !== true,
+      )
+      .map((key) => `${key}: ${text}`),
+  );
+}
 
 /** The names of the methods with which Patroni copies a new standby. Each has a section of that name. */
 export function copyMethodsOf(config: Section): readonly string[] {

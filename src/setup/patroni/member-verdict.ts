@@ -5,7 +5,7 @@ import { since } from '../../core/formats/postgres-versions.js';
 import { merged, type Section, sectionAt, textAt, valueAt } from '../../process/managers/patroni-config.js';
 import { parseBoolean, parseQuantity } from '../../text/setting-values.js';
 import type { SettingValues } from '../host/options.js';
-import { copyMethodsOf, unknownFileKeys } from './known-keys.js';
+import { changedKeys, copyMethodsOf, unknownFileKeys } from './known-keys.js';
 import { addressIn } from './rest-api.js';
 import { permanentLogicalSlots } from './slot-names.js';
 import type { ClusterFacts, Survey } from './survey.js';
@@ -25,6 +25,7 @@ export interface MemberContext {
   readonly hasWatchdog: boolean;
   /** --no-service was given, and a unit has started Patroni at boot. */
   readonly losesBootStart: boolean;
+  readonly hostWarnings?: readonly string[];
 }
 
 export function memberVerdict(
@@ -44,10 +45,18 @@ export function memberVerdict(
       : carried(`the failover tags of ${name}`, { 'pg_keeper.priority': String(priority) }, given),
     listenerPart(local, folder, given),
     recoveryPart(merged(dynamic, local), context),
+    carried('/metrics', { 'pg_keeper.patroni_metrics': 'on' }, given),
+    {
+      warnings: [
+        ...surroundings(dynamic),
+        ...changedKeys(merged(dynamic, local)),
+        ...(context.hostWarnings ?? []),
+      ],
+    },
     logicalSlotSettings(dynamic, context.major),
     {
       carriedOver: [
-        "postgresql.parameters, pg_hba and pg_ident: they stay in the server's files, which are now yours to edit",
+        "postgresql.parameters, pg_hba and pg_ident: they stay in the server's files, which are now yours to edit. Every node gets the leader's client rules",
       ],
       lost: [
         ...(own === undefined ? [] : lostTags(own)),
@@ -63,6 +72,14 @@ export function memberVerdict(
       ],
     },
   ]);
+}
+
+/** These programs may run on any host, so no command can look for them. */
+function surroundings(dynamic: Section): readonly string[] {
+  return [
+    `the leader's and the members' keys in the DCS expire ${textAt(dynamic, 'ttl') ?? 30} s after the move. First stop confd, also on the load balancers, or it removes every server from HAProxy. Let vip-manager ask the REST port`,
+    'the REST port is closed for 2 to 5 s. HAProxy with "fastinter 1s fall 3" allows 2 s, and may end the sessions: first raise fall to 10',
+  ];
 }
 
 function otherKinds(local: Section, dynamic: Section): readonly string[] {
@@ -203,9 +220,6 @@ function lostServices(local: Section, context: MemberContext): readonly string[]
       ? ["the service in Consul: register it yourself, with a check of the REST port's /primary"]
       : []),
     ...('kubernetes' in local ? ['the labels and endpoints in Kubernetes'] : []),
-    ...dcsReaders.map(
-      (program) =>
-        `the leader key in the DCS, which expires. ${program} runs on this host: if it reads that key, let it ask the REST port first`,
-    ),
+    ...dcsReaders.map((program) => `the keys in the DCS, which ${program} on this host may read`),
   ];
 }

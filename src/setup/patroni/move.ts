@@ -1,13 +1,15 @@
 /** What `init --from-patroni` and `join --from-patroni` share: their options, the consent, and the steps around Patroni. */
+
 import { resolve } from 'node:path';
 import { since } from '../../core/formats/postgres-versions.js';
 import { dataPlaceOf } from '../../process/data-directory.js';
 import { majorOfData } from '../../process/data-version.js';
 import { namesIn } from '../../process/files/lookup.js';
 import { otherManagers, runningText } from '../../process/managers/other-managers.js';
-import { textAt } from '../../process/managers/patroni-config.js';
+import { superuserOf, textAt } from '../../process/managers/patroni-config.js';
 import { debianUnit } from '../../process/systemd/installed-units.js';
 import { isSamePlace } from '../../process/systemd/starting-units.js';
+import { readUnit, unitSearchPath } from '../../process/systemd/unit-definitions.js';
 import { textOf } from '../../process/text-of.js';
 import { agrees } from '../../terminal/confirmation.js';
 import { CommandFailure, exitCodes, refused, wrongUsage } from '../../terminal/exit-codes.js';
@@ -22,7 +24,7 @@ import { directoryAt, type LocalServer } from '../node/local-server.js';
 import { isOn } from './cluster-verdict.js';
 import type { MemberContext } from './member-verdict.js';
 import { addressIn, isEveryAddress } from './rest-api.js';
-import { releaseFiles, startAtBoot, startConfOf } from './server-files.js';
+import { nextStartWarnings, releaseFiles, startAtBoot, startConfOf } from './server-files.js';
 import { memberSlotOf, permanentLogicalSlots } from './slot-names.js';
 import { disableUnits, killPatroni, pausePatroni, removeDropIns } from './stop-patroni.js';
 import { removeRecord, type Survey, surveyPatroni, writeRecord } from './survey.js';
@@ -81,19 +83,27 @@ export function factsOf(survey: Survey): PatroniFacts {
   const logical =
     majorOfData(dataDirectory) >= since.failoverSlots ? permanentLogicalSlots(cluster?.dynamic ?? {}) : [];
   return {
-    superuser: superuserOf(survey),
+    superuser: superuserOf(survey.local),
     members: [name, ...(cluster?.members ?? []).map((member) => member.name)],
     slotOf: memberSlotOf,
     logicalCopies: logical,
   };
 }
 
-function superuserOf({ local }: Survey): PatroniFacts['superuser'] {
-  const password = textAt(local, 'postgresql.authentication.superuser.password');
-  return {
-    user: textAt(local, 'postgresql.authentication.superuser.username') ?? 'postgres',
-    ...(password === undefined ? {} : { password }),
-  };
+const unitSettings =
+  `LimitNOFILE LimitNPROC LimitMEMLOCK LimitCORE LimitSTACK LimitAS Nice CPUAffinity CPUQuota CPUWeight IOWeight
+  MemoryHigh MemoryMax NUMAPolicy Slice UMask SupplementaryGroups RequiresMountsFor RuntimeDirectory ExecStartPre`.split(
+    /\s+/,
+  );
+
+function unitWarnings(name: string): readonly string[] {
+  const unit = readUnit(name, unitSearchPath);
+  const found = unitSettings.filter((setting) => unit?.values(setting).length);
+  return found.length === 0
+    ? []
+    : [
+        `${found.join(', ')} of ${name} end at the server's next start. Give the server's unit those that it needs, with systemctl edit`,
+      ];
 }
 
 export function contextOf(survey: Survey, options: SetupOptions, isReplica: boolean): MemberContext {
@@ -110,6 +120,10 @@ export function contextOf(survey: Survey, options: SetupOptions, isReplica: bool
       textAt(survey.local, 'watchdog.device') ?? '/dev/watchdog',
     ]),
     losesBootStart: !options.service && survey.units.length > 0,
+    hostWarnings: [
+      ...nextStartWarnings(directoryAt(survey.dataDirectory)),
+      ...survey.units.flatMap(unitWarnings),
+    ],
     dcsReaders: ['vip-manager', 'confd'].filter((name) => programs.includes(name)),
   };
 }
@@ -139,10 +153,10 @@ export async function refuseLossesWithoutConsent(
 }
 
 export function verdictJson(
-  { carriedOver, replaced, lost, unknownKeys }: Verdict,
+  { carriedOver, replaced, lost, unknownKeys, warnings }: Verdict,
   wayBack: readonly string[],
 ): object {
-  return { carriedOver, replaced, lost, unknownKeys, wayBack };
+  return { carriedOver, replaced, lost, unknownKeys, warnings, wayBack };
 }
 
 /**
@@ -228,7 +242,7 @@ export async function runMove(
 
 /** The lines that are indented are commands. */
 export function wayBackOf(
-  { file, shownUnit, dataDirectory }: Survey,
+  { file, local, process: patroni, shownUnit, dataDirectory }: Survey,
   { services }: LocalServer,
 ): readonly string[] {
   const directory = directoryAt(dataDirectory);
@@ -238,11 +252,12 @@ export function wayBackOf(
       : debianUnit(directory.configFile) === null
         ? [`systemctl disable ${shellWord(services.server)}`]
         : [`echo manual > ${shellWord(startConfOf(directory))}`];
+  const login = `-U ${shellWord(superuserOf(local).user)} --patroni-config ${shellWord(file)}`;
   const start =
     shownUnit === null ? `patroni ${shellWord(file)}` : `systemctl enable --now ${shellWord(shownUnit)}`;
   return [
-    "To go back to Patroni, run this on each host that has moved, the master's first:",
-    `  ${[...noStartAtBoot, `pgkeeper uninstall -D ${shellWord(dataDirectory)} --yes`, start].join(' && ')}`,
+    `To go back to Patroni, run this on each host that has moved, the master's first${patroni?.environment.has('PATRONI_SUPERUSER_PASSWORD') ? ", with the superuser's password in PGPASSWORD" : ''}:`,
+    `  ${[...noStartAtBoot, `pgkeeper uninstall -D ${shellWord(dataDirectory)} ${login} --yes`, start].join(' && ')}`,
     'Then, once patronictl list shows all members:',
     `  patronictl -c ${shellWord(file)} resume`,
     // Otherwise the unit would stop the server that Patroni starts next.

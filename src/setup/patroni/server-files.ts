@@ -1,8 +1,14 @@
 /** Makes the files that Patroni has written those of an ordinary server. */
-import { dirname, join } from 'node:path';
+
+import { basename, dirname, join } from 'node:path';
+import { changeConfiguration, settingLine } from '../../process/configuration-change.js';
+import { lastValue, readConfigurationFile } from '../../process/configuration-file.js';
 import type { DataDirectory } from '../../process/data-directory.js';
 import { rewriteFile } from '../../process/files/durable.js';
+import { commandLineSettings } from '../../process/start-configuration.js';
 import { isLeftStoppedByApt } from '../../process/systemd/installed-units.js';
+import { lostOptions } from '../../process/systemd/lost-options.js';
+import { isSamePlace } from '../../process/systemd/starting-units.js';
 import { textOf } from '../../process/text-of.js';
 import { editFile } from '../host/marked-block.js';
 import { hbaFileOf, identFileOf } from '../node/local-server.js';
@@ -14,7 +20,51 @@ export function withoutPatronisOptions(commandLine: string): string {
   return commandLine.replace(/ "--(?!config[-_]file=)\w+=[^"]*"/g, '');
 }
 
+/** The values of ALTER SYSTEM that have had no effect, because Patroni's command line overrides them. */
+function overriddenNames(directory: DataDirectory): readonly string[] {
+  const options = commandLineSettings(directory.path);
+  return directory.contents.entries
+    .filter(({ name, path }) => options.has(name) && basename(path) === 'postgresql.auto.conf')
+    .map(({ name }) => name);
+}
+
+/** What the operator must know of the server's next start. */
+export function nextStartWarnings(directory: DataDirectory): readonly string[] {
+  const overridden = overriddenNames(directory);
+  const entries = readConfigurationFile(directory.configFile).entries;
+  const pending = lostOptions({ ...directory, contents: { entries, problems: [] } }).filter(
+    (name) => name !== 'config_file',
+  );
+  return [
+    ...overridden.map(
+      (name) => `ALTER SYSTEM has set ${name}, without effect under Patroni. The move removes that value`,
+    ),
+    ...pending.map(
+      (name) =>
+        `${name} becomes ${lastValue(entries, name) ?? 'its default'} at the next start, as it would under Patroni`,
+    ),
+  ];
+}
+
+/** A unit gives the server only the folder of postgresql.conf, where Patroni has given it the data directory. */
+function writeLocations(directory: DataDirectory): void {
+  const { path, configFile, contents } = directory;
+  if (isSamePlace(dirname(configFile), path)) return;
+  const lines = Object.entries({
+    data_directory: path,
+    hba_file: hbaFileOf(directory),
+    ident_file: identFileOf(directory),
+  })
+    .filter(([name]) => lastValue(contents.entries, name) === undefined)
+    .map(([name, value]) => `${settingLine(name, value)}\n`);
+  editFile(configFile, (text) => lines.join('') + text);
+}
+
 export function releaseFiles(directory: DataDirectory): void {
+  const overridden = overriddenNames(directory).map((name) => [name, null]);
+  if (overridden.length > 0)
+    changeConfiguration(join(directory.path, 'postgresql.auto.conf'), Object.fromEntries(overridden));
+  writeLocations(directory);
   const options = join(directory.path, 'postmaster.opts');
   rewriteFile(options, withoutPatronisOptions(textOf(options)));
   for (const file of [directory.configFile, hbaFileOf(directory), identFileOf(directory)])

@@ -7,6 +7,8 @@ export interface Verdict {
   /** pgkeeper does the same job in another way. */
   readonly replaced: readonly string[];
   readonly lost: readonly string[];
+  /** These need no consent, because scripts have moved such clusters without it. */
+  readonly warnings: readonly string[];
   readonly unknownKeys: readonly string[];
   /** No consent helps against these. */
   readonly obstacles: readonly string[];
@@ -23,6 +25,7 @@ export function combined(parts: readonly Part[]): Verdict {
     carriedOver: all('carriedOver'),
     replaced: all('replaced'),
     lost: all('lost'),
+    warnings: all('warnings'),
     unknownKeys: all('unknownKeys'),
     obstacles: all('obstacles'),
   };
@@ -36,12 +39,19 @@ export function carried(what: string, settings: SettingValues, given: SettingVal
   return { settings, carriedOver: [`${what}: ${lines.join(', ')}`] };
 }
 
-export function verdictLines({ carriedOver, replaced, lost, unknownKeys }: Verdict): readonly string[] {
+export function verdictLines({
+  carriedOver,
+  replaced,
+  lost,
+  unknownKeys,
+  warnings,
+}: Verdict): readonly string[] {
   const groups = [
     ['Carried over from Patroni:', carriedOver],
     ['Replaced:', replaced],
     ['Lost:', lost],
     ['Not known to pgkeeper, and so lost:', unknownKeys],
+    ['This changes too, so check it before the move:', warnings],
   ] as const;
   return groups.flatMap(([title, lines]) =>
     lines.length === 0 ? [] : [title, ...lines.map((line) => `  - ${line}`)],

@@ -2,11 +2,13 @@
  * `join --from-patroni`: keeps failover paused while it would be unsafe. Two voters could both become master in a
  * partition. And until a synchronous standby has joined, no node need have the acknowledged commits.
  */
+
 import type pg from 'pg';
 import { call } from '../../cluster/connection/call.js';
 import { sqlFailure } from '../../cluster/connection/sql-failure.js';
 import { checkNewServer } from '../../cluster/requests/membership.js';
 import { waitForVote } from '../../cluster/requests/vote-wait.js';
+import { parseSetting, settingsTable } from '../../settings/settings.js';
 import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
 import { whileItGetsOn } from '../../terminal/patience.js';
 import type { Step } from '../host/plan.js';
@@ -17,7 +19,7 @@ import { twoVotersLoss } from './cluster-verdict.js';
 const witnessName = 'witness';
 
 const votersSql = `select jsonb_array_length(c.voters) as voters, jsonb_array_length(c.nodes) as registered,
-  coalesce(current_setting('pg_keeper.quorum', true), '') = 'strict' as "isStrict", p.pause <> 'off' as "isPaused",
+  current_setting('pg_keeper.quorum', true) as quorum, p.pause <> 'off' as "isPaused",
   exists (select from pgkeeper.witness_info where name = '${witnessName}') as "hasWitness",
   c.sync_wished > 0 or current_setting('synchronous_standby_names') = '' as "knowsSyncSet"
   from pgkeeper.cluster_state c, pgkeeper.cluster_plan p`;
@@ -26,7 +28,7 @@ interface Voters {
   readonly voters: number;
   /** The nodes and witnesses, also those without a vote yet. */
   readonly registered: number;
-  readonly isStrict: boolean;
+  readonly quorum: string | null;
   readonly isPaused: boolean;
   readonly hasWitness: boolean;
   /** False while commits wait only for standbys that have not joined. */
@@ -63,7 +65,8 @@ export async function planVoters(
   const { source, server, replica, isRegistered } = ready;
   const onMaster = <T>(work: (client: pg.Client) => Promise<T>): Promise<T> =>
     onPresentMaster(source, ({ client }) => work(client));
-  const { registered, isStrict, hasWitness, knowsSyncSet } = await onMaster(votersOn);
+  const { registered, quorum, hasWitness, knowsSyncSet } = await onMaster(votersOn);
+  const isStrict = parseSetting(settingsTable.quorum, quorum) === 'strict';
   const newWitness = hasWitness ? undefined : witness;
   if (newWitness !== undefined) await onMaster((client) => refuseUnfitWitness(client, newWitness));
   const ownVote = replica === null ? 1 : 0;

@@ -18,6 +18,7 @@ import { readSlotMemory } from '../../process/slot-memory.js';
 import { CommandFailure, exitCodes, refused } from '../../terminal/exit-codes.js';
 import { whileItGetsOn } from '../../terminal/patience.js';
 import { messageOf } from '../../text/error-text.js';
+import { mayStillRun } from '../../text/forced-advice.js';
 import type { ServerOwner } from '../host/owner.js';
 import { workerRole } from '../host/password.js';
 import type { Step } from '../host/plan.js';
@@ -55,6 +56,7 @@ export async function readMembership({ client }: Session): Promise<Membership> {
     throw refused('this server is read-only, and follows no master', [
       'If another node is the master, let the worker bring this one back, or run pgkeeper rejoin.',
       `If the other nodes are lost for good, make it writable: pgkeeper failover ${own.name} --accept-data-loss`,
+      `${mayStillRun}.`,
       'Then uninstall.',
     ]);
   const ownName =

@@ -16,6 +16,7 @@ import { dataPlaceOf } from '../../process/data-directory.js';
 import { removeEntry } from '../../process/files/durable.js';
 import { namesGate, preloadSetting } from '../../process/gate-library.js';
 import { guardAnswers } from '../../process/guard/guard-probe.js';
+import { readPatroniConfig, superuserOf } from '../../process/managers/patroni-config.js';
 import { reloadBySignal } from '../../process/reload.js';
 import { workerPid, workerRuns } from '../../process/single-worker.js';
 import { keepAsPlainSettings } from '../../settings/cluster/plain-settings.js';
@@ -44,6 +45,7 @@ import { poolLeftovers, savedRegistryIn, saveRegistry, witnessLeftovers } from '
 export interface UninstallOptions {
   readonly dataDirectory: string;
   readonly username?: string;
+  readonly patroniConfig?: string;
   readonly dbname?: string;
   readonly yes?: boolean;
   readonly timeout: string;
@@ -80,7 +82,11 @@ export async function runUninstall(options: UninstallOptions): Promise<ExitCode>
   if (services.files.length > 0 && !isRoot())
     throw refused("only root can remove the worker's unit", ['Run this with sudo.']);
   const configured = keywordOf(lastValue(directory.contents.entries, 'pg_keeper.conninfo') ?? '', 'dbname');
-  const login = { owner, username: options.username, dbname: options.dbname ?? configured };
+  const fallback =
+    options.patroniConfig === undefined
+      ? undefined
+      : superuserOf(readPatroniConfig(options.patroniConfig, new Map()));
+  const login = { owner, fallback, username: options.username, dbname: options.dbname ?? configured };
   return withRegistrySession(directory, login, async (session) => {
     const membership = await readMembership(session);
     const leaving = await leavingSteps({ session, membership, owner, directory, timeoutMs });

@@ -17,6 +17,8 @@ import {
   unitInCgroup,
   unitMark,
 } from '../../process/systemd/installed-units.js';
+import { lostOptions } from '../../process/systemd/lost-options.js';
+import { maskedUnit, startDifference } from '../../process/systemd/next-start.js';
 import {
   canRun,
   type StartingUnit,
@@ -30,7 +32,6 @@ import { shippedFile } from '../../terminal/version.js';
 import { isUpgradeUnit } from '../../upgrade/host/relocation-request.js';
 import type { SetupOptions } from '../host/options.js';
 import { isRoot, type ServerOwner, succeedsAs } from '../host/owner.js';
-import { lostOptions } from './lost-options.js';
 import { dropInName, type Ownership, oldSystemdNotes, ownershipFiles } from './ownership-units.js';
 import { fenceFiles, fittingUnit, unitsToDisable } from './single-unit.js';
 import { debianDropIn, plainDropIn, serverUnit, type UnitFacts, workerUnit } from './unit-files.js';
@@ -111,6 +112,14 @@ export async function refuseLostOptions(dataDirectory: string, withoutUnit: stri
     );
 }
 
+export function refuseMaskedUnit(unit: string | null): void {
+  const masked = unit === null ? null : maskedUnit(unit);
+  if (masked !== null)
+    throw refused(`${masked.text}, so the server would stay down after its next stop`, [
+      `Run this first; it starts nothing: ${masked.fix}`,
+    ]);
+}
+
 export async function planServices(
   server: Server,
   owner: ServerOwner,
@@ -154,7 +163,9 @@ export async function planServices(
   const installed = units.find(({ name }) => name === installedUnit(dataDirectory)?.name)?.name ?? null;
   const present = debian ?? ifUsable(installed) ?? ifUsable(await runningUnit(dataDirectory));
   const unit = present ?? fittingUnit(units, facts) ?? own;
-  // Patroni writes the options of its command line into postgresql.conf too, and those are the newer values.
+  refuseMaskedUnit(unit);
+  // The move from Patroni makes the files agree with the command line (server-files.ts).
+  const difference = replacesPatroni === undefined ? await startDifference(dataDirectory, unit) : null;
   if ((unit === own || present === null) && replacesPatroni === undefined)
     await refuseLostOptions(dataDirectory, withoutUnit);
   const dropIn = join(unitFolder, `${unit}.d`, 'pgkeeper.conf');
@@ -177,7 +188,10 @@ export async function planServices(
     toDisable,
     // Debian enables its unit through start.conf.
     enablesServer: toDisable.length > 0 || (unit !== debian && unit !== own),
-    notes: oldSystemdNotes(version),
+    notes: [
+      ...oldSystemdNotes(version),
+      ...(difference === null ? [] : [`${difference.text}; ${difference.fix}`]),
+    ],
   };
 }
 

@@ -226,7 +226,7 @@ describe('the values of the chart', { skip: whyNoHelm() }, () => {
     assert.deepEqual(new RenderedChart(values, ['--set', changes]).manifest('StatefulSet', '-pool'), pools);
     assert.match(JSON.stringify(pools), /"passwords"/);
     assert.match(JSON.stringify(pools), /"items":\[\{"key":"pool-password","path":"password"\}\]/);
-    assert.deepEqual(rendered.container('pgbouncer').args?.slice(-5), [
+    assert.deepEqual(rendered.container('pgbouncer').args?.slice(-6), [
       '--require-tls',
       ...newPoolSettings(20).map((one) => `--set=${one}`),
       '--set=max_client_conn=1000000',

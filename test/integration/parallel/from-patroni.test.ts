@@ -1,7 +1,10 @@
 /** Moves a running, asynchronous cluster of Patroni 4 while a client writes. test/hosts has the move with systemd. */
+
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
+import { execFileSync, spawnSync } from 'node:child_process';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { test } from 'node:test';
+import { unknownDcsKeys, unknownFileKeys } from '../../../src/setup/patroni/known-keys.js';
 import type { TestServer } from '../../../src/testbed/server.js';
 import { until } from '../../../src/testbed/until.js';
 import { pgkeeper, start } from '../../support/command-line.js';
@@ -41,6 +44,7 @@ test('pgkeeper takes over from Patroni 4 without a restart, and then survives a 
       async () => (await patroni.values('show synchronous_standby_names'))[0] === '',
     );
     await patroni.startWriter(leader);
+    await leader.query('alter system set max_connections = 40');
     const startsSql = 'select pg_postmaster_start_time()::text';
     const [starts, file] = [await patroni.values(startsSql), readFileSync(fileOf(leader), 'utf8')];
 
@@ -62,7 +66,16 @@ test('pgkeeper takes over from Patroni 4 without a restart, and then survives a 
           const { code, err } = await run(server, words);
           assert.deepEqual([code, text.test(err)], [4, true], err);
         }
+        assert.notEqual(
+          (await run(third, move(third, '--dry-run', '--password-file', '/nonexistent'))).code,
+          0,
+        );
+        const hba = `${third.dataDirectory}/pg_hba.conf`;
+        const rules = readFileSync(hba, 'utf8');
+        writeFileSync(hba, `${rules}host all reports all md5\n`);
         const early = JSON.parse((await run(third, move(third, '--dry-run', '--json'))).out);
+        writeFileSync(hba, rules);
+        assert.match(early.lost.join(), /the master lacks: host all reports/);
         assert.match(early.carriedOver.join('\n'), /pg_keeper\.priority = '0'/);
         assert.equal((await run(leader, move(leader, '--dry-run'))).code, 0);
         assert.doesNotMatch((await get(patroni.apis.get('pg-1') ?? assert.fail(), '/config')).body, /pause/);
@@ -93,6 +106,10 @@ test('pgkeeper takes over from Patroni 4 without a restart, and then survives a 
     assert.deepEqual(await patroni.values(settings), ['33554432B', '104 33554432B', '0 33554432B']);
     assert.equal((await patroni.values('show synchronous_standby_names'))[0], '');
     assert.equal((await get(patroni.apis.get('pg-1') ?? assert.fail(), '/primary')).status, 200);
+    assert.match(
+      (await get(patroni.apis.get('pg-1') ?? assert.fail(), '/metrics')).body,
+      /^pgkeeper_.*^patroni_primary\S+ 1/ms,
+    );
 
     assert.equal(await patroni.crash(leader, { mayLoseRows: true }), second);
     // The worker has restarted the old leader. Patroni's options must not override its files any more.
@@ -139,6 +156,17 @@ test('two members need a witness or consent, and can go back to Patroni after a 
     assert.equal(set.code, 0, set.err);
     assert.equal(await patroni.crash(leader), standby);
 
+    await standby.query("create role dba superuser login password 'secret'");
+    const config = `${standby.folder}/dba.yml`;
+    writeFileSync(config, 'postgresql: {authentication: {superuser: {username: dba, password: secret}}}');
+    await standby.query(
+      "copy (select 'local all dba scram-sha-256') to program 'cat >> pg_hba.conf'; select pg_reload_conf()",
+    );
+    const asDba = ['uninstall', '-D', standby.dataDirectory, '-U', 'dba', '--dry-run'];
+    assert.deepEqual(
+      [(await run(standby, ...asDba)).code, (await run(standby, ...asDba, '--patroni-config', config)).code],
+      [3, 0],
+    );
     for (const server of [standby, leader]) {
       const { code, err } = await run(server, 'uninstall', '-D', server.dataDirectory, '--yes');
       assert.equal(code, 0, err);
@@ -146,4 +174,17 @@ test('two members need a witness or consent, and can go back to Patroni after a 
     }
     await patroni.untilRoles('sync_standby leader');
   });
+});
+
+test("the move has an answer for every key of Patroni's own schema", (context) => {
+  const launcher = spawnSync('sh', ['-c', 'cat "$(command -v patroni-13)"'], { encoding: 'utf8' }).stdout;
+  const root = /(\/[^']+)\/launchers\//.exec(launcher)?.[1];
+  if (root === undefined) return skipLoudly(context, 'patroni-13 is not installed');
+  const script = `import json
+from patroni.validator import schema
+def keys(v): return {n: keys(w) for k, w in v.items() for n in getattr(k, 'args', [getattr(k, 'name', k)])} if isinstance(v, dict) else 1
+print(json.dumps(keys(schema.validator)))`;
+  const all = JSON.parse(execFileSync(`${root}/usr/bin/python3`, ['-I', '-c', script], { encoding: 'utf8' }));
+  assert.ok('use_pg_rewind' in all.postgresql);
+  assert.deepEqual([...unknownFileKeys(all), ...unknownDcsKeys(all.bootstrap.dcs)], []);
 });

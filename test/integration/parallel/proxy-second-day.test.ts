@@ -96,7 +96,10 @@ describe('the second day of a proxy', {
       await repeat('--unset', 'default_pool_size', '--unset', 'read: maxconn 500'),
       /is kept/,
     );
-    assert.doesNotMatch(fileOf('pgbouncer.ini') + fileOf('haproxy.cfg'), /default_pool_size|maxconn 500/);
+    assert.doesNotMatch(
+      fileOf('pgbouncer.ini') + fileOf('haproxy.cfg'),
+      /default_pool_size = 25|maxconn 500/,
+    );
   });
 
   cluster.step('the files of 0.5.0 work, and their pool keeps its settings', async () => {
@@ -107,10 +110,12 @@ describe('the second day of a proxy', {
       await pgkeeper([...args, '--pooler', ...ports], {}, release?.path);
       await Promise.all([old.startHaproxy(), old.startPool()]);
       await (await old.connect()).end();
-      const ini = fileOf('pgbouncer.ini', old);
       await succeed(...args);
       await succeed(...args);
-      assert.equal(fileOf('pgbouncer.ini', old), ini);
+      assert.doesNotMatch(
+        fileOf('pgbouncer.ini', old),
+        /max_db_connections|default_pool_size|server_idle|server_reset/,
+      );
       assert.ok(fileOf('haproxy.cfg', old).includes(`bind ${host}:${old.read.port}`));
     } finally {
       old.remove();
@@ -120,6 +125,8 @@ describe('the second day of a proxy', {
 
   cluster.step('check logs in through the pool, and --apply repairs its role', async () => {
     assert.match(await succeed('check', '--verbose'), /and leads to the master/);
+    const busy = Promise.all(Array.from({ length: 20 }, () => pooled('select pg_sleep(1)')));
+    assert.equal((await pooled('select', 'template1').finally(() => busy)).length, 1);
     await proxy.stop('haproxy-13');
     assert.match(await succeed('check'), /do not reach the master/);
     await restartHaproxy();

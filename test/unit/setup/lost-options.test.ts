@@ -1,11 +1,14 @@
 /** What a server has got on its command line, for `init` and `join`. */
+
 import assert from 'node:assert/strict';
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
+import { lostOptions } from '../../../src/process/systemd/lost-options.js';
+import { maskedUnit } from '../../../src/process/systemd/next-start.js';
 import { directoryAt, hbaFileOf } from '../../../src/setup/node/local-server.js';
-import { lostOptions } from '../../../src/setup/units/lost-options.js';
+import { nextStartWarnings, releaseFiles } from '../../../src/setup/patroni/server-files.js';
 
 const data = mkdtempSync(join(tmpdir(), 'pgkeeper-options-'));
 const etc = join(data, 'etc');
@@ -33,4 +36,23 @@ test('pg_hba.conf is where the command line says, or else in the folder of -D', 
   assert.equal(hbaFileOf(startedWith('-D', data, '--hba-file=/x')), '/x');
   assert.equal(hbaFileOf(startedWith('-D', data, '-c', elsewhere)), join(data, 'pg_hba.conf'));
   assert.equal(hbaFileOf(startedWith('-D', etc)), join(etc, 'pg_hba.conf'));
+});
+
+test('after a move from Patroni, the files alone start the same server', () => {
+  writeFileSync(join(etc, 'postgresql.conf'), 'max_connections = 200\nwal_level = logical\n');
+  writeFileSync(join(data, 'postgresql.auto.conf'), "max_connections = '40'\nwork_mem = '5MB'\n");
+  const words = ['-D', data, `--${elsewhere}`, '--max_connections=200', '--wal_level=replica'];
+  assert.deepEqual(lostOptions(startedWith(...words)), ['config_file', 'max_connections', 'wal_level']);
+  assert.match(
+    nextStartWarnings(directoryAt(data)).join(),
+    /ALTER SYSTEM has set max_connections.*wal_level becomes logical/,
+  );
+  releaseFiles(directoryAt(data));
+  assert.deepEqual(lostOptions(directoryAt(etc), words), ['wal_level']);
+});
+
+test('a masked unit or template cannot start', () => {
+  assert.equal(maskedUnit('postgresql@15-main.service', [etc]), null);
+  symlinkSync('/dev/null', join(etc, 'postgresql@.service'));
+  assert.equal(maskedUnit('postgresql@15-main.service', [etc])?.fix, 'systemctl unmask postgresql@.service');
 });

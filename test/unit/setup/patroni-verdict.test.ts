@@ -1,7 +1,9 @@
 /** What `--from-patroni` makes of Patroni's configuration. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parseStandbyNames } from '../../../src/core/formats/standby-names.js';
+import { readPatroniConfig } from '../../../src/process/managers/patroni-config.js';
 import { clusterVerdict, type LeaderFacts } from '../../../src/setup/patroni/cluster-verdict.js';
 import { memberVerdict } from '../../../src/setup/patroni/member-verdict.js';
 import { withoutPatronisOptions } from '../../../src/setup/patroni/server-files.js';
@@ -207,4 +209,43 @@ test('the slots and the command line are read as Patroni writes them', () => {
     ),
     '/bin/postgres "-D" "/d" "--config-file=/e/p.conf"\n',
   );
+});
+
+test("the operator's own list stays strict, and a member that is never promoted comes last", () => {
+  assert.equal(
+    ofCluster({}, three, { standbyNames: 'FIRST 1 (a, b)' }).settings['pg_keeper.sync_mode'],
+    'strict',
+  );
+  const members = [
+    member('a', 'leader'),
+    member('b', 'sync_standby'),
+    member('c', 'replica', { nofailover: true }),
+  ];
+  const { settings } = ofCluster({ synchronous_mode: true }, members, { standbyNames: 'b' });
+  assert.deepEqual(
+    [settings['synchronous_standby_names'], settings['pg_keeper.sync_mode']],
+    ['FIRST 1 (b, a, c, *)', undefined],
+  );
+});
+
+test('what surrounds Patroni, and keys without an equivalent, are named and need no consent', () => {
+  const { warnings, lost } = ofMember(
+    { postgresql: { basebackup: { 'max-rate': '20M' } } },
+    { ttl: 20, postgresql: { use_pg_rewind: false } },
+  );
+  assert.match(warnings.join('\n'), /expire 20 s.*confd.*\n.*fastinter.*\nbasebackup: .*\nuse_pg_rewind: /);
+  assert.deepEqual(lost, []);
+  assert.doesNotMatch(ofMember({ postgresql: { use_pg_rewind: true } }).warnings.join(), /rewind/);
+});
+
+test('the configuration is read as Patroni reads it', () => {
+  const read = (text: string, more = {}) =>
+    readPatroniConfig(null, new Map(Object.entries({ PATRONI_CONFIGURATION: text, ...more })));
+  assert.deepEqual(read('a: [e1, 1e3, n, no, 1.5, 7]'), { a: ['e1', '1e3', 'n', false, 1.5, 7] });
+  assert.deepEqual(read('a:\n  b: [\n  "x",\n\n  z\n]\n  c: {d: 1,\ne: 2}\nf: 3\n'), {
+    a: { b: ['x', 'z'], c: { d: 1, e: 2 } },
+    f: 3,
+  });
+  assert.throws(() => read('a: [1\nb: 2\n'), /not valid YAML/);
+  assert.match(ofMember(read('', { PATRONI_REPLICATION_SSLMODE: 'verify-full' })).lost.join(), /^sslmode/);
 });

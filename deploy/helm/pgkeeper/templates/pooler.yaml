@@ -71,9 +71,10 @@ spec:
             {{- end }}
             {{- /* A pool that an earlier chart has created keeps its behaviour. */}}
             {{- $deployed := lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-pool" $name) }}
-            {{- if or (not $deployed) (toJson $deployed | contains "RESET ALL; RESET ROLE") }}
+            {{- if and (not .Values.pooler.plainDefaults) (or (not $deployed) (toJson $deployed | contains "RESET ALL; RESET ROLE")) }}
             {{- if not (.Values.pooler.settings).default_pool_size }}
             - --set=max_db_connections=20
+            - --set=default_pool_size=15
             {{- end }}
             - --set=server_idle_timeout=10
             - --set=server_reset_query=RESET ALL; RESET ROLE

@@ -36,6 +36,7 @@ import { deniedRoleFindings } from './denied-roles.js';
 import { gateLibraryFindings } from './gate-library.js';
 import { guardFindings } from './guard.js';
 import { markerPlaceFindings } from './marker-place.js';
+import { nextStartFindings } from './next-start.js';
 import { otherManagerFindings } from './other-managers.js';
 import { postmasterHere } from './own-host.js';
 import type { Peers } from './peers.js';
@@ -99,6 +100,7 @@ async function examine(session: Session, settings: LoadedSettings): Promise<Repo
       : [
           ...(await otherManagerFindings(name, dataDirectory)),
           ...(await fileFindings(name, dataDirectory)),
+          ...(await nextStartFindings(name, dataDirectory, settings.settings?.startCommand ?? '')),
           ...gateLibraryFindings(name, dataDirectory),
           ...markerPlaceFindings(name, dataDirectory),
         ]),

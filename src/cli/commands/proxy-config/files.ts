@@ -15,7 +15,7 @@ import { requiresTls, takesMd5 } from '../../../proxy/client-rules.js';
 import { haproxyCfg } from '../../../proxy/haproxy-cfg.js';
 import { type PoolTls, passwordInUserlist, pgbouncerIni, userlistOf } from '../../../proxy/pgbouncer-ini.js';
 import { capPerDatabase } from '../../../proxy/pool-capacity.js';
-import { newPoolSettings, settingLines } from '../../../proxy/pool-settings.js';
+import { mildReset, newPoolSettings, settingLines } from '../../../proxy/pool-settings.js';
 import { splitConsoles } from '../../../settings/pgbouncer.js';
 import { CommandFailure, exitCodes, refused, wrongUsage } from '../../../terminal/exit-codes.js';
 import { messageOf } from '../../../text/error-text.js';
@@ -128,8 +128,12 @@ function furtherPoolLines(
   { isOldPool }: Saved,
 ): string {
   const pools = new Set([...splitConsoles(consoles), `host=${poolHost} port=${poolPort}`].map(placeOf)).size;
+  // PgBouncer's own reset would free session locks.
+  const resets = poolLines.some((line) => line.startsWith('server_reset_query_always'));
   const lines = [
-    ...(isOldPool ? [] : settingLines(newPoolSettings(capPerDatabase(capacity, pools)))),
+    ...(isOldPool
+      ? settingLines(resets ? [mildReset] : [])
+      : settingLines(newPoolSettings(capPerDatabase(capacity, pools)))),
     ...poolLines,
   ];
   return lines.length === 0 ? '' : `\n; Change these with --set.\n${lines.join('')}`;

@@ -15,11 +15,14 @@ export interface HostNames {
   readonly fixedNames: readonly string[];
 }
 
-export async function hostNamesOf(nodes: readonly ProxyNode[]): Promise<HostNames> {
+export async function hostNamesOf(
+  nodes: readonly ProxyNode[],
+  usesDns: boolean | undefined,
+): Promise<HostNames> {
   const names = [...new Set(nodes.flatMap(({ server, listener }) => [server.host, listener.host]))].filter(
     (host) => isIP(host) === 0 && host !== 'localhost',
   );
-  const found = await Promise.all(names.map(isDnsName));
+  const found = await Promise.all(names.map((name) => usesDns ?? isDnsName(name)));
   return { dnsNames: names.filter((_, i) => found[i]), fixedNames: names.filter((_, i) => !found[i]) };
 }
 

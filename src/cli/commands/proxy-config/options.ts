@@ -19,6 +19,7 @@ export interface ProxyOptions extends ConnectionOptions {
   readonly tcpTimeout?: string;
   readonly maxLag?: string;
   readonly balance?: string;
+  readonly dns?: boolean;
   readonly replicas?: boolean;
   readonly haproxy?: readonly string[];
   readonly set?: readonly string[];
@@ -40,6 +41,8 @@ type Tuning = Pick<HaproxyPlan, 'tcpTimeoutMs' | 'maxLagBytes' | 'balance' | 'li
 
 export interface ProxyRequest extends Tuning {
   readonly folder: string;
+  /** Undefined decides for each host name. */
+  readonly usesDns: boolean | undefined;
   readonly withReplicas: boolean;
   /** Lines for pgbouncer.ini. */
   readonly poolLines: readonly string[];
@@ -114,6 +117,7 @@ export function requestOf(options: ProxyOptions): ProxyRequest {
     throw wrongUsage('give --tls-cert and --tls-key together, and with --pooler');
   return {
     ...tuningOf(options),
+    usesDns: options.dns,
     withReplicas: options.replicas === true,
     poolLines: settingLines(options.set ?? []),
     folder: folderOf(options),

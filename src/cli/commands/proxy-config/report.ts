@@ -43,9 +43,13 @@ function warningsOf({ request, found, written: { pool, copies } }: Result): read
     texts.push(
       `the read port leaves out the replicas ${found.omitted.join(', ')}; with --replicas it takes those that answer and have no delay`,
     );
-  if (found.fixedNames.length > 0)
+  if (found.dnsNames.length > 0 && !found.isHere && request.usesDns === undefined)
     texts.push(
-      `HAProxy looks up ${found.fixedNames.join(', ')} only at its start, because of /etc/hosts or a search domain; reload it when an address changes`,
+      `HAProxy asks DNS for ${found.dnsNames.join(', ')}; if its host has these names in /etc/hosts, give --no-dns`,
+    );
+  if (found.fixedNames.length > 0 && request.usesDns === undefined)
+    texts.push(
+      `HAProxy looks up ${found.fixedNames.join(', ')} only at its start, because of /etc/hosts or a search domain; reload it when an address changes, or give --dns`,
     );
   if (found.silent.length > 0)
     texts.push(

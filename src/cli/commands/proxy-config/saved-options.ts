@@ -22,6 +22,7 @@ const remembered = [
   'maxLag',
   'balance',
   'replicas',
+  'dns',
   'pooler',
 ] as const;
 

@@ -86,7 +86,7 @@ export async function survey(session: Session, request: ProxyRequest): Promise<S
         : readPoolPassword(client);
     return {
       ...found,
-      ...(await hostNamesOf(found.nodes)),
+      ...(await hostNamesOf(found.nodes, request.usesDns)),
       capacity: await readCapacity(client, cluster.nodes.length),
       isLoginBroken,
       ...place,

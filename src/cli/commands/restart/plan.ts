@@ -15,6 +15,7 @@ import {
 } from '../../../cluster/diagnosis/moves/readiness.js';
 import { rehearsalOf } from '../../../cluster/diagnosis/moves/switchover.js';
 import { isReplaced } from '../../../cluster/diagnosis/subjects/hosts.js';
+import { proxyFindings } from '../../../cluster/diagnosis/subjects/proxies.js';
 import { answered, type ClusterPoll, pollWithReplicas, syncOf } from '../../../cluster/polls/cluster-poll.js';
 import { loginOnMaster } from '../../../cluster/polls/master-login.js';
 import { pollMoveFacts } from '../../../cluster/polls/move-facts.js';
@@ -177,10 +178,16 @@ function orderOf(
   );
   // Rank as a switchover does, but prefer a standby that works. The sort is stable, so seqno breaks a tie.
   const works = (name: string) => Number(standbyProblem(cluster, name) === null);
+  const isProxied = (name: string): number =>
+    Number(proxyFindings(cluster).every(({ node }) => node !== name));
   const standbys = facts
     .filter(({ name }) => name !== registry.master)
     .sort(
-      ({ name: a }, { name: b }) => works(b) - works(a) || isSync(b) - isSync(a) || priority(b) - priority(a),
+      ({ name: a }, { name: b }) =>
+        works(b) - works(a) ||
+        isProxied(b) - isProxied(a) ||
+        isSync(b) - isSync(a) ||
+        priority(b) - priority(a),
     );
   return facts
     .filter(({ name }) => name === registry.master)

@@ -10,6 +10,7 @@ import { isDrill, isSignOfLife, type Observation } from '../../../core/model/typ
 import { linkFailureOf } from '../../../postgres/voting/link-failure.js';
 import { shellWord } from '../../../terminal/command-advice.js';
 import { CommandFailure, exitCodes } from '../../../terminal/exit-codes.js';
+import { mayStillRun } from '../../../text/forced-advice.js';
 import { strictAfterNewStart } from '../../../text/zone-advice.js';
 import type { Survey } from './survey.js';
 
@@ -154,6 +155,7 @@ function refuseLiving(server: NodePoll, ours: Observation): void {
     throw refusal(
       `node ${voter.name} is still running, and could become the master`,
       `It may have more data. To promote it instead: pgkeeper failover ${shellWord(voter.name)} --accept-data-loss`,
+      `${mayStillRun}.`,
       stop,
     );
 }
@@ -208,6 +210,7 @@ export function linesOf(outlook: Outlook): readonly string[] {
       ? [`These replicas do not answer, and may have more WAL: ${unreachable.join(', ')}.`]
       : []),
     `These are removed from the registry: ${outlook.removed.join(', ')}.`,
+    `${mayStillRun}.`,
     'The nodes must not start again with their old data: they would form a second cluster.',
     ...(outlook.zone_mode === 'strict' ? [strictAfterNewStart(replica)] : []),
   ];

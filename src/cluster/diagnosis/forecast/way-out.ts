@@ -1,5 +1,8 @@
 /** What an operator can do about an election that is blocked. Pure. */
-import type { ClusterPoll } from '../../polls/cluster-poll.js';
+import { replicationConninfo } from '../../../core/detection/replication-host.js';
+import { placeOf } from '../../../core/formats/conninfo.js';
+import { mayStillRun } from '../../../text/forced-advice.js';
+import { answeringNodes, type ClusterPoll, heldByMaster, nodeOf } from '../../polls/cluster-poll.js';
 import { missingCommitsText } from './missing-commits.js';
 import { neverPromoted } from './never-promoted.js';
 
@@ -15,5 +18,27 @@ export function wayOutOf(
   if (first === undefined) return neverPromoted(cluster)?.mend ?? null;
   if (!waitsForLost) return null;
   const missing = missingCommitsText(cluster, first);
-  return `bring back the missing servers, with pgkeeper set-address if they have new addresses; if they are permanently lost, pgkeeper failover ${first} --dry-run shows what a failover without them would lose${missing === null ? '' : ` (${missing})`}`;
+  const warning = silentMasterWarning(cluster);
+  return `bring back the missing servers, with pgkeeper set-address if they have new addresses; if they are permanently lost, pgkeeper failover ${first} --dry-run shows what a failover without them would lose${missing === null ? '' : ` (${missing})`}${warning === null ? '' : `. ${warning}`}`;
+}
+
+/** Says that the master may still run, with any sign that it does. Null if its server answers. */
+export function silentMasterWarning(cluster: ClusterPoll): string | null {
+  const { master } = cluster.registry;
+  const poll = nodeOf(cluster, master)?.poll;
+  if (poll?.kind !== 'silent') return null;
+  const signs = [
+    ...(['auth', 'too-many-connections', 'privilege'].includes(poll.failure.kind)
+      ? ['its server refuses this login']
+      : []),
+    ...[...heldByMaster(cluster)].map((name) => `it holds the vote of ${name}`),
+    ...answeringNodes(cluster).flatMap(({ voter, poll: { observation } }) =>
+      observation.walReceiver?.status === 'streaming' &&
+      placeOf(observation.primaryConninfo) ===
+        placeOf(replicationConninfo(nodeOf(cluster, master)?.voter ?? voter))
+        ? `${voter.name} still has a stream from it`
+        : [],
+    ),
+  ];
+  return signs.length === 0 ? mayStillRun : `${mayStillRun}. Signs that ${master} runs: ${signs.join('; ')}`;
 }

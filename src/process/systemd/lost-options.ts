@@ -1,9 +1,9 @@
 /** The options of a running server that a unit of pgkeeper's would not repeat. That unit gives only -D. */
 import { basename, dirname, resolve } from 'node:path';
-import { lastValue } from '../../process/configuration-file.js';
-import type { DataDirectory } from '../../process/data-directory.js';
-import { commandLineSettings, commandLineWords } from '../../process/start-configuration.js';
 import { parseBoolean } from '../../text/setting-values.js';
+import { lastValue } from '../configuration-file.js';
+import type { DataDirectory } from '../data-directory.js';
+import { commandLineSettings, commandLineWords } from '../start-configuration.js';
 
 const settingOfFlag: Readonly<Record<string, string>> = {
   B: 'shared_buffers',
@@ -19,8 +19,10 @@ function isSame(given: string, inFile: string | undefined): boolean {
 }
 
 /** An option is not lost if the configuration files have the same value. */
-export function lostOptions({ path, configFile, contents }: DataDirectory): readonly string[] {
-  const words = commandLineWords(path);
+export function lostOptions(
+  { path, configFile, contents }: DataDirectory,
+  words = commandLineWords(path),
+): readonly string[] {
   const inFiles = (name: string): string | undefined =>
     lastValue(contents.entries, name) ?? (name === 'port' ? '5432' : undefined);
   const flags = words.flatMap((word, i) => {
@@ -34,7 +36,7 @@ export function lostOptions({ path, configFile, contents }: DataDirectory): read
   const isFolderEnough =
     basename(configFile) === 'postgresql.conf' &&
     (dirname(configFile) === folder || ['data_directory', 'hba_file'].every(inFiles));
-  const named = [...commandLineSettings(path)].filter(([name, value]) =>
+  const named = [...commandLineSettings(path, words)].filter(([name, value]) =>
     name === 'config_file' ? !isFolderEnough : !isSame(value, inFiles(name)),
   );
   return [...flags, ...named.map(([name]) => name)];

@@ -1,0 +1,38 @@
+/** `join --from-patroni --dry-run` before `init`: the client rules that this standby has and the leader lacks. */
+
+import { type Session, withSession } from '../../cluster/connection/session.js';
+import { withKeywords } from '../../core/formats/conninfo.js';
+import { readFileRules } from '../../postgres/registry/hba.js';
+import { superuserOf } from '../../process/managers/patroni-config.js';
+import { placeText, ruleOfRow, ruleText } from '../../settings/hba/rules.js';
+import { maskRules } from '../../settings/hba/secrets.js';
+import { maskedMessageOf } from '../../text/error-text.js';
+import { ownerFor } from '../host/owner.js';
+import { withSuperuser } from '../host/superuser.js';
+import { directoryAt } from '../node/local-server.js';
+import type { Survey } from './survey.js';
+import type { Part } from './verdict.js';
+
+async function rulesOn({ client }: Session): Promise<readonly string[]> {
+  return (await readFileRules(client)).rules.map((row) => ruleText(ruleOfRow(row, placeText(row))));
+}
+
+export const lostRuleText = (line: string): string =>
+  `a client rule that the master lacks: ${maskRules(line).trim().replace(/\s+/g, ' ')}`;
+
+/** The workers' role does not exist yet, so this logs in as Patroni's superuser. */
+export async function compareRules({ dataDirectory, local }: Survey, leader: () => string): Promise<Part> {
+  const fallback = superuserOf(local);
+  const login = { owner: ownerFor(dataDirectory), username: undefined, dbname: 'postgres', fallback };
+  try {
+    const theirs = await withSession(withKeywords(leader(), { ...fallback, dbname: 'postgres' }), rulesOn);
+    const ours = await withSuperuser(directoryAt(dataDirectory), login, rulesOn);
+    return { lost: ours.filter((rule) => !theirs.includes(rule)).map(lostRuleText) };
+  } catch (error) {
+    return {
+      warnings: [
+        `the leader's pg_hba.conf replaces this one. Compare them yourself, because this command could not: ${maskedMessageOf(error)}`,
+      ],
+    };
+  }
+}
