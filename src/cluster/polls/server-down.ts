@@ -17,6 +17,7 @@ import { localPlatform } from '../../process/platform.js';
 import { hasServerProcess } from '../../process/processes.js';
 import { workerRuns } from '../../process/single-worker.js';
 import { isMarkedStopped } from '../../process/stop-mark.js';
+import { textOf } from '../../process/text-of.js';
 import { isUpgrading } from '../../process/upgrade-journal.js';
 import { CommandFailure } from '../../terminal/exit-codes.js';
 import { say } from '../../terminal/output.js';
@@ -50,7 +51,9 @@ export async function pollFromAnywhere(conninfo: string): Promise<PollFrom> {
     if (directory === null)
       throw new CommandFailure(error.exitCode, error.message, [...error.hints, unknownDirectory]);
     if (!hasServerProcess(directory.path)) return await pollFromElsewhere(directory, error);
-    if (error.kind !== 'timeout') throw error;
+    // A server that cannot start has processes during each attempt.
+    const isUp = /^(ready|standby)\s*$/m.test(textOf(join(directory.path, 'postmaster.pid')));
+    if (error.kind !== 'timeout' && isUp) throw error;
     const others = knownNodes(directory.path).filter(({ name }) => name !== nodeNameOf(directory));
     return await pollThroughOthers(others, error);
   }

@@ -2,8 +2,8 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import type { ProxyGap } from '../../postgres/reports/login-report.js';
-import { ProxyLists } from '../../proxy/proxy-lists.js';
 import type { Worker } from '../../worker/worker.js';
+import { ProxyLists } from '../http/proxy-lists.js';
 
 export interface ProxyWatchOptions {
   readonly nodeName: string;

@@ -75,6 +75,8 @@ cluster.step('data that cannot be moved stay, until --remove-old', async () => {
   assert.equal(code, 0, text);
   damaged.worker.start();
   await cluster.untilSettled(master.name);
+  const sql = `select from pg_replication_slots where active and slot_name like '%n1'`;
+  await until('n1 streams through its slot', async () => (await master.server.poll(sql)).length > 0);
 });
 
 cluster.step('a switchover names the base backups that it ends', async () => {

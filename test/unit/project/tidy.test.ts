@@ -216,6 +216,7 @@ const otherWrites: Readonly<Record<string, string>> = {
   'src/cli/store-bytecode.ts': 'writeFile',
   'src/setup/install-units/install-units.ts': 'mkdir rm writeFile',
   'src/setup/host/server-settings.ts': 'mkdtemp rm writeFile',
+  'src/cli/commands/proxy-config/files.ts': 'mkdtemp',
   'src/run/followed-log.ts': 'open',
   'src/run/pool/run-pool.ts': 'mkdtemp rm writeFile',
   'src/terminal/password-prompt.ts': 'open',

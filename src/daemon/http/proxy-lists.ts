@@ -1,8 +1,8 @@
 /** Which nodes each HAProxy knows. Its role checks list them, as in `/primary?proxy=NAME&nodes=A,B`. Pure. */
 
-import { addressOf } from '../core/detection/suspicion.js';
-import type { Voter } from '../core/model/types.js';
-import type { ProxyGap } from '../postgres/reports/login-report.js';
+import { addressOf } from '../../core/detection/suspicion.js';
+import type { Voter } from '../../core/model/types.js';
+import type { ProxyGap } from '../../postgres/reports/login-report.js';
 
 /** Above the longest --check-interval. */
 const maxAgeMs = 6000;
