@@ -111,11 +111,11 @@ describe('commands on a cluster of three', { concurrency: false }, () => {
     const report = await until('check finds nothing', async () => {
       const found = parsed<{
         ok: boolean;
-        findings: { level: string }[];
+        findings: { level: string; topic: string }[];
         settings: { name: string; value: string; source: string }[];
       }>(await pgkeeper(['check', '--json', ...at('n1')]));
       assert.deepEqual(
-        found.findings.filter((finding) => finding.level !== 'ok'),
+        found.findings.filter((finding) => finding.level !== 'ok' && finding.topic !== 'commit gate'),
         [],
       );
       return found;

@@ -33,6 +33,7 @@ describe('a switchover with clients behind PgBouncer', { concurrency: false }, (
       settings: {
         'pg_keeper.pgbouncer': bouncer.console,
         'pg_keeper.pgbouncer_timeout': '2s',
+        'pg_keeper.warm_timeout': '0',
         'pg_keeper.after_command': bouncer.afterCommand,
       },
     });
