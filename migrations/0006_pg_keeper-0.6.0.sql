@@ -527,6 +527,7 @@ create or replace trigger mark before insert or update on pgkeeper.hba
 create or replace function pgkeeper.keep_registry() returns event_trigger
 language plpgsql
 set search_path = pg_catalog, pg_temp
+set standard_conforming_strings = on
 as $$
 declare
   home    constant text := (select n.nspname from pg_extension e join pg_namespace n on n.oid = e.extnamespace where e.extname = 'dblink');
@@ -671,6 +672,9 @@ comment on function pgkeeper.keep_registry() is 'Refuses to drop the schema of d
 comment on trigger guard on pgkeeper.rebuilds is 'Keeps out members of pg_write_all_data.';
 
 comment on trigger guard_rows on pgkeeper.rebuilds is 'Keeps out their subscriptions.';
+
+comment on view pgkeeper.status is
+  'The cluster as this server sees it, one row per node and witness. Contacts no other server; see also health.';
 
 comment on view pgkeeper.health is 'One row: whether a failover would work now (NULL if unknown), who would take over, and otherwise why not.';
 
@@ -1183,3 +1187,6 @@ comment on column pgkeeper.node_info.is_nextmaster is 'Preferred next master; at
 
 comment on function pgkeeper.refresh_flags() is
   'Sets is_sync and is_nextmaster of all nodes from the configured synchronous_standby_names.';
+
+comment on view pgkeeper.status is
+  'The cluster as this server sees it, one row per node and witness. Contacts no other server.';

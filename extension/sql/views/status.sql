@@ -74,4 +74,4 @@ create view pgkeeper.status as
   order by s.seqno;
 
 comment on view pgkeeper.status is
-  'The cluster as this server sees it, one row per node and witness. Contacts no other server.';
+  'The cluster as this server sees it, one row per node and witness. Contacts no other server; see also health.';

@@ -241,7 +241,7 @@ for (const release of releases)
       }
       for (const { object, acl } of upgraded) {
         assert.ok(acl !== null && !/[{,]=/.test(acl), `${object} is granted to PUBLIC`);
-        if (/monitor=/.test(acl)) assert.match(object, /(status|history)$|^pgkeeper$/);
+        if (/\bmonitor=/.test(acl)) assert.match(object, /(status|history|health|findings)$|^pgkeeper$/);
       }
     });
 

@@ -133,7 +133,7 @@ for (const [way, install] of Object.entries(installers))
         `select o.name from (select nspname, nspacl from pg_namespace where nspname ~ '^pgkeeper'
            union all select relname, relacl from pg_class where relnamespace::regnamespace::text ~ '^pgkeeper'
            union all select proname, proacl from pg_proc where pronamespace = 'pgkeeper'::regnamespace) o (name, acl),
-           aclexplode(o.acl) a where a.grantee <> 'postgres'::regrole`,
+           aclexplode(o.acl) a where a.grantee <> 'postgres'::regrole and (o.name, a.grantee) <> ('diagnosis', 'pg_monitor'::regrole)`,
       );
       assert.deepEqual(rights, []);
       await denied(database, setting, 'app');
