@@ -206,7 +206,11 @@ function writeFlags(k: Keeper, turn: Turn, m: Master, registry: Registry): void 
   const streamedAt = m.streamingAt.get(m.nextMaster ?? '') ?? k.now;
   const isGone =
     k.now - streamedAt > failoverTimeMs(k.settings) && k.links.get(m.nextMaster ?? '')?.session !== 'open';
-  const nextMaster = isGone ? null : m.nextMaster;
+  // Clearing the flag raises the version. That shows on a witness that the master went on alone (I14).
+  const isAlone = registry.nodes.every(
+    ({ name }) => k.now - (m.streamingAt.get(name) ?? Number.NEGATIVE_INFINITY) > failoverTimeMs(k.settings),
+  );
+  const nextMaster = isGone || isAlone ? null : m.nextMaster;
   // add_node and del_node write is_sync too.
   const key = JSON.stringify([{ nextMaster }, syncNames, registry.nodes.map(({ seqno }) => seqno)]);
   if (key !== m.flagsSent && send(k, turn, ownLink(k), { kind: 'write-flags', nextMaster, syncNames }))
