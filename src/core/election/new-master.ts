@@ -36,6 +36,7 @@ export function newMaster(k: Keeper, oldMaster: string | null, fileWish: string 
     unservedSince: null,
     wishedMembers: [],
     streamingAt,
+    lastStreamedVersion: null,
     flushedTo: new Map(),
     senders: new Map(),
     sendersAt: Number.NEGATIVE_INFINITY,

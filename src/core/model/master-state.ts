@@ -57,6 +57,8 @@ export interface Master {
   /** Last time each node was seen streaming from us, and how far it had flushed then. */
   readonly streamingAt: Map<string, number>;
   readonly flushedTo: Map<string, Lsn>;
+  /** The last version of the cluster state under which a standby counted as streaming. */
+  lastStreamedVersion: number | null;
   /** The WAL senders that use a node's name or slot, by pid, and when the poll that listed them was sent. */
   senders: ReadonlyMap<number, Sender>;
   sendersAt: number;

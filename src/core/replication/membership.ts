@@ -17,11 +17,26 @@ import { flushedBy } from './established.js';
 export function decideMembership(k: Keeper, turn: Turn, m: Master): void {
   const { registry } = k;
   const own = ownLink(k);
-  if (registry === null || m.change !== null || !isIdle(own)) return;
+  if (registry === null) return;
+  const mustRecordAlone = isAloneUnrecorded(k, m, registry);
+  if (m.change !== null || !isIdle(own)) return;
   if (m.pending === null && m.establishedVersion === registry.version) {
-    if (!outdateFailoverRequests(k, turn, m) && !changeVoters(k, turn, m, registry))
+    if (mustRecordAlone) write(k, turn, votersOf(k));
+    else if (!outdateFailoverRequests(k, turn, m) && !changeVoters(k, turn, m, registry))
       writeFlags(k, turn, m, registry);
   } else if (isHeldUp(k, turn, m, registry)) removeVoters(k, turn, m, registry);
+}
+
+/**
+ * True if no standby has streamed for T, and the version is still the one from before. With sync off, only a
+ * newer version on a witness shows a returning standby that the master went on without it (I14).
+ */
+function isAloneUnrecorded(k: Keeper, m: Master, registry: Registry): boolean {
+  if (registry.syncWished > 0 || !registry.voters.some(({ kind }) => kind === 'witness')) return false;
+  const streamedAt = Math.max(...registry.nodes.map(({ name }) => m.streamingAt.get(name) ?? m.since));
+  if (k.now - streamedAt > failoverTimeMs(k.settings)) return m.lastStreamedVersion === registry.version;
+  m.lastStreamedVersion = registry.version;
+  return false;
 }
 
 /**
@@ -206,11 +221,7 @@ function writeFlags(k: Keeper, turn: Turn, m: Master, registry: Registry): void 
   const streamedAt = m.streamingAt.get(m.nextMaster ?? '') ?? k.now;
   const isGone =
     k.now - streamedAt > failoverTimeMs(k.settings) && k.links.get(m.nextMaster ?? '')?.session !== 'open';
-  // Clearing the flag raises the version. That shows on a witness that the master went on alone (I14).
-  const isAlone = registry.nodes.every(
-    ({ name }) => k.now - (m.streamingAt.get(name) ?? Number.NEGATIVE_INFINITY) > failoverTimeMs(k.settings),
-  );
-  const nextMaster = isGone || isAlone ? null : m.nextMaster;
+  const nextMaster = isGone ? null : m.nextMaster;
   // add_node and del_node write is_sync too.
   const key = JSON.stringify([{ nextMaster }, syncNames, registry.nodes.map(({ seqno }) => seqno)]);
   if (key !== m.flagsSent && send(k, turn, ownLink(k), { kind: 'write-flags', nextMaster, syncNames }))

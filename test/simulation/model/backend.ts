@@ -113,13 +113,7 @@ export function* runCommand(session: Session, command: Command, context: Backend
     case 'write-voters':
       return yield* write(session, context, (row) => ({ ...row, voters: command.voters }));
     case 'write-flags':
-      // The model makes no diagnosis. A placeholder stands for the node that one would name.
-      return yield* writeFlags(
-        session,
-        context,
-        command.nextMaster === undefined ? 'diagnosed' : command.nextMaster,
-        command.syncNames,
-      );
+      return yield* writeFlags(session, context, command.nextMaster ?? null, command.syncNames);
     case 'read-failover-request':
       return { kind: 'failover-request', acceptLoss: server.failoverRequest };
     case 'write-request':
