@@ -159,6 +159,8 @@ frontend judge
     bind ${judge}
 ${eachReader((label) => `http-request return status 200 if { srv_is_up(replica/${label}) } { req.fhdr(x-haproxy-server-state) -m sub "name=reader/${label};" }`)}
 ${eachReader((label) => `http-request return status 404 if { srv_is_up(alive/${label}) } { req.fhdr(x-haproxy-server-state) -m sub "name=reader/${label};" }`)}
+    # A node first takes no new connections. Those that still try to reach it then move on, and are not closed.
+    http-request return status 404 if { path /reader } { req.fhdr(x-haproxy-server-state) -m beg UP }
     http-request return status 503 if { path /reader }
     http-request return status 404 unless { nbsrv(primary) eq 1 }
 ${each((label) => `http-request return status 200 if { srv_is_up(primary/${label}) } { req.fhdr(x-haproxy-server-state) -m sub "name=verdict/${label};" }`)}

@@ -6,7 +6,6 @@ import { once } from 'node:events';
 import { chmodSync, cpSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe } from 'node:test';
-import { setTimeout as delay } from 'node:timers/promises';
 import { textOf } from '../../../src/process/text-of.js';
 import { freePort } from '../../../src/testbed/free-port.js';
 import { freshFolder } from '../../../src/testbed/owned-folder.js';
@@ -175,8 +174,6 @@ describe('the scripts of the chart', { concurrency: false, skip: whyNoHelm() || 
       DB_PGKEEPER_1_SERVICE_HOST: '::1',
       DB_PGKEEPER_2_SERVICE_HOST: '::1',
     });
-    // The readiness probe waits as long, for the first checks.
-    await delay(2000);
     for (const host of ['127.0.0.1', '[::1]']) {
       await until('the probe answers', async () => (await fetch(`http://${host}:${ports[8404]}/`)).ok);
       for (const port of [5000, 5001]) {

@@ -81,6 +81,8 @@ frontend judge
     {{- range $nodes }}
     http-request return status 404 if { srv_is_up(alive/{{ . }}) } { req.fhdr(x-haproxy-server-state) -m sub "name=reader/{{ . }};" }
     {{- end }}
+    # A node first takes no new connections. Those that still try to reach it then move on, and are not closed.
+    http-request return status 404 if { path /reader } { req.fhdr(x-haproxy-server-state) -m beg UP }
     http-request return status 503 if { path /reader }
     http-request return status 404 unless { nbsrv(primary) eq 1 }
     {{- range $nodes }}
