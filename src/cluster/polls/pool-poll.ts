@@ -10,8 +10,10 @@ import {
   withPoolPassword,
 } from '../../postgres/upkeep/pool-login.js';
 import type { LoadedSettings } from '../../settings/load.js';
+import { loadSettings } from '../../settings/load.js';
 import { type ParsedConsoles, parseConsoles } from '../../settings/pgbouncer.js';
 import { maskedMessageOf } from '../../text/error-text.js';
+import { loadRequestOf } from '../connection/settings-options.js';
 
 export interface PoolPoll {
   readonly ok: boolean;
@@ -44,12 +46,12 @@ export async function pollEach(conninfos: readonly string[], server: string): Pr
   );
 }
 
-/** An invalid setting is returned as one failed result. */
-export async function pollPools(settings: LoadedSettings, server: string): Promise<readonly PoolPoll[]> {
-  const consoles = consolesOf(settings);
+/** The master's worker pauses the pools, so the master's settings count. An invalid setting is one failed result. */
+export async function pollPools(master: string): Promise<readonly PoolPoll[]> {
+  const consoles = consolesOf(await loadSettings(loadRequestOf(master === '' ? {} : { dbname: master })));
   return consoles.kind === 'problem'
     ? [{ ok: false, text: `pg_keeper.pgbouncer: ${consoles.message}` }]
-    : pollEach(consoles.conninfos, server);
+    : pollEach(consoles.conninfos, master);
 }
 
 const pathTimeoutMs = 4000;

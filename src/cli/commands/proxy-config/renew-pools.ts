@@ -1,21 +1,16 @@
 /** `proxy-config --renew-pools`: makes every pool replace its sessions on the master, with their prepared statements. */
 
 import type { Session } from '../../../cluster/connection/session.js';
-import { loadRequestOf } from '../../../cluster/connection/settings-options.js';
 import { pollPools } from '../../../cluster/polls/pool-poll.js';
 import { placeOf } from '../../../core/formats/conninfo.js';
 import { queryWithDeadline } from '../../../postgres/client/connect.js';
 import { oldTransactions, withConsole } from '../../../postgres/upkeep/pool-console.js';
-import { loadSettings } from '../../../settings/load.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../../../terminal/exit-codes.js';
 import { print, printJson, say } from '../../../terminal/output.js';
 import { maskedMessageOf } from '../../../text/error-text.js';
 
 export async function renewPools(master: Session, timeoutMs: number, json: boolean): Promise<ExitCode> {
-  const pools = await pollPools(
-    await loadSettings(loadRequestOf({ dbname: master.conninfo })),
-    master.conninfo,
-  );
+  const pools = await pollPools(master.conninfo);
   const [renewed, problems]: [string[], string[]] = [[], []];
   await Promise.all(
     pools.map(async ({ login, text, isStopped }) => {

@@ -3,7 +3,9 @@
 import { type ConnectionOptions, conninfoOf } from '../../../cluster/connection/connection-options.js';
 import { masterProblem, observationOf } from '../../../cluster/diagnosis/moves/readiness.js';
 import { onMaster } from '../../../cluster/polls/on-master.js';
+import { pollPools } from '../../../cluster/polls/pool-poll.js';
 import { readConfiguration } from '../../../cluster/requests/pending-configuration.js';
+import { verifyPools } from '../../../cluster/requests/verify-pools.js';
 import { agrees } from '../../../terminal/confirmation.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../../../terminal/exit-codes.js';
 import { counted, print, printJson, say } from '../../../terminal/output.js';
@@ -45,7 +47,8 @@ export async function runRestart(node: string | undefined, options: RestartOptio
     plan.nodes.end();
     return runRestart(node, { ...options, inPlace: true });
   }
-  if (options.dryRun !== true && plan.steps.length > 0) return carryOut(plan, timeoutMs, isJson);
+  if (options.dryRun !== true && plan.steps.length > 0)
+    return carryOut(plan, conninfoOf(options), timeoutMs, isJson);
   const state = options.dryRun === true ? 'planned' : 'done';
   if (isJson) printJson(reportOf(plan, { state, done: 0, master: plan.master, reason: null }));
   else if (plan.steps.length === 0) print('nothing to restart');
@@ -63,7 +66,7 @@ async function prefersInPlace({ losesData, master }: Plan, options: RestartOptio
   return isWatched && options.dryRun !== true && agrees(`Restart ${master} in place, without a switchover?`);
 }
 
-async function carryOut(plan: Plan, timeoutMs: number, isJson: boolean): Promise<ExitCode> {
+async function carryOut(plan: Plan, conninfo: string, timeoutMs: number, isJson: boolean): Promise<ExitCode> {
   const { steps, nodes } = plan;
   let { master } = plan;
   let done = 0;
@@ -90,6 +93,7 @@ async function carryOut(plan: Plan, timeoutMs: number, isJson: boolean): Promise
     nodes.end();
   }
   await warnOfPending(plan);
+  if (master !== plan.master) await verifyPools(await pollPools(conninfo).catch(() => []), conninfo, master);
   if (isJson) printJson(reportOf(plan, { state: 'done', done, master, reason: null }));
   else print(`restarted ${counted(done, 'node')}; the master is ${master}`);
   return exitCodes.done;

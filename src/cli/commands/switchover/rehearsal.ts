@@ -13,13 +13,14 @@ import { rehearsalOf } from '../../../cluster/diagnosis/moves/switchover.js';
 import { pollCluster } from '../../../cluster/polls/cluster-poll.js';
 import { pollMoveFacts } from '../../../cluster/polls/move-facts.js';
 import { isRefusal, onMaster } from '../../../cluster/polls/on-master.js';
+import { pollPools } from '../../../cluster/polls/pool-poll.js';
 import { controlLayoutOf } from '../../../core/formats/postgres-versions.js';
 import { UnknownFormat } from '../../../core/formats/unknown-format.js';
 import type { Registry } from '../../../core/model/types.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../../../terminal/exit-codes.js';
 import { print, printJson, say } from '../../../terminal/output.js';
 import { unknownNode } from '../../../terminal/unknown-node.js';
-import { pollPoolsOf, poolWarnings } from './pools.js';
+import { poolWarnings } from './pools.js';
 
 export interface SwitchoverOptions extends ConnectionOptions {
   readonly json?: boolean;
@@ -47,7 +48,7 @@ export async function rehearse(target: string | null, options: SwitchoverOptions
       'On the master: pgkeeper add-node NAME CONNINFO',
     ]);
   if (target !== null) refuseTarget(cluster.registry, target);
-  const pools = await pollPoolsOf(conninfo);
+  const pools = await pollPools(conninfo);
   const judged = rehearsalOf(cluster, target);
   const further = [
     ...pools.filter(({ isStopped }) => !isStopped),

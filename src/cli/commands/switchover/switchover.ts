@@ -8,12 +8,14 @@ import { answerBoundMs } from '../../../cluster/connection/session.js';
 import { sqlFailure } from '../../../cluster/connection/sql-failure.js';
 import { pollAsked } from '../../../cluster/polls/cluster-poll.js';
 import { onMaster } from '../../../cluster/polls/on-master.js';
+import { pollPools } from '../../../cluster/polls/pool-poll.js';
 import {
   type RequestRow,
   saidOnce,
   switchoverQuery,
   untilFinished,
 } from '../../../cluster/requests/switchover-request.js';
+import { verifyPools } from '../../../cluster/requests/verify-pools.js';
 import { WarmingLines } from '../../../cluster/requests/warming-lines.js';
 import { replicaNamed } from '../../../core/model/replicas.js';
 import { queryWithDeadline } from '../../../postgres/client/connect.js';
@@ -24,7 +26,7 @@ import { timeoutOf } from '../../../terminal/timeout-option.js';
 import { unknownNode } from '../../../terminal/unknown-node.js';
 import { backLine, type FormerMaster, untilBack } from './former-master.js';
 import { warnOfLosses } from './losses.js';
-import { pollPoolsOf, poolWarnings, verifyPools } from './pools.js';
+import { poolWarnings } from './pools.js';
 import { rehearse, type SwitchoverOptions } from './rehearsal.js';
 
 interface NodeRow extends FormerMaster {
@@ -52,7 +54,7 @@ export async function runSwitchover(
   const { id, nodes, master, warnings, pools } = await onMaster(conninfoOf(options), async (session) => {
     const { client, conninfo } = session;
     const losses = await warnOfLosses(conninfo, target, timeoutMs);
-    const pools = await pollPoolsOf(conninfo).catch(() => []);
+    const pools = await pollPools(conninfo).catch(() => []);
     const ofPools = await poolWarnings(pools, conninfo);
     for (const text of ofPools) say(`warning: ${text}`);
     const warnings = [...losses, ...ofPools];

@@ -1,0 +1,29 @@
+/** Tests the clients' path after a change of master. */
+
+import { placeOf } from '../../core/formats/conninfo.js';
+import { targetOf } from '../../postgres/client/connect.js';
+import { isOwnPool } from '../../postgres/upkeep/pool-login.js';
+import { say } from '../../terminal/output.js';
+import { poolPathFix } from '../../text/proxy-advice.js';
+import { type PoolPoll, pathProblem } from '../polls/pool-poll.js';
+
+/** Says whether each pool reaches the new master. Returns the printed warnings. */
+export async function verifyPools(
+  pools: readonly PoolPoll[],
+  master: string,
+  target: string | null,
+): Promise<readonly string[]> {
+  const found = pools
+    .flatMap(({ login }) => login ?? [])
+    .filter(isOwnPool)
+    .map(async (login) => {
+      const problem = await pathProblem(login, targetOf(master).database, target);
+      say(
+        problem === null
+          ? `the pool ${placeOf(login)} reaches ${target}`
+          : `warning: ${problem}; ${poolPathFix}`,
+      );
+      return problem ?? [];
+    });
+  return (await Promise.all(found)).flat();
+}
