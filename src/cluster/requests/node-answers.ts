@@ -61,8 +61,8 @@ export class NodeAnswers {
     this.#master = master;
   }
 
-  async read(): Promise<Answers> {
-    const cluster = await pollCluster(this.#master, null, false, { deadlineMs: masterDeadlineMs });
+  async read(withReplicas = false): Promise<Answers> {
+    const cluster = await pollCluster(this.#master, null, withReplicas, { deadlineMs: masterDeadlineMs });
     if (cluster === null)
       throw new CommandFailure(exitCodes.refused, 'no node is registered', [
         'On the master: pgkeeper add-node NAME CONNINFO',

@@ -18,6 +18,7 @@ import {
   readStoredSettings,
 } from '../../../postgres/registry/cluster-settings.js';
 import { foreignRowsText } from '../../../postgres/registry/foreign-rows.js';
+import { readArchiveSetting } from '../../../process/archive/archive-access.js';
 import { riskWarnings } from '../../../settings/cluster/risks.js';
 import { type ExitCode, exitCodes } from '../../../terminal/exit-codes.js';
 import { print, printJson, say } from '../../../terminal/output.js';
@@ -75,7 +76,7 @@ async function change(
   given: Changes,
   timeoutMs: number,
 ): Promise<Result> {
-  const { cluster, nodes } = await answers.read();
+  const { cluster, nodes } = await answers.read(Object.hasOwn(given, readArchiveSetting));
   await beginChange(master, cluster, 'set');
   const gates = nodes.flatMap(({ poll }) => (poll === null ? [] : [poll.observation.gate?.state]));
   const { changes, warnings: completions } = keepingGate(withCommonCommand(given, { cluster, nodes }), gates);
