@@ -32,10 +32,7 @@ cluster.step("the README's lines work as root", async () => {
   await until(
     'check is content',
     async () =>
-      assert.match(
-        await first.run('pgkeeper check'),
-        /0 problems, 0 warnings|docs\/gate.md\s+0 problems, 1 warning/,
-      ) ?? true,
+      assert.match(await first.run('pgkeeper check'), /docs\/gate.md\s+0 problems, 1 warning\b/) ?? true,
   );
   assert.doesNotMatch(await first.run('journalctl -u pgkeeper'), /WatchdogSec/);
 });

@@ -115,8 +115,10 @@ describe('commands on a cluster of three', { concurrency: false }, () => {
         settings: { name: string; value: string; source: string }[];
       }>(await pgkeeper(['check', '--json', ...at('n1')]));
       assert.deepEqual(
-        found.findings.filter((finding) => finding.level !== 'ok' && finding.topic !== 'commit gate'),
-        [],
+        found.findings
+          .filter((finding) => finding.level !== 'ok')
+          .map(({ level, topic }) => `${level}: ${topic}`),
+        ['warning: commit gate'],
       );
       return found;
     });

@@ -22,7 +22,7 @@ const context: ServerContext = {
 };
 
 function bad(findings: readonly Finding[]): readonly Finding[] {
-  return findings.filter((finding) => finding.level !== 'ok' && finding.topic !== 'commit gate');
+  return findings.filter((finding) => finding.level !== 'ok');
 }
 
 function judged(

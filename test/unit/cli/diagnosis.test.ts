@@ -39,12 +39,12 @@ test('what a server without a free connection would show is unknown, and no prob
     const diagnosis = diagnose({ cluster });
     return [...diagnosis.findings, ...verdictFindings(diagnosis.forecast, diagnosis.findings)];
   };
-  const unknown = findingsOf(clusterOf({ n2: full, n3: full })).filter(
-    ({ level, topic }) => level !== 'ok' && topic !== 'commit gate',
-  );
+  const unknown = findingsOf(clusterOf({ n2: full, n3: full })).filter(({ level }) => level !== 'ok');
   assert.deepEqual(
     unknown.map(({ level, topic, text }) => `${level} ${topic} ${/is unknown/.test(text)}`),
-    ['reachability', 'reachability', 'lease', 'failover'].map((topic) => `warning ${topic} true`),
+    ['reachability', 'reachability', 'lease', 'commit gate', 'failover'].map(
+      (topic) => `warning ${topic} ${topic !== 'commit gate'}`,
+    ),
   );
   assert.equal(findingsOf(clusterOf({ n2: lost, n3: lost })).at(-1)?.level, 'problem');
   assert.equal(findingsOf(clusterOf({ n2: lost, n3: full })).at(-1)?.level, 'problem');
