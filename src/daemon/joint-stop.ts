@@ -2,7 +2,9 @@
  * Keeps a stopping worker for the handover, if systemd stops its server too. systemd orders only jobs that are
  * queued together, and `systemctl stop pgkeeper postgresql` queues them one after the other.
  */
+
 import { setTimeout as delay } from 'node:timers/promises';
+import { pollUntil } from '../poll-until.js';
 import { runningPostmaster } from '../process/postmaster.js';
 import { jointJobsMs } from '../process/systemd/installed-units.js';
 import type { ServerUnit } from '../process/systemd/server-unit.js';
@@ -29,18 +31,13 @@ export async function awaitJointStop(options: JointStopOptions): Promise<void> {
   const { settings, unit, service, preparesUnitStop } = options;
   if (!unit.isInstalled) return;
   await delay(jointJobsMs);
-  await waitWhile(
+  await pollUntil(
+    { everyMs: pollMs, timeoutMs: announcementBoundMs },
     async () =>
-      unit.expectsAnnouncement() && (await runningPostmaster(settings.dataDirectory ?? '')) !== null,
-    announcementBoundMs,
+      !unit.expectsAnnouncement() || (await runningPostmaster(settings.dataDirectory ?? '')) === null,
   );
   if (!preparesUnitStop()) return;
   const boundMs = unitStopBoundMs(settings.shutdownTimeoutMs);
   service.extendTimeout(boundMs + exitMs);
-  await waitWhile(preparesUnitStop, boundMs);
-}
-
-async function waitWhile(holds: () => boolean | Promise<boolean>, boundMs: number): Promise<void> {
-  const until = performance.now() + boundMs;
-  while (performance.now() < until && (await holds())) await delay(pollMs);
+  await pollUntil({ everyMs: pollMs, timeoutMs: boundMs }, () => !preparesUnitStop());
 }

@@ -1,10 +1,10 @@
 /** `pgkeeper worker --handover`: when the master's worker is told to stop, it runs a switchover first. */
 
-import { setTimeout as delay } from 'node:timers/promises';
 import { warningText } from '../cluster/diagnosis/finding.js';
 import { switchoverLosses } from '../cluster/diagnosis/moves/switchover.js';
 import { readMoveFacts, searchBoundsMs } from '../cluster/polls/move-facts.js';
 import { untilFinished } from '../cluster/requests/switchover-request.js';
+import { pollUntil } from '../poll-until.js';
 import { openClient, queryWithDeadline } from '../postgres/client/connect.js';
 import { wholeConninfo } from '../postgres/client/node-address.js';
 import type { Settings } from '../settings/settings.js';
@@ -40,8 +40,11 @@ export async function handOver(
     }
     log(`handover: ${request?.state ?? 'not finished'}${request === null ? '' : `, ${request.reason}`}`);
     // Wait until the local server is a standby. No other worker would bring it back.
-    while (request?.state === 'done' && state().name !== 'standby:connected' && performance.now() < until)
-      await delay(pollMs);
+    if (request?.state === 'done')
+      await pollUntil(
+        { everyMs: pollMs, timeoutMs: until - performance.now() },
+        () => state().name === 'standby:connected',
+      );
   } catch (error) {
     log(`not handed over: ${messageOf(error)}`);
   }

@@ -4,7 +4,6 @@
  * `pgkeeper run` is handled in the same way.
  */
 
-import { setTimeout as delay } from 'node:timers/promises';
 import { type Session, withSession } from '../cluster/connection/session.js';
 import { warningText } from '../cluster/diagnosis/finding.js';
 import { handoverTarget } from '../cluster/diagnosis/moves/handover.js';
@@ -13,6 +12,7 @@ import { type ClusterPoll, pollCluster } from '../cluster/polls/cluster-poll.js'
 import { pollMoveFacts, searchBoundsMs } from '../cluster/polls/move-facts.js';
 import { untilFinished } from '../cluster/requests/switchover-request.js';
 import { openRequest } from '../core/model/plan.js';
+import { pollUntil } from '../poll-until.js';
 import { queryWithDeadline } from '../postgres/client/connect.js';
 import { runningPostmaster } from '../process/postmaster.js';
 import type { ServerControl } from '../process/server-control.js';
@@ -53,8 +53,7 @@ export async function beforeUnitStop(options: UnitStopOptions): Promise<void> {
   const { settings, unit, control, watch, log } = options;
   if (control.isStoppingByCommand()) return;
   // Any user can call the worker. Only root can cause a stop job.
-  for (const until = performance.now() + socketBoundMs; !unit.hasStopJob(); await delay(pollMs))
-    if (performance.now() > until) return;
+  if (!(await pollUntil({ everyMs: pollMs, timeoutMs: socketBoundMs }, () => unit.hasStopJob()))) return;
   unit.noteStopJob();
   const dataDirectory = settings().dataDirectory ?? '';
   if ((await runningPostmaster(dataDirectory)) === null) return;
@@ -89,7 +88,10 @@ export async function beforeWorkerStop(options: UnitStopOptions, isFollowing: ()
   const deadline = performance.now() + handoverBoundMs(options.settings());
   try {
     await leaveCluster(withHandover(options), deadline);
-    while (!isFollowing() && !options.unit.hasStopJob() && performance.now() < deadline) await delay(pollMs);
+    await pollUntil(
+      { everyMs: pollMs, timeoutMs: deadline - performance.now() },
+      () => isFollowing() || options.unit.hasStopJob(),
+    );
   } catch (error) {
     options.log(`the worker stops without a handover: ${maskedMessageOf(error)}`);
   }

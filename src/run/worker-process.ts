@@ -1,8 +1,8 @@
-/** Keeps the worker of `pgkeeper run` running. The guard and the server outlive a worker that dies. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Logger } from '../logging.js';
+import { pollUntil } from '../poll-until.js';
 import { leaveSignal, workerPid, workerRuns } from '../process/single-worker.js';
 
 /** A worker that ends sooner has failed at its start, and would fail again at once. */
@@ -57,11 +57,10 @@ export class WorkerProcess {
   /** SIGHUP would end a worker that is still loading. It has its handler once it has claimed the data directory. */
   async reload(): Promise<void> {
     const child = this.#child;
-    const until = performance.now() + claimBoundMs;
-    while (child !== null && this.#child === child && performance.now() < until) {
-      if (await workerRuns(this.#dataDirectory).catch(() => false)) break;
-      await delay(50);
-    }
+    await pollUntil(
+      { everyMs: 50, timeoutMs: claimBoundMs },
+      () => child === null || this.#child !== child || workerRuns(this.#dataDirectory).catch(() => false),
+    );
     child?.kill('SIGHUP');
   }
 

@@ -1,9 +1,11 @@
 /** `pgkeeper password`: changes or restores the password of the workers' role, on hosts from `init` and `join`. */
+
 import { resolve } from 'node:path';
 import pg from 'pg';
 import { withSession } from '../../cluster/connection/session.js';
 import { answered, type ClusterPoll, pollWithReplicas } from '../../cluster/polls/cluster-poll.js';
 import { keywordOf, withKeywords } from '../../core/formats/conninfo.js';
+import { pollUntil } from '../../poll-until.js';
 import { targetOf } from '../../postgres/client/connect.js';
 import { scramVerifier } from '../../postgres/client/new-password.js';
 import { passwordFromFile } from '../../postgres/client/passfile.js';
@@ -24,7 +26,6 @@ import { directoryAt } from '../../setup/node/local-server.js';
 import { type ExitCode, exitCodes, refused, wrongUsage } from '../../terminal/exit-codes.js';
 import { askPassword, passwordInFile } from '../../terminal/given-password.js';
 import { printJson, say } from '../../terminal/output.js';
-import { whileItGetsOn } from '../../terminal/patience.js';
 import { timeoutOf } from '../../terminal/timeout-option.js';
 
 export type PasswordStep = 'prepare' | 'apply' | 'restore';
@@ -108,21 +109,20 @@ async function apply(local: Local, timeoutMs: number, username: string | undefin
       'If the change is not finished already, run pgkeeper password prepare on every host first.',
     ]);
   await withSession(login, async (master) => {
-    const patience = { progress: () => '', timeoutMs };
     let unprepared = '';
-    await whileItGetsOn(patience, pollMs, async () => {
+    await pollUntil({ timeoutMs, everyMs: pollMs }, async () => {
       const cluster = await pollWithReplicas(master);
       unprepared = cluster === null ? '' : namesUnprepared(cluster, prepared).join(', ');
-      return unprepared === '' || null;
+      return unprepared === '';
     });
     if (unprepared !== '')
       throw refused(`the same new password is not prepared on ${unprepared}; nothing was changed`, [
         'Run pgkeeper password prepare there. Its server must run, with a worker of release 0.6.0 or newer.',
       ]);
     await alterRole(local, prepared.next, username);
-    const isFinished = async (): Promise<true | null> => (await readPrepared(passfile)) === null || null;
+    const isFinished = async (): Promise<boolean> => (await readPrepared(passfile)) === null;
     say(`the role ${role} has the new password`);
-    if (await whileItGetsOn(patience, pollMs, isFinished)) return;
+    if (await pollUntil({ timeoutMs, everyMs: pollMs }, isFinished)) return;
     say(
       'some servers still have the old one, and the workers keep using it there. A delayed replica follows after its delay. On a witness, run ALTER ROLE yourself',
     );

@@ -4,7 +4,6 @@
  * cluster state has no pause.
  */
 
-import { setTimeout as delay } from 'node:timers/promises';
 import { call } from '../../cluster/connection/call.js';
 import { type ConnectionOptions, conninfoOf } from '../../cluster/connection/connection-options.js';
 import { type Session, withReusedSession } from '../../cluster/connection/session.js';
@@ -12,6 +11,7 @@ import { pollCluster } from '../../cluster/polls/cluster-poll.js';
 import { onMaster } from '../../cluster/polls/on-master.js';
 import { pauseCluster } from '../../cluster/requests/pause.js';
 import { pauseOf } from '../../core/model/plan.js';
+import { pollUntil } from '../../poll-until.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
 import { printJson, say } from '../../terminal/output.js';
 import { timeoutOf } from '../../terminal/timeout-option.js';
@@ -47,16 +47,13 @@ export async function runResume(options: ResumeOptions): Promise<ExitCode> {
     const changed = await call(session.client, 'select pgkeeper.resume($1) as done', [
       options.masterIsDown === true,
     ]);
-    const until = performance.now() + timeoutMs;
-    while (changed && !(await isOver(session))) {
-      if (performance.now() > until)
-        throw new CommandFailure(
-          exitCodes.timeout,
-          `the pause is not over after ${options.timeout}: only the worker of a master that holds a majority of the votes can end it`,
-          ['pgkeeper status shows the votes, and pgkeeper explain shows what blocks a promotion.'],
-        );
-      await delay(pollMs);
-    }
+    if (changed && !(await pollUntil({ everyMs: pollMs, timeoutMs }, () => isOver(session))))
+      throw new CommandFailure(
+        exitCodes.timeout,
+        `the pause is not over after ${options.timeout}: only the worker of a master that holds a majority of the votes can end it`,
+        ['pgkeeper status shows the votes, and pgkeeper explain shows what blocks a promotion.'],
+      );
+
     if (options.json === true) printJson({ paused: false, changed });
     say(changed ? 'the pause is over' : 'the cluster is not paused');
     return exitCodes.done;

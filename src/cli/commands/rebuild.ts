@@ -9,12 +9,12 @@ import { rebuildProblem, serverObservation } from '../../cluster/diagnosis/moves
 import { type ClusterPoll, nodeOf, pollWithReplicas } from '../../cluster/polls/cluster-poll.js';
 import { onMaster } from '../../cluster/polls/on-master.js';
 import { pollFromAnywhere } from '../../cluster/polls/server-down.js';
+import { pollUntil } from '../../poll-until.js';
 import { type RebuildReport, readRebuild } from '../../postgres/registry/rebuilds.js';
 import { findMaster } from '../../process/known-nodes.js';
 import { confirm } from '../../terminal/confirmation.js';
 import { CommandFailure, type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
 import { printJson, say } from '../../terminal/output.js';
-import { whileItGetsOn } from '../../terminal/patience.js';
 import { timeoutOf } from '../../terminal/timeout-option.js';
 
 export interface RebuildOptions extends ConnectionOptions {
@@ -93,11 +93,11 @@ async function follow(master: MasterReader, node: string, timeoutMs: number): Pr
       `${node} is not rebuilt: ${detail}`,
     );
   let position = '';
-  const streams = await whileItGetsOn({ progress: () => position, timeoutMs }, pollMs, async () => {
+  const streams = await pollUntil({ progress: () => position, timeoutMs, everyMs: pollMs }, async () => {
     const cluster = await master.read(pollWithReplicas);
     const seen = cluster && serverObservation(cluster, node);
     position = String(seen?.replayed);
-    return seen?.walReceiver?.status === 'streaming' || seen?.isDelayed === true || null;
+    return seen?.walReceiver?.status === 'streaming' || seen?.isDelayed === true;
   });
   if (streams === null)
     throw new CommandFailure(exitCodes.timeout, `${node} has its copy, but does not stream yet`, [

@@ -1,6 +1,5 @@
 /** `pgkeeper zone`: puts a server into a zone, waits until commits follow that, and says what it costs. */
 
-import { setTimeout as delay } from 'node:timers/promises';
 import { type ConnectionOptions, conninfoOf } from '../../cluster/connection/connection-options.js';
 import type { Session } from '../../cluster/connection/session.js';
 import { warningText } from '../../cluster/diagnosis/finding.js';
@@ -22,6 +21,7 @@ import { parseStandbyNames } from '../../core/formats/standby-names.js';
 import { replicaNamed } from '../../core/model/replicas.js';
 import { areCommitsInTwoZones } from '../../core/model/zones.js';
 import { autoNeeded } from '../../core/replication/sync-plan.js';
+import { readUntil } from '../../poll-until.js';
 import { type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
 import { printJson, say } from '../../terminal/output.js';
 import { checkZone } from '../../terminal/zone-option.js';
@@ -61,10 +61,11 @@ export async function runZone(node: string, wanted: string, options: ZoneOptions
 
 /** The zone is stored at this point, so a failed poll does not fail the command. */
 async function settled(session: Session): Promise<ClusterPoll | null> {
-  for (const endsAt = performance.now() + settleMs; ; await delay(pollMs)) {
-    const cluster = await pollCluster(session).catch(() => null);
-    if (cluster === null || isSettled(cluster) || performance.now() > endsAt) return cluster;
-  }
+  return readUntil(
+    { everyMs: pollMs, timeoutMs: settleMs },
+    () => pollCluster(session).catch(() => null),
+    (cluster) => cluster === null || isSettled(cluster),
+  );
 }
 
 function isSettled(cluster: ClusterPoll): boolean {

@@ -1,7 +1,7 @@
 /** Asks every node what its worker has checked and applied, through the registered conninfos. */
 
-import { setTimeout as delay } from 'node:timers/promises';
 import { hasFlushed } from '../../core/model/types.js';
+import { readUntil } from '../../poll-until.js';
 import { classifyFailure } from '../../postgres/client/failure.js';
 import { KeptSession } from '../../postgres/client/kept-session.js';
 import { unavailableBy } from '../../postgres/client/optional-objects.js';
@@ -74,12 +74,7 @@ export class NodeAnswers {
 
   /** Returns the first answers that are `done`, or the last ones when the time is up. */
   async until(timeoutMs: number, done: (answers: Answers) => boolean): Promise<Answers> {
-    const endsAt = performance.now() + timeoutMs;
-    for (;;) {
-      const answers = await this.read();
-      if (done(answers) || performance.now() >= endsAt) return answers;
-      await delay(pollMs);
-    }
+    return readUntil({ everyMs: pollMs, timeoutMs }, () => this.read(), done);
   }
 
   end(): void {

@@ -1,8 +1,8 @@
 /** The connections of a restart or a stop. Every server goes down at some point, so none of them is relied on. */
 
 import { randomBytes } from 'node:crypto';
-import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
+import { pollUntil } from '../../poll-until.js';
 import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
 import { KeptSession } from '../../postgres/client/kept-session.js';
 import { withReusedClient } from '../../postgres/client/reused-sessions.js';
@@ -67,12 +67,9 @@ export class Nodes {
     return this.on(name, async (client) => {
       const token = newToken();
       await sendRequest(client, { kind, token });
-      for (const until = performance.now() + answerWithinMs; performance.now() < until; ) {
-        await delay(answerPollMs);
-        const answer = await readAnswer(client, token);
-        if (answer !== null) return answer;
-      }
-      return null;
+      return await pollUntil({ everyMs: answerPollMs, timeoutMs: answerWithinMs }, () =>
+        readAnswer(client, token),
+      );
     });
   }
 

@@ -1,11 +1,6 @@
-/**
- * Checks whether a server can be the source of a rewind. Only permanent obstacles count, because the fallback
- * is a full copy. Transient ones (no connection, too many connections, a slow checkpoint) are thrown, and the
- * rejoin is retried.
- */
-import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
 import { serverMajorSql, since } from '../../core/formats/postgres-versions.js';
+import { pollUntil } from '../../poll-until.js';
 import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
 import { classifyFailure } from '../../postgres/client/failure.js';
 import { messageOf } from '../../text/error-text.js';
@@ -109,13 +104,8 @@ export async function settleTimeline(
     if (kind !== 'statement-timeout' && kind !== 'privilege') throw error;
     mayAsk = kind !== 'privilege';
   }
-  while (!(await isSettled())) {
-    if (performance.now() > until) {
-      const what = `the master has written no checkpoint since its promotion, in ${Math.round(boundMs / 60_000)} min`;
-      if (mayAsk) throw new Error(what);
-      return `${what}; grant pg_checkpoint to the role`;
-    }
-    await delay(pauseMs);
-  }
-  return null;
+  if (await pollUntil({ everyMs: pauseMs, timeoutMs: until - performance.now() }, isSettled)) return null;
+  const what = `the master has written no checkpoint since its promotion, in ${Math.round(boundMs / 60_000)} min`;
+  if (mayAsk) throw new Error(what);
+  return `${what}; grant pg_checkpoint to the role`;
 }

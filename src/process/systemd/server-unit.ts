@@ -1,14 +1,8 @@
-/**
- * Starts the server in its systemd unit, and knows whether root has stopped that unit.
- *
- * The server's user has no right to call systemctl. It connects to a socket, for which systemd starts that one
- * unit. The socket is PartOf= the unit, so every stop job removes it, even if the server is down at that time.
- * A crash does not remove it, and neither does a stop by the worker.
- */
 import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { pollUntil } from '../../poll-until.js';
 import { messageOf } from '../../text/error-text.js';
 import { readDataDirectory } from '../data-directory.js';
 import { runningPostmaster } from '../postmaster.js';
@@ -145,9 +139,10 @@ export class ServerUnit {
     const running = await runningPostmaster(this.#options.dataDirectory());
     if (running === null || this.isOutside(running.pid)) return;
     const leftMs = Math.min(startJobBoundMs, Number(running.startedAt) * 1000 + startJobBoundMs - Date.now());
-    const until = performance.now() + leftMs;
-    while (!existsSync(startedMark) && !this.hasStopJob() && performance.now() < until)
-      await delay(readyPollMs);
+    await pollUntil(
+      { everyMs: readyPollMs, timeoutMs: leftMs },
+      () => existsSync(startedMark) || this.hasStopJob(),
+    );
   }
 
   /** Keeps systemd from starting the server while `work` stops it and changes its data. */

@@ -6,10 +6,10 @@
 import type pg from 'pg';
 import { connect } from '../../cluster/connection/session.js';
 import { slotNameOf } from '../../core/formats/slot-names.js';
+import { pollUntil } from '../../poll-until.js';
 import { lastValue } from '../../process/configuration-file.js';
 import { reloadBySignal } from '../../process/reload.js';
 import { parseSetting, settingsTable } from '../../settings/settings.js';
-import { whileItGetsOn } from '../../terminal/patience.js';
 import type { Step } from '../host/plan.js';
 import { removeSettings } from '../host/server-settings.js';
 import { managersSlot } from '../node/former-manager.js';
@@ -66,13 +66,15 @@ async function untilWalIsKept(client: pg.Client, { server }: PreparedJoin, name:
     from (select) one left join pg_replication_slots s on s.slot_name = $1
       left join pg_stat_replication r on r.application_name = $2`;
   const until = performance.now() + newSlotBoundMs;
-  const patience = { progress: () => replayOf(server.dataDirectory), timeoutMs: server.timeoutMs };
-  const isSafe = await whileItGetsOn(patience, 100, async () => {
-    const { hasSlot, isKept, manages, hasWorker } = (await client.query(sql, [slotNameOf(name), name]))
-      .rows[0];
-    const isComing = hasWorker && parseSetting(settingsTable.manageSlots, manages);
-    return (hasSlot ? isKept : !isComing || performance.now() > until) || null;
-  });
+  const isSafe = await pollUntil(
+    { progress: () => replayOf(server.dataDirectory), timeoutMs: server.timeoutMs, everyMs: 100 },
+    async () => {
+      const { hasSlot, isKept, manages, hasWorker } = (await client.query(sql, [slotNameOf(name), name]))
+        .rows[0];
+      const isComing = hasWorker && parseSetting(settingsTable.manageSlots, manages);
+      return hasSlot ? isKept : !isComing || performance.now() > until;
+    },
+  );
   if (isSafe === null) throw new Error(`${name} has not received the WAL up to the start of its new slot`);
 }
 
@@ -90,8 +92,8 @@ async function dropOnMaster(
   { server }: PreparedJoin,
   slots: readonly string[],
 ): Promise<void> {
-  const isGone = await whileItGetsOn({ progress: () => '', timeoutMs: server.timeoutMs }, 100, async () => {
-    return (await dropUnused(client, (slot) => slots.includes(slot))) === 0 || null;
+  const isGone = await pollUntil({ timeoutMs: server.timeoutMs, everyMs: 100 }, async () => {
+    return (await dropUnused(client, (slot) => slots.includes(slot))) === 0;
   });
   if (isGone === null)
     throw new Error(`a client still streams from the master through ${slots.join(' or ')}`);

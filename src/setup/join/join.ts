@@ -5,6 +5,7 @@ import { localCause } from '../../cluster/polls/why-not-streaming.js';
 import { waitForVote } from '../../cluster/requests/vote-wait.js';
 import { withKeywords } from '../../core/formats/conninfo.js';
 import { holdNames } from '../../core/model/types.js';
+import { pollUntil, readUntil } from '../../poll-until.js';
 import { targetOf } from '../../postgres/client/connect.js';
 import { KeptSession } from '../../postgres/client/kept-session.js';
 import { canReplace } from '../../process/copy/replacement.js';
@@ -14,7 +15,6 @@ import { shellWord } from '../../terminal/command-advice.js';
 import { agrees } from '../../terminal/confirmation.js';
 import { CommandFailure, type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
 import { formatBytes, printJson, say } from '../../terminal/output.js';
-import { whileItGetsOn } from '../../terminal/patience.js';
 import { isSupervised } from '../../terminal/supervisor.js';
 import { staleProxyAdvice } from '../../text/proxy-advice.js';
 import { backupEnding } from '../host/marked-block.js';
@@ -222,11 +222,11 @@ function registrySteps(ready: PreparedJoin, options: JoinOptions, outcome: Outco
 async function untilItStreams(ready: PreparedJoin, name: string): Promise<void> {
   const { origin, server, source, conninfo } = ready;
   const session = new KeptSession('pgkeeper');
-  const patience = { progress: () => replayOf(server.dataDirectory), timeoutMs: server.timeoutMs };
+  const polling = { progress: () => replayOf(server.dataDirectory), timeoutMs: server.timeoutMs };
   let polls = 0;
-  const streams = await whileItGetsOn(patience, 100, async () => {
+  const streams = await pollUntil({ ...polling, everyMs: 100 }, async () => {
     if ((await streamOn(session, origin.conninfo, name)) !== null) return true;
-    return ++polls % 20 === 0 && (await isHopeless(ready)) ? false : null;
+    return ++polls % 20 === 0 && (await isHopeless(ready)) ? 'hopeless' : null;
   });
   session.end();
   if (streams !== true)
@@ -267,9 +267,8 @@ async function untilItCounts(
   const isSettled = ({ auto, names, members }: Members): boolean =>
     !parseSetting(settingsTable.autoSync, auto) ||
     (members.includes(name) && names !== holdNames && names.includes(name));
-  const patience = { progress: () => '', timeoutMs: outcome.voting ? syncBoundMs : 0 };
-  await whileItGetsOn(patience, 100, async () => isSettled(await read()) || null);
-  const { voters, names, quorum, listen } = await read();
+  const polling = { everyMs: 100, timeoutMs: outcome.voting ? syncBoundMs : 0 };
+  const { voters, names, quorum, listen } = await readUntil(polling, read, isSettled);
   outcome.hasListener = parseSetting(settingsTable.httpListen, listen) !== null;
   outcome.isStrict = parseSetting(settingsTable.quorum, quorum) === 'strict';
   outcome.voters = voters;

@@ -10,13 +10,13 @@ import { addressOf } from '../../core/detection/suspicion.js';
 import { withKeywords } from '../../core/formats/conninfo.js';
 import { isManagedSlot } from '../../core/formats/slot-names.js';
 import { isSameName, parseStandbyNames } from '../../core/formats/standby-names.js';
+import { pollUntil } from '../../poll-until.js';
 import { withClient } from '../../postgres/client/connect.js';
 import { applyDelayIn, applyDelaySetting } from '../../process/apply-delay.js';
 import { changeConfiguration } from '../../process/configuration-change.js';
 import { lastValue } from '../../process/configuration-file.js';
 import { reloadBySignal } from '../../process/reload.js';
 import { CommandFailure, exitCodes, refused, wrongUsage } from '../../terminal/exit-codes.js';
-import { whileItGetsOn } from '../../terminal/patience.js';
 import { formatDuration, parseDuration } from '../../text/duration.js';
 import type { SetupOptions } from '../host/options.js';
 import type { Step } from '../host/plan.js';
@@ -199,8 +199,12 @@ async function untilRow(
       ({ rows }) => rows[0] ?? null,
       () => null,
     );
-  const patience = { progress: () => replayOf(server.dataDirectory), timeoutMs: server.timeoutMs };
-  if ((await whileItGetsOn(patience, 100, poll)) === null)
+  if (
+    (await pollUntil(
+      { progress: () => replayOf(server.dataDirectory), timeoutMs: server.timeoutMs, everyMs: 100 },
+      poll,
+    )) === null
+  )
     throw new CommandFailure(exitCodes.timeout, failure, [
       await localCause(server.dataDirectory, withPassword(conninfo, source.password)),
     ]);

@@ -1,6 +1,8 @@
 /** Starts, stops and restarts the local server for `init`, `join` and `uninstall`. */
+
 import { existsSync, realpathSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
+import { pollUntil } from '../../poll-until.js';
 import { lastValue } from '../../process/configuration-file.js';
 import { type DataDirectory, readDataDirectory } from '../../process/data-directory.js';
 import { routeOf } from '../../process/files/route.js';
@@ -11,7 +13,6 @@ import { commandLineSettings, commandLineWords } from '../../process/start-confi
 import { textOf } from '../../process/text-of.js';
 import { agrees } from '../../terminal/confirmation.js';
 import { refused } from '../../terminal/exit-codes.js';
-import { whileItGetsOn } from '../../terminal/patience.js';
 import { refuseForeignFile } from '../host/foreign-file.js';
 import type { SetupOptions } from '../host/options.js';
 import { replayOf } from '../standby/streaming.js';
@@ -83,12 +84,16 @@ export async function startServer(
   const notifies = unit !== null && (await unitProperty(unit, 'Type')).startsWith('notify');
   if (unit !== null) await systemctl('restart', ...(notifies ? ['--no-block'] : []), unit);
   else await controlOf(server).start(timeoutMs, isStandby(dataDirectory) ? 'standby' : 'master');
-  const patience = { progress: () => replayOf(dataDirectory), timeoutMs };
-  const isReady = async (): Promise<true | null> => {
-    if (notifies && !(await hasStarted(unit))) return null;
-    return /^(ready|standby)\s*$/m.test(textOf(join(dataDirectory, 'postmaster.pid'))) || null;
+  const isReady = async (): Promise<boolean> => {
+    if (notifies && !(await hasStarted(unit))) return false;
+    return /^(ready|standby)\s*$/m.test(textOf(join(dataDirectory, 'postmaster.pid')));
   };
-  if ((await whileItGetsOn(patience, notifies ? 250 : 50, isReady)) === null)
+  if (
+    (await pollUntil(
+      { progress: () => replayOf(dataDirectory), timeoutMs, everyMs: notifies ? 250 : 50 },
+      isReady,
+    )) === null
+  )
     throw new Error('the server does not accept connections; its log says why');
 }
 

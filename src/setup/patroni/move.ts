@@ -2,6 +2,7 @@
 
 import { resolve } from 'node:path';
 import { since } from '../../core/formats/postgres-versions.js';
+import { pollUntil } from '../../poll-until.js';
 import { dataPlaceOf } from '../../process/data-directory.js';
 import { majorOfData } from '../../process/data-version.js';
 import { namesIn } from '../../process/files/lookup.js';
@@ -14,7 +15,6 @@ import { textOf } from '../../process/text-of.js';
 import { agrees } from '../../terminal/confirmation.js';
 import { CommandFailure, exitCodes, refused, wrongUsage } from '../../terminal/exit-codes.js';
 import { say } from '../../terminal/output.js';
-import { whileItGetsOn } from '../../terminal/patience.js';
 import { refusal } from '../../terminal/refusals.js';
 import { shellWord } from '../../text/shell-word.js';
 import { nodeRequestOf, type PatroniFacts, type SettingValues, type SetupOptions } from '../host/options.js';
@@ -203,9 +203,9 @@ export function aroundPatroni(
     ...when(server.services !== null, {
       text: `wait until the worker answers ${rolePath} in Patroni's place`,
       run: async () => {
-        const answers = async (): Promise<true | null> =>
-          (await api.ask(rolePath).catch(() => null))?.status === 200 || null;
-        if ((await whileItGetsOn({ progress: () => '', timeoutMs: server.timeoutMs }, 100, answers)) === null)
+        const answers = async (): Promise<boolean> =>
+          (await api.ask(rolePath).catch(() => null))?.status === 200;
+        if ((await pollUntil({ timeoutMs: server.timeoutMs, everyMs: 100 }, answers)) === null)
           throw new CommandFailure(exitCodes.timeout, `${rolePath} does not answer 200`, [
             'pgkeeper check says why.',
           ]);

@@ -5,8 +5,10 @@
  * key expires. Patroni is killed, because on SIGTERM it stops the server unless its own loop has seen the pause, and
  * nothing shows that for certain.
  */
+
 import { readlinkSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
+import { pollUntil } from '../../poll-until.js';
 import { makeFolder, removeEntry, replaceFile } from '../../process/files/durable.js';
 import { pathsIn } from '../../process/files/lookup.js';
 import { type RunningLaunch, runningLaunches } from '../../process/managers/host-launches.js';
@@ -14,7 +16,6 @@ import { textAt } from '../../process/managers/patroni-config.js';
 import { markedFiles, unitMark } from '../../process/systemd/installed-units.js';
 import { textOf } from '../../process/text-of.js';
 import { refused } from '../../terminal/exit-codes.js';
-import { whileItGetsOn } from '../../terminal/patience.js';
 import { messageOf } from '../../text/error-text.js';
 import { shellWord } from '../../text/shell-word.js';
 import { isRoot } from '../host/owner.js';
@@ -117,14 +118,13 @@ export async function killPatroni(
   { local }: Survey,
   timeoutMs: number,
 ): Promise<void> {
-  const patience = { progress: () => '', timeoutMs };
   const isGone = (): boolean => !runningLaunches().some((one) => one.pid === pid);
   // A paused Patroni closes its watchdog in its next cycle.
-  if ((await whileItGetsOn(patience, 100, async () => isGone() || killIfIdle(pid) || null)) === null)
+  if ((await pollUntil({ timeoutMs, everyMs: 100 }, async () => isGone() || killIfIdle(pid))) === null)
     throw new Error(
       `Patroni keeps ${busyFileOf(pid) ?? textAt(local, 'watchdog.device') ?? 'a file'} open, so it was not stopped`,
     );
-  if ((await whileItGetsOn(patience, 10, async () => /[ZX]/.test(stateOf(pid)) || null)) === null)
+  if ((await pollUntil({ timeoutMs, everyMs: 10 }, async () => /[ZX]/.test(stateOf(pid)))) === null)
     throw new Error(`Patroni, process ${pid}, has not exited`);
   // The unit's main process may be a script that would start Patroni again.
   if (unit !== null) await systemctl('stop', '--', unit);

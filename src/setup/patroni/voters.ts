@@ -8,9 +8,9 @@ import { call } from '../../cluster/connection/call.js';
 import { sqlFailure } from '../../cluster/connection/sql-failure.js';
 import { checkNewServer } from '../../cluster/requests/membership.js';
 import { waitForVote } from '../../cluster/requests/vote-wait.js';
+import { pollUntil } from '../../poll-until.js';
 import { parseSetting, settingsTable } from '../../settings/settings.js';
 import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
-import { whileItGetsOn } from '../../terminal/patience.js';
 import type { Step } from '../host/plan.js';
 import type { PreparedJoin } from '../join/preparation.js';
 import { onPresentMaster } from '../join/source.js';
@@ -129,14 +129,13 @@ const syncSetBoundMs = 3000;
 
 async function isSafe(client: pg.Client, needsSyncSet: boolean): Promise<boolean> {
   if ((await votersOn(client)).voters < 3) return false;
-  const knows = async (): Promise<true | null> =>
-    !needsSyncSet || (await votersOn(client)).knowsSyncSet || null;
-  return (await whileItGetsOn({ progress: () => '', timeoutMs: syncSetBoundMs }, 100, knows)) === true;
+  const knows = async (): Promise<boolean> => !needsSyncSet || (await votersOn(client)).knowsSyncSet;
+  return (await pollUntil({ timeoutMs: syncSetBoundMs, everyMs: 100 }, knows)) === true;
 }
 
 async function endPause(client: pg.Client, timeoutMs: number): Promise<void> {
   if (!(await call(client, 'select pgkeeper.resume() as done'))) return;
-  const hasEnded = async (): Promise<true | null> => !(await votersOn(client)).isPaused || null;
-  if ((await whileItGetsOn({ progress: () => '', timeoutMs }, 50, hasEnded)) === null)
+  const hasEnded = async (): Promise<boolean> => !(await votersOn(client)).isPaused;
+  if ((await pollUntil({ timeoutMs, everyMs: 50 }, hasEnded)) === null)
     throw new CommandFailure(exitCodes.timeout, 'the pause has not ended', ['pgkeeper status shows why.']);
 }

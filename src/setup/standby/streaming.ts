@@ -2,11 +2,11 @@
  * Waits until the new standby streams. It first replays what was written during
  * the copy, however long that takes.
  */
+import { type PollOptions, pollUntil } from '../../poll-until.js';
 import { queryWithDeadline } from '../../postgres/client/connect.js';
 import type { KeptSession } from '../../postgres/client/kept-session.js';
 import { serverProcesses } from '../../process/processes.js';
 import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
-import { type Patience, whileItGetsOn } from '../../terminal/patience.js';
 
 const boundMs = 10_000;
 const pollMs = 100;
@@ -16,7 +16,7 @@ export interface Stream {
   readonly address: string | null;
 }
 
-export interface Streaming extends Patience {
+export interface Streaming extends Omit<PollOptions, 'everyMs'> {
   readonly name: string;
   /** Returns null while the standby does not stream. */
   readonly poll: () => Promise<Stream | null>;
@@ -24,8 +24,8 @@ export interface Streaming extends Patience {
   readonly cause: () => Promise<string>;
 }
 
-export async function untilStreaming({ name, poll, cause, ...patience }: Streaming): Promise<Stream> {
-  const stream = await whileItGetsOn(patience, pollMs, poll);
+export async function untilStreaming({ name, poll, cause, ...polling }: Streaming): Promise<Stream> {
+  const stream = await pollUntil({ ...polling, everyMs: pollMs }, poll);
   if (stream !== null) return stream;
   throw new CommandFailure(exitCodes.timeout, `${name} runs, but does not stream; it was not registered`, [
     await cause(),

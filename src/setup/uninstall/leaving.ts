@@ -9,6 +9,7 @@ import { keywordOf, withKeywords } from '../../core/formats/conninfo.js';
 import { slotPrefix } from '../../core/formats/slot-names.js';
 import { isSameName, parseStandbyNames } from '../../core/formats/standby-names.js';
 import { replicaNamed } from '../../core/model/replicas.js';
+import { pollUntil } from '../../poll-until.js';
 import { configuredStandbyNamesSql } from '../../postgres/client/file-settings.js';
 import { migrateDown } from '../../postgres/registry/migrations.js';
 import { installedSchema } from '../../postgres/registry/schema-version.js';
@@ -16,7 +17,6 @@ import { dropOnStandby, resetAwaitedSlots } from '../../postgres/upkeep/logical-
 import type { DataDirectory } from '../../process/data-directory.js';
 import { readSlotMemory } from '../../process/slot-memory.js';
 import { CommandFailure, exitCodes, refused } from '../../terminal/exit-codes.js';
-import { whileItGetsOn } from '../../terminal/patience.js';
 import { messageOf } from '../../text/error-text.js';
 import { mayStillRun } from '../../text/forced-advice.js';
 import type { ServerOwner } from '../host/owner.js';
@@ -70,14 +70,12 @@ export async function readMembership({ client }: Session): Promise<Membership> {
   };
 }
 
-export async function waitUntil(
+export async function waitOrFail(
   what: string,
   timeoutMs: number,
   isSo: () => Promise<boolean>,
 ): Promise<void> {
-  if (
-    (await whileItGetsOn({ progress: () => '', timeoutMs }, 100, async () => (await isSo()) || null)) === null
-  )
+  if ((await pollUntil({ timeoutMs, everyMs: 100 }, isSo)) === null)
     throw new CommandFailure(exitCodes.timeout, `timed out waiting until ${what}`, [
       "The worker's log may say why.",
     ]);
@@ -186,7 +184,7 @@ function masterSteps(leaving: Leaving, hasRegistry: boolean): readonly Step[] {
     ...(hasRegistry ? [{ text: 'remove the registry', run: dropRegistry, removesRegistry: true }] : []),
     {
       text: 'wait until the worker has released the server',
-      run: () => waitUntil('a majority has seen that the registry is gone', timeoutMs, isReleased),
+      run: () => waitOrFail('a majority has seen that the registry is gone', timeoutMs, isReleased),
     },
     ...(membership.others.length === 0
       ? []
@@ -254,7 +252,7 @@ export async function resetReplication(
   for (const copy of (await readSlotMemory(dataDirectory)).copies)
     await dropOnStandby(client, copy, timeoutMs);
   const ours = 'from pg_replication_slots where starts_with(slot_name::text, $1)';
-  await waitUntil("no standby uses a slot of pgkeeper's", timeoutMs, async () => {
+  await waitOrFail("no standby uses a slot of pgkeeper's", timeoutMs, async () => {
     await client.query(`select pg_drop_replication_slot(slot_name) ${ours} and not active`, [slotPrefix]);
     return (await client.query(`select ${ours}`, [slotPrefix])).rows.length === 0;
   });

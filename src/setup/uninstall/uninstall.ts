@@ -39,7 +39,7 @@ import {
   installedServices,
   removeServices,
 } from '../units/services.js';
-import { leavingSteps, type Membership, readMembership, resetReplication, waitUntil } from './leaving.js';
+import { leavingSteps, type Membership, readMembership, resetReplication, waitOrFail } from './leaving.js';
 import { poolLeftovers, savedRegistryIn, saveRegistry, witnessLeftovers } from './saved-registry.js';
 
 export interface UninstallOptions {
@@ -176,8 +176,8 @@ function localSteps(
     if (services.files.length > 0) await removeServices(services);
     const pid = workerPid(path);
     if (pid !== null) process.kill(pid, 'SIGTERM');
-    await waitUntil('the worker has stopped', timeoutMs, async () => !(await workerRuns(path)));
-    await waitUntil('its guard has ended', timeoutMs, async () => (await guardAnswers(path)) !== true);
+    await waitOrFail('the worker has stopped', timeoutMs, async () => !(await workerRuns(path)));
+    await waitOrFail('its guard has ended', timeoutMs, async () => (await guardAnswers(path)) !== true);
     // No worker will open the gate again.
     await disarmGate(session.client);
   };

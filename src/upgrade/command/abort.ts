@@ -1,6 +1,6 @@
-/** `pgkeeper upgrade --abort`: goes back to the old version, unless the master has committed the upgrade. */
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { pollUntil } from '../../poll-until.js';
 import { replaceFile } from '../../process/files/durable.js';
 import { workerRuns } from '../../process/single-worker.js';
 import { abortName, type Journal, masterOf, readJournal } from '../../process/upgrade-journal.js';
@@ -64,11 +64,12 @@ export async function abortHere(
   if (!(await workerRuns(dataDirectory)))
     throw refused(`no worker runs for the server in ${dataDirectory}`, ['Start it, and run this again.']);
   replaceFile(join(dataDirectory, abortName), `${upgrade.id}\n`);
-  for (const until = performance.now() + localBoundMs; performance.now() < until; await delay(100)) {
+  const isAborted = await pollUntil({ everyMs: 100, timeoutMs: localBoundMs }, () => {
     const now = readJournal(dataDirectory);
-    if (now === null || now.phase === 'aborted') return journal.node;
     if (isCommitted(now)) throw tooLate(journal);
-  }
+    return now === null || now.phase === 'aborted';
+  });
+  if (isAborted) return journal.node;
   throw new CommandFailure(
     exitCodes.timeout,
     `the worker of ${journal.node} has not gone back yet; see its log`,

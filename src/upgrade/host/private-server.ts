@@ -1,7 +1,3 @@
-/**
- * The servers that a major upgrade runs in a work folder. Each has a configuration of its own, and listens only on
- * a socket that no other user can reach. None archives, and none waits for a standby.
- */
 import { existsSync, readdirSync, readlinkSync, realpathSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
@@ -9,6 +5,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
 import { withKeywords } from '../../core/formats/conninfo.js';
 import { limitDefaults, since } from '../../core/formats/postgres-versions.js';
+import { pollUntil } from '../../poll-until.js';
 import { withClient } from '../../postgres/client/connect.js';
 import { settingLine } from '../../process/configuration-change.js';
 import { makeFolder } from '../../process/copy/kept-files.js';
@@ -277,7 +274,7 @@ async function stopCleanly(cluster: string): Promise<void> {
   const postmaster = Number.parseInt(textOf(join(cluster, 'postmaster.pid')), 10);
   const runs = (): boolean => findServerProcess(cluster, postmaster) !== null;
   if (runs()) signalProcess(postmaster, 'SIGINT');
-  for (const until = performance.now() + cleanStopMs; runs() && performance.now() < until; ) await delay(20);
+  await pollUntil({ everyMs: 20, timeoutMs: cleanStopMs }, () => !runs());
 }
 
 /** The programs that runAt has started there, and their children. */

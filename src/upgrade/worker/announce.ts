@@ -1,9 +1,4 @@
-/**
- * What the master's worker does for a major upgrade while clients still write. It creates the new cluster, tells
- * the other workers, and pauses the cluster.
- */
 import { randomBytes } from 'node:crypto';
-import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
 import type { Session } from '../../cluster/connection/session.js';
 import { upgradeObstacles } from '../../cluster/diagnosis/moves/upgrade.js';
@@ -15,6 +10,7 @@ import { serverMajorSql } from '../../core/formats/postgres-versions.js';
 import { pauseOf } from '../../core/model/plan.js';
 import { replicasOf } from '../../core/model/replicas.js';
 import type { Registry } from '../../core/model/types.js';
+import { pollUntil } from '../../poll-until.js';
 import { withClient } from '../../postgres/client/connect.js';
 import { ask, readServerFile } from '../../postgres/registry/cluster-settings.js';
 import { readUpgrade, type UpgradePlan } from '../../postgres/registry/upgrade.js';
@@ -130,11 +126,11 @@ function membersOf(registry: Registry): readonly Member[] {
 function invite({ name, conninfo, isReplica }: Member, id: string): Promise<void> {
   return withClient(conninfo, upgradeSession, async (client) => {
     await sendRequest(client, { kind: 'upgrade-join', token: id });
-    for (const until = performance.now() + answerWithinMs; performance.now() < until; await delay(100)) {
+    const hasJoined = await pollUntil({ everyMs: 100, timeoutMs: answerWithinMs }, async () => {
       const journal = parseJournal(await readServerFile(client, journalName));
-      if (journal?.node === name && journal.upgrade.id === id) return;
-    }
-    throw new Error('its worker does not answer');
+      return journal?.node === name && journal.upgrade.id === id;
+    });
+    if (!hasJoined) throw new Error('its worker does not answer');
   }).catch((error: Error) => {
     if (!isReplica) throw new Error(`${name} cannot take part: ${error.message}`);
   });

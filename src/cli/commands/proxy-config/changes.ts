@@ -1,5 +1,5 @@
 /** The changes of the cluster that `proxy-config` makes with --apply and --remove-pool. */
-import { setTimeout as delay } from 'node:timers/promises';
+
 import type { Session } from '../../../cluster/connection/session.js';
 import { sqlFailure } from '../../../cluster/connection/sql-failure.js';
 import {
@@ -13,6 +13,7 @@ import { checkOnNodes as checkRules } from '../../../cluster/requests/rules/chec
 import { checkOnNodes, makeChange } from '../../../cluster/requests/settings/change.js';
 import { outcomesOf } from '../../../cluster/requests/settings/outcome.js';
 import { formatConninfo, placeOf } from '../../../core/formats/conninfo.js';
+import { readUntil } from '../../../poll-until.js';
 import { readStoredSettings } from '../../../postgres/registry/cluster-settings.js';
 import { readStoredRules } from '../../../postgres/registry/hba.js';
 import { installPoolLogin, poolRole } from '../../../postgres/upkeep/pool-login.js';
@@ -65,10 +66,10 @@ export class ClusterChanges {
   /** Returns the errors of the workers that could not open their listener. */
   async startListeners(): Promise<readonly string[]> {
     await this.set('pg_keeper.http_listen', usualListener);
-    for (const until = performance.now() + listenerReportMs; ; await delay(500)) {
-      const cluster = await registeredCluster(this.#master);
-      if (hasListenerReports(cluster) || performance.now() > until) return closedListenersOf(cluster);
-    }
+    const read = () => registeredCluster(this.#master);
+    return closedListenersOf(
+      await readUntil({ everyMs: 500, timeoutMs: listenerReportMs }, read, hasListenerReports),
+    );
   }
 
   async installLogin(password: string): Promise<void> {

@@ -9,13 +9,13 @@ import { serverMajorSql } from '../../../core/formats/postgres-versions.js';
 import { isOtherHistory, isSettled } from '../../../core/history/ranking.js';
 import { replicasOf } from '../../../core/model/replicas.js';
 import type { Observation, Registry } from '../../../core/model/types.js';
+import { type PollOptions, pollUntil } from '../../../poll-until.js';
 import { openClient, queryWithDeadline } from '../../../postgres/client/connect.js';
 import { classifyFailure } from '../../../postgres/client/failure.js';
 import { withReusedClient } from '../../../postgres/client/reused-sessions.js';
 import { observeBy } from '../../../postgres/voting/poll.js';
 import { lastValue, readConfigurationFile } from '../../../process/configuration-file.js';
 import { CommandFailure, exitCodes } from '../../../terminal/exit-codes.js';
-import { type Patience, whileItGetsOn } from '../../../terminal/patience.js';
 import { formatDuration } from '../../../text/duration.js';
 
 export interface Past {
@@ -63,16 +63,16 @@ export async function comesUpFenced(conninfo: string, dataDirectory: string): Pr
   }
 }
 
-export interface OwnServer extends Patience {
+export interface OwnServer extends Omit<PollOptions, 'everyMs'> {
   readonly conninfo: string;
   /** Called whenever something holds up the replay. */
   readonly onHeldUp?: () => Promise<void>;
 }
 
 /** Polls the local server until it has replayed all its WAL, which may take hours. */
-export async function ownPast({ conninfo, onHeldUp, ...patience }: OwnServer): Promise<Past> {
+export async function ownPast({ conninfo, onHeldUp, ...polling }: OwnServer): Promise<Past> {
   let last = 'no answer';
-  const past = await whileItGetsOn(patience, pollMs, async () => {
+  const past = await pollUntil({ ...polling, everyMs: pollMs }, async () => {
     try {
       const seen = await withReusedClient(conninfo, ownSession, poll);
       if (!seen.observation.inRecovery || isSettled(seen.observation)) return seen;
@@ -86,7 +86,7 @@ export async function ownPast({ conninfo, onHeldUp, ...patience }: OwnServer): P
   if (past !== null) return past;
   throw new CommandFailure(
     exitCodes.timeout,
-    `the local server was started but is not ready: ${last}. Asked at ${describeTarget(conninfo)}, without any progress for ${formatDuration(patience.timeoutMs)}`,
+    `the local server was started but is not ready: ${last}. Asked at ${describeTarget(conninfo)}, without any progress for ${formatDuration(polling.timeoutMs)}`,
   );
 }
 

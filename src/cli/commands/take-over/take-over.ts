@@ -4,7 +4,6 @@
  * interruption, because the replica's worker leaves a promoted server alone until the registry lists it.
  */
 
-import { setTimeout as delay } from 'node:timers/promises';
 import { type ConnectionOptions, conninfoOf } from '../../../cluster/connection/connection-options.js';
 import { type Session, withSession } from '../../../cluster/connection/session.js';
 import { sqlFailure } from '../../../cluster/connection/sql-failure.js';
@@ -12,6 +11,7 @@ import { answered, isSameNode, pollAsked } from '../../../cluster/polls/cluster-
 import type { Answered } from '../../../cluster/polls/server-poll.js';
 import { epochsOfTheLost } from '../../../core/election/freeze.js';
 import { holdNames, isDrill } from '../../../core/model/types.js';
+import { pollUntil } from '../../../poll-until.js';
 import { requestPromotion, writeTakeOver } from '../../../postgres/voting/take-over.js';
 import { confirm } from '../../../terminal/confirmation.js';
 import { CommandFailure, type ExitCode, exitCodes, refused } from '../../../terminal/exit-codes.js';
@@ -96,17 +96,15 @@ function refuseLoss({ replica, ahead: [best] }: Outlook, options: TakeOverOption
 }
 
 /** Returns the first poll that `isDone` accepts, or null at `endsAt`. */
-async function pollUntil(
+async function waitForServer(
   session: Session,
   endsAt: number,
   isDone: (own: Answered) => boolean,
 ): Promise<Answered | null> {
-  for (;;) {
+  return pollUntil({ everyMs: pollMs, timeoutMs: endsAt - performance.now() }, async () => {
     const own = await pollAsked(session);
-    if (isDone(own)) return own;
-    if (performance.now() > endsAt) return null;
-    await delay(pollMs);
-  }
+    return isDone(own) && own;
+  });
 }
 
 function rethrow(error: unknown): never {
@@ -115,7 +113,7 @@ function rethrow(error: unknown): never {
 
 async function promote(session: Session, endsAt: number, options: TakeOverOptions): Promise<void> {
   await requestPromotion(session.client).catch(rethrow);
-  if ((await pollUntil(session, endsAt, ({ observation }) => !observation.inRecovery)) !== null) return;
+  if ((await waitForServer(session, endsAt, ({ observation }) => !observation.inRecovery)) !== null) return;
   throw new CommandFailure(exitCodes.timeout, `the promotion has not finished within ${options.timeout}`, [
     'The server first replays all its WAL, and the promotion goes on. Run this command again to complete the take-over.',
   ]);
@@ -155,7 +153,7 @@ async function awaitWorker(session: Session, name: string, endsAt: number): Prom
   const stateOf = ({ workers }: Answered) => workers.findLast((worker) => isSameNode(worker, name))?.state;
   const leads = (own: Answered) =>
     stateOf(own)?.role === 'master' && own.voteHolder !== null && own.observation.names !== holdNames;
-  const own = await pollUntil(session, endsAt, (poll) => leads(poll) || stateOf(poll) === undefined);
+  const own = await waitForServer(session, endsAt, (poll) => leads(poll) || stateOf(poll) === undefined);
   if (own === null)
     say(
       `warning: the worker of ${name} has not taken up the master's role yet; see pgkeeper status and its log`,
