@@ -5,7 +5,7 @@ import { localCause } from '../../cluster/polls/why-not-streaming.js';
 import { waitForVote } from '../../cluster/requests/vote-wait.js';
 import { withKeywords } from '../../core/formats/conninfo.js';
 import { holdNames } from '../../core/model/types.js';
-import { pollUntil, readUntil } from '../../poll-until.js';
+import { readUntil } from '../../poll-until.js';
 import { targetOf } from '../../postgres/client/connect.js';
 import { KeptSession } from '../../postgres/client/kept-session.js';
 import { canReplace } from '../../process/copy/replacement.js';
@@ -33,7 +33,7 @@ import { cloneCommandOf } from '../standby/clone-command.js';
 import { CopyDisplay } from '../standby/copy-display.js';
 import { KeptWal } from '../standby/kept-wal.js';
 import { copyStandby } from '../standby/standby-copy.js';
-import { replayOf, streamOn } from '../standby/streaming.js';
+import { replayOf, streamOn, untilStreaming } from '../standby/streaming.js';
 import { configure } from './configuration.js';
 import { formerSlotSteps } from './former-slots.js';
 import { blameOwnData, forgetJoining, isHopeless, isUnusedCopy, markJoining } from './own-data.js';
@@ -222,17 +222,14 @@ function registrySteps(ready: PreparedJoin, options: JoinOptions, outcome: Outco
 async function untilItStreams(ready: PreparedJoin, name: string): Promise<void> {
   const { origin, server, source, conninfo } = ready;
   const session = new KeptSession('pgkeeper');
-  const polling = { progress: () => replayOf(server.dataDirectory), timeoutMs: server.timeoutMs };
-  let polls = 0;
-  const streams = await pollUntil({ ...polling, everyMs: 100 }, async () => {
-    if ((await streamOn(session, origin.conninfo, name)) !== null) return true;
-    return ++polls % 20 === 0 && (await isHopeless(ready)) ? 'hopeless' : null;
-  });
-  session.end();
-  if (streams !== true)
-    throw new CommandFailure(exitCodes.timeout, `${name} runs, but does not stream`, [
-      await localCause(server.dataDirectory, withPassword(conninfo, source.password)),
-    ]);
+  await untilStreaming({
+    name,
+    poll: () => streamOn(session, origin.conninfo, name),
+    cannotStream: () => isHopeless(ready),
+    cause: () => localCause(server.dataDirectory, withPassword(conninfo, source.password)),
+    progress: () => replayOf(server.dataDirectory),
+    timeoutMs: server.timeoutMs,
+  }).finally(() => session.end());
 }
 
 const membersSql = `select jsonb_array_length(voters) as voters,

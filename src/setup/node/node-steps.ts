@@ -60,7 +60,11 @@ export function replicationHostSteps(
 }
 
 /** If an earlier run has registered the node, only its zone may change. */
-export async function register({ client }: Session, node: SetupOptions, conninfo: string): Promise<void> {
+export async function register(
+  { client }: Session,
+  node: { readonly name: string; readonly zone?: string | undefined },
+  conninfo: string,
+): Promise<void> {
   const { name, zone } = node;
   const { rows } = await client.query('select from pgkeeper.node_info where name = $1', [name]);
   if (rows.length === 0) await addVoter(client, 'node', node, conninfo);

@@ -22,15 +22,26 @@ export interface Streaming extends Omit<PollOptions, 'everyMs'> {
   readonly poll: () => Promise<Stream | null>;
   /** A sentence that says why it does not stream. */
   readonly cause: () => Promise<string>;
+  /** Ends the wait early. It is asked less often than `poll`. */
+  readonly cannotStream?: () => Promise<boolean>;
+  /** What the operator does after a failure. */
+  readonly hints?: readonly string[];
 }
 
-export async function untilStreaming({ name, poll, cause, ...polling }: Streaming): Promise<Stream> {
-  const stream = await pollUntil({ ...polling, everyMs: pollMs }, poll);
-  if (stream !== null) return stream;
-  throw new CommandFailure(exitCodes.timeout, `${name} runs, but does not stream; it was not registered`, [
-    await cause(),
-    'When it streams, register it with pgkeeper add-node.',
-  ]);
+export async function untilStreaming({
+  name,
+  poll,
+  cause,
+  cannotStream,
+  hints = [],
+  ...polling
+}: Streaming): Promise<Stream> {
+  let polls = 0;
+  const stream = await pollUntil({ ...polling, everyMs: pollMs }, async () => {
+    return (await poll()) ?? (++polls % 20 === 0 && (await cannotStream?.()) ? 'never' : null);
+  });
+  if (stream !== null && stream !== 'never') return stream;
+  throw new CommandFailure(exitCodes.timeout, `${name} runs, but does not stream`, [await cause(), ...hints]);
 }
 
 /**

@@ -10,7 +10,7 @@ import { type Session, withSession } from '../../../cluster/connection/session.j
 import { sqlFailure } from '../../../cluster/connection/sql-failure.js';
 import { localCause } from '../../../cluster/polls/why-not-streaming.js';
 import { type Waited, waitForVote } from '../../../cluster/requests/vote-wait.js';
-import { addVoter, refuseZone, setZone } from '../../../cluster/requests/zones.js';
+import { refuseZone } from '../../../cluster/requests/zones.js';
 import { keywordOf, parseConninfo, withKeywords } from '../../../core/formats/conninfo.js';
 import { targetOf } from '../../../postgres/client/connect.js';
 import { KeptSession } from '../../../postgres/client/kept-session.js';
@@ -18,6 +18,7 @@ import { changeConfiguration } from '../../../process/configuration-change.js';
 import { lastValue } from '../../../process/configuration-file.js';
 import { conninfoOfServer, localConninfo, readDataDirectory } from '../../../process/data-directory.js';
 import { createServerControl } from '../../../process/server-control.js';
+import { register } from '../../../setup/node/node-steps.js';
 import { type CloneSource, primaryConninfo, upstreamOf } from '../../../setup/standby/source.js';
 import { replayOf, streamOn, untilStreaming } from '../../../setup/standby/streaming.js';
 import type { CloneTarget } from '../../../setup/standby/target.js';
@@ -114,11 +115,9 @@ export async function registerClone(request: RegisterRequest): Promise<Registere
   const registry = await withSession(source.conninfo, ({ client }) => registryOf(client, name));
   const conninfo = options.conninfo ?? registry.own ?? conninfoFrom(registry, address, target);
   if (registry.own !== null && conninfo !== registry.own) throw otherConninfo(name);
-  return withSession(source.inRecovery ? registry.masterConninfo : source.conninfo, async ({ client }) => {
-    // A node that was rebuilt under its old name is still registered.
-    if (registry.own === null) await addVoter(client, 'node', { name, zone: options.zone }, conninfo);
-    else if (options.zone !== undefined) await setZone(client, name, options.zone);
-    return registeredAs(name, await waitForVote(client, name, true, timeoutMs), options.timeout);
+  return withSession(source.inRecovery ? registry.masterConninfo : source.conninfo, async (master) => {
+    await register(master, { name, zone: options.zone }, conninfo);
+    return registeredAs(name, await waitForVote(master.client, name, true, timeoutMs), options.timeout);
   });
 }
 
@@ -176,6 +175,7 @@ async function addressOf(
           conninfoOfServer(readDataDirectory(target.dataDirectory), login),
         );
       },
+      hints: ['It was not registered. When it streams, register it with pgkeeper add-node.'],
       progress: () => replayOf(target.dataDirectory),
       timeoutMs,
     });
