@@ -3,6 +3,7 @@
 import { type ConnectionOptions, conninfoOf } from '../../../cluster/connection/connection-options.js';
 import { type Session, withSession } from '../../../cluster/connection/session.js';
 import { onMaster } from '../../../cluster/polls/on-master.js';
+import { exitCodeOfChange } from '../../../cluster/requests/change-procedure.js';
 import { beginChange, type NodeAnswers, withAnswers } from '../../../cluster/requests/node-answers.js';
 import { applyRules } from '../../../cluster/requests/rules/apply-rules.js';
 import { checkOnNodes } from '../../../cluster/requests/rules/check-on-nodes.js';
@@ -63,9 +64,7 @@ export async function runHba(options: HbaOptions): Promise<ExitCode> {
   else print(outcomeLines(nodes).join('\n'));
   for (const warning of warnings) say(`warning: ${warning}`);
   if (isDry) say('This was a dry run. Nothing was changed.');
-  if (given === null) return exitCodes.done;
-  if (nodes.some(({ state }) => state === 'refused' || state === 'overridden')) return exitCodes.failed;
-  return nodes.some(({ state }) => state === 'waiting') ? exitCodes.timeout : exitCodes.done;
+  return given === null ? exitCodes.done : exitCodeOfChange(nodes);
 }
 
 /** Only the rules go to stdout, byte for byte but for passwords, so that they can be edited and given back. */

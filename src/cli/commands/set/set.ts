@@ -3,6 +3,7 @@
 import { type ConnectionOptions, conninfoOf } from '../../../cluster/connection/connection-options.js';
 import { type Session, withSession } from '../../../cluster/connection/session.js';
 import { onMaster } from '../../../cluster/polls/on-master.js';
+import { exitCodeOfChange } from '../../../cluster/requests/change-procedure.js';
 import { beginChange, type NodeAnswers, withAnswers } from '../../../cluster/requests/node-answers.js';
 import { makeChange } from '../../../cluster/requests/settings/change.js';
 import {
@@ -54,9 +55,7 @@ export async function runSet(assignments: readonly string[], options: SetOptions
   else if (settings.length > 0) print(outcomeLines(settings).join('\n'));
   else say('nothing is set for the whole cluster; to change a setting: pgkeeper set NAME=VALUE');
   for (const warning of warnings) say(`warning: ${warning}`);
-  if (isList) return exitCodes.done;
-  if (nodesIn(settings, 'refused', 'overridden').length > 0) return exitCodes.failed;
-  return nodesIn(settings, 'waiting').length > 0 ? exitCodes.timeout : exitCodes.done;
+  return isList ? exitCodes.done : exitCodeOfChange(settings.flatMap(({ nodes }) => nodes));
 }
 
 /** A reset is listed only until every node has applied it. */

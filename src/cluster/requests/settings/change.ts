@@ -1,11 +1,10 @@
 /** Makes one change of settings: has every worker check it, stores it, and waits until they have applied it. */
-import { randomUUID } from 'node:crypto';
+
 import { isSameWish, namesNobody, resolveWish } from '../../../core/replication/sync-plan.js';
 import {
   type Changes,
   readStoredSettings,
   storeChanges,
-  storeTrial,
 } from '../../../postgres/registry/cluster-settings.js';
 import { standbyNames } from '../../../settings/cluster/names.js';
 import { CommandFailure, exitCodes } from '../../../terminal/exit-codes.js';
@@ -14,6 +13,7 @@ import { refusal } from '../../../terminal/refusals.js';
 import { formatDuration } from '../../../text/duration.js';
 import type { Session } from '../../connection/session.js';
 import { nodesIgnoringZones } from '../../polls/zones.js';
+import { refuseAbsentNodes, validateOnNodes } from '../change-procedure.js';
 import { type Answers, byMessage, type NodeAnswer, type NodeAnswers } from '../node-answers.js';
 import { nodesIn, outcomesOf, whySilent } from './outcome.js';
 import { retakeVotes } from './retake-votes.js';
@@ -46,48 +46,27 @@ export async function makeChange(change: Change): Promise<readonly string[]> {
   return warnings;
 }
 
-function refuseAbsent({ changes }: Change, { cluster, nodes }: Answers): void {
-  const needsAll = changesTiming(changes);
-  const problems = nodes.flatMap(({ name, away }) => {
-    if (away === null) return [];
-    if (name === cluster.registry.master)
-      return [`the master ${name} ${away}, and its worker must check the change`];
-    const rule =
-      'T and lease_ttl change only with every node present, because one that returns with the old values is unsafe';
-    return needsAll ? [`${name} ${away}; ${rule}`] : [];
-  });
-  if (problems.length > 0) throw refusal(exitCodes.refused, problems);
-}
+const subject = 'the change';
+const timingRule =
+  'T and lease_ttl change only with every node present, because one that returns with the old values is unsafe';
 
 /** Has every worker check the change, and refuses it if one objects. */
 export async function checkOnNodes(change: Change): Promise<Answers> {
-  const { master, answers, changes, timeoutMs } = change;
+  const { answers, changes } = change;
+  const whyAllNodes = changesTiming(changes) ? timingRule : null;
   const before = await answers.read();
-  refuseAbsent(change, before);
+  refuseAbsentNodes(before, subject, whyAllNodes);
   const ofZones = zoneModeProblems(before.cluster, changes);
   if (ofZones.length > 0) throw refusal(exitCodes.refused, ofZones);
-  const id = randomUUID();
-  const verdictOf = ({ report }: NodeAnswer) => (report?.trial?.id === id ? report.trial : null);
-  const isSilent = (node: NodeAnswer) => node.away === null && verdictOf(node) === null;
-  await storeTrial(master.client, { id, changes });
-  const found = await answers
-    .until(timeoutMs, ({ nodes }) => !nodes.some(isSilent))
-    // A row that stays does no harm, and this error would hide that of the wait.
-    .finally(() => storeTrial(master.client, null).catch(() => undefined));
-  const ignored = endsStrictMode(before.cluster, changes) ? nodesIgnoringZones(found.cluster) : [];
-  const judging = found.nodes.filter(({ name }) => !ignored.includes(name));
-  const problems = byMessage(judging, (node) => verdictOf(node)?.problems ?? []);
-  if (problems.length > 0) throw refusal(exitCodes.usage, problems);
-  const silent = found.nodes.filter(isSilent);
-  if (silent.length > 0)
-    throw refusal(
-      exitCodes.timeout,
-      silent.map(
-        ({ name }) =>
-          `the worker of ${name} has not checked the change in ${formatDuration(timeoutMs)}; ${whySilent}`,
-      ),
-    );
-  refuseAbsent(change, found);
+  const hasAnswered = ({ report }: NodeAnswer, id: string): boolean => report?.trial?.id === id;
+  const refuseObjections = ({ cluster, nodes }: Answers, id: string): void => {
+    const ignored = endsStrictMode(before.cluster, changes) ? nodesIgnoringZones(cluster) : [];
+    const counted = nodes.filter((node) => hasAnswered(node, id) && !ignored.includes(node.name));
+    const problems = byMessage(counted, ({ report }) => report?.trial?.problems ?? []);
+    if (problems.length > 0) throw refusal(exitCodes.usage, problems);
+  };
+  const found = await validateOnNodes({ ...change, subject, whySilent, hasAnswered, refuseObjections });
+  refuseAbsentNodes(found, subject, whyAllNodes);
   return found;
 }
 
