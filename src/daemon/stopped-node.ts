@@ -2,19 +2,19 @@
  * The worker between `pgkeeper stop` and `pgkeeper start`. It takes no part in the cluster, so the other nodes
  * see the same as when a worker is stopped during a pause. It waits for a reason to start its server.
  */
+
 import { once } from 'node:events';
-import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { holdNames } from '../core/model/types.js';
 import type { Logger } from '../logging.js';
 import { queryWithDeadline, withClient } from '../postgres/client/connect.js';
 import { readRequests } from '../postgres/reports/restart-request.js';
 import type { KnownNode } from '../process/known-nodes.js';
+import { readPidFile } from '../process/pid-file.js';
 import { runningPostmaster } from '../process/postmaster.js';
 import type { ServerControl } from '../process/server-control.js';
 import { leaveSignal } from '../process/single-worker.js';
 import { isMarkedStopped, markStarting } from '../process/stop-mark.js';
-import { textOf } from '../process/text-of.js';
 import type { Settings } from '../settings/settings.js';
 import { maskedMessageOf } from '../text/error-text.js';
 import { type Host, stopSignals } from './worker-host.js';
@@ -119,7 +119,7 @@ export async function startAgain(node: StoppedNode): Promise<void> {
 
 async function isUp(dataDirectory: string): Promise<boolean> {
   const runs = (await runningPostmaster(dataDirectory).catch(() => null)) !== null;
-  return runs && !/^stopping\s*$/m.test(textOf(join(dataDirectory, 'postmaster.pid')));
+  return runs && readPidFile(dataDirectory).status !== 'stopping';
 }
 
 interface Sight {

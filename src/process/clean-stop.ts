@@ -15,6 +15,7 @@ import { isCleanEnd, readControlFile, readControlHead } from './control-file.js'
 import { forgetHandover, handoverMarkerOf } from './fence-files.js';
 import { flush, replaceFile } from './files/durable.js';
 import { endAllProcesses } from './kill.js';
+import { readPidFile } from './pid-file.js';
 import { findServerProcess, hasServerProcess, serverProcesses } from './processes.js';
 import { endLogicalWalSenders, endWalSenders } from './terminate.js';
 
@@ -188,8 +189,8 @@ function isAlive(pid: number): boolean {
  * because a scan of all processes takes longer than the rest of the shutdown.
  */
 function interrupt(dataDirectory: string): () => boolean {
-  const [pid = ''] = readFileSync(join(dataDirectory, 'postmaster.pid'), 'utf8').split('\n');
-  const postmaster = findServerProcess(dataDirectory, Number(pid));
+  const { pid } = readPidFile(dataDirectory);
+  const postmaster = pid === null ? null : findServerProcess(dataDirectory, pid);
   if (postmaster === null) throw new Error('the server is not running');
   process.kill(postmaster.pid, 'SIGINT');
   return () => isAlive(postmaster.pid);

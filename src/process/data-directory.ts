@@ -10,6 +10,7 @@ import { defaultSocketFolder } from '../postgres/client/node-address.js';
 import { parseInteger, parseList } from '../text/setting-values.js';
 import { type FileContents, lastValue, readConfigurationFile } from './configuration-file.js';
 import { withRightsAt } from './files/user-rights.js';
+import { readPidFile } from './pid-file.js';
 import { textOf } from './text-of.js';
 
 export interface DataDirectory {
@@ -115,13 +116,13 @@ function wordsOf(commandLine: string): readonly string[] {
 
 /** The socket folder (or localhost) and the port of the running server, or else of its next start. */
 export function localConninfo(directory: DataDirectory): string {
-  const [, , , runningPort, runningSocket] = textOf(join(directory.path, 'postmaster.pid')).split('\n');
+  const running = readPidFile(directory.path);
   const words = wordsOf(textOf(join(directory.path, 'postmaster.opts')));
   const { entries } = directory.contents;
   const option = (flag: string) => (words.includes(flag) ? words[words.indexOf(flag) + 1] : undefined);
-  const portText = runningPort?.trim() || option('-p') || lastValue(entries, 'port') || '5432';
+  const portText = running.port || option('-p') || lastValue(entries, 'port') || '5432';
   const port = String(parseInteger(portText) ?? portText);
-  const sockets = runningSocket?.trim() || option('-k') || lastValue(entries, 'unix_socket_directories');
+  const sockets = running.socketDirectory || option('-k') || lastValue(entries, 'unix_socket_directories');
   const first = sockets === undefined ? defaultSocketFolder(port) : (parseList(sockets)[0] ?? '');
   // A relative folder starts at the data directory.
   const host = first !== undefined && /^[^/@]/.test(first) ? resolve(directory.path, first) : first;

@@ -1,6 +1,7 @@
 /** What /proc shows of a running postmaster. Every read is asynchronous, because the disk may hang. */
+
 import { readFile, readlink, realpath } from 'node:fs/promises';
-import { join } from 'node:path';
+import { parsePidFile, pidFilePath } from './pid-file.js';
 import { findServerProcess } from './processes.js';
 
 const textOf = (path: string) => readFile(path, 'utf8').catch(() => '');
@@ -8,13 +9,13 @@ const textOf = (path: string) => readFile(path, 'utf8').catch(() => '');
 /** The postmaster that runs in the data directory. Null if none does, or if /proc does not show it. */
 export async function runningPostmaster(
   dataDirectory: string,
-): Promise<{ readonly pid: string; readonly startedAt: string } | null> {
-  const [pid = '', , startedAt = ''] = (await textOf(join(dataDirectory, 'postmaster.pid'))).split('\n');
-  if (!/^\d+$/.test(pid)) return null;
+): Promise<{ readonly pid: number; readonly startedAt: string } | null> {
+  const { pid, startedAt } = parsePidFile(await textOf(pidFilePath(dataDirectory)));
+  if (pid === null) return null;
   const place = await readlink(`/proc/${pid}/cwd`).catch(({ code }: NodeJS.ErrnoException) => {
     // Root in a container may not see the working directory of another user's process.
     const isHidden = code === 'EACCES' && process.getuid?.() === 0;
-    const runs = isHidden && findServerProcess(dataDirectory, Number(pid)) !== null;
+    const runs = isHidden && findServerProcess(dataDirectory, pid) !== null;
     return runs ? realpath(dataDirectory) : null;
   });
   return place !== null && place === (await realpath(dataDirectory)) ? { pid, startedAt } : null;

@@ -2,6 +2,7 @@
  * A server that only its caller can reach. It has no TCP port, and its socket lies in a folder that only the server's
  * user can enter. The caller's settings decide what the server itself can reach, such as an archive or a publisher.
  */
+
 import { mkdtemp } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -11,10 +12,10 @@ import { settingLine } from './configuration-change.js';
 import { giveToOwner } from './copy/side-folder.js';
 import { replaceFile } from './files/durable.js';
 import { removeEntryAsync } from './files/durable-async.js';
+import { readPidFile } from './pid-file.js';
 import { findServerProcess, signalProcess } from './processes.js';
 import { bytesOfText } from './raw-text.js';
 import { type CommandResult, runProgram } from './run-command.js';
-import { textOf } from './text-of.js';
 
 export interface PrivateServerOptions {
   /** The subject of error messages, such as "the restored server". */
@@ -131,7 +132,7 @@ export class PrivateServer {
         throw signal.reason;
       }
       if (this.hasEnded) return false;
-      if (/^ready\s*$/m.test(this.#pidFile()) && this.#postmaster() !== null) return true;
+      if (readPidFile(this.#options.folder).status === 'ready' && this.#postmaster() !== null) return true;
       onPoll();
     }
   }
@@ -167,14 +168,10 @@ export class PrivateServer {
     return false;
   }
 
-  #pidFile(): string {
-    return textOf(join(this.#options.folder, 'postmaster.pid'));
-  }
-
   /** The server's user can write any pid into the file, so only a process of this server counts. */
   #postmaster(): number | null {
-    const pid = Number.parseInt(this.#pidFile(), 10);
-    return pid > 0 && findServerProcess(this.#options.folder, pid) !== null ? pid : null;
+    const { pid } = readPidFile(this.#options.folder);
+    return pid !== null && findServerProcess(this.#options.folder, pid) !== null ? pid : null;
   }
 
   #read(text: string): void {

@@ -3,6 +3,7 @@
  * which is the data directory even after the postmaster has died. Zombies count as dead, and stopped
  * processes as alive.
  */
+
 import { execFileSync } from 'node:child_process';
 import {
   type BigIntStats,
@@ -16,6 +17,7 @@ import {
   statSync,
 } from 'node:fs';
 import { resolve } from 'node:path';
+import { readPidFile } from './pid-file.js';
 import { textOf } from './text-of.js';
 
 export interface ServerProcess {
@@ -177,7 +179,7 @@ function isIn(entry: string, parent: number, identity: Identity, path: string): 
   } catch (error) {
     if (lostDisk.has(codeOf(error))) return readlinkSync(`/proc/${entry}/cwd`) === identity.place;
     if (codeOf(error) !== 'EACCES') throw error;
-    const postmaster = namedPostmaster(path);
+    const postmaster = readPidFile(path).pid;
     const isNamed = Number(entry) === postmaster || parent === postmaster;
     return isNamed && userOf(entry) === identity.directory?.uid;
   }
@@ -189,17 +191,9 @@ function userOf(entry: string): bigint | null {
   return user === undefined ? null : BigInt(user);
 }
 
-function namedPostmaster(dataDirectory: string): number | null {
-  try {
-    return Number(readFileSync(`${dataDirectory}/postmaster.pid`, 'utf8').split('\n')[0]);
-  } catch {
-    return null;
-  }
-}
-
 /** On systems other than Linux: the postmaster named in postmaster.pid, and its children. */
 function fromPs(directory: string): readonly ServerProcess[] {
-  const postmaster = namedPostmaster(directory);
+  const postmaster = readPidFile(directory).pid;
   if (postmaster === null) return [];
   const options = { encoding: 'utf8', maxBuffer: Number.POSITIVE_INFINITY } as const;
   const lines = execFileSync('ps', ['-axo', 'pid=,ppid=,state=,command='], options).split('\n');

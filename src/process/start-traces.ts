@@ -9,6 +9,7 @@ import { bytesAt } from './bytes-at.js';
 import { readControlFile } from './control-file.js';
 import { moveEntry, removeEntry } from './files/durable.js';
 import { fallbackLogFile } from './log-file.js';
+import { pidFilePath, readPidFile } from './pid-file.js';
 import { textOf } from './text-of.js';
 
 const mostBytes = 100_000;
@@ -69,13 +70,14 @@ function sizeOf(path: string): number {
  * pid may have been reused, and either would block the next start.
  */
 export function removeStaleLocks(dataDirectory: string): void {
-  const pidFile = join(dataDirectory, 'postmaster.pid');
+  const pidFile = pidFilePath(dataDirectory);
   if (!existsSync(pidFile)) return;
-  // Lines: pid, data directory, start time, port, socket folder, ...
-  const [pid = '', , , port = '', socketFolder = ''] = readFileSync(pidFile, 'utf8').split('\n');
-  const socketLock = join(socketFolder, `.s.PGSQL.${port}.lock`);
+  const { pid, port, socketDirectory } = readPidFile(dataDirectory);
+  const socketLock = join(socketDirectory, `.s.PGSQL.${port}.lock`);
   const isOurs =
-    socketFolder !== '' && existsSync(socketLock) && readFileSync(socketLock, 'utf8').split('\n')[0] === pid;
+    socketDirectory !== '' &&
+    existsSync(socketLock) &&
+    readFileSync(socketLock, 'utf8').split('\n')[0] === String(pid);
   if (isOurs) rmSync(socketLock, { force: true });
   rmSync(pidFile, { force: true });
 }

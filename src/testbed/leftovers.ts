@@ -2,9 +2,10 @@
  * Cleans up after a test cluster: kills its remaining processes and frees their shared memory. Processes are
  * matched by the test folder, whose name is unique, so no unrelated process is killed.
  */
+
 import { spawnSync } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync, readlinkSync } from 'node:fs';
-import { join } from 'node:path';
+import { readPidFile } from '../process/pid-file.js';
 
 function pidsIn(folder: string): readonly number[] {
   if (process.platform !== 'linux') return [];
@@ -44,10 +45,6 @@ export function endEverythingIn(folder: string, timeoutMs = 3000): void {
   }
 }
 
-/**
- * The line of postmaster.pid that has the key and id of the System V segment that locks the data directory.
- */
-const segmentLine = 6;
 /** Columns: key, id, permissions, size, creator, last user, attached. */
 const segmentTable = '/proc/sysvipc/shm';
 
@@ -57,10 +54,9 @@ const segmentTable = '/proc/sysvipc/shm';
  * now uses the id, or if the system does not list its segments.
  */
 export function releaseMemory(dataDirectory: string): void {
-  const pidFile = join(dataDirectory, 'postmaster.pid');
-  if (!existsSync(pidFile) || !existsSync(segmentTable)) return;
+  if (!existsSync(segmentTable)) return;
   const words = (line: string | undefined) => (line ?? '').trim().split(/\s+/);
-  const [key, id] = words(readFileSync(pidFile, 'utf8').split('\n')[segmentLine]);
+  const [key, id] = words(readPidFile(dataDirectory).sharedMemory);
   if (key === undefined || id === undefined) return;
   const rows = readFileSync(segmentTable, 'utf8').split('\n').map(words);
   const isLeft = rows.some((row) => row[0] === key && row[1] === id && row[6] === '0');

@@ -15,6 +15,7 @@ import { copyFrom } from '../process/copy/base-copy.js';
 import { replaceFile } from '../process/files/durable.js';
 import type { PostgresInstallation } from '../process/find-postgres.js';
 import { endAllProcesses } from '../process/kill.js';
+import { readPidFile } from '../process/pid-file.js';
 import { hasServerProcess, serverProcesses } from '../process/processes.js';
 import { describeFailure, runProgram } from '../process/run-command.js';
 import { releaseMemory } from './leftovers.js';
@@ -196,10 +197,9 @@ export class TestServer {
   }
 
   signalPostmaster(signal: NodeJS.Signals): void {
-    process.kill(
-      Number.parseInt(readFileSync(join(this.dataDirectory, 'postmaster.pid'), 'utf8'), 10),
-      signal,
-    );
+    const { pid } = readPidFile(this.dataDirectory);
+    if (pid === null) throw new Error(`no postmaster runs in ${this.dataDirectory}`);
+    process.kill(pid, signal);
   }
 
   #signal(...signals: readonly NodeJS.Signals[]): void {

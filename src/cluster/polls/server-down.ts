@@ -13,11 +13,11 @@ import { lastValue } from '../../process/configuration-file.js';
 import { readControlHead } from '../../process/control-file.js';
 import { type DataDirectory, localConninfo, readDataDirectory } from '../../process/data-directory.js';
 import { type KnownNode, knownNodes } from '../../process/known-nodes.js';
+import { hasFinishedStartup } from '../../process/pid-file.js';
 import { localPlatform } from '../../process/platform.js';
 import { hasServerProcess } from '../../process/processes.js';
 import { workerRuns } from '../../process/single-worker.js';
 import { isMarkedStopped } from '../../process/stop-mark.js';
-import { textOf } from '../../process/text-of.js';
 import { isUpgrading } from '../../process/upgrade-journal.js';
 import { CommandFailure } from '../../terminal/exit-codes.js';
 import { say } from '../../terminal/output.js';
@@ -52,7 +52,7 @@ export async function pollFromAnywhere(conninfo: string): Promise<PollFrom> {
       throw new CommandFailure(error.exitCode, error.message, [...error.hints, unknownDirectory]);
     if (!hasServerProcess(directory.path)) return await pollFromElsewhere(directory, error);
     // A server that cannot start has processes during each attempt.
-    const isUp = /^(ready|standby)\s*$/m.test(textOf(join(directory.path, 'postmaster.pid')));
+    const isUp = hasFinishedStartup(directory.path);
     if (error.kind !== 'timeout' && isUp) throw error;
     const others = knownNodes(directory.path).filter(({ name }) => name !== nodeNameOf(directory));
     return await pollThroughOthers(others, error);

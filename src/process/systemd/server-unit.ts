@@ -1,10 +1,10 @@
 import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
-import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { pollUntil } from '../../poll-until.js';
 import { messageOf } from '../../text/error-text.js';
 import { readDataDirectory } from '../data-directory.js';
+import { hasFinishedStartup } from '../pid-file.js';
 import { runningPostmaster } from '../postmaster.js';
 import { hasServerProcess } from '../processes.js';
 import { runProgram } from '../run-command.js';
@@ -182,7 +182,7 @@ export class ServerUnit {
     const until = performance.now() + boundMs;
     for (let hasRun = false; ; await delay(readyPollMs)) {
       const runs = await this.#runs();
-      if (runs && /^(ready|standby)\s*$/m.test(textOf(join(data, 'postmaster.pid')))) return null;
+      if (runs && hasFinishedStartup(data)) return null;
       hasRun ||= runs;
       const now = performance.now();
       if (now < until && (runs || (!hasRun && now < job.endedAt + appearBoundMs))) continue;

@@ -1,5 +1,5 @@
 /** Sessions of a superuser on the local server, for `init` and `uninstall`. */
-import { join } from 'node:path';
+
 import type pg from 'pg';
 import {
   ConnectionFailure,
@@ -12,7 +12,7 @@ import { clientConfigOf } from '../../postgres/client/connect.js';
 import type { MigrationOptions } from '../../postgres/registry/migrations.js';
 import { withRightsOfAsync } from '../../process/change-user.js';
 import { type DataDirectory, localConninfo } from '../../process/data-directory.js';
-import { textOf } from '../../process/text-of.js';
+import { readPidFile } from '../../process/pid-file.js';
 import { refused } from '../../terminal/exit-codes.js';
 import { messageOf } from '../../text/error-text.js';
 import type { ServerOwner } from './owner.js';
@@ -56,7 +56,7 @@ async function open(
 
 /** postmaster.pid names the first address at which this server listens. Any other could lead to another server. */
 function tcpPlaces({ path }: DataDirectory): readonly { readonly host: string }[] {
-  const host = textOf(join(path, 'postmaster.pid')).split('\n')[5]?.trim() ?? '';
+  const host = readPidFile(path).listenAddress;
   if (host === '') return [];
   return [{ host: host === '::' ? '::1' : ['*', '0.0.0.0'].includes(host) ? '127.0.0.1' : host }];
 }

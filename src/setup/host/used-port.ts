@@ -1,15 +1,14 @@
 /** The refusal of a port that is in use. */
-import { join } from 'node:path';
+import { readPidFile } from '../../process/pid-file.js';
 import { runningDataDirectories } from '../../process/processes.js';
-import { textOf } from '../../process/text-of.js';
 import { refused } from '../../terminal/exit-codes.js';
 import { shellWord } from '../../text/shell-word.js';
 
 /** The data directories of the running servers that listen on `port`, as far as this user may see them. */
 function serversOn(address: string, port: number): readonly string[] {
   const listening = runningDataDirectories().flatMap((directory) => {
-    // The sixth line has the first of listen_addresses. It is empty if the server has only a Unix socket.
-    const [, , , itsPort, , firstAddress = ''] = textOf(join(directory, 'postmaster.pid')).split('\n');
+    // The address is empty if the server has only a Unix socket.
+    const { port: itsPort, listenAddress: firstAddress } = readPidFile(directory);
     return Number(itsPort) === port && firstAddress !== '' ? [{ directory, firstAddress }] : [];
   });
   // Servers with different addresses can share a port.

@@ -7,10 +7,10 @@ import { lastValue } from '../../process/configuration-file.js';
 import { type DataDirectory, readDataDirectory } from '../../process/data-directory.js';
 import { routeOf } from '../../process/files/route.js';
 import { learnLogFile } from '../../process/log-file.js';
+import { hasFinishedStartup } from '../../process/pid-file.js';
 import { hasServerProcess } from '../../process/processes.js';
 import { createServerControl, type ServerControl } from '../../process/server-control.js';
 import { commandLineSettings, commandLineWords } from '../../process/start-configuration.js';
-import { textOf } from '../../process/text-of.js';
 import { agrees } from '../../terminal/confirmation.js';
 import { refused } from '../../terminal/exit-codes.js';
 import { refuseForeignFile } from '../host/foreign-file.js';
@@ -86,7 +86,7 @@ export async function startServer(
   else await controlOf(server).start(timeoutMs, isStandby(dataDirectory) ? 'standby' : 'master');
   const isReady = async (): Promise<boolean> => {
     if (notifies && !(await hasStarted(unit))) return false;
-    return /^(ready|standby)\s*$/m.test(textOf(join(dataDirectory, 'postmaster.pid')));
+    return hasFinishedStartup(dataDirectory);
   };
   if (
     (await pollUntil(

@@ -15,6 +15,7 @@ import { replaceFile } from '../../process/files/durable.js';
 import { removeEntryAsync } from '../../process/files/durable-async.js';
 import { preloadSetting, withoutGate } from '../../process/gate-library.js';
 import { endAllProcesses } from '../../process/kill.js';
+import { readPidFile } from '../../process/pid-file.js';
 import { PrivateServer, withSocketFolder } from '../../process/private-server.js';
 import {
   findServerProcess,
@@ -271,7 +272,8 @@ const cleanStopMs = 30_000;
 
 /** The old cluster may start again, and a crash recovery would empty its unlogged tables. */
 async function stopCleanly(cluster: string): Promise<void> {
-  const postmaster = Number.parseInt(textOf(join(cluster, 'postmaster.pid')), 10);
+  const postmaster = readPidFile(cluster).pid;
+  if (postmaster === null) return;
   const runs = (): boolean => findServerProcess(cluster, postmaster) !== null;
   if (runs()) signalProcess(postmaster, 'SIGINT');
   await pollUntil({ everyMs: 20, timeoutMs: cleanStopMs }, () => !runs());

@@ -1,4 +1,5 @@
 /** What `upgrade --check` says about the units and Debian's folders of this host. It changes nothing. */
+
 import { accessSync, constants, existsSync, lstatSync } from 'node:fs';
 import { userInfo } from 'node:os';
 import { basename, dirname, join } from 'node:path';
@@ -9,6 +10,7 @@ import { hasCode } from '../../process/files/access.js';
 import { namesIn, realOf } from '../../process/files/lookup.js';
 import type { PostgresInstallation } from '../../process/find-postgres.js';
 import { knownNodes } from '../../process/known-nodes.js';
+import { readPidFile } from '../../process/pid-file.js';
 import { workerPid } from '../../process/single-worker.js';
 import { configuredSettings, lastBinDirectory } from '../../process/start-configuration.js';
 import {
@@ -292,7 +294,7 @@ function foreignUnitNote(
     const move = dropIns.length === 0 ? '' : `move ${dropIns.join(', ')} to the new unit, and `;
     return `pgkeeper does not manage the units of this host. After the upgrade, ${move}run as root: systemctl daemon-reload`;
   }
-  const [postmaster] = textOf(join(path, 'postmaster.pid')).split('\n');
+  const postmaster = readPidFile(path).pid;
   const unit = unitInCgroup(textOf(`/proc/${postmaster}/cgroup`));
   return unit?.startsWith('postgres') === true
     ? `pgkeeper does not manage ${unit}. After the upgrade, make it run the programs in ${binDirectory}.`

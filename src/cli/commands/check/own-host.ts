@@ -1,7 +1,7 @@
 /** Finds out whether the checked server runs on this host, where `check` can see its files and processes. */
-import { join } from 'node:path';
+
 import type { Session } from '../../../cluster/connection/session.js';
-import { textOf } from '../../../process/text-of.js';
+import { readPidFile } from '../../../process/pid-file.js';
 
 /** How far the start time in postmaster.pid may differ from pg_postmaster_start_time(). */
 const startSpreadS = 10;
@@ -11,13 +11,13 @@ const startSpreadS = 10;
  * may exist on both hosts, so the start times are compared.
  */
 export async function postmasterHere({ client }: Session, dataDirectory: string): Promise<number | null> {
-  const [pid = '', , started = ''] = textOf(join(dataDirectory, 'postmaster.pid')).split('\n');
-  if (started === '') return null;
+  const { pid, startedAt } = readPidFile(dataDirectory);
+  if (startedAt === '') return null;
   try {
     const { rows } = await client.query<{ started: string }>(
       'select extract(epoch from pg_postmaster_start_time())::bigint as started',
     );
-    return Math.abs(Number(rows[0]?.started) - Number(started)) <= startSpreadS ? Number(pid) : null;
+    return Math.abs(Number(rows[0]?.started) - Number(startedAt)) <= startSpreadS ? pid : null;
   } catch {
     return null;
   }
