@@ -1,4 +1,5 @@
 /** Moves Debian's Patroni to pgkeeper under a client behind HAProxy, goes back, and moves again through a partition. */
+
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -13,6 +14,7 @@ import {
   watchRoleCheck,
 } from '../support/debian-patroni.js';
 import { asPostgres, debian, debianData, PackagedCluster } from '../support/packaged-cluster.js';
+import { assertRowsPresent } from '../support/safety.js';
 import type { SystemdHost } from '../support/systemd-hosts.js';
 
 const cluster = new PackagedCluster();
@@ -91,11 +93,7 @@ cluster.step(
       `no failover for ${seconds} s; REST port dead for ${deadMs.join(' and ')} ms; longest commit ${session.longestMs} ms`,
     );
     assert.deepEqual(session.errors, []);
-    const present = (await cluster.query(leader, 'select id from proxied')).map(({ id }) => id);
-    assert.deepEqual(
-      session.rows.filter((id) => !present.includes(id)),
-      [],
-    );
+    assertRowsPresent(session.rows, await cluster.query(leader, 'select id from proxied'), leader.name);
     assert.deepEqual(await postmasters(), before);
     const left =
       "pgrep -af '[b]in/patroni'; ls /etc/systemd/system/multi-user.target.wants /run/systemd/system | grep patroni@";

@@ -1,4 +1,5 @@
 /** The shipped Compose file on a Docker daemon in a sandbox, with a client that writes through HAProxy. */
+
 import assert from 'node:assert/strict';
 import { copyFileSync, mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -8,7 +9,7 @@ import { until } from '../../src/testbed/until.js';
 import { type Acknowledged, writesTable } from '../../src/testbed/writer.js';
 import { startDocker } from './docker.js';
 import type { Application } from './pool-client.js';
-import { SafetyViolation } from './safety.js';
+import { assertRowsPresent } from './safety.js';
 import { Sandbox } from './sandbox.js';
 
 export const nodes = ['n1', 'n2', 'n3'] as const;
@@ -170,13 +171,9 @@ export class ComposeProject {
   async untilWhole(): Promise<void> {
     await this.untilInService();
     await this.untilWritten();
-    const ids = this.acknowledged.map(({ id }) => String(id));
-    const present = new Set(
-      (await this.sql(await this.master(), `select id from ${writesTable}`)).split('\n'),
-    );
-    const lost = ids.filter((id) => !present.has(id));
-    if (lost.length > 0)
-      throw new SafetyViolation(`${lost.length} of ${ids.length} acknowledged rows are lost`);
+    const acknowledged = [...this.acknowledged];
+    const present = await this.sql(await this.master(), `select id from ${writesTable}`);
+    assertRowsPresent(acknowledged, present.split('\n'), 'the master');
   }
 
   /** The longest time between two acknowledgements, from the one with the index `first` on. */

@@ -1,4 +1,5 @@
 /** A client on a release's Service for writes. It counts the acknowledged rows during a fault. */
+
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import type { TestContext } from 'node:test';
@@ -7,7 +8,7 @@ import { until } from '../../src/testbed/until.js';
 import { type Acknowledged, overlapOf, writesTable } from '../../src/testbed/writer.js';
 import { longestSilence } from './fault-record.js';
 import type { Release } from './kubernetes-release.js';
-import { assertNoneLost, assertNoOverlap } from './safety.js';
+import { assertNoOverlap, assertRowsPresent } from './safety.js';
 
 const program = fileURLToPath(new URL('./client-beside-main.js', import.meta.url));
 const now = (): number => Number(process.hrtime.bigint()) / 1e6;
@@ -50,11 +51,7 @@ export async function whileWriting(
     await closed;
   }
 
-  const present = new Set((await release.sql(`select id from ${writesTable}`)).split('\n').map(Number));
-  assertNoneLost(
-    rows.map(({ id }) => id).filter((id) => !present.has(id)),
-    release.name,
-  );
+  assertRowsPresent(rows, (await release.sql(`select id from ${writesTable}`)).split('\n'), release.name);
   assertNoOverlap(overlapOf(rows));
   const changes = rows.flatMap((row, i) => {
     const before = rows[i - 1];

@@ -1,4 +1,5 @@
 /** A cluster that the .deb or .rpm, `init` and `join` have set up on hosts with systemd, and a client that writes to it. */
+
 import assert from 'node:assert/strict';
 import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -8,7 +9,7 @@ import type { ClusterStatus } from '../../src/cluster/diagnosis/cluster-status.j
 import { until } from '../../src/testbed/until.js';
 import { overlapOf, Writer, writesTable } from '../../src/testbed/writer.js';
 import { installRedHatLayout, redHat } from './red-hat-layout.js';
-import { assertNoneLost, assertNoOverlap, withLogs } from './safety.js';
+import { assertNoOverlap, assertRowsPresent, withLogs } from './safety.js';
 import { bootHosts, network, type SystemdHost } from './systemd-hosts.js';
 
 export const debianData = '/var/lib/postgresql/15/main';
@@ -263,13 +264,7 @@ export class PackagedCluster {
 
   async assertNothingLost(master: SystemdHost) {
     const acknowledged = [...(this.#writer?.acknowledged ?? [])];
-    const present = new Set(
-      (await this.query(master, `select id from ${writesTable}`)).map(({ id }) => Number(id)),
-    );
-    assertNoneLost(
-      acknowledged.map(({ id }) => id).filter((id) => !present.has(id)),
-      master.name,
-    );
+    assertRowsPresent(acknowledged, await this.query(master, `select id from ${writesTable}`), master.name);
     assertNoOverlap(overlapOf(acknowledged));
   }
 

@@ -1,10 +1,11 @@
 /** What an application in a sandbox sees of an event: its errors, its longest wait, and lost rows. */
+
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import type { TestContext } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { until } from '../../src/testbed/until.js';
-import { assertNoneLost } from './safety.js';
+import { assertRowsPresent } from './safety.js';
 import type { Sandbox } from './sandbox.js';
 
 const program = fileURLToPath(new URL('./pool-client-main.js', import.meta.url));
@@ -65,11 +66,7 @@ export async function errorsDuring(
   }
 
   const committed = all.filter(({ error }) => error === undefined);
-  const present = new Set((await sql('select id from pooled')).split('\n').map(Number));
-  assertNoneLost(
-    committed.map(({ id }) => id).filter((id) => !present.has(id)),
-    uri,
-  );
+  assertRowsPresent(committed, (await sql('select id from pooled')).split('\n'), uri);
   const longestMs = lanes
     .map((lane) =>
       committed.filter((one) => one.lane === lane && one.ended >= since).map(({ ended }) => ended),

@@ -1,4 +1,5 @@
 /** Three nodes of `pgkeeper run`, and a client that writes to their master. */
+
 import assert from 'node:assert/strict';
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -10,7 +11,7 @@ import { overlapOf, Writer, writesTable } from '../../src/testbed/writer.js';
 import type { Outcome } from './command-line.js';
 import type { Hosts } from './hosts.js';
 import { RunNode, type RunPlace } from './run-node.js';
-import { assertNoneLost, assertNoOverlap, assertSafe, withLogs } from './safety.js';
+import { assertNoOverlap, assertRowsPresent, assertSafe, withLogs } from './safety.js';
 import { setupFolder } from './setup-host.js';
 
 type Trio = readonly [RunNode, RunNode, RunNode];
@@ -90,13 +91,7 @@ export class RunCluster {
       assertSafe(systemIdentifier === this.#identifier, `${node.name} has a second cluster`);
     }
     const acknowledged = [...this.writer.acknowledged];
-    const present = new Set(
-      (await master.sql(`select id from public.${writesTable}`)).map(({ id }) => Number(id)),
-    );
-    assertNoneLost(
-      acknowledged.map(({ id }) => id).filter((id) => !present.has(id)),
-      master.name,
-    );
+    assertRowsPresent(acknowledged, await master.sql(`select id from public.${writesTable}`), master.name);
     assertNoOverlap(overlapOf(acknowledged));
     return master;
   }

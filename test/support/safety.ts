@@ -19,6 +19,23 @@ export function assertNoneLost(lost: readonly number[], server: string): void {
   assertSafe(lost.length === 0, `${lost.length} acknowledged rows are missing on ${server}: ${some}`);
 }
 
+type RowId = number | string | { readonly id?: unknown };
+
+/** Every acknowledged row must be among the `present` ones. Read those after the last acknowledgement. */
+export function assertRowsPresent(
+  acknowledged: readonly RowId[],
+  present: readonly RowId[],
+  server: string,
+): void {
+  const idOf = (row: RowId): number =>
+    typeof row === 'object' ? Number(row.id) : Number.parseInt(String(row), 10);
+  const ids = new Set(present.map(idOf).filter(Number.isInteger));
+  assertNoneLost(
+    acknowledged.map(idOf).filter((id) => !ids.has(id)),
+    server,
+  );
+}
+
 /** `rows`: what a server acknowledged at a time when it was not the master. */
 export function assertNoneAcknowledged(rows: readonly { readonly server: string }[]): void {
   assertSafe(rows.length === 0, `${rows[0]?.server} acknowledged ${rows.length} rows and was not the master`);

@@ -1,4 +1,5 @@
 /** A cluster from `init` and `join` with a witness and a writing client, for the tests and the benchmark of `upgrade`. */
+
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -12,7 +13,7 @@ import { until } from '../../src/testbed/until.js';
 import { overlapOf, Writer, writesTable } from '../../src/testbed/writer.js';
 import { type Outcome, type Running, start } from './command-line.js';
 import { LoopbackCluster, succeeds } from './loopback-cluster.js';
-import { assertNoneLost, assertNoOverlap, assertSafe } from './safety.js';
+import { assertNoOverlap, assertRowsPresent, assertSafe } from './safety.js';
 import { installation, type SetupHost } from './setup-host.js';
 import { Witness } from './witness.js';
 
@@ -170,13 +171,7 @@ export class UpgradeScene extends LoopbackCluster {
 
   async assertNothingLost(master: SetupHost): Promise<void> {
     const acknowledged = [...this.writer.acknowledged];
-    const present = new Set(
-      (await master.query(`select id from ${writesTable}`)).map(({ id }) => Number(id)),
-    );
-    assertNoneLost(
-      acknowledged.map(({ id }) => id).filter((id) => !present.has(id)),
-      master.name,
-    );
+    assertRowsPresent(acknowledged, await master.query(`select id from ${writesTable}`), master.name);
     assertNoOverlap(overlapOf(acknowledged));
   }
 

@@ -1,4 +1,5 @@
 /** The life of a cluster on three empty hosts, with nothing but pgkeeper's commands. */
+
 import assert from 'node:assert/strict';
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -7,7 +8,7 @@ import { withClient } from '../../../src/postgres/client/connect.js';
 import { until } from '../../../src/testbed/until.js';
 import { overlapOf, Writer, writesTable } from '../../../src/testbed/writer.js';
 import { Hosts, whyNoHosts } from '../../support/hosts.js';
-import { assertNoneLost, assertNoOverlap, withLogs } from '../../support/safety.js';
+import { assertNoOverlap, assertRowsPresent, withLogs } from '../../support/safety.js';
 import { keepalive, SetupHost, setupFolder } from '../../support/setup-host.js';
 
 describe('a cluster on three empty hosts', { concurrency: false, skip: whyNoHosts() ?? false }, () => {
@@ -65,11 +66,7 @@ describe('a cluster on three empty hosts', { concurrency: false, skip: whyNoHost
     await until('writes go on', () => (writer?.acknowledged.length ?? 0) > count + 20);
     const acknowledged = [...(writer?.acknowledged ?? [])];
     const rows = await (await master()).query(`select id from ${writesTable}`);
-    const ids = new Set(rows.map(({ id }) => Number(id)));
-    assertNoneLost(
-      acknowledged.map(({ id }) => id).filter((id) => !ids.has(id)),
-      'the master',
-    );
+    assertRowsPresent(acknowledged, rows, 'the master');
     assertNoOverlap(overlapOf(acknowledged));
   }
 

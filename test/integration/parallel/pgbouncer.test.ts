@@ -1,6 +1,7 @@
 /**
  * Switchover with clients behind PgBouncer. They wait but see no error, and no failure leaves them paused.
  */
+
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { after, before, describe, test } from 'node:test';
@@ -11,7 +12,7 @@ import { pgkeeper } from '../../support/command-line.js';
 import { FailoverCluster, stepsOn } from '../../support/failover-cluster.js';
 import { hasPgBouncer, PooledWriter, TestPgBouncer } from '../../support/pgbouncer.js';
 import { untilFinished } from '../../support/requests.js';
-import { assertNoneLost } from '../../support/safety.js';
+import { assertRowsPresent } from '../../support/safety.js';
 import { skipLoudly } from '../../support/skip.js';
 
 const writerCount = 4;
@@ -80,11 +81,7 @@ describe('a switchover with clients behind PgBouncer', { concurrency: false }, (
     // Collect the IDs first. The clients keep writing, so the query may miss later commits.
     const acknowledgedIds = writers.flatMap(({ acknowledged }) => acknowledged);
     const rows = await node.server.query<{ id: string }>(`select id from ${writesTable}`);
-    const found = new Set(rows.map(({ id }) => Number(id)));
-    assertNoneLost(
-      acknowledgedIds.filter((id) => !found.has(id)),
-      node.name,
-    );
+    assertRowsPresent(acknowledgedIds, rows, node.name);
     assert.deepEqual(seen, [], `no client saw an error: ${seen.join('; ')}\n${bouncer.lastLog()}`);
   }
 

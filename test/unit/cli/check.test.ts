@@ -239,7 +239,13 @@ function across(
   facts: readonly ServerFacts[] = allFacts,
   reach: readonly Reach[] = allReach,
 ): readonly Finding[] {
-  return bad(checked({ cluster, servers: facts, reach })).filter(
+  // These servers have the commit gate, whose absence would be a warning.
+  const gate = { state: 'open' };
+  const nodes = cluster.nodes.map(({ poll, ...node }) => ({
+    ...node,
+    poll: poll.kind === 'answered' ? { ...poll, observation: { ...poll.observation, gate } } : poll,
+  }));
+  return bad(checked({ cluster: { ...cluster, nodes }, servers: facts, reach })).filter(
     (finding) => !(finding.topic === 'node_name' && finding.level === 'warning'),
   );
 }
