@@ -2,7 +2,7 @@
 
 import { type Command, Option } from 'commander';
 import { addSettingsOptions, loadRequestOf } from '../cluster/connection/settings-options.js';
-import { CommandFailure, exitCodes, type Finish } from '../terminal/exit-codes.js';
+import { type Finish, wrongUsage } from '../terminal/exit-codes.js';
 import { addConnectionOptions } from './connection-flags.js';
 
 export const collected = (value: string, before: readonly string[] | undefined) => [...(before ?? []), value];
@@ -10,7 +10,7 @@ export const collected = (value: string, before: readonly string[] | undefined) 
 /** Refuses --slot together with --no-slot. commander treats them as one option and would keep the last. */
 function slotOrNone(value: string | false, before: string | false | undefined): string | false {
   if (before !== undefined && (before === false) !== (value === false))
-    throw new CommandFailure(exitCodes.usage, '--slot and --no-slot contradict each other: give one of them');
+    throw wrongUsage('--slot and --no-slot contradict each other: give one of them');
   return value;
 }
 

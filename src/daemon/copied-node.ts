@@ -2,6 +2,7 @@
  * Recognises that the local server is a copy of another node, as on a cloned host. A copy keeps the original's
  * node_name. It would confirm commits in that name, and its worker would count its own vote as that node's.
  */
+
 import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
 import { describeTarget } from '../cluster/connection/session.js';
@@ -11,7 +12,7 @@ import { wholeConninfo } from '../postgres/client/node-address.js';
 import { isWorkerSql } from '../postgres/client/worker-role.js';
 import { endWalReceiver } from '../process/terminate.js';
 import type { Settings } from '../settings/settings.js';
-import { CommandFailure, exitCodes } from '../terminal/exit-codes.js';
+import { CommandFailure, refused } from '../terminal/exit-codes.js';
 import { maskedMessageOf } from '../text/error-text.js';
 import type { Next } from './jobs/scheduler.js';
 
@@ -100,8 +101,7 @@ async function stopStream(client: pg.Client, { dataDirectory }: Node): Promise<s
 }
 
 function refusalOf(nodeName: string, conninfo: string, outcome: string): CommandFailure {
-  return new CommandFailure(
-    exitCodes.refused,
+  return refused(
     `${nodeName} is another server: the registry has it at ${describeTarget(conninfo)}, where a server of that name is running`,
     [
       outcome,

@@ -12,9 +12,9 @@ import { bareControl } from '../process/bare-control.js';
 import { keptInBoot } from '../process/boot-mark.js';
 import { removeConflictSlot } from '../process/conflict-slot.js';
 import { readUnfinished } from '../process/copy/unfinished-data.js';
-import { readDataDirectory } from '../process/data-directory.js';
+import { findDataDirectory, noDataDirectoryMessage } from '../process/data-directory.js';
 import { hasServerProcess } from '../process/processes.js';
-import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
+import { CommandFailure, type ExitCode, exitCodes, wrongUsage } from '../terminal/exit-codes.js';
 import { printJson, say } from '../terminal/output.js';
 import { messageOf } from '../text/error-text.js';
 
@@ -38,10 +38,10 @@ export async function runFenceAfterBoot(options: FenceAfterBootOptions): Promise
 }
 
 function readableDirectory(given: string): string {
-  const directory = readDataDirectory(given);
-  if (typeof directory !== 'string') return directory.path;
+  const directory = findDataDirectory(given);
+  if (directory !== null) return directory.path;
   const stranger = strangersHint(given, ownCall());
-  throw new CommandFailure(exitCodes.usage, stranger === null ? directory : `${given} cannot be read`, [
+  throw wrongUsage(stranger === null ? noDataDirectoryMessage(given) : `${given} cannot be read`, [
     stranger ?? "Name the data directory of the server, or Debian's folder /etc/postgresql/VERSION/NAME.",
   ]);
 }

@@ -8,7 +8,7 @@ import { localPlatform } from '../process/platform.js';
 import { claimDataDirectory } from '../process/single-worker.js';
 import { isMarkedStopped } from '../process/stop-mark.js';
 import { isLockedOut, type LoadRequest, loadSettings } from '../settings/load.js';
-import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
+import { type ExitCode, exitCodes, refused } from '../terminal/exit-codes.js';
 import { howTo } from '../text/platform-advice.js';
 import type { UpgradeContext } from '../upgrade/worker/context.js';
 import { dueStepOf, whileUpgrading } from '../upgrade/worker/out-of-cluster.js';
@@ -41,13 +41,9 @@ export async function runWorker(request: LoadRequest, handover = false): Promise
   let settings = usableSettings(loaded);
   const dataDirectory = settings.dataDirectory ?? '';
   if (!(await claimDataDirectory(dataDirectory, async () => daemon?.beforeUnitStop())))
-    throw new CommandFailure(
-      exitCodes.refused,
-      `another worker runs for ${settings.dataDirectory} on this host`,
-      [
-        `To start this one instead, stop that one first (${howTo('stop-worker', localPlatform(dataDirectory))}).`,
-      ],
-    );
+    throw refused(`another worker runs for ${settings.dataDirectory} on this host`, [
+      `To start this one instead, stop that one first (${howTo('stop-worker', localPlatform(dataDirectory))}).`,
+    ]);
   await refuseWrongPlace(loaded, settings);
   const host = hostOf(
     () => daemon?.settings ?? settings,

@@ -1,10 +1,11 @@
 /** Refuses to start a worker that could not kill its server, or that has a wrong node name. */
+
 import type pg from 'pg';
 import { howToSee, isSeen, whyUnseen } from '../cluster/connection/unseen-server.js';
 import { queryWithDeadline, withClient } from '../postgres/client/connect.js';
 import type { LoadedSettings } from '../settings/load.js';
 import type { Settings } from '../settings/settings.js';
-import { CommandFailure, exitCodes } from '../terminal/exit-codes.js';
+import { CommandFailure, refused } from '../terminal/exit-codes.js';
 import { findStanding } from './copied-node.js';
 
 const boundMs = 2000;
@@ -32,8 +33,7 @@ export async function refuseWrongPlace(loaded: LoadedSettings, settings: Setting
 }
 
 async function findRefusal(client: pg.Client, settings: Settings): Promise<CommandFailure | null> {
-  if (!(await isSeen(client, settings.dataDirectory ?? '')))
-    return new CommandFailure(exitCodes.refused, whyUnseen, [howToSee]);
+  if (!(await isSeen(client, settings.dataDirectory ?? ''))) return refused(whyUnseen, [howToSee]);
   const standing = await findStanding(client, settings, true);
   if (standing.kind === 'copy') return standing.refusal;
   if (standing.kind !== 'unregistered') return null;
@@ -44,8 +44,7 @@ async function findRefusal(client: pg.Client, settings: Settings): Promise<Comma
 
 /** For a writable server whose cluster has no node of this name. */
 function strangerRefusal(nodeName: string, master: string): CommandFailure {
-  return new CommandFailure(
-    exitCodes.refused,
+  return refused(
     `no node is called ${nodeName}, and this server takes writes in a cluster whose master is ${master}`,
     [
       `Is this ${master}? Then its worker must use that name: set pg_keeper.node_name (or --node-name, PGKEEPER_NODE_NAME) to ${master}.`,

@@ -25,16 +25,25 @@ export interface DataDirectory {
  * Reads a data directory, or Debian's configuration folder that names one. The configuration may lie
  * elsewhere: postmaster.opts, the command line of the last start, says where.
  */
-export function readDataDirectory(given: string): DataDirectory | string {
+export function readDataDirectory(given: string, toError: (message: string) => Error = Error): DataDirectory {
+  const directory = findDataDirectory(given);
+  if (directory === null) throw toError(noDataDirectoryMessage(given));
+  return directory;
+}
+
+/** Like readDataDirectory, but null if there is none. */
+export function findDataDirectory(given: string): DataDirectory | null {
   return withRightsAt(given, () => directoryIn(given));
 }
 
-function directoryIn(given: string): DataDirectory | string {
+export const noDataDirectoryMessage = (given: string): string =>
+  `${given} is not a data directory of PostgreSQL (no PG_VERSION in it)`;
+
+function directoryIn(given: string): DataDirectory | null {
   const inside = join(given, 'postgresql.conf');
   if (existsSync(join(given, 'PG_VERSION'))) return withFiles(given, configFileOf(given) ?? inside);
   const named = dataPlaceOf(given);
-  if (!existsSync(join(named, 'PG_VERSION')))
-    return `${given} is not a data directory of PostgreSQL (no PG_VERSION in it)`;
+  if (!existsSync(join(named, 'PG_VERSION'))) return null;
   return withFiles(named, inside);
 }
 
@@ -135,8 +144,8 @@ export function localConninfo(directory: DataDirectory): string {
  * Completes a conninfo with the address of this directory's server, instead of PGHOST and PGPORT. A host in
  * the conninfo is kept. The port always comes from the server's files, which are authoritative.
  */
-export function conninfoOfServer(directory: DataDirectory | string, given: string): string {
-  if (typeof directory === 'string') return given;
+export function conninfoOfServer(directory: DataDirectory | null, given: string): string {
+  if (directory === null) return given;
   const own = localConninfo(directory);
   const isPlaced = ['host', 'hostaddr'].some((keyword) => keywordOf(given, keyword) !== undefined);
   return withKeywords(given, {

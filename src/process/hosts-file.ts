@@ -1,8 +1,9 @@
 /** pg_hosts.conf, by which a server with ssl_sni chooses its certificate for the host name of a connection. */
+
 import { dirname, resolve } from 'node:path';
 import { fieldsOf, type Token, withoutContinuations, writtenLinesOf } from '../text/authentication-lines.js';
 import { authenticationFilesHere, namedBy, type PathContents } from './authentication-files.js';
-import { readDataDirectory } from './data-directory.js';
+import { findDataDirectory } from './data-directory.js';
 
 export interface HostEntry {
   readonly names: readonly Token[];
@@ -38,8 +39,8 @@ export function hostEntriesIn(
 
 /** The entries for the server of this data directory. `setting` is its value of hosts_file. */
 export function hostEntriesHere(dataDirectory: string, setting: string | undefined): readonly HostEntry[] {
-  const directory = readDataDirectory(dataDirectory);
-  if (typeof directory === 'string') return [];
+  const directory = findDataDirectory(dataDirectory);
+  if (directory === null) return [];
   const path = hostsFileOf(directory.configFile, setting);
   return hostEntriesIn(authenticationFilesHere({ path, isFolder: false }), path);
 }

@@ -3,7 +3,7 @@
 import { dirname, join } from 'node:path';
 import { changeConfiguration } from './configuration-change.js';
 import { type FileEntry, lastValue } from './configuration-file.js';
-import { correctedOptions, otherDataNamedBy, readDataDirectory } from './data-directory.js';
+import { correctedOptions, findDataDirectory, otherDataNamedBy } from './data-directory.js';
 import { replaceFile } from './files/durable.js';
 import { textOf } from './text-of.js';
 
@@ -15,8 +15,8 @@ const targets = ['', '_lsn', '_name', '_time', '_xid'].map((end) => `recovery_ta
  * stop at it, perhaps promote itself, or not follow the next master.
  */
 export function withoutRecoveryTarget(dataDirectory: string): Readonly<Record<string, string>> {
-  const directory = readDataDirectory(dataDirectory);
-  if (typeof directory === 'string') return {};
+  const directory = findDataDirectory(dataDirectory);
+  if (directory === null) return {};
   const { entries } = directory.contents;
   const set = targets.filter((name) => (lastValue(entries, name) ?? '') !== '');
   const timeline = lastValue(entries, 'recovery_target_timeline') ?? 'latest';
@@ -38,8 +38,8 @@ export function voidRecoveryTarget(dataDirectory: string): void {
 export function keepToThisData(dataDirectory: string): void {
   const options = correctedOptions(dataDirectory);
   if (options !== null) replaceFile(join(dataDirectory, 'postmaster.opts'), options);
-  const directory = readDataDirectory(dataDirectory);
-  if (typeof directory === 'string') return;
+  const directory = findDataDirectory(dataDirectory);
+  if (directory === null) return;
   const other = otherDataNamedBy(directory);
   if (other !== null)
     throw new Error(`${directory.configFile} says data_directory = '${other}'; make it '${dataDirectory}'`);
@@ -49,8 +49,8 @@ const variable = /^\s*(\w+)\s*=\s*(?:'((?:[^']|'')*)'|([^\s#]+))/;
 
 /** Reads Debian's `environment` file, as pg_ctlcluster does. It may hold archive_command's credentials. */
 export function serverEnvironment(dataDirectory: string): Readonly<Record<string, string>> {
-  const directory = readDataDirectory(dataDirectory);
-  return typeof directory === 'string' ? {} : environmentBeside(directory.configFile);
+  const directory = findDataDirectory(dataDirectory);
+  return directory === null ? {} : environmentBeside(directory.configFile);
 }
 
 export function environmentBeside(configFile: string): Readonly<Record<string, string>> {
@@ -87,8 +87,8 @@ export function commandLineSettings(
 
 /** The settings with which the server was last started: its command line, then its files. */
 export function configuredSettings(dataDirectory: string): (name: string) => string | undefined {
-  const directory = readDataDirectory(dataDirectory);
-  const entries = typeof directory === 'string' ? [] : directory.contents.entries;
+  const directory = findDataDirectory(dataDirectory);
+  const entries = directory === null ? [] : directory.contents.entries;
   const options = commandLineSettings(dataDirectory);
   return (name) => options.get(name) ?? lastValue(entries, name);
 }

@@ -1,7 +1,8 @@
 /** Reloads the server when its TLS files have changed. PostgreSQL would serve the old certificate until it expires. */
+
 import { join, resolve } from 'node:path';
 import { resolveKeywords } from '../postgres/client/connection-parameters.js';
-import { readDataDirectory } from '../process/data-directory.js';
+import { findDataDirectory } from '../process/data-directory.js';
 import { majorOfData } from '../process/data-version.js';
 import { reloadBySignal } from '../process/reload.js';
 import { textOf } from '../process/text-of.js';
@@ -30,8 +31,8 @@ export function certificateDuty({ options, logger }: Run): Duty {
     fix: 'correct it soon, because the next reload or restart of the server reads it',
     retryMs: 10_000,
     perform: async () => {
-      const directory = readDataDirectory(dataDirectory);
-      const values = valuesWith(typeof directory === 'string' ? null : directory, {}, new Map());
+      const directory = findDataDirectory(dataDirectory);
+      const values = valuesWith(directory, {}, new Map());
       if (!isOn(values, 'ssl')) return;
       const present = Object.entries(defaults)
         .map(([setting, usual]) => textOf(resolve(dataDirectory, values.get(setting) ?? usual)))

@@ -10,7 +10,7 @@ import { withGuard } from '../core/formats/restore-command.js';
 import { mayNodeReadArchive } from '../process/archive/archive-access.js';
 import { settingLine } from '../process/configuration-change.js';
 import { parseLine, readConfigurationFile } from '../process/configuration-file.js';
-import { readDataDirectory } from '../process/data-directory.js';
+import { findDataDirectory } from '../process/data-directory.js';
 import { nearestExisting } from '../process/disk/free-space.js';
 import { replaceFile } from '../process/files/durable.js';
 import { loadsGuardingGate, preloadSetting } from '../process/gate-library.js';
@@ -90,8 +90,8 @@ export function volumeBytes(dataDirectory: string): number {
 
 /** The lines of the server's configuration that `pgkeeper run` has not written. */
 export function otherSettings(folder: string): readonly (readonly [string, string])[] {
-  const directory = readDataDirectory(folder);
-  return (typeof directory === 'string' ? [] : directory.contents.entries)
+  const directory = findDataDirectory(folder);
+  return (directory === null ? [] : directory.contents.entries)
     .filter(({ path }) => basename(path) !== runSettingsName)
     .map(({ name, value }) => [name, value] as const);
 }

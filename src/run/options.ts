@@ -1,10 +1,11 @@
 /** The options of `pgkeeper run`, from its flags and from the environment. */
+
 import { hostname } from 'node:os';
 import { isAbsolute, resolve } from 'node:path';
 import { isLoopback } from '../core/formats/conninfo-rules.js';
 import { lastValue } from '../process/configuration-file.js';
 import { readUnfinished } from '../process/copy/unfinished-data.js';
-import { readDataDirectory } from '../process/data-directory.js';
+import { findDataDirectory } from '../process/data-directory.js';
 import { type ListenAddress, parseListenAddress } from '../settings/http.js';
 import { checkedNetwork } from '../setup/host/address.js';
 import { nodeRequestOf, type SettingValues, type SetupOptions } from '../setup/host/options.js';
@@ -90,8 +91,8 @@ function required(value: string | undefined, flag: string, variable: string): st
 }
 
 function nameInVolume(dataDirectory: string): string | undefined {
-  const directory = readDataDirectory(dataDirectory);
-  return typeof directory === 'string' || readUnfinished(dataDirectory) !== null
+  const directory = findDataDirectory(dataDirectory);
+  return directory === null || readUnfinished(dataDirectory) !== null
     ? undefined
     : lastValue(directory.contents.entries, 'pg_keeper.node_name');
 }

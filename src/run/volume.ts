@@ -1,10 +1,11 @@
 /** What the data directory of `pgkeeper run` holds, and whether it is this node's. */
+
 import { join } from 'node:path';
 import { targetOf } from '../postgres/client/connect.js';
 import { lastValue } from '../process/configuration-file.js';
 import { identityOf } from '../process/control-file.js';
 import { readUnfinished } from '../process/copy/unfinished-data.js';
-import { readDataDirectory } from '../process/data-directory.js';
+import { findDataDirectory } from '../process/data-directory.js';
 import { removeEntry, replaceFile } from '../process/files/durable.js';
 import { allSystemInstallations, anyInstallationIn } from '../process/find-postgres.js';
 import { knownNodes } from '../process/known-nodes.js';
@@ -40,8 +41,8 @@ export function contentsOf(options: RunOptions): Contents {
   if (isUnfinished && knownNodes(dataDirectory).length === 0) return 'copying';
   if (hasNoData(dataDirectory)) return 'empty';
   if (readRestored(dataDirectory) !== null) return 'creating';
-  const directory = readDataDirectory(dataDirectory);
-  if (typeof directory === 'string')
+  const directory = findDataDirectory(dataDirectory);
+  if (directory === null)
     throw refused(`${dataDirectory} is not empty, and is not a PostgreSQL data directory`, [
       'Give an empty subfolder of the volume with -D.',
     ]);

@@ -13,8 +13,9 @@ import {
   conninfoOfServer,
   type DataDirectory,
   dataPlaceOf,
+  findDataDirectory,
   localConninfo,
-  readDataDirectory,
+  noDataDirectoryMessage,
 } from '../process/data-directory.js';
 import { whyUnsafeForRoot } from '../process/files/foreign-links.js';
 import { routeOf } from '../process/files/route.js';
@@ -82,8 +83,7 @@ export async function loadSettings(request: LoadRequest): Promise<LoadedSettings
   const first = mergeEntries([file.entries, ...outer]);
   const path = first.get('data_directory')?.text ?? request.env['PGDATA'];
   if (request.finishesCopies === true && path) await settle(dataPlaceOf(path));
-  const directory = directoryOf(path);
-  const known = typeof directory === 'string' ? null : directory;
+  const known = path ? findDataDirectory(path) : null;
   const placed = first.has('conninfo') ? [] : conninfoInFiles(request.env, known);
   const given = (first.get('conninfo') ?? placed[0])?.text;
   const ownConninfo =
@@ -97,7 +97,7 @@ export async function loadSettings(request: LoadRequest): Promise<LoadedSettings
   const problems = [
     ...file.problems,
     ...file.unknown,
-    ...(typeof directory === 'string' ? [directory] : []),
+    ...(path && known === null ? [noDataDirectoryMessage(path)] : []),
     ...otherServer(known, server.dataDirectory),
   ];
   return {
@@ -158,10 +158,6 @@ function configLayer(path: string | null): FileLayer {
   if (path === null) return { entries: [], unknown: [], notes: [], problems: [] };
   const { entries, problems } = readConfigurationFile(path);
   return { ...entriesOfFile(entries, 'file'), notes: misspeltLines(entries), problems };
-}
-
-function directoryOf(path: string | undefined): DataDirectory | string | null {
-  return path === undefined || path === '' ? null : readDataDirectory(path);
 }
 
 /**

@@ -1,12 +1,11 @@
 /** The confirmation prompt of a command that cannot be undone. */
+
 import { createInterface } from 'node:readline/promises';
-import { CommandFailure, exitCodes } from './exit-codes.js';
+import { CommandFailure, exitCodes, wrongUsage } from './exit-codes.js';
 
 export function refuseWithoutTerminal(): void {
   if (!process.stdin.isTTY)
-    throw new CommandFailure(exitCodes.usage, 'there is no terminal to confirm on', [
-      'Pass --yes to skip the confirmation.',
-    ]);
+    throw wrongUsage('there is no terminal to confirm on', ['Pass --yes to skip the confirmation.']);
 }
 
 /** Makes the operator type the node's name, so that an accidental key press cannot lose data. */

@@ -1,8 +1,9 @@
 /** A password that a command stores, from --password-file or from a prompt. */
+
 import { closeSync, fstatSync, readFileSync } from 'node:fs';
 import { withoutByteOrderMark } from '../text/byte-order-mark.js';
 import { messageOf } from '../text/error-text.js';
-import { CommandFailure, exitCodes } from './exit-codes.js';
+import { wrongUsage } from './exit-codes.js';
 import { openGivenFile } from './given-files.js';
 import { promptForPassword } from './password-prompt.js';
 
@@ -22,7 +23,7 @@ export function passwordInFile(
 ): string {
   const [line = ''] = withoutByteOrderMark(textIn(file, hintsIfMissing, flag)).split(/\r?\n/);
   if (line === '# BEGIN pgkeeper password')
-    throw new CommandFailure(exitCodes.usage, `${flag} ${file} was copied during a change of the password`, [
+    throw wrongUsage(`${flag} ${file} was copied during a change of the password`, [
       'Give a file with only the new password.',
     ]);
   const password = /^\*:\*:\*:[^:]+:(.*)$/.exec(line)?.[1]?.replace(/\\(.)/g, '$1') ?? line;
@@ -41,8 +42,7 @@ function textIn(file: string, hintsIfMissing: readonly string[], flag: string): 
     }
   } catch (error) {
     const isMissing = (error as NodeJS.ErrnoException).code === 'ENOENT';
-    throw new CommandFailure(
-      exitCodes.usage,
+    throw wrongUsage(
       `${flag} ${file} cannot be read: ${isMissing ? 'this host has no such file' : messageOf(error)}`,
       isMissing ? hintsIfMissing : [],
     );
@@ -50,10 +50,9 @@ function textIn(file: string, hintsIfMissing: readonly string[], flag: string): 
 }
 
 function checked(password: string, source: string): string {
-  if (password === '') throw new CommandFailure(exitCodes.usage, `${source} gave an empty password`);
+  if (password === '') throw wrongUsage(`${source} gave an empty password`);
   if (password.length > longestPassword || /[\p{Cc}\ufffd]/u.test(password))
-    throw new CommandFailure(
-      exitCodes.usage,
+    throw wrongUsage(
       `${source}: a password must be UTF-8 text of at most ${longestPassword} characters, without control characters`,
     );
   return password;

@@ -1,9 +1,10 @@
 /** The value of `--timeout`, in milliseconds. */
+
 import { parseDuration } from '../text/duration.js';
-import { CommandFailure, exitCodes } from './exit-codes.js';
+import { wrongUsage } from './exit-codes.js';
 
 export function timeoutOf(options: { readonly timeout: string }): number {
   const parsed = parseDuration(options.timeout);
-  if (parsed.kind === 'problem') throw new CommandFailure(exitCodes.usage, `--timeout: ${parsed.message}`);
+  if (parsed.kind === 'problem') throw wrongUsage(`--timeout: ${parsed.message}`);
   return parsed.ms;
 }

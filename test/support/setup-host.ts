@@ -112,7 +112,6 @@ export class SetupHost {
   /** Runs a statement as the superuser, through the socket. */
   async query(sql: string, values: readonly unknown[] = []) {
     const directory = readDataDirectory(this.data);
-    if (typeof directory === 'string') throw new Error(directory);
     const owner = ownerFor(this.data);
     const conninfo = withKeywords(localConninfo(directory), { user: owner.name, dbname: 'postgres' });
     const options = { applicationName: 'test', connectTimeoutMs: 10_000 };

@@ -1,4 +1,3 @@
-/** Runs `pgkeeper upgrade` and SQL on a small cluster, as the operator who follows the printed advice. */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { keywordOf } from '../../src/core/formats/conninfo.js';
@@ -16,7 +15,6 @@ export async function psql(
   ...statements: readonly string[]
 ): Promise<string> {
   const directory = readDataDirectory(host.data);
-  if (typeof directory === 'string') assert.fail(directory);
   const socket = ['host', 'port'].map((name) => `--${name}=${keywordOf(localConninfo(directory), name)}`);
   const args = [...socket, '-XAtq', '-v', 'ON_ERROR_STOP=1', ...statements.flatMap((one) => ['-c', one])];
   const environment = {

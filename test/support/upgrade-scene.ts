@@ -33,7 +33,6 @@ export const amcheckOptions = ['--all', '--heapallindexed'] as const;
 
 async function amcheck(host: SetupHost, ...more: readonly string[]): Promise<void> {
   const directory = readDataDirectory(host.data);
-  if (typeof directory === 'string') assert.fail(directory);
   const socket = ['host', 'port'].map((name) => `--${name}=${keywordOf(localConninfo(directory), name)}`);
   const { ok, output } = await runProgram(
     join(target.binDirectory, 'pg_amcheck'),

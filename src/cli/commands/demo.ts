@@ -2,12 +2,13 @@
  * `pgkeeper demo`: starts a real cluster in a temporary folder, kills the master while a client writes, and
  * reports the failover. It removes the cluster however it ends.
  */
+
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { findPostgres, type PostgresInstallation } from '../../process/find-postgres.js';
 import { shellWord } from '../../terminal/command-advice.js';
-import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
+import { CommandFailure, type ExitCode, exitCodes, wrongUsage } from '../../terminal/exit-codes.js';
 import { print, say, tableLines } from '../../terminal/output.js';
 import { TestCluster } from '../../testbed/cluster.js';
 import { type Failover, failOver } from '../../testbed/failover.js';
@@ -186,8 +187,7 @@ function planOf(options: DemoOptions): Plan {
     options.port === undefined ? null : numberOf('--port', options.port, 1024, 65_535 - nodes, '');
   const keepaliveTime = options.keepaliveTime ?? '1s';
   const duration = parseDuration(keepaliveTime);
-  if (duration.kind === 'problem')
-    throw new CommandFailure(exitCodes.usage, `--keepalive-time: ${duration.message}`);
+  if (duration.kind === 'problem') throw wrongUsage(`--keepalive-time: ${duration.message}`);
   try {
     return {
       nodes,
@@ -207,11 +207,9 @@ function planOf(options: DemoOptions): Plan {
 
 function numberOf(flag: string, text: string, least: number, most: number, why: string): number {
   const value = Number(text);
-  if (text.trim() === '' || Number.isNaN(value))
-    throw new CommandFailure(exitCodes.usage, `${flag} ${text}: not a number`);
+  if (text.trim() === '' || Number.isNaN(value)) throw wrongUsage(`${flag} ${text}: not a number`);
   if (Number.isInteger(value) && value >= least && value <= most) return value;
-  throw new CommandFailure(
-    exitCodes.usage,
+  throw wrongUsage(
     `${flag} must be a whole number from ${least} to ${most}, not "${text}"${why === '' ? '' : `: ${why}`}`,
   );
 }

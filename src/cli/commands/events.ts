@@ -2,12 +2,13 @@
  * `pgkeeper events`: prints the event log. With --follow it polls for new events until interrupted. On the
  * master, NOTIFY triggers the next poll early. A standby does not allow LISTEN.
  */
+
 import type pg from 'pg';
 import { type ConnectionOptions, conninfoOf } from '../../cluster/connection/connection-options.js';
 import { connect, connectTimeoutMs, type Session, withSession } from '../../cluster/connection/session.js';
 import { sqlFailure } from '../../cluster/connection/sql-failure.js';
 import { queryWithDeadline } from '../../postgres/client/connect.js';
-import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
+import { type ExitCode, exitCodes, wrongUsage } from '../../terminal/exit-codes.js';
 import { counted, print, printJson, say } from '../../terminal/output.js';
 import { parseDuration } from '../../text/duration.js';
 
@@ -40,7 +41,7 @@ export function parseSince(text: string, nowMs: number): Date {
   // Date would accept February 30 as a day in March.
   if (day !== undefined && !Number.isNaN(date.getTime()) && new Date(day).toISOString().startsWith(day))
     return date;
-  throw new CommandFailure(exitCodes.usage, `--since: "${text}" is neither a duration nor a timestamp`, [
+  throw wrongUsage(`--since: "${text}" is neither a duration nor a timestamp`, [
     'Examples: 90s, 30min, 1h, 7d, 2026-01-31, "2026-01-31 14:00" (UTC), 2026-01-31T14:00+01:00',
   ]);
 }
@@ -51,7 +52,7 @@ export async function runEvents(given: EventsOptions): Promise<ExitCode> {
       ? given
       : { ...given, since: parseSince(given.since, Date.now()).toISOString() };
   if (!/^[1-9]\d{0,8}$/.test(options.limit))
-    throw new CommandFailure(exitCodes.usage, `--limit ${options.limit}: not a positive number`);
+    throw wrongUsage(`--limit ${options.limit}: not a positive number`);
   const conninfo = conninfoOf(options);
   if (options.follow === true) return follow(conninfo, options);
   const rows = await withSession(conninfo, async ({ client }) => {
@@ -78,10 +79,7 @@ async function refuseUnknownNode(client: pg.Client, node: string | undefined): P
     const names = rows.map(({ name }) => name);
     if (names.includes(node)) return;
     const there = names.length === 0 ? '' : `; there are ${names.join(', ')}`;
-    throw new CommandFailure(
-      exitCodes.usage,
-      `no node is registered as ${node}, and there are no events for that name${there}`,
-    );
+    throw wrongUsage(`no node is registered as ${node}, and there are no events for that name${there}`);
   } catch (error) {
     throw sqlFailure(error);
   }

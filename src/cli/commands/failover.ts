@@ -34,7 +34,7 @@ import {
   resumeLockObject,
 } from '../../postgres/voting/operator-lock.js';
 import { confirm } from '../../terminal/confirmation.js';
-import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
+import { CommandFailure, type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
 import { print, printJson, say, wrapped } from '../../terminal/output.js';
 import { timeoutOf } from '../../terminal/timeout-option.js';
 import { unknownNode } from '../../terminal/unknown-node.js';
@@ -73,16 +73,12 @@ export async function runFailover(target: string, options: FailoverOptions): Pro
   refuseMaintenance(outlook, options);
   refuseObstacles(outlook, options);
   if (outlook.needs_acceptance && options.acceptDataLoss !== true)
-    throw new CommandFailure(
-      exitCodes.refused,
-      `${target} is not promoted: it could lose acknowledged commits`,
-      [
-        outlook.lacks_commits === null
-          ? 'Bring back the missing nodes, and the failover proceeds automatically.'
-          : 'Choose another node: pgkeeper explain ranks them.',
-        `If ${outlook.lacks_commits === null ? 'they are permanently lost' : 'no other node is left'}: pgkeeper failover ${target} --accept-data-loss`,
-      ],
-    );
+    throw refused(`${target} is not promoted: it could lose acknowledged commits`, [
+      outlook.lacks_commits === null
+        ? 'Bring back the missing nodes, and the failover proceeds automatically.'
+        : 'Choose another node: pgkeeper explain ranks them.',
+      `If ${outlook.lacks_commits === null ? 'they are permanently lost' : 'no other node is left'}: pgkeeper failover ${target} --accept-data-loss`,
+    ]);
   if (options.yes !== true) await confirmUnchanged(outlook, options);
   const session = await connect(node.voter.conninfo);
   try {
@@ -119,7 +115,7 @@ export function refuseMaintenance(
 ): void {
   const { target } = outlook;
   if (!isBlockedByMaintenance(outlook) || despiteMaintenance === true || acceptDataLoss === true) return;
-  throw new CommandFailure(exitCodes.refused, `${target} is not promoted: it is in maintenance`, [
+  throw refused(`${target} is not promoted: it is in maintenance`, [
     'pgkeeper explain shows why no other node can be promoted.',
     `If nobody works on its server: pgkeeper failover ${target} --despite-maintenance`,
   ]);
@@ -129,8 +125,7 @@ export function refuseMaintenance(
 function refuseObstacles({ target, obstacles }: Outlook, { acceptDataLoss }: FailoverOptions): void {
   const blocking = obstacles.filter(({ node }) => node === target || acceptDataLoss !== true);
   if (blocking.length > 0)
-    throw new CommandFailure(
-      exitCodes.refused,
+    throw refused(
       `${target} is not promoted: ${blocking.map(({ text }) => text).join('; ')}`,
       blocking.map(({ mend }) => mend),
     );
@@ -145,7 +140,7 @@ async function confirmUnchanged(shown: Outlook, options: FailoverOptions): Promi
   const cluster = await withSession(conninfoOf(options), pollCluster);
   const now = cluster === null ? null : outlookOf(cluster, standbyNamed(cluster, shown.target));
   if (!isDeepStrictEqual(now, shown))
-    throw new CommandFailure(exitCodes.refused, 'the cluster has changed meanwhile; nothing was done', [
+    throw refused('the cluster has changed meanwhile; nothing was done', [
       'Run the command again to see the current state.',
     ]);
 }
@@ -155,13 +150,9 @@ function standbyNamed(cluster: ClusterPoll, target: string): NodePoll {
   if (node === undefined || node.voter.kind === 'witness') throw unknownNode(cluster.registry, target);
   const forecast = forecastOf(cluster);
   if (forecast.master_alive && forecast.master === target)
-    throw new CommandFailure(
-      exitCodes.refused,
-      `${target} is master already (epoch ${forecast.epoch}) and is reachable: nothing to do`,
-    );
+    throw refused(`${target} is master already (epoch ${forecast.epoch}) and is reachable: nothing to do`);
   if (forecast.master_alive)
-    throw new CommandFailure(
-      exitCodes.refused,
+    throw refused(
       `${forecast.master} is master of epoch ${forecast.epoch} and is reachable: no failover is needed`,
       [`To make ${target} master without loss: pgkeeper switchover ${target}`],
     );
@@ -170,7 +161,7 @@ function standbyNamed(cluster: ClusterPoll, target: string): NodePoll {
       'Start its server and its worker, or choose another node.',
     ]);
   if (workerStateOf(cluster, target) === null)
-    throw new CommandFailure(exitCodes.refused, `${target} has no running worker, so it cannot be promoted`, [
+    throw refused(`${target} has no running worker, so it cannot be promoted`, [
       `Start the worker on its host (${howTo('start-worker')}).`,
     ]);
   return node;
@@ -271,11 +262,9 @@ async function overrulePause(
     answerBoundMs(performance.now() + timeoutMs),
   );
   if (rows.length === 0)
-    throw new CommandFailure(
-      exitCodes.refused,
-      `the registry on ${target} has changed meanwhile; nothing was done`,
-      ['Run the command again to see the current state.'],
-    );
+    throw refused(`the registry on ${target} has changed meanwhile; nothing was done`, [
+      'Run the command again to see the current state.',
+    ]);
 }
 
 interface TargetPoll {

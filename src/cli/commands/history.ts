@@ -4,7 +4,7 @@ import { type ConnectionOptions, conninfoOf } from '../../cluster/connection/con
 import { withSession } from '../../cluster/connection/session.js';
 import { grantsHint, sqlFailure } from '../../cluster/connection/sql-failure.js';
 import { type MasterChange, readHistory, reasonText } from '../../postgres/registry/history.js';
-import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
+import { CommandFailure, type ExitCode, exitCodes, wrongUsage } from '../../terminal/exit-codes.js';
 import { counted, print, printJson, say, tableLines } from '../../terminal/output.js';
 
 export interface HistoryOptions extends ConnectionOptions {
@@ -17,7 +17,7 @@ const deadlineMs = 30_000;
 
 export async function runHistory(options: HistoryOptions): Promise<ExitCode> {
   if (!/^[1-9]\d{0,8}$/.test(options.limit))
-    throw new CommandFailure(exitCodes.usage, `--limit ${options.limit}: not a positive number`);
+    throw wrongUsage(`--limit ${options.limit}: not a positive number`);
   const limit = Number(options.limit);
   const steps = options.verbose === true;
   const history = await withSession(conninfoOf(options), ({ client }) =>

@@ -7,7 +7,7 @@ import { clientConfigOf } from '../../postgres/client/connect.js';
 import { type MigrationOutcome, migrateDown, migrateUp } from '../../postgres/registry/migrations.js';
 import { shellWord } from '../../terminal/command-advice.js';
 import { confirm } from '../../terminal/confirmation.js';
-import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
+import { type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
 import { printJson, say } from '../../terminal/output.js';
 import { shippedFile } from '../../terminal/version.js';
 
@@ -72,7 +72,7 @@ export function nextSteps(migrations: readonly string[]): readonly string[] {
 }
 
 function report(outcome: MigrationOutcome, granted: readonly string[], options: MigrateOptions): ExitCode {
-  if (outcome.kind === 'refused') throw new CommandFailure(exitCodes.refused, outcome.reason, [outcome.mend]);
+  if (outcome.kind === 'refused') throw refused(outcome.reason, [outcome.mend]);
   if (options.json === true) printJson(outcome);
   for (const role of granted) say(`granted to ${role}: the rights for which it had relied on PUBLIC`);
   if (outcome.kind === 'nothing-to-do')

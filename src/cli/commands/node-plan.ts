@@ -9,7 +9,7 @@ import type { Session } from '../../cluster/connection/session.js';
 import { missingVotes } from '../../cluster/diagnosis/moves/readiness.js';
 import { pollCluster } from '../../cluster/polls/cluster-poll.js';
 import { onMaster } from '../../cluster/polls/on-master.js';
-import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
+import { type ExitCode, exitCodes, wrongUsage } from '../../terminal/exit-codes.js';
 import { printJson, say } from '../../terminal/output.js';
 
 export interface NodePlanOptions extends ConnectionOptions {
@@ -26,7 +26,7 @@ export async function runMaintenance(
   options: MaintenanceOptions,
 ): Promise<ExitCode> {
   if (wanted !== 'on' && wanted !== 'off')
-    throw new CommandFailure(exitCodes.usage, `maintenance must be "on" or "off", not "${wanted}"`);
+    throw wrongUsage(`maintenance must be "on" or "off", not "${wanted}"`);
   const values = [node, wanted === 'on', options.acceptNoCandidate === true];
   const warnings: string[] = [];
   const changed = await onMaster(conninfoOf(options), async (session) => {
@@ -54,10 +54,7 @@ async function votesWarning(session: Session, node: string): Promise<string | nu
 
 export async function runPriority(node: string, wanted: string, options: NodePlanOptions): Promise<ExitCode> {
   if (!/^(\d{1,7}|default)$/.test(wanted))
-    throw new CommandFailure(
-      exitCodes.usage,
-      `the priority must be a whole number, 0 or more, or "default", not "${wanted}"`,
-    );
+    throw wrongUsage(`the priority must be a whole number, 0 or more, or "default", not "${wanted}"`);
   const priority = wanted === 'default' ? null : Number(wanted);
   const warnings: string[] = [];
   const changed = await onMaster(conninfoOf(options), (session) => {

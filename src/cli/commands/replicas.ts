@@ -17,7 +17,7 @@ import {
   warnOfLeftSlots,
 } from '../../cluster/requests/membership.js';
 import { waitForVote } from '../../cluster/requests/vote-wait.js';
-import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
+import { type ExitCode, exitCodes, wrongUsage } from '../../terminal/exit-codes.js';
 import { printJson, say } from '../../terminal/output.js';
 import { timeoutOf } from '../../terminal/timeout-option.js';
 import { staleProxyAdvice } from '../../text/proxy-advice.js';
@@ -52,9 +52,7 @@ export async function runAddReplica(
 export async function runDelReplica(name: string, options: ReplicaOptions): Promise<ExitCode> {
   await onMaster(conninfoOf(options), async ({ client }) => {
     if (await call(client, 'select pgkeeper.del_replica($1) as done', [name])) return;
-    throw new CommandFailure(exitCodes.usage, `no replica is registered as ${name}`, [
-      await otherKindHint(client, name),
-    ]);
+    throw wrongUsage(`no replica is registered as ${name}`, [await otherKindHint(client, name)]);
   });
   if (options.json === true) printJson({ replica: name, registered: false });
   say(`${name} is removed; its server keeps running`);
@@ -67,7 +65,7 @@ export async function runSetUpstream(
   options: ReplicaOptions,
 ): Promise<ExitCode> {
   if ((wanted === undefined) !== (options.master === true))
-    throw new CommandFailure(exitCodes.usage, 'give either the name of the upstream or --master');
+    throw wrongUsage('give either the name of the upstream or --master');
   const upstream = wanted ?? null;
   const changed = await onMaster(conninfoOf(options), ({ client }) =>
     call(client, 'select pgkeeper.set_upstream($1, $2) as done', [name, upstream]),

@@ -5,7 +5,7 @@
 
 import { setTimeout as delay } from 'node:timers/promises';
 import { type ConnectionOptions, conninfoOf } from '../../cluster/connection/connection-options.js';
-import { ownCall, strangersHint } from '../../cluster/connection/server-owner.js';
+import { readGivenDirectory } from '../../cluster/connection/server-owner.js';
 import { ConnectionFailure, withSession } from '../../cluster/connection/session.js';
 import { masterProblem, standbyProblem } from '../../cluster/diagnosis/moves/readiness.js';
 import { answered, type ClusterPoll, pollWithReplicas } from '../../cluster/polls/cluster-poll.js';
@@ -13,11 +13,11 @@ import { localDirectory } from '../../cluster/polls/server-down.js';
 import { newToken } from '../../cluster/requests/node-sessions.js';
 import { isInMaintenance, pauseOf } from '../../core/model/plan.js';
 import { sendRequest } from '../../postgres/reports/restart-request.js';
-import { conninfoOfServer, type DataDirectory, readDataDirectory } from '../../process/data-directory.js';
+import { conninfoOfServer, type DataDirectory } from '../../process/data-directory.js';
 import { localPlatform } from '../../process/platform.js';
 import { workerRuns } from '../../process/single-worker.js';
 import { isMarkedStopped, markStarting } from '../../process/stop-mark.js';
-import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
+import { CommandFailure, type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
 import { print, printJson, say } from '../../terminal/output.js';
 import { timeoutOf } from '../../terminal/timeout-option.js';
 import { messageOf } from '../../text/error-text.js';
@@ -54,14 +54,12 @@ export async function runStart(options: StartOptions): Promise<ExitCode> {
 function directoryOf(options: StartOptions): DataDirectory | null {
   const { dataDirectory: given } = options;
   if (given === undefined) return localDirectory(conninfoOf(options));
-  const directory = readDataDirectory(given);
-  if (typeof directory !== 'string') return directory;
-  throw new CommandFailure(exitCodes.usage, directory, [strangersHint(given, ownCall()) ?? []].flat());
+  return readGivenDirectory(given);
 }
 
 async function startLocalServer(path: string): Promise<void> {
   if (!(await workerRuns(path)))
-    throw new CommandFailure(exitCodes.refused, `no worker runs for the server in ${path}`, [
+    throw refused(`no worker runs for the server in ${path}`, [
       `Start the worker on each host (${howTo('start-worker', localPlatform(path))}), then run this again.`,
     ]);
   say(`starting the server in ${path}`);
@@ -100,7 +98,7 @@ async function untilStarted(
         await sendRequest(session.client, { kind: 'start', token: newToken() });
         for (let completeAt = Number.POSITIVE_INFINITY; ; ) {
           const cluster = await pollWithReplicas(session);
-          if (cluster === null) throw new CommandFailure(exitCodes.refused, 'no node is registered');
+          if (cluster === null) throw refused('no node is registered');
           const problem = startProblem(cluster);
           if (problem === null) completeAt = Math.min(completeAt, performance.now());
           const isSettled =

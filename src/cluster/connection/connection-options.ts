@@ -2,6 +2,7 @@
  * Turns psql's connection flags into a conninfo. As in psql, -d may be a conninfo or URI, whose keywords
  * override the flags. Connecting is left to session.ts, so that --help does not load the driver.
  */
+
 import {
   conninfoProblem,
   isUri,
@@ -10,7 +11,7 @@ import {
   withKeywords,
 } from '../../core/formats/conninfo.js';
 import { typedConninfo, withoutService } from '../../postgres/client/connection-parameters.js';
-import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
+import { wrongUsage } from '../../terminal/exit-codes.js';
 
 export { conninfoProblem };
 
@@ -35,8 +36,7 @@ function joined(options: ConnectionOptions): string {
     return withKeywords('', Object.fromEntries(all) as Record<string, string>);
   }
   const parsed = parseConninfo(dbname);
-  if (parsed.kind === 'problem')
-    throw new CommandFailure(exitCodes.usage, `-d: ${conninfoProblem(dbname, parsed)}`);
+  if (parsed.kind === 'problem') throw wrongUsage(`-d: ${conninfoProblem(dbname, parsed)}`);
   return withKeywords(
     dbname,
     Object.fromEntries(flags.filter(([keyword]) => !parsed.keywords.has(keyword))) as Record<string, string>,

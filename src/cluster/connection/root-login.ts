@@ -3,6 +3,7 @@
  * and cannot log in at the local socket, the process becomes the user that owns the server. That user can
  * change the server's files, so they are read only with that user's rights.
  */
+
 import { closeSync, openSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -16,7 +17,7 @@ import { defaultPort } from '../../postgres/client/node-address.js';
 import { type Account, accountOwning } from '../../process/accounts.js';
 import { actingAs, become } from '../../process/change-user.js';
 import { lastValue } from '../../process/configuration-file.js';
-import { localConninfo, readDataDirectory } from '../../process/data-directory.js';
+import { findDataDirectory, localConninfo } from '../../process/data-directory.js';
 import { localPlatform } from '../../process/platform.js';
 import { workerLogin } from '../../process/worker-login.js';
 import { openGivenFiles } from '../../terminal/given-files.js';
@@ -116,8 +117,8 @@ async function managedServer(given: string, dataDirectory: string | undefined): 
 }
 
 function serverIn(place: string, owner: Account): LocalServer | null {
-  const directory = readDataDirectory(place);
-  if (typeof directory === 'string') return null;
+  const directory = findDataDirectory(place);
+  if (directory === null) return null;
   const { entries } = directory.contents;
   if (!entries.some(({ name }) => name.startsWith('pg_keeper.'))) return null;
   const workerConninfo = lastValue(entries, 'pg_keeper.conninfo') ?? '';

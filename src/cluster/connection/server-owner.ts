@@ -2,9 +2,12 @@
  * Hints for a command that was run as the wrong OS user. Run as root without -U, a command connects as the
  * role "root", which few clusters have. It should run as the user that owns the server.
  */
+
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import { accountOf } from '../../process/accounts.js';
+import { type DataDirectory, readDataDirectory } from '../../process/data-directory.js';
+import { wrongUsage } from '../../terminal/exit-codes.js';
 
 const usualOwner = 'postgres';
 
@@ -62,4 +65,11 @@ export function strangersHint(
 /** The uid of this process and the name of the command that it runs. */
 export function ownCall(): { readonly uid: number | undefined; readonly command: string } {
   return { uid: process.getuid?.(), command: process.argv[2] ?? '' };
+}
+
+/** Reads the data directory that the operator has named. A failure says if another user could read it. */
+export function readGivenDirectory(given: string): DataDirectory {
+  return readDataDirectory(given, (message) =>
+    wrongUsage(message, [strangersHint(given, ownCall()) ?? []].flat()),
+  );
 }

@@ -12,7 +12,7 @@ import {
   type FailureKind,
 } from '../../postgres/client/failure.js';
 import { borrowClient, useBorrowed } from '../../postgres/client/reused-sessions.js';
-import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
+import { CommandFailure, exitCodes, wrongUsage } from '../../terminal/exit-codes.js';
 import { oneLine } from '../../text/one-line.js';
 import { changedPasswordFix, isWrongPassword } from '../../text/password-advice.js';
 import { failureText } from './failure-text.js';
@@ -86,7 +86,7 @@ export function describeTarget(conninfo: string): string {
 }
 
 export function connectionFailure(conninfo: string, error: unknown): CommandFailure {
-  if (error instanceof ConninfoError) return new CommandFailure(exitCodes.usage, error.message);
+  if (error instanceof ConninfoError) return wrongUsage(error.message);
   return unreachable(conninfo, classifyFailure(error));
 }
 
@@ -155,7 +155,7 @@ type Attempt = readonly [conninfo: string, targetSessionAttrs: string];
 function attemptsOf(conninfo: string): readonly Attempt[] {
   const keywords = keywordsOf(conninfo);
   const problem = replicationProblem(keywords);
-  if (problem !== null) throw new CommandFailure(exitCodes.usage, problem);
+  if (problem !== null) throw wrongUsage(problem);
   const isRandom = keywords.get('load_balance_hosts') === 'random';
   const hosts = hostsOf(conninfo)
     .map((one) => ({ one, rank: isRandom ? Math.random() : 0 }))

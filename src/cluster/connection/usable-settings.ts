@@ -1,10 +1,11 @@
 /** Returns settings that a worker can run with, or throws a failure that lists every problem. */
+
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { missingNodeName } from '../../settings/check.js';
 import { isLockedOut, type LoadedSettings } from '../../settings/load.js';
 import type { Settings } from '../../settings/settings.js';
-import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
+import { CommandFailure, exitCodes, wrongUsage } from '../../terminal/exit-codes.js';
 import { ownCall, strangersHint } from './server-owner.js';
 import { unreachable } from './session.js';
 
@@ -16,10 +17,7 @@ export function usableSettings(loaded: LoadedSettings): Settings {
   if (mistakes.length > 0) {
     const given = loaded.values.get('data_directory')?.text ?? process.env['PGDATA'];
     const hint = loaded.dataDirectory === null ? strangersHint(given, ownCall()) : null;
-    throw new CommandFailure(exitCodes.usage, 'settings that cannot be used:', [
-      ...mistakes,
-      ...[hint ?? []].flat(),
-    ]);
+    throw wrongUsage('settings that cannot be used:', [...mistakes, ...[hint ?? []].flat()]);
   }
   if (server.kind !== 'asked' && isLockedOut(server))
     throw unreachable(ownConninfo, server.failure, loaded.dataDirectory);
@@ -33,15 +31,13 @@ export function usableSettings(loaded: LoadedSettings): Settings {
       ],
     );
   }
-  if (settings === null)
-    throw new CommandFailure(exitCodes.usage, 'settings that cannot be used:', loaded.problems);
+  if (settings === null) throw wrongUsage('settings that cannot be used:', loaded.problems);
   if (settings.dataDirectory === null)
-    throw new CommandFailure(exitCodes.usage, 'the data directory is not known: this role may not see it', [
+    throw wrongUsage('the data directory is not known: this role may not see it', [
       'Give it with -D, or grant the role pg_monitor.',
     ]);
   if (!existsSync(join(settings.dataDirectory, 'PG_VERSION')))
-    throw new CommandFailure(
-      exitCodes.usage,
+    throw wrongUsage(
       `the data directory ${settings.dataDirectory} is not here, or this user may not read it`,
       [
         'Run the worker on the host of its server, as the user that owns the data directory (or root).',

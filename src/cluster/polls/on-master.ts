@@ -6,7 +6,7 @@
 import { secretKeywords, withKeywords } from '../../core/formats/conninfo.js';
 import { queryWithDeadline } from '../../postgres/client/connect.js';
 import { shellWord } from '../../terminal/command-advice.js';
-import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
+import { CommandFailure, exitCodes, refused } from '../../terminal/exit-codes.js';
 import { say } from '../../terminal/output.js';
 import { mayStillRun } from '../../text/forced-advice.js';
 import { failureText } from '../connection/failure-text.js';
@@ -63,8 +63,7 @@ export function onMaster<T>(conninfo: string, run: Work<T>, options: OnMasterOpt
     }
     // From this host, a registered address such as localhost may lead to another cluster.
     if (seen.systemIdentifier !== identifier)
-      throw new CommandFailure(
-        exitCodes.refused,
+      throw refused(
         "this server is a standby, and from this host its master's address leads to another cluster",
         ['Connect to the master with -h or -d, and run the command there.'],
       );
@@ -143,16 +142,12 @@ export function notOnStandby(
   }
   const why =
     last?.poll.kind === 'silent' ? `does not answer (${failureText(last.poll.failure)})` : 'is a standby now';
-  return new CommandFailure(
-    exitCodes.refused,
-    `no master is reachable from this host: the last master, ${registry.master}, ${why}`,
-    [
-      ...hints,
-      'pgkeeper explain shows which node would be promoted, and what blocks it.',
-      'If the missing nodes are permanently lost: pgkeeper failover NODE',
-      `${mayStillRun}.`,
-    ],
-  );
+  return refused(`no master is reachable from this host: the last master, ${registry.master}, ${why}`, [
+    ...hints,
+    'pgkeeper explain shows which node would be promoted, and what blocks it.',
+    'If the missing nodes are permanently lost: pgkeeper failover NODE',
+    `${mayStillRun}.`,
+  ]);
 }
 
 function withoutSecrets(conninfo: string): string {

@@ -11,7 +11,7 @@ import { targetOf } from '../../postgres/client/connect.js';
 import { isSilence } from '../../postgres/client/failure.js';
 import { lastValue } from '../../process/configuration-file.js';
 import { readControlHead } from '../../process/control-file.js';
-import { type DataDirectory, localConninfo, readDataDirectory } from '../../process/data-directory.js';
+import { type DataDirectory, findDataDirectory, localConninfo } from '../../process/data-directory.js';
 import { type KnownNode, knownNodes } from '../../process/known-nodes.js';
 import { hasFinishedStartup } from '../../process/pid-file.js';
 import { localPlatform } from '../../process/platform.js';
@@ -190,8 +190,8 @@ function endOf(path: string): string {
 export function localDirectory(conninfo: string): DataDirectory | null {
   const { port } = targetOf(conninfo);
   for (const place of [...placesInEnvironment(), ...placesOnHost()]) {
-    const directory = readDataDirectory(place);
-    if (typeof directory !== 'string' && targetOf(localConninfo(directory)).port === port) return directory;
+    const directory = findDataDirectory(place);
+    if (directory !== null && targetOf(localConninfo(directory)).port === port) return directory;
   }
   return null;
 }

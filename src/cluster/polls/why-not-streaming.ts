@@ -1,12 +1,12 @@
 /** Says why the standby on this host does not stream: the error, or where it is. */
-import { readDataDirectory } from '../../process/data-directory.js';
+import { findDataDirectory, noDataDirectoryMessage } from '../../process/data-directory.js';
 import { localStreamingError } from '../connection/streaming-error.js';
 import { latestLogOf } from './latest-log.js';
 
 /** A sentence about the standby on this host, which `conninfo` leads to. */
 export async function localCause(dataDirectory: string, conninfo: string): Promise<string> {
-  const directory = readDataDirectory(dataDirectory);
-  if (typeof directory === 'string') return `The error is not known: ${directory}.`;
+  const directory = findDataDirectory(dataDirectory);
+  if (directory === null) return `The error is not known: ${noDataDirectoryMessage(dataDirectory)}.`;
   const error = await localStreamingError(directory, conninfo);
   if (error !== null) return `Its replication connection fails: ${error}`;
   const log = await latestLogOf(directory);

@@ -3,7 +3,7 @@
 import type pg from 'pg';
 import { registeredConninfoProblem } from '../../core/formats/conninfo-rules.js';
 import { nodeNameProblem } from '../../settings/check.js';
-import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
+import { CommandFailure, type ExitCode, exitCodes, wrongUsage } from '../../terminal/exit-codes.js';
 import { printJson, say } from '../../terminal/output.js';
 import type { ConnectionOptions } from '../connection/connection-options.js';
 import type { Session } from '../connection/session.js';
@@ -33,11 +33,10 @@ export type VoterKind = 'node' | 'witness';
 
 export function checkNewServer(kind: VoterKind | 'replica', name: string, conninfo: string): void {
   const problem = nodeNameProblem(name);
-  if (problem !== null) throw new CommandFailure(exitCodes.usage, `${kind} name "${name}" ${problem}`);
-  if (conninfo.trim() === '') throw new CommandFailure(exitCodes.usage, 'the conninfo must not be empty');
+  if (problem !== null) throw wrongUsage(`${kind} name "${name}" ${problem}`);
+  if (conninfo.trim() === '') throw wrongUsage('the conninfo must not be empty');
   const unusable = registeredConninfoProblem(conninfo);
-  if (unusable !== null)
-    throw new CommandFailure(exitCodes.usage, `the conninfo of the ${kind}: ${unusable}`);
+  if (unusable !== null) throw wrongUsage(`the conninfo of the ${kind}: ${unusable}`);
 }
 
 /** A function sends a NOTICE when it has to wait, and a WARNING if the node has no worker. */

@@ -12,7 +12,7 @@ import {
 } from '../../postgres/registry/cluster-settings.js';
 import { parseReport, reportFileName, type SetReport } from '../../settings/cluster/report.js';
 import { type HbaReport, hbaReportFileName } from '../../settings/hba/report.js';
-import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
+import { CommandFailure, exitCodes, refused } from '../../terminal/exit-codes.js';
 import { failureText } from '../connection/failure-text.js';
 import type { Session } from '../connection/session.js';
 import { sqlFailure } from '../connection/sql-failure.js';
@@ -64,9 +64,7 @@ export class NodeAnswers {
   async read(withReplicas = false): Promise<Answers> {
     const cluster = await pollCluster(this.#master, null, withReplicas, { deadlineMs: masterDeadlineMs });
     if (cluster === null)
-      throw new CommandFailure(exitCodes.refused, 'no node is registered', [
-        'On the master: pgkeeper add-node NAME CONNINFO',
-      ]);
+      throw refused('no node is registered', ['On the master: pgkeeper add-node NAME CONNINFO']);
     this.#sawStrictWait ||= strictWaitOf(cluster) !== null;
     const nodes = cluster.nodes.filter(({ voter }) => voter.kind === 'node');
     return { cluster, nodes: await Promise.all(nodes.map((node) => this.#answerOf(cluster, node))) };
@@ -171,7 +169,5 @@ export async function beginChange(
 ): Promise<void> {
   if ((await readStoredSettings(client)).replayedUntil !== null) throw notOnStandby(cluster, command);
   if (!(await beginSetting(client)))
-    throw new CommandFailure(exitCodes.refused, 'another pgkeeper set, hba or upgrade is running', [
-      'Try again when it has ended.',
-    ]);
+    throw refused('another pgkeeper set, hba or upgrade is running', ['Try again when it has ended.']);
 }

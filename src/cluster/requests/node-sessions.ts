@@ -8,7 +8,7 @@ import { KeptSession } from '../../postgres/client/kept-session.js';
 import { withReusedClient } from '../../postgres/client/reused-sessions.js';
 import { type RestartAnswer, readAnswer, sendRequest } from '../../postgres/reports/restart-request.js';
 import { restartLockClass } from '../../postgres/voting/operator-lock.js';
-import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
+import { refused } from '../../terminal/exit-codes.js';
 import { type ClusterPoll, pollCluster } from '../polls/cluster-poll.js';
 
 const deadlineMs = 3000;
@@ -82,8 +82,7 @@ export class Nodes {
     const { rows } = await this.#lock.run(this.conninfoOf(master), deadlineMs, (client) =>
       queryWithDeadline(client, sql, [], deadlineMs),
     );
-    if (rows[0]?.locked !== true)
-      throw new CommandFailure(exitCodes.refused, 'another pgkeeper restart is running in this cluster');
+    if (rows[0]?.locked !== true) throw refused('another pgkeeper restart is running in this cluster');
   }
 
   end(): void {

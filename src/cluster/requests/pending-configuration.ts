@@ -6,7 +6,7 @@ import { fileSettingNameSql } from '../../postgres/client/file-settings.js';
 import { mayRestartSql } from '../../postgres/reports/restart-request.js';
 import { standbyLimits } from '../../process/standby-limits.js';
 import { maskRuleError } from '../../settings/hba/secrets.js';
-import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
+import { refused } from '../../terminal/exit-codes.js';
 import { messageOf } from '../../text/error-text.js';
 import { parseInteger } from '../../text/setting-values.js';
 import { grantsHint } from '../connection/sql-failure.js';
@@ -55,7 +55,7 @@ export async function readConfiguration(client: pg.Client): Promise<Configuratio
     (await queryWithDeadline(client, sql, values, deadlineMs)).rows as Row[];
   const [rights] = await ask<{ allowed: boolean; reads_hba: boolean }>(rightsSql);
   if (rights?.allowed !== true)
-    throw new CommandFailure(exitCodes.refused, 'this role may not restart nodes', [
+    throw refused('this role may not restart nodes', [
       "Connect as a superuser or as the workers' role.",
       grantsHint,
     ]);

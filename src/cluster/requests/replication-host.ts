@@ -3,7 +3,7 @@
  * worker re-points its standbys at once, so an untested address could stop replication.
  */
 
-import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
+import { refused } from '../../terminal/exit-codes.js';
 import { oneLine } from '../../text/one-line.js';
 import { call } from '../connection/call.js';
 import type { Session } from '../connection/session.js';
@@ -19,7 +19,7 @@ export async function setReplicationHost(
   const cluster = host === null ? null : await pollCluster(session);
   const refusals = cluster === null || host === null ? [] : await refusalsAt(cluster, node, host);
   if (refusals.length > 0)
-    throw new CommandFailure(exitCodes.refused, `not every node can stream from ${node} at ${host}`, [
+    throw refused(`not every node can stream from ${node} at ${host}`, [
       ...refusals.map(({ from, reason }) => `${from}: ${oneLine(reason)}`),
       `The address of ${node} was not changed.`,
     ]);

@@ -150,9 +150,7 @@ export class SettingsUpkeep {
   }
 
   #directory(): DataDirectory {
-    const directory = readDataDirectory(this.#options.settings().dataDirectory ?? '');
-    if (typeof directory === 'string') throw new Error(directory);
-    return directory;
+    return readDataDirectory(this.#options.settings().dataDirectory ?? '');
   }
 
   /** Returns true if the server's files have every row. */

@@ -15,7 +15,7 @@ import {
 } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
 import { authenticationFilesHere } from '../authentication-files.js';
-import { readDataDirectory } from '../data-directory.js';
+import { findDataDirectory } from '../data-directory.js';
 import { makeFolder as makeFolderAs, moveEntry, removeEntry, replaceFile } from '../files/durable.js';
 import { removeEntryAsync } from '../files/durable-async.js';
 import { readUsersFile } from '../files/user-rights.js';
@@ -102,8 +102,8 @@ function entriesOf(folder: string): readonly Dirent[] {
 
 /** The files within the data directory that the configuration includes or names. They need not exist. */
 function filesInUse(dataDirectory: string): readonly string[] {
-  const directory = readDataDirectory(dataDirectory);
-  if (typeof directory === 'string') return [];
+  const directory = findDataDirectory(dataDirectory);
+  if (directory === null) return [];
   const setting = configuredSettings(dataDirectory);
   const defaults: Readonly<Record<string, string>> = {
     ssl_cert_file: 'server.crt',

@@ -15,7 +15,7 @@ import { recoveryReadsArchive } from '../archive/archive-access.js';
 import { configuredArchive } from '../archive/archive-command.js';
 import { dropReadyFilesOfSource } from '../archive/pending-wal.js';
 import { lastValue } from '../configuration-file.js';
-import { readDataDirectory } from '../data-directory.js';
+import { findDataDirectory } from '../data-directory.js';
 import { moveEntry, removeEntry, replaceFile } from '../files/durable.js';
 import type { KnownNode } from '../known-nodes.js';
 import { describeFailure, runProgram } from '../run-command.js';
@@ -263,8 +263,8 @@ interface Archive {
 
 /** Call this before pg_rewind, which overwrites the configuration with the source's. */
 function restoreCommand(dataDirectory: string): Archive | null {
-  const directory = readDataDirectory(dataDirectory);
-  if (typeof directory === 'string') return null;
+  const directory = findDataDirectory(dataDirectory);
+  if (directory === null) return null;
   const setting = (name: string): string | undefined => lastValue(directory.contents.entries, name);
   if (!setting('restore_command')) return null;
   return { configFile: directory.configFile, servesRecovery: recoveryReadsArchive(dataDirectory, setting) };

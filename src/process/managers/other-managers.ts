@@ -1,10 +1,11 @@
 /** Finds the Patroni, repmgrd or pg_autoctl of one data directory, and says how to stop it. */
+
 import { existsSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { parseList } from '../../text/setting-values.js';
 import { shellWord } from '../../text/shell-word.js';
 import { lastValue, readConfigurationFile } from '../configuration-file.js';
-import { dataPlaceOf, readDataDirectory } from '../data-directory.js';
+import { dataPlaceOf, findDataDirectory } from '../data-directory.js';
 import { isSamePlace } from '../systemd/starting-units.js';
 import {
   initScriptLaunches,
@@ -70,8 +71,8 @@ async function dataDirectoryOf({ program, path, environment }: Launch): Promise<
 
 /** The managers that have left their traces in the server's files. */
 export function formerManagers(dataDirectory: string): readonly ManagerProgram[] {
-  const directory = readDataDirectory(dataDirectory);
-  if (typeof directory === 'string') return [];
+  const directory = findDataDirectory(dataDirectory);
+  if (directory === null) return [];
   const { entries } = directory.contents;
   const traces: Readonly<Record<ManagerProgram, boolean>> = {
     patroni: existsSync(join(directory.path, 'patroni.dynamic.json')),

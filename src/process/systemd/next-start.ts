@@ -5,8 +5,8 @@ import { basename, dirname, join } from 'node:path';
 import {
   type DataDirectory,
   dataDirectoryNamedIn,
+  findDataDirectory,
   otherDataNamedBy,
-  readDataDirectory,
 } from '../data-directory.js';
 import { realOf } from '../files/lookup.js';
 import { runningPostmaster } from '../postmaster.js';
@@ -55,8 +55,8 @@ function otherData(unit: string, { path, configFile }: Server): StartProblem | n
 
 /** Why the worker certainly could not start this server again, or null. A start_command may not need the unit. */
 export function startProblem(dataDirectory: string, startCommand: string): StartProblem | null {
-  const directory = readDataDirectory(dataDirectory);
-  if (typeof directory === 'string' || textOf(directory.configFile) === '') return null;
+  const directory = findDataDirectory(dataDirectory);
+  if (directory === null || textOf(directory.configFile) === '') return null;
   const other = otherDataNamedBy(directory);
   if (other !== null)
     return {
@@ -71,9 +71,9 @@ export function startProblem(dataDirectory: string, startCommand: string): Start
 
 /** Names the options of a server that runs outside `unit`, and that a start there would not repeat. Null if there are none. */
 export async function startDifference(dataDirectory: string, unit: string): Promise<StartProblem | null> {
-  const [directory, postmaster] = [readDataDirectory(dataDirectory), await runningPostmaster(dataDirectory)];
+  const [directory, postmaster] = [findDataDirectory(dataDirectory), await runningPostmaster(dataDirectory)];
   if (
-    typeof directory === 'string' ||
+    directory === null ||
     postmaster === null ||
     unitInCgroup(textOf(`/proc/${postmaster.pid}/cgroup`)) === unit
   )

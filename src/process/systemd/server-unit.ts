@@ -3,7 +3,7 @@ import { connect } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
 import { pollUntil } from '../../poll-until.js';
 import { messageOf } from '../../text/error-text.js';
-import { readDataDirectory } from '../data-directory.js';
+import { findDataDirectory } from '../data-directory.js';
 import { hasFinishedStartup } from '../pid-file.js';
 import { runningPostmaster } from '../postmaster.js';
 import { hasServerProcess } from '../processes.js';
@@ -114,8 +114,8 @@ export class ServerUnit {
 
   #debianUnit(): string | null {
     if (!systemdRuns()) return null;
-    const directory = readDataDirectory(this.#options.dataDirectory());
-    return typeof directory === 'string' ? null : debianUnit(directory.configFile);
+    const directory = findDataDirectory(this.#options.dataDirectory());
+    return directory === null ? null : debianUnit(directory.configFile);
   }
 
   /** Waits while root keeps the unit stopped. Returns true if the server runs by then. */

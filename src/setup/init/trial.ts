@@ -5,7 +5,7 @@ import { existsSync, realpathSync } from 'node:fs';
 import { isAbsolute, join } from 'node:path';
 import type { ServerUse } from '../../postgres/registry/cluster-settings.js';
 import { withRightsOfAsync } from '../../process/change-user.js';
-import { type DataDirectory, readDataDirectory } from '../../process/data-directory.js';
+import { type DataDirectory, findDataDirectory } from '../../process/data-directory.js';
 import { majorOfData } from '../../process/data-version.js';
 import { installationIn } from '../../process/find-postgres.js';
 import { commandLineSettings, configuredSettings } from '../../process/start-configuration.js';
@@ -63,9 +63,9 @@ export function refuseUnrepeatableStart({ path }: DataDirectory, facts: MasterFa
         `${name} is the relative path ${setting(name)}, so the worker could not start this server`,
         ['Restart the server with an absolute path there.'],
       );
-  const [found, inUse] = [readDataDirectory(path), facts.settings['config_file']?.setting ?? ''];
+  const [found, inUse] = [findDataDirectory(path), facts.settings['config_file']?.setting ?? ''];
   const real = (file: string): string => (existsSync(file) ? realpathSync(file) : file);
-  if (typeof found === 'string' || real(found.configFile) !== real(inUse))
+  if (found === null || real(found.configFile) !== real(inUse))
     throw refused(`the server reads ${inUse}, but its command line does not lead the worker there`, [
       `Restart the server with -c config_file=${inUse}`,
     ]);

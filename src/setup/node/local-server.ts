@@ -28,9 +28,7 @@ export interface LocalServer {
 }
 
 export function directoryToRead(path: string): DataDirectory {
-  const directory = readDataDirectory(path);
-  if (typeof directory === 'string') throw refused(directory);
-  return directory;
+  return readDataDirectory(path, refused);
 }
 
 /** For a command that edits the configuration. */

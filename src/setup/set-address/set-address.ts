@@ -7,7 +7,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { type ConnectionOptions, conninfoOf } from '../../cluster/connection/connection-options.js';
-import { ownCall, strangersHint } from '../../cluster/connection/server-owner.js';
+import { readGivenDirectory } from '../../cluster/connection/server-owner.js';
 import { ConnectionFailure, withSession } from '../../cluster/connection/session.js';
 import { masterOf, pollCluster, workerStateOf } from '../../cluster/polls/cluster-poll.js';
 import { localDirectory } from '../../cluster/polls/server-down.js';
@@ -27,7 +27,7 @@ import {
 import { readGivenChanges, writeGivenChanges } from '../../process/address-file.js';
 import { bareControl } from '../../process/bare-control.js';
 import { lastValue } from '../../process/configuration-file.js';
-import { conninfoOfServer, type DataDirectory, readDataDirectory } from '../../process/data-directory.js';
+import { conninfoOfServer, type DataDirectory } from '../../process/data-directory.js';
 import { knownNodes } from '../../process/known-nodes.js';
 import { localPlatform } from '../../process/platform.js';
 import { hasServerProcess } from '../../process/processes.js';
@@ -124,10 +124,7 @@ export async function runSetAddress(
 }
 
 function directoryIn(given: string): DataDirectory {
-  const directory = readDataDirectory(given);
-  if (typeof directory === 'string')
-    throw wrongUsage(directory, [strangersHint(given, ownCall()) ?? []].flat());
-  return directory;
+  return readGivenDirectory(given);
 }
 
 function localOf(options: SetAddressOptions): Local {

@@ -1,6 +1,7 @@
 /** Chooses the clone_command of `clone` and `join`. */
+
 import { lastValue } from '../../process/configuration-file.js';
-import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
+import { wrongUsage } from '../../terminal/exit-codes.js';
 import type { CloneSource } from './source.js';
 import type { CloneTarget } from './target.js';
 
@@ -25,9 +26,7 @@ export function cloneCommandOf(
     return given ?? (own ?? source.cloneCommand).trim();
   }
   if (!given) return '';
-  throw new CommandFailure(
-    exitCodes.usage,
-    '--rate-limit and --tablespace-mapping do not apply to --clone-command',
-    ['Put the options of your backup tool into the command.'],
-  );
+  throw wrongUsage('--rate-limit and --tablespace-mapping do not apply to --clone-command', [
+    'Put the options of your backup tool into the command.',
+  ]);
 }

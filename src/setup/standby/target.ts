@@ -11,7 +11,7 @@ import { type Identity, identityOf } from '../../process/control-file.js';
 import { canReplace, contentsOf } from '../../process/copy/replacement.js';
 import { lackOfRoom } from '../../process/copy/room.js';
 import { copyFolderOf, finishSwap, readUnfinished } from '../../process/copy/unfinished-data.js';
-import { dataDirectoryNamedIn, readDataDirectory } from '../../process/data-directory.js';
+import { dataDirectoryNamedIn, findDataDirectory } from '../../process/data-directory.js';
 import { whyUnsafeForRoot } from '../../process/files/foreign-links.js';
 import { routeOf } from '../../process/files/route.js';
 import { allSystemInstallations, installationIn } from '../../process/find-postgres.js';
@@ -41,12 +41,12 @@ export function cloneTarget(given: string): CloneTarget {
   if (finishSwap(dataDirectory))
     say(`${dataDirectory}: an earlier copy was complete and has been moved into place`);
   const isEmpty = contentsOf(dataDirectory).length === 0;
-  const inside = existsSync(join(dataDirectory, 'PG_VERSION')) ? readDataDirectory(dataDirectory) : '';
+  const inside = existsSync(join(dataDirectory, 'PG_VERSION')) ? findDataDirectory(dataDirectory) : null;
   const outside = configFile === null ? [] : readConfigurationFile(configFile).entries;
   return {
     dataDirectory,
     configFile,
-    entries: [...outside, ...(typeof inside === 'string' ? [] : inside.contents.entries)],
+    entries: [...outside, ...(inside === null ? [] : inside.contents.entries)],
     isEmpty,
     ...identityOf(dataDirectory),
   };

@@ -2,7 +2,7 @@
 
 import { existsSync, readdirSync, readFileSync, realpathSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { readDataDirectory } from '../../process/data-directory.js';
+import { findDataDirectory } from '../../process/data-directory.js';
 import { flush, makeFolder, removeEntry, replaceFile, rewriteFile } from '../../process/files/durable.js';
 import { realOf } from '../../process/files/lookup.js';
 import { anyInstallationIn } from '../../process/find-postgres.js';
@@ -99,8 +99,8 @@ const isMarked = (path: string, dataDirectory: string): boolean =>
 
 /** Otherwise the server would come back from its next stop with another port, pg_hba.conf or setting. */
 export async function refuseLostOptions(dataDirectory: string, withoutUnit: string): Promise<void> {
-  const directory = readDataDirectory(dataDirectory);
-  if (typeof directory === 'string' || (await runningPostmaster(dataDirectory)) === null) return;
+  const directory = findDataDirectory(dataDirectory);
+  if (directory === null || (await runningPostmaster(dataDirectory)) === null) return;
   const lost = lostOptions(directory);
   if (lost.length > 0)
     throw refused(

@@ -2,16 +2,14 @@
 
 import { setTimeout as delay } from 'node:timers/promises';
 import { conninfoOf } from '../../cluster/connection/connection-options.js';
-import { ownCall, strangersHint } from '../../cluster/connection/server-owner.js';
+import { readGivenDirectory } from '../../cluster/connection/server-owner.js';
 import { hostsOf } from '../../cluster/connection/session.js';
 import { isAddressHere } from '../../cluster/connection/this-host.js';
 import { localDirectory } from '../../cluster/polls/server-down.js';
 import { targetOf, withClient } from '../../postgres/client/connect.js';
 import { isRefusal } from '../../postgres/client/refuse-client.js';
 import { readServerFile } from '../../postgres/registry/cluster-settings.js';
-import { readDataDirectory } from '../../process/data-directory.js';
 import { type Journal, journalName, parseJournal, readJournal } from '../../process/upgrade-journal.js';
-import { wrongUsage } from '../../terminal/exit-codes.js';
 import { say } from '../../terminal/output.js';
 import type { UpgradeOptions } from './options.js';
 
@@ -33,9 +31,7 @@ export function localDataOf(options: UpgradeOptions): string | null {
     const [conninfo = ''] = hostsOf(conninfoOf(options));
     return isAddressHere(targetOf(conninfo).host) ? (localDirectory(conninfo)?.path ?? null) : null;
   }
-  const directory = readDataDirectory(given);
-  if (typeof directory !== 'string') return directory.path;
-  throw wrongUsage(directory, [strangersHint(given, ownCall()) ?? []].flat());
+  return readGivenDirectory(given).path;
 }
 
 export function journalOn(conninfo: string): Promise<Journal | null> {

@@ -2,6 +2,7 @@
  * `pgkeeper upgrade`: a major upgrade of the whole cluster. The command has every host checked, asks the master's
  * worker to begin, and shows the progress. The workers do the rest, also if the command ends.
  */
+
 import { setTimeout as delay } from 'node:timers/promises';
 import { conninfoOf } from '../../cluster/connection/connection-options.js';
 import { ConnectionFailure, type Session, withSession } from '../../cluster/connection/session.js';
@@ -17,7 +18,7 @@ import { ask, storeChanges } from '../../postgres/registry/cluster-settings.js';
 import * as table from '../../postgres/registry/upgrade.js';
 import { sendRequest } from '../../postgres/reports/restart-request.js';
 import { restartLockClass } from '../../postgres/voting/operator-lock.js';
-import { conninfoOfServer, readDataDirectory } from '../../process/data-directory.js';
+import { conninfoOfServer, findDataDirectory } from '../../process/data-directory.js';
 import { installationIn } from '../../process/find-postgres.js';
 import type { Upgrade } from '../../process/upgrade-journal.js';
 import { shellWord } from '../../terminal/command-advice.js';
@@ -38,7 +39,7 @@ export async function runUpgrade(options: UpgradeOptions): Promise<ExitCode> {
   const given = conninfoOf(options);
   const { dataDirectory } = options;
   const conninfo =
-    dataDirectory === undefined ? given : conninfoOfServer(readDataDirectory(dataDirectory), given);
+    dataDirectory === undefined ? given : conninfoOfServer(findDataDirectory(dataDirectory), given);
   const underWay = await findUnderWay(options, conninfo);
   if (options.abort === true) return abort(underWay, conninfo, options);
   const newBin = newBinOf({ ...underWay?.journal.upgrade.plan, ...options });

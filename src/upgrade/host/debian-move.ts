@@ -1,8 +1,3 @@
-/**
- * Turns Debian's cluster OLD/NAME into NEW/NAME. It runs with the rights of the server's user, and can be
- * repeated after an interruption. The configuration is copied, not renamed, so that postmaster.opts always names
- * a complete one.
- */
 import { existsSync, lstatSync, readFileSync, readlinkSync, statSync, symlinkSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { isLink, tablespacesOf } from '../../process/copy/outside-places.js';
@@ -129,7 +124,6 @@ function correctDataFiles(plan: RelocationPlan): void {
   for (const name of ['postmaster.opts', 'pgkeeper.boot', 'pgkeeper.stderr'])
     correct(join(plan.data.to, name));
   const directory = readDataDirectory(plan.data.to);
-  if (typeof directory === 'string') throw new Error(directory);
   for (const path of new Set(directory.contents.entries.map((entry) => entry.path)))
     if (isWithin(path, plan.data.to)) correct(path);
 }

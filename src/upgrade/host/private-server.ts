@@ -70,7 +70,6 @@ export const privatePort = 50432;
 /** The settings with which the real server starts. */
 export function settingsOfServer(dataDirectory: string): ReadonlyMap<string, string> {
   const directory = readDataDirectory(dataDirectory);
-  if (typeof directory === 'string') throw new Error(directory);
   const inFiles = directory.contents.entries.map(({ name, value }) => [name, value] as const);
   return new Map([...inFiles, ...commandLineSettings(dataDirectory)]);
 }

@@ -4,7 +4,11 @@ import { accessSync, constants, existsSync, lstatSync } from 'node:fs';
 import { userInfo } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { isLink, isMountPoint } from '../../process/copy/outside-places.js';
-import { type DataDirectory, readDataDirectory } from '../../process/data-directory.js';
+import {
+  type DataDirectory,
+  findDataDirectory,
+  noDataDirectoryMessage,
+} from '../../process/data-directory.js';
 import { majorOfData } from '../../process/data-version.js';
 import { hasCode } from '../../process/files/access.js';
 import { namesIn, realOf } from '../../process/files/lookup.js';
@@ -54,8 +58,8 @@ const report = (
 
 /** It runs as the server's user, in the worker or in a child of it. */
 export function checkRelocation(dataDirectory: string, target: PostgresInstallation): RelocationReport {
-  const directory = readDataDirectory(dataDirectory);
-  if (typeof directory === 'string') return report([directory]);
+  const directory = findDataDirectory(dataDirectory);
+  if (directory === null) return report([noDataDirectoryMessage(dataDirectory)]);
   const needed = planRelocation(directory, target);
   const stored = preparedPlan(dataDirectory);
   const prepared = stored !== null && isCurrent(stored, needed) ? stored : null;

@@ -1,4 +1,3 @@
-/** The worker's part in what a major upgrade changes outside the data directory: the units, and Debian's folders. */
 import { existsSync } from 'node:fs';
 import { basename } from 'node:path';
 import { readDataDirectory } from '../../process/data-directory.js';
@@ -30,7 +29,6 @@ export async function relocate(dataDirectory: string, target: PostgresInstallati
   const prepared = preparedPlan(dataDirectory);
   if (prepared?.major === target.major) return askRoot(dataDirectory, target, prepared);
   const directory = readDataDirectory(dataDirectory);
-  if (typeof directory === 'string') throw new Error(directory);
   const plan = planRelocation(directory, target);
   if (plan.unit !== null) throw new Error(whyUnprepared(dataDirectory, target, null) ?? '');
   // Once postmaster.opts names the new configuration, only this file knows the old one.

@@ -1,4 +1,3 @@
-/** How a program of PostgreSQL can log in to the local server as a superuser, without asking anybody. */
 import type pg from 'pg';
 import { keywordOf } from '../../core/formats/conninfo.js';
 import { targetOf } from '../../postgres/client/connect.js';
@@ -26,7 +25,6 @@ export async function loginsOfSuperusers(
   dataDirectory: string,
 ): Promise<readonly Login[]> {
   const directory = readDataDirectory(dataDirectory);
-  if (typeof directory === 'string') throw new Error(directory);
   const local = localConninfo(directory);
   const socket = { PGHOST: keywordOf(local, 'host') ?? '', PGPORT: keywordOf(local, 'port') ?? '' };
   const keywords = resolveKeywords(ownConninfo);

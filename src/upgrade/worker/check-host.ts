@@ -105,7 +105,6 @@ async function checkHost(
 ): Promise<Findings> {
   const { dataDirectory, plan } = input;
   const directory = readDataDirectory(dataDirectory);
-  if (typeof directory === 'string') throw new Error(directory);
   const relocation = checkRelocation(dataDirectory, target);
   const space = await checkSpace(client, input);
   const found: Partial<Findings>[] = [

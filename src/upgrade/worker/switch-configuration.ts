@@ -1,4 +1,3 @@
-/** Changes a server's configuration for its first start with the new version. It can be repeated after a crash. */
 import { join } from 'node:path';
 import { withKeywords } from '../../core/formats/conninfo.js';
 import { ballotText } from '../../core/history/ballot.js';
@@ -42,9 +41,7 @@ export function valueInAutoConf(dataDirectory: string, name: string): string | u
 }
 
 function directoryOf(dataDirectory: string): DataDirectory {
-  const directory = readDataDirectory(dataDirectory);
-  if (typeof directory === 'string') throw new Error(directory);
-  return directory;
+  return readDataDirectory(dataDirectory);
 }
 
 export async function switchConfiguration(dataDirectory: string, upgrade: Upgrade): Promise<void> {

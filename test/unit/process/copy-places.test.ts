@@ -1,7 +1,3 @@
-/**
- * How a copy handles the surroundings of a data directory: leftovers, symlinks, shared folders and free
- * space.
- */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import {
@@ -65,7 +61,6 @@ test('copies and markers go beside the data directory, even if its path is relat
     assert.equal(copyFolderOf(given), `${data}.pgkeeper-copy`);
     assert.equal(oldFolderOf(given), `${data}.pgkeeper-old`);
     const found = readDataDirectory(given);
-    assert.ok(typeof found !== 'string');
     assert.equal(found.path, data);
     markUnfinished(given, { what: 'copy', source: 'n1:1', since: 'now' });
     assert.equal(readUnfinished(data)?.source, 'n1:1');

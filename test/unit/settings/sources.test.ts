@@ -1,4 +1,3 @@
-/** Where a setting may come from, and which source wins. */
 import assert from 'node:assert/strict';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -127,14 +126,12 @@ function dataDirectory(name: string, conf: string, auto = ''): string {
 test('the server’s socket and port are read from its data directory', () => {
   const path = dataDirectory('plain', "port = 5544\nunix_socket_directories = '/run/a, /run/b'\n");
   const directory = readDataDirectory(path);
-  assert.ok(typeof directory !== 'string');
   assert.equal(localConninfo(directory), 'host=/run/a port=5544');
 });
 
 test('without sockets localhost is used, and postmaster.pid overrides the configuration', () => {
   const path = dataDirectory('running', "port = 5544\nunix_socket_directories = ''\n");
   const down = readDataDirectory(path);
-  assert.ok(typeof down !== 'string');
   assert.equal(localConninfo(down), 'host=localhost port=5544');
   write('running/postmaster.pid', '123\n/data\n1700000000\n6001\n/tmp/sock\n*\n');
   assert.equal(localConninfo(down), 'host=/tmp/sock port=6001');
@@ -150,14 +147,13 @@ test("Debian's configuration folder leads to the data directory, and the data di
   );
   for (const given of [data, join(folder, 'debian-etc')]) {
     const directory = readDataDirectory(given);
-    assert.ok(typeof directory !== 'string', String(directory));
     assert.equal(directory.path, data);
     assert.equal(lastValue(directory.contents.entries, 'port'), '5999');
   }
 });
 
 test('a folder that is not a data directory is named in the error', () => {
-  assert.match(String(readDataDirectory(join(folder, 'nowhere'))), /nowhere is not a data directory/);
+  assert.throws(() => readDataDirectory(join(folder, 'nowhere')), /nowhere is not a data directory/);
 });
 
 test('while the server is down its files are read, and flags still win', async () => {

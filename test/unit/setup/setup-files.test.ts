@@ -1,4 +1,3 @@
-/** The texts that `init` and `join` write: marked blocks, rules of pg_hba.conf, units and settings. */
 import assert from 'node:assert/strict';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -132,7 +131,6 @@ test('set-address keeps a former address in listen_addresses only while the host
       withBlock('', [`listen_addresses = '${former}'`], 'bottom'),
     );
     const directory = readDataDirectory(folder);
-    assert.ok(typeof directory !== 'string');
     const [edit] = await listenEdits(directory, ['127.0.0.2'], former);
     assert.match(edit?.text ?? '', /to '127\.0\.0\.1,127\.0\.0\.2' in/);
   } finally {

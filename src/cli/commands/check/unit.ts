@@ -3,10 +3,11 @@
  * lost power is writable after the boot, until its worker runs. Works only on the server's host, and only if
  * this user can see the unit and the postmaster.
  */
+
 import { dirname } from 'node:path';
 import { about, type Finding } from '../../../cluster/diagnosis/finding.js';
 import type { Registry } from '../../../core/model/types.js';
-import { readDataDirectory } from '../../../process/data-directory.js';
+import { findDataDirectory } from '../../../process/data-directory.js';
 import { majorOfData } from '../../../process/data-version.js';
 import { runProgram } from '../../../process/run-command.js';
 import {
@@ -85,9 +86,9 @@ function ownershipFindings(
       'the worker cannot start this server in its unit, so after its next start systemctl and apt would not control it',
       'as root on this host:\npgkeeper install-units',
     );
-  const directory = readDataDirectory(loaded.dataDirectory ?? '');
+  const directory = findDataDirectory(loaded.dataDirectory ?? '');
   if (
-    typeof directory !== 'string' &&
+    directory !== null &&
     server === debianUnit(directory.configFile) &&
     isLeftStoppedByApt(directory.configFile)
   )
@@ -131,9 +132,8 @@ async function unitOf(postmaster: number, dataDirectory: string): Promise<Server
   const around = unitInCgroup(textOf(`/proc/${postmaster}/cgroup`));
   const own = around === null ? null : await show(around);
   if (own?.mainPid === postmaster) return own;
-  const files = readDataDirectory(dataDirectory);
-  const known =
-    installedUnit(dataDirectory)?.name ?? (typeof files === 'string' ? null : debianUnit(files.configFile));
+  const files = findDataDirectory(dataDirectory);
+  const known = installedUnit(dataDirectory)?.name ?? (files === null ? null : debianUnit(files.configFile));
   return known === null ? null : show(known);
 }
 

@@ -27,7 +27,7 @@ import {
   programsFor,
   refuseFullDisk,
 } from '../../../setup/standby/target.js';
-import { CommandFailure, exitCodes, refused, wrongUsage } from '../../../terminal/exit-codes.js';
+import { refused, wrongUsage } from '../../../terminal/exit-codes.js';
 import { say } from '../../../terminal/output.js';
 import { Refusals } from '../../../terminal/refusals.js';
 import { timeoutOf } from '../../../terminal/timeout-option.js';
@@ -110,18 +110,16 @@ function nameOf(options: CloneOptions, target: CloneTarget): string {
   const name =
     options.name ?? process.env['PGKEEPER_NODE_NAME'] ?? lastValue(target.entries, 'pg_keeper.node_name');
   if (name === undefined)
-    throw new CommandFailure(
-      exitCodes.usage,
-      'the new node needs a name: none is given and none is configured',
-      ['Give one with --name; it must differ from those of the other nodes.'],
-    );
+    throw wrongUsage('the new node needs a name: none is given and none is configured', [
+      'Give one with --name; it must differ from those of the other nodes.',
+    ]);
   const problem = nodeNameProblem(name);
-  if (problem !== null) throw new CommandFailure(exitCodes.usage, `--name "${name}" ${problem}`);
+  if (problem !== null) throw wrongUsage(`--name "${name}" ${problem}`);
   return name;
 }
 
 async function planOf(options: CloneOptions, found: Refusals): Promise<Plan> {
-  const wrong = (message: string) => found.add(new CommandFailure(exitCodes.usage, message));
+  const wrong = (message: string) => found.add(wrongUsage(message));
   const { checkpoint, slot, rateLimit, tablespaceMapping: tablespaces = [] } = options;
   if (checkpoint !== 'fast' && checkpoint !== 'spread') wrong('--checkpoint: give fast or spread');
   if (typeof slot === 'string' && !/^[a-z0-9_]{1,63}$/.test(slot))

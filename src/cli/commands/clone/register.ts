@@ -16,13 +16,19 @@ import { targetOf } from '../../../postgres/client/connect.js';
 import { KeptSession } from '../../../postgres/client/kept-session.js';
 import { changeConfiguration } from '../../../process/configuration-change.js';
 import { lastValue } from '../../../process/configuration-file.js';
-import { conninfoOfServer, localConninfo, readDataDirectory } from '../../../process/data-directory.js';
+import { conninfoOfServer, findDataDirectory, localConninfo } from '../../../process/data-directory.js';
 import { createServerControl } from '../../../process/server-control.js';
 import { register } from '../../../setup/node/node-steps.js';
 import { type CloneSource, primaryConninfo, upstreamOf } from '../../../setup/standby/source.js';
 import { replayOf, streamOn, untilStreaming } from '../../../setup/standby/streaming.js';
 import type { CloneTarget } from '../../../setup/standby/target.js';
-import { CommandFailure, type ExitCode, exitCodes } from '../../../terminal/exit-codes.js';
+import {
+  CommandFailure,
+  type ExitCode,
+  exitCodes,
+  refused,
+  wrongUsage,
+} from '../../../terminal/exit-codes.js';
 import { say } from '../../../terminal/output.js';
 import type { Refusals } from '../../../terminal/refusals.js';
 import { timeoutOf } from '../../../terminal/timeout-option.js';
@@ -60,8 +66,7 @@ export async function findRegistrationTrouble(
   const { conninfo } = options;
   if (conninfo !== undefined) {
     const parsed = parseConninfo(conninfo);
-    if (parsed.kind === 'problem')
-      found.add(new CommandFailure(exitCodes.usage, `--conninfo: ${conninfoProblem(conninfo, parsed)}`));
+    if (parsed.kind === 'problem') found.add(wrongUsage(`--conninfo: ${conninfoProblem(conninfo, parsed)}`));
   }
   const registry = await found.gather(() => registryOf(session.client, name ?? ''));
   if (registry === null) return;
@@ -72,8 +77,7 @@ export async function findRegistrationTrouble(
   if (conninfo === undefined && registry.own === null && isLocal) found.add(unknownAddress());
   if (source.inRecovery && registry.own === null && typeof options.slot === 'string')
     found.add(
-      new CommandFailure(
-        exitCodes.refused,
+      refused(
         `with the slot "${options.slot}" the new node would stream from a standby, and only a node that streams from the master can be registered`,
         ['Copy the master, or leave out --slot.'],
       ),
@@ -86,19 +90,15 @@ export async function findRegistrationTrouble(
 }
 
 function otherConninfo(name: string): CommandFailure {
-  return new CommandFailure(
-    exitCodes.refused,
-    `${name} is registered already with another conninfo, which stays`,
-    ['If it has moved: UPDATE pgkeeper.node_info SET conninfo = ... on the master.'],
-  );
+  return refused(`${name} is registered already with another conninfo, which stays`, [
+    'If it has moved: UPDATE pgkeeper.node_info SET conninfo = ... on the master.',
+  ]);
 }
 
 function unknownAddress(): CommandFailure {
-  return new CommandFailure(
-    exitCodes.usage,
-    'cannot determine the address at which the other nodes reach this one',
-    ['Give it with --conninfo, or register it with pgkeeper add-node.'],
-  );
+  return wrongUsage('cannot determine the address at which the other nodes reach this one', [
+    'Give it with --conninfo, or register it with pgkeeper add-node.',
+  ]);
 }
 
 /** A standby that is still replaying after this time is left running. */
@@ -172,7 +172,7 @@ async function addressOf(
         const login = withKeywords(source.conninfo, { host: null, hostaddr: null });
         return localCause(
           target.dataDirectory,
-          conninfoOfServer(readDataDirectory(target.dataDirectory), login),
+          conninfoOfServer(findDataDirectory(target.dataDirectory), login),
         );
       },
       hints: ['It was not registered. When it streams, register it with pgkeeper add-node.'],
@@ -216,18 +216,16 @@ async function registryOf(client: pg.Client, name: string): Promise<RegistryPoll
     });
   const row = rows.find(({ is_master }) => is_master);
   if (row === undefined)
-    throw new CommandFailure(
-      exitCodes.refused,
-      'the source has no registry with a master in it that this role may read',
-      ['Run pgkeeper migrate and pgkeeper add-node on the master first, or clone without --register.'],
-    );
+    throw refused('the source has no registry with a master in it that this role may read', [
+      'Run pgkeeper migrate and pgkeeper add-node on the master first, or clone without --register.',
+    ]);
   return { masterConninfo: row.conninfo, own: rows.find((one) => one.name === name)?.conninfo ?? null };
 }
 
 /** The master's conninfo, with this node's host and port substituted. */
 function conninfoFrom({ masterConninfo }: RegistryPoll, address: string | null, target: CloneTarget): string {
-  const directory = readDataDirectory(target.dataDirectory);
-  const port = keywordOf(typeof directory === 'string' ? '' : localConninfo(directory), 'port');
+  const directory = findDataDirectory(target.dataDirectory);
+  const port = keywordOf(directory === null ? '' : localConninfo(directory), 'port');
   if (address === null || port === undefined) throw unknownAddress();
   return withKeywords(masterConninfo, { host: address, hostaddr: null, port });
 }

@@ -18,7 +18,7 @@ import { readStoredRules, type StoredRules } from '../../../postgres/registry/hb
 import { bytesOfText, textOfBytes } from '../../../process/raw-text.js';
 import { sharedRulesOf } from '../../../settings/hba/rules.js';
 import { mask, maskRules, unmaskRules } from '../../../settings/hba/secrets.js';
-import { CommandFailure, type ExitCode, exitCodes } from '../../../terminal/exit-codes.js';
+import { type ExitCode, exitCodes, wrongUsage } from '../../../terminal/exit-codes.js';
 import { print, printJson, say } from '../../../terminal/output.js';
 import { refusal } from '../../../terminal/refusals.js';
 import { timeoutOf } from '../../../terminal/timeout-option.js';
@@ -42,7 +42,7 @@ export async function runHba(options: HbaOptions): Promise<ExitCode> {
   const timeoutMs = timeoutOf(options);
   const isDry = options.dryRun === true;
   if (options.file === undefined && isDry)
-    throw new CommandFailure(exitCodes.usage, '--dry-run checks new rules; name them with --file');
+    throw wrongUsage('--dry-run checks new rules; name them with --file');
   const given = options.file === undefined ? null : await readRuleFile(options.file);
   const conninfo = conninfoOf(options);
   const { stored, nodes, warnings } = await (given === null

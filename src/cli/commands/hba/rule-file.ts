@@ -1,8 +1,9 @@
 /** Reads the file that `pgkeeper hba --file` names, and refuses what no server needs to be asked about. */
+
 import { createReadStream } from 'node:fs';
 import { textOfBytes } from '../../../process/raw-text.js';
 import { mostRuleBytes, textProblems, tooLarge } from '../../../settings/hba/text-problems.js';
-import { CommandFailure, exitCodes } from '../../../terminal/exit-codes.js';
+import { exitCodes, wrongUsage } from '../../../terminal/exit-codes.js';
 import { openGivenFile } from '../../../terminal/given-files.js';
 import { refusal } from '../../../terminal/refusals.js';
 import { messageOf } from '../../../text/error-text.js';
@@ -20,13 +21,13 @@ export async function readRuleFile(path: string): Promise<Buffer> {
       if (size > mostRuleBytes) break;
     }
   } catch (error) {
-    throw new CommandFailure(exitCodes.usage, `cannot read --file ${path}: ${messageOf(error)}`, [
+    throw wrongUsage(`cannot read --file ${path}: ${messageOf(error)}`, [
       'Name a file with lines as in pg_hba.conf, or - for the standard input.',
     ]);
   }
   // A failed command before the pipe must not lock every client out.
   if (path === '-' && size === 0)
-    throw new CommandFailure(exitCodes.usage, 'the standard input is empty; nothing was changed', [
+    throw wrongUsage('the standard input is empty; nothing was changed', [
       'To remove all shared rules, run: pgkeeper hba --file /dev/null',
     ]);
   const rules = Buffer.concat(chunks);

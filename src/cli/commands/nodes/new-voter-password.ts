@@ -4,7 +4,7 @@ import { isatty } from 'node:tty';
 import type pg from 'pg';
 import { keywordOf, withKeywords } from '../../../core/formats/conninfo.js';
 import { queryWithDeadline } from '../../../postgres/client/connect.js';
-import { CommandFailure, exitCodes } from '../../../terminal/exit-codes.js';
+import { CommandFailure, exitCodes, wrongUsage } from '../../../terminal/exit-codes.js';
 import { askPassword, passwordInFile } from '../../../terminal/given-password.js';
 
 export interface PasswordOptions {
@@ -16,11 +16,9 @@ export interface PasswordOptions {
 export function withPasswordOfFile(conninfo: string, { passwordFile }: PasswordOptions): string {
   if (passwordFile === undefined) return conninfo;
   if (keywordOf(conninfo, 'password') !== undefined)
-    throw new CommandFailure(
-      exitCodes.usage,
-      'the conninfo has a password, and --password-file gives another',
-      ['Take the password out of the conninfo.'],
-    );
+    throw wrongUsage('the conninfo has a password, and --password-file gives another', [
+      'Take the password out of the conninfo.',
+    ]);
   return withKeywords(conninfo, { password: passwordInFile(passwordFile) });
 }
 

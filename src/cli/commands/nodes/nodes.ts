@@ -23,7 +23,7 @@ import {
 } from '../../../cluster/requests/membership.js';
 import { waitForVote } from '../../../cluster/requests/vote-wait.js';
 import { addVoter } from '../../../cluster/requests/zones.js';
-import { CommandFailure, type ExitCode, exitCodes } from '../../../terminal/exit-codes.js';
+import { type ExitCode, wrongUsage } from '../../../terminal/exit-codes.js';
 import { say } from '../../../terminal/output.js';
 import { timeoutOf } from '../../../terminal/timeout-option.js';
 import { checkZone } from '../../../terminal/zone-option.js';
@@ -58,9 +58,9 @@ export interface DelNodeOptions extends NodeOptions {
 
 export async function runDelNode(name: string | undefined, options: DelNodeOptions): Promise<ExitCode> {
   if ((name === undefined) === (options.seqno === undefined))
-    throw new CommandFailure(exitCodes.usage, 'give the name of the node, or its number with --seqno');
+    throw wrongUsage('give the name of the node, or its number with --seqno');
   if (options.seqno !== undefined && !/^\d{1,9}$/.test(options.seqno))
-    throw new CommandFailure(exitCodes.usage, `--seqno ${options.seqno}: not a number`);
+    throw wrongUsage(`--seqno ${options.seqno}: not a number`);
   const timeoutMs = timeoutOf(options);
   return onMaster(conninfoOf(options), async (session) => {
     const { client } = session;
@@ -69,9 +69,7 @@ export async function runDelNode(name: string | undefined, options: DelNodeOptio
       node !== undefined && (await call(client, 'select pgkeeper.del_node($1::text) as done', [node]));
     if (!removed || node === undefined) {
       const wanted = name ?? `seqno ${options.seqno}`;
-      throw new CommandFailure(exitCodes.usage, `no node is registered as ${wanted}`, [
-        await otherKindHint(client, node),
-      ]);
+      throw wrongUsage(`no node is registered as ${wanted}`, [await otherKindHint(client, node)]);
     }
     const waited = options.wait ? await waitForVote(client, node, false, timeoutMs) : 'not-waited';
     const code = finish({ node, registered: false, voting: waited !== 'done' }, waited, options);
@@ -86,9 +84,7 @@ export async function runDelWitness(name: string, options: NodeOptions): Promise
   return onMaster(conninfoOf(options), async (session) => {
     const { client } = session;
     if (!(await call(client, 'select pgkeeper.del_witness($1) as done', [name])))
-      throw new CommandFailure(exitCodes.usage, `no witness is registered as ${name}`, [
-        await otherKindHint(client, name),
-      ]);
+      throw wrongUsage(`no witness is registered as ${name}`, [await otherKindHint(client, name)]);
     const waited = options.wait ? await waitForVote(client, name, false, timeoutMs) : 'not-waited';
     const code = finish({ node: name, registered: false, voting: waited !== 'done' }, waited, options);
     await warnAfterRemoval(session);

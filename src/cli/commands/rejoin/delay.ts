@@ -4,13 +4,13 @@ import { join } from 'node:path';
 import { applyDelayIn, applyDelaySetting } from '../../../process/apply-delay.js';
 import { changeConfiguration } from '../../../process/configuration-change.js';
 import { lastValue, readConfigurationFile } from '../../../process/configuration-file.js';
-import { readDataDirectory } from '../../../process/data-directory.js';
+import { findDataDirectory } from '../../../process/data-directory.js';
 import { reloadBySignal } from '../../../process/reload.js';
 
 /** Null if there is no delay, or if the configuration cannot be read. */
 export function delayAt(dataDirectory: string): string | null {
-  const directory = readDataDirectory(dataDirectory);
-  return typeof directory === 'string' ? null : applyDelayIn(directory.contents.entries);
+  const directory = findDataDirectory(dataDirectory);
+  return directory === null ? null : applyDelayIn(directory.contents.entries);
 }
 
 /**

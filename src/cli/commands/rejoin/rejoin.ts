@@ -23,7 +23,7 @@ import { tell } from '../../../postgres/voting/registry-writes.js';
 import { identityOf } from '../../../process/control-file.js';
 import { type DamagedData, NoRoomBeside } from '../../../process/copy/replacement.js';
 import { readUnfinished } from '../../../process/copy/unfinished-data.js';
-import { conninfoOfServer, readDataDirectory } from '../../../process/data-directory.js';
+import { conninfoOfServer, findDataDirectory } from '../../../process/data-directory.js';
 import { whyUnsafeForRoot } from '../../../process/files/foreign-links.js';
 import { standDownGuard } from '../../../process/guard/guard-stand-down.js';
 import { findMaster, knownNodes } from '../../../process/known-nodes.js';
@@ -333,7 +333,7 @@ async function replayOwnWal(
   }
   const { observation: ours } = await ownPast({
     // The server's address is certain only after it has started.
-    conninfo: conninfoOfServer(readDataDirectory(dataDirectory), settings.ownConninfo),
+    conninfo: conninfoOfServer(findDataDirectory(dataDirectory), settings.ownConninfo),
     progress: () => replayOf(dataDirectory),
     timeoutMs,
     ...(isDelayed ? { onHeldUp: () => suspendDelay(dataDirectory) } : {}),

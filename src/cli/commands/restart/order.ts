@@ -9,7 +9,7 @@
 
 import type { Limits } from '../../../cluster/requests/pending-configuration.js';
 import { standbyLimits } from '../../../process/standby-limits.js';
-import { CommandFailure, exitCodes } from '../../../terminal/exit-codes.js';
+import { refused } from '../../../terminal/exit-codes.js';
 
 /** A running node. */
 export interface NodeFacts {
@@ -73,8 +73,7 @@ function refuseBelowMaster(master: NodeFacts, standby: NodeFacts): void {
   const name = lowerLimit(ours, theirs);
   if (name === undefined) return;
   const isConfiguredAlike = (standby.next[name] ?? 0) >= (master.next[name] ?? 0);
-  throw new CommandFailure(
-    exitCodes.refused,
+  throw refused(
     `${name} would be ${ours[name]} on ${standby.name} and ${theirs[name]} on the master ${master.name}: a standby cannot run with a lower value than its master`,
     [
       isConfiguredAlike
@@ -89,8 +88,7 @@ function refuseBothDirections(master: NodeFacts, standby: NodeFacts): void {
   const raised = lowerLimit(standby.now, master.next);
   if (raised === undefined) return;
   const lowered = lowerLimit(standby.next, master.now);
-  throw new CommandFailure(
-    exitCodes.refused,
+  throw refused(
     `${raised} is raised and ${lowered} is lowered: the first needs the standbys restarted first, and the second the master`,
     [`Set ${lowered} back to its present value and run pgkeeper restart. Then lower it and run it again.`],
   );

@@ -25,7 +25,7 @@ import { answerWithinMs, Nodes } from '../../../cluster/requests/node-sessions.j
 import { type Configuration, readConfiguration } from '../../../cluster/requests/pending-configuration.js';
 import { isInMaintenance, pauseOf, priorityOf } from '../../../core/model/plan.js';
 import { replicaNamed } from '../../../core/model/replicas.js';
-import { CommandFailure, exitCodes } from '../../../terminal/exit-codes.js';
+import { CommandFailure, exitCodes, wrongUsage } from '../../../terminal/exit-codes.js';
 import { Refusals } from '../../../terminal/refusals.js';
 import { unknownNode } from '../../../terminal/unknown-node.js';
 import { type NodeFacts, restartOrder, type Step } from './order.js';
@@ -92,13 +92,11 @@ function wantedNodes({ registry }: ClusterPoll, node: string | null): readonly s
   const names = registry.nodes.filter(({ kind }) => kind === 'node').map(({ name }) => name);
   if (node === null) return names;
   if (registry.nodes.some(({ name, kind }) => name === node && kind === 'witness'))
-    throw new CommandFailure(
-      exitCodes.usage,
-      `${node} is a witness, and has no worker that could restart it`,
-      ['Restart it on its host, while all nodes are up.'],
-    );
+    throw wrongUsage(`${node} is a witness, and has no worker that could restart it`, [
+      'Restart it on its host, while all nodes are up.',
+    ]);
   if (replicaNamed(registry, node) !== undefined)
-    throw new CommandFailure(exitCodes.usage, `${node} is a replica, and this command restarts only nodes`, [
+    throw wrongUsage(`${node} is a replica, and this command restarts only nodes`, [
       'Restart its server on its host, at any time. The cluster does not depend on it.',
     ]);
   if (!names.includes(node)) throw unknownNode(registry, node);

@@ -5,7 +5,7 @@ import { answered, type ClusterPoll } from '../../../cluster/polls/cluster-poll.
 import type { Limits } from '../../../cluster/requests/pending-configuration.js';
 import { readConfiguration } from '../../../cluster/requests/pending-configuration.js';
 import { standbyLimits } from '../../../process/standby-limits.js';
-import { CommandFailure, exitCodes } from '../../../terminal/exit-codes.js';
+import { refused } from '../../../terminal/exit-codes.js';
 import { Refusals } from '../../../terminal/refusals.js';
 
 /** `next` are the limits of the master after the restart. A replica with a lower one pauses its replay. */
@@ -22,8 +22,7 @@ export async function refuseLowReplicas({ replicas = [] }: ClusterPoll, next: Li
       .filter((limit) => isLow(own.next, limit))
       .map((limit) => `ALTER SYSTEM SET ${limit} = ${next[limit]}; `);
     refusals.add(
-      new CommandFailure(
-        exitCodes.refused,
+      refused(
         `${low.join(', ')} would be lower on the replica ${name} than on the master, which stops its replay`,
         [`First, on ${name}: ${statements.join('')}restart its server.`],
       ),

@@ -2,20 +2,20 @@
 
 import type { Changes } from '../../../postgres/registry/cluster-settings.js';
 import { canonicalName, changeProblems } from '../../../settings/cluster/names.js';
-import { CommandFailure, exitCodes } from '../../../terminal/exit-codes.js';
+import { exitCodes, wrongUsage } from '../../../terminal/exit-codes.js';
 import { refusal } from '../../../terminal/refusals.js';
 
 export function changesOf(assignments: readonly string[], resets: readonly string[]): Changes {
   const changes = new Map<string, string | null>();
   const add = (given: string, value: string | null) => {
     const name = canonicalName(given);
-    if (changes.has(name)) throw new CommandFailure(exitCodes.usage, `${name} is given twice`);
+    if (changes.has(name)) throw wrongUsage(`${name} is given twice`);
     changes.set(name, value);
   };
   for (const assignment of assignments) {
     const at = assignment.indexOf('=');
     if (at < 1)
-      throw new CommandFailure(exitCodes.usage, `"${assignment}" is not of the form NAME=VALUE`, [
+      throw wrongUsage(`"${assignment}" is not of the form NAME=VALUE`, [
         "Put no space around =, and quote a value that has spaces: archive_command='cp %p /archive/%f'",
       ]);
     add(assignment.slice(0, at), unquoted(assignment.slice(at + 1)));

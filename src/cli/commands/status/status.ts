@@ -8,7 +8,7 @@ import type { ClusterPoll } from '../../../cluster/polls/cluster-poll.js';
 import { pollFromAnywhere, pollWithFallback, sayNotes } from '../../../cluster/polls/server-down.js';
 import { maskConninfo } from '../../../core/formats/conninfo.js';
 import type { KnownNode } from '../../../process/known-nodes.js';
-import { CommandFailure, type ExitCode, exitCodes } from '../../../terminal/exit-codes.js';
+import { type ExitCode, exitCodes, wrongUsage } from '../../../terminal/exit-codes.js';
 import { print, printJson, say, wrapped } from '../../../terminal/output.js';
 import { parseDuration } from '../../../text/duration.js';
 import { messageOf } from '../../../text/error-text.js';
@@ -69,12 +69,9 @@ const shortestIntervalMs = 100;
 function intervalOf(given: true | string): number {
   if (given === true) return defaultIntervalMs;
   const interval = parseDuration(given);
-  if (interval.kind === 'problem') throw new CommandFailure(exitCodes.usage, `--watch: ${interval.message}`);
+  if (interval.kind === 'problem') throw wrongUsage(`--watch: ${interval.message}`);
   if (interval.ms < shortestIntervalMs)
-    throw new CommandFailure(
-      exitCodes.usage,
-      `--watch: the interval must be at least ${shortestIntervalMs}ms`,
-    );
+    throw wrongUsage(`--watch: the interval must be at least ${shortestIntervalMs}ms`);
   return interval.ms;
 }
 

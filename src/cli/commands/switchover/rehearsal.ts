@@ -17,7 +17,7 @@ import { pollPools } from '../../../cluster/polls/pool-poll.js';
 import { controlLayoutOf } from '../../../core/formats/postgres-versions.js';
 import { UnknownFormat } from '../../../core/formats/unknown-format.js';
 import type { Registry } from '../../../core/model/types.js';
-import { CommandFailure, type ExitCode, exitCodes } from '../../../terminal/exit-codes.js';
+import { type ExitCode, exitCodes, refused, wrongUsage } from '../../../terminal/exit-codes.js';
 import { print, printJson, say } from '../../../terminal/output.js';
 import { unknownNode } from '../../../terminal/unknown-node.js';
 import { poolWarnings } from './pools.js';
@@ -44,9 +44,7 @@ export async function rehearse(target: string | null, options: SwitchoverOptions
     },
   );
   if (cluster === null)
-    throw new CommandFailure(exitCodes.refused, 'no node is registered', [
-      'On the master: pgkeeper add-node NAME CONNINFO',
-    ]);
+    throw refused('no node is registered', ['On the master: pgkeeper add-node NAME CONNINFO']);
   if (target !== null) refuseTarget(cluster.registry, target);
   const pools = await pollPools(conninfo);
   const judged = rehearsalOf(cluster, target);
@@ -87,7 +85,7 @@ function refuseTarget(registry: Registry, target: string): void {
   if (!registry.nodes.some(({ kind, name }) => kind === 'node' && name === target))
     throw unknownNode(registry, target);
   if (registry.master === target)
-    throw new CommandFailure(exitCodes.usage, `${target} is the master already`, [
+    throw wrongUsage(`${target} is the master already`, [
       'Name a standby, or leave out the name to get the best one.',
     ]);
 }

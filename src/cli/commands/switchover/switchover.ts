@@ -20,7 +20,7 @@ import { WarmingLines } from '../../../cluster/requests/warming-lines.js';
 import { replicaNamed } from '../../../core/model/replicas.js';
 import { queryWithDeadline } from '../../../postgres/client/connect.js';
 import { wholeConninfo } from '../../../postgres/client/node-address.js';
-import { CommandFailure, type ExitCode, exitCodes } from '../../../terminal/exit-codes.js';
+import { CommandFailure, type ExitCode, exitCodes, wrongUsage } from '../../../terminal/exit-codes.js';
 import { printJson, say } from '../../../terminal/output.js';
 import { timeoutOf } from '../../../terminal/timeout-option.js';
 import { unknownNode } from '../../../terminal/unknown-node.js';
@@ -36,10 +36,7 @@ interface NodeRow extends FormerMaster {
 /** The node named by the argument or by --candidate, which is Patroni's spelling. Null if neither is given. */
 export function requestedTarget(argument: string | undefined, candidate: string | undefined): string | null {
   if (argument !== undefined && candidate !== undefined && argument !== candidate)
-    throw new CommandFailure(
-      exitCodes.usage,
-      `two targets were given, ${argument} and --candidate ${candidate}: give only one`,
-    );
+    throw wrongUsage(`two targets were given, ${argument} and --candidate ${candidate}: give only one`);
   return argument ?? candidate ?? null;
 }
 

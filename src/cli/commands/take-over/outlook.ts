@@ -9,7 +9,7 @@ import { replicaNamed } from '../../../core/model/replicas.js';
 import { isDrill, isSignOfLife, type Observation } from '../../../core/model/types.js';
 import { linkFailureOf } from '../../../postgres/voting/link-failure.js';
 import { shellWord } from '../../../terminal/command-advice.js';
-import { CommandFailure, exitCodes } from '../../../terminal/exit-codes.js';
+import { CommandFailure, refused } from '../../../terminal/exit-codes.js';
 import { mayStillRun } from '../../../text/forced-advice.js';
 import { strictAfterNewStart } from '../../../text/zone-advice.js';
 import type { Survey } from './survey.js';
@@ -38,8 +38,7 @@ export interface Outlook {
 /** The default of wal_receiver_timeout. A WAL receiver asks a silent source for a reply after half of it. */
 const silentSourceMs = 60_000;
 
-const refusal = (message: string, ...hints: readonly string[]): CommandFailure =>
-  new CommandFailure(exitCodes.refused, message, hints);
+const refusal = (message: string, ...hints: readonly string[]): CommandFailure => refused(message, hints);
 
 const namesOf = (servers: readonly NodePoll[]): readonly string[] => [
   ...new Set(servers.map(({ voter }) => voter.name)),

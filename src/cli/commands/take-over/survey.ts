@@ -6,7 +6,7 @@ import type { Answered } from '../../../cluster/polls/server-poll.js';
 import { witnessKeyOf } from '../../../core/history/foreign-server.js';
 import { replicasOf } from '../../../core/model/replicas.js';
 import { compareRegistry, isDrill, type Registry, type Voter } from '../../../core/model/types.js';
-import { CommandFailure, exitCodes } from '../../../terminal/exit-codes.js';
+import { refused } from '../../../terminal/exit-codes.js';
 
 export interface Survey {
   readonly own: Answered;
@@ -20,8 +20,7 @@ export interface Survey {
 export async function surveyOf(session: Session): Promise<Survey> {
   const own = await pollAsked(session);
   const { registry } = own.observation;
-  if (registry === null)
-    throw new CommandFailure(exitCodes.refused, 'no node is registered in this database');
+  if (registry === null) throw refused('no node is registered in this database');
   const polls = new Map<string, Promise<NodePoll>>();
   const pollOnce = (voter: Voter, known: Registry): Promise<NodePoll> => {
     const key = JSON.stringify([voter.name, voter.conninfo, witnessKeyOf(known, voter)]);

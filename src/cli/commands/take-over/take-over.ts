@@ -58,10 +58,7 @@ export async function runTakeOver(options: TakeOverOptions): Promise<ExitCode> {
     const latest = await surveyOf(session);
     const now = outlookOf(latest, drill);
     if (now.replica !== outlook.replica)
-      throw new CommandFailure(
-        exitCodes.refused,
-        `the connection now leads to ${now.replica}; nothing was done`,
-      );
+      throw refused(`the connection now leads to ${now.replica}; nothing was done`);
     refuseLoss(now, options);
     const endsAt = performance.now() + timeoutMs;
     if (!now.promoted) await promote(session, endsAt, options);
@@ -90,7 +87,7 @@ function refuseOtherKind({ registry }: Survey, master: string | null, drill: boo
 
 function refuseLoss({ replica, ahead: [best] }: Outlook, options: TakeOverOptions): void {
   if (best === undefined || options.acceptDataLoss === true) return;
-  throw new CommandFailure(exitCodes.refused, `${best} has more WAL than ${replica}`, [
+  throw refused(`${best} has more WAL than ${replica}`, [
     `Run pgkeeper take-over on ${best} instead. To give up that WAL, add --accept-data-loss.`,
   ]);
 }

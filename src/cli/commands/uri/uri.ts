@@ -12,7 +12,7 @@ import {
   withoutService,
 } from '../../../postgres/client/connection-parameters.js';
 import { defaultPort, wholeConninfo } from '../../../postgres/client/node-address.js';
-import { CommandFailure, type ExitCode, exitCodes } from '../../../terminal/exit-codes.js';
+import { CommandFailure, type ExitCode, exitCodes, wrongUsage } from '../../../terminal/exit-codes.js';
 import { print, printJson, say } from '../../../terminal/output.js';
 import { parseDuration } from '../../../text/duration.js';
 import { type Driver, defaultTimeoutSeconds, formFor, nodePostgresAdvice } from './driver-forms.js';
@@ -33,7 +33,7 @@ export interface UriOptions extends ConnectionOptions {
 
 export async function runUri(options: UriOptions): Promise<ExitCode> {
   if (options.clientUser === '' || options.clientDbname === '')
-    throw new CommandFailure(exitCodes.usage, '--client-user and --client-dbname must not be empty');
+    throw wrongUsage('--client-user and --client-dbname must not be empty');
   const { driver, connectTimeout } = options;
   const given = connectTimeout === undefined ? null : secondsOf(connectTimeout);
   if (driver === 'node-postgres') {
@@ -62,10 +62,9 @@ function hintFor(timeoutSeconds: number | null): string {
 
 function secondsOf(text: string): number {
   const parsed = parseDuration(text);
-  if (parsed.kind === 'problem')
-    throw new CommandFailure(exitCodes.usage, `--connect-timeout: ${parsed.message}`);
+  if (parsed.kind === 'problem') throw wrongUsage(`--connect-timeout: ${parsed.message}`);
   if (parsed.ms < 1000 || parsed.ms % 1000 !== 0)
-    throw new CommandFailure(exitCodes.usage, '--connect-timeout: give whole seconds, 1s or more');
+    throw wrongUsage('--connect-timeout: give whole seconds, 1s or more');
   return parsed.ms / 1000;
 }
 
@@ -93,8 +92,7 @@ async function partsFor(
   const target = targetOf(session.conninfo);
   const user = options.clientUser ?? target.user;
   if (options.withPassword === true && user !== target.user)
-    throw new CommandFailure(
-      exitCodes.usage,
+    throw wrongUsage(
       `--with-password: this command knows only the password of "${target.user}", not that of "${user}"`,
       ['Leave out --with-password, and give the client its password separately.'],
     );

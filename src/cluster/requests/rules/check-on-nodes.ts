@@ -2,7 +2,7 @@
 
 import { removeRulesTrial, storeRules } from '../../../postgres/registry/hba.js';
 import type { HbaVerdict } from '../../../settings/hba/report.js';
-import { CommandFailure, exitCodes } from '../../../terminal/exit-codes.js';
+import { exitCodes, refused } from '../../../terminal/exit-codes.js';
 import { refusal } from '../../../terminal/refusals.js';
 import type { Session } from '../../connection/session.js';
 import { refuseAbsentNodes, validateOnNodes } from '../change-procedure.js';
@@ -35,7 +35,7 @@ export async function checkOnNodes(
   const refuseObjections = ({ nodes }: Answers, id: string): void => {
     if (messages(nodes, 'problems').length > 0) throw refusal(exitCodes.usage, messages(nodes, 'problems'));
     if (messages(nodes, 'lockouts').length > 0)
-      throw new CommandFailure(exitCodes.refused, 'these rules would lock out the workers or replication:', [
+      throw refused('these rules would lock out the workers or replication:', [
         ...messages(nodes, 'lockouts').map((text) => `- ${text}`),
         'Begin the file with lines that admit these logins by their present method.',
         'Nothing was changed.',
