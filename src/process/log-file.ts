@@ -50,7 +50,7 @@ export async function learnLogFile(dataDirectory: string): Promise<void> {
 }
 
 /** Null unless it is a regular file. */
-async function stderrOf(pid: string): Promise<string | null> {
+async function stderrOf(pid: number): Promise<string | null> {
   try {
     const descriptor = `/proc/${pid}/fd/2`;
     return (await stat(descriptor)).isFile()
@@ -62,9 +62,9 @@ async function stderrOf(pid: string): Promise<string | null> {
 }
 
 /** With logging_collector on, only the collector (the postmaster's first child) has the original stderr. */
-async function stderrOfCollector(postmaster: string): Promise<string | null> {
+async function stderrOfCollector(postmaster: number): Promise<string | null> {
   const [first = ''] = (await textOf(`/proc/${postmaster}/task/${postmaster}/children`)).split(' ');
-  return first === '' ? null : stderrOf(first);
+  return first === '' ? null : stderrOf(Number(first));
 }
 
 /** `pgkeeper run` sets this for itself and its children. */

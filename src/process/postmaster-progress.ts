@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { runningPostmaster } from './postmaster.js';
 
 interface Sample {
-  readonly pid: string;
+  readonly pid: number;
   readonly state: string;
   /** Its own page faults and those of its exited children. Each start and each end of a session adds some. */
   readonly faults: number;
@@ -11,7 +11,7 @@ interface Sample {
   readonly startTime: string;
 }
 
-function readProcFile(pid: string, name: string): string {
+function readProcFile(pid: number, name: string): string {
   try {
     return readFileSync(`/proc/${pid}/${name}`, 'utf8');
   } catch {
@@ -20,7 +20,7 @@ function readProcFile(pid: string, name: string): string {
 }
 
 /** Null if the process is gone. The numbers are those of the fields in proc_pid_stat(5). */
-function readSample(pid: string): Sample | null {
+function readSample(pid: number): Sample | null {
   const line = readProcFile(pid, 'stat');
   if (line === '') return null;
   const fields = line.slice(line.lastIndexOf(')') + 2).split(' ');

@@ -22,7 +22,7 @@ export interface HostWatchOptions {
 }
 
 interface Postmaster {
-  readonly pid: string;
+  readonly pid: number;
   readonly folder: string;
   readonly isOutside: boolean;
 }
@@ -103,7 +103,7 @@ export class HostWatch {
 }
 
 /** Null if the process has ended. The kernel answers from memory, so a hung disk does not block this. */
-function linkOf(pid: string, name: 'cwd' | 'exe'): string | null {
+function linkOf(pid: number, name: 'cwd' | 'exe'): string | null {
   try {
     return readlinkSync(`/proc/${pid}/${name}`);
   } catch {

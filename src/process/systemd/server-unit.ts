@@ -101,7 +101,7 @@ export class ServerUnit {
   }
 
   /** Whether the postmaster runs outside the unit that the server has. */
-  isOutside(postmaster: string): boolean {
+  isOutside(postmaster: number): boolean {
     const name = this.#unit?.name ?? this.#debianUnit();
     return name !== null && unitInCgroup(textOf(`/proc/${postmaster}/cgroup`)) !== name;
   }

@@ -240,7 +240,7 @@ function across(
   reach: readonly Reach[] = allReach,
 ): readonly Finding[] {
   // These servers have the commit gate, whose absence would be a warning.
-  const gate = { state: 'open' };
+  const gate = { state: 'open', run: '1' } as const;
   const nodes = cluster.nodes.map(({ poll, ...node }) => ({
     ...node,
     poll: poll.kind === 'answered' ? { ...poll, observation: { ...poll.observation, gate } } : poll,

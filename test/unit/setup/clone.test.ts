@@ -26,10 +26,17 @@ test('clone waits for a standby only while it makes progress', async () => {
   });
   assert.equal(found, stream);
   const stuck = { name: 'n3', poll: async () => null, progress: () => 'startup waiting', timeoutMs };
-  await assert.rejects(untilStreaming({ ...stuck, cause: async () => 'No slot.' }), {
-    message: /n3 runs, but does not stream/,
-    hints: ['No slot.', 'When it streams, register it with pgkeeper add-node.'],
-  });
+  await assert.rejects(
+    untilStreaming({
+      ...stuck,
+      cause: async () => 'No slot.',
+      hints: ['When it streams, register it with pgkeeper add-node.'],
+    }),
+    {
+      message: /n3 runs, but does not stream/,
+      hints: ['No slot.', 'When it streams, register it with pgkeeper add-node.'],
+    },
+  );
 });
 
 const connections: Limit = { name: 'max_connections', value: 300, initial: 100, copied: false };
