@@ -12,7 +12,7 @@ import type { Election } from './model/election-state.js';
 import { phases } from './model/election-state.js';
 import type { Keeper } from './model/state.js';
 import { failoverTimeMs, leaseMarginMs, type Voter } from './model/types.js';
-import { downUntil, isAlone, mustFence, silenceBoundMs } from './own-server/own-server.js';
+import { downUntil, isAlone, mustFence, silenceTimeoutMs } from './own-server/own-server.js';
 
 export type GuardOrder =
   /** Kill the server at `at` (the worker's monotonic time, ms) unless another order arrives first. */
@@ -62,7 +62,7 @@ export function guardOrder(k: Keeper): GuardOrder {
       : { kind: 'stand-down' };
   // Also bound the time that the server may be silent. If it hangs and its worker then dies, its votes are
   // free at once, and the other nodes count from their last contact before the hang.
-  const silentUntil = ownLink(k).lastAlive + silenceBoundMs(k);
+  const silentUntil = ownLink(k).lastAlive + silenceTimeoutMs(k);
   switch (role.kind) {
     case 'master':
       return endAt(Math.min(leaseUntil(k) + graceMs, silentUntil), true);

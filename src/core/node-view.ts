@@ -115,8 +115,8 @@ export function nodeView(k: Keeper, now: number): NodeView {
 function isWorking(k: Keeper, node: string): boolean {
   const link = linkOf(k, node);
   if (link?.session !== 'open' || link.obs === null) return false;
-  const boundMs = failoverTimeMs(k.settings);
-  return link.obs.workers.some(({ name, silentMs }) => mayBeOf(name, node) && silentMs < boundMs);
+  const timeoutMs = failoverTimeMs(k.settings);
+  return link.obs.workers.some(({ name, silentMs }) => mayBeOf(name, node) && silentMs < timeoutMs);
 }
 
 function waitsStrictly({ strictProblem, zoneProblem }: Master): boolean {

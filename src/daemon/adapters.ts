@@ -9,7 +9,7 @@ import { PostgresVoterSessions } from '../postgres/voting/voter-sessions.js';
 import { systemClock } from '../process/clock.js';
 import { Disk } from '../process/disk/disk.js';
 import { DiskProbe } from '../process/disk/disk-probe.js';
-import { markBoundMs } from '../process/disk/frozen-fence.js';
+import { markTimeoutMs } from '../process/disk/frozen-fence.js';
 import { GuardLink } from '../process/guard/guard-link.js';
 import { LocalServer } from '../process/own-server.js';
 import { PostmasterProgress } from '../process/postmaster-progress.js';
@@ -77,7 +77,7 @@ export function adaptersOf(
       ],
       environment: () => ({ PGKEEPER_LOG_FORMAT: live.settings.logFormat }),
       log: (message) => logger.warn(message),
-      isDiskStalled: () => disk.waitingMs('data') > markBoundMs,
+      isDiskStalled: () => disk.waitingMs('data') > markTimeoutMs,
     }),
     gate: new GateLink({
       ownConninfo,

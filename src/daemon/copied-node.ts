@@ -16,8 +16,8 @@ import { CommandFailure, refused } from '../terminal/exit-codes.js';
 import { maskedMessageOf } from '../text/error-text.js';
 import type { Next } from './jobs/scheduler.js';
 
-const boundMs = 2000;
-const options = { applicationName: 'pgkeeper settings', connectTimeoutMs: boundMs };
+const timeoutMs = 2000;
+const options = { applicationName: 'pgkeeper settings', connectTimeoutMs: timeoutMs };
 
 type Node = Pick<Settings, 'nodeName' | 'ownConninfo' | 'dataDirectory'>;
 
@@ -43,7 +43,7 @@ interface Identity {
 }
 
 async function identityOf(client: pg.Client, name: string, trustsSessions: boolean): Promise<Identity> {
-  const { rows } = await queryWithDeadline(client, identitySql, [name, trustsSessions], boundMs);
+  const { rows } = await queryWithDeadline(client, identitySql, [name, trustsSessions], timeoutMs);
   return rows[0] as Identity;
 }
 
@@ -58,7 +58,7 @@ export type Standing =
  */
 export async function findStanding(client: pg.Client, node: Node, isStarting: boolean): Promise<Standing> {
   const { nodeName } = node;
-  const { rows } = await queryWithDeadline(client, addressSql, [nodeName], boundMs);
+  const { rows } = await queryWithDeadline(client, addressSql, [nodeName], timeoutMs);
   const registered = rows[0] as { readonly conninfo: string } | undefined;
   if (registered === undefined) return { kind: 'unregistered' };
   const conninfo = wholeConninfo(registered.conninfo);
@@ -77,7 +77,7 @@ export async function findStanding(client: pg.Client, node: Node, isStarting: bo
 
 /** Returns a sentence for the operator. The mark lasts until somebody sets primary_conninfo again. */
 async function stopStream(client: pg.Client, { dataDirectory }: Node): Promise<string> {
-  const ask = async (sql: string) => (await queryWithDeadline(client, sql, [], boundMs)).rows;
+  const ask = async (sql: string) => (await queryWithDeadline(client, sql, [], timeoutMs)).rows;
   const [standby] = (await ask(
     `select current_setting('primary_conninfo') as conninfo where pg_is_in_recovery()`,
   )) as { readonly conninfo: string }[];
@@ -96,7 +96,7 @@ async function stopStream(client: pg.Client, { dataDirectory }: Node): Promise<s
       return 'This server no longer streams: its primary_conninfo leads nowhere.';
     if (performance.now() > deadline) throw new Error('the new primary_conninfo has not taken effect');
     await endWalReceiver(dataDirectory ?? '');
-    deadline = Math.min(deadline, performance.now() + boundMs);
+    deadline = Math.min(deadline, performance.now() + timeoutMs);
   }
 }
 

@@ -36,18 +36,18 @@ import {
   beforeUnitStop,
   beforeWorkerStop,
   type UnitStopOptions,
-  unitStopBoundMs,
+  unitStopTimeoutMs,
 } from './unit-stop.js';
 import { shippedWatchdogMs, watchdogTimeMs } from './watchdog-time.js';
 import { type Host, stopSignals } from './worker-host.js';
 
 /** Closing the sessions takes a moment, but a hung server must not keep the worker from exiting. */
-const stopBoundMs = 3000;
+const stopTimeoutMs = 3000;
 /**
  * After this time the worker reports ready in any case, so that systemd does not wait for a server that is
  * down, or for votes.
  */
-const readyBoundMs = 10_000;
+const readyTimeoutMs = 10_000;
 
 type Outcome = ExitCode | 'leaves-cluster';
 
@@ -231,7 +231,7 @@ export class Daemon {
           process.off('SIGHUP', onHangUp).off(leaveSignal, onLeave);
           resolve(goesOn && this.#told ? exitCodes.done : outcome);
         };
-        const bound = new Promise((done) => setTimeout(done, stopBoundMs).unref());
+        const bound = new Promise((done) => setTimeout(done, stopTimeoutMs).unref());
         const stopped = Promise.all([this.#stopWorker(), goesOn || this.#service.stopping()]);
         Promise.race([stopped, bound]).then(ended, ended);
       };
@@ -261,7 +261,7 @@ export class Daemon {
       this.#http.configure(this.settings.http);
       this.#diskProbe.check();
       const endWatch = this.#service.watch(() => this.#stopping || this.#worker.takesTurns());
-      setTimeout(() => this.#service.ready(), readyBoundMs).unref();
+      setTimeout(() => this.#service.ready(), readyTimeoutMs).unref();
     });
   }
 
@@ -284,7 +284,7 @@ export class Daemon {
     const { handoverOnWorkerStop, shutdownTimeoutMs } = this.settings;
     const hasSuccessors = this.#situation.isMaster && this.#worker.otherNodes().length > 0;
     if (!handoverOnWorkerStop || !hasSuccessors || !this.#host.unit.stopsOnlyWorker()) return;
-    this.#service.extendTimeout(unitStopBoundMs(shutdownTimeoutMs));
+    this.#service.extendTimeout(unitStopTimeoutMs(shutdownTimeoutMs));
     await beforeWorkerStop(
       this.#stopOptions('systemd stops the worker'),
       () => this.#situation.state.name === 'standby:connected',

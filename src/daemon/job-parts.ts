@@ -44,9 +44,9 @@ import { TakeOverWatch } from './jobs/take-over-watch.js';
 import type { Host } from './worker-host.js';
 
 /** The longest wait for a server that is started for its new address. */
-const startBoundMs = 10_000;
+const startTimeoutMs = 10_000;
 /** The longest wait for the stop, and for the start, of a server that `pgkeeper restart` restarts. */
-const restartBoundMs = 3_600_000;
+const restartTimeoutMs = 3_600_000;
 
 export type JobName =
   | 'take-over'
@@ -192,7 +192,7 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
     restarts: new RestartService({
       ...common,
       view: () => situation().view,
-      restart: async () => control.restart(restartBoundMs, await logicalConsumers(ownConninfo)),
+      restart: async () => control.restart(restartTimeoutMs, await logicalConsumers(ownConninfo)),
       whyNoRestart: () => control.whyNoRestart(),
       stop: options.stopForCluster,
       upgrade: (requests) => parts.upgrades.take(requests),
@@ -215,8 +215,8 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
     addresses: new AddressWatch({
       ...common,
       startOver: options.leave,
-      startAsStandby: () => control.start(startBoundMs, 'standby'),
-      restartServer: () => control.restart(restartBoundMs),
+      startAsStandby: () => control.start(startTimeoutMs, 'standby'),
+      restartServer: () => control.restart(restartTimeoutMs),
     }),
     promotion: new PromotionWatch(common),
     streaming: new StreamingWatch(common),

@@ -10,10 +10,10 @@ import { jointJobsMs } from '../process/systemd/installed-units.js';
 import type { ServerUnit } from '../process/systemd/server-unit.js';
 import type { ServiceManager } from '../process/systemd/service-manager.js';
 import type { Settings } from '../settings/settings.js';
-import { unitStopBoundMs } from './unit-stop.js';
+import { unitStopTimeoutMs } from './unit-stop.js';
 
 /** The time for `pgkeeper before-stop` to start and call. No call comes if root has stopped only the socket. */
-const announcementBoundMs = 5000;
+const announcementTimeoutMs = 5000;
 /** The time for the exit itself. */
 const exitMs = 10_000;
 const pollMs = 20;
@@ -32,12 +32,12 @@ export async function awaitJointStop(options: JointStopOptions): Promise<void> {
   if (!unit.isInstalled) return;
   await delay(jointJobsMs);
   await pollUntil(
-    { everyMs: pollMs, timeoutMs: announcementBoundMs },
+    { everyMs: pollMs, timeoutMs: announcementTimeoutMs },
     async () =>
       !unit.expectsAnnouncement() || (await runningPostmaster(settings.dataDirectory ?? '')) === null,
   );
   if (!preparesUnitStop()) return;
-  const boundMs = unitStopBoundMs(settings.shutdownTimeoutMs);
-  service.extendTimeout(boundMs + exitMs);
-  await pollUntil({ everyMs: pollMs, timeoutMs: boundMs }, () => !preparesUnitStop());
+  const timeoutMs = unitStopTimeoutMs(settings.shutdownTimeoutMs);
+  service.extendTimeout(timeoutMs + exitMs);
+  await pollUntil({ everyMs: pollMs, timeoutMs }, () => !preparesUnitStop());
 }

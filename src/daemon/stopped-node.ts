@@ -22,9 +22,9 @@ import { type Host, stopSignals } from './worker-host.js';
 const localPollMs = 200;
 const othersPollMs = 1000;
 const deadlineMs = 2000;
-const stopBoundMs = 3_600_000;
+const stopTimeoutMs = 3_600_000;
 /** The worker must be back soon after its server, however long that replays WAL. */
-const startBoundMs = 5000;
+const startTimeoutMs = 5000;
 
 interface StoppedNode {
   readonly nodeName: string;
@@ -79,7 +79,7 @@ export async function outsideCluster(
 async function stopForCluster({ control, logger }: StoppedNode): Promise<void> {
   logger.info('stopping the local PostgreSQL server, as requested by pgkeeper stop');
   await control.prepareRejoin().catch(() => undefined);
-  await control.stop('fast', stopBoundMs).catch((error: unknown) => logger.warn(maskedMessageOf(error)));
+  await control.stop('fast', stopTimeoutMs).catch((error: unknown) => logger.warn(maskedMessageOf(error)));
 }
 
 /** Resolves when the node is to take part again. Its server has been started by then, if it can start. */
@@ -111,7 +111,7 @@ export async function startAgain(node: StoppedNode): Promise<void> {
     const wasMaster = server.kind === 'stopped' && !server.standbySignal;
     if (wasMaster && (await sightsOfOthers(node)).some(({ isMaster }) => isMaster))
       control.markFenced(holdNames);
-    await control.startAsItIs(startBoundMs);
+    await control.startAsItIs(startTimeoutMs);
   } catch (error) {
     logger.warn(`could not start the local PostgreSQL server: ${maskedMessageOf(error)}`);
   }

@@ -2,7 +2,7 @@
 
 import { warningText } from '../cluster/diagnosis/finding.js';
 import { switchoverLosses } from '../cluster/diagnosis/moves/switchover.js';
-import { readMoveFacts, searchBoundsMs } from '../cluster/polls/move-facts.js';
+import { readMoveFacts, searchTimeoutsMs } from '../cluster/polls/move-facts.js';
 import { untilFinished } from '../cluster/requests/switchover-request.js';
 import { pollUntil } from '../poll-until.js';
 import { openClient, queryWithDeadline } from '../postgres/client/connect.js';
@@ -23,16 +23,16 @@ export async function handOver(
   log: (message: string) => void,
 ): Promise<void> {
   if (state().role !== 'master') return;
-  const boundMs = switchoverMs + shutdownTimeoutMs;
-  const until = performance.now() + boundMs;
+  const timeoutMs = switchoverMs + shutdownTimeoutMs;
+  const until = performance.now() + timeoutMs;
   try {
     const first = await openRequest(ownConninfo, async () => {
-      for (const loss of switchoverLosses(await readMoveFacts(ownConninfo, searchBoundsMs.urgent), null))
+      for (const loss of switchoverLosses(await readMoveFacts(ownConninfo, searchTimeoutsMs.urgent), null))
         log(`warning: ${warningText(loss)}`);
     });
     if (first.mine) log(`handing over before the worker stops (request ${first.id})`);
     else log(`a switchover is under way (request ${first.id}): the worker stops when it is over`);
-    let request = await untilFinished([ownConninfo, ...first.others], first.id, boundMs, tellNobody);
+    let request = await untilFinished([ownConninfo, ...first.others], first.id, timeoutMs, tellNobody);
     if (!first.mine && request !== null && request.state !== 'done') {
       log(`handover: request ${first.id} ${request.state}, ${request.reason}; requesting another switchover`);
       const { id, others } = await openRequest(ownConninfo);

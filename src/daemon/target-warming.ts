@@ -20,7 +20,7 @@ const answerMs = 2000;
 /** Reading competes with the target's replay, and a target that lags by `nearBytes` fails the switchover. */
 const mostLagBytes = Number(nearBytes) / 2;
 /** A target that lags for this long without any reading does not lag because of the warming. */
-const lagBoundMs = 3000;
+const lagTimeoutMs = 3000;
 
 export interface TargetWarmingOptions {
   readonly nodeName: string;
@@ -155,7 +155,7 @@ class WarmingRun {
     if (lagBytes === null) throw new Error(`${target} does not stream`);
     const now = performance.now();
     this.#lagsSince = lagBytes < mostLagBytes ? null : (this.#lagsSince ?? now);
-    if (now - (this.#lagsSince ?? now) > lagBoundMs)
+    if (now - (this.#lagsSince ?? now) > lagTimeoutMs)
       throw new Error(`${target} lags by ${formatBytes(lagBytes)}, and reading would slow its replay down`);
   }
 }

@@ -9,7 +9,7 @@ import { warningText } from '../cluster/diagnosis/finding.js';
 import { handoverTarget } from '../cluster/diagnosis/moves/handover.js';
 import { lossesOf } from '../cluster/diagnosis/moves/losses.js';
 import { type ClusterPoll, pollCluster } from '../cluster/polls/cluster-poll.js';
-import { pollMoveFacts, searchBoundsMs } from '../cluster/polls/move-facts.js';
+import { pollMoveFacts, searchTimeoutsMs } from '../cluster/polls/move-facts.js';
 import { untilFinished } from '../cluster/requests/switchover-request.js';
 import { openRequest } from '../core/model/plan.js';
 import { pollUntil } from '../poll-until.js';
@@ -23,9 +23,9 @@ import type { HostWatch } from './jobs/host-watch.js';
 
 /** What a handover may take in addition to the shutdown. */
 const switchoverMs = 30_000;
-const outsideStopBoundMs = 25_000;
+const outsideStopTimeoutMs = 25_000;
 /** systemd removes the start socket and calls the worker in either order. */
-const socketBoundMs = 2000;
+const socketTimeoutMs = 2000;
 const pollMs = 50;
 
 export interface UnitStopOptions {
@@ -39,13 +39,13 @@ export interface UnitStopOptions {
   readonly log: (message: string) => void;
 }
 
-function handoverBoundMs({ shutdownTimeoutMs }: Pick<Settings, 'shutdownTimeoutMs'>): number {
+function handoverTimeoutMs({ shutdownTimeoutMs }: Pick<Settings, 'shutdownTimeoutMs'>): number {
   return switchoverMs + shutdownTimeoutMs;
 }
 
 /** The handover unit's TimeoutStopSec must be longer than this. */
-export function unitStopBoundMs(shutdownTimeoutMs: number): number {
-  return handoverBoundMs({ shutdownTimeoutMs }) + outsideStopBoundMs;
+export function unitStopTimeoutMs(shutdownTimeoutMs: number): number {
+  return handoverTimeoutMs({ shutdownTimeoutMs }) + outsideStopTimeoutMs;
 }
 
 /** Never rejects, because the unit must stop whatever the outcome. */
@@ -53,19 +53,19 @@ export async function beforeUnitStop(options: UnitStopOptions): Promise<void> {
   const { settings, unit, control, watch, log } = options;
   if (control.isStoppingByCommand()) return;
   // Any user can call the worker. Only root can cause a stop job.
-  if (!(await pollUntil({ everyMs: pollMs, timeoutMs: socketBoundMs }, () => unit.hasStopJob()))) return;
+  if (!(await pollUntil({ everyMs: pollMs, timeoutMs: socketTimeoutMs }, () => unit.hasStopJob()))) return;
   unit.noteStopJob();
   const dataDirectory = settings().dataDirectory ?? '';
   if ((await runningPostmaster(dataDirectory)) === null) return;
   await watch.whileStopping(async () => {
-    const until = performance.now() + handoverBoundMs(settings());
+    const until = performance.now() + handoverTimeoutMs(settings());
     await leaveCluster(options, until).catch((error: unknown) =>
       log(`the unit stops without a handover: ${maskedMessageOf(error)}`),
     );
     // systemd would not stop such a server.
     const running = await runningPostmaster(dataDirectory);
     if (running !== null && unit.isOutside(running.pid))
-      await control.stopDirectly(outsideStopBoundMs).catch((error: unknown) => log(maskedMessageOf(error)));
+      await control.stopDirectly(outsideStopTimeoutMs).catch((error: unknown) => log(maskedMessageOf(error)));
   });
 }
 
@@ -73,7 +73,7 @@ export async function beforeUnitStop(options: UnitStopOptions): Promise<void> {
 export function beforeHostStop(options: UnitStopOptions): Promise<void> {
   const { settings, control, watch, log } = options;
   return watch.whileStopping(async () => {
-    await leaveCluster(withHandover(options), performance.now() + handoverBoundMs(settings())).catch(
+    await leaveCluster(withHandover(options), performance.now() + handoverTimeoutMs(settings())).catch(
       (error: unknown) => log(`the node stops without a handover: ${maskedMessageOf(error)}`),
     );
     await control.stopDirectly(settings().shutdownTimeoutMs).catch(() => undefined);
@@ -85,7 +85,7 @@ export function beforeHostStop(options: UnitStopOptions): Promise<void> {
  * `isFollowing` its successor, because nobody else would start it. Never rejects.
  */
 export async function beforeWorkerStop(options: UnitStopOptions, isFollowing: () => boolean): Promise<void> {
-  const deadline = performance.now() + handoverBoundMs(options.settings());
+  const deadline = performance.now() + handoverTimeoutMs(options.settings());
   try {
     await leaveCluster(withHandover(options), deadline);
     await pollUntil(
@@ -119,7 +119,7 @@ async function leaveCluster(options: UnitStopOptions, until: number): Promise<vo
   log(`${options.cause}: handing over first (request ${id})`);
   const request = await finished(id);
   if (request === null)
-    throw new Error(`the switchover took longer than ${handoverBoundMs(settings()) / 1000} s`);
+    throw new Error(`the switchover took longer than ${handoverTimeoutMs(settings()) / 1000} s`);
   if (request.state !== 'done') throw new Error(`switchover ${request.state}: ${request.reason}`);
   log(`handed over: ${request.reason}`);
 }
@@ -136,7 +136,7 @@ async function requestSwitchover(
 ): Promise<number> {
   const cluster = known ?? (await pollCluster(session));
   if (cluster === null) throw new Error('no node is registered');
-  const facts = await pollMoveFacts(cluster, searchBoundsMs.urgent);
+  const facts = await pollMoveFacts(cluster, searchTimeoutsMs.urgent);
   const choice = handoverTarget(facts, settings().nodeName);
   if (choice.target === null) throw new Error(choice.why);
   for (const loss of lossesOf(facts, choice.target)) log(`warning: ${warningText(loss)}`);

@@ -8,7 +8,7 @@ import type { Settings } from '../settings/settings.js';
 import { CommandFailure, refused } from '../terminal/exit-codes.js';
 import { findStanding } from './copied-node.js';
 
-const boundMs = 2000;
+const timeoutMs = 2000;
 
 /**
  * Finds the registered master, if this server accepts writes. A worker started there under a wrong name would
@@ -25,7 +25,7 @@ const strangerSql = `select c.master from pgkeeper.cluster_state c
  */
 export async function refuseWrongPlace(loaded: LoadedSettings, settings: Settings): Promise<void> {
   if (loaded.server.kind !== 'asked') return;
-  const options = { applicationName: 'pgkeeper settings', connectTimeoutMs: boundMs };
+  const options = { applicationName: 'pgkeeper settings', connectTimeoutMs: timeoutMs };
   const refusal = await withClient(loaded.ownConninfo, options, (client) =>
     findRefusal(client, settings),
   ).catch(() => null);
@@ -37,7 +37,7 @@ async function findRefusal(client: pg.Client, settings: Settings): Promise<Comma
   const standing = await findStanding(client, settings, true);
   if (standing.kind === 'copy') return standing.refusal;
   if (standing.kind !== 'unregistered') return null;
-  const { rows } = await queryWithDeadline(client, strangerSql, [], boundMs);
+  const { rows } = await queryWithDeadline(client, strangerSql, [], timeoutMs);
   const [found] = rows as { readonly master: string }[];
   return found === undefined ? null : strangerRefusal(settings.nodeName, found.master);
 }

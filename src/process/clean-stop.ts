@@ -19,16 +19,16 @@ import { readPidFile } from './pid-file.js';
 import { findServerProcess, hasServerProcess, serverProcesses } from './processes.js';
 import { endLogicalWalSenders, endWalSenders } from './terminate.js';
 
-const archivePollBoundMs = 5000;
-const archiveBoundMs = 60_000;
+const archivePollTimeoutMs = 5000;
+const archiveTimeoutMs = 60_000;
 /** A silent client that connected during the stop would keep the postmaster up for authentication_timeout. */
-const lastProcessBoundMs = 1000;
-const endBoundMs = 10_000;
+const lastProcessTimeoutMs = 1000;
+const endTimeoutMs = 10_000;
 /**
  * The shutdown checkpoint waits until every logical consumer has confirmed all WAL, which some never do. After
  * this time their walsenders are terminated. The consumers get the rest from the next master.
  */
-export const consumerBoundMs = 300;
+export const consumerTimeoutMs = 300;
 /** pg_ctl polls only ten times a second, which would lengthen the outage. */
 const pollMs = 3;
 
@@ -111,7 +111,7 @@ export async function stopCleanly(request: StopRequest): Promise<CleanStop> {
   const until = performance.now() + deadlineMs;
   const command = byCommand?.();
   const isAlive = command === undefined ? interrupt(dataDirectory) : underCommand(dataDirectory, command);
-  let consumersEndAt = performance.now() + consumerBoundMs;
+  let consumersEndAt = performance.now() + consumerTimeoutMs;
   for (;;) {
     const alive = isAlive();
     const end = writtenEnd(dataDirectory);
@@ -130,7 +130,7 @@ export async function stopCleanly(request: StopRequest): Promise<CleanStop> {
       throw new Error(`the server did not stop within shutdown_timeout (${formatDuration(deadlineMs)})`);
     if (performance.now() > consumersEndAt) {
       await endLogicalWalSenders(dataDirectory, consumers);
-      consumersEndAt = performance.now() + consumerBoundMs;
+      consumersEndAt = performance.now() + consumerTimeoutMs;
     }
     await delay(pollMs);
   }
@@ -142,10 +142,13 @@ async function untilGone(dataDirectory: string, mayArchive: boolean, command?: P
   for (const since = performance.now(); mayArchive; await delay(20)) {
     const left = serverProcesses(dataDirectory);
     const isArchiving = left.some(({ title }) => /^postgres: .*\barchiver\b/.test(title));
-    if (left.length === 0 || performance.now() - since > (isArchiving ? archiveBoundMs : lastProcessBoundMs))
+    if (
+      left.length === 0 ||
+      performance.now() - since > (isArchiving ? archiveTimeoutMs : lastProcessTimeoutMs)
+    )
       break;
   }
-  await endAllProcesses(dataDirectory, endBoundMs);
+  await endAllProcesses(dataDirectory, endTimeoutMs);
   // A stop_command may still be running after the server has exited, and would stop the restarted server.
   await command?.catch(() => undefined);
 }
@@ -228,8 +231,8 @@ export async function checkpointNow(conninfo: string, deadlineMs: number): Promi
 
 /** The pids of the logical walsenders. Empty if the server does not answer. */
 export function logicalConsumers(conninfo: string): Promise<readonly number[]> {
-  const options = { applicationName: 'pgkeeper', connectTimeoutMs: archivePollBoundMs };
-  return withClient(conninfo, options, (client) => consumersOf(client, archivePollBoundMs)).catch(() => []);
+  const options = { applicationName: 'pgkeeper', connectTimeoutMs: archivePollTimeoutMs };
+  return withClient(conninfo, options, (client) => consumersOf(client, archivePollTimeoutMs)).catch(() => []);
 }
 
 async function consumersOf(client: pg.Client, deadlineMs: number): Promise<readonly number[]> {
@@ -244,7 +247,7 @@ async function unarchived(client: pg.Client): Promise<number> {
       client,
       `select count(*)::int as files from pg_ls_archive_statusdir() where name like '%.ready'`,
       [],
-      archivePollBoundMs,
+      archivePollTimeoutMs,
     );
     return (rows[0] as { readonly files: number } | undefined)?.files ?? 0;
   } catch {

@@ -44,22 +44,22 @@ export function createFile(path: string): void {
 }
 
 /**
- * Like createFile, but resolves within `boundMs` even if the disk hangs. A child process creates the file, so
+ * Like createFile, but resolves within `timeoutMs` even if the disk hangs. A child process creates the file, so
  * a hung disk does not keep this process from exiting. The file then appears when the disk responds again.
  */
-export async function tryToCreateFile(path: string, boundMs: number): Promise<void> {
+export async function tryToCreateFile(path: string, timeoutMs: number): Promise<void> {
   const created = async () => {
     // An existing entry may be a named pipe (rewind.ts), and opening that would block forever.
     const args = ['-c', 'umask 077; test -e "$0" || : >> "$0"', path];
     const { ok } = await runProgram('/bin/sh', args, { deadlineMs: null, asOwnerOf: dirname(path) });
     // The host may have no memory left for a process.
-    if (!ok) await tryToCreateFileInThread(path, boundMs);
+    if (!ok) await tryToCreateFileInThread(path, timeoutMs);
   };
-  await Promise.race([created().catch(() => undefined), delay(boundMs, undefined, { ref: false })]);
+  await Promise.race([created().catch(() => undefined), delay(timeoutMs, undefined, { ref: false })]);
 }
 
 /** A few milliseconds faster than tryToCreateFile, but this process cannot exit while the disk hangs. */
-export async function tryToCreateFileInThread(path: string, boundMs: number): Promise<void> {
+export async function tryToCreateFileInThread(path: string, timeoutMs: number): Promise<void> {
   const created = async () => {
     const owner = await stat(dirname(path));
     const file = await open(path, 'ax', 0o600);
@@ -69,7 +69,7 @@ export async function tryToCreateFileInThread(path: string, boundMs: number): Pr
       await file.close();
     }
   };
-  await Promise.race([created().catch(() => undefined), delay(boundMs, undefined, { ref: false })]);
+  await Promise.race([created().catch(() => undefined), delay(timeoutMs, undefined, { ref: false })]);
 }
 
 /** Errors of a file system remounted read-only after a fault, a lost device, or a missing directory. */

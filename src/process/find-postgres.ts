@@ -14,7 +14,7 @@ export interface PostgresInstallation {
   readonly version: string;
 }
 
-const answerBoundMs = 60_000;
+const answerTimeoutMs = 60_000;
 
 /** The installation in that folder, or why no new node can use it. */
 export function installationIn(binDirectory: string): PostgresInstallation | string {
@@ -29,7 +29,7 @@ export function anyInstallationIn(binDirectory: string): PostgresInstallation | 
   for (const program of ['postgres', 'initdb', 'pg_ctl']) {
     if (!existsSync(join(binDirectory, program))) return `${binDirectory} holds no ${program}`;
   }
-  const text = askProgram(join(binDirectory, 'postgres'), ['--version'], answerBoundMs);
+  const text = askProgram(join(binDirectory, 'postgres'), ['--version'], answerTimeoutMs);
   if (text === null) return whyOutOfReach(binDirectory) ?? `${binDirectory}/postgres --version fails`;
   const version = /\)\s+(\S+)/.exec(text)?.[1] ?? '';
   const major = Number.parseInt(version, 10);
@@ -77,7 +77,7 @@ export function systemInstallations(): readonly PostgresInstallation[] {
 export function whyOutOfReach(binDirectory: string): string | null {
   const owner = ownerOfServers();
   if (owner === null) return null;
-  if (askProgram(join(binDirectory, 'postgres'), ['--version'], answerBoundMs, owner) !== null) return null;
+  if (askProgram(join(binDirectory, 'postgres'), ['--version'], answerTimeoutMs, owner) !== null) return null;
   return (
     `PostgreSQL refuses to run as root, and the user "${owner.name}" cannot run the programs in ${binDirectory}: ` +
     "install the system's PostgreSQL (Debian: apt-get install postgresql), move this folder to a place that all users can read, such as /opt, or do not run this as root"

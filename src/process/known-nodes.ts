@@ -18,7 +18,7 @@ export interface KnownNode {
   readonly conninfo: string;
 }
 
-const askBoundMs = 5000;
+const askTimeoutMs = 5000;
 
 function pathOf(dataDirectory: string): string {
   return join(dataDirectory, 'pgkeeper.nodes');
@@ -98,7 +98,7 @@ async function ask({ name, conninfo }: KnownNode): Promise<Answer | null> {
       conninfo,
       {
         applicationName: 'pgkeeper rejoin',
-        connectTimeoutMs: askBoundMs,
+        connectTimeoutMs: askTimeoutMs,
       },
       async (client) => {
         const { rows } = await queryWithDeadline(
@@ -106,7 +106,7 @@ async function ask({ name, conninfo }: KnownNode): Promise<Answer | null> {
           `select not pg_is_in_recovery() and master = $1 as is_master, epoch::text,
             (select n from jsonb_array_elements(nodes) n where n ->> 'name' = $1) as node from pgkeeper.cluster_state`,
           [name],
-          askBoundMs,
+          askTimeoutMs,
         );
         const row = rows[0] as
           | { readonly is_master: boolean | null; readonly epoch: string; readonly node: Voter | null }

@@ -11,7 +11,7 @@ import { runningPostmaster } from './postmaster.js';
 import { runProgram } from './run-command.js';
 
 const fallbackName = 'pgkeeper-start.log';
-const openBoundMs = 5000;
+const openTimeoutMs = 5000;
 
 interface Remembered {
   /** A base backup copies this record to other nodes. The path shows that it does not apply there. */
@@ -87,7 +87,7 @@ export function fallbackLogFile(dataDirectory: string): string {
 export async function logFileForStart(dataDirectory: string): Promise<string> {
   const logFile = await rememberedLogFile(dataDirectory);
   if (logFile === null) return fallbackLogFile(dataDirectory);
-  const options = { deadlineMs: openBoundMs, asOwnerOf: dataDirectory };
+  const options = { deadlineMs: openTimeoutMs, asOwnerOf: dataDirectory };
   const { ok } = await runProgram('/bin/sh', ['-c', 'umask 077; : >> "$1"', 'sh', logFile], options);
   return ok ? logFile : fallbackLogFile(dataDirectory);
 }

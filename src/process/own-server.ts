@@ -13,7 +13,7 @@ import { maskedMessageOf } from '../text/error-text.js';
 import { type CleanStop, checkpointNow, fencedMeanwhile, startedByOthers } from './clean-stop.js';
 import { takesNoWrites } from './configuration-change.js';
 import type { Disk } from './disk/disk.js';
-import { markAfterThaw, markBoundMs } from './disk/frozen-fence.js';
+import { markAfterThaw, markTimeoutMs } from './disk/frozen-fence.js';
 import { isKilled, killServer, suspendServer } from './kill.js';
 import { isRemembered, type KnownNode, NoMasterFound } from './known-nodes.js';
 import { hasServerProcess } from './processes.js';
@@ -27,8 +27,8 @@ import {
 } from './rejoin-server.js';
 import type { ServerControl } from './server-control.js';
 
-const endBoundMs = 10_000;
-const startBoundMs = 60_000;
+const endTimeoutMs = 10_000;
+const startTimeoutMs = 60_000;
 const killedPollMs = 100;
 /** A kill waits this long to learn whether the disk responds. A new process would take as long. */
 const quickWriteMs = 15;
@@ -102,13 +102,13 @@ export class LocalServer implements OwnServer {
     this.#retirements += 1;
     const retired = async () => {
       if (this.#stopped?.holds() === true)
-        return this.#mark(marks, await this.#disk.responds('data', markBoundMs));
+        return this.#mark(marks, await this.#disk.responds('data', markTimeoutMs));
       suspendServer(this.#disk.dataDirectory);
-      const responds = this.#disk.responds('data', markBoundMs);
+      const responds = this.#disk.responds('data', markTimeoutMs);
       // Create standby.signal before the kill, so that a supervisor's restart starts no master. A
       // failure is ignored, because a disk that accepts no file must not keep the server alive.
       await this.#control.hinderWritableStart(this.#disk.responds('data', quickWriteMs));
-      if (!(await killServer(this.#disk.dataDirectory, endBoundMs)))
+      if (!(await killServer(this.#disk.dataDirectory, endTimeoutMs)))
         throw new Error('some server processes are still running');
       if (await this.#takesWrites())
         throw new Error(
@@ -196,7 +196,7 @@ export class LocalServer implements OwnServer {
       },
       (error: unknown) => {
         const failed = () => stopped(false, maskedMessageOf(error), null);
-        this.#control.endAllProcesses(endBoundMs).then(failed, failed);
+        this.#control.endAllProcesses(endTimeoutMs).then(failed, failed);
       },
     );
   }
@@ -215,7 +215,7 @@ export class LocalServer implements OwnServer {
       // pg_control shows no recovery for a server that was started and promoted since the stop, so check
       // here.
       if (as === 'master' && stopped?.holds() === false) throw new Error(startedByOthers);
-      await this.#control.start(startBoundMs, as);
+      await this.#control.start(startTimeoutMs, as);
       const detail = this.#madeAnew;
       this.#madeAnew = '';
       return detail;

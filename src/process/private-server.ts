@@ -55,7 +55,7 @@ const usualPort = 5432;
 const pollMs = 50;
 const keptLines = 200;
 /** The shutdown checkpoint of a large server takes minutes. */
-const stopBoundMs = 3_600_000;
+const stopTimeoutMs = 3_600_000;
 
 /** A socket's path must be short, so the folder is a temporary one. It belongs to the owner of `dataDirectory`. */
 export async function withSocketFolder<T>(
@@ -159,7 +159,7 @@ export class PrivateServer {
   /** Also stops a postmaster that is not this process's child, as after a script's `pg_ctl restart`. */
   async #stop(signal: NodeJS.Signals): Promise<boolean> {
     let signalled: number | null = null;
-    for (const until = performance.now() + stopBoundMs; performance.now() < until; await delay(pollMs)) {
+    for (const until = performance.now() + stopTimeoutMs; performance.now() < until; await delay(pollMs)) {
       const pid = this.#postmaster();
       if (pid === null && this.#result !== null) return this.#result.ok;
       if (pid !== null && pid !== signalled) signalProcess(pid, signal);

@@ -16,9 +16,9 @@ import type { DamagedData } from './copy/replacement.js';
 import { findMaster } from './known-nodes.js';
 import type { ServerControl } from './server-control.js';
 
-const askBoundMs = 10_000;
-const startBoundMs = 60_000;
-const stopBoundMs = 30_000;
+const askTimeoutMs = 10_000;
+const startTimeoutMs = 60_000;
+const stopTimeoutMs = 30_000;
 
 export const copyReasons = {
   'copy-other-history': 'the same timeline number on another history',
@@ -63,7 +63,7 @@ export async function rejoinServer(control: ServerControl, request: RejoinReques
   const detail = await control.withoutStarts(async () => {
     // After a clean stop, a restarted worker would leave the server down.
     const isRebuild = request.beforeStop !== undefined && !request.sameNumberTwice;
-    await control.stop(isRebuild || request.damaged !== undefined ? 'immediate' : 'fast', stopBoundMs);
+    await control.stop(isRebuild || request.damaged !== undefined ? 'immediate' : 'fast', stopTimeoutMs);
     // Now that the server is stopped, no session can change its ballot. A candidate that re-pointed it relies
     // on that ballot.
     if (ballotOf(control.followed()) > ballotOf(follow)) return null;
@@ -76,12 +76,12 @@ export async function rejoinServer(control: ServerControl, request: RejoinReques
   // Do not wait for root here. Other nodes wait with their own rejoin until this one has ended.
   const mayStart = !(await control.isStoppedByRoot());
   if (detail === null) {
-    if (mayStart && control.unfinished() === null) await control.start(startBoundMs);
+    if (mayStart && control.unfinished() === null) await control.start(startTimeoutMs);
     throw new Error('an election pointed this server elsewhere meanwhile');
   }
   if (!mayStart) return `${detail}; not started, because root or the package manager has stopped its unit`;
   try {
-    await control.start(startBoundMs);
+    await control.start(startTimeoutMs);
   } catch (error) {
     throw new Error(`${detail}; but the server does not start: ${messageOf(error)}`, { cause: error });
   }
@@ -95,14 +95,14 @@ async function hasSlot(source: string, slot: string): Promise<boolean> {
       source,
       {
         applicationName: 'pgkeeper rejoin',
-        connectTimeoutMs: askBoundMs,
+        connectTimeoutMs: askTimeoutMs,
       },
       async (client) => {
         const { rows } = await queryWithDeadline(
           client,
           `select from pg_replication_slots where slot_name = $1 and ${usableSlot}`,
           [slot],
-          askBoundMs,
+          askTimeoutMs,
         );
         return rows.length > 0;
       },

@@ -14,7 +14,7 @@ import { archiveUpToFork, protectPendingWal } from './archive/before-rejoin.js';
 import {
   allowMasterAgain,
   type CleanStop,
-  consumerBoundMs,
+  consumerTimeoutMs,
   fencedMeanwhile,
   stopCleanly,
 } from './clean-stop.js';
@@ -54,10 +54,10 @@ import { ServerUnit } from './systemd/server-unit.js';
 import { endLogicalWalSenders, endWalReceiver, endWalSender } from './terminate.js';
 
 /** A working disk creates a file in less time than this. */
-const signalBoundMs = 100;
+const signalTimeoutMs = 100;
 const stopPollMs = 100;
 /** The kernel takes seconds to free a large shared memory. */
-const exitBoundMs = 10_000;
+const exitTimeoutMs = 10_000;
 /** A worker starts a server that it has fenced within this time, unless the cluster is paused. */
 const fencedStartMs = 5000;
 
@@ -89,7 +89,7 @@ interface CopyOptions extends Pick<CopyRequest, 'onProgress'> {
 
 export interface ServerControl {
   inspect(): Promise<ServerCondition>;
-  endAllProcesses(boundMs: number): Promise<boolean>;
+  endAllProcesses(timeoutMs: number): Promise<boolean>;
   /** From now on nobody can start this server as a master. */
   forbidWritableStart(): void;
   /**
@@ -109,9 +109,9 @@ export interface ServerControl {
   /** Removes the fence, and makes the server a standby of `follow` with that slot ('' for none). */
   markStandbyOf(follow: string, slot: string): void;
   /** While root keeps the server's unit stopped, a start as standby waits, and a start as master fails. */
-  start(boundMs: number, as?: 'standby' | 'master'): Promise<void>;
+  start(timeoutMs: number, as?: 'standby' | 'master'): Promise<void>;
   /** Starts the server in the role that its files give it, as an operator would. */
-  startAsItIs(boundMs: number): Promise<void>;
+  startAsItIs(timeoutMs: number): Promise<void>;
   isStoppedByRoot(): Promise<boolean>;
   /** The host is stopping: from now on a start as standby waits for ever. */
   keepStandbyDown(): void;
@@ -119,9 +119,9 @@ export interface ServerControl {
   withoutStarts<T>(work: () => Promise<T>): Promise<T>;
   /** `consumers` has the pids of the logical walsenders. */
   stopCleanly(deadlineMs: number, consumers?: readonly number[]): Promise<CleanStop>;
-  stop(mode: 'fast' | 'immediate', boundMs: number): Promise<void>;
+  stop(mode: 'fast' | 'immediate', timeoutMs: number): Promise<void>;
   /** A fast shutdown that does not use stop_command. */
-  stopDirectly(boundMs: number): Promise<void>;
+  stopDirectly(timeoutMs: number): Promise<void>;
   /** Whether stop_command is running. */
   isStoppingByCommand(): boolean;
   /** Null unless a restart would certainly leave the server down. */
@@ -130,7 +130,7 @@ export interface ServerControl {
    * Stops the server and starts it in the same role, as an operator would. It never removes a fence.
    * `consumers` has the pids of the logical walsenders, which are terminated if they delay the stop.
    */
-  restart(boundMs: number, consumers?: readonly number[]): Promise<void>;
+  restart(timeoutMs: number, consumers?: readonly number[]): Promise<void>;
   /**
    * Throws UnknownFormat if pg_control or the WAL cannot be read. A rewind or copy would then discard WAL that is
    * neither archived nor set aside, and could miss that the histories differ.
@@ -205,8 +205,8 @@ class LocalServerControl implements ServerControl {
     return inspectServer(this.#data);
   }
 
-  endAllProcesses(boundMs: number): Promise<boolean> {
-    return endAllProcesses(this.#data, boundMs);
+  endAllProcesses(timeoutMs: number): Promise<boolean> {
+    return endAllProcesses(this.#data, timeoutMs);
   }
 
   forbidWritableStart(): void {
@@ -217,7 +217,7 @@ class LocalServerControl implements ServerControl {
   async hinderWritableStart(diskResponds?: Promise<boolean>): Promise<void> {
     this.#fencings += 1;
     const create = (await diskResponds) === true ? tryToCreateFileInThread : tryToCreateFile;
-    return create(this.#standbySignal, signalBoundMs);
+    return create(this.#standbySignal, signalTimeoutMs);
   }
 
   markFenced(names: string | null, diverged = false): void {
@@ -252,7 +252,7 @@ class LocalServerControl implements ServerControl {
     });
   }
 
-  async start(boundMs: number, as: 'standby' | 'master' = 'standby'): Promise<void> {
+  async start(timeoutMs: number, as: 'standby' | 'master' = 'standby'): Promise<void> {
     // Also before a wait, because somebody else may make the next start.
     if (as === 'standby') removeConflictSlot(this.#data);
     if (as === 'standby' && this.#keepsStandbyDown) return new Promise(() => undefined);
@@ -280,10 +280,10 @@ class LocalServerControl implements ServerControl {
     forgetHandover(this.#data);
     if (as === 'standby' && (await this.#isStartedByRoot())) return;
     if (!hasServerProcess(this.#data)) removeStaleLocks(this.#data);
-    const failure = await this.#startOnce(boundMs, logFile);
+    const failure = await this.#startOnce(timeoutMs, logFile);
     if (failure === null) return;
     const end = as === 'standby' ? setLaterTimelinesAside(this.#data) : null;
-    const started = end !== null && (await this.#startOnce(boundMs, logFile)) === null;
+    const started = end !== null && (await this.#startOnce(timeoutMs, logFile)) === null;
     end?.(started);
     if (!started) throw new Error(failure);
   }
@@ -315,13 +315,13 @@ class LocalServerControl implements ServerControl {
   }
 
   /** Returns null if the server is running, or else the reason. */
-  async #startOnce(boundMs: number, logFile: string): Promise<string | null> {
+  async #startOnce(timeoutMs: number, logFile: string): Promise<string | null> {
     await this.#refuseStoppedUnit();
     removeConflictSlot(this.#data);
     const command = this.#options.startCommand();
     const log = new ServerLog(this.#data, logFile);
     if (command === '' && this.#unit.canStart()) {
-      const failure = await this.#unit.start(boundMs);
+      const failure = await this.#unit.start(timeoutMs);
       return failure === null ? null : failure + log.complaints();
     }
     // Use restart, because it repeats the options of the last start, such as Debian's config_file.
@@ -331,16 +331,16 @@ class LocalServerControl implements ServerControl {
       this.#data,
       '-w',
       '-t',
-      String(Math.ceil(boundMs / 1000)),
+      String(Math.ceil(timeoutMs / 1000)),
       '-s',
       '-l',
       // pg_ctl hands the name to a shell, between double quotes.
       logFile.replaceAll(/["$`\\]/g, '\\$&'),
     ];
-    const result = await this.#run(command, 'pg_ctl', args, boundMs + 5000, serverEnvironment(this.#data));
+    const result = await this.#run(command, 'pg_ctl', args, timeoutMs + 5000, serverEnvironment(this.#data));
     // A standby that is still replaying at the timeout counts as started.
     if (hasServerProcess(this.#data)) return null;
-    if (!result.ok) return describeFailure('starting the server', result, boundMs) + log.complaints();
+    if (!result.ok) return describeFailure('starting the server', result, timeoutMs) + log.complaints();
     // start_command may return before the server is there. The exit code of pg_ctl proves nothing (P49).
     return command === '' ? `starting the server: it has exited${log.complaints()}` : null;
   }
@@ -355,15 +355,15 @@ class LocalServerControl implements ServerControl {
     return stopCleanly({ dataDirectory: this.#data, byCommand, deadlineMs, consumers });
   }
 
-  async stop(mode: 'fast' | 'immediate', boundMs: number): Promise<void> {
+  async stop(mode: 'fast' | 'immediate', timeoutMs: number): Promise<void> {
     const running = new Set(serverProcesses(this.#data).map(({ pid }) => pid));
     if (running.size === 0) return;
-    const args = this.#stopArguments(mode, boundMs);
-    const until = performance.now() + boundMs;
+    const args = this.#stopArguments(mode, timeoutMs);
+    const until = performance.now() + timeoutMs;
     const fencings = this.#fencings;
     const byCommand = Number(this.#options.stopCommand() !== '');
     this.#stopCommands += byCommand;
-    let result = await this.#run(this.#options.stopCommand(), 'pg_ctl', args, boundMs + 5000);
+    let result = await this.#run(this.#options.stopCommand(), 'pg_ctl', args, timeoutMs + 5000);
     this.#stopCommands -= byCommand;
     // Fall back to pg_ctl: stop_command may lack permission, and `systemctl stop` returns 0 without effect if
     // the server runs outside its unit. Do not fall back after the deadline
@@ -374,32 +374,32 @@ class LocalServerControl implements ServerControl {
       this.#fencings === fencings &&
       hasServerProcess(this.#data)
     )
-      result = await this.#run('', 'pg_ctl', args, boundMs + 5000);
+      result = await this.#run('', 'pg_ctl', args, timeoutMs + 5000);
     if (!result.ok && hasServerProcess(this.#data))
-      throw new Error(describeFailure('stopping the server', result, boundMs));
+      throw new Error(describeFailure('stopping the server', result, timeoutMs));
     // pg_ctl returns when postmaster.pid is gone. Until the processes have exited, they would pass for a running server.
-    const exitBy = Math.min(until, performance.now() + exitBoundMs);
+    const exitBy = Math.min(until, performance.now() + exitTimeoutMs);
     while (hasServerProcess(this.#data, (one) => running.has(one.pid)) && performance.now() < exitBy)
       await delay(10);
   }
 
-  async stopDirectly(boundMs: number): Promise<void> {
-    const result = await this.#run('', 'pg_ctl', this.#stopArguments('fast', boundMs), boundMs + 5000);
+  async stopDirectly(timeoutMs: number): Promise<void> {
+    const result = await this.#run('', 'pg_ctl', this.#stopArguments('fast', timeoutMs), timeoutMs + 5000);
     if (!result.ok && hasServerProcess(this.#data))
-      throw new Error(describeFailure('stopping the server', result, boundMs));
+      throw new Error(describeFailure('stopping the server', result, timeoutMs));
   }
 
-  #stopArguments(mode: 'fast' | 'immediate', boundMs: number): readonly string[] {
-    return ['stop', '-D', this.#data, '-m', mode, '-w', '-t', `${Math.ceil(boundMs / 1000)}`, '-s'];
+  #stopArguments(mode: 'fast' | 'immediate', timeoutMs: number): readonly string[] {
+    return ['stop', '-D', this.#data, '-m', mode, '-w', '-t', `${Math.ceil(timeoutMs / 1000)}`, '-s'];
   }
 
   isStoppingByCommand(): boolean {
     return this.#stopCommands > 0;
   }
 
-  async startAsItIs(boundMs: number): Promise<void> {
+  async startAsItIs(timeoutMs: number): Promise<void> {
     keepToThisData(this.#data);
-    const failure = await this.#startOnce(boundMs, await logFileForStart(this.#data));
+    const failure = await this.#startOnce(timeoutMs, await logFileForStart(this.#data));
     if (failure !== null) throw new Error(failure);
   }
 
@@ -408,7 +408,7 @@ class LocalServerControl implements ServerControl {
     return problem && `its server would not start again: ${problem.text}; ${problem.fix}`;
   }
 
-  async restart(boundMs: number, consumers: readonly number[] = []): Promise<void> {
+  async restart(timeoutMs: number, consumers: readonly number[] = []): Promise<void> {
     const problem = this.whyNoRestart();
     if (problem !== null) throw new Error(problem);
     const fencings = this.#fencings;
@@ -418,16 +418,16 @@ class LocalServerControl implements ServerControl {
     keepToThisData(this.#data);
     const isFenced = () => this.#fencings !== fencings;
     // pg_ctl may not notice that a fenced server was killed and started again, so fencing ends the wait.
-    const stopped = this.stop('fast', boundMs).then(() => true);
-    const consumersEndAt = performance.now() + consumerBoundMs;
+    const stopped = this.stop('fast', timeoutMs).then(() => true);
+    const consumersEndAt = performance.now() + consumerTimeoutMs;
     while (!(await Promise.race([stopped, delay(stopPollMs, false)])) && !isFenced())
       if (consumers.length > 0 && performance.now() > consumersEndAt)
         await endLogicalWalSenders(this.#data, consumers);
     if (isFenced()) await delay(fencedStartMs);
     // The worker or a supervisor may have started the server.
     if (hasServerProcess(this.#data)) return;
-    if (isFenced()) return this.start(boundMs);
-    const failure = await this.#startOnce(boundMs, logFile);
+    if (isFenced()) return this.start(timeoutMs);
+    const failure = await this.#startOnce(timeoutMs, logFile);
     if (failure !== null) throw new Error(failure);
   }
 

@@ -29,7 +29,7 @@ import {
 import { forgetCreating } from './volume.js';
 
 /** A server that still replays WAL after this time counts as started. */
-const startBoundMs = 3000;
+const startTimeoutMs = 3000;
 
 /** Kubernetes' fsGroup makes a volume writable for its group, and PostgreSQL then refuses to start. */
 export function correctMode(dataDirectory: string): void {
@@ -83,7 +83,7 @@ export async function bootServer({ options: { dataDirectory, name }, logger }: R
   }
   // The worker knows what to do with these.
   if (isMarkedStopped(dataDirectory) || isUpgrading(dataDirectory) || control.unfinished() !== null) return;
-  await control.start(startBoundMs).catch(async (error: unknown) => {
+  await control.start(startTimeoutMs).catch(async (error: unknown) => {
     const message = `the server does not start: ${maskedMessageOf(error)}`;
     // Beside a master, the worker shows the error on every node, and tries again.
     if ((await findMaster(control.nodes(), name).catch(() => null)) === null) throw new Error(message);
@@ -91,13 +91,13 @@ export async function bootServer({ options: { dataDirectory, name }, logger }: R
   });
 }
 
-/** Stops the server cleanly within `boundMs`, or else immediately. */
-export async function stopServer(dataDirectory: string, boundMs: number): Promise<void> {
+/** Stops the server cleanly within `timeoutMs`, or else immediately. */
+export async function stopServer(dataDirectory: string, timeoutMs: number): Promise<void> {
   if (!existsSync(dataDirectory)) return;
   endOrphanedRewind(dataDirectory);
   const control = bareControl(() => dataDirectory);
   await control
-    .stop('fast', Math.max(1000, boundMs))
+    .stop('fast', Math.max(1000, timeoutMs))
     .catch(() => control.stop('immediate', 2000))
     .catch(() => control.endAllProcesses(1000));
 }

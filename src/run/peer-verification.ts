@@ -26,7 +26,7 @@ import type { RunOptions } from './options.js';
 
 const session = { applicationName: 'pgkeeper run', connectTimeoutMs: 3000 } as const;
 /** Nodes join and restart one after another, so a missing one is reported only after this time. */
-const patienceMs = 60_000;
+const maxWaitMs = 60_000;
 
 /** Has the option's last value. A verification with another file is the operator's, and is never ended. */
 const markIn = (dataDirectory: string): string => join(dataDirectory, 'pgkeeper.run.ca');
@@ -186,7 +186,7 @@ export function verificationDuty(run: Run, ended: AbortSignal): Duty {
         return proof.show(null);
       await withClient(workerLogin(dataDirectory), session, (local) => begin(local, peerCaFile)).catch(
         (error: unknown) => {
-          if (!(error instanceof NotYet) || performance.now() > startedAt + patienceMs) throw error;
+          if (!(error instanceof NotYet) || performance.now() > startedAt + maxWaitMs) throw error;
         },
       );
     },

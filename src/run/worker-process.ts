@@ -8,7 +8,7 @@ import { leaveSignal, workerPid, workerRuns } from '../process/single-worker.js'
 /** A worker that ends sooner has failed at its start, and would fail again at once. */
 const shortLifeMs = 1000;
 /** Only Linux shows a worker's claim of the data directory. */
-const claimBoundMs = 10_000;
+const claimTimeoutMs = 10_000;
 
 /** Ends the worker that a killed `pgkeeper run` has left. Its guard waits for the next one. */
 export async function endOrphanedWorker(dataDirectory: string): Promise<void> {
@@ -58,18 +58,18 @@ export class WorkerProcess {
   async reload(): Promise<void> {
     const child = this.#child;
     await pollUntil(
-      { everyMs: 50, timeoutMs: claimBoundMs },
+      { everyMs: 50, timeoutMs: claimTimeoutMs },
       () => child === null || this.#child !== child || workerRuns(this.#dataDirectory).catch(() => false),
     );
     child?.kill('SIGHUP');
   }
 
-  /** Asks the worker to hand over, to stop its server and to exit. It is killed after `boundMs`. */
-  async end(boundMs: number): Promise<void> {
+  /** Asks the worker to hand over, to stop its server and to exit. It is killed after `timeoutMs`. */
+  async end(timeoutMs: number): Promise<void> {
     this.#isEnding = true;
     const child = this.#child;
     if (child === null || !child.kill(leaveSignal)) return;
-    const timer = setTimeout(() => child.kill('SIGKILL'), boundMs);
+    const timer = setTimeout(() => child.kill('SIGKILL'), timeoutMs);
     await once(child, 'exit');
     clearTimeout(timer);
   }

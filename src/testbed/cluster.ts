@@ -220,7 +220,7 @@ export class TestCluster {
    * Waits until every registered node votes, every standby streams, and the configured synchronous set is in
    * effect.
    */
-  async untilSettled(masterName: string, boundMs = 60_000): Promise<void> {
+  async untilSettled(masterName: string, timeoutMs = 60_000): Promise<void> {
     const { server } = this.node(masterName);
     const wantsSync = (this.options.syncNames ?? '') !== '';
     await until(
@@ -238,7 +238,7 @@ export class TestCluster {
         );
         return row?.settled === true;
       },
-      boundMs,
+      timeoutMs,
       this.nodes.length > 5 ? 1000 : 100,
     );
   }

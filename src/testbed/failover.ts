@@ -39,7 +39,7 @@ export async function failOver(
   cluster: TestCluster,
   writer: Writer,
   fault: Fault,
-  boundMs = 120_000,
+  timeoutMs = 120_000,
 ): Promise<Failover> {
   const oldMaster = await cluster.master();
   if (oldMaster === null) throw new Error('the cluster has no master');
@@ -53,7 +53,7 @@ export async function failOver(
   const first = await until(
     'another server acknowledges a write',
     () => writer.firstSince(at, oldMaster.name),
-    boundMs,
+    timeoutMs,
   );
   const newMaster = cluster.node(first.server);
   await newMaster.worker.untilDecision('master-ready', wall);

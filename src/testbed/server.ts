@@ -40,9 +40,9 @@ export interface ServerOptions {
   readonly keywords?: Readonly<Record<string, string>>;
 }
 
-const commandBoundMs = 60_000;
+const commandTimeoutMs = 60_000;
 /** Timeout for a reply. A frozen server accepts connections but never answers. */
-const answerBoundMs = 5000;
+const answerTimeoutMs = 5000;
 
 export class TestServer {
   readonly name: string;
@@ -221,7 +221,7 @@ export class TestServer {
       port: this.port,
       user,
       database,
-      connectionTimeoutMillis: answerBoundMs,
+      connectionTimeoutMillis: answerTimeoutMs,
       query_timeout: 30_000,
     });
     client.on('error', () => undefined);
@@ -245,8 +245,8 @@ export class TestServer {
 
   /** Like `query`, but reuses one session. Use it for polling, because each new session forks a backend. */
   async poll<Row extends pg.QueryResultRow>(text: string, values: readonly unknown[] = []): Promise<Row[]> {
-    const result = await this.#session.run(this.conninfo(), answerBoundMs, (client) =>
-      queryWithDeadline(client, text, values, answerBoundMs),
+    const result = await this.#session.run(this.conninfo(), answerTimeoutMs, (client) =>
+      queryWithDeadline(client, text, values, answerTimeoutMs),
     );
     return result.rows as Row[];
   }
@@ -264,7 +264,7 @@ export class TestServer {
 
   async #command(name: string, args: readonly string[]): Promise<void> {
     const program = join(this.installation.binDirectory, name);
-    const options = { deadlineMs: commandBoundMs, environment: this.environment };
+    const options = { deadlineMs: commandTimeoutMs, environment: this.environment };
     const result =
       this.namespace === null
         ? await runProgram(program, args, { ...options, asOwnerOf: this.folder })
@@ -274,7 +274,7 @@ export class TestServer {
             options,
           );
     if (!result.ok)
-      throw new Error(`${this.name}: ${describeFailure(name, result, commandBoundMs)}${this.lastLog()}`);
+      throw new Error(`${this.name}: ${describeFailure(name, result, commandTimeoutMs)}${this.lastLog()}`);
   }
 
   /** Drops privileges after entering the namespace, because entering needs root. */

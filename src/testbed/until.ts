@@ -17,7 +17,7 @@ function pauseAfter(probeMs: number, waitedMs: number): number {
 export async function until<T>(
   what: string,
   probe: () => T | null | undefined | false | Promise<T | null | undefined | false>,
-  boundMs = 30_000,
+  timeoutMs = 30_000,
   everyMs?: number,
 ): Promise<T> {
   const start = performance.now();
@@ -31,7 +31,8 @@ export async function until<T>(
       last = error instanceof Error ? `: ${error.message}` : '';
     }
     const now = performance.now();
-    if (now - start > boundMs) throw new Error(`timed out after ${boundMs} ms waiting until ${what}${last}`);
+    if (now - start > timeoutMs)
+      throw new Error(`timed out after ${timeoutMs} ms waiting until ${what}${last}`);
     await delay(everyMs ?? pauseAfter(now - began, now - start));
   }
 }

@@ -105,9 +105,9 @@ export class TestWorker {
   }
 
   /** Sends SIGTERM, as systemd does. Resolves to the exit code. */
-  async stop(boundMs = 15_000): Promise<number | null> {
+  async stop(timeoutMs = 15_000): Promise<number | null> {
     this.signal('SIGTERM');
-    await until('the worker has stopped', () => !this.isRunning(), boundMs, 5);
+    await until('the worker has stopped', () => !this.isRunning(), timeoutMs, 5);
     return this.#child?.exitCode ?? null;
   }
 
@@ -124,11 +124,11 @@ export class TestWorker {
     return this.#parsed.decisions.filter(({ time }) => time >= since);
   }
 
-  async untilDecision(reason: string, since = 0, boundMs = 30_000): Promise<Decision> {
+  async untilDecision(reason: string, since = 0, timeoutMs = 30_000): Promise<Decision> {
     return until(
       `${this.#options.server.name} decides ${reason}`,
       () => this.decisions(since).find((decision) => decision.reason === reason),
-      boundMs,
+      timeoutMs,
     );
   }
 }

@@ -34,7 +34,7 @@ export interface WriterOptions {
    * The writer leaves a server that acknowledges nothing for this long, like tcp_user_timeout or a statement
    * timeout.
    */
-  readonly patienceMs?: number;
+  readonly maxWaitMs?: number;
   /**
    * Multiplies both pauses, except after `hurry` and at the start of a session. A write costs CPU time on
    * every server, and only the writes around a fault can expose one.
@@ -44,12 +44,12 @@ export interface WriterOptions {
 
 export const writesTable = 'pgkeeper_writes';
 const idsPerWriter = 100_000_000;
-const connectBoundMs = 1000;
+const connectTimeoutMs = 1000;
 /**
  * Pause after a failed connection. Every attempt forks a process, which would keep a stopping server busy.
  */
 const refusedPauseMs = 200;
-const defaults = { pollMs: 10, patienceMs: 1000, slowdown: 1 };
+const defaults = { pollMs: 10, maxWaitMs: 1000, slowdown: 1 };
 /** The length of the full pace after `hurry`. */
 const hurryMs = 1000;
 
@@ -137,7 +137,7 @@ export class Writer {
       const sentAt = performance.now();
       await withBound(
         client.query(`insert into ${writesTable} (id) values ($1)`, [id]),
-        this.#options.patienceMs,
+        this.#options.maxWaitMs,
       );
       this.acknowledged.push({ id, server: server.name, serverStart, sentAt, at: performance.now() });
       await this.#pause(this.#options.pauseMs);
@@ -174,7 +174,7 @@ export class Writer {
             client.query<{ writable: boolean; start: string }>(
               'select not pg_is_in_recovery() as writable, pg_postmaster_start_time()::text as start',
             ),
-            connectBoundMs,
+            connectTimeoutMs,
           );
           if (rows[0]?.writable === true) return { server, serverStart: rows[0].start, client };
           await this.#pause(this.#options.pollMs);
@@ -194,7 +194,7 @@ export class Writer {
       port: server.port,
       user: 'postgres',
       database: 'postgres',
-      connectionTimeoutMillis: connectBoundMs,
+      connectionTimeoutMillis: connectTimeoutMs,
       application_name: 'writer',
     });
     client.on('error', () => undefined);
@@ -208,9 +208,9 @@ export class Writer {
   }
 }
 
-function withBound<T>(promise: Promise<T>, boundMs: number): Promise<T> {
+function withBound<T>(promise: Promise<T>, timeoutMs: number): Promise<T> {
   return new Promise((resolve, reject) => {
-    const timer = setTimeout(() => reject(new Error(`no answer in ${boundMs} ms`)), boundMs);
+    const timer = setTimeout(() => reject(new Error(`no answer in ${timeoutMs} ms`)), timeoutMs);
     void promise.then(resolve, reject).then(() => clearTimeout(timer));
   });
 }

@@ -79,7 +79,7 @@ export async function longestWaitUnder(
   pinToCores(cluster.nodes, loaded);
   favourWorker(master, load.isFavoured === true);
   writers += 1;
-  const writer = new Writer({ servers: [master.server], number: writers, pauseMs: 50, patienceMs: 60_000 });
+  const writer = new Writer({ servers: [master.server], number: writers, pauseMs: 50, maxWaitMs: 60_000 });
   const isKilled = () =>
     master.worker.decisions().some(({ reason }) => /^(server-retired|guard-ends-server)$/.test(reason));
   writer.start();

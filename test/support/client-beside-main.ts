@@ -8,7 +8,7 @@ import { type Acknowledged, Writer } from '../../src/testbed/writer.js';
 const [name = '', host = '', port = '', number = '', lanes = '', slowdown = ''] = process.argv.slice(2);
 const printEveryMs = 20;
 /** Longer than any fault, so that the client sees a late acknowledgement by a deposed master. */
-const patienceMs = 120_000;
+const maxWaitMs = 120_000;
 
 const toMachineClock = Number(process.hrtime.bigint()) / 1e6 - performance.now();
 const writers = Array.from(
@@ -19,7 +19,7 @@ const writers = Array.from(
       number: Number(number) + lane,
       pauseMs: 10 * Number(slowdown),
       pollMs: 20 * Number(slowdown),
-      patienceMs,
+      maxWaitMs,
     }),
 );
 const printed = writers.map(() => 0);

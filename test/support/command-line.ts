@@ -27,7 +27,7 @@ export interface Outcome {
   readonly err: string;
 }
 
-const boundMs = 60_000;
+const timeoutMs = 60_000;
 
 export function environment(extra: Readonly<Record<string, string>> = {}): NodeJS.ProcessEnv {
   const own = Object.entries(process.env).filter(([name]) => !/^(PG|PGKEEPER_)/.test(name));
@@ -45,7 +45,7 @@ export function pgkeeper(
       env: environment(extra),
       stdio: ['ignore', 'pipe', 'pipe'],
     });
-    const timer = setTimeout(() => child.kill('SIGKILL'), boundMs);
+    const timer = setTimeout(() => child.kill('SIGKILL'), timeoutMs);
     let out = '';
     let err = '';
     child.stdout.on('data', (chunk: Buffer) => {

@@ -15,7 +15,7 @@ import { Sandbox } from './sandbox.js';
 export const nodes = ['n1', 'n2', 'n3'] as const;
 export const composeFile = fileURLToPath(new URL('../../../deploy/container/compose.yaml', import.meta.url));
 const clientProgram = fileURLToPath(new URL('client-beside-main.js', import.meta.url));
-const patienceMs = 90_000;
+const maxWaitMs = 90_000;
 
 function variable(name: string): string {
   const value = process.env[`PGKEEPER_CONTAINERS_${name}`];
@@ -122,7 +122,7 @@ export class ComposeProject {
       for (const node of nodes) if (await this.answers(node, '/primary')) return node;
       return null;
     };
-    return until('a node is master', find, patienceMs);
+    return until('a node is master', find, maxWaitMs);
   }
 
   async standby(): Promise<string> {
@@ -151,7 +151,7 @@ export class ComposeProject {
       await until(
         `${node} has the pool: ${isListed}`,
         async () => (await lists()) === isListed,
-        patienceMs,
+        maxWaitMs,
         500,
       );
     }
@@ -159,12 +159,12 @@ export class ComposeProject {
 
   async untilWritten(): Promise<void> {
     const count = this.acknowledged.length;
-    await until('the client writes', () => this.acknowledged.length > count + 5, patienceMs);
+    await until('the client writes', () => this.acknowledged.length > count + 5, maxWaitMs);
   }
 
   async untilInService(): Promise<void> {
     for (const node of nodes)
-      await until(`${node} is in service`, () => this.answers(node, '/in-service'), patienceMs, 500);
+      await until(`${node} is in service`, () => this.answers(node, '/in-service'), maxWaitMs, 500);
   }
 
   /** Waits until all nodes are in service and the client writes. Then checks that no acknowledged row is lost. */

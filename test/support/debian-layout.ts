@@ -20,7 +20,7 @@ import { describeFailure, runProgram } from '../../src/process/run-command.js';
 import type { TestServer } from '../../src/testbed/server.js';
 
 const tool = '/usr/bin/pg_ctlcluster';
-const boundMs = 60_000;
+const timeoutMs = 60_000;
 
 /** Why this machine cannot run the Debian layout; null = it can. */
 export function whyNoDebian(installation: PostgresInstallation): string | null {
@@ -78,9 +78,9 @@ export class DebianLayout {
 
   async start(server: TestServer): Promise<void> {
     const result = await runProgram('/bin/sh', ['-c', this.command(server, 'start')], {
-      deadlineMs: boundMs,
+      deadlineMs: timeoutMs,
     });
-    if (!result.ok) throw new Error(describeFailure('pg_ctlcluster', result, boundMs) + server.lastLog());
+    if (!result.ok) throw new Error(describeFailure('pg_ctlcluster', result, timeoutMs) + server.lastLog());
   }
 
   /** A hash of all configuration files of all servers. */

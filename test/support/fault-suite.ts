@@ -65,7 +65,7 @@ export async function takenOver(scene: FaultScene, codes: Expected['codes']): Pr
 /** `npm test -- --rest` runs a part of the suite, `npm run faults` all of it. */
 export const quickOnly = process.env['PGKEEPER_FAULTS'] === 'quick';
 export const partOfName = process.env['PGKEEPER_FAULT_CASE'] ?? '';
-const eventsBoundMs = 15_000;
+const eventsTimeoutMs = 15_000;
 
 export function faultSuite(title: string, options: SceneOptions, declare: (step: Case) => void): void {
   const why = whyNoHosts();
@@ -167,7 +167,7 @@ async function untilReported(
     told = await scene.events(master);
     return codes.every((code) => told.some((event) => event.code === code));
   };
-  await until('all expected events are reported', isComplete, eventsBoundMs, 300).catch(() => undefined);
+  await until('all expected events are reported', isComplete, eventsTimeoutMs, 300).catch(() => undefined);
   return told;
 }
 

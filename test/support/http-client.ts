@@ -30,8 +30,8 @@ export function replyOn(socket: Socket): Promise<Reply> {
   );
 }
 
-export function exchange({ host, port }: Address, bytes: string, boundMs = 30_000): Promise<Reply> {
-  const socket = connect({ host, port, timeout: boundMs });
+export function exchange({ host, port }: Address, bytes: string, timeoutMs = 30_000): Promise<Reply> {
+  const socket = connect({ host, port, timeout: timeoutMs });
   socket.on('timeout', () => socket.destroy());
   socket.write(bytes);
   return replyOn(socket);

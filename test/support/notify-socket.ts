@@ -51,11 +51,11 @@ export class NotifySocket {
   }
 
   /** Waits for the first notification since `since` that contains `assignment`. */
-  async untilSaid(assignment: string, since = 0, boundMs = 30_000): Promise<Notification> {
+  async untilSaid(assignment: string, since = 0, timeoutMs = 30_000): Promise<Notification> {
     return until(
       `the service manager receives ${assignment}`,
       () => this.said(assignment, since)[0],
-      boundMs,
+      timeoutMs,
       5,
     );
   }

@@ -3,13 +3,13 @@ import pg from 'pg';
 import { discardClient } from '../../src/postgres/client/connect.js';
 import type { Address } from './http-client.js';
 
-export async function connectTo({ host, port }: Address, boundMs = 30_000): Promise<pg.Client> {
+export async function connectTo({ host, port }: Address, timeoutMs = 30_000): Promise<pg.Client> {
   const client = new pg.Client({
     host,
     port,
     user: 'postgres',
     database: 'postgres',
-    connectionTimeoutMillis: boundMs,
+    connectionTimeoutMillis: timeoutMs,
   });
   client.on('error', () => undefined);
   await client.connect();
@@ -24,7 +24,7 @@ export async function nodeOf(client: pg.Client): Promise<string> {
 }
 
 /** The name of the node that a new connection reaches. */
-export async function nodeAt(address: Address, boundMs?: number): Promise<string> {
-  const client = await connectTo(address, boundMs);
+export async function nodeAt(address: Address, timeoutMs?: number): Promise<string> {
+  const client = await connectTo(address, timeoutMs);
   return nodeOf(client).finally(() => discardClient(client));
 }

@@ -50,10 +50,10 @@ export class PinnedClient {
     this.#done = this.#run();
   }
 
-  /** Sends no more commits, and waits for the last answer for `patienceMs` at most. */
-  async stop(patienceMs = 0): Promise<void> {
+  /** Sends no more commits, and waits for the last answer for `maxWaitMs` at most. */
+  async stop(maxWaitMs = 0): Promise<void> {
     this.#isSending = false;
-    const timer = setTimeout(() => this.#disconnect(), patienceMs);
+    const timer = setTimeout(() => this.#disconnect(), maxWaitMs);
     await this.#done;
     clearTimeout(timer);
   }

@@ -13,7 +13,7 @@ import { assertNoneLost } from './safety.js';
 import { type SetupHost, setupFolder } from './setup-host.js';
 
 const diskMb = 2000;
-const backBoundMs = 90_000;
+const backTimeoutMs = 90_000;
 /** What commands write. These files must be exactly as before the cut. */
 const ofCommands =
   /(?<!\.auto)\.conf$|\.before-pgkeeper$|^(pgpass|PG_VERSION|standby\.signal|pgkeeper\.stopped)$/;
@@ -67,7 +67,7 @@ export class PowerScene {
       }
       return null;
     };
-    this.master = await until('a master leads all nodes', find, backBoundMs, 500);
+    this.master = await until('a master leads all nodes', find, backTimeoutMs, 500);
     const id = this.#acknowledged + 1;
     await this.master.query(`create table if not exists rows (id int); insert into rows values (${id})`);
     this.#acknowledged = id;

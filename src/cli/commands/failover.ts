@@ -8,7 +8,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import type pg from 'pg';
 import { type ConnectionOptions, conninfoOf } from '../../cluster/connection/connection-options.js';
-import { answerBoundMs, connect, withSession } from '../../cluster/connection/session.js';
+import { answerTimeoutMs, connect, withSession } from '../../cluster/connection/session.js';
 import { warningText } from '../../cluster/diagnosis/finding.js';
 import { forecastOf } from '../../cluster/diagnosis/forecast/forecast.js';
 import { silentMasterWarning } from '../../cluster/diagnosis/forecast/way-out.js';
@@ -23,7 +23,7 @@ import {
   pollCluster,
   workerStateOf,
 } from '../../cluster/polls/cluster-poll.js';
-import { pollMoveFacts, searchBoundsMs } from '../../cluster/polls/move-facts.js';
+import { pollMoveFacts, searchTimeoutsMs } from '../../cluster/polls/move-facts.js';
 import { isInMaintenance, pauseOf } from '../../core/model/plan.js';
 import { queryWithDeadline } from '../../postgres/client/connect.js';
 import { classifyFailure } from '../../postgres/client/failure.js';
@@ -59,7 +59,7 @@ export async function runFailover(target: string, options: FailoverOptions): Pro
   if (options.json !== true) for (const line of linesOf(outlook)) say(line);
   if (isInMaintenance(cluster.registry, target) && !isBlockedByMaintenance(outlook))
     say(`warning: ${target} is in maintenance`);
-  const warnings = failoverLosses(await pollMoveFacts(cluster, searchBoundsMs.urgent), target).map(
+  const warnings = failoverLosses(await pollMoveFacts(cluster, searchTimeoutsMs.urgent), target).map(
     warningText,
   );
   const silent = outlook.needs_acceptance ? silentMasterWarning(cluster) : null;
@@ -227,7 +227,7 @@ export async function requestFailover(client: pg.Client, request: FailoverReques
   const until = performance.now() + timeoutMs;
   let isLocked = false;
   for (let shown = ''; ; ) {
-    const poll = await pollTarget(client, request, isLocked, answerBoundMs(until));
+    const poll = await pollTarget(client, request, isLocked, answerTimeoutMs(until));
     if (poll?.master === true && parseState(poll.state).role === 'master') return;
     const state = poll?.state ?? 'silent';
     if (state !== shown) say(`${target} is ${state}`);
@@ -259,7 +259,7 @@ async function overrulePause(
     client,
     `select pg_try_advisory_lock_shared($1, ${resumeLockObject}) from pgkeeper.cluster_state where version <= $2`,
     [resumeLockClass, pausedVersion],
-    answerBoundMs(performance.now() + timeoutMs),
+    answerTimeoutMs(performance.now() + timeoutMs),
   );
   if (rows.length === 0)
     throw refused(`the registry on ${target} has changed meanwhile; nothing was done`, [

@@ -31,7 +31,7 @@ export interface StartOptions extends ConnectionOptions {
 
 const pollMs = 300;
 /** The master's worker ends the pause of `pgkeeper stop` as soon as it holds its votes. */
-const resumeBoundMs = 5000;
+const resumeTimeoutMs = 5000;
 const explainAfterMs = 5000;
 
 export async function runStart(options: StartOptions): Promise<ExitCode> {
@@ -102,7 +102,7 @@ async function untilStarted(
           const problem = startProblem(cluster);
           if (problem === null) completeAt = Math.min(completeAt, performance.now());
           const isSettled =
-            pauseOf(cluster.registry) === null || performance.now() > completeAt + resumeBoundMs;
+            pauseOf(cluster.registry) === null || performance.now() > completeAt + resumeTimeoutMs;
           if (problem === null && isSettled) return cluster;
           await wait(problem ?? 'the cluster is paused');
         }

@@ -39,8 +39,8 @@ interface StopPlan {
 }
 
 const pollMs = 100;
-const pauseBoundMs = 30_000;
-const resumeBoundMs = 10_000;
+const pauseTimeoutMs = 30_000;
+const resumeTimeoutMs = 10_000;
 
 const refused = (message: string, ...hints: readonly string[]): CommandFailure =>
   new CommandFailure(exitCodes.refused, message, hints);
@@ -154,7 +154,7 @@ async function stopMaster(
   const resume = async (): Promise<void> => {
     if (wasPaused) return;
     await nodes
-      .on(master, (client) => queryWithDeadline(client, 'select pgkeeper.resume()', [], resumeBoundMs))
+      .on(master, (client) => queryWithDeadline(client, 'select pgkeeper.resume()', [], resumeTimeoutMs))
       .then(
         () => say('the pause has been ended again'),
         () => undefined,
@@ -167,7 +167,7 @@ async function stopMaster(
       wasPaused ? 'the cluster is paused already, and stays paused after its start' : 'pausing the cluster',
     );
     const { confirmed } = await nodes.on(master, (client) =>
-      pauseCluster({ client, conninfo: nodes.conninfoOf(master) }, Math.min(timeoutMs, pauseBoundMs)),
+      pauseCluster({ client, conninfo: nodes.conninfoOf(master) }, Math.min(timeoutMs, pauseTimeoutMs)),
     );
     if (!confirmed)
       throw refused(

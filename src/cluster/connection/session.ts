@@ -63,7 +63,7 @@ const leastAnswerMs = 1000;
  * The timeout of one query during a wait that ends at `until`. Without one, a host that vanishes would block
  * the query until TCP gives up, minutes later.
  */
-export function answerBoundMs(until: number): number {
+export function answerTimeoutMs(until: number): number {
   return Math.max(leastAnswerMs, until - performance.now());
 }
 

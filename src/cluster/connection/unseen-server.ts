@@ -6,7 +6,7 @@ import type pg from 'pg';
 import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
 import { findServerProcess } from '../../process/processes.js';
 
-const boundMs = 2000;
+const timeoutMs = 2000;
 
 export const whyUnseen = 'the processes of this server cannot be seen from here';
 export const howToSee =
@@ -14,11 +14,11 @@ export const howToSee =
 
 /** Is the backend of this session visible in the local process list? */
 export async function isSeen(client: pg.Client, dataDirectory: string): Promise<boolean> {
-  const { rows } = await queryWithDeadline(client, 'select pg_backend_pid() as pid', [], boundMs);
+  const { rows } = await queryWithDeadline(client, 'select pg_backend_pid() as pid', [], timeoutMs);
   const { pid } = rows[0] as { readonly pid: number };
   if (findServerProcess(dataDirectory, pid) !== null) return true;
   // Throws if that process is missing only because the server has been stopped meanwhile.
-  await queryWithDeadline(client, 'select', [], boundMs);
+  await queryWithDeadline(client, 'select', [], timeoutMs);
   return false;
 }
 
@@ -26,6 +26,6 @@ export async function isSeen(client: pg.Client, dataDirectory: string): Promise<
  * The same check for a server that was down when its worker started. Returns true if the check fails to run.
  */
 export function seesServer(ownConninfo: string, dataDirectory: string): Promise<boolean> {
-  const options = { applicationName: 'pgkeeper settings', connectTimeoutMs: boundMs };
+  const options = { applicationName: 'pgkeeper settings', connectTimeoutMs: timeoutMs };
   return withClient(ownConninfo, options, (client) => isSeen(client, dataDirectory)).catch(() => true);
 }

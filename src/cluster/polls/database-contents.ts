@@ -79,9 +79,9 @@ interface SharedRow extends Pick<Contents, 'subscriptions' | 'overrides'> {
 
 const sessionsAtOnce = 3;
 
-/** Databases that are not read within `boundMs` count as unread. Throws if the server does not answer. */
-export async function readContents(conninfo: string, boundMs: number): Promise<Contents> {
-  const until = performance.now() + boundMs;
+/** Databases that are not read within `timeoutMs` count as unread. Throws if the server does not answer. */
+export async function readContents(conninfo: string, timeoutMs: number): Promise<Contents> {
+  const until = performance.now() + timeoutMs;
   const leftMs = (): number => Math.max(1, until - performance.now());
   const inDatabase = <T>(place: string, work: (client: pg.Client) => Promise<T>): Promise<T> =>
     withClient(place, { applicationName: 'pgkeeper', connectTimeoutMs: leftMs() }, work);

@@ -12,7 +12,7 @@ import { isWorkerSql } from '../../postgres/client/worker-role.js';
 const leastGapMs = 800;
 /** One more than the two polls, because a statement may be something else. */
 const statementsNeeded = 3;
-const boundMs = 10_000;
+const timeoutMs = 10_000;
 const pollMs = 100;
 
 /** Times are milliseconds on the server's clock. */
@@ -28,7 +28,7 @@ const activitySql = `select extract(epoch from clock_timestamp())::float8 * 1000
   from pg_stat_activity a where a.application_name like 'pgk master:%' and ${isWorkerSql}`;
 
 export async function readWorkerActivity(client: pg.Client): Promise<WorkerActivity> {
-  return (await queryWithDeadline(client, activitySql, [], boundMs)).rows[0] as WorkerActivity;
+  return (await queryWithDeadline(client, activitySql, [], timeoutMs)).rows[0] as WorkerActivity;
 }
 
 /** False if no worker runs as master there, or if it is not seen to poll in time. */
@@ -40,6 +40,6 @@ export async function untilWorkerHasPolled(read: () => Promise<WorkerActivity>):
     if (lastStatement !== null && lastStatement >= countsFrom)
       [seen, countsFrom] = [seen + 1, lastStatement + leastGapMs];
     if (seen === statementsNeeded) return true;
-    if (sessions === 0 || now - started > boundMs) return false;
+    if (sessions === 0 || now - started > timeoutMs) return false;
   }
 }

@@ -31,12 +31,12 @@ export interface MoveFacts {
 }
 
 /** How long the databases may be searched. Writes wait during a failover, and systemd during a handover. */
-export const searchBoundsMs = { urgent: 1500, usual: 5000, thorough: 30_000 } as const;
+export const searchTimeoutsMs = { urgent: 1500, usual: 5000, thorough: 30_000 } as const;
 
 /** Never rejects, because a fact that cannot be read must not stop a move. */
 export async function pollMoveFacts(
   cluster: ClusterPoll,
-  searchMs: number = searchBoundsMs.usual,
+  searchMs: number = searchTimeoutsMs.usual,
 ): Promise<MoveFacts> {
   const answering = answeringNodes(cluster);
   const nodes = masterOf(cluster) === null ? [] : answering;

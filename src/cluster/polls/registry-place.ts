@@ -39,7 +39,7 @@ export async function missingObjects(session: Session): Promise<CommandFailure> 
 }
 
 /** The extra time spent on finding a lock after a poll has timed out. */
-const lockerBoundMs = 1000;
+const lockerTimeoutMs = 1000;
 
 interface Locker {
   readonly pid: number;
@@ -77,8 +77,8 @@ async function lockerOn(conninfo: string): Promise<Locker | undefined> {
   const sql = `select l.pid, l.granted, pg_is_in_recovery() as standby from pg_locks l where ${keepsReadersOut} order by l.granted desc`;
   let client: pg.Client | null = null;
   try {
-    client = await openClient(conninfo, { applicationName: 'pgkeeper', connectTimeoutMs: lockerBoundMs });
-    return (await queryWithDeadline(client, sql, [], lockerBoundMs)).rows[0] as Locker | undefined;
+    client = await openClient(conninfo, { applicationName: 'pgkeeper', connectTimeoutMs: lockerTimeoutMs });
+    return (await queryWithDeadline(client, sql, [], lockerTimeoutMs)).rows[0] as Locker | undefined;
   } catch {
     return undefined;
   } finally {

@@ -5,7 +5,7 @@ import { queryWithDeadline } from '../../postgres/client/connect.js';
 import { refused } from '../../terminal/exit-codes.js';
 import { unknownVersionText } from '../../text/unknown-version.js';
 
-const boundMs = 10_000;
+const timeoutMs = 10_000;
 
 /** `subject` ends with its verb, as "the backup is of" does. */
 export function refuseUnknownVersion(subject: string, major: number): void {
@@ -15,6 +15,6 @@ export function refuseUnknownVersion(subject: string, major: number): void {
 
 /** `server` names the server of the session. Call this first, because other queries may fail on such a version. */
 export async function refuseUnknownServer(client: pg.Client, server: string): Promise<void> {
-  const { rows } = await queryWithDeadline(client, `select ${serverMajorSql} as major`, [], boundMs);
+  const { rows } = await queryWithDeadline(client, `select ${serverMajorSql} as major`, [], timeoutMs);
   refuseUnknownVersion(`${server} runs`, (rows[0] as { readonly major: number }).major);
 }

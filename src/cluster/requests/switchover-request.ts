@@ -3,7 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
 import { discardClient, openClient, queryWithDeadline } from '../../postgres/client/connect.js';
 import { say } from '../../terminal/output.js';
-import { answerBoundMs } from '../connection/session.js';
+import { answerTimeoutMs } from '../connection/session.js';
 import type { WarmingLines } from './warming-lines.js';
 
 export interface RequestRow {
@@ -50,13 +50,13 @@ export async function untilFinished(
           applicationName: 'pgkeeper',
           connectTimeoutMs: silentMs,
         });
-        const request = await readRequest(session, id, Math.min(silentMs, answerBoundMs(until)));
+        const request = await readRequest(session, id, Math.min(silentMs, answerTimeoutMs(until)));
         // The outcome of the warming is told after `running` and before any later state.
         if (
           request?.target != null &&
           (said === 'running' || !/^(asked|running|refused)$/.test(request.state))
         )
-          await warming?.poll(session, id, request.target, Math.min(silentMs, answerBoundMs(until)));
+          await warming?.poll(session, id, request.target, Math.min(silentMs, answerTimeoutMs(until)));
         if (request !== null && request.state !== said) {
           said = request.state;
           if (!isFinished(said)) tell(`${said}: ${request.reason || 'the worker has not started on it yet'}`);

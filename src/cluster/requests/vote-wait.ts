@@ -3,14 +3,14 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
 import { queryWithDeadline } from '../../postgres/client/connect.js';
 import { classifyFailure } from '../../postgres/client/failure.js';
-import { answerBoundMs } from '../connection/session.js';
+import { answerTimeoutMs } from '../connection/session.js';
 
 export type Waited = 'done' | 'no-worker' | 'timeout' | 'not-waited';
 
 const pollMs = 50;
 
 /** A running worker is visible within this time. If none is, nothing will apply the change. */
-const workerBoundMs = 2000;
+const workerTimeoutMs = 2000;
 
 /**
  * Waits until the master's worker, which changes one voter at a time, has added or removed this one. The
@@ -24,11 +24,11 @@ export async function waitForVote(
 ): Promise<Waited> {
   const started = performance.now();
   for (;;) {
-    const row = await pollVote(client, node, answerBoundMs(started + timeoutMs));
+    const row = await pollVote(client, node, answerTimeoutMs(started + timeoutMs));
     if (row === 'silent') return 'timeout';
     const waitedMs = performance.now() - started;
     if ((row?.votes === true) === wanted) return 'done';
-    if (row?.worker !== true && waitedMs > Math.min(workerBoundMs, timeoutMs)) return 'no-worker';
+    if (row?.worker !== true && waitedMs > Math.min(workerTimeoutMs, timeoutMs)) return 'no-worker';
     if (waitedMs > timeoutMs) return 'timeout';
     await delay(pollMs);
   }

@@ -32,7 +32,7 @@ export const rankDelayMs = 250;
  * How much longer it waits while the best candidate is at work. On a busy machine an election takes seconds,
  * and rivals would take votes from it.
  */
-const atWorkBoundMs = 3000;
+const atWorkTimeoutMs = 3000;
 
 export function walkGather(k: Keeper, turn: Turn, e: Election): void {
   if (!due(k, turn, e.pauseUntil)) return;
@@ -181,7 +181,7 @@ function goesFirst(k: Keeper, turn: Turn, e: Election, registry: Registry): bool
     return true;
   }
   const first = linkOf(k, e.waitsFor);
-  const atWorkMs = Math.min(atWorkBoundMs, failoverTimeMs(k.settings)) * (hasVotes ? 2 : 1);
+  const atWorkMs = Math.min(atWorkTimeoutMs, failoverTimeMs(k.settings)) * (hasVotes ? 2 : 1);
   // With sync not in effect, the better candidate may first have to wait for the master's silence (voting.ts).
   const silentAt = Math.max(masterLink(k)?.lastAlive ?? 0, k.seenByPeerAt) + failoverTimeMs(k.settings);
   const silenceMs =

@@ -21,7 +21,7 @@ import type { Keeper, Link } from '../model/state.js';
 import { abandon, enterPhase, failClaim } from './election-round.js';
 import { followersStopped } from './stopping.js';
 
-const catchUpBoundMs = 10_000;
+const catchUpTimeoutMs = 10_000;
 
 /**
  * Handles a node that is ahead. A claim fails, and a candidate of another history gives up. Any other
@@ -88,7 +88,7 @@ export function walkCatchUp(k: Keeper, turn: Turn, e: Election): void {
     e.startedAt = k.now;
     return enterPhase(k, e, 'freeze');
   }
-  if (due(k, turn, e.phaseAt + catchUpBoundMs)) {
+  if (due(k, turn, e.phaseAt + catchUpTimeoutMs)) {
     note(k, turn, 'election-aborted', { why: `could not stream the missing WAL from ${source.name}` });
     abandon(k, turn, e, randomBetween(k, 500, 1500));
   }

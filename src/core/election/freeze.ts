@@ -52,8 +52,8 @@ import { followsUnfinished, mayPoint, resumeAfterMs, whyNoMajority, wouldAcknowl
 import { awaitLease } from './voting.js';
 
 /** After this long, nodes that are not re-pointed yet are left out if the others are enough. */
-const freezeBoundMs = 1500;
-const catchUpBoundMs = 10_000;
+const freezeTimeoutMs = 1500;
+const catchUpTimeoutMs = 10_000;
 /** More epochs than the lost part of a cluster can use up before it meets the rest again. */
 export const epochsOfTheLost = 1_000_000;
 
@@ -86,7 +86,7 @@ export function walkFreeze(k: Keeper, turn: Turn, e: Election): void {
   if (ahead !== null) return yieldOrCatchUp(k, turn, e, ahead);
   const missing = others.filter((voter) => !e.frozen.has(voter.name));
   const awaited = missing.map(({ name }) => name).filter((name) => !hasOnlyBallot(k, e, name));
-  if (awaitsStreams(k, turn, e, awaited, freezeBoundMs)) return;
+  if (awaitsStreams(k, turn, e, awaited, freezeTimeoutMs)) return;
   settle(k, turn, e, others.length - missing.length);
 }
 
@@ -102,10 +102,10 @@ function awaitsStreams(
   turn: Turn,
   e: Election,
   names: readonly string[],
-  boundMs: number,
+  timeoutMs: number,
 ): boolean {
   const isShort = names.every((name) => mayNeedRewind(k, e, name));
-  return names.length > 0 && !due(k, turn, e.phaseAt + (isShort ? freezeBoundMs / 3 : boundMs));
+  return names.length > 0 && !due(k, turn, e.phaseAt + (isShort ? freezeTimeoutMs / 3 : timeoutMs));
 }
 
 /**
@@ -175,7 +175,7 @@ function settle(k: Keeper, turn: Turn, e: Election, frozen: number): void {
       ? !isKnownToFollow(k, name)
       : hasUnrecordedPromotion(obs) && !isServed(obs, name),
   );
-  if (awaitsStreams(k, turn, e, unserved, 2 * freezeBoundMs)) return;
+  if (awaitsStreams(k, turn, e, unserved, 2 * freezeTimeoutMs)) return;
   // A node whose WAL cannot be compared with this one's may have anything, so it does not count.
   const isKnown = (name: string) => {
     const theirs = linkOf(k, name)?.obs;
@@ -262,7 +262,7 @@ function standsBehind(k: Keeper, turn: Turn, e: Election, ours: Observation): bo
 }
 
 function waitForMajority(k: Keeper, turn: Turn, e: Election): void {
-  if (!due(k, turn, e.phaseAt + catchUpBoundMs)) return;
+  if (!due(k, turn, e.phaseAt + catchUpTimeoutMs)) return;
   const why = whyNoMajority(k, e);
   note(k, turn, 'election-aborted', { why });
   if (e.cause === 'claim' && e.giveUpAt !== null) return failClaim(k, turn, why);
@@ -272,7 +272,7 @@ function waitForMajority(k: Keeper, turn: Turn, e: Election): void {
 /** Unblocks local replay once (a pause, recovery conflicts), and frees the votes if it does not finish. */
 function waitForReplay(k: Keeper, turn: Turn, e: Election): void {
   observe(k, turn, ownLink(k), 5);
-  if (due(k, turn, e.phaseAt + catchUpBoundMs)) {
+  if (due(k, turn, e.phaseAt + catchUpTimeoutMs)) {
     note(k, turn, 'election-aborted', {
       why: 'WAL replay does not finish on this node (pgkeeper explain names the cause)',
     });

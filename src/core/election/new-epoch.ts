@@ -27,7 +27,7 @@ import {
   flushedBy,
   isEstablished,
   needsRejoinFirst,
-  unableBoundMs,
+  unableTimeoutMs,
 } from '../replication/established.js';
 import { namesFor, namesNobody, noWish, resolveWish, syncRowOf } from '../replication/sync-plan.js';
 import { enterPhase, isUnderHold, waitUnderHold } from './election-round.js';
@@ -36,12 +36,12 @@ import { won } from './new-master.js';
 import { stopLostBranches } from './stopping.js';
 
 /** How long a promotion waits for its synchronous standbys before the epoch starts degraded. */
-const newSetBoundMs = 2000;
+const newSetTimeoutMs = 2000;
 /**
  * How long commits wait for a member that reads a WAL archive, when enough others show the promotion. That
  * member joins R later, when it shows the promotion too.
  */
-const unprovenBoundMs = 200;
+const unprovenTimeoutMs = 200;
 /** How long the votes stay free. A node that has to be rewound tries for its local vote every 250 ms. */
 const leaveMs = 600;
 
@@ -85,8 +85,8 @@ export function wishFor(
 }
 
 /** How long to wait for standbys. A claim keeps its R, so an absent member gets T, as under any master. */
-function patienceMs(k: Keeper, e: Election): number {
-  return e.cause === 'claim' ? failoverTimeMs(k.settings) : newSetBoundMs;
+function maxWaitMs(k: Keeper, e: Election): number {
+  return e.cause === 'claim' ? failoverTimeMs(k.settings) : newSetTimeoutMs;
 }
 
 /**
@@ -128,7 +128,7 @@ function awaitUnseen(k: Keeper, turn: Turn, e: Election, row: SyncRow): boolean 
   if (unseen.length === 0 || withoutStrays(k, e, row).needed >= row.needed) return false;
   for (const link of unseen) observe(k, turn, link, 0);
   if (isHoldProven(k, turn, e) && heldLsn(k, turn, e) !== null) observe(k, turn, ownLink(k), 5);
-  return !due(k, turn, e.phaseAt + patienceMs(k, e));
+  return !due(k, turn, e.phaseAt + maxWaitMs(k, e));
 }
 
 /**
@@ -205,7 +205,7 @@ export function walkEpoch(k: Keeper, turn: Turn, e: Election): void {
   e.sync ??= syncOfNewEpoch(k, e, basis);
   const isLess = e.sync.members.length < basis.syncMembers.length;
   if (e.cause === 'claim' && isLess && !mayLeaveOut(k, turn, e, e.sync)) {
-    if (!due(k, turn, e.phaseAt + patienceMs(k, e) + newSetBoundMs)) return;
+    if (!due(k, turn, e.phaseAt + maxWaitMs(k, e) + newSetTimeoutMs)) return;
     // If the commit hold does not even show (an error in the files), no other value would take effect.
     e.sync = ownLink(k).obs?.names === holdNames ? { ...syncRowOf(basis), needed: 0 } : syncRowOf(basis);
   }
@@ -247,7 +247,7 @@ export function walkEstablish(k: Keeper, turn: Turn, e: Election): void {
   }
   if (!isFlushed) bypassHeldSlots(k, turn, e);
   const isUnable = !canEstablish(k) || outvotedBy(k) !== undefined;
-  if (isUnable && (needsRejoinFirst(k, e.frozen) || due(k, turn, e.phaseAt + unableBoundMs(k)))) {
+  if (isUnable && (needsRejoinFirst(k, e.frozen) || due(k, turn, e.phaseAt + unableTimeoutMs(k)))) {
     if (!mayWait(k, e) && !isHoldProven(k, turn, e)) return;
     return letOthersLeave(k, turn);
   }
@@ -264,7 +264,7 @@ function membersAwaitedUntil(k: Keeper, e: Election, { members }: SyncRow, lsn: 
   const missing = members.filter((name) => !flushed.has(name));
   const lastAlive = missing.map((name) => linkOf(k, name)?.lastAlive ?? k.now);
   const since = missing.length === 0 ? e.phaseAt : Math.min(e.phaseAt, Math.max(k.startedAt, ...lastAlive));
-  return Math.max(since + patienceMs(k, e), e.phaseAt + Math.min(newSetBoundMs, patienceMs(k, e)));
+  return Math.max(since + maxWaitMs(k, e), e.phaseAt + Math.min(newSetTimeoutMs, maxWaitMs(k, e)));
 }
 
 /** True if k members have flushed `lsn`, and every member's confirmations can be trusted. */
@@ -289,7 +289,7 @@ function degrade(k: Keeper, turn: Turn, e: Election, present: SyncRow): boolean 
 function leaveOutUnproven(k: Keeper, turn: Turn, e: Election, present: SyncRow, lsn: Lsn): boolean {
   const sync = { ...present, members: present.members.filter((member) => !mayHaveMissedBranch(k, member)) };
   if (e.cause === 'claim' || !keepsPromise(k, sync, lsn)) return false;
-  return due(k, turn, e.phaseAt + unprovenBoundMs) && rewrite(k, turn, e, sync);
+  return due(k, turn, e.phaseAt + unprovenTimeoutMs) && rewrite(k, turn, e, sync);
 }
 
 function rewrite(k: Keeper, turn: Turn, e: Election, sync: SyncRow): boolean {

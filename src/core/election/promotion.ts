@@ -31,9 +31,9 @@ import { hasLetGo } from './voting.js';
  * because nobody else can be elected while the votes are held. A server that is ended here may be unable to
  * stand again.
  */
-const promoteBoundMs = 300_000;
+const promoteTimeoutMs = 300_000;
 /** Every re-pointed node must be confirmed once more within this time, or the election starts again. */
-const renewBoundMs = 3000;
+const renewTimeoutMs = 3000;
 
 /** The phase that follows once no commit can be missing. */
 export function firstOfPromotion(k: Keeper, e: Election): PromotionPhase {
@@ -155,14 +155,14 @@ function walkPromote(k: Keeper, turn: Turn, e: Election): void {
       return walkEpoch(k, turn, e);
     }
     observe(k, turn, own, 3, { kind: 'writable' });
-    if (due(k, turn, e.phaseAt + promoteBoundMs))
-      fail(k, turn, `still in recovery after ${promoteBoundMs} ms`);
+    if (due(k, turn, e.phaseAt + promoteTimeoutMs))
+      fail(k, turn, `still in recovery after ${promoteTimeoutMs} ms`);
     return;
   }
   prepareOwnServer(k, turn, e);
   // Send the renewals now, so that the other voters answer while the local server is busy.
   const renewed = allRenewed(k, turn, e);
-  if (!renewed && due(k, turn, e.phaseAt + renewBoundMs)) {
+  if (!renewed && due(k, turn, e.phaseAt + renewTimeoutMs)) {
     note(k, turn, 'election-aborted', {
       why: 'could not confirm that the votes are still held and the re-pointed nodes still replicate from this node',
     });

@@ -27,12 +27,12 @@ import { isUnfinishedAhead } from './overtaken.js';
 export const resumeAfterMs = 300;
 /** Outside an election, the poll interval for a node whose stream has to end. */
 export const stoppedPollMs = 100;
-const ownStopBoundMs = 3000;
+const ownStopTimeoutMs = 3000;
 /**
  * The election stops waiting for other nodes' streams to end after this long. It must be below
- * `freezeBoundMs`, or a node that is re-pointed afterwards could not follow in time.
+ * `freezeTimeoutMs`, or a node that is re-pointed afterwards could not follow in time.
  */
-const othersBoundMs = 1000;
+const othersTimeoutMs = 1000;
 
 /** A WAL receiver that is just starting does not show yet, and may receive WAL before it ends (P37). */
 const restMs = 100;
@@ -103,7 +103,7 @@ export function followsUnfinished(k: Keeper, turn: Turn, e: Election, self: Vote
     e.sent.add('own receiver ended');
     turn.effects.push({ kind: 'end-wal-receiver' });
   }
-  if (due(k, turn, e.phaseAt + ownStopBoundMs)) {
+  if (due(k, turn, e.phaseAt + ownStopTimeoutMs)) {
     note(k, turn, 'election-aborted', { why: 'the local WAL receiver does not stop' });
     abandon(k, turn, e, randomBetween(k, 200, 500));
     return true;
@@ -130,7 +130,7 @@ export function mayPoint(k: Keeper, turn: Turn, e: Election, others: readonly Vo
     const obs = linkOf(k, name)?.obs;
     return !obs?.inRecovery || e.sentTo.pointed.has(name) || !mustStopFirst(obs, e.epoch);
   });
-  return allStopped || due(k, turn, e.phaseAt + othersBoundMs);
+  return allStopped || due(k, turn, e.phaseAt + othersTimeoutMs);
 }
 
 /**
@@ -164,7 +164,7 @@ export function followersStopped(k: Keeper, turn: Turn, e: Election): boolean {
     else if (hasComeToRest(k, turn, link)) continue;
     stopped = false;
   }
-  return stopped || due(k, turn, e.phaseAt + othersBoundMs);
+  return stopped || due(k, turn, e.phaseAt + othersTimeoutMs);
 }
 
 /**

@@ -25,13 +25,13 @@ import { abandon, enterPhase, isFresh } from './election-round.js';
 import { needsMoreVotes } from './overtaken.js';
 
 /** How long to try for votes that a dying worker is about to give back. */
-export const voteBoundMs = 400;
+export const voteTimeoutMs = 400;
 /** The limit in a switchover. A clean stop takes longer than a crash, and the votes are freed after it. */
-const handedVoteBoundMs = 3000;
+const handedVoteTimeoutMs = 3000;
 const handedPauseMs = 100;
 const roundTripsPerVote = 10;
-/** Long enough for a competing candidate to free its votes, which it does after `voteBoundMs`. */
-const rivalsBoundMs = 1500;
+/** Long enough for a competing candidate to free its votes, which it does after `voteTimeoutMs`. */
+const rivalsTimeoutMs = 1500;
 
 export function walkVote(k: Keeper, turn: Turn, e: Election): void {
   const voters = votersOf(k);
@@ -42,8 +42,8 @@ export function walkVote(k: Keeper, turn: Turn, e: Election): void {
   // With all votes a claim keeps its epoch.
   const wantsMore =
     needsMoreVotes(k) || lacksMembers(k, e) || [...k.links.values()].some((link) => isNoticeGoing(k, link));
-  const boundMs = voteBoundOf(k, e, wantsMore);
-  if (!due(k, turn, e.phaseAt + boundMs))
+  const timeoutMs = voteTimeoutOf(k, e, wantsMore);
+  if (!due(k, turn, e.phaseAt + timeoutMs))
     tryVotes(k, turn, asked, claim ? 50 : votePauseMs(k, e), claim ? 0 : voteWaitMs(k));
   const needed = neededVotes(k);
   const held = heldVoters(k);
@@ -62,14 +62,14 @@ export function walkVote(k: Keeper, turn: Turn, e: Election): void {
       );
     });
     if (undecided.length > 0 && !due(k, turn, e.phaseAt + 100)) return;
-    if (wantsMore && !due(k, turn, e.phaseAt + boundMs)) return;
+    if (wantsMore && !due(k, turn, e.phaseAt + timeoutMs)) return;
     if (!e.sent.has('held'))
       note(k, turn, 'votes-held', { held: held.length, voters: voters.length, needed, tookMs });
     e.sent.add('held');
     if (awaitLease(k, turn, e)) return;
     return enterPhase(k, e, 'freeze');
   }
-  if (due(k, turn, e.phaseAt + boundMs) && !isAnswerOnItsWay(k, turn, e, asked)) {
+  if (due(k, turn, e.phaseAt + timeoutMs) && !isAnswerOnItsWay(k, turn, e, asked)) {
     const pauseMs = Math.round(randomBetween(k, 50, 250));
     if (e.round < 2) note(k, turn, 'votes-refused', { held: held.length, needed, tookMs, pauseMs });
     abandon(k, turn, e, pauseMs);
@@ -92,11 +92,11 @@ function lacksMembers(k: Keeper, e: Election): boolean {
   return restriction(registry, namesOf(answering), false).satisfied;
 }
 
-function voteBoundOf(k: Keeper, e: Election, wantsMore: boolean): number {
-  if (isHandedTo(k.registry, k.settings.name)) return handedVoteBoundMs;
-  if (wantsMore) return rivalsBoundMs;
+function voteTimeoutOf(k: Keeper, e: Election, wantsMore: boolean): number {
+  if (isHandedTo(k.registry, k.settings.name)) return handedVoteTimeoutMs;
+  if (wantsMore) return rivalsTimeoutMs;
   // Where polls are slow, so are the votes and the worker that has to give them back.
-  return Math.max(voteBoundMs, Math.min(rivalsBoundMs, roundTripsPerVote * e.roundTripMs));
+  return Math.max(voteTimeoutMs, Math.min(rivalsTimeoutMs, roundTripsPerVote * e.roundTripMs));
 }
 
 /**

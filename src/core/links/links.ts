@@ -152,7 +152,7 @@ function retryPauseMs(k: Keeper, link: Link): number {
 
 export function openLinks(k: Keeper, turn: Turn): void {
   for (const link of k.links.values()) {
-    if (link.session === 'opening' && due(k, turn, link.openingSince + openingBoundMs(k)))
+    if (link.session === 'opening' && due(k, turn, link.openingSince + openingTimeoutMs(k)))
       giveUpOpening(k, turn, link);
     if (link.session !== 'none') continue;
     if (!due(k, turn, link.retryAt)) continue;
@@ -172,7 +172,7 @@ export function openLinks(k: Keeper, turn: Turn): void {
 }
 
 /** Longer than any connection attempt should take. Each stage of an attempt has its own deadline. */
-function openingBoundMs(k: Keeper): number {
+function openingTimeoutMs(k: Keeper): number {
   return loginTimeoutMs(k.settings) + pollDeadlineMs(k.settings) + 1000;
 }
 

@@ -141,7 +141,7 @@ function leastDeadlineMs({ settings, registry, own, role }: Keeper, link: Link, 
  * A master waits for an answer while the vote is valid, because a late answer still renews it. So does a
  * candidate on the local server, which would be fenced if its promotion timed out.
  */
-function patienceMs(k: Keeper, link: Link): number {
+function maxWaitMs(k: Keeper, link: Link): number {
   const isPromoting = k.role.kind === 'electing' && link === k.own;
   if ((k.role.kind !== 'master' && !isPromoting) || link.vote === null) return 0;
   const leftMs = link.vote.renewedAt + link.vote.ttlMs - k.now;
@@ -190,7 +190,7 @@ export function keptMs({ settings, own }: Keeper, link: Link): number {
 export function send(k: Keeper, turn: Turn, link: Link, command: Command): boolean {
   if (!isIdle(link)) return false;
   const id = k.nextId++;
-  const timeoutMs = Math.max(leastDeadlineMs(k, link, command), patienceMs(k, link));
+  const timeoutMs = Math.max(leastDeadlineMs(k, link, command), maxWaitMs(k, link));
   const lateAt = mayBeLate(k, link, command) ? k.now + timeoutMs : undefined;
   link.busy = { id, command, sentAt: k.now, lateAt };
   if (lateAt !== undefined) wake(k, turn, lateAt);

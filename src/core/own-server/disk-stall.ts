@@ -27,9 +27,9 @@ export function ingestWalProgress(k: Keeper, { voter, answer }: Arrived): void {
 }
 
 export function ingestDiskStall(k: Keeper, turn: Turn, { path, forMs, deviceIdle }: Stall): void {
-  const boundMs = failoverTimeMs(k.settings);
-  const walMoves = k.walProgress !== null && k.now - k.walProgress.at < boundMs;
-  if (forMs < boundMs || (walMoves && !deviceIdle)) return;
+  const timeoutMs = failoverTimeMs(k.settings);
+  const walMoves = k.walProgress !== null && k.now - k.walProgress.at < timeoutMs;
+  if (forMs < timeoutMs || (walMoves && !deviceIdle)) return;
   const whyNot = whyNotReplaced(k);
   if (whyNot !== null && k.now < k.diskStallLoggedAt + logEveryMs) return;
   k.diskStallLoggedAt = k.now;

@@ -190,7 +190,7 @@ export function lapseWhileDown(k: Keeper, turn: Turn): void {
  * other nodes wait T from when they last saw it, which may be keepalive_time before it fell silent. Without
  * sync it must be dead by then, because it would acknowledge commits when it wakes up.
  */
-export function silenceBoundMs(k: Keeper): number {
+export function silenceTimeoutMs(k: Keeper): number {
   const failoverMs = failoverTimeMs(k.settings);
   if ((k.registry?.syncNeeded ?? 0) > 0) return failoverMs;
   return Math.max(failoverMs - k.settings.keepaliveTimeMs, k.settings.leaseTtlMs);
@@ -201,14 +201,14 @@ export function silenceBoundMs(k: Keeper): number {
  */
 function inspectAgain(k: Keeper, turn: Turn, role: Down): void {
   const silentMs = k.now - ownLink(k).lastAlive;
-  if (role.wasMaster && silentMs >= silenceBoundMs(k) && !isLeftAlone(k)) {
+  if (role.wasMaster && silentMs >= silenceTimeoutMs(k) && !isLeftAlone(k)) {
     note(k, turn, 'server-frozen', { silentMs: Math.round(silentMs) });
     return retire(k, turn);
   }
   // After one second this is not a simple crash, so inspect less often.
   const pauseMs = k.now - role.since < 1000 ? crashPollMs : Math.min(500, k.settings.keepaliveTimeMs / 4);
   // Be back when the silence ends. Otherwise the guard kills a frozen master first, and the log reports a crash.
-  const leftMs = silenceBoundMs(k) - silentMs;
+  const leftMs = silenceTimeoutMs(k) - silentMs;
   role.retryAt = k.now + (role.wasMaster && leftMs > 0 ? Math.min(pauseMs, leftMs) : pauseMs);
   turn.effects.push({ kind: 'inspect-server' });
 }
@@ -303,7 +303,7 @@ function awaitSource(k: Keeper, turn: Turn, role: Down, detail: string): void {
 function noteDeath(k: Keeper, turn: Turn, role: Down, isFenced: boolean): void {
   const { lastAlive } = ownLink(k);
   const silentMs = k.now - lastAlive;
-  if (role.wasMaster && k.awakeSince <= lastAlive && silentMs >= silenceBoundMs(k) && !isLeftAlone(k))
+  if (role.wasMaster && k.awakeSince <= lastAlive && silentMs >= silenceTimeoutMs(k) && !isLeftAlone(k))
     note(k, turn, 'server-frozen', { silentMs: Math.round(silentMs) });
   else note(k, turn, isFenced ? 'server-found-fenced' : 'server-crashed');
 }

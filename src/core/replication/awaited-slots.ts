@@ -57,7 +57,7 @@ export interface AwaitedInput {
   readonly stalls: Stalls;
   readonly now: number;
   /** T: after this time a standby counts as lost. */
-  readonly patienceMs: number;
+  readonly maxWaitMs: number;
 }
 
 /**
@@ -69,9 +69,9 @@ export interface AwaitedInput {
  * synchronous set it lists all standbys that receive its WAL.
  */
 export function awaitedSlots(input: AwaitedInput): readonly string[] {
-  const { own, others, syncMembers, syncNeeded, physical, stalls, now, patienceMs } = input;
+  const { own, others, syncMembers, syncNeeded, physical, stalls, now, maxWaitMs } = input;
   const receives = (name: string) =>
-    own.streams.has(name) && now - (stalls.get(name)?.since ?? now) < patienceMs;
+    own.streams.has(name) && now - (stalls.get(name)?.since ?? now) < maxWaitMs;
   const members =
     own.inRecovery || syncNeeded === 0 ? others : others.filter((name) => syncMembers.includes(name));
   const receiving = members.filter(receives);

@@ -11,11 +11,11 @@ import { failoverTimeMs } from '../model/types.js';
 import { neverCommitsAlone } from './strict-mode.js';
 
 /** A streaming standby joins R within a few polls. */
-const joinBoundMs = 2000;
+const joinTimeoutMs = 2000;
 
 /** For a standby that began to stream after the epoch was written, as after its rejoin. */
 export function awaitStreamingStandby(k: Keeper, name: string): void {
-  k.awaitedStandby ??= { name, until: k.now + joinBoundMs };
+  k.awaitedStandby ??= { name, until: k.now + joinTimeoutMs };
 }
 
 /** After a switchover, the former master is still starting. Commits wait for at most T. */

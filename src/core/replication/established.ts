@@ -31,7 +31,7 @@ import { isConfirmed } from './confirmation.js';
  * nodes. A standby that can follow reconnects within PostgreSQL's default wal_retrieve_retry_interval.
  * With sync off, a master that is cut off should rather lose its lease and be fenced, so it waits longer.
  */
-export function unableBoundMs({ registry }: Keeper): number {
+export function unableTimeoutMs({ registry }: Keeper): number {
   return (registry?.syncWished ?? 0) > 0 ? 5000 : 10_000;
 }
 
@@ -48,14 +48,14 @@ export function isServed({ replication }: Observation, name: string): boolean {
 }
 
 /**
- * True once every streaming node has flushed `lsn`, or `boundMs` has passed and the rest count as lost. With
+ * True once every streaming node has flushed `lsn`, or `timeoutMs` has passed and the rest count as lost. With
  * sync off, a node considers itself left behind if a witness has a newer cluster state. So streaming nodes
  * get each cluster state before the witnesses do.
  */
-export function hadItsTime(k: Keeper, lsn: Lsn, since: number, boundMs: number): boolean {
+export function hadItsTime(k: Keeper, lsn: Lsn, since: number, timeoutMs: number): boolean {
   const nodes = new Set(votersOf(k).map(({ name }) => name));
   const rows = (ownLink(k).obs?.replication ?? []).filter(({ name }) => nodes.has(name));
-  return rows.every((row) => row.state !== 'streaming' || hasFlushed(row, lsn)) || k.now - since >= boundMs;
+  return rows.every((row) => row.state !== 'streaming' || hasFlushed(row, lsn)) || k.now - since >= timeoutMs;
 }
 
 /** The condition for a poll that waits until `lsn` is on a majority and on enough members of R. */

@@ -19,14 +19,14 @@ import {
   hadItsTime,
   isEstablished,
   namesStreaming,
-  unableBoundMs,
+  unableTimeoutMs,
 } from './established.js';
 import { describeSync, namesFor, type SyncStep, syncRowOf } from './sync-plan.js';
 
 /**
  * Commits wait under the commit hold, so a change is abandoned after this time and the old setting restored.
  */
-const holdBoundMs = 3000;
+const holdTimeoutMs = 3000;
 /** The pause after an abandoned change under the commit hold, so that commits get their turn. */
 const abandonPauseMs = 5000;
 
@@ -80,9 +80,9 @@ export function walkSyncChange(k: Keeper, turn: Turn, master: Master, wish: Wish
     change.sent = false;
   }
   const beforeWrite = change.phase === 'hold' || change.phase === 'prove' || change.phase === 'flush';
-  if (beforeWrite && k.now - change.since > holdBoundMs)
-    return abandon(k, turn, master, `not finished within ${holdBoundMs} ms${unprovenText(change)}`);
-  if (beforeWrite) wake(k, turn, change.since + holdBoundMs + 1);
+  if (beforeWrite && k.now - change.since > holdTimeoutMs)
+    return abandon(k, turn, master, `not finished within ${holdTimeoutMs} ms${unprovenText(change)}`);
+  if (beforeWrite) wake(k, turn, change.since + holdTimeoutMs + 1);
   if (change.phase === 'hold' && !change.sent) {
     change.sent = send(k, turn, link, { kind: 'set-names', names: holdNames });
   } else if (change.phase === 'prove' && !change.sent) {
@@ -130,7 +130,7 @@ export function isStuck(k: Keeper, turn: Turn, { change, pending }: Master): boo
   )
     return false;
   const since = change?.since ?? pending?.since ?? k.now;
-  return !canEstablish(k) && due(k, turn, since + unableBoundMs(k));
+  return !canEstablish(k) && due(k, turn, since + unableTimeoutMs(k));
 }
 
 /** Do as many members of R stream as a commit waits for? */
@@ -149,7 +149,7 @@ function unprovenText({ phase, unproven }: SyncChange): string {
  * first, like every cluster state while sync is off.
  */
 function mayBeKept(k: Keeper, { target, since }: SyncChange, lsn: Lsn): boolean {
-  return target.wished > 0 || hadItsTime(k, lsn, since, holdBoundMs);
+  return target.wished > 0 || hadItsTime(k, lsn, since, holdTimeoutMs);
 }
 
 /**

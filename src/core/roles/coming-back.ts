@@ -17,15 +17,15 @@ import { findMissingWal } from './missing-wal.js';
 import { mustStay } from './rejoin-order.js';
 
 /** Each failed rejoin doubles the wait, up to this limit. A master that was long unreachable may be back. */
-const longestDetachedBoundMs = 120_000;
+const longestDetachedTimeoutMs = 120_000;
 
 /** How long a standby may fail to stream from the master before it is rewound or copied. */
-export function detachedBoundMs(k: Keeper): number {
+export function detachedTimeoutMs(k: Keeper): number {
   const firstMs = Math.max(5000, 2 * k.settings.keepaliveTimeMs);
-  return Math.max(firstMs, Math.min(longestDetachedBoundMs, firstMs * 2 ** k.rejoinTries));
+  return Math.max(firstMs, Math.min(longestDetachedTimeoutMs, firstMs * 2 ** k.rejoinTries));
 }
 
-const replayBoundMs = 30_000;
+const replayTimeoutMs = 30_000;
 /**
  * The wait is short when divergence is certain: the standby must not stream from whichever server next
  * answers at its primary_conninfo.
@@ -98,7 +98,7 @@ function unfence(k: Keeper, turn: Turn, standby: Returning): boolean {
   // this standby has not replayed yet.
   if (theirs.names === holdNames && !(isSettled(ours) || ours.waitsForWal)) return false;
   role.detachedSince ??= k.now;
-  const until = role.detachedSince + replayBoundMs;
+  const until = role.detachedSince + replayTimeoutMs;
   // An election has re-pointed this standby. The holder of its vote clears the fence, and no rewind is
   // needed.
   const follows = streamsFrom(ours, standby.masterVoter) && !standby.lacksPromotion;
@@ -140,7 +140,8 @@ function returnToMaster(k: Keeper, turn: Turn, standby: Returning): boolean {
     leaveDeadEnd(k, turn, role, ours);
     return true;
   }
-  if (!due(k, turn, role.detachedSince + (otherHistory ? otherHistoryMs : detachedBoundMs(k)))) return false;
+  if (!due(k, turn, role.detachedSince + (otherHistory ? otherHistoryMs : detachedTimeoutMs(k))))
+    return false;
   // Replaying one large WAL record can take the whole wait.
   if (!isSettled(ours) && !ours.waitsForWal) return false;
   const wal = otherHistory ? 'there' : findMissingWal(k, turn, role, master, ours);

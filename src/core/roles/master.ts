@@ -40,7 +40,7 @@ import { isInMaintenance, openRequest } from '../model/plan.js';
 import type { Arrived, Keeper, Link } from '../model/state.js';
 import { failoverTimeMs, holdNames, isOnThisHistory, type Observation, type Voter } from '../model/types.js';
 import { ingestLogin, probeLogins } from '../own-server/logins.js';
-import { enterDown, probeOwnServer, retire, silenceBoundMs } from '../own-server/own-server.js';
+import { enterDown, probeOwnServer, retire, silenceTimeoutMs } from '../own-server/own-server.js';
 import { ingestUsability, replaceIfUnusable } from '../own-server/unusable-master.js';
 import { mayNeverSettle, watchArchiveReaders } from '../replication/archive-readers.js';
 import { mayWitnessesHave, trackEstablished } from '../replication/established.js';
@@ -84,7 +84,7 @@ export function decideMaster(k: Keeper, turn: Turn, m: Master): void {
     return;
   }
   // The postmaster must make progress, and the open session must answer.
-  const frozenAt = Math.min(m.ownAliveAt + failoverTimeMs(k.settings), own.lastAlive + silenceBoundMs(k));
+  const frozenAt = Math.min(m.ownAliveAt + failoverTimeMs(k.settings), own.lastAlive + silenceTimeoutMs(k));
   if (!isLeftAlone(k) && due(k, turn, frozenAt)) {
     note(k, turn, 'server-frozen', { silentMs: Math.round(k.now - Math.min(m.ownAliveAt, own.lastAlive)) });
     return retire(k, turn);

@@ -7,9 +7,9 @@ import type { Arrived, Keeper, Link, Standby } from '../model/state.js';
 import type { Observation } from '../model/types.js';
 
 /** restore_command may fetch the removed WAL from an archive. If so, the position moves within this time. */
-const archiveBoundMs = 15_000;
+const archiveTimeoutMs = 15_000;
 /** The same limit for a restore_command that keeps running or hangs. */
-const slowArchiveBoundMs = 600_000;
+const slowArchiveTimeoutMs = 600_000;
 const askEveryMs = 5000;
 
 /** 'asking' = not known yet, or an archive may still help. */
@@ -32,7 +32,7 @@ export function findMissingWal(
     return 'asking';
   }
   if (!ours.waitsForWal) role.wal = { ...role.wal, idleSince: k.now };
-  const until = Math.min(role.wal.idleSince + archiveBoundMs, goneSince + slowArchiveBoundMs);
+  const until = Math.min(role.wal.idleSince + archiveTimeoutMs, goneSince + slowArchiveTimeoutMs);
   return due(k, turn, until) ? 'gone' : 'asking';
 }
 

@@ -19,7 +19,7 @@ import { failoverTimeMs, holdNames, type Observation, type Voter } from '../mode
  * How long a node waits for the rejoin of another. That rejoin gives the source its majority, so the wait
  * delays no commit unless the rejoin fails again and again.
  */
-const otherRejoinBoundMs = 60_000;
+const otherRejoinTimeoutMs = 60_000;
 /** Within this time, every running worker connects to a server that has started, and shows its state there. */
 const reconnectMs = 1000;
 const pollMs = 250;
@@ -64,7 +64,7 @@ export function mustStay(k: Keeper, turn: Turn, role: Standby, source: Voter, th
   const silentSince = Math.max(Math.min(since, lastAlive), role.postponed.otherRejoinAt);
   // A worker that has just started cannot know how long a voter has been silent, and gives it lease_ttl.
   const failedAt = Math.max(silentSince + failoverTimeMs(k.settings), k.startedAt + k.settings.leaseTtlMs);
-  const until = Math.min(failedAt, since + otherRejoinBoundMs);
+  const until = Math.min(failedAt, since + otherRejoinTimeoutMs);
   if (due(k, turn, until) && seenSince(local, local.openedAt + reconnectMs)) return false;
   // Log only after 2 s, because the sessions may still be opening.
   if (!isLogged && due(k, turn, since + 2000)) {

@@ -20,7 +20,7 @@ import type { Observation } from '../model/types.js';
 import { enterDown } from '../own-server/own-server.js';
 import { enterRejoin } from '../own-server/rejoin.js';
 import { mayNeverSettle } from '../replication/archive-readers.js';
-import { detachedBoundMs, modeFor, otherHistoryMs } from './coming-back.js';
+import { detachedTimeoutMs, modeFor, otherHistoryMs } from './coming-back.js';
 import { hasSource, leaveDeadEnd, mayLeave } from './leaving.js';
 import { findMissingWal } from './missing-wal.js';
 import { chooseSource } from './replica-upstream.js';
@@ -103,7 +103,7 @@ function follow(k: Keeper, turn: Turn, seen: Seen): boolean {
     Object.assign(role, { stuckSince: k.now, shown: 'waiting', saidStuck: false });
   if (!role.saidStuck) observe(k, turn, ownLink(k), waitingPollMs);
   // Twice the wait of a node, because PostgreSQL's own retry interval of 5 s must fit in.
-  const stuckAt = (role.stuckSince ?? k.now) + (isOther ? otherHistoryMs : 2 * detachedBoundMs(k));
+  const stuckAt = (role.stuckSince ?? k.now) + (isOther ? otherHistoryMs : 2 * detachedTimeoutMs(k));
   if (!due(k, turn, stuckAt)) return false;
   if (!seenSince(master, stuckAt)) {
     observe(k, turn, master, 0);

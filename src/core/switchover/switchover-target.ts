@@ -21,7 +21,7 @@ const pollAgainMs = 100;
  * A WAL receiver that ended (to switch slots, say) restarts within wal_retrieve_retry_interval, 5 s by
  * default.
  */
-const streamPatienceMs = 6000;
+const streamTimeoutMs = 6000;
 /** After this time the master unblocks a standby's replay. */
 const resumeAfterMs = 300;
 
@@ -102,7 +102,7 @@ function isStreamOnItsWay(
     const link = linkOf(k, name);
     return link?.session === 'open' && link.obs?.inRecovery === true && !link.obs.fenced;
   });
-  if (standbys.every((name) => streamOf(obs, name) !== undefined) || due(k, turn, since + streamPatienceMs))
+  if (standbys.every((name) => streamOf(obs, name) !== undefined) || due(k, turn, since + streamTimeoutMs))
     return false;
   for (const link of [ownLink(k), ...standbys.map((name) => linkOf(k, name))])
     if (link !== undefined) observe(k, turn, link, pollAgainMs);

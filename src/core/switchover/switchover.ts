@@ -21,21 +21,21 @@ import { enterHandover } from './switchover-stop.js';
 import { arePolled, hurry, isAtRest, judgeRequest, problemOf, whoIsLate } from './switchover-target.js';
 
 /** How long a request waits for other changes to end, and for the polls that it is judged by. */
-const checkBoundMs = 10_000;
+const checkTimeoutMs = 10_000;
 const voteSlackMs = 2000;
 /** Added to the time limit of warming, for its report. */
 const warmSlackMs = 1000;
 /** A checkpoint of a large server takes minutes; it is no part of the outage. */
-const checkpointBoundMs = 1_800_000;
+const checkpointTimeoutMs = 1_800_000;
 const checkpointTries = 5;
 /** Added to the deadline of PAUSE, after which the pools already paused are resumed. */
 const pauseSlackMs = 10_000;
 /** After this time the request is ended. RESUME is still retried on any PgBouncer that has not answered. */
-const resumeBoundMs = 15_000;
+const resumeTimeoutMs = 15_000;
 /**
  * A target that does not get the cluster state naming it in this time will not get the remaining WAL soon.
  */
-const reachBoundMs = 5000;
+const reachTimeoutMs = 5000;
 /**
  * Workers that see "handing-over" end sessions on this server. This wait lets them do so before the outage.
  * It is skipped while PgBouncer holds clients back.
@@ -81,12 +81,12 @@ export function decideHandover(k: Keeper, turn: Turn, m: Master, obs: Observatio
       return false;
     case 'checkpoint':
       if (h.sent) {
-        if (due(k, turn, h.since + checkpointBoundMs))
+        if (due(k, turn, h.since + checkpointTimeoutMs))
           fail(k, turn, h, 'the checkpoint did not finish in time');
         return false;
       }
       h.sent = true;
-      turn.effects.push({ kind: 'checkpoint-own', deadlineMs: checkpointBoundMs });
+      turn.effects.push({ kind: 'checkpoint-own', deadlineMs: checkpointTimeoutMs });
       return false;
     case 'pause':
       decidePause(k, turn, m, h, registry);
@@ -168,7 +168,7 @@ function decideCheck(
   obs: Observation,
 ): void {
   // A server that has just started grants its vote only after lease_ttl.
-  const late = due(k, turn, h.since + Math.max(checkBoundMs, k.settings.leaseTtlMs + voteSlackMs));
+  const late = due(k, turn, h.since + Math.max(checkTimeoutMs, k.settings.leaseTtlMs + voteSlackMs));
   const verdict = judgeRequest(k, turn, m, request, registry, obs, h.since, late);
   if (verdict.kind === 'wait') return;
   if (verdict.kind === 'refused') {
@@ -207,7 +207,7 @@ function decidePause(k: Keeper, turn: Turn, m: Master, h: Handover, registry: Re
     return;
   }
   if (!isAtRest(m, registry)) {
-    if (due(k, turn, h.since + checkBoundMs))
+    if (due(k, turn, h.since + checkTimeoutMs))
       fail(k, turn, h, 'another change of the cluster state has not finished');
     return;
   }
@@ -223,7 +223,7 @@ function decideResume(k: Keeper, turn: Turn, m: Master, h: Handover): void {
     h.since = k.now;
     resumePools(k, turn);
   }
-  if (due(k, turn, h.since + resumeBoundMs)) enter(k, h, 'tell');
+  if (due(k, turn, h.since + resumeTimeoutMs)) enter(k, h, 'tell');
 }
 
 /** The last chance to refuse: repeats all checks, then writes "handing-over" into the cluster state. */
@@ -238,7 +238,7 @@ function decideMark(
   const { target } = h;
   if (target === null) return false;
   if (h.sent) return true;
-  if (due(k, turn, h.since + checkBoundMs)) {
+  if (due(k, turn, h.since + checkTimeoutMs)) {
     fail(k, turn, h, 'another change of the cluster state has not finished');
     return false;
   }
@@ -271,11 +271,11 @@ function decideReach(k: Keeper, turn: Turn, h: Handover, registry: Registry, obs
     enterHandover(k, turn, target);
     return true;
   }
-  if (due(k, turn, h.since + reachBoundMs)) {
+  if (due(k, turn, h.since + reachTimeoutMs)) {
     const who = reached ? late.join(', ') : target;
     const why = reached ? '; an apply delay, a replay pause or a long query is blocking its replay' : '';
     const missed = `did not ${reached ? 'replay' : 'receive'} the switchover request`;
-    fail(k, turn, h, `${who} ${missed} within ${reachBoundMs} ms${why}`);
+    fail(k, turn, h, `${who} ${missed} within ${reachTimeoutMs} ms${why}`);
     return false;
   }
   if (isIdle(ownLink(k)))

@@ -28,7 +28,7 @@ import type { Warnings } from './warnings.js';
 
 const deadlineMs = 3000;
 /** An address that could not be verified for this long is dropped. A server may turn up there much later. */
-const patienceMs = 86_400_000;
+const maxWaitMs = 86_400_000;
 
 export interface AddressWatchOptions {
   readonly nodeName: string;
@@ -114,7 +114,7 @@ export class AddressWatch {
   async #prune(given: readonly GivenChange[], registry: Registry): Promise<readonly GivenChange[]> {
     const { dataDirectory, logger } = this.#options;
     const isTooOld = (one: GivenChange): boolean =>
-      Date.now() - one.givenAt > patienceMs && !changesInUse().some((used) => isSameChange(used, one));
+      Date.now() - one.givenAt > maxWaitMs && !changesInUse().some((used) => isSameChange(used, one));
     const unrecorded = given.filter((one) => isOpen(one, registry));
     for (const { name } of unrecorded.filter(isTooOld))
       logger.warn(`gave up the new address of ${name} after a day; to try again, run pgkeeper set-address`);

@@ -37,7 +37,7 @@ import type { SharedSession } from './shared-session.js';
 
 const deadlineMs = 3000;
 const longestPollPauseMs = 5000;
-const commandBoundMs = 300_000;
+const commandTimeoutMs = 300_000;
 const retryMs = { first: 5000, longest: 600_000 };
 /** How long a former master has to come back, in multiples of T. */
 const grace = { times: 4, shortestMs: 10_000, longestMs: 60_000, timesWithWorker: 5 };
@@ -210,7 +210,7 @@ export class ArchiveUpkeep {
       node: nodeName,
       local,
       history: { timeline: local.timeline, past: await this.#history(local) },
-      deadlineMs: commandBoundMs,
+      deadlineMs: commandTimeoutMs,
       signal,
       isLastTry: this.#retryMs === retryMs.longest,
       note: this.#options.note,
@@ -226,7 +226,7 @@ export class ArchiveUpkeep {
       segmentBytes: local.segmentBytes,
       isRunning: true,
       hasArchiver: !local.inRecovery || local.mode === 'always',
-      deadlineMs: commandBoundMs,
+      deadlineMs: commandTimeoutMs,
       limitBytes: lostWalLimitBytes,
       signal,
       onNote: this.#options.note,

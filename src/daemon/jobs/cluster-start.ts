@@ -5,7 +5,7 @@ import type { WorkerState } from '../../text/worker-state.js';
 import type { Next } from './scheduler.js';
 
 const login = { applicationName: 'pgkeeper start', connectTimeoutMs: 2000 };
-const resumeBoundMs = 10_000;
+const resumeTimeoutMs = 10_000;
 
 export interface ClusterStartOptions {
   readonly dataDirectory: string;
@@ -38,7 +38,7 @@ export class ClusterStart {
 
   #resume(): Promise<boolean> {
     return withClient(this.#options.ownConninfo, login, (client) =>
-      queryWithDeadline(client, 'select pgkeeper.resume()', [], resumeBoundMs),
+      queryWithDeadline(client, 'select pgkeeper.resume()', [], resumeTimeoutMs),
     ).then(
       () => true,
       () => false,

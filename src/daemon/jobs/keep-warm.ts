@@ -10,7 +10,7 @@ import type { Next } from './scheduler.js';
 import type { Situation } from './situation.js';
 import type { Warnings } from './warnings.js';
 
-const roundBoundMs = 300_000;
+const roundTimeoutMs = 300_000;
 const shortestRestMs = 30_000;
 /** The rest lasts this many times as long as the round, which bounds the load on both servers. */
 const restFactor = 10;
@@ -56,13 +56,13 @@ export class KeepWarm {
     const started = performance.now();
     const round = new AbortController();
     this.#round = round;
-    const timer = setTimeout(() => round.abort(), roundBoundMs);
+    const timer = setTimeout(() => round.abort(), roundTimeoutMs);
     try {
       const bytes = await warmCache({
         master,
         standby: settings().ownConninfo,
         readers: 1,
-        deadlineMs: roundBoundMs,
+        deadlineMs: roundTimeoutMs,
         signal: round.signal,
         mustWait: () => false,
       });

@@ -171,17 +171,17 @@ export class LogicalUpkeep {
       !own.lacks.includes('sync_replication_slots') || own.slots.some(({ failover }) => failover);
     const manages = isMember && isNeeded && !isOperators;
     const now = performance.now();
-    const patienceMs = settings().keepaliveTimeMs * settings().keepaliveCount;
+    const maxWaitMs = settings().keepaliveTimeMs * settings().keepaliveCount;
     this.#stalls = trackStalls(this.#stalls, own, now);
     const others = nodes.map(({ name }) => name).filter((name) => name !== settings().nodeName);
-    const input = { own, others, syncMembers, syncNeeded, physical, stalls: this.#stalls, now, patienceMs };
+    const input = { own, others, syncMembers, syncNeeded, physical, stalls: this.#stalls, now, maxWaitMs };
     const wanted = manages ? awaitedSlots(input) : [];
     // An empty list ends the consumers' protection, so the last standby gets T to come back.
     const isAlone = !own.inRecovery && !others.some((name) => own.streams.has(name));
     this.#aloneSince = isAlone ? (this.#aloneSince ?? now) : null;
     // In strict mode the consumers wait as long as the commits do.
     const isStrict = [settings().syncMode, settings().zoneMode].includes('strict') && syncMembers.length > 0;
-    const waits = isStrict || now - (this.#aloneSince ?? -Infinity) < patienceMs;
+    const waits = isStrict || now - (this.#aloneSince ?? -Infinity) < maxWaitMs;
     if (manages && wanted.length === 0 && waits) return;
     const [from, to] = [setting.altered ?? [], wanted].map((names) => names.join(', '));
     // The reload may have been missed. It is repeated only once, because an error in a file would make it fail.

@@ -11,7 +11,7 @@ import type { Settings } from '../../settings/settings.js';
 
 const deadlineMs = 3000;
 /** A session is ended at the second look, because a short wait for a client is normal. */
-const sessionPatienceMs = 500;
+const sessionTimeoutMs = 500;
 
 /** A session that is `starting` and reads from its client is in authentication. */
 const activitySql = `select pid, backend_type, wait_event from pg_stat_get_activity(null)
@@ -54,10 +54,8 @@ export class PromotionWatch {
     for (const { pid, backend_type, wait_event } of waiting) {
       // An interrupted archive_command may leave a partial file, so a slow one gets T to finish.
       const isSession = wait_event.startsWith('Client');
-      const patienceMs = isSession
-        ? sessionPatienceMs
-        : settings().keepaliveTimeMs * settings().keepaliveCount;
-      if (now - (this.#waitsSince.get(pid) ?? now) < patienceMs) continue;
+      const maxWaitMs = isSession ? sessionTimeoutMs : settings().keepaliveTimeMs * settings().keepaliveCount;
+      if (now - (this.#waitsSince.get(pid) ?? now) < maxWaitMs) continue;
       if (backend_type === 'startup') {
         this.#warnOnce();
         continue;

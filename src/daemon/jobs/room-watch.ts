@@ -34,7 +34,7 @@ import type { Next, WithSession } from './scheduler.js';
 import type { Warnings } from './warnings.js';
 
 const deadlineMs = 3000;
-const checkpointBoundMs = 600_000;
+const checkpointTimeoutMs = 600_000;
 /** A lack of room that the worker cannot cure is reported again after this time. */
 const remindMs = 3_600_000;
 
@@ -219,7 +219,7 @@ class Checkpoints {
     this.#isRunning = true;
     try {
       await this.#session.run(conninfo, deadlineMs, (client) =>
-        queryWithDeadline(client, 'checkpoint', [], checkpointBoundMs),
+        queryWithDeadline(client, 'checkpoint', [], checkpointTimeoutMs),
       );
     } finally {
       this.#session.end();

@@ -5,7 +5,7 @@
 import { KeptSession } from '../../postgres/client/kept-session.js';
 
 /** The next use begins after this time, even if the last one has not ended. */
-const patienceMs = 1000;
+const maxWaitMs = 1000;
 
 export class SharedSession {
   readonly #applicationName: string;
@@ -26,7 +26,7 @@ export class SharedSession {
       endTurn = resolve;
     });
     await before;
-    const timer = setTimeout(endTurn, patienceMs);
+    const timer = setTimeout(endTurn, maxWaitMs);
     const [session, ends] = [this.#take(), this.#ends];
     try {
       return await work(session, session !== this.#sessions[0]);

@@ -7,9 +7,9 @@ import { oneLine } from '../../text/one-line.js';
 import { discardClient, openClient, queryWithDeadline, withClient } from '../client/connect.js';
 import { classifyFailure, NoPasswordError } from '../client/failure.js';
 
-const connectBoundMs = 2000;
+const connectTimeoutMs = 2000;
 /** A healthy PgBouncer answers every command except PAUSE at once. */
-export const commandBoundMs = 2000;
+export const commandTimeoutMs = 2000;
 /** One message for both cases: a pause by an operator looks the same as one by a worker that has died. */
 export const pausedAlready = 'it is paused already; RESUME it first';
 
@@ -20,7 +20,7 @@ export async function withConsole<T>(
 ): Promise<T> {
   const client = await openClient(conninfo, {
     applicationName,
-    connectTimeoutMs: connectBoundMs,
+    connectTimeoutMs,
     adminConsole: true,
   });
   return work(client).finally(() => discardClient(client));
@@ -29,7 +29,7 @@ export async function withConsole<T>(
 /** Returns why this PgBouncer cannot be paused, or null if it can. Changes nothing there. */
 export async function examineConsole(conninfo: string, applicationName: string): Promise<string | null> {
   const problem = await withConsole(conninfo, applicationName, async (client) => {
-    const { rows } = await queryWithDeadline(client, 'SHOW VERSION', [], commandBoundMs);
+    const { rows } = await queryWithDeadline(client, 'SHOW VERSION', [], commandTimeoutMs);
     if (!JSON.stringify(rows).includes('PgBouncer')) return 'that is not PgBouncer';
     if (!(await mayCommand(client))) return 'the user is not among its admin_users';
     return (await isPaused(client)) ? pausedAlready : null;
@@ -59,7 +59,7 @@ export function consoleText(error: unknown): string {
  */
 async function mayCommand(client: pg.Client): Promise<boolean> {
   try {
-    await queryWithDeadline(client, `SET pgkeeper_probe = '1'`, [], commandBoundMs);
+    await queryWithDeadline(client, `SET pgkeeper_probe = '1'`, [], commandTimeoutMs);
   } catch (error) {
     return !/admin access/i.test(maskedMessageOf(error));
   }
@@ -69,7 +69,7 @@ async function mayCommand(client: pg.Client): Promise<boolean> {
 /** Before PgBouncer 1.19 there is no SHOW STATE, and only a PAUSE reveals an existing pause. */
 async function isPaused(client: pg.Client): Promise<boolean> {
   try {
-    const { rows } = await queryWithDeadline(client, 'SHOW STATE', [], commandBoundMs);
+    const { rows } = await queryWithDeadline(client, 'SHOW STATE', [], commandTimeoutMs);
     return (rows as { key: string; value: string }[]).some(
       ({ key, value }) => key !== 'active' && value === 'yes',
     );
@@ -89,7 +89,7 @@ export function isStopped(conninfo: string): Promise<boolean> {
 /** No rows if it does not answer. */
 export async function show<Row>(conninfo: string, what: string): Promise<readonly Row[]> {
   const read = (client: pg.Client): Promise<pg.QueryResult> =>
-    queryWithDeadline(client, `SHOW ${what}`, [], commandBoundMs);
+    queryWithDeadline(client, `SHOW ${what}`, [], commandTimeoutMs);
   return (await withConsole(conninfo, 'pgkeeper', read).catch(() => ({ rows: [] }))).rows;
 }
 
@@ -104,8 +104,8 @@ export async function oldTransactions(conninfo: string, master: string, minAgeMs
     where pid = any($1::int[]) and state <> 'idle' and age >= $2::int * interval '1 ms' order by age desc limit 3`;
   const { rows } = await withClient(
     master,
-    { applicationName: 'pgkeeper pools', connectTimeoutMs: connectBoundMs },
-    (client) => queryWithDeadline(client, sql, [pids, Math.round(minAgeMs)], commandBoundMs),
+    { applicationName: 'pgkeeper pools', connectTimeoutMs },
+    (client) => queryWithDeadline(client, sql, [pids, Math.round(minAgeMs)], commandTimeoutMs),
   ).catch(() => ({ rows: [] }));
   return oneLine(rows.map(({ text }) => text).join('; '));
 }

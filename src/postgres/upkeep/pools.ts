@@ -11,7 +11,7 @@ import { maskedMessageOf } from '../../text/error-text.js';
 import { queryWithDeadline } from '../client/connect.js';
 import { classifyFailure } from '../client/failure.js';
 import {
-  commandBoundMs,
+  commandTimeoutMs,
   consoleText,
   examineConsole,
   isStopped,
@@ -29,7 +29,7 @@ const givenUpAfterMs = 600_000;
 /**
  * A PgBouncer that does not answer is reported after `toldAfterMs`, and then retried every `askedEveryMs`.
  */
-export interface Patience {
+export interface PoolTimeouts {
   readonly toldAfterMs: number;
   readonly askedEveryMs: number;
 }
@@ -43,13 +43,13 @@ export interface PoolsOptions {
   readonly isStopping?: () => boolean;
   readonly ownConninfo?: () => string;
   readonly warn?: (message: string) => void;
-  readonly patience?: Patience;
+  readonly timeouts?: PoolTimeouts;
 }
 
 export class PgBouncerPools implements Pools {
   readonly #options: PoolsOptions;
   readonly #emit: Emit;
-  readonly #patience: Patience;
+  readonly #timeouts: PoolTimeouts;
   /** The consoles that this worker paused. They are resumed even if the settings no longer list them. */
   #paused: readonly string[] = [];
   /** A later PAUSE or RESUME ends the attempts of an earlier one. */
@@ -61,7 +61,7 @@ export class PgBouncerPools implements Pools {
   constructor(options: PoolsOptions, emit: Emit) {
     this.#options = options;
     this.#emit = emit;
-    this.#patience = options.patience ?? { toldAfterMs: 10_000, askedEveryMs: 5000 };
+    this.#timeouts = options.timeouts ?? { toldAfterMs: 10_000, askedEveryMs: 5000 };
   }
 
   pause(deadlineMs: number): void {
@@ -128,7 +128,7 @@ export class PgBouncerPools implements Pools {
       const ours = consoles.filter((_, place) => outcomes[place]?.mayBePaused === true);
       this.#paused = [...this.#paused, ...ours];
       if (problems.length > 0) {
-        await this.#resumeAll(ours, this.#patience.toldAfterMs / 2, turn);
+        await this.#resumeAll(ours, this.#timeouts.toldAfterMs / 2, turn);
         problems.push(...(await this.#oldTransactions(ours, deadlineMs)));
       }
     }
@@ -165,7 +165,7 @@ export class PgBouncerPools implements Pools {
 
   async #resume(turn: number): Promise<void> {
     const consoles = [...new Set([...this.#options.consoles(), ...this.#paused])];
-    const found = await this.#resumeAll(consoles, this.#patience.toldAfterMs, turn);
+    const found = await this.#resumeAll(consoles, this.#timeouts.toldAfterMs, turn);
     const outcomes = [...found.values()];
     const problems = outcomes.filter(isProblem);
     this.#emit({
@@ -180,12 +180,12 @@ export class PgBouncerPools implements Pools {
   /** A PgBouncer that does not answer still counts as paused, and is retried in the background. */
   async #resumeAll(
     consoles: readonly string[],
-    boundMs: number,
+    timeoutMs: number,
     turn: number,
   ): Promise<ReadonlyMap<string, boolean | string>> {
     const found = new Map(
       await Promise.all(
-        consoles.map(async (conninfo) => [conninfo, await this.#resumeWithin(conninfo, boundMs)] as const),
+        consoles.map(async (conninfo) => [conninfo, await this.#resumeWithin(conninfo, timeoutMs)] as const),
       ),
     );
     const silent = consoles.filter((conninfo) => isProblem(found.get(conninfo)));
@@ -197,7 +197,7 @@ export class PgBouncerPools implements Pools {
   async #askOn(conninfo: string, turn: number): Promise<void> {
     const until = performance.now() + givenUpAfterMs;
     while (performance.now() < until) {
-      await delay(this.#patience.askedEveryMs, undefined, { ref: false });
+      await delay(this.#timeouts.askedEveryMs, undefined, { ref: false });
       await this.#readPassword();
       if (this.#turn !== turn) return;
       const outcome = await this.#resumeWithin(conninfo, 0);
@@ -209,14 +209,14 @@ export class PgBouncerPools implements Pools {
   }
 
   /** Returns whether PgBouncer was paused, or an error text. Tries at least once. */
-  async #resumeWithin(conninfo: string, boundMs: number): Promise<boolean | string> {
-    const until = performance.now() + boundMs;
+  async #resumeWithin(conninfo: string, timeoutMs: number): Promise<boolean | string> {
+    const until = performance.now() + timeoutMs;
     for (;;) {
       try {
         // after_command may have pointed PgBouncer at the new master. A pool of proxy-config always points at HAProxy.
         if (!isOwnPool(conninfo))
-          await this.#command(conninfo, 'RELOAD', commandBoundMs).catch(() => undefined);
-        await this.#command(conninfo, 'RESUME', commandBoundMs);
+          await this.#command(conninfo, 'RELOAD', commandTimeoutMs).catch(() => undefined);
+        await this.#command(conninfo, 'RESUME', commandTimeoutMs);
         return true;
       } catch (error) {
         const text = consoleText(error);

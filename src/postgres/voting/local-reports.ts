@@ -13,7 +13,7 @@ import type { SessionContext } from './session-context.js';
 import { renew } from './votes.js';
 
 /** The longest time for connecting, and then for writing. */
-const writeBoundMs = 30_000;
+const writeTimeoutMs = 30_000;
 const busy: Answer = { kind: 'busy' };
 
 /** Null if the server refused the connection. */
@@ -60,11 +60,11 @@ export class LocalReports {
     let client: pg.Client | null = null;
     let cancel = (): void => undefined;
     try {
-      const options = { applicationName: 'pgkeeper report', connectTimeoutMs: writeBoundMs };
+      const options = { applicationName: 'pgkeeper report', connectTimeoutMs: writeTimeoutMs };
       const opened = await openClient(conninfo, options);
       client = opened;
-      cancel = onDeadline(writeBoundMs, () => discardClient(opened));
-      await client.query(`set ${backstopFor(writeBoundMs)}`);
+      cancel = onDeadline(writeTimeoutMs, () => discardClient(opened));
+      await client.query(`set ${backstopFor(writeTimeoutMs)}`);
       const answer = await report({ client, ownName }, events, state, 'local');
       if (answer.kind === 'done') for (const record of events) this.#written.add(record);
       const error = answer.kind === 'busy' ? answer.detail : undefined;

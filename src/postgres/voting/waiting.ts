@@ -50,9 +50,9 @@ const flushedSql =
 
 export function waitingQueryOf(
   wait: Exclude<Awaited, { kind: 'writable' }>,
-  boundMs: number,
+  timeoutMs: number,
 ): pg.QueryConfig {
   if (wait.kind === 'streaming')
-    return { name: wait.kind, text: streamingSql, values: [wait.host, wait.port, boundMs] };
-  return { name: wait.kind, text: flushedSql, values: [formatLsn(wait.lsn), wait.count, boundMs] };
+    return { name: wait.kind, text: streamingSql, values: [wait.host, wait.port, timeoutMs] };
+  return { name: wait.kind, text: flushedSql, values: [formatLsn(wait.lsn), wait.count, timeoutMs] };
 }

@@ -11,7 +11,7 @@ import { archivePending } from './archive-pending.js';
 import { forgetPending, holdPendingFiles, pendingFiles, restoreReadyFiles } from './pending-wal.js';
 
 /** Short, because the node is out of the cluster meanwhile. The worker retries later with a longer limit. */
-const commandBoundMs = 20_000;
+const commandTimeoutMs = 20_000;
 
 /** Never throws: a server must start even if this fails. */
 export async function protectPendingWal(dataDirectory: string, limitBytes: number): Promise<void> {
@@ -65,6 +65,6 @@ export async function archiveUpToFork(request: BeforeRejoin): Promise<void> {
     segmentBytes,
     isRunning: false,
     hasArchiver: false,
-    deadlineMs: commandBoundMs,
+    deadlineMs: commandTimeoutMs,
   });
 }

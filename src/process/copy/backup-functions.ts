@@ -14,7 +14,7 @@ import type { FillOptions } from './fill-options.js';
 import { makeFolder } from './kept-files.js';
 
 const chunkBytes = 8 * 1024 * 1024;
-const connectBoundMs = 10_000;
+const connectTimeoutMs = 10_000;
 
 /** pg_basebackup skips these too: they are recreated at start, or matter only on the source. */
 const skippedContents: ReadonlySet<string> = new Set([
@@ -37,7 +37,7 @@ export async function copyThroughFunctions(
 ): Promise<void> {
   const client = await openClient(source, {
     applicationName: 'pgkeeper copy',
-    connectTimeoutMs: connectBoundMs,
+    connectTimeoutMs,
   });
   const abort = () => discardClient(client);
   options.signal?.addEventListener('abort', abort);

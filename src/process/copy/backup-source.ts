@@ -16,8 +16,8 @@ export interface BackupSource {
   readonly replaySettings: Readonly<Record<string, string>>;
 }
 
-const boundMs = 10_000;
-const session = { applicationName: 'pgkeeper copy', connectTimeoutMs: boundMs };
+const timeoutMs = 10_000;
+const session = { applicationName: 'pgkeeper copy', connectTimeoutMs: timeoutMs };
 
 const factsSql = `select pg_has_role('pg_read_all_stats', 'usage') as "seesStandbys",
   ${serverMajorSql} as major,
@@ -32,14 +32,14 @@ const librariesSql = `select setting as shared_preload_libraries from pg_setting
 
 export function readBackupSource(source: string): Promise<BackupSource> {
   return withClient(source, session, async (client) => {
-    const { rows } = await queryWithDeadline(client, factsSql, [], boundMs);
+    const { rows } = await queryWithDeadline(client, factsSql, [], timeoutMs);
     const { seesStandbys, ...facts } = rows[0] as BackupSource & { readonly seesStandbys: boolean };
     if (!seesStandbys)
       throw new Error('with clone_command, the role needs pg_monitor, to see when the copy has caught up');
     const found =
       facts.major < since.customResourceManagers
         ? []
-        : (await queryWithDeadline(client, librariesSql, [], boundMs)).rows;
+        : (await queryWithDeadline(client, librariesSql, [], timeoutMs)).rows;
     return { ...facts, replaySettings: { ...facts.replaySettings, ...(found[0] as object | undefined) } };
   });
 }
@@ -53,7 +53,7 @@ const filesSql = `select name, pg_read_binary_file(name) as content
  */
 export async function takeConfiguration(source: string, folder: string): Promise<void> {
   const { rows } = await withClient(source, session, (client) =>
-    queryWithDeadline(client, filesSql, [], boundMs).catch((error: unknown) => {
+    queryWithDeadline(client, filesSql, [], timeoutMs).catch((error: unknown) => {
       if (sqlStateOf(error) === '42501') return { rows: [] };
       throw error;
     }),

@@ -22,7 +22,7 @@ import { replayBackup } from './replay-backup.js';
 import { prepareBackup, refuseUnfitBackup } from './restored-backup.js';
 import { sourceHistory } from './timelines.js';
 
-const endBoundMs = 10_000;
+const endTimeoutMs = 10_000;
 
 export async function fillByCommand(
   options: FillOptions,
@@ -73,7 +73,7 @@ export async function endCloneCommand(folder: string): Promise<void> {
       // The process has exited.
     }
   }
-  await endAllProcesses(folder, endBoundMs);
+  await endAllProcesses(folder, endTimeoutMs);
 }
 
 /** The folders outside the copy to which the command may write. */

@@ -18,14 +18,14 @@ export interface CopySource {
   readonly bytes: number | null;
 }
 
-const connectBoundMs = 10_000;
+const connectTimeoutMs = 10_000;
 
 /**
  * Falls back to a replication connection, like the copy's, if the source has no free connection. Clients
  * whose commits wait for a standby may have taken them all, and only the copy can unblock those clients.
  */
 async function withRoom<T>(source: string, ask: (client: pg.Client) => Promise<T>): Promise<T> {
-  const options = { applicationName: 'pgkeeper copy', connectTimeoutMs: connectBoundMs };
+  const options = { applicationName: 'pgkeeper copy', connectTimeoutMs };
   try {
     return await withClient(source, options, ask);
   } catch (error) {
@@ -65,7 +65,7 @@ export async function tryStreaming({ source, binDirectory, slot }: FillOptions):
   if (!hasBaseBackup(binDirectory)) return;
   const options = {
     applicationName: 'pgkeeper copy',
-    connectTimeoutMs: connectBoundMs,
+    connectTimeoutMs,
     replication: true,
   } as const;
   await withClient(source, options, (files) =>

@@ -34,7 +34,7 @@ import {
   readUnfinished,
 } from './unfinished-data.js';
 
-const endBoundMs = 10_000;
+const endTimeoutMs = 10_000;
 
 /** For a symlink only the link is saved. Its target is left alone. */
 type KeptFile = Buffer | { readonly linkTo: string };
@@ -214,13 +214,13 @@ export async function settleDataDirectory(dataDirectory: string): Promise<void> 
   endOrphanedRewind(dataDirectory);
   // A server started on half rewound data may be a second master, under the source's node name.
   if (readUnfinished(dataDirectory) !== null && existsSync(dataDirectory))
-    await endAllProcesses(dataDirectory, endBoundMs);
+    await endAllProcesses(dataDirectory, endTimeoutMs);
   restoreFromAside(dataDirectory);
   // The server may start on its old data, and every copy of it would take this folder along.
   const inside = join(dataDirectory, insideCopy);
   if (!existsSync(inside)) return;
   endOrphans(inside);
-  await endAllProcesses(inside, endBoundMs);
+  await endAllProcesses(inside, endTimeoutMs);
   // The next copy removes what is left.
   await removeEntryAsync(inside).catch(() => undefined);
 }

@@ -26,7 +26,7 @@ interface User {
 
 /** The links that PostgreSQL's programs know and follow. */
 const expectedLinks = /^(pg_wal|pg_tblspc\/\d+)$/;
-const idBoundMs = 5000;
+const idTimeoutMs = 5000;
 
 /** A folder comes before its contents. `followsLinks`: also look behind all other links. */
 export async function oddFiles(dataDirectory: string, followsLinks = false): Promise<readonly OddFile[]> {
@@ -83,6 +83,6 @@ function kindOf(stats: Stats, user: User): OddFile['kind'] | null {
 
 async function ownerOf(dataDirectory: string): Promise<User> {
   const { uid, gid } = await stat(dataDirectory);
-  const id = await runProgram('id', ['-G', String(uid)], { deadlineMs: idBoundMs, readsAll: true });
+  const id = await runProgram('id', ['-G', String(uid)], { deadlineMs: idTimeoutMs, readsAll: true });
   return { uid, groups: [gid, ...(id.ok ? id.output.split(/\s+/).map(Number) : [])] };
 }

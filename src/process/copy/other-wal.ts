@@ -12,7 +12,7 @@ import { ownHistory, partingOf, sourceHistory } from './timelines.js';
 import { segmentName, writtenSegments } from './wal-files.js';
 import { walContents } from './wal-records.js';
 
-const boundMs = 10_000;
+const timeoutMs = 10_000;
 
 /** Reads the first file that exists. A promotion gives the segment with the fork a later timeline's name. */
 const bytesSql = `select bytes from unnest($1::text[]) as name,
@@ -43,9 +43,9 @@ export async function hasOtherWal(dataDirectory: string, source: string): Promis
       .filter((one) => one.timeline >= parting.timeline)
       .map((one) => segmentName(one.timeline, segment.start, segment.bytes))
       .reverse();
-    const options = { applicationName: 'pgkeeper rejoin', connectTimeoutMs: boundMs };
+    const options = { applicationName: 'pgkeeper rejoin', connectTimeoutMs: timeoutMs };
     const { rows } = await withClient(source, options, (client) =>
-      queryWithDeadline(client, bytesSql, [names, offset, length], boundMs),
+      queryWithDeadline(client, bytesSql, [names, offset, length], timeoutMs),
     );
     const theirs = (rows[0] as { readonly bytes: Buffer } | undefined)?.bytes;
     return theirs !== undefined && !theirs.equals(bytesAt(segment.path, offset, length));

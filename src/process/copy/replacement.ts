@@ -50,7 +50,7 @@ export interface ReplacementPlan {
   readonly tablespaces: readonly string[];
 }
 
-const programBoundMs = 30_000;
+const programTimeoutMs = 30_000;
 
 /** Throws the reason why no copy can replace the data. The server may be running, and its data do not change. */
 export async function planReplacement(request: Replacement): Promise<ReplacementPlan> {
@@ -137,7 +137,7 @@ async function refuseUnfitPlaces(
   places: ReadonlyMap<string, string>,
 ): Promise<void> {
   for (const place of [...places.values(), walPlaceOf(dataDirectory) ?? dataDirectory]) {
-    const options = { deadlineMs: programBoundMs, asOwnerOf: dataDirectory };
+    const options = { deadlineMs: programTimeoutMs, asOwnerOf: dataDirectory };
     const test = ['-c', 'test -d "$0" && test -w "$0"', nearestExisting(place)];
     if (!(await runProgram('sh', test, options)).ok)
       throw new Error(
@@ -157,10 +157,10 @@ async function refuseUnfitProgram(
   if (!hasBaseBackup(binDirectory)) return;
   const program = join(binDirectory, 'pg_basebackup');
   const result = await runProgram(program, ['--version'], {
-    deadlineMs: programBoundMs,
+    deadlineMs: programTimeoutMs,
     asOwnerOf: dataDirectory,
   });
-  if (!result.ok) throw new Error(describeFailure(program, result, programBoundMs));
+  if (!result.ok) throw new Error(describeFailure(program, result, programTimeoutMs));
   const own = Number(/\(PostgreSQL\) (\d+)/.exec(result.output)?.[1]);
   if (own < major) throw new Error(`${program} is of PostgreSQL ${own}, and the source runs ${major}`);
 }

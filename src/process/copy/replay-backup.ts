@@ -36,11 +36,11 @@ export interface Replay extends FillOptions {
 
 const subject = 'the backup that clone_command restored';
 const pollMs = 250;
-const askBoundMs = 10_000;
+const askTimeoutMs = 10_000;
 /** Replay is given up after this time without progress, if the server keeps logging errors. */
-const failingBoundMs = 30_000;
+const failingTimeoutMs = 30_000;
 /** The same without errors. Syncing a large data directory at the start can take minutes. */
-const silentBoundMs = 30 * 60_000;
+const silentTimeoutMs = 30 * 60_000;
 
 export async function replayBackup(folder: string, replay: Replay): Promise<void> {
   const autoConf = join(folder, 'postgresql.auto.conf');
@@ -123,8 +123,8 @@ async function untilCaughtUp({ server, folder, name, errors }: Replaying, replay
       if (replay.signal?.aborted === true) throw new Error('the copy was interrupted');
       if (server.hasEnded) throw failure('cannot be recovered');
       const { rows } = await session
-        .run(replay.source, askBoundMs, (client) =>
-          queryWithDeadline(client, positionSql, values, askBoundMs),
+        .run(replay.source, askTimeoutMs, (client) =>
+          queryWithDeadline(client, positionSql, values, askTimeoutMs),
         )
         .catch(() => ({ rows: [] }));
       const position = rows[0] as Position | undefined;
@@ -137,8 +137,9 @@ async function untilCaughtUp({ server, folder, name, errors }: Replaying, replay
           at: performance.now(),
           errors: errors.count,
         };
-      const boundMs = errors.count - last.errors >= 3 ? (replay.silentMs ?? failingBoundMs) : silentBoundMs;
-      if (performance.now() - last.at > boundMs)
+      const timeoutMs =
+        errors.count - last.errors >= 3 ? (replay.silentMs ?? failingTimeoutMs) : silentTimeoutMs;
+      if (performance.now() - last.at > timeoutMs)
         throw failure('cannot catch up with the source; WAL is missing, or belongs to another history');
     }
   } finally {

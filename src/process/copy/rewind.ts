@@ -122,7 +122,7 @@ async function rewindUnlocked(request: RewindRequest): Promise<Ran> {
   return outcome.kind === 'rewound' ? { ...outcome, lostLogs } : outcome;
 }
 
-const pipeBoundMs = 10_000;
+const pipeTimeoutMs = 10_000;
 
 /**
  * Makes standby.signal a named pipe, which pg_rewind ignores and PostgreSQL accepts. Returns false if that
@@ -134,7 +134,7 @@ const pipeBoundMs = 10_000;
 async function makePipe(path: string): Promise<boolean> {
   const temporary = `${path}.pgkeeper`;
   removeEntry(temporary);
-  const options = { deadlineMs: pipeBoundMs, asOwnerOf: dirname(path) };
+  const options = { deadlineMs: pipeTimeoutMs, asOwnerOf: dirname(path) };
   const { ok } = await runProgram('mkfifo', ['-m', '600', temporary], options);
   if (ok) moveEntry(temporary, path);
   return ok;
@@ -144,7 +144,7 @@ async function makePipe(path: string): Promise<boolean> {
  * Limits pg_rewind's search for the fork, up to its first change, because a restore_command may hang there.
  * The source is watched throughout.
  */
-const searchBoundMs = 6 * 3_600_000;
+const searchTimeoutMs = 6 * 3_600_000;
 
 type Ran =
   | Exclude<RewindOutcome, { kind: 'failed' }>
@@ -208,7 +208,7 @@ async function runWith(
   removeEntry(folder);
   const isChanged = () => existsSync(folder);
   const search = new AbortController();
-  const timer = setTimeout(() => isChanged() || search.abort(), searchBoundMs);
+  const timer = setTimeout(() => isChanged() || search.abort(), searchTimeoutMs);
   try {
     const result = await whileAnswering(request, async (signal) => {
       const ran = await runProgram(program, args, {

@@ -11,10 +11,10 @@ import type { FillOptions } from './fill-options.js';
 import { whileAnswering } from './source-watch.js';
 
 const session = { applicationName: 'pgkeeper copy', connectTimeoutMs: 10_000 };
-const lookBoundMs = 60_000;
+const lookTimeoutMs = 60_000;
 
 /** Reads one byte of each file that a copy takes. An empty file may be a pipe, and is not opened. */
-const readFilesSql = `set statement_timeout = ${lookBoundMs};
+const readFilesSql = `set statement_timeout = ${lookTimeoutMs};
   with recursive files(path) as (
     select name from pg_ls_dir('.', true, false) name where name <> 'pg_wal'
     union all
@@ -45,7 +45,7 @@ export async function refuseUnreadableSource(
     await whileAnswering(options, async (signal) => {
       try {
         await withClient(options.source, session, async (client) => {
-          const ask = (text: string) => queryWithDeadline(client, text, [], 2 * lookBoundMs);
+          const ask = (text: string) => queryWithDeadline(client, text, [], 2 * lookTimeoutMs);
           if (major >= since.backupTargets || !isStreamed || (await ask(mayLookSql)).rows.length > 0)
             await ask(readFilesSql);
         });
@@ -73,7 +73,7 @@ async function tryBackup(
   const args = ['--target', 'blackhole', '-X', 'fetch', '-c', 'fast', '--no-password'];
   const result = await withClient(source, session, async (client) => {
     // Without a free slot, wal_keep_size may be enough.
-    const attempt = (sql: string) => queryWithDeadline(client, sql, [], lookBoundMs).catch(() => null);
+    const attempt = (sql: string) => queryWithDeadline(client, sql, [], lookTimeoutMs).catch(() => null);
     await attempt(keepWalSql);
     return withProgramAccess(source, dataDirectory, ({ conninfo, environment }) =>
       runProgram(join(binDirectory, 'pg_basebackup'), [...args, '-d', conninfo], {

@@ -6,7 +6,7 @@ import { classifyFailure } from '../../postgres/client/failure.js';
 import { messageOf } from '../../text/error-text.js';
 import { postgresFolders } from './data-layout.js';
 
-const askBoundMs = 10_000;
+const askTimeoutMs = 10_000;
 
 /** Returns why the server cannot be the source, or null if it can. */
 export async function unfitness(source: string): Promise<string | null> {
@@ -14,7 +14,7 @@ export async function unfitness(source: string): Promise<string | null> {
     source,
     {
       applicationName: 'pgkeeper rejoin',
-      connectTimeoutMs: askBoundMs,
+      connectTimeoutMs: askTimeoutMs,
       // pg_rewind needs an ordinary connection.
       whenFull: 'fail',
     },
@@ -23,11 +23,11 @@ export async function unfitness(source: string): Promise<string | null> {
         client,
         `select current_setting('full_page_writes') as full_page_writes`,
         [],
-        askBoundMs,
+        askTimeoutMs,
       );
       if ((rows[0] as { readonly full_page_writes: string }).full_page_writes !== 'on')
         return 'full_page_writes is off on the master, and pg_rewind needs it';
-      const ask: Ask = (text) => queryWithDeadline(client, text, [], askBoundMs);
+      const ask: Ask = (text) => queryWithDeadline(client, text, [], askTimeoutMs);
       return (await settleTimeline(ask)) ?? (await unreadableFile(ask));
     },
   );
@@ -39,11 +39,11 @@ export async function unfitness(source: string): Promise<string | null> {
  * no rewind needs it now.
  */
 export async function hastenCheckpoint(source: string): Promise<void> {
-  const options = { applicationName: 'pgkeeper rejoin', connectTimeoutMs: askBoundMs };
+  const options = { applicationName: 'pgkeeper rejoin', connectTimeoutMs: askTimeoutMs };
   await withClient(source, options, async (client) => {
-    const ask: Ask = (text) => queryWithDeadline(client, text, [], askBoundMs);
+    const ask: Ask = (text) => queryWithDeadline(client, text, [], askTimeoutMs);
     const { rows } = await ask(`select where ${serverMajorSql} < ${since.rewindWithoutCheckpoint}`);
-    if (rows.length > 0) await settleTimeline(ask, { boundMs: 0, pauseMs: 0 });
+    if (rows.length > 0) await settleTimeline(ask, { timeoutMs: 0, pauseMs: 0 });
   }).catch(() => undefined);
 }
 
@@ -64,7 +64,7 @@ const readFilesSql = `with recursive files(path) as (
 /** pg_rewind finds an unreadable file only after it has begun to change the data, which are lost then. */
 async function unreadableFile(ask: Ask): Promise<string | null> {
   try {
-    await ask(`set statement_timeout = ${askBoundMs / 2}`);
+    await ask(`set statement_timeout = ${askTimeoutMs / 2}`);
     await ask(readFilesSql);
     return null;
   } catch (error) {
@@ -76,7 +76,7 @@ async function unreadableFile(ask: Ask): Promise<string | null> {
 /**
  * By default a checkpoint is done within 5 min, even a spread one. Much memory and slow disks take longer.
  */
-const checkpointBounds = { boundMs: 30 * 60_000, pauseMs: 500 };
+const checkpointTimeouts = { timeoutMs: 30 * 60_000, pauseMs: 500 };
 
 /**
  * Requests a checkpoint and waits for it. pg_rewind reads the source's timeline from pg_control, which shows
@@ -85,7 +85,7 @@ const checkpointBounds = { boundMs: 30 * 60_000, pauseMs: 500 };
  */
 export async function settleTimeline(
   ask: Ask,
-  { boundMs, pauseMs } = checkpointBounds,
+  { timeoutMs, pauseMs } = checkpointTimeouts,
 ): Promise<string | null> {
   const isSettled = async () => {
     const { rows } = await ask(
@@ -93,11 +93,11 @@ export async function settleTimeline(
     );
     return (rows[0] as { readonly settled: boolean } | undefined)?.settled === true;
   };
-  const until = performance.now() + boundMs;
+  const until = performance.now() + timeoutMs;
   let mayAsk = true;
   if (await isSettled()) return null;
   try {
-    await ask(`set statement_timeout = ${askBoundMs / 2}`);
+    await ask(`set statement_timeout = ${askTimeoutMs / 2}`);
     await ask('checkpoint');
   } catch (error) {
     const { kind } = classifyFailure(error);
@@ -105,7 +105,7 @@ export async function settleTimeline(
     mayAsk = kind !== 'privilege';
   }
   if (await pollUntil({ everyMs: pauseMs, timeoutMs: until - performance.now() }, isSettled)) return null;
-  const what = `the master has written no checkpoint since its promotion, in ${Math.round(boundMs / 60_000)} min`;
+  const what = `the master has written no checkpoint since its promotion, in ${Math.round(timeoutMs / 60_000)} min`;
   if (mayAsk) throw new Error(what);
   return `${what}; grant pg_checkpoint to the role`;
 }

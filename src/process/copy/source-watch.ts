@@ -11,9 +11,9 @@ import { classifyFailure, speaksProtocol } from '../../postgres/client/failure.j
 import { findMaster, type KnownNode } from '../known-nodes.js';
 
 const pauseMs = 1000;
-const askBoundMs = 5000;
+const askTimeoutMs = 5000;
 /** A source that nobody has replaced may only be cut off for a while, and a copy may have taken hours. */
-const silenceBoundMs = 30_000;
+const silenceTimeoutMs = 30_000;
 
 export interface WatchOptions {
   readonly source: string;
@@ -39,11 +39,11 @@ interface Answer {
 
 /** Null if the source is silent. */
 async function ask(source: string, readsState: boolean): Promise<Answer | null> {
-  const options = { applicationName: 'pgkeeper copy', connectTimeoutMs: askBoundMs };
+  const options = { applicationName: 'pgkeeper copy', connectTimeoutMs: askTimeoutMs };
   try {
     return await withClient(source, options, async (client) => {
       const sql = 'select extract(epoch from pg_postmaster_start_time())::text as started_at';
-      const { rows } = await queryWithDeadline(client, sql, [], askBoundMs);
+      const { rows } = await queryWithDeadline(client, sql, [], askTimeoutMs);
       const startedAt = (rows[0] as { readonly started_at: string }).started_at;
       return { startedAt, leadership: readsState ? await leadershipOn(client) : null };
     });
@@ -58,7 +58,7 @@ function leadershipOn(client: pg.Client): Promise<Leadership | null> {
     client,
     'select master, epoch::float8 from pgkeeper.cluster_state',
     [],
-    askBoundMs,
+    askTimeoutMs,
   ).then(
     ({ rows }) => (rows[0] as Leadership | undefined) ?? null,
     () => null,
@@ -75,7 +75,7 @@ function successorOf({ master, epoch }: Leadership, nodes: readonly KnownNode[])
 
 /** Resolves with the reason once the source is lost. Rejects when `ended` is aborted. */
 async function untilLost(options: WatchOptions, first: Answer | null, ended: AbortSignal): Promise<string> {
-  const { source, nodes = [], silentMs = silenceBoundMs, survivesRestart = false } = options;
+  const { source, nodes = [], silentMs = silenceTimeoutMs, survivesRestart = false } = options;
   const leadership = first?.leadership ?? null;
   let startedAt = first?.startedAt ?? null;
   let answeredAt = performance.now();

@@ -21,7 +21,7 @@ export interface SourceHistory extends History {
   readonly files: ReadonlyMap<number, string>;
 }
 
-const boundMs = 10_000;
+const timeoutMs = 10_000;
 
 export function ownHistory(dataDirectory: string, timeline: number): History {
   if (timeline === 1) return { timeline, past: [] };
@@ -35,11 +35,11 @@ export async function sourceHistory(source: string): Promise<SourceHistory> {
     source,
     {
       applicationName: 'pgkeeper rejoin',
-      connectTimeoutMs: boundMs,
+      connectTimeoutMs: timeoutMs,
       replication: true,
     },
     async (client) => {
-      const { rows } = await queryWithDeadline(client, 'IDENTIFY_SYSTEM', [], boundMs);
+      const { rows } = await queryWithDeadline(client, 'IDENTIFY_SYSTEM', [], timeoutMs);
       const row = rows[0] as {
         readonly systemid: string;
         readonly timeline: number;
@@ -48,7 +48,7 @@ export async function sourceHistory(source: string): Promise<SourceHistory> {
       const timeline = Number(row.timeline);
       const known = { systemIdentifier: row.systemid, timeline, position: parseLsn(row.xlogpos) };
       if (timeline === 1) return { ...known, past: [], files: new Map() };
-      const found = await queryWithDeadline(client, `TIMELINE_HISTORY ${timeline}`, [], boundMs);
+      const found = await queryWithDeadline(client, `TIMELINE_HISTORY ${timeline}`, [], timeoutMs);
       const content = (found.rows[0] as { readonly content: unknown } | undefined)?.content;
       const text = String(content);
       return { ...known, past: parseHistory(text), files: historyFilesOf(timeline, text) };

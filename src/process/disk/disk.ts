@@ -65,10 +65,10 @@ export class Disk {
     return running === undefined ? 0 : performance.now() - running.startedAt;
   }
 
-  /** Whether a test write ends within `boundMs` of its start. A write that fails has ended, too. */
-  responds(place: DiskPlace, boundMs: number): Promise<boolean> {
+  /** Whether a test write ends within `timeoutMs` of its start. A write that fails has ended, too. */
+  responds(place: DiskPlace, timeoutMs: number): Promise<boolean> {
     const { done } = this.write(place);
-    const leftMs = Math.max(0, boundMs - this.waitingMs(place));
+    const leftMs = Math.max(0, timeoutMs - this.waitingMs(place));
     // After a delay of this process, timers run before the end of the write is noticed.
     const late = delay(leftMs, undefined, { ref: false }).then(() => nextTurn(false));
     return Promise.race([done.then(() => true), late]);

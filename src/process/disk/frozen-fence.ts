@@ -4,9 +4,9 @@ import { killServer } from '../kill.js';
 import type { Disk } from './disk.js';
 
 /** How long fencing waits for the data directory. After that, the fence files are written later. */
-export const markBoundMs = 1000;
+export const markTimeoutMs = 1000;
 const killEveryMs = 250;
-const killBoundMs = 1000;
+const killTimeoutMs = 1000;
 
 /**
  * Calls `mark` as soon as the data directory accepts writes. A server that a supervisor starts before that
@@ -14,7 +14,7 @@ const killBoundMs = 1000;
  * postmaster.pid.
  */
 export async function markAfterThaw(disk: Disk, mark: () => void): Promise<void> {
-  const kill = () => killServer(disk.dataDirectory, killBoundMs).catch(() => false);
+  const kill = () => killServer(disk.dataDirectory, killTimeoutMs).catch(() => false);
   const thawed = disk.write('data').done.then(() => true);
   do await kill();
   while (!(await Promise.race([thawed, delay(killEveryMs, false)])));

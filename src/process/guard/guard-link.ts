@@ -27,8 +27,8 @@ export interface GuardLinkOptions {
 const retryMs = 250;
 /** Delays a guard that is not needed yet, so that a server start or a recent failover gets the CPU first. */
 const aheadMs = 1500;
-const startBoundMs = 5000;
-const endBoundMs = 500;
+const startTimeoutMs = 5000;
+const endTimeoutMs = 500;
 /** A deadline that is nearer than this is extended at once. */
 const urgentMs = 2000;
 
@@ -97,7 +97,7 @@ export class GuardLink implements Guard {
       socket.once('close', () => resolve());
       if (stays) socket.end();
       else socket.end(this.#encoded({ kind: 'stand-down' }));
-      setTimeout(resolve, endBoundMs);
+      setTimeout(resolve, endTimeoutMs);
     });
   }
 
@@ -177,14 +177,14 @@ export class GuardLink implements Guard {
       return this.#readMeeting();
     } catch (error) {
       this.#options.log(`the guard cannot be reached: ${messageOf(error)}`);
-      this.#timer = setTimeout(() => this.#connect(), startBoundMs);
+      this.#timer = setTimeout(() => this.#connect(), startTimeoutMs);
       return null;
     }
   }
 
   #start(order: GuardOrder): void {
     const now = performance.now();
-    if (now - this.#startedAt < startBoundMs) return;
+    if (now - this.#startedAt < startTimeoutMs) return;
     this.#startedAt = now;
     const [program, ...args] = this.#options.command;
     try {
@@ -224,7 +224,7 @@ export class GuardLink implements Guard {
     if (this.#ended || this.#missed || this.#socket !== null || this.#last?.kind !== 'end-at') return;
     this.#missed = true;
     this.#options.log(
-      `this master has no guard: ${why}; retrying every ${startBoundMs / 1000} s. If the worker is killed or hangs, nothing will stop its server`,
+      `this master has no guard: ${why}; retrying every ${startTimeoutMs / 1000} s. If the worker is killed or hangs, nothing will stop its server`,
     );
   }
 

@@ -5,7 +5,7 @@
 import { connect } from 'node:net';
 import { encodeOrder, guardMeeting } from './guard-protocol.js';
 
-const boundMs = 1000;
+const timeoutMs = 1000;
 
 /** Also resolves if there is no guard. */
 export function standDownGuard(dataDirectory: string): Promise<void> {
@@ -18,7 +18,7 @@ export function standDownGuard(dataDirectory: string): Promise<void> {
       socket.destroy();
       resolve();
     };
-    const timer = setTimeout(done, boundMs);
+    const timer = setTimeout(done, timeoutMs);
     socket.once('error', done);
     socket.once('close', done);
     socket.once('connect', () => {

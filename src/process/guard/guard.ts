@@ -11,7 +11,7 @@ import { holdNames } from '../../core/model/types.js';
 import { listenOnAll } from '../abstract-socket.js';
 import { tryToCreateFileInThread } from '../configuration-change.js';
 import { Disk } from '../disk/disk.js';
-import { markAfterThaw, markBoundMs } from '../disk/frozen-fence.js';
+import { markAfterThaw, markTimeoutMs } from '../disk/frozen-fence.js';
 import { writeFence } from '../fence-files.js';
 import { HeldDirectory } from '../held-directory.js';
 import { killServer, suspendServer } from '../kill.js';
@@ -20,8 +20,8 @@ import { decodeOrder, type GuardMessage, guardMeeting } from './guard-protocol.j
 
 /** The deadline is checked this often, because a timer fires late after the host was suspended. */
 const pollMs = 1000;
-const endBoundMs = 10_000;
-const signalBoundMs = 100;
+const endTimeoutMs = 10_000;
+const signalTimeoutMs = 100;
 const markTries = 600;
 
 export interface GuardOptions {
@@ -161,8 +161,8 @@ class ServerGuard {
     suspendServer(this.#path());
     // Create standby.signal next, so that a supervisor cannot restart the server as a master. The kill must
     // not wait for a disk or for a reader of the log. The fence is made durable afterwards, with retries.
-    await tryToCreateFileInThread(join(this.#path(), 'standby.signal'), signalBoundMs);
-    const end = () => this.#endsProcesses(() => killServer(this.#path(), endBoundMs));
+    await tryToCreateFileInThread(join(this.#path(), 'standby.signal'), signalTimeoutMs);
+    const end = () => this.#endsProcesses(() => killServer(this.#path(), endTimeoutMs));
     let isEnded = end();
     log(
       'guard-ends-server',
@@ -185,7 +185,7 @@ class ServerGuard {
     const mark = () => {
       isMarked = marked();
     };
-    if (!(await disk.responds('data', markBoundMs))) await markAfterThaw(disk, mark);
+    if (!(await disk.responds('data', markTimeoutMs))) await markAfterThaw(disk, mark);
     for (let tries = 0; !isMarked && !marked() && tries < markTries; tries++) await delay(pollMs);
     log('guard-ended-server', 'the server was killed; it can restart only as a standby');
     this.#leave();

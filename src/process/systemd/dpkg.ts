@@ -7,7 +7,7 @@ import { runProgram } from '../run-command.js';
 import { textOf } from '../text-of.js';
 
 const lockFiles = ['/var/lib/dpkg/lock', '/var/lib/dpkg/lock-frontend'];
-const answerBoundMs = 5000;
+const answerTimeoutMs = 5000;
 
 function dpkgRuns(): boolean {
   const locks = textOf('/proc/locks');
@@ -19,6 +19,6 @@ export async function isBeingReplaced(binDirectory: string | undefined): Promise
   const major = /^\/usr\/lib\/postgresql\/(\d+)\/bin$/.exec(binDirectory ?? '')?.[1];
   if (major === undefined || !dpkgRuns()) return false;
   const args = ['--show', `--showformat=\${db:Status-Status}`, `postgresql-${major}`];
-  const { output } = await runProgram('dpkg-query', args, { deadlineMs: answerBoundMs, readsAll: true });
+  const { output } = await runProgram('dpkg-query', args, { deadlineMs: answerTimeoutMs, readsAll: true });
   return /^(half-installed|unpacked|half-configured)$/.test(output);
 }

@@ -22,11 +22,11 @@ import {
 const readyPollMs = 20;
 const stoppedPollMs = 200;
 /** A unit of Type=simple counts as started before its process has become the postmaster. */
-const appearBoundMs = 2000;
+const appearTimeoutMs = 2000;
 /** A start by root brings the socket back first. The postmaster follows within this time. */
-const rootStartBoundMs = 5000;
+const rootStartTimeoutMs = 5000;
 /** Debian's start job probes the server for 2 s, or for 6 s if it rejects the probe. */
-const startJobBoundMs = 10_000;
+const startJobTimeoutMs = 10_000;
 
 export interface ServerUnitOptions {
   readonly dataDirectory: () => string;
@@ -121,7 +121,7 @@ export class ServerUnit {
   /** Waits while root keeps the unit stopped. Returns true if the server runs by then. */
   async untilStartedByRoot(): Promise<boolean> {
     while ((await this.keptStopped()) !== null && !(await this.#runs())) await delay(stoppedPollMs);
-    const until = performance.now() + rootStartBoundMs;
+    const until = performance.now() + rootStartTimeoutMs;
     while (!(await this.#runs())) {
       if ((await this.keptStopped()) !== null) return this.untilStartedByRoot();
       if (performance.now() > until) return false;
@@ -138,7 +138,10 @@ export class ServerUnit {
   async #untilStartJobEnds({ startedMark }: InstalledUnit): Promise<void> {
     const running = await runningPostmaster(this.#options.dataDirectory());
     if (running === null || this.isOutside(running.pid)) return;
-    const leftMs = Math.min(startJobBoundMs, Number(running.startedAt) * 1000 + startJobBoundMs - Date.now());
+    const leftMs = Math.min(
+      startJobTimeoutMs,
+      Number(running.startedAt) * 1000 + startJobTimeoutMs - Date.now(),
+    );
     await pollUntil(
       { everyMs: readyPollMs, timeoutMs: leftMs },
       () => existsSync(startedMark) || this.hasStopJob(),
@@ -168,24 +171,24 @@ export class ServerUnit {
   }
 
   /**
-   * Returns null once the server accepts connections, or if it still replays WAL after `boundMs`. Otherwise
+   * Returns null once the server accepts connections, or if it still replays WAL after `timeoutMs`. Otherwise
    * returns the reason. It does not wait for the end of the start job, which takes 2 s longer on Debian.
    */
-  async start(boundMs: number): Promise<string | null> {
+  async start(timeoutMs: number): Promise<string | null> {
     const unit = this.#unit;
     if (unit === null) return 'the server has no unit';
     const data = this.#options.dataDirectory();
     const job = { output: '', endedAt: Number.POSITIVE_INFINITY };
-    void (this.hasStopJob() ? startAsRoot(unit, boundMs) : startBySocket(unit)).then((output) => {
+    void (this.hasStopJob() ? startAsRoot(unit, timeoutMs) : startBySocket(unit)).then((output) => {
       Object.assign(job, { output, endedAt: performance.now() });
     });
-    const until = performance.now() + boundMs;
+    const until = performance.now() + timeoutMs;
     for (let hasRun = false; ; await delay(readyPollMs)) {
       const runs = await this.#runs();
       if (runs && hasFinishedStartup(data)) return null;
       hasRun ||= runs;
       const now = performance.now();
-      if (now < until && (runs || (!hasRun && now < job.endedAt + appearBoundMs))) continue;
+      if (now < until && (runs || (!hasRun && now < job.endedAt + appearTimeoutMs))) continue;
       if (hasServerProcess(data)) return null;
       const detail = job.output.trim().split('\n').join(' | ');
       return `starting ${unit.name}: ${detail || `the server does not run; see journalctl -u ${unit.name}`}`;

@@ -6,7 +6,7 @@
 import { spawn } from 'node:child_process';
 
 /** systemd-notify waits up to 5 s until its message was read. */
-const messageBoundMs = 10_000;
+const messageTimeoutMs = 10_000;
 /** An election passes through several states within 200 ms, and none of them is worth a process. */
 const statusPauseMs = 1000;
 
@@ -165,7 +165,7 @@ function notify(socket: string, assignments: readonly string[]): Promise<Failure
       const child = spawn('systemd-notify', assignments, {
         stdio: 'ignore',
         env: { PATH: process.env['PATH'], NOTIFY_SOCKET: socket },
-        timeout: messageBoundMs,
+        timeout: messageTimeoutMs,
         killSignal: 'SIGKILL',
       });
       child.once('error', failed);

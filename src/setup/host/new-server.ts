@@ -20,7 +20,7 @@ export interface NewServerOptions {
 
 const building = 'pgkeeper-initdb';
 const built = 'pgkeeper-initdb-done';
-const initdbBoundMs = 600_000;
+const initdbTimeoutMs = 600_000;
 
 /** True if the directory has nothing but what an interrupted initdb left. */
 export function isVacant(dataDirectory: string): boolean {
@@ -65,9 +65,9 @@ export async function createServer(
     ...encoding,
     ...initdbArguments,
   ];
-  const options = { deadlineMs: initdbBoundMs, asOwnerOf: dataDirectory };
+  const options = { deadlineMs: initdbTimeoutMs, asOwnerOf: dataDirectory };
   const result = await runProgram(join(binDirectory, 'initdb'), args, options);
-  if (!result.ok) throw new Error(describeFailure('initdb', result, initdbBoundMs));
+  if (!result.ok) throw new Error(describeFailure('initdb', result, initdbTimeoutMs));
   await configure(folder);
   // An earlier node in this place may have left these beside the directory. A worker would replace the new data.
   clearUnfinished(dataDirectory);

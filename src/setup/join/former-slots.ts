@@ -56,7 +56,7 @@ export function formerSlotSteps(ready: PreparedJoin, options: JoinOptions): read
 }
 
 /** The master's worker makes a node's slot within this time, unless manage_slots is off. */
-const newSlotBoundMs = 15_000;
+const newSlotTimeoutMs = 15_000;
 
 /** The new slot begins at the last checkpoint. A standby that is further behind still needs the old one. */
 async function untilWalIsKept(client: pg.Client, { server }: PreparedJoin, name: string): Promise<void> {
@@ -65,7 +65,7 @@ async function untilWalIsKept(client: pg.Client, { server }: PreparedJoin, name:
       exists (select from pg_stat_activity where application_name like 'pgk master:%') as "hasWorker"
     from (select) one left join pg_replication_slots s on s.slot_name = $1
       left join pg_stat_replication r on r.application_name = $2`;
-  const until = performance.now() + newSlotBoundMs;
+  const until = performance.now() + newSlotTimeoutMs;
   const isSafe = await pollUntil(
     { progress: () => replayOf(server.dataDirectory), timeoutMs: server.timeoutMs, everyMs: 100 },
     async () => {

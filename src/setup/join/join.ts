@@ -264,7 +264,7 @@ async function untilItCounts(
   const isSettled = ({ auto, names, members }: Members): boolean =>
     !parseSetting(settingsTable.autoSync, auto) ||
     (members.includes(name) && names !== holdNames && names.includes(name));
-  const polling = { everyMs: 100, timeoutMs: outcome.voting ? syncBoundMs : 0 };
+  const polling = { everyMs: 100, timeoutMs: outcome.voting ? syncTimeoutMs : 0 };
   const { voters, names, quorum, listen } = await readUntil(polling, read, isSettled);
   outcome.hasListener = parseSetting(settingsTable.httpListen, listen) !== null;
   outcome.isStrict = parseSetting(settingsTable.quorum, quorum) === 'strict';
@@ -273,7 +273,7 @@ async function untilItCounts(
 }
 
 /** The worker reads the desired synchronous_standby_names every 5 s. */
-const syncBoundMs = 15_000;
+const syncTimeoutMs = 15_000;
 
 function twoNodesText(isStrict: boolean): string {
   const thirdVoter = `Join a third node, or let any other PostgreSQL server vote as a witness:

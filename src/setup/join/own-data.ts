@@ -15,7 +15,7 @@ import { CommandFailure } from '../../terminal/exit-codes.js';
 import type { PreparedJoin } from './preparation.js';
 import { withPassword } from './source.js';
 
-const boundMs = 10_000;
+const timeoutMs = 10_000;
 
 /** Adds a code to the error if the data are proved to be its cause. */
 export async function blameOwnData(error: unknown, ready: PreparedJoin): Promise<unknown> {
@@ -43,13 +43,13 @@ function whyNeverStreams({ server, conninfo, source, origin }: PreparedJoin): Pr
 }
 
 async function compare(dataDirectory: string, own: string, master: string): Promise<string | null> {
-  const session = { applicationName: 'pgkeeper', connectTimeoutMs: boundMs };
+  const session = { applicationName: 'pgkeeper', connectTimeoutMs: timeoutMs };
   const { receiver, replayed } = await withClient(own, session, async (client) => {
     const { rows } = await queryWithDeadline(
       client,
       'select pg_last_wal_replay_lsn()::text as lsn',
       [],
-      boundMs,
+      timeoutMs,
     );
     return {
       receiver: await readReceiver(client),

@@ -18,7 +18,7 @@ import type { SetupOptions } from '../host/options.js';
 import { replayOf } from '../standby/streaming.js';
 import { runningUnit, type Services, systemctl, unitProperty } from '../units/services.js';
 
-const stopBoundMs = 3_600_000;
+const stopTimeoutMs = 3_600_000;
 
 export interface LocalServer {
   readonly dataDirectory: string;
@@ -107,7 +107,7 @@ export async function stopServer(server: LocalServer): Promise<string | null> {
   const unit = await runningUnit(server.dataDirectory);
   await learnLogFile(server.dataDirectory);
   // Stop the server before its unit, or a running worker would hand over.
-  await controlOf(server).stop('fast', stopBoundMs);
+  await controlOf(server).stop('fast', stopTimeoutMs);
   if (unit !== null) await systemctl('stop', unit);
   return unit;
 }

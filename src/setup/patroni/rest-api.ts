@@ -8,7 +8,7 @@ import { isSection, type Section, textAt } from '../../process/managers/patroni-
 import { parseBoolean } from '../../text/setting-values.js';
 
 /** Patroni waits up to retry_timeout for its DCS, which is 10 s by default. */
-const answerBoundMs = 15_000;
+const answerTimeoutMs = 15_000;
 
 export interface Address {
   readonly host: string;
@@ -56,7 +56,7 @@ export class RestApi {
       ...(body === undefined ? {} : { method: 'PATCH', auth: this.#login() }),
       path,
       agent: false,
-      signal: AbortSignal.timeout(answerBoundMs),
+      signal: AbortSignal.timeout(answerTimeoutMs),
     };
     return new Promise((done, fail) => {
       const request = (tls === null ? plainRequest : tlsRequest)(options, (response) =>

@@ -125,12 +125,12 @@ async function addWitness(client: pg.Client, conninfo: string, timeoutMs: number
 }
 
 /** The master's worker records the synchronous set within this time of a standby's vote. */
-const syncSetBoundMs = 3000;
+const syncSetTimeoutMs = 3000;
 
 async function isSafe(client: pg.Client, needsSyncSet: boolean): Promise<boolean> {
   if ((await votersOn(client)).voters < 3) return false;
   const knows = async (): Promise<boolean> => !needsSyncSet || (await votersOn(client)).knowsSyncSet;
-  return (await pollUntil({ timeoutMs: syncSetBoundMs, everyMs: 100 }, knows)) === true;
+  return (await pollUntil({ timeoutMs: syncSetTimeoutMs, everyMs: 100 }, knows)) === true;
 }
 
 async function endPause(client: pg.Client, timeoutMs: number): Promise<void> {

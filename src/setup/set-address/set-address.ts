@@ -75,9 +75,9 @@ const pollMs = 500;
 /** A worker that takes up an address is out of sight for a moment. */
 const settleMs = 3000;
 /** The master's worker ends the pause of `pgkeeper stop` as soon as it holds its votes. */
-const resumeBoundMs = 5000;
+const resumeTimeoutMs = 5000;
 const explainAfterMs = 5000;
-const startBoundMs = 20_000;
+const startTimeoutMs = 20_000;
 
 export async function runSetAddress(
   addresses: readonly string[],
@@ -184,7 +184,7 @@ async function lookAt({ conninfo }: Local): Promise<LocalSight> {
 
 /** Waits for a server that is starting. The worker starts one that has crashed. */
 async function firstSight(local: Local, wasCorrected: boolean): Promise<LocalSight> {
-  for (const startBy = performance.now() + startBoundMs; ; await delay(pollMs)) {
+  for (const startBy = performance.now() + startTimeoutMs; ; await delay(pollMs)) {
     try {
       return await lookAt(local);
     } catch (error) {
@@ -260,7 +260,7 @@ async function untilSettled(
     }
     const isLate = performance.now() > local.until;
     if (typeof found !== 'string') {
-      const waitMs = found.state === 'prepared' ? settleMs : found.paused ? resumeBoundMs : 0;
+      const waitMs = found.state === 'prepared' ? settleMs : found.paused ? resumeTimeoutMs : 0;
       if (isLate || performance.now() - last.since >= waitMs) return found;
     } else if (isLate)
       throw new CommandFailure(

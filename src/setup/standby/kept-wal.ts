@@ -17,7 +17,7 @@ import { writtenSegments } from '../../process/copy/wal-files.js';
 import { refused } from '../../terminal/exit-codes.js';
 import { say } from '../../terminal/output.js';
 
-const boundMs = 10_000;
+const timeoutMs = 10_000;
 /** The slot advances with the copy, so that the upstream server retains no more WAL than necessary. */
 const maintainEveryMs = 5000;
 
@@ -92,9 +92,9 @@ export class KeptWal {
 
   #tend(): Promise<void> {
     const reached = formatLsn(copiedTo(this.#dataDirectory));
-    return this.#session.run(this.#upstream, boundMs, async (client) => {
+    return this.#session.run(this.#upstream, timeoutMs, async (client) => {
       const ask = (sql: string, values: readonly unknown[] = []) =>
-        queryWithDeadline(client, sql, values, boundMs);
+        queryWithDeadline(client, sql, values, timeoutMs);
       if (this.#holder !== client) {
         await ask('set idle_session_timeout = 0');
         await ask(makeSql);

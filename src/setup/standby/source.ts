@@ -120,7 +120,7 @@ select current_setting('server_version_num')::int as version,
   coalesce(current_setting('pg_keeper.clone_command', true), '') as clone_command,
   host(inet_client_addr()) as own_address`;
 
-const boundMs = 10_000;
+const timeoutMs = 10_000;
 /** pg_basebackup takes one connection for the files and one for the WAL. */
 const sendersOfCopy = 2;
 
@@ -146,7 +146,7 @@ export async function cloneSource(
   found: Refusals,
 ): Promise<CloneSource> {
   await refuseUnknownServer(client, 'the source');
-  const { rows } = await queryWithDeadline(client, factsSql, [name, slot, standbyLimits], boundMs);
+  const { rows } = await queryWithDeadline(client, factsSql, [name, slot, standbyLimits], timeoutMs);
   const facts = rows[0] as Facts;
   const mayCopy = refuseRights(facts, found);
   if (name !== null && facts.own_name === name)
@@ -208,7 +208,7 @@ export async function identify(conninfo: string, user: string): Promise<string> 
         replication: true,
       },
       async (client) => {
-        const { rows } = await queryWithDeadline(client, 'IDENTIFY_SYSTEM', [], boundMs);
+        const { rows } = await queryWithDeadline(client, 'IDENTIFY_SYSTEM', [], timeoutMs);
         return (rows[0] as { readonly systemid: string }).systemid;
       },
     );

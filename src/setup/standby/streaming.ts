@@ -8,7 +8,7 @@ import type { KeptSession } from '../../postgres/client/kept-session.js';
 import { serverProcesses } from '../../process/processes.js';
 import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
 
-const boundMs = 10_000;
+const timeoutMs = 10_000;
 const pollMs = 100;
 
 export interface Stream {
@@ -58,8 +58,8 @@ export function replayOf(dataDirectory: string): string {
 export async function streamOn(session: KeptSession, upstream: string, name: string): Promise<Stream | null> {
   const sql = `select host(client_addr) as address from pg_stat_replication where application_name = $1 and state = 'streaming'`;
   try {
-    const { rows } = await session.run(upstream, boundMs, (client) =>
-      queryWithDeadline(client, sql, [name], boundMs),
+    const { rows } = await session.run(upstream, timeoutMs, (client) =>
+      queryWithDeadline(client, sql, [name], timeoutMs),
     );
     return (rows[0] as Stream | undefined) ?? null;
   } catch {

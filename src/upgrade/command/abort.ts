@@ -10,7 +10,7 @@ import { journalOn, type UnderWay } from './under-way.js';
 
 /** The master's port is closed for a moment between its server and its worker. */
 const silentMasterMs = 10_000;
-const localBoundMs = 60_000;
+const localTimeoutMs = 60_000;
 
 const isCommitted = (journal: Journal | null): boolean =>
   ['committed', 'adopted', 'swapped', 'finishing'].includes(journal?.phase ?? '');
@@ -64,7 +64,7 @@ export async function abortHere(
   if (!(await workerRuns(dataDirectory)))
     throw refused(`no worker runs for the server in ${dataDirectory}`, ['Start it, and run this again.']);
   replaceFile(join(dataDirectory, abortName), `${upgrade.id}\n`);
-  const isAborted = await pollUntil({ everyMs: 100, timeoutMs: localBoundMs }, () => {
+  const isAborted = await pollUntil({ everyMs: 100, timeoutMs: localTimeoutMs }, () => {
     const now = readJournal(dataDirectory);
     if (isCommitted(now)) throw tooLate(journal);
     return now === null || now.phase === 'aborted';

@@ -32,7 +32,7 @@ const versionSql = `select split_part(current_setting('server_version'), ' ', 1)
   (select setting from pg_settings where name = 'max_replication_slots' and setting::int > 10
     and ${serverMajorSql} < ${since.ownLimitOfOrigins} and exists (select from pg_replication_origin)) as origins`;
 
-const checkBoundMs = 3_600_000;
+const checkTimeoutMs = 3_600_000;
 
 export async function survey(
   { client }: Session,
@@ -122,7 +122,7 @@ async function reportOf({ name, conninfo }: Voter, id: string): Promise<HostRepo
   const read = async (client: pg.Client): Promise<HostReport> => {
     await sendRequest(client, { kind: 'upgrade-check', token: id });
     const since = performance.now();
-    for (let hasAnswered = false; performance.now() < since + checkBoundMs; await delay(200)) {
+    for (let hasAnswered = false; performance.now() < since + checkTimeoutMs; await delay(200)) {
       const report = parseReport<HostReport>(await readServerFile(client, reportName), name);
       if (report?.id === id) return report;
       hasAnswered ||= (await readAnswer(client, id)) !== null;

@@ -166,7 +166,7 @@ function showPlan(
   return problems.length > 0 ? exitCodes.refused : exitCodes.done;
 }
 
-const takeBoundMs = 120_000;
+const takeTimeoutMs = 120_000;
 
 async function handToWorker({ client }: Session, cluster: ClusterPoll, id: string): Promise<Upgrade> {
   const { master } = cluster.registry;
@@ -174,7 +174,7 @@ async function handToWorker({ client }: Session, cluster: ClusterPoll, id: strin
   say(`${master} creates the new cluster`);
   return withClient(conninfo, commandSession, async (request) => {
     await sendRequest(request, { kind: 'upgrade-begin', token: id });
-    for (const until = performance.now() + takeBoundMs; performance.now() < until; await delay(50)) {
+    for (const until = performance.now() + takeTimeoutMs; performance.now() < until; await delay(50)) {
       const journal = await journalOn(conninfo);
       if (journal?.upgrade.id === id) return journal.upgrade;
       const [aborted] = await table.readUpgradeEvents(client, id);

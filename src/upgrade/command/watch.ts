@@ -29,7 +29,7 @@ type Sight = Ending | { readonly kind: 'waiting'; readonly text: string; readonl
 
 const pollMs = 250;
 /** The master's worker ends the upgrade's pause as soon as it holds its votes. */
-const resumeBoundMs = 5000;
+const resumeTimeoutMs = 5000;
 
 /** A healthy upgrade has shorter waits, so these are not shown. */
 const explainAfterMs = 15_000;
@@ -197,7 +197,7 @@ export class Watch {
     );
     if (late !== undefined) return lackOn(late.voter.name, `the replica ${late.voter.name} is not back yet`);
     this.#wholeSince ??= performance.now();
-    return pauseOf(registry) !== null && performance.now() < this.#wholeSince + resumeBoundMs
+    return pauseOf(registry) !== null && performance.now() < this.#wholeSince + resumeTimeoutMs
       ? lackOn(null, 'the cluster is paused')
       : null;
   }

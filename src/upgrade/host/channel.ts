@@ -115,7 +115,7 @@ export interface ChannelAddress {
   readonly key: string;
 }
 
-const stateBoundMs = 3000;
+const stateTimeoutMs = 3000;
 
 async function post(
   { conninfo, key }: ChannelAddress,
@@ -138,7 +138,7 @@ async function post(
 
 /** Null if the master's worker does not listen. */
 export function tellMaster(address: ChannelAddress, message: Message): Promise<MasterState | null> {
-  return post(address, '/state', message, stateBoundMs)
+  return post(address, '/state', message, stateTimeoutMs)
     .then((answer) => json(answer) as Promise<MasterState>)
     .catch(() => null);
 }

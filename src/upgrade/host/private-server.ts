@@ -202,7 +202,7 @@ export function withWorkSockets<T>(place: Workplace, work: (sockets: string) => 
 
 export const privateSession = { applicationName: 'pgkeeper upgrade', connectTimeoutMs: 60_000 } as const;
 
-const startBoundMs = 3_600_000;
+const startTimeoutMs = 3_600_000;
 
 interface WorkServer {
   readonly cluster: string;
@@ -235,7 +235,7 @@ export function withPrivateServer<T>(
       run: (program, args, given) => runAt(place, program, args, given),
       ...(place.onWarning === undefined ? {} : { onLine: (line: string) => log.push(line) }),
     });
-    await server.untilUp(AbortSignal.timeout(startBoundMs));
+    await server.untilUp(AbortSignal.timeout(startTimeoutMs));
     const conninfo = withKeywords(server.conninfo(place.superuser, database), {
       options: withoutTriggers(cluster),
     });

@@ -20,7 +20,7 @@ import { type Login, refusedLogin } from './superuser-login.js';
 import { queryAsSuperuser } from './superuser-query.js';
 
 /** The command waits an hour for the whole check. */
-const boundMs = 45 * 60_000;
+const timeoutMs = 45 * 60_000;
 /** The rehearsal leaves the master this much of its disk, or half of what was free if that is less. */
 const spareBytes = 2 ** 30;
 
@@ -102,13 +102,13 @@ async function watchLimits(
   folder: string,
 ): Promise<{ readonly signal: AbortSignal; readonly end: () => void }> {
   const controller = new AbortController();
-  const until = performance.now() + boundMs;
+  const until = performance.now() + timeoutMs;
   const least = Math.min(spareBytes, ((await freeBytes(folder)) ?? 0) / 2);
   const timer = setInterval(async () => {
     const free = (await freeBytes(folder)) ?? least;
     if (free < least) controller.abort(new Error(`only ${formatBytes(free)} of the disk were left`));
     if (performance.now() > until)
-      controller.abort(new Error(`it took more than ${boundMs / 60_000} minutes`));
+      controller.abort(new Error(`it took more than ${timeoutMs / 60_000} minutes`));
   }, 200);
   return { signal: controller.signal, end: () => clearInterval(timer) };
 }

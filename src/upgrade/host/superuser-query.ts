@@ -5,7 +5,7 @@ import { textOf } from '../../process/text-of.js';
 import { runAt, type Workplace } from './private-server.js';
 import type { Login } from './superuser-login.js';
 
-const boundMs = 600_000;
+const timeoutMs = 600_000;
 const options = withoutLimits(
   '-c search_path=pg_catalog,pg_temp -c standard_conforming_strings=on -c jit=off',
 );
@@ -21,7 +21,7 @@ export async function queryAsSuperuser<T>(
     const environment = { ...login, PGDATABASE: database, PGOPTIONS: options, PGCLIENTENCODING: 'UTF8' };
     const args = ['-XAtw', '-o', file, '-c', sql];
     const { ok } = await runAt({ ...place, environment }, join(place.newBin, 'psql'), args, {
-      deadlineMs: boundMs,
+      deadlineMs: timeoutMs,
     });
     if (ok) return JSON.parse(textOf(file)) as T;
   }

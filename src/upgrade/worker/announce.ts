@@ -32,8 +32,8 @@ import { type ClusterFormat, createNewCluster, formatSql } from '../host/private
 import { upgradeSession } from './outcome.js';
 import { valueInAutoConf } from './switch-configuration.js';
 
-const pauseBoundMs = 30_000;
-const checkpointBoundMs = 3_600_000;
+const pauseTimeoutMs = 30_000;
+const checkpointTimeoutMs = 3_600_000;
 
 interface ServerFacts {
   readonly major: number;
@@ -82,7 +82,7 @@ export function announce(id: string, { ownConninfo, nodeName, dataDirectory }: S
       upgrade.members.filter(({ name }) => name !== nodeName).map((member) => invite(member, id)),
     );
     // The shutdown then has little to write. This also refuses a backlog of the archiver, for which it would wait.
-    await checkpointNow(ownConninfo, checkpointBoundMs);
+    await checkpointNow(ownConninfo, checkpointTimeoutMs);
     const paused = await pause(session, journal, data);
     const standbyNames = valueInAutoConf(data, 'synchronous_standby_names') ?? null;
     await writeJournal(data, { ...paused, phase: 'upgrading', standbyNames });
@@ -142,7 +142,7 @@ async function pause(session: Session, journal: Journal, dataDirectory: string):
   await planOf(session.client, upgrade.id);
   const endsPause = pauseOf((await fitCluster(session, node)).registry) !== 'on';
   const paused = await writeJournal(dataDirectory, { ...journal, endsPause });
-  if (!(await pauseCluster(session, pauseBoundMs)).confirmed)
+  if (!(await pauseCluster(session, pauseTimeoutMs)).confirmed)
     throw new Error('the pause has not come into force');
   const { registry } = await fitCluster(session, node);
   if (

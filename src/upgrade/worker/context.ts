@@ -23,9 +23,9 @@ export interface UpgradeContext {
   readonly outsideCluster: (work: () => Promise<void>) => Promise<boolean>;
 }
 
-export const stopBoundMs = 3_600_000;
+export const stopTimeoutMs = 3_600_000;
 /** A server that still replays WAL after this time counts as started. */
-export const startBoundMs = 5000;
+export const startTimeoutMs = 5000;
 
 export function workplaceOf(dataDirectory: string, { plan, superuser }: Upgrade): Workplace {
   return { dataDirectory, folder: workFolderOf(dataDirectory), newBin: plan.newBin, superuser };

@@ -92,7 +92,7 @@ const useSql = `select to_json(use) as use from (select current_database() as da
   array(select problem from (${copiedTablesSql}) one where major < ${since.upgradeKeepsSubscriptions}) as "copiedTables"
   from (select ${serverMajorSql} as major) version) use`;
 
-const boundMs = 600_000;
+const timeoutMs = 600_000;
 
 /** `logins` serve for a database to which the workers' role may not connect. */
 export async function readUses(
@@ -105,7 +105,7 @@ export async function readUses(
     ask<{ name: string }>(client, sql),
   );
   const read = async (client: pg.Client): Promise<Use> =>
-    (await queryWithDeadline(client, useSql, [], boundMs)).rows[0].use;
+    (await queryWithDeadline(client, useSql, [], timeoutMs)).rows[0].use;
   const [uses, unread]: [Use[], string[]] = [[], []];
   for (const { name } of databases) {
     const use = await withClient(withKeywords(conninfo, { dbname: name }), upgradeSession, read).catch(() =>

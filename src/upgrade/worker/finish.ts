@@ -26,7 +26,7 @@ import { runAt } from '../host/private-server.js';
 import { loginsOfSuperusers } from '../host/superuser-login.js';
 import { upgradeSession } from './outcome.js';
 
-const prepareBoundMs = 600_000;
+const prepareTimeoutMs = 600_000;
 const retryMs = 60_000;
 const mostOutput = 2 ** 20;
 /** The workers apply a changed setting within this time. */
@@ -102,13 +102,13 @@ export class Finish {
   async #prepareArchive(command: string): Promise<string | null> {
     const { dataDirectory, signal } = this.#options;
     const environment = { ...serverEnvironment(dataDirectory), PGKEEPER_DATA_DIRECTORY: dataDirectory };
-    const options = { deadlineMs: prepareBoundMs, asOwnerOf: dataDirectory, environment, signal };
+    const options = { deadlineMs: prepareTimeoutMs, asOwnerOf: dataDirectory, environment, signal };
     const result = await this.#watch('the command of --keep-archive', (onOutput) =>
       runShell(command, { ...options, onOutput }),
     );
     return result.ok
       ? null
-      : `nothing is archived until the command of --keep-archive succeeds: ${describeFailure('it failed', result, prepareBoundMs)}`;
+      : `nothing is archived until the command of --keep-archive succeeds: ${describeFailure('it failed', result, prepareTimeoutMs)}`;
   }
 
   async #verifyArchive(client: pg.Client, problem: string | null): Promise<void> {

@@ -37,7 +37,7 @@ import {
 } from '../host/private-server.js';
 import { relocate } from '../host/relocation.js';
 import { restoreSubscriptions, saveSubscriptions } from '../host/subscriptions.js';
-import { hasChecksums, oldBinOf, startBoundMs, type UpgradeContext, workplaceOf } from './context.js';
+import { hasChecksums, oldBinOf, startTimeoutMs, type UpgradeContext, workplaceOf } from './context.js';
 import { stopOldServer } from './stop-old.js';
 import { archiveSettingsInAutoConf, switchConfiguration } from './switch-configuration.js';
 
@@ -315,7 +315,7 @@ export class MasterUpgrade {
     this.#stopListening();
     await relocate(dataDirectory, findPostgres(journal.upgrade.plan.newBin));
     await reloadSettings();
-    if (!hasServerProcess(dataDirectory)) await control.startAsItIs(startBoundMs);
+    if (!hasServerProcess(dataDirectory)) await control.startAsItIs(startTimeoutMs);
     await writeJournal(dataDirectory, { ...journal, phase: 'finishing' });
   }
 }

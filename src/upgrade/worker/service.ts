@@ -42,7 +42,7 @@ import { channelOf } from './standby.js';
 import { resumeArchiving } from './switch-configuration.js';
 
 /** How long a standby that has all WAL may take to replay it. Otherwise it is copied. */
-const replayBoundMs = 30_000;
+const replayTimeoutMs = 30_000;
 
 export interface UpgradeServiceOptions {
   readonly settings: () => Settings;
@@ -281,7 +281,7 @@ export class UpgradeService {
     }
     if (state?.stage === 'linking') this.#linkingSince ??= performance.now();
     const mayReplay =
-      standing === 'replaying' && performance.now() < (this.#linkingSince ?? 0) + replayBoundMs;
+      standing === 'replaying' && performance.now() < (this.#linkingSince ?? 0) + replayTimeoutMs;
     if (outcome === 'committed' || (state?.stage === 'linking' && !mayReplay)) {
       await writeJournal(this.#data, { ...journal, phase: 'preparing' });
       this.#options.leave();

@@ -28,7 +28,7 @@ import { type ChannelAddress, fetchFiles, tellMaster } from '../host/channel.js'
 import * as folders from '../host/folders.js';
 import { linkStandby, whyNotLinkable } from '../host/links.js';
 import { relocate } from '../host/relocation.js';
-import { hasChecksums, startBoundMs, stopBoundMs, type UpgradeContext, workplaceOf } from './context.js';
+import { hasChecksums, startTimeoutMs, stopTimeoutMs, type UpgradeContext, workplaceOf } from './context.js';
 import { outcomeOf, upgradeSession } from './outcome.js';
 import { stopOldServer } from './stop-old.js';
 import { archiveSettingsInAutoConf, switchConfiguration } from './switch-configuration.js';
@@ -36,7 +36,7 @@ import { archiveSettingsInAutoConf, switchConfiguration } from './switch-configu
 const pollMs = 100;
 const heartbeatMs = 1000;
 /** A standby that has not streamed the new registry by then is copied, if its source no longer has the WAL. */
-const streamBoundMs = 60_000;
+const streamTimeoutMs = 60_000;
 const reportEveryMs = 60_000;
 
 const oldestWalSql = `select min(substr(name, 9)) as oldest, pg_size_bytes(current_setting('wal_segment_size'))::int as bytes
@@ -189,7 +189,7 @@ export class StandbyUpgrade {
       else if (outcome.source.name !== followed.name || !hasServerProcess(dataDirectory)) {
         await this.#follow(journal, outcome.source);
         followed = { name: outcome.source.name, since: performance.now() };
-      } else if (performance.now() > followed.since + streamBoundMs) {
+      } else if (performance.now() > followed.since + streamTimeoutMs) {
         await this.#copyIfWalIsGone(journal, outcome.source);
         followed.name = '';
       }
@@ -206,7 +206,7 @@ export class StandbyUpgrade {
     if (segmentStart(oldest.padStart(24, '0'), bytes) <= readControlFile(dataDirectory).checkpoint)
       throw new Error(`the new server has not streamed from ${from.name}; its log has the reason`);
     this.#warn(`it is copied, because ${from.name} no longer has the WAL that it needs`);
-    await control.stop('immediate', stopBoundMs);
+    await control.stop('immediate', stopTimeoutMs);
     // The new cluster has its own links to these tables.
     await folders.removeTablespaceFolders(dataDirectory, journal.upgrade.fromMajor);
     await this.#copy(journal, from);
@@ -243,13 +243,13 @@ export class StandbyUpgrade {
       conninfo: source,
       seqno: 0,
     });
-    await control.stop('fast', stopBoundMs);
+    await control.stop('fast', stopTimeoutMs);
     const awaitsCopy = whyCopied !== null && !folders.holdsCluster(dataDirectory, upgrade.newIdentifier);
     if (awaitsCopy || control.unfinished() !== null) await this.#copy(journal, from);
     logger.info(`upgrade: starting PostgreSQL ${upgrade.toMajor} as a standby of ${name}`);
     const ballot = ballotText(upgrade.epoch);
     control.markStandbyOf(followConninfo(server(node), control.followed(), server(name), ballot), '');
-    await control.start(startBoundMs);
+    await control.start(startTimeoutMs);
   }
 
   #hasNewRegistry({ upgrade }: Journal): Promise<boolean> {

@@ -2,10 +2,10 @@
 import { logicalConsumers } from '../../process/clean-stop.js';
 import { learnLogFile } from '../../process/log-file.js';
 import { endLogicalWalSenders } from '../../process/terminate.js';
-import { stopBoundMs, type UpgradeContext } from './context.js';
+import { stopTimeoutMs, type UpgradeContext } from './context.js';
 
 /** The shutdown waits until each logical consumer has confirmed all WAL, which some never do. */
-const consumerBoundMs = 5000;
+const consumerTimeoutMs = 5000;
 
 /** Returns false if the server had to be stopped immediately, after shutdown_timeout. */
 export async function stopOldServer({ dataDirectory, control, settings }: UpgradeContext): Promise<boolean> {
@@ -13,13 +13,13 @@ export async function stopOldServer({ dataDirectory, control, settings }: Upgrad
   const consumers = await logicalConsumers(settings().ownConninfo);
   const timer = setTimeout(
     () => void endLogicalWalSenders(dataDirectory, consumers).catch(() => undefined),
-    consumerBoundMs,
+    consumerTimeoutMs,
   );
   try {
     await control.stop('fast', settings().shutdownTimeoutMs);
     return true;
   } catch {
-    await control.stop('immediate', stopBoundMs);
+    await control.stop('immediate', stopTimeoutMs);
     return false;
   } finally {
     clearTimeout(timer);

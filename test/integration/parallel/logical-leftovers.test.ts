@@ -12,7 +12,7 @@ import { until } from '../../../src/testbed/until.js';
 import { pgkeeper } from '../../support/command-line.js';
 import { FailoverCluster, installation, stepsOn } from '../../support/failover-cluster.js';
 
-const boundMs = 40_000;
+const timeoutMs = 40_000;
 const skip = installation.major < 17 && 'failover slots need PostgreSQL 17';
 const hasEffectiveLevel = installation.major >= since.effectiveWalLevel;
 const wayOut = /rm\s+-rf\s+pg_replslot\/feed/;
@@ -36,14 +36,14 @@ describe('a node with a synchronized slot leaves', { concurrency: false, skip },
       assert.deepEqual(await three.node('n3').server.query(sql), [{ feedback, sync }]);
       return true;
     };
-    await until('n3 has its settings', has, boundMs, 200);
+    await until('n3 has its settings', has, timeoutMs, 200);
   }
 
   const untilLogged = (name: string) =>
     until(
       `the worker of ${name} names the slot`,
       () => wayOut.test(three.node(name).worker.log()),
-      boundMs,
+      timeoutMs,
       200,
     );
 
@@ -74,7 +74,7 @@ describe('a node with a synchronized slot leaves', { concurrency: false, skip },
       const found = await Promise.all(['n2', 'n3'].map((name) => three.node(name).server.query(sql)));
       return found.flat().length === 2;
     };
-    await until('both have the slot', areSynced, boundMs, 500);
+    await until('both have the slot', areSynced, timeoutMs, 500);
   });
 
   if (hasEffectiveLevel)
@@ -142,7 +142,7 @@ describe('a node with a synchronized slot leaves', { concurrency: false, skip },
           until(
             `only ${name} has the slot`,
             async () => (await holders('pg_conflict_detection')) === name,
-            boundMs,
+            timeoutMs,
             200,
           );
         await three
@@ -189,7 +189,7 @@ describe('a node with a synchronized slot leaves', { concurrency: false, skip },
     await untilSettings('off', 'off');
     await server.query('alter system reset recovery_min_apply_delay');
     await server.query('select pg_reload_conf()');
-    await until('n3 is a node', () => succeed('make-node', 'n3').then(() => true), boundMs, 1000);
+    await until('n3 is a node', () => succeed('make-node', 'n3').then(() => true), timeoutMs, 1000);
     await untilSettings('on', 'on');
   });
 

@@ -15,7 +15,7 @@ import { Receiver, subscriberOf } from '../../support/logical-consumers.js';
 import { assertNoneLost } from '../../support/safety.js';
 
 const { major } = installation;
-const boundMs = 60_000;
+const timeoutMs = 60_000;
 
 describe(`logical slots on PostgreSQL ${major}`, { concurrency: false }, () => {
   let three: FailoverCluster;
@@ -60,7 +60,7 @@ describe(`logical slots on PostgreSQL ${major}`, { concurrency: false }, () => {
       assert.match((await findings(master)).join('\n'), wanted);
       return true;
     };
-    await until(`check says ${wanted}`, says, boundMs, 1500);
+    await until(`check says ${wanted}`, says, timeoutMs, 1500);
   }
 
   const untilReady = (master: TestNode) =>
@@ -96,7 +96,7 @@ describe(`logical slots on PostgreSQL ${major}`, { concurrency: false }, () => {
       assert.ok(!(await missing()).includes(last), `the subscriber is behind: ${subscriber?.lastLog()}`);
       return true;
     };
-    await until('the consumers catch up', arrives, boundMs, 200);
+    await until('the consumers catch up', arrives, timeoutMs, 200);
     assertNoneLost(await missing(), 'the subscriber');
     assertNoneLost(
       ids.slice(earlier).filter((id) => !receiver?.ids.has(id)),
@@ -125,7 +125,7 @@ describe(`logical slots on PostgreSQL ${major}`, { concurrency: false }, () => {
     await until(
       'the standbys have seen the slot',
       async () => (await master.server.query(sql, [created?.at])).length >= 2,
-      boundMs,
+      timeoutMs,
       200,
     );
     const named = /the logical slot "plain" would not\s+survive/;
@@ -155,7 +155,7 @@ describe(`logical slots on PostgreSQL ${major}`, { concurrency: false }, () => {
       const stalled = new Receiver(three.cluster, 'recv');
       receiver = stalled;
       stalled.start();
-      await until('the consumer reads', () => stalled.ids.size > 0, boundMs);
+      await until('the consumer reads', () => stalled.ids.size > 0, timeoutMs);
       await three.untilAllVote(master.name);
       stalled.signal('SIGSTOP');
       const { code, err } = await run(master, 'restart', master.name, '--in-place');
@@ -204,7 +204,7 @@ describe(`logical slots on PostgreSQL ${major}`, { concurrency: false }, () => {
     await until(
       'n2 has begun to copy',
       async () => (await slotsOn(three.node('n2'))).some((name) => name.includes('recv')),
-      boundMs,
+      timeoutMs,
       200,
     );
     await untilCheckSays(
@@ -272,7 +272,7 @@ describe(`logical slots on PostgreSQL ${major}`, { concurrency: false }, () => {
       await until(
         `${node.name} has dropped its copy`,
         async () => (await slotsOn(node)).join() === 'sub',
-        boundMs,
+        timeoutMs,
         200,
       );
   });

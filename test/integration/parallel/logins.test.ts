@@ -15,7 +15,7 @@ const { n1, n2, n3, hosts, folder } = cluster;
 after(() => cluster.remove());
 
 const file = (name: string): string => join(folder, name);
-const patienceMs = 90_000;
+const maxWaitMs = 90_000;
 const httpPort = await freePort('127.0.0.1');
 
 function openssl(words: string): void {
@@ -50,7 +50,7 @@ const textsOf = (findings: readonly Finding[], topic: string): string =>
 async function untilEvent(node: string, code: string, pattern: string): Promise<void> {
   const sql = 'select from pgkeeper.events where node = $1 and code = $2 and sentence ~ $3';
   const isThere = async () => (await n1.query(sql, [node, code, pattern])).length > 0;
-  await until(`${node} reports ${code}: ${pattern}`, isThere, patienceMs, 300);
+  await until(`${node} reports ${code}: ${pattern}`, isThere, maxWaitMs, 300);
 }
 
 const metrics = async (): Promise<string> => (await fetch(`http://127.0.0.1:${httpPort}/metrics`)).text();
@@ -114,7 +114,7 @@ cluster.step('whatever expires within 30 days is a warning, an event and a metri
   await until(
     'check has no such warning',
     async () => textsOf((await check(n1)).findings, 'expiry') === '',
-    patienceMs,
+    maxWaitMs,
   );
 });
 
@@ -161,7 +161,7 @@ cluster.step(
     await until(
       'n1 has made a trial',
       () => n1.workerLog.match(/client certificate in \S+ expires/g)?.length === 2,
-      patienceMs,
+      maxWaitMs,
     );
     assert.equal(textsOf((await check(n1)).findings, 'login'), '');
     assert.deepEqual(await n1.query('select epoch::int from pgkeeper.cluster_state'), [{ epoch: 1 }]);

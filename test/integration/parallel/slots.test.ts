@@ -39,7 +39,7 @@ interface Finding {
 
 const segment = 16 * 1024 ** 2;
 /** Two rounds of the worker's slot upkeep, plus a margin. */
-const boundMs = 30_000;
+const timeoutMs = 30_000;
 
 describe('replication slots of three servers', { concurrency: false }, () => {
   let three: FailoverCluster;
@@ -122,7 +122,7 @@ describe('replication slots of three servers', { concurrency: false }, () => {
           } else assert.equal(await primarySlotName(node), own[node.name] ?? slotNameOf(node.name));
           return true;
         },
-        boundMs,
+        timeoutMs,
         200,
       );
   }
@@ -171,7 +171,7 @@ describe('replication slots of three servers', { concurrency: false }, () => {
     await until(
       'the worker is in maintenance',
       async () => (await workerStates(one)).every((state) => state === 'maintenance'),
-      boundMs,
+      timeoutMs,
       200,
     );
     const before = Number((await slotOf(two.name, one)).restart);
@@ -187,7 +187,7 @@ describe('replication slots of three servers', { concurrency: false }, () => {
         (await one.server.query('checkpoint')) &&
         Number((await slotOf(two.name, one)).restart) >= before + 2 * segment &&
         Number((await slotOf(master.name, one)).restart) > masters,
-      boundMs,
+      timeoutMs,
       200,
     );
     assert.ok(Number((await slotOf(master.name, one)).restart) <= (await redoOf(one)));
@@ -231,7 +231,7 @@ describe('replication slots of three servers', { concurrency: false }, () => {
       await until(
         'the standby streams from the new master through its slot',
         async () => (await slotOf(away.name, next)).active,
-        boundMs,
+        timeoutMs,
       );
       const reasons = away.worker.decisions(wall).map(({ reason }) => reason);
       assert.deepEqual(
@@ -303,7 +303,7 @@ describe('replication slots of three servers', { concurrency: false }, () => {
         await until(
           `the slot is dropped on ${node.name}`,
           async () => (await slotsOn(node)).every(({ slot_name }) => slot_name !== slotNameOf(gone.name)),
-          boundMs,
+          timeoutMs,
           200,
         );
       assert.deepEqual(await slotsOn(gone), []);
@@ -328,7 +328,7 @@ describe('replication slots of three servers', { concurrency: false }, () => {
     return until(
       what,
       async () => (await Promise.all(three.cluster.nodes.map(holds))).every(Boolean),
-      boundMs,
+      timeoutMs,
       200,
     );
   }
@@ -360,7 +360,7 @@ describe('replication slots of three servers', { concurrency: false }, () => {
           await until(
             'the slot is used',
             async () => Number(await positionOf('barman', master)) > 0,
-            boundMs,
+            timeoutMs,
             100,
           );
           await writeWal(master, 1);
@@ -432,7 +432,7 @@ describe('replication slots of three servers', { concurrency: false }, () => {
     assert.match(planned.err, /With --in-place/);
 
     const restart = startOnTerminal(['restart', master.name, '-d', master.server.conninfo()]);
-    await until('the command asks', () => restart.out().includes('[y/N]'), boundMs);
+    await until('the command asks', () => restart.out().includes('[y/N]'), timeoutMs);
     restart.child.stdin?.write('y\n');
     assert.equal(await restart.ended, 0, restart.out());
     assert.equal(await three.master(), master);
@@ -457,7 +457,7 @@ describe('replication slots of three servers', { concurrency: false }, () => {
           `no slot is left on ${node.name}`,
           async () =>
             (await slotsOn(node)).length === 0 && (node === master || (await primarySlotName(node)) === ''),
-          2 * boundMs,
+          2 * timeoutMs,
           200,
         );
       await three.cluster.untilSettled(master.name);
@@ -471,7 +471,7 @@ describe('replication slots of three servers', { concurrency: false }, () => {
       await until(
         'the unused managed slot still advances',
         async () => Number((await slotOf(one.name, master)).restart) > before,
-        boundMs,
+        timeoutMs,
         200,
       );
       const [mine] = await master.server.query<{ active: boolean }>(

@@ -10,7 +10,7 @@ import { createServerControl } from '../../../src/process/server-control.js';
 import { until } from '../../../src/testbed/until.js';
 import { installation, ServerPair } from '../../support/server-pair.js';
 
-const boundMs = 20_000;
+const timeoutMs = 20_000;
 const pair = new ServerPair();
 before(() => pair.create({ wal_level: 'logical', wal_sender_timeout: '0' }));
 after(() => pair.remove());
@@ -36,9 +36,9 @@ test('a frozen consumer does not hold the shutdown, and the standby gets all WAL
   const events = new EventEmitter();
   const own = { nodeName: 'n1', ownConninfo: master.conninfo(), disk: new Disk(master.dataDirectory) };
   const server = new LocalServer(control, own, (event) => void events.emit(event.kind, event));
-  server.checkpoint(boundMs);
+  server.checkpoint(timeoutMs);
   await once(events, 'own-checkpoint');
-  server.stop(boundMs);
+  server.stop(timeoutMs);
   const [{ ok, detail, end }] = await once(events, 'server-stopped');
   assert.ok(ok, detail);
   const sql = `select where pg_last_wal_replay_lsn() - '0/0' > $1`;

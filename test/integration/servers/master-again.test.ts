@@ -19,7 +19,7 @@ import { createServerControl } from '../../../src/process/server-control.js';
 import { until } from '../../../src/testbed/until.js';
 import { installation, RegistryServers } from '../../support/registry-servers.js';
 
-const boundMs = 30_000;
+const timeoutMs = 30_000;
 const servers = new RegistryServers();
 const control = createServerControl({
   dataDirectory: () => servers.master.dataDirectory,
@@ -35,21 +35,21 @@ async function isStandby(): Promise<boolean> {
 }
 
 async function stopForHandover(): Promise<void> {
-  await (await control.stopCleanly(boundMs)).untilGone(true);
+  await (await control.stopCleanly(timeoutMs)).untilGone(true);
 }
 
 /** Retries, because the last processes of the previous server can block the start for a moment. */
 const startAgain = () =>
-  until('the server starts again', () => servers.master.start().then(() => true), boundMs, 200);
+  until('the server starts again', () => servers.master.start().then(() => true), timeoutMs, 200);
 
 async function assertStaysStandby(): Promise<void> {
-  await assert.rejects(control.start(boundMs, 'master'), /somebody else has started the server/);
+  await assert.rejects(control.start(timeoutMs, 'master'), /somebody else has started the server/);
   assert.ok(existsSync(join(servers.master.dataDirectory, 'standby.signal')));
 }
 
 test('an untouched server restarts as the master', async () => {
   await stopForHandover();
-  await control.start(boundMs, 'master');
+  await control.start(timeoutMs, 'master');
   assert.equal(await isStandby(), false);
 });
 
@@ -69,13 +69,13 @@ test('pg_conflict_detection stays on a master, and check names it on a standby u
   );
   await until('the master has the slot', async () => (await slots()).length === 1);
   await stopForHandover();
-  await control.start(boundMs, 'master');
+  await control.start(timeoutMs, 'master');
   assert.equal((await slots()).length, 1);
   assert.match(await advice(), /subscription kept is disabled/);
   await stopForHandover();
   await startAgain();
   assert.match(await advice(), /pg_conflict_detection.*VACUUM.*pgkeeper restart n1/);
-  await control.restart(boundMs);
+  await control.restart(timeoutMs);
   assert.deepEqual(await slots(), []);
   assert.doesNotMatch(await advice(), /pg_conflict_detection/);
   await master.query('select pg_promote()');
@@ -90,7 +90,7 @@ test('a silent connection does not block the next start of the stopped server', 
   assert.ok(checkpointer !== undefined);
   // Stop the checkpointer, so that the shutdown lasts until the connection is open.
   process.kill(checkpointer.pid, 'SIGSTOP');
-  const stopping = control.stopCleanly(boundMs);
+  const stopping = control.stopCleanly(timeoutMs);
   await until(
     'the server is shutting down',
     () => !processes().some(({ title }) => title.includes('walwriter')),
@@ -101,12 +101,12 @@ test('a silent connection does not block the next start of the stopped server', 
     await until('the connection has a backend', () => processes().some(({ pid }) => !known.has(pid)));
     process.kill(checkpointer.pid, 'SIGCONT');
     const gone = (await stopping).untilGone(true);
-    await until('no process is left', () => processes().length === 0, boundMs);
+    await until('no process is left', () => processes().length === 0, timeoutMs);
     await gone;
   } finally {
     silent.destroy();
   }
-  await control.start(boundMs, 'master');
+  await control.start(timeoutMs, 'master');
 });
 
 test('a server that was started and promoted meanwhile is refused, although it is not in recovery', async () => {
@@ -114,7 +114,7 @@ test('a server that was started and promoted meanwhile is refused, although it i
   const events = new EventEmitter();
   const own = { nodeName: 'n1', ownConninfo: master.conninfo(), disk: new Disk(master.dataDirectory) };
   const server = new LocalServer(control, own, (event) => events.emit(event.kind, event));
-  server.stop(boundMs);
+  server.stop(timeoutMs);
   await once(events, 'server-stopped');
   await startAgain();
   await master.query('select pg_promote()');
@@ -134,7 +134,7 @@ test('a server that a supervisor has started stays a standby, whether it runs, w
   assert.deepEqual(await master.query('show recovery_target_lsn'), [{ recovery_target_lsn: '' }]);
   assert.equal(await isStandby(), true);
   await assertStaysStandby();
-  assert.ok(await control.endAllProcesses(boundMs));
+  assert.ok(await control.endAllProcesses(timeoutMs));
   await assertStaysStandby();
   await startAgain();
   await master.stop();
@@ -147,6 +147,6 @@ test('a server that the guard has fenced since the stop keeps standby.signal', a
   await master.query('select pg_promote()');
   await stopForHandover();
   control.markFenced(null);
-  await assert.rejects(control.start(boundMs, 'master'), /was fenced/);
+  await assert.rejects(control.start(timeoutMs, 'master'), /was fenced/);
   assert.ok(existsSync(join(master.dataDirectory, 'standby.signal')));
 });

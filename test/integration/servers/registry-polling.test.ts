@@ -21,7 +21,7 @@ const roles = installation.major >= 15 ? ['postgres', keeperRole] : ['postgres']
 /**
  * The servers' keepalive_time is 1 s. The rest is slack for a busy machine, and far below any TCP timeout.
  */
-const boundMs = 15_000;
+const timeoutMs = 15_000;
 
 async function poll(from: string, target: string | null, role = 'postgres'): Promise<boolean | undefined> {
   const start = performance.now();
@@ -29,7 +29,7 @@ async function poll(from: string, target: string | null, role = 'postgres'): Pro
     .get(from)
     .query<{ answers: boolean }>('select pgkeeper.indirect_polling($1) as answers', [target], role);
   const tookMs = performance.now() - start;
-  assert.ok(tookMs < boundMs, `took ${tookMs} ms`);
+  assert.ok(tookMs < timeoutMs, `took ${tookMs} ms`);
   return row?.answers;
 }
 

@@ -21,7 +21,7 @@ import { ServerUnit } from '../../../src/process/systemd/server-unit.js';
 import { until } from '../../../src/testbed/until.js';
 import { installation, RegistryServers } from '../../support/registry-servers.js';
 
-const boundMs = 30_000;
+const timeoutMs = 30_000;
 const servers = new RegistryServers();
 const folder = mkdtempSync(join(tmpdir(), 'pgkeeper-unit-'));
 const installed = {
@@ -66,7 +66,7 @@ after(async () => {
 });
 
 test('a restart goes through the socket', async () => {
-  await control.restart(boundMs);
+  await control.restart(timeoutMs);
   await startJob;
   assert.deepEqual([starts, await servers.master.query('select 1 as up')], [1, [{ up: 1 }]]);
 });
@@ -75,7 +75,7 @@ test('a restart goes through the socket', async () => {
 function stopWorker(preparesUnitStop: () => boolean) {
   const steps: string[] = [];
   const exited = awaitJointStop({
-    settings: { dataDirectory: dataDirectory(), shutdownTimeoutMs: boundMs },
+    settings: { dataDirectory: dataDirectory(), shutdownTimeoutMs: timeoutMs },
     unit,
     service: { extendTimeout: () => steps.push('extends') },
     preparesUnitStop,
@@ -107,7 +107,7 @@ test('a worker that is told to stop stays for the handover of a stop job that ca
 
 test("systemd's refusal is the reason of a failed start, and pg_ctl is not tried", async () => {
   refusal = 'Transaction is destructive';
-  await assert.rejects(control.restart(boundMs), /starting pg.service: Transaction is destructive/);
+  await assert.rejects(control.restart(timeoutMs), /starting pg.service: Transaction is destructive/);
   assert.equal(isRunning(), false);
   refusal = '';
 });
@@ -115,11 +115,11 @@ test("systemd's refusal is the reason of a failed start, and pg_ctl is not tried
 test('after a stop by root, a start as master fails, and a start as standby waits for root', async () => {
   await once(socket.close(), 'close');
   await assert.rejects(
-    control.start(boundMs, 'master'),
+    control.start(timeoutMs, 'master'),
     /root or the package manager has stopped pg.service/,
   );
   const before = starts;
-  const started = control.start(boundMs);
+  const started = control.start(timeoutMs);
   await until('the worker says why it waits', () => notes.length > 0);
   await delay(500);
   assert.equal(isRunning(), false);

@@ -25,7 +25,7 @@ const reports: ReadonlySet<ReasonCode> = new Set<ReasonCode>(['node-lost', 'node
  * L4's bound. Three waits of T can follow each other: for the master, for its lease or a rival's, and for a
  * missing voter or standby. A restarted voter adds lease_ttl. The rest covers the fixed timeouts.
  */
-export function outageBoundMs({ settings }: Topology): number {
+export function outageTimeoutMs({ settings }: Topology): number {
   const failoverMs = settings.keepaliveTimeMs * settings.keepaliveCount;
   return 3 * failoverMs + settings.leaseTtlMs + 45_000;
 }
@@ -109,9 +109,9 @@ export class Outages {
     if (isExcusedOnce(cause, this.#excusedMs)) this.#excusedMs += sampleMs;
     const ms = cluster.world.now - this.#unexcusedSince - this.#excusedMs;
     this.longestMs = Math.max(this.longestMs, ms);
-    const boundMs = outageBoundMs(cluster.topology);
-    if (ms <= boundMs) return;
-    cluster.watcher.violate('L4', `no writes for ${boundMs} ms although a master could exist: ${cause}`);
+    const timeoutMs = outageTimeoutMs(cluster.topology);
+    if (ms <= timeoutMs) return;
+    cluster.watcher.violate('L4', `no writes for ${timeoutMs} ms although a master could exist: ${cause}`);
     this.disturbed();
   }
 }

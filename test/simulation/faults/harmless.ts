@@ -78,8 +78,8 @@ export function runHarmless(seed: number, workerClass: WorkerClass, recording = 
   const faults: Fault[] = [];
   watcher.stopAtFirst = true;
   const runUntilHealthy = () => {
-    const boundMs = recoveryMs + failoverMsOf(topology);
-    for (const until = world.now + boundMs; problemOf(cluster) !== null && !world.halted; ) {
+    const timeoutMs = recoveryMs + failoverMsOf(topology);
+    for (const until = world.now + timeoutMs; problemOf(cluster) !== null && !world.halted; ) {
       world.runUntil(world.now + 1000);
       if (world.now > until) watcher.violate('L1', `${problemOf(cluster)}: ${describe(cluster)}`);
     }

@@ -346,12 +346,12 @@ export class Cluster implements Surroundings {
    */
   #isClaimOpen({ server, clock, attendedAt, awaitedIncarnation, leaseAt }: Host): boolean {
     const { keepaliveTimeMs, keepaliveCount, leaseTtlMs } = this.topology.settings;
-    const boundMs = (keepaliveTimeMs * keepaliveCount + leaseTtlMs * 0.05) / clock.rate + 200;
+    const timeoutMs = (keepaliveTimeMs * keepaliveCount + leaseTtlMs * 0.05) / clock.rate + 200;
     // A worker cannot claim for a hung server, and a hung server acknowledges nothing.
     const isAwaited = awaitedIncarnation === server.incarnation;
     const since = Math.max(isAwaited ? server.bornAt : attendedAt, server.thawedAt);
     if (!isAwaited && attendedAt <= server.bornAt) return false;
-    return leaseAt < Math.max(server.bornAt, attendedAt) && this.world.now < since + boundMs;
+    return leaseAt < Math.max(server.bornAt, attendedAt) && this.world.now < since + timeoutMs;
   }
 }
 

@@ -11,7 +11,7 @@ import { markFenced } from './own-server.js';
 type Order = Exclude<GuardOrder, { readonly kind: 'unchanged' }>;
 
 /** The minimum interval between two starts of the guard by one worker. */
-const startBoundMs = 5000;
+const startTimeoutMs = 5000;
 const retryMs = 250;
 /** A guard without a worker and without a deadline exits after this time. */
 const idleExitMs = 1000;
@@ -190,7 +190,7 @@ class GuardLinkModel implements Guard {
     const { world } = this.#host;
     this.#starting = true;
     const isFirst = this.#startedAt === Number.NEGATIVE_INFINITY;
-    const waitMs = isFirst ? 0 : Math.max(retryMs, this.#startedAt + startBoundMs - world.now);
+    const waitMs = isFirst ? 0 : Math.max(retryMs, this.#startedAt + startTimeoutMs - world.now);
     this.#startedAt = world.now + waitMs;
     world.after(waitMs + world.random.tail(0.2, 5), () =>
       this.#host.run(() => {

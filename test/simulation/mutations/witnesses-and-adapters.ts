@@ -65,7 +65,7 @@ export const mutationsOfWitnessesAndAdapters: readonly Mutation[] = [
   {
     name: 'a vote is given up when one answer on its session is late',
     schedule: 'B12',
-    replacements: one('core/links/turn.js', ', patienceMs(k, link));', ', 0);'),
+    replacements: one('core/links/turn.js', ', maxWaitMs(k, link));', ', 0);'),
     scenario: 'B12 the network of the master',
     caughtBy: ['L2'],
   },

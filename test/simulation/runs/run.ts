@@ -67,8 +67,8 @@ const witnessAfterMs = 40_000;
  * How long after the last fault writes must resume, and the cluster must be healthy. `boundInT` times T is
  * added to both.
  */
-const writesBoundMs = 75_000;
-const healthyBoundMs = 375_000;
+const writesTimeoutMs = 75_000;
+const healthyTimeoutMs = 375_000;
 const boundInT = 3;
 
 const paces = {
@@ -230,7 +230,11 @@ export function judgeEnd(cluster: Cluster, operatorsUntil = 0): void {
   let lastFaultAt = healed;
   let writesAt = -1;
   let healthyAt = -1;
-  while (world.now < healed + healthyBoundMs + graceMs && healthyAt < 0 && watcher.violations.length === 0) {
+  while (
+    world.now < healed + healthyTimeoutMs + graceMs &&
+    healthyAt < 0 &&
+    watcher.violations.length === 0
+  ) {
     cluster.hurry(step);
     endPlannedWork(cluster);
     if (watcher.isStrict && listsNoStandby(cluster)) cluster.endStrictMode();
@@ -242,10 +246,10 @@ export function judgeEnd(cluster: Cluster, operatorsUntil = 0): void {
       for (const witness of cluster.witnesses) if (bringBack(witness)) lastFaultAt = world.now;
     if (world.now > healed + operatorAfterMs) repairAsOperator(cluster);
     if (writes && writesAt < 0) writesAt = world.now;
-    if (writesAt < 0 && world.now > lastFaultAt + writesBoundMs + graceMs) {
+    if (writesAt < 0 && world.now > lastFaultAt + writesTimeoutMs + graceMs) {
       watcher.violate(
         'L1',
-        `no writes ${writesBoundMs + graceMs} ms after the last fault: ${describe(cluster)}`,
+        `no writes ${writesTimeoutMs + graceMs} ms after the last fault: ${describe(cluster)}`,
       );
       return;
     }

@@ -129,9 +129,9 @@ export class ApplicationScene {
     return null;
   }
 
-  async #untilAllWrite(since: number, count: number, boundMs: number): Promise<void> {
+  async #untilAllWrite(since: number, count: number, timeoutMs: number): Promise<void> {
     const idle = () => this.#running.filter(({ application }) => !application.writesSince(since, count));
-    await until('every application writes', () => idle().length === 0, boundMs, 250).catch(() => {
+    await until('every application writes', () => idle().length === 0, timeoutMs, 250).catch(() => {
       const lines = idle().map(
         ({ port, application }) =>
           `${application.driver} on the ${port} port: ${application.errorsSince(0).at(-1) ?? 'no error'}\n${application.log.slice(-1500)}`,

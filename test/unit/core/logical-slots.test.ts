@@ -184,7 +184,7 @@ test('consumers wait for enough standbys for any election, and for no lost one',
       physical: others.map(slotNameOf),
       stalls: new Map(),
       now: 10,
-      patienceMs: 5,
+      maxWaitMs: 5,
       ...more,
     })
       .map((name) => name.at(-1))

@@ -48,7 +48,7 @@ function poolsOf(consoles: readonly Console[], isStopping = false) {
       nodeName: 'n1',
       isStopping: () => isStopping,
       consoles: () => consoles.map(({ conninfo }) => conninfo),
-      patience: { toldAfterMs: 100, askedEveryMs: 300 },
+      timeouts: { toldAfterMs: 100, askedEveryMs: 300 },
     },
     (event) => events.push(event),
   );

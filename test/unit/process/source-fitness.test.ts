@@ -22,8 +22,8 @@ function source(settledAt: number, sqlState: string | null) {
   };
 }
 
-const patient = { boundMs: 60_000, pauseMs: 1 };
-const impatient = { boundMs: 0, pauseMs: 1 };
+const patient = { timeoutMs: 60_000, pauseMs: 1 };
+const impatient = { timeoutMs: 0, pauseMs: 1 };
 
 test('a slow checkpoint is awaited, with or without the privilege to request one', async () => {
   assert.equal(await settleTimeline(source(5, '57014'), patient), null);

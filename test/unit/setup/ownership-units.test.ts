@@ -5,7 +5,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { after, test } from 'node:test';
-import { unitStopBoundMs } from '../../../src/daemon/unit-stop.js';
+import { unitStopTimeoutMs } from '../../../src/daemon/unit-stop.js';
 import {
   debianUnit,
   hasOldHandoverUnit,
@@ -60,7 +60,7 @@ test('the worker finds the unit of its own server', () => {
 
 test('systemd waits for a handover with the longest shutdown_timeout', () => {
   const seconds = /^TimeoutStopSec=(\d+)s$/m.exec(files.get('pgkeeper-n2-handover.service') ?? '')?.[1];
-  assert.ok(Number(seconds) * 1000 > unitStopBoundMs(longestShutdownMs));
+  assert.ok(Number(seconds) * 1000 > unitStopTimeoutMs(longestShutdownMs));
 });
 
 test("the handover unit of release 0.4.0 is told from today's", (context) => {

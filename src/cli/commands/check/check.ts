@@ -18,7 +18,7 @@ import { pollFollowing } from '../../../cluster/polls/following-probe.js';
 import { readLateRenewal } from '../../../cluster/polls/late-renewals.js';
 import { tryLogicalPoll } from '../../../cluster/polls/logical-poll.js';
 import { pollEndDates, pollWithFreshLogins } from '../../../cluster/polls/login-poll.js';
-import { pollMoveFacts, searchBoundsMs } from '../../../cluster/polls/move-facts.js';
+import { pollMoveFacts, searchTimeoutsMs } from '../../../cluster/polls/move-facts.js';
 import { refuseOtherDatabase } from '../../../cluster/polls/registry-place.js';
 import { withStopHint } from '../../../cluster/polls/server-down.js';
 import type { ServerContext } from '../../../cluster/polls/server-facts.js';
@@ -151,7 +151,7 @@ async function withClusterFindings(
   { facts: servers, reach }: Peers,
 ): Promise<readonly Finding[]> {
   const following = await pollFollowing(cluster, postmaster === null ? null : facts.name);
-  const moveFacts = await pollMoveFacts(cluster, searchBoundsMs.thorough);
+  const moveFacts = await pollMoveFacts(cluster, searchTimeoutsMs.thorough);
   const diagnosis = diagnose({
     cluster,
     servers,

@@ -3,7 +3,7 @@
 import pg from 'pg';
 import { about, type Finding } from '../../../cluster/diagnosis/finding.js';
 import { type ClusterPoll, masterOf, nodeOf } from '../../../cluster/polls/cluster-poll.js';
-import { searchBoundsMs } from '../../../cluster/polls/move-facts.js';
+import { searchTimeoutsMs } from '../../../cluster/polls/move-facts.js';
 import {
   type Collation,
   collationsSql,
@@ -36,7 +36,7 @@ const changedSql = `select * from (select c.*, pg_collation_actual_version(oid::
 export async function collationFindings(cluster: ClusterPoll): Promise<readonly Finding[]> {
   const [poll, master] = [masterOf(cluster), nodeOf(cluster, cluster.registry.master)?.voter];
   if (poll === null || master === undefined) return [];
-  const until = performance.now() + searchBoundsMs.thorough;
+  const until = performance.now() + searchTimeoutsMs.thorough;
   // Other findings name a server or a database that cannot be read.
   const read = async <Row>(conninfo: string, sql: string): Promise<readonly Row[] | null> => {
     const leftMs = until - performance.now();

@@ -10,7 +10,7 @@ import { queryWithDeadline } from '../../../postgres/client/connect.js';
 import { classifyFailure } from '../../../postgres/client/failure.js';
 
 const topic = 'replication_host';
-const boundMs = 10_000;
+const timeoutMs = 10_000;
 /** The start time, in microseconds, tells a server from its copies. */
 const identitySql = `select concat_ws(' ', f ->> 'identifier', f ->> 'started', f ->> 'port') as identity
   from pgkeeper.server_facts($1) f`;
@@ -46,7 +46,7 @@ async function troubleOf(from: Voter, to: Voter): Promise<string | null> {
   if (client === null) return null;
   const identityAt = async (conninfo: string): Promise<string> => {
     const values = [withKeywords(conninfo, { connect_timeout: '2' })];
-    const { rows } = await queryWithDeadline(client, identitySql, values, boundMs);
+    const { rows } = await queryWithDeadline(client, identitySql, values, timeoutMs);
     return (rows[0] as { readonly identity: string }).identity;
   };
   try {

@@ -23,7 +23,7 @@ import { textOf } from '../../../process/text-of.js';
 import type { LoadedSettings } from '../../../settings/load.js';
 import { shippedFile } from '../../../terminal/version.js';
 
-const answerBoundMs = 3000;
+const answerTimeoutMs = 3000;
 
 /** `postmaster` is the pid of the checked server, or null if that is not on this host. */
 export async function unitFindings(
@@ -139,7 +139,7 @@ async function unitOf(postmaster: number, dataDirectory: string): Promise<Server
 
 async function show(unit: string): Promise<ServerUnit | null> {
   const properties = ['LoadState', 'MainPID', 'ExecStartPre', 'ExecStart'].flatMap((one) => ['-p', one]);
-  const options = { deadlineMs: answerBoundMs, readsAll: true };
+  const options = { deadlineMs: answerTimeoutMs, readsAll: true };
   const { ok, output } = await runProgram('systemctl', ['show', ...properties, '--', unit], options);
   return ok ? shownUnit(unit, output) : null;
 }

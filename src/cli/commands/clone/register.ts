@@ -102,7 +102,7 @@ function unknownAddress(): CommandFailure {
 }
 
 /** A standby that is still replaying after this time is left running. */
-const startBoundMs = 60_000;
+const startTimeoutMs = 60_000;
 
 /** Opens new sessions, because the copy may have taken hours. */
 export async function registerClone(request: RegisterRequest): Promise<Registered> {
@@ -193,7 +193,7 @@ function start({ target, binDirectory }: RegisterRequest): Promise<void> {
     startCommand: () => command('start_command'),
     stopCommand: () => command('stop_command'),
   });
-  return control.start(startBoundMs);
+  return control.start(startTimeoutMs);
 }
 
 interface RegistryPoll {

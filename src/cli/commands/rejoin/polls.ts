@@ -23,19 +23,19 @@ export interface Past {
   readonly major: number;
 }
 
-const askBoundMs = 5000;
+const askTimeoutMs = 5000;
 const pollMs = 200;
-const ownSession = { applicationName: 'pgkeeper rejoin', connectTimeoutMs: askBoundMs };
+const ownSession = { applicationName: 'pgkeeper rejoin', connectTimeoutMs: askTimeoutMs };
 
 async function poll(client: pg.Client): Promise<Past> {
-  const ask = (withRegistry: boolean) => observeBy(client, 'pgkeeper rejoin', withRegistry, askBoundMs);
+  const ask = (withRegistry: boolean) => observeBy(client, 'pgkeeper rejoin', withRegistry, askTimeoutMs);
   const observation = await ask(true).catch((error: unknown) => {
     // The registry is not installed, or this role may not read it.
     const { code } = error as { readonly code?: string };
     if (code === '42P01' || code === '3F000' || code === '42501') return ask(false);
     throw error;
   });
-  const version = await queryWithDeadline(client, `select ${serverMajorSql} as major`, [], askBoundMs);
+  const version = await queryWithDeadline(client, `select ${serverMajorSql} as major`, [], askTimeoutMs);
   const { major } = version.rows[0] as { readonly major: number };
   return { observation, major };
 }
@@ -104,16 +104,16 @@ export function isInPlace(ours: Observation, theirs: Observation): boolean {
   );
 }
 
-export async function streamsUnder(source: string, name: string, boundMs: number): Promise<boolean> {
+export async function streamsUnder(source: string, name: string, timeoutMs: number): Promise<boolean> {
   const { client } = await connect(source);
-  const until = performance.now() + boundMs;
+  const until = performance.now() + timeoutMs;
   try {
     for (;;) {
       const { rows } = await queryWithDeadline(
         client,
         `select from pg_stat_replication where application_name = $1 and state = 'streaming'`,
         [name],
-        askBoundMs,
+        askTimeoutMs,
       );
       if (rows.length > 0) return true;
       if (performance.now() > until) return false;

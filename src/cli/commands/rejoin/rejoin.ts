@@ -254,7 +254,7 @@ function controlOf(settings: Settings, dataDirectory: string, onNote: (note: Not
   });
 }
 
-const startBoundMs = 60_000;
+const startTimeoutMs = 60_000;
 
 async function bringBack(
   control: ServerControl,
@@ -324,12 +324,12 @@ async function replayOwnWal(
   const dataDirectory = settings.dataDirectory ?? '';
   const isDelayed = delayAt(dataDirectory) !== null;
   // The restart also ends a pause of the replay, which an operator sets to save data.
-  if (isDelayed) await control.stop('fast', startBoundMs);
+  if (isDelayed) await control.stop('fast', startTimeoutMs);
   const condition = await control.inspect();
   if (condition.kind === 'stopped') {
     if (!condition.clean) say('it was not shut down cleanly: it replays its WAL first');
     control.markFenced(null);
-    await control.start(startBoundMs);
+    await control.start(startTimeoutMs);
   }
   const { observation: ours } = await ownPast({
     // The server's address is certain only after it has started.

@@ -153,10 +153,10 @@ export class StepRun {
     say(`  ${target} is master now`);
   }
 
-  /** Polls until `problemOf` returns null. Throws after `boundMs`, or as soon as the step has failed. */
+  /** Polls until `problemOf` returns null. Throws after `timeoutMs`, or as soon as the step has failed. */
   async #waitFor(
     problemOf: (cluster: ClusterPoll) => string | null,
-    boundMs = Infinity,
+    timeoutMs = Infinity,
   ): Promise<ClusterPoll> {
     const started = performance.now();
     let last = { problem: '', since: started, isSaid: false };
@@ -172,7 +172,7 @@ export class StepRun {
       if (problem === null) return cluster as ClusterPoll;
       const now = performance.now();
       if (now > this.#until) throw this.#timedOut(problem);
-      if (cluster !== null && now - started > boundMs) throw new CommandFailure(exitCodes.failed, problem);
+      if (cluster !== null && now - started > timeoutMs) throw new CommandFailure(exitCodes.failed, problem);
       if (problem !== last.problem) last = { problem, since: now, isSaid: false };
       if (last.isSaid || now - last.since < explainAfterMs) continue;
       last.isSaid = true;

@@ -34,12 +34,12 @@ const pollSql = `select pg_is_in_recovery() as standby,
     where coalesce(status = 'streaming', pg_last_wal_receive_lsn() >= pg_last_wal_replay_lsn())) as streams,
   ${streamingErrorSql} as error`;
 
-export async function untilBack({ name, conninfo }: FormerMaster, boundMs: number): Promise<Return> {
+export async function untilBack({ name, conninfo }: FormerMaster, timeoutMs: number): Promise<Return> {
   const started = performance.now();
   const waited = () => performance.now() - started;
   for (;;) {
     const seen = await pollServer(conninfo);
-    if (seen === null || waited() > Math.min(boundMs, longestMs))
+    if (seen === null || waited() > Math.min(timeoutMs, longestMs))
       return { name, back: seen === null, waitedMs: waited(), seen: seen ?? '' };
     await delay(pollEveryMs);
   }

@@ -4,7 +4,7 @@
  */
 
 import { conninfoOf } from '../../../cluster/connection/connection-options.js';
-import { answerBoundMs } from '../../../cluster/connection/session.js';
+import { answerTimeoutMs } from '../../../cluster/connection/session.js';
 import { sqlFailure } from '../../../cluster/connection/sql-failure.js';
 import { pollAsked } from '../../../cluster/polls/cluster-poll.js';
 import { onMaster } from '../../../cluster/polls/on-master.js';
@@ -57,7 +57,7 @@ export async function runSwitchover(
     const warnings = [...losses, ...ofPools];
     try {
       const ask = async (text: string, values: readonly unknown[] = []) =>
-        (await queryWithDeadline(client, text, values, answerBoundMs(until))).rows;
+        (await queryWithDeadline(client, text, values, answerTimeoutMs(until))).rows;
       const [asked] = await ask(...switchoverQuery(target, until - performance.now()));
       const nodes: readonly NodeRow[] = await ask(
         'select name, conninfo, is_master from pgkeeper.node_info order by seqno',

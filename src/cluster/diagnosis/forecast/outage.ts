@@ -1,7 +1,7 @@
 /** Estimates how long writes would stop if the master failed. Pure. */
 
 import { rankDelayMs } from '../../../core/election/candidacy.js';
-import { voteBoundMs } from '../../../core/election/voting.js';
+import { voteTimeoutMs } from '../../../core/election/voting.js';
 import type { Candidate } from '../../../core/history/ranking.js';
 import type { Registry } from '../../../core/model/types.js';
 import type { Settings } from '../../../settings/settings.js';
@@ -37,7 +37,7 @@ export function outageOf(cluster: ClusterPoll, first: Candidate, candidates: num
   if (poll === null || settings === null) return null;
   const askMs = Math.min(1000, Math.max(100, settings.keepaliveTimeMs / 2));
   const failoverMs = settings.keepaliveTimeMs * settings.keepaliveCount;
-  const electionMs = voteBoundMs + promotionMs + rankDelayMs * Math.max(0, candidates - 1);
+  const electionMs = voteTimeoutMs + promotionMs + rankDelayMs * Math.max(0, candidates - 1);
   const slowBecause = slowness(settings, cluster.registry);
   const fast = slowBecause === null;
   return {

@@ -227,7 +227,7 @@ export const votes: readonly Scenario[] = [
       replacements: [
         ...one(
           'core/guard-deadline.js',
-          'const silentUntil = ownLink(k).lastAlive + silenceBoundMs(k);',
+          'const silentUntil = ownLink(k).lastAlive + silenceTimeoutMs(k);',
           'const silentUntil = Infinity;',
         ),
         // The trace of its votes must go too, or the candidates would still wait.

@@ -280,7 +280,7 @@ export const returningMasters: readonly Scenario[] = [
     },
     without: {
       rule: 'a master waits for an answer on the session of a vote as long as the vote is good',
-      replacements: one('core/links/turn.js', ', patienceMs(k, link));', ', 0);'),
+      replacements: one('core/links/turn.js', ', maxWaitMs(k, link));', ', 0);'),
       shows: /^L2: |decided lease-lapsed/,
     },
   },

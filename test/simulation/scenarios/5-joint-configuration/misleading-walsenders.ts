@@ -47,8 +47,8 @@ export const misleadingWalsenders: readonly Scenario[] = [
         ...one('core/model/types.js', 'sentLsn >= flushLsn', 'true'),
         ...one(
           'core/election/new-epoch.js',
-          "e.cause === 'claim' ? failoverTimeMs(k.settings) : newSetBoundMs",
-          'newSetBoundMs',
+          "e.cause === 'claim' ? failoverTimeMs(k.settings) : newSetTimeoutMs",
+          'newSetTimeoutMs',
         ),
       ],
       shows: /S2|S4/,

@@ -75,7 +75,7 @@ export const blockedElections: readonly Scenario[] = [
         ...one('core/roles/master.js', 'if (!isLeftAlone(k) && due(k, turn, frozenAt)) {', 'if (false) {'),
         ...one(
           'core/own-server/own-server.js',
-          'if (role.wasMaster && silentMs >= silenceBoundMs(k) && !isLeftAlone(k)) {',
+          'if (role.wasMaster && silentMs >= silenceTimeoutMs(k) && !isLeftAlone(k)) {',
           'if (false) {',
         ),
       ],

@@ -28,9 +28,9 @@ function expectWritesAfterRejoin(stage: Stage, name: string): void {
   stage.run(100);
   mustServe(stage, 120_000);
   const rejoinMs = Number(stage.expectDecided('rejoined', name).details['tookMs']);
-  const boundMs = failoverTimeMs(settings) + rejoinMs + settings.leaseTtlMs + 2000;
+  const timeoutMs = failoverTimeMs(settings) + rejoinMs + settings.leaseTtlMs + 2000;
   const tookMs = Math.round(stage.now - since);
-  stage.expect(`writes resume within ${boundMs} ms, not ${tookMs} ms`, tookMs <= boundMs);
+  stage.expect(`writes resume within ${timeoutMs} ms, not ${tookMs} ms`, tookMs <= timeoutMs);
 }
 
 const waitsForSilentVoter = {
