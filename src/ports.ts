@@ -30,18 +30,18 @@ export type SessionRequest = Omit<Extract<Effect, { kind: 'open' }>, 'kind'>;
 export interface VoterSessions {
   open(request: SessionRequest): void;
   close(voter: string): void;
-  command(voter: string, id: number, command: Command, deadlineMs: number, heed: Heed): void;
+  command(voter: string, id: number, command: Command, timeoutMs: number, heed: Heed): void;
   /** Shown as application_name of every session. */
   setState(state: string, isOverloaded: boolean): void;
   end(): Promise<void>;
 }
 
 export interface Probe {
-  indirectPoll(via: string, viaConninfo: string, target: string, round: number, deadlineMs: number): void;
-  probeOwn(deadlineMs: number): void;
+  indirectPoll(via: string, viaConninfo: string, target: string, round: number, timeoutMs: number): void;
+  probeOwn(timeoutMs: number): void;
   /** A login that gets no answer causes no event. */
   probeLogin(timeoutMs: number): void;
-  probeStandby(voter: string, conninfo: string, deadlineMs: number): void;
+  probeStandby(voter: string, conninfo: string, timeoutMs: number): void;
   compareWal(request: WalComparisonRequest): void;
 }
 
@@ -61,9 +61,9 @@ export interface OwnServer {
   retire(names: string | null, diverged?: boolean): void;
   /** 'master' is allowed only if this worker stopped the server and still holds the lease. */
   start(as: 'standby' | 'master'): void;
-  checkpoint(deadlineMs: number): void;
+  checkpoint(timeoutMs: number): void;
   /** A clean stop. */
-  stop(deadlineMs: number): void;
+  stop(timeoutMs: number): void;
   /**
    * `follow` is the primary_conninfo with which the server comes back. `mayEmpty` allows removing the old
    * data first, if a copy cannot be made beside it.
@@ -96,13 +96,13 @@ export interface Hooks {
 
 /** The PgBouncers named in the settings. */
 export interface Pools {
-  pause(deadlineMs: number): void;
+  pause(timeoutMs: number): void;
   resume(): void;
 }
 
 /** Reports with one `target-warmed` event. */
 export interface Warming {
-  warm(request: number, target: string, deadlineMs: number): void;
+  warm(request: number, target: string, timeoutMs: number): void;
 }
 
 /** Logs each decision as one line, with all its details. */

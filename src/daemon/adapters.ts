@@ -1,5 +1,5 @@
 /** Creates the adapters through which the core reaches the servers, the guard and the disk. */
-import { failoverTimeMs, loginTimeoutMs, pollDeadlineMs } from '../core/model/types.js';
+import { failoverTimeMs, loginTimeoutMs, pollTimeoutMs } from '../core/model/types.js';
 import type { Emit, Ports } from '../ports.js';
 import { DiskNotices } from '../postgres/reports/disk-notices.js';
 import { GateLink } from '../postgres/voting/gate-link.js';
@@ -31,7 +31,7 @@ export function adaptersOf(
   emit: Emit,
 ): Adapters {
   const { nodeName, ownConninfo } = live.settings;
-  const deadlineMs = (): number => pollDeadlineMs(live.core);
+  const timeoutMs = (): number => pollTimeoutMs(live.core);
   const dataDirectory = (): string => live.settings.dataDirectory ?? '';
   const walTail = new WalTail(dataDirectory());
   const progress = new PostmasterProgress(dataDirectory);
@@ -56,7 +56,7 @@ export function adaptersOf(
         nodeName,
         ownConninfo,
         leaseTtlMs: () => live.settings.leaseTtlMs,
-        connectTimeoutMs: deadlineMs,
+        connectTimeoutMs: timeoutMs,
         startupTimeoutMs: () => loginTimeoutMs(live.core),
         endsWithinRecord: (poll) => walTail.endsWithinRecord(poll),
         warn: (message) => logger.warn(message),
@@ -84,7 +84,7 @@ export function adaptersOf(
       recompute: () => emit({ kind: 'wake' }),
       warn: (message) => logger.warn(message),
     }),
-    notifications: new PostgresNotifications(ownConninfo, deadlineMs, emit),
+    notifications: new PostgresNotifications(ownConninfo, timeoutMs, emit),
     server,
   };
   return { ports, server, diskProbe };

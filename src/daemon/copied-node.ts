@@ -7,7 +7,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
 import { describeTarget } from '../cluster/connection/session.js';
 import { conninfoOfCopy, isMarkedAsCopy } from '../core/detection/following.js';
-import { queryWithDeadline, withClient } from '../postgres/client/connect.js';
+import { queryWithTimeout, withClient } from '../postgres/client/connect.js';
 import { wholeConninfo } from '../postgres/client/node-address.js';
 import { isWorkerSql } from '../postgres/client/worker-role.js';
 import { endWalReceiver } from '../process/terminate.js';
@@ -43,7 +43,7 @@ interface Identity {
 }
 
 async function identityOf(client: pg.Client, name: string, trustsSessions: boolean): Promise<Identity> {
-  const { rows } = await queryWithDeadline(client, identitySql, [name, trustsSessions], timeoutMs);
+  const { rows } = await queryWithTimeout(client, identitySql, [name, trustsSessions], timeoutMs);
   return rows[0] as Identity;
 }
 
@@ -58,7 +58,7 @@ export type Standing =
  */
 export async function findStanding(client: pg.Client, node: Node, isStarting: boolean): Promise<Standing> {
   const { nodeName } = node;
-  const { rows } = await queryWithDeadline(client, addressSql, [nodeName], timeoutMs);
+  const { rows } = await queryWithTimeout(client, addressSql, [nodeName], timeoutMs);
   const registered = rows[0] as { readonly conninfo: string } | undefined;
   if (registered === undefined) return { kind: 'unregistered' };
   const conninfo = wholeConninfo(registered.conninfo);
@@ -77,7 +77,7 @@ export async function findStanding(client: pg.Client, node: Node, isStarting: bo
 
 /** Returns a sentence for the operator. The mark lasts until somebody sets primary_conninfo again. */
 async function stopStream(client: pg.Client, { dataDirectory }: Node): Promise<string> {
-  const ask = async (sql: string) => (await queryWithDeadline(client, sql, [], timeoutMs)).rows;
+  const ask = async (sql: string) => (await queryWithTimeout(client, sql, [], timeoutMs)).rows;
   const [standby] = (await ask(
     `select current_setting('primary_conninfo') as conninfo where pg_is_in_recovery()`,
   )) as { readonly conninfo: string }[];

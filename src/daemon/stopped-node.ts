@@ -7,7 +7,7 @@ import { once } from 'node:events';
 import { setTimeout as delay } from 'node:timers/promises';
 import { holdNames } from '../core/model/types.js';
 import type { Logger } from '../logging.js';
-import { queryWithDeadline, withClient } from '../postgres/client/connect.js';
+import { queryWithTimeout, withClient } from '../postgres/client/connect.js';
 import { readRequests } from '../postgres/reports/restart-request.js';
 import type { KnownNode } from '../process/known-nodes.js';
 import { readPidFile } from '../process/pid-file.js';
@@ -21,7 +21,7 @@ import { type Host, stopSignals } from './worker-host.js';
 
 const localPollMs = 200;
 const othersPollMs = 1000;
-const deadlineMs = 2000;
+const timeoutMs = 2000;
 const stopTimeoutMs = 3_600_000;
 /** The worker must be back soon after its server, however long that replays WAL. */
 const startTimeoutMs = 5000;
@@ -135,9 +135,9 @@ function sightsOfOthers({ control, nodeName }: StoppedNode): Promise<readonly Si
 }
 
 function sightOf({ conninfo }: KnownNode): Promise<Sight> {
-  const options = { applicationName: 'pgkeeper stopped', connectTimeoutMs: deadlineMs };
+  const options = { applicationName: 'pgkeeper stopped', connectTimeoutMs: timeoutMs };
   return withClient(conninfo, options, async (client) => ({
     asksForStart: (await readRequests(client)).some(({ kind }) => kind === 'start'),
-    ...((await queryWithDeadline(client, sightSql, [], deadlineMs)).rows[0] as Omit<Sight, 'asksForStart'>),
+    ...((await queryWithTimeout(client, sightSql, [], timeoutMs)).rows[0] as Omit<Sight, 'asksForStart'>),
   })).catch(() => ({ asksForStart: false, isMaster: false, isPaused: false }));
 }

@@ -5,7 +5,7 @@ import { switchoverLosses } from '../cluster/diagnosis/moves/switchover.js';
 import { readMoveFacts, searchTimeoutsMs } from '../cluster/polls/move-facts.js';
 import { untilFinished } from '../cluster/requests/switchover-request.js';
 import { pollUntil } from '../poll-until.js';
-import { openClient, queryWithDeadline } from '../postgres/client/connect.js';
+import { openClient, queryWithTimeout } from '../postgres/client/connect.js';
 import { wholeConninfo } from '../postgres/client/node-address.js';
 import type { Settings } from '../settings/settings.js';
 import { messageOf } from '../text/error-text.js';
@@ -64,11 +64,11 @@ async function openRequest(ownConninfo: string, beforeAsking?: () => Promise<voi
     connectTimeoutMs: connectMs,
   });
   const ids = async (text: string): Promise<readonly number[]> => {
-    const { rows } = await queryWithDeadline(client, text, [], connectMs);
+    const { rows } = await queryWithTimeout(client, text, [], connectMs);
     return rows.map((row) => Number((row as { id?: unknown }).id));
   };
   try {
-    const nodes = await queryWithDeadline(client, 'select conninfo from pgkeeper.node_info', [], connectMs);
+    const nodes = await queryWithTimeout(client, 'select conninfo from pgkeeper.node_info', [], connectMs);
     const others = nodes.rows.map((row) => wholeConninfo(String((row as { conninfo?: unknown }).conninfo)));
     const [running] = await ids(
       `select id from pgkeeper.requests where state in ('asked', 'running', 'handing-over')`,

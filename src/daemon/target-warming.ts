@@ -3,7 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
 import { nearBytes } from '../core/switchover/switchover-checks.js';
 import type { Emit, Warming } from '../ports.js';
-import { queryWithDeadline, withClient } from '../postgres/client/connect.js';
+import { queryWithTimeout, withClient } from '../postgres/client/connect.js';
 import { isWorkerSql } from '../postgres/client/worker-role.js';
 import { troubleIn } from '../postgres/reports/disk-notices.js';
 import { conditionsIn } from '../postgres/reports/host-notices.js';
@@ -50,9 +50,9 @@ const factsSql = `select set_config('application_name', $3, false), r.state = 'r
 
 export function targetWarming(options: TargetWarmingOptions, emit: Emit): Warming {
   return {
-    warm: (request, target, deadlineMs) =>
+    warm: (request, target, timeoutMs) =>
       void new WarmingRun(options, request, target)
-        .run(deadlineMs)
+        .run(timeoutMs)
         // A turn must not run inside the promise, which would catch the error of a broken invariant.
         .then((outcome) => queueMicrotask(() => emit({ kind: 'target-warmed', request, ...outcome }))),
   };
@@ -73,15 +73,15 @@ class WarmingRun {
   }
 
   /** Never rejects, and returns by the deadline whatever the servers do. */
-  async run(deadlineMs: number): Promise<{ readonly ok: boolean; readonly detail: string }> {
+  async run(timeoutMs: number): Promise<{ readonly ok: boolean; readonly detail: string }> {
     const started = performance.now();
     let timer: NodeJS.Timeout | undefined;
     const late = new Promise<never>((_, reject) => {
-      const why = `warm_timeout (${formatDuration(deadlineMs)}) has passed`;
-      timer = setTimeout(() => reject(new Error(why)), deadlineMs);
+      const why = `warm_timeout (${formatDuration(timeoutMs)}) has passed`;
+      timer = setTimeout(() => reject(new Error(why)), timeoutMs);
     });
     try {
-      const bytes = await Promise.race([late, this.#warm(deadlineMs)]);
+      const bytes = await Promise.race([late, this.#warm(timeoutMs)]);
       const seconds = ((performance.now() - started) / 1000).toFixed(1);
       return { ok: true, detail: `it has read ${formatBytes(bytes)} in ${seconds} s` };
     } catch (error) {
@@ -95,7 +95,7 @@ class WarmingRun {
     }
   }
 
-  async #warm(deadlineMs: number): Promise<number> {
+  async #warm(timeoutMs: number): Promise<number> {
     const { ownConninfo, conninfoOf } = this.#options;
     this.#checkWorker();
     const standby = conninfoOf(this.#target);
@@ -111,7 +111,7 @@ class WarmingRun {
         master: ownConninfo,
         standby,
         readers,
-        deadlineMs,
+        timeoutMs,
         signal: this.#end.signal,
         mustWait: () => this.#lagsSince !== null,
         onProgress: (progress) => {
@@ -140,7 +140,7 @@ class WarmingRun {
   async #check(client: pg.Client): Promise<void> {
     const target = this.#target;
     const values = [this.#request, target, warmingNoticeOf(this.#request, this.#progress)];
-    const [facts] = (await queryWithDeadline(client, factsSql, values, answerMs)).rows as MasterFacts[];
+    const [facts] = (await queryWithTimeout(client, factsSql, values, answerMs)).rows as MasterFacts[];
     if (facts?.isRunning !== true) throw new Error('the request has ended');
     const { leftMs, lagBytes, nodes, notices } = facts;
     // Any node that stops waits for the end of the switchover.

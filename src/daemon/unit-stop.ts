@@ -13,7 +13,7 @@ import { pollMoveFacts, searchTimeoutsMs } from '../cluster/polls/move-facts.js'
 import { untilFinished } from '../cluster/requests/switchover-request.js';
 import { openRequest } from '../core/model/plan.js';
 import { pollUntil } from '../poll-until.js';
-import { queryWithDeadline } from '../postgres/client/connect.js';
+import { queryWithTimeout } from '../postgres/client/connect.js';
 import { runningPostmaster } from '../process/postmaster.js';
 import type { ServerControl } from '../process/server-control.js';
 import type { ServerUnit } from '../process/systemd/server-unit.js';
@@ -141,6 +141,6 @@ async function requestSwitchover(
   if (choice.target === null) throw new Error(choice.why);
   for (const loss of lossesOf(facts, choice.target)) log(`warning: ${warningText(loss)}`);
   const sql = 'select pgkeeper.switchover($1)::int as id';
-  const { rows } = await queryWithDeadline(session.client, sql, [choice.target], 15_000);
+  const { rows } = await queryWithTimeout(session.client, sql, [choice.target], 15_000);
   return Number(rows[0]?.id);
 }

@@ -2,7 +2,7 @@
 
 import type pg from 'pg';
 import { howToSee, isSeen, whyUnseen } from '../cluster/connection/unseen-server.js';
-import { queryWithDeadline, withClient } from '../postgres/client/connect.js';
+import { queryWithTimeout, withClient } from '../postgres/client/connect.js';
 import type { LoadedSettings } from '../settings/load.js';
 import type { Settings } from '../settings/settings.js';
 import { CommandFailure, refused } from '../terminal/exit-codes.js';
@@ -37,7 +37,7 @@ async function findRefusal(client: pg.Client, settings: Settings): Promise<Comma
   const standing = await findStanding(client, settings, true);
   if (standing.kind === 'copy') return standing.refusal;
   if (standing.kind !== 'unregistered') return null;
-  const { rows } = await queryWithDeadline(client, strangerSql, [], timeoutMs);
+  const { rows } = await queryWithTimeout(client, strangerSql, [], timeoutMs);
   const [found] = rows as { readonly master: string }[];
   return found === undefined ? null : strangerRefusal(settings.nodeName, found.master);
 }

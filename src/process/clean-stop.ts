@@ -7,7 +7,7 @@ import { readFileSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
-import { queryWithDeadline, withClient } from '../postgres/client/connect.js';
+import { queryWithTimeout, withClient } from '../postgres/client/connect.js';
 import { formatDuration } from '../text/duration.js';
 import { createFile } from './configuration-change.js';
 import { lastValue, readConfigurationFile } from './configuration-file.js';
@@ -81,7 +81,7 @@ export interface StopRequest {
   readonly dataDirectory: string;
   /** Runs stop_command. Null unless something else manages the server. */
   readonly byCommand: (() => Promise<void>) | null;
-  readonly deadlineMs: number;
+  readonly timeoutMs: number;
   /** The pids of the logical walsenders, from checkpointNow. */
   readonly consumers: readonly number[];
 }
@@ -104,11 +104,11 @@ export interface CleanStop {
  * WAL follows. The remaining processes exit by themselves.
  */
 export async function stopCleanly(request: StopRequest): Promise<CleanStop> {
-  const { dataDirectory, byCommand, deadlineMs, consumers } = request;
+  const { dataDirectory, byCommand, timeoutMs, consumers } = request;
   // The marker need not survive a power failure, because the server is started when the host boots.
   forgetHandover(dataDirectory);
   createFile(handoverMarkerOf(dataDirectory));
-  const until = performance.now() + deadlineMs;
+  const until = performance.now() + timeoutMs;
   const command = byCommand?.();
   const isAlive = command === undefined ? interrupt(dataDirectory) : underCommand(dataDirectory, command);
   let consumersEndAt = performance.now() + consumerTimeoutMs;
@@ -127,7 +127,7 @@ export async function stopCleanly(request: StopRequest): Promise<CleanStop> {
         `the server exited without a clean shutdown (pg_control state "${readControlHead(dataDirectory).state}")`,
       );
     if (performance.now() > until)
-      throw new Error(`the server did not stop within shutdown_timeout (${formatDuration(deadlineMs)})`);
+      throw new Error(`the server did not stop within shutdown_timeout (${formatDuration(timeoutMs)})`);
     if (performance.now() > consumersEndAt) {
       await endLogicalWalSenders(dataDirectory, consumers);
       consumersEndAt = performance.now() + consumerTimeoutMs;
@@ -208,7 +208,7 @@ const consumersSql = `select active_pid as pid from pg_replication_slots where s
  * Runs CHECKPOINT on a new connection, so that it delays no vote. Throws if a stop would be slow. Returns the
  * pids of the logical walsenders, because a server that is shutting down cannot be asked for them.
  */
-export async function checkpointNow(conninfo: string, deadlineMs: number): Promise<readonly number[]> {
+export async function checkpointNow(conninfo: string, timeoutMs: number): Promise<readonly number[]> {
   return withClient(
     conninfo,
     {
@@ -218,13 +218,13 @@ export async function checkpointNow(conninfo: string, deadlineMs: number): Promi
     async (client) => {
       // The deadline is long on purpose, and the server's statement_timeout must not shorten it.
       await client.query('set statement_timeout = 0');
-      await queryWithDeadline(client, 'checkpoint', [], deadlineMs);
+      await queryWithTimeout(client, 'checkpoint', [], timeoutMs);
       const waiting = await unarchived(client);
       if (waiting > mostUnarchived)
         throw new Error(
           `${waiting} WAL files wait to be archived, which would delay the shutdown; check whether archive_command is slow or failing`,
         );
-      return consumersOf(client, deadlineMs);
+      return consumersOf(client, timeoutMs);
     },
   );
 }
@@ -235,15 +235,15 @@ export function logicalConsumers(conninfo: string): Promise<readonly number[]> {
   return withClient(conninfo, options, (client) => consumersOf(client, archivePollTimeoutMs)).catch(() => []);
 }
 
-async function consumersOf(client: pg.Client, deadlineMs: number): Promise<readonly number[]> {
-  const { rows } = await queryWithDeadline(client, consumersSql, [], deadlineMs);
+async function consumersOf(client: pg.Client, timeoutMs: number): Promise<readonly number[]> {
+  const { rows } = await queryWithTimeout(client, consumersSql, [], timeoutMs);
   return rows.map(({ pid }) => Number(pid));
 }
 
 /** Counts the .ready files. Returns 0 if this role may not list them. */
 async function unarchived(client: pg.Client): Promise<number> {
   try {
-    const { rows } = await queryWithDeadline(
+    const { rows } = await queryWithTimeout(
       client,
       `select count(*)::int as files from pg_ls_archive_statusdir() where name like '%.ready'`,
       [],

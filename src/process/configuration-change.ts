@@ -51,7 +51,7 @@ export async function tryToCreateFile(path: string, timeoutMs: number): Promise<
   const created = async () => {
     // An existing entry may be a named pipe (rewind.ts), and opening that would block forever.
     const args = ['-c', 'umask 077; test -e "$0" || : >> "$0"', path];
-    const { ok } = await runProgram('/bin/sh', args, { deadlineMs: null, asOwnerOf: dirname(path) });
+    const { ok } = await runProgram('/bin/sh', args, { timeoutMs: null, asOwnerOf: dirname(path) });
     // The host may have no memory left for a process.
     if (!ok) await tryToCreateFileInThread(path, timeoutMs);
   };

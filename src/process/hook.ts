@@ -11,7 +11,7 @@ import { describeFailure, runnerFor, runShell } from './run-command.js';
 
 export interface HookContext {
   readonly nodeName: string;
-  readonly deadlineMs: () => number;
+  readonly timeoutMs: () => number;
   readonly dataDirectory: () => string;
   /** As in runnerFor. */
   readonly callersCommands?: () => readonly string[] | undefined;
@@ -65,14 +65,14 @@ export class CommandHooks implements Hooks {
 export async function runHook(command: string, run: HookRun, context: HookContext): Promise<HookOutcome> {
   const values = valuesOf(run, context);
   const started = performance.now();
-  const deadlineMs = context.deadlineMs();
+  const timeoutMs = context.timeoutMs();
   const environment = {
     ...Object.fromEntries(Object.entries(values).map(([name, { value }]) => [`PGKEEPER_${name}`, value])),
     ...run.environment,
   };
   const runner = runnerFor(command, context.dataDirectory(), context.callersCommands?.());
-  const result = await runShell(fillPlaceholders(command, values), { deadlineMs, environment, ...runner });
-  const detail = result.ok ? result.output : describeFailure(`${run.hook}_command`, result, deadlineMs);
+  const result = await runShell(fillPlaceholders(command, values), { timeoutMs, environment, ...runner });
+  const detail = result.ok ? result.output : describeFailure(`${run.hook}_command`, result, timeoutMs);
   const tookMs = Math.round(performance.now() - started);
   const outcome = { hook: run.hook, event: run.event, ok: result.ok, detail: maskConninfo(detail), tookMs };
   context.log(outcome);

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { replicationConninfo } from '../core/detection/replication-host.js';
 import { chooseCopySource } from '../core/history/copy-source.js';
 import type { Voter } from '../core/model/types.js';
-import { queryWithDeadline, withClient } from '../postgres/client/connect.js';
+import { queryWithTimeout, withClient } from '../postgres/client/connect.js';
 import { forgetBoot, isBootRemembered, rememberBoot } from './boot-mark.js';
 import { replaceFile } from './files/durable.js';
 import { textOf } from './text-of.js';
@@ -101,7 +101,7 @@ async function ask({ name, conninfo }: KnownNode): Promise<Answer | null> {
         connectTimeoutMs: askTimeoutMs,
       },
       async (client) => {
-        const { rows } = await queryWithDeadline(
+        const { rows } = await queryWithTimeout(
           client,
           `select not pg_is_in_recovery() and master = $1 as is_master, epoch::text,
             (select n from jsonb_array_elements(nodes) n where n ->> 'name' = $1) as node from pgkeeper.cluster_state`,

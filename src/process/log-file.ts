@@ -87,7 +87,7 @@ export function fallbackLogFile(dataDirectory: string): string {
 export async function logFileForStart(dataDirectory: string): Promise<string> {
   const logFile = await rememberedLogFile(dataDirectory);
   if (logFile === null) return fallbackLogFile(dataDirectory);
-  const options = { deadlineMs: openTimeoutMs, asOwnerOf: dataDirectory };
+  const options = { timeoutMs: openTimeoutMs, asOwnerOf: dataDirectory };
   const { ok } = await runProgram('/bin/sh', ['-c', 'umask 077; : >> "$1"', 'sh', logFile], options);
   return ok ? logFile : fallbackLogFile(dataDirectory);
 }

@@ -8,7 +8,7 @@ import type { RejoinMode } from '../core/model/effects.js';
 import type { LostWal } from '../core/model/events.js';
 import type { Note } from '../core/model/reasons.js';
 import type { Emit, OwnServer } from '../ports.js';
-import { queryWithDeadline, withClient } from '../postgres/client/connect.js';
+import { queryWithTimeout, withClient } from '../postgres/client/connect.js';
 import { maskedMessageOf } from '../text/error-text.js';
 import { type CleanStop, checkpointNow, fencedMeanwhile, startedByOthers } from './clean-stop.js';
 import { takesNoWrites } from './configuration-change.js';
@@ -166,13 +166,13 @@ export class LocalServer implements OwnServer {
   #takesWrites(): Promise<boolean> {
     const options = { applicationName: 'pgkeeper settings', connectTimeoutMs: 500 };
     return withClient(this.#ownConninfo, options, async (client) => {
-      const { rows } = await queryWithDeadline(client, 'select not pg_is_in_recovery() as writable', [], 500);
+      const { rows } = await queryWithTimeout(client, 'select not pg_is_in_recovery() as writable', [], 500);
       return (rows[0] as { readonly writable: boolean }).writable;
     }).catch(() => false);
   }
 
-  checkpoint(deadlineMs: number): void {
-    checkpointNow(this.#ownConninfo, deadlineMs).then(
+  checkpoint(timeoutMs: number): void {
+    checkpointNow(this.#ownConninfo, timeoutMs).then(
       (consumers) => {
         this.#consumers = consumers;
         // Only pg_control shows where the WAL of the stopped master ends, so the switchover must fail before the stop.
@@ -184,12 +184,12 @@ export class LocalServer implements OwnServer {
   }
 
   /** Kills a server that does not stop in time, because a start comes next. */
-  stop(deadlineMs: number): void {
+  stop(timeoutMs: number): void {
     const stopped = (ok: boolean, detail: string, end: bigint | null) =>
       this.#emit({ kind: 'server-stopped', ok, detail, end: end === null ? null : (end as Lsn) });
     // Forget the stop of an earlier handover, after which somebody else started the server.
     this.#stopped = null;
-    this.#control.stopCleanly(deadlineMs, this.#consumers).then(
+    this.#control.stopCleanly(timeoutMs, this.#consumers).then(
       (cleanStop) => {
         this.#stopped = cleanStop;
         stopped(true, '', cleanStop.end);

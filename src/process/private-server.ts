@@ -105,7 +105,7 @@ export class PrivateServer {
     this.#options = options;
     const { folder, binDirectory, environment, run = runProgram } = options;
     void run(join(binDirectory, 'postgres'), configurePrivateServer(options), {
-      deadlineMs: null,
+      timeoutMs: null,
       asOwnerOf: folder,
       ...(environment === undefined ? {} : { environment }),
       onOutput: (text) => this.#read(text),

@@ -8,7 +8,7 @@ import { nowhereConninfo } from '../core/detection/following.js';
 import { ballotOf, ballotText } from '../core/history/ballot.js';
 import type { LostWal } from '../core/model/events.js';
 import type { Note } from '../core/model/reasons.js';
-import { queryWithDeadline, withClient } from '../postgres/client/connect.js';
+import { queryWithTimeout, withClient } from '../postgres/client/connect.js';
 import { usableSlot } from '../postgres/voting/observation.js';
 import { messageOf } from '../text/error-text.js';
 import type { CopyProgress } from './copy/fill-options.js';
@@ -98,7 +98,7 @@ async function hasSlot(source: string, slot: string): Promise<boolean> {
         connectTimeoutMs: askTimeoutMs,
       },
       async (client) => {
-        const { rows } = await queryWithDeadline(
+        const { rows } = await queryWithTimeout(
           client,
           `select from pg_replication_slots where slot_name = $1 and ${usableSlot}`,
           [slot],

@@ -25,7 +25,7 @@ export interface CommandResult {
 
 export interface CommandOptions {
   /** Null means no limit, for a program that the caller watches in another way. */
-  readonly deadlineMs: number | null;
+  readonly timeoutMs: number | null;
   readonly environment?: Readonly<Record<string, string>>;
   /** Runs as the owner of that path when this process is root. */
   readonly asOwnerOf?: string;
@@ -116,7 +116,7 @@ export function startResident(
   const child = started(call.program, call.args, {
     ...call.identity,
     cwd: '/',
-    env: environmentFor({ deadlineMs: null, asOwnerOf }, identity.uid !== undefined),
+    env: environmentFor({ timeoutMs: null, asOwnerOf }, identity.uid !== undefined),
     stdio: ['pipe', 'pipe', 'ignore'],
     detached: true,
   });
@@ -156,12 +156,12 @@ export function runProgram(
     child.stdout?.on('data', take);
     child.stderr?.on('data', take);
     const timer =
-      options.deadlineMs === null
+      options.timeoutMs === null
         ? undefined
         : setTimeout(() => {
             timedOut = true;
             endGroup(child.pid);
-          }, options.deadlineMs);
+          }, options.timeoutMs);
     const abort = () => endGroup(child.pid);
     options.signal?.addEventListener('abort', abort);
     if (options.signal?.aborted === true) abort();
@@ -206,7 +206,7 @@ function endGroup(pid: number | undefined): void {
 }
 
 /** Describes a failed command in one line, for an error message. */
-export function describeFailure(what: string, result: CommandResult, deadlineMs: number | null): string {
-  const how = result.timedOut ? `not finished in ${deadlineMs} ms` : result.exit;
+export function describeFailure(what: string, result: CommandResult, timeoutMs: number | null): string {
+  const how = result.timedOut ? `not finished in ${timeoutMs} ms` : result.exit;
   return `${what}: ${how}${result.output === '' ? '' : `: ${result.output.split('\n').slice(-5).join(' | ')}`}`;
 }

@@ -118,7 +118,7 @@ export interface ServerControl {
   /** Keeps systemd from starting the server while `work` changes its data. */
   withoutStarts<T>(work: () => Promise<T>): Promise<T>;
   /** `consumers` has the pids of the logical walsenders. */
-  stopCleanly(deadlineMs: number, consumers?: readonly number[]): Promise<CleanStop>;
+  stopCleanly(timeoutMs: number, consumers?: readonly number[]): Promise<CleanStop>;
   stop(mode: 'fast' | 'immediate', timeoutMs: number): Promise<void>;
   /** A fast shutdown that does not use stop_command. */
   stopDirectly(timeoutMs: number): Promise<void>;
@@ -345,14 +345,14 @@ class LocalServerControl implements ServerControl {
     return command === '' ? `starting the server: it has exited${log.complaints()}` : null;
   }
 
-  async stopCleanly(deadlineMs: number, consumers: readonly number[] = []): Promise<CleanStop> {
+  async stopCleanly(timeoutMs: number, consumers: readonly number[] = []): Promise<CleanStop> {
     const command = this.#options.stopCommand();
     // A stop_command that calls systemctl would wait for root's stop job, which waits for this handover.
-    const byCommand = command === '' || this.#unit.hasStopJob() ? null : () => this.stop('fast', deadlineMs);
+    const byCommand = command === '' || this.#unit.hasStopJob() ? null : () => this.stop('fast', timeoutMs);
     // If a supervisor or a reboot starts the server during the handover, it must be a standby and stay one.
     voidRecoveryTarget(this.#data);
     this.forbidWritableStart();
-    return stopCleanly({ dataDirectory: this.#data, byCommand, deadlineMs, consumers });
+    return stopCleanly({ dataDirectory: this.#data, byCommand, timeoutMs, consumers });
   }
 
   async stop(mode: 'fast' | 'immediate', timeoutMs: number): Promise<void> {
@@ -435,18 +435,18 @@ class LocalServerControl implements ServerControl {
     command: string,
     program: string,
     args: readonly string[],
-    deadlineMs: number,
+    timeoutMs: number,
     environment: Readonly<Record<string, string>> = {},
   ): Promise<CommandResult> {
     const options = {
-      deadlineMs,
+      timeoutMs,
       asOwnerOf: this.#data,
       environment: { ...environment, PGKEEPER_DATA_DIRECTORY: this.#data },
     };
     return command === ''
       ? runProgram(this.#program(program), args, options)
       : runShell(command, {
-          deadlineMs,
+          timeoutMs,
           environment: options.environment,
           ...runnerFor(command, this.#data, this.#options.callersCommands?.()),
         });

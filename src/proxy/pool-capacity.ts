@@ -1,7 +1,7 @@
 /** How many sessions the pools may open on the master, and how many it has for them. */
 
 import type pg from 'pg';
-import { queryWithDeadline } from '../postgres/client/connect.js';
+import { queryWithTimeout } from '../postgres/client/connect.js';
 import { show } from '../postgres/upkeep/pool-console.js';
 import { poolRole } from '../postgres/upkeep/pool-login.js';
 
@@ -16,7 +16,7 @@ export async function readCapacity(client: pg.Client, nodes: number): Promise<Ca
   const sql = `select current_setting('max_connections')::int as max,
     current_setting('superuser_reserved_connections')::int + coalesce(current_setting('reserved_connections', true)::int, 0) as reserved,
     array(select datname::text from pg_database where datallowconn and not datistemplate) as databases`;
-  const [{ max, reserved, databases }] = (await queryWithDeadline(client, sql, [], 5000)).rows;
+  const [{ max, reserved, databases }] = (await queryWithTimeout(client, sql, [], 5000)).rows;
   return { maxConnections: max, available: max - reserved - (4 * nodes + 2), databases };
 }
 

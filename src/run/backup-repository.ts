@@ -8,7 +8,7 @@ import type { SettingValues } from '../setup/host/options.js';
 import { oneLine } from '../text/one-line.js';
 import { parseBoolean } from '../text/setting-values.js';
 
-const deadlineMs = 30_000;
+const timeoutMs = 30_000;
 /** pgBackRest's status for a stanza that has no folder. */
 const missingStanza = 1;
 
@@ -55,7 +55,7 @@ export async function repositoryObstacle(command: string, dataDirectory: string)
     output += text;
   };
   const asOwnerOf = dirname(dataDirectory);
-  const { ok, timedOut, exit } = await runShell(command, { deadlineMs, asOwnerOf, readsAll: true, onOutput });
+  const { ok, timedOut, exit } = await runShell(command, { timeoutMs, asOwnerOf, readsAll: true, onOutput });
   const unreadable = (why: string): string =>
     `the backup repository cannot be read, and may have a cluster (${oneLine(why).slice(0, 300)}). Make it readable. ${waysOn}`;
   const json = /^\[.*\]$/m.exec(output)?.[0];

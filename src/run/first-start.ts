@@ -153,7 +153,7 @@ async function runWithScripts(
     editFile(hbaFile, (text) => `${text}host all all samehost scram-sha-256\n`);
     // For a script that names the usual socket. Only the server's user can follow the link.
     await runProgram('ln', ['-sf', join(sockets, socket), usualSocket], {
-      deadlineMs: null,
+      timeoutMs: null,
       asOwnerOf: folder,
     });
     await runScripts(place, sockets, { asOwnerOf: folder, environment, signal }).finally(() => {

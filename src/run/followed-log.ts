@@ -112,7 +112,7 @@ export class FollowedLog {
     const length = this.#offset - keptBytes;
     const args = ['--punch-hole', '--length', String(length), this.#path];
     const { ok } = await runProgram('fallocate', args, {
-      deadlineMs: 10_000,
+      timeoutMs: 10_000,
       asOwnerOf: dirname(this.#path),
     });
     this.#freed = length;

@@ -20,7 +20,7 @@ export async function runScripts(
   // A sourced script may end the shell with `exit 0`. The remaining ones then get a new shell.
   for (let done = 0; ; ) {
     const args = [shell, place, String(done), progress];
-    const result = await runProgram('bash', args, { ...options, deadlineMs: null, onOutput });
+    const result = await runProgram('bash', args, { ...options, timeoutMs: null, onOutput });
     const begun = textOf(progress).split('\n').slice(0, -1);
     const subject = begun.length === 0 ? `scripts in ${place}` : `script ${begun.at(-1)}`;
     const hint = result.output.includes('role "postgres" already exists')

@@ -37,7 +37,7 @@ export interface LoadRequest {
   readonly env: NodeJS.ProcessEnv;
   /** In the order given. */
   readonly flags: readonly SettingEntry[];
-  readonly deadlineMs: number;
+  readonly timeoutMs: number;
   /**
    * First cleans up after a killed copy or rewind. For callers that are about to work on the data directory.
    */
@@ -197,7 +197,7 @@ async function serverLayer(
   request: LoadRequest,
 ): Promise<ServerLayer> {
   try {
-    const { lines, session, dataDirectory } = await readServerSettings(conninfo, request.deadlineMs);
+    const { lines, session, dataDirectory } = await readServerSettings(conninfo, request.timeoutMs);
     const { entries: ofFiles, unknown } = serverContents(lines);
     const entries = [...ofFiles, ...session];
     const part = { kind: 'asked', heard: { entries, dataDirectory } } as const;

@@ -3,7 +3,7 @@
  * shows. It uses one short session and changes nothing.
  */
 import type pg from 'pg';
-import { queryWithDeadline, withClient } from '../postgres/client/connect.js';
+import { queryWithTimeout, withClient } from '../postgres/client/connect.js';
 import { fileSettingNameSql } from '../postgres/client/file-settings.js';
 import type { FileEntry } from '../process/configuration-file.js';
 import { textOfBytes } from '../process/raw-text.js';
@@ -26,30 +26,30 @@ const insufficientPrivilege = '42501';
 /** The server keeps the bytes of its files whatever the database's encoding is, so they must not be converted. */
 const bytesSql = (text: string): string => `decode(replace(${text}, chr(92), repeat(chr(92), 2)), 'escape')`;
 
-export async function readServerSettings(conninfo: string, deadlineMs: number): Promise<ServerSettings> {
+export async function readServerSettings(conninfo: string, timeoutMs: number): Promise<ServerSettings> {
   return withClient(
     conninfo,
     {
       applicationName: 'pgkeeper settings',
-      connectTimeoutMs: deadlineMs,
+      connectTimeoutMs: timeoutMs,
       whenFull: 'any-sender',
     },
     async (client) => {
-      return await settingsOf(client, deadlineMs);
+      return await settingsOf(client, timeoutMs);
     },
   );
 }
 
-export async function settingsOf(client: pg.Client, deadlineMs: number): Promise<ServerSettings> {
-  const lines = await linesOf(client, deadlineMs);
+export async function settingsOf(client: pg.Client, timeoutMs: number): Promise<ServerSettings> {
+  const lines = await linesOf(client, timeoutMs);
   const names = definitions.flatMap(({ name, aliases }) => [name, ...(aliases ?? [])]);
-  const { rows } = await queryWithDeadline(
+  const { rows } = await queryWithTimeout(
     client,
     `select n.name, ${bytesSql("current_setting('pg_keeper.' || n.name, true)")} as bytes,
        case when pg_has_role('pg_read_all_settings', 'usage') then current_setting('data_directory', true) end as data_directory
      from unnest($1::text[]) as n(name)`,
     [names],
-    deadlineMs,
+    timeoutMs,
   );
   const inFiles = new Set(lines.map((line) => line.name));
   const session = (rows as readonly { name: string; bytes: Buffer | null }[]).flatMap(({ name, bytes }) => {
@@ -66,15 +66,15 @@ export async function settingsOf(client: pg.Client, deadlineMs: number): Promise
  * Every line whose name has a prefix, so that a misspelt prefix is found too. pg_settings does not have such
  * names. A role without the right to read pg_file_settings sees only the session's values.
  */
-async function linesOf(client: pg.Client, deadlineMs: number): Promise<readonly FileEntry[]> {
+async function linesOf(client: pg.Client, timeoutMs: number): Promise<readonly FileEntry[]> {
   try {
-    const { rows } = await queryWithDeadline(
+    const { rows } = await queryWithTimeout(
       client,
       `select ${bytesSql(fileSettingNameSql)} as name, ${bytesSql("coalesce(setting, '')")} as value,
          ${bytesSql('sourcefile')} as path, sourceline as line
        from pg_file_settings where name like '%.%' order by seqno`,
       [],
-      deadlineMs,
+      timeoutMs,
     );
     return (rows as readonly { name: Buffer; value: Buffer; path: Buffer; line: number }[]).map((row) => ({
       name: textOfBytes(row.name),

@@ -8,7 +8,7 @@ import { appendFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import pg from 'pg';
 import { withKeywords } from '../core/formats/conninfo.js';
-import { queryWithDeadline } from '../postgres/client/connect.js';
+import { queryWithTimeout } from '../postgres/client/connect.js';
 import { KeptSession } from '../postgres/client/kept-session.js';
 import { changeConfiguration } from '../process/configuration-change.js';
 import { copyFrom } from '../process/copy/base-copy.js';
@@ -246,7 +246,7 @@ export class TestServer {
   /** Like `query`, but reuses one session. Use it for polling, because each new session forks a backend. */
   async poll<Row extends pg.QueryResultRow>(text: string, values: readonly unknown[] = []): Promise<Row[]> {
     const result = await this.#session.run(this.conninfo(), answerTimeoutMs, (client) =>
-      queryWithDeadline(client, text, values, answerTimeoutMs),
+      queryWithTimeout(client, text, values, answerTimeoutMs),
     );
     return result.rows as Row[];
   }
@@ -264,7 +264,7 @@ export class TestServer {
 
   async #command(name: string, args: readonly string[]): Promise<void> {
     const program = join(this.installation.binDirectory, name);
-    const options = { deadlineMs: commandTimeoutMs, environment: this.environment };
+    const options = { timeoutMs: commandTimeoutMs, environment: this.environment };
     const result =
       this.namespace === null
         ? await runProgram(program, args, { ...options, asOwnerOf: this.folder })

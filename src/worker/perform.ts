@@ -9,21 +9,21 @@ export function perform(effect: Effect, ports: Ports, conninfoOf: (voter: string
     case 'close':
       return ports.voters.close(effect.voter);
     case 'command':
-      return ports.voters.command(effect.voter, effect.id, effect.command, effect.deadlineMs, effect.heed);
+      return ports.voters.command(effect.voter, effect.id, effect.command, effect.timeoutMs, effect.heed);
     case 'indirect-poll':
       return ports.probe.indirectPoll(
         effect.via,
         conninfoOf(effect.via) ?? '',
         effect.conninfo,
         effect.round,
-        effect.deadlineMs,
+        effect.timeoutMs,
       );
     case 'probe-own':
-      return ports.probe.probeOwn(effect.deadlineMs);
+      return ports.probe.probeOwn(effect.timeoutMs);
     case 'probe-login':
       return ports.probe.probeLogin(effect.timeoutMs);
     case 'probe-standby':
-      return ports.probe.probeStandby(effect.voter, conninfoOf(effect.voter) ?? '', effect.deadlineMs);
+      return ports.probe.probeStandby(effect.voter, conninfoOf(effect.voter) ?? '', effect.timeoutMs);
     case 'compare-wal':
       return ports.probe.compareWal(effect);
     case 'listen':
@@ -35,13 +35,13 @@ export function perform(effect: Effect, ports: Ports, conninfoOf: (voter: string
     case 'start-server':
       return ports.server.start(effect.as);
     case 'warm-target':
-      return ports.warming?.warm(effect.request, effect.target, effect.deadlineMs);
+      return ports.warming?.warm(effect.request, effect.target, effect.timeoutMs);
     case 'checkpoint-own':
-      return ports.server.checkpoint(effect.deadlineMs);
+      return ports.server.checkpoint(effect.timeoutMs);
     case 'stop-server':
-      return ports.server.stop(effect.deadlineMs);
+      return ports.server.stop(effect.timeoutMs);
     case 'pause-pools':
-      return ports.pools.pause(effect.deadlineMs);
+      return ports.pools.pause(effect.timeoutMs);
     case 'resume-pools':
       return ports.pools.resume();
     case 'rejoin-server':

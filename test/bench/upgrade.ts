@@ -17,7 +17,7 @@ const tables = 50;
 
 async function run(folder: string, bin: string, name: string, ...args: readonly string[]): Promise<void> {
   const { ok, output } = await runProgram(join(bin, name), args, {
-    deadlineMs: 600_000,
+    timeoutMs: 600_000,
     asOwnerOf: folder,
     cwd: folder,
   });

@@ -78,7 +78,7 @@ export class DebianLayout {
 
   async start(server: TestServer): Promise<void> {
     const result = await runProgram('/bin/sh', ['-c', this.command(server, 'start')], {
-      deadlineMs: timeoutMs,
+      timeoutMs,
     });
     if (!result.ok) throw new Error(describeFailure('pg_ctlcluster', result, timeoutMs) + server.lastLog());
   }

@@ -37,7 +37,7 @@ export class PgBackRest {
 
   /** Runs as the owner of the servers. */
   async shell(command: string): Promise<void> {
-    const { ok, output } = await runShell(command, { deadlineMs: 120_000, asOwnerOf: this.repository });
+    const { ok, output } = await runShell(command, { timeoutMs: 120_000, asOwnerOf: this.repository });
     assert.ok(ok, output);
   }
 

@@ -91,7 +91,7 @@ export class ServerPair {
     const args = [program, 'rejoin', ...own, '--from', this.master.conninfo(), '--json', ...more];
     let output = '';
     const result = await runProgram(process.execPath, args, {
-      deadlineMs: 120_000,
+      timeoutMs: 120_000,
       asOwnerOf: dataDirectory,
       readsAll: true,
       onOutput: (text) => {

@@ -127,7 +127,7 @@ export class SetupHost {
   /** Uses pg_ctl. A session that waits in pg_promote() can conflict with the WAL that remains to be replayed. */
   async promote(): Promise<void> {
     const pgCtl = join(installation.binDirectory, 'pg_ctl');
-    const options = { deadlineMs: 60_000, asOwnerOf: this.data };
+    const options = { timeoutMs: 60_000, asOwnerOf: this.data };
     const { ok, output } = await runProgram(pgCtl, ['promote', '--wait', '-D', this.data], options);
     if (!ok) throw new Error(output);
   }
@@ -155,7 +155,7 @@ export class SetupHost {
     if (fenced.code !== 0) throw new Error(fenced.err);
     const log = `${this.data}.start.log`;
     const args = ['start', '--wait', '-D', this.data, '-l', log];
-    const options = { deadlineMs: 90_000, asOwnerOf: this.data };
+    const options = { timeoutMs: 90_000, asOwnerOf: this.data };
     const { ok, output } = await runProgram(join(installation.binDirectory, 'pg_ctl'), args, options);
     if (!ok) throw new Error(`${output}\n${textOf(log)}`);
   }

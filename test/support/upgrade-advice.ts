@@ -22,7 +22,7 @@ export async function psql(
     PGCLIENTENCODING: 'UTF8',
     PGOPTIONS: '-c client_min_messages=error',
   };
-  const options = { deadlineMs: 120_000, asOwnerOf: host.data, readsAll: true, environment };
+  const options = { timeoutMs: 120_000, asOwnerOf: host.data, readsAll: true, environment };
   const { ok, output } = await runProgram(join(target.binDirectory, 'psql'), args, options);
   assert.ok(ok, output);
   return output;

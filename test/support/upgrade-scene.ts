@@ -37,7 +37,7 @@ async function amcheck(host: SetupHost, ...more: readonly string[]): Promise<voi
   const { ok, output } = await runProgram(
     join(target.binDirectory, 'pg_amcheck'),
     [...socket, '--no-password', ...amcheckOptions, ...more],
-    { deadlineMs: 300_000, asOwnerOf: host.data, readsAll: true },
+    { timeoutMs: 300_000, asOwnerOf: host.data, readsAll: true },
   );
   assertSafe(
     !/lacks matching|invariant violated|heap table/.test(output),

@@ -17,7 +17,7 @@ export function runAs(
   ...args: readonly string[]
 ): Promise<CommandResult> {
   return runProgram(join(server.installation.binDirectory, program), args, {
-    deadlineMs: 60_000,
+    timeoutMs: 60_000,
     asOwnerOf: server.dataDirectory,
     environment: { LC_ALL: 'C' },
     readsAll: true,

@@ -7,7 +7,7 @@ import type { Command, Heed } from '../../src/core/model/effects.js';
 import type { Answer, KeeperEvent } from '../../src/core/model/events.js';
 import { PostgresVoterSessions } from '../../src/postgres/voting/voter-sessions.js';
 
-const deadlineMs = 20_000;
+const timeoutMs = 20_000;
 
 export class VoteSession {
   readonly #sessions: PostgresVoterSessions;
@@ -21,8 +21,8 @@ export class VoteSession {
       ownConninfo: '',
       leaseTtlMs: () => leaseTtlMs,
       endsWithinRecord: () => false,
-      connectTimeoutMs: () => deadlineMs,
-      startupTimeoutMs: () => deadlineMs,
+      connectTimeoutMs: () => timeoutMs,
+      startupTimeoutMs: () => timeoutMs,
     };
     this.#sessions = new PostgresVoterSessions(options, (event) => {
       this.#events.push(event);
@@ -55,7 +55,7 @@ export class VoteSession {
   async ask(
     command: Command,
     heed: Heed = command.kind === 'renew' ? 'ask' : 'no',
-    withinMs = deadlineMs,
+    withinMs = timeoutMs,
   ): Promise<KeeperEvent> {
     this.#id += 1;
     this.#sessions.command('n', this.#id, command, withinMs, heed);

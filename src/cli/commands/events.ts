@@ -7,7 +7,7 @@ import type pg from 'pg';
 import { type ConnectionOptions, conninfoOf } from '../../cluster/connection/connection-options.js';
 import { connect, connectTimeoutMs, type Session, withSession } from '../../cluster/connection/session.js';
 import { sqlFailure } from '../../cluster/connection/sql-failure.js';
-import { queryWithDeadline } from '../../postgres/client/connect.js';
+import { queryWithTimeout } from '../../postgres/client/connect.js';
 import { type ExitCode, exitCodes, wrongUsage } from '../../terminal/exit-codes.js';
 import { counted, print, printJson, say } from '../../terminal/output.js';
 import { parseDuration } from '../../text/duration.js';
@@ -186,7 +186,7 @@ class Follower {
     }
     const from = this.#newest - BigInt(rereadIds);
     // The host may have vanished: TCP alone would notice after many minutes.
-    const { rows } = await queryWithDeadline(
+    const { rows } = await queryWithTimeout(
       client,
       `${columns} where id > $1 and ${filter} order by pgkeeper.events.id`,
       [String(from), this.#options.node ?? null, this.#options.since ?? null],

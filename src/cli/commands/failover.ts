@@ -25,7 +25,7 @@ import {
 } from '../../cluster/polls/cluster-poll.js';
 import { pollMoveFacts, searchTimeoutsMs } from '../../cluster/polls/move-facts.js';
 import { isInMaintenance, pauseOf } from '../../core/model/plan.js';
-import { queryWithDeadline } from '../../postgres/client/connect.js';
+import { queryWithTimeout } from '../../postgres/client/connect.js';
 import { classifyFailure } from '../../postgres/client/failure.js';
 import {
   operatorLock,
@@ -255,7 +255,7 @@ async function overrulePause(
   client: pg.Client,
   { target, pausedVersion, timeoutMs }: FailoverRequest,
 ): Promise<void> {
-  const { rows } = await queryWithDeadline(
+  const { rows } = await queryWithTimeout(
     client,
     `select pg_try_advisory_lock_shared($1, ${resumeLockObject}) from pgkeeper.cluster_state where version <= $2`,
     [resumeLockClass, pausedVersion],
@@ -281,14 +281,14 @@ async function pollTarget(
   client: pg.Client,
   { target, acceptLoss }: FailoverRequest,
   isLocked: boolean,
-  deadlineMs: number,
+  timeoutMs: number,
 ): Promise<TargetPoll | null> {
   const lock = acceptLoss ? operatorLock.acceptLoss : operatorLock.takeOver;
   const sql = `select ${isLocked ? 'true' : `pg_try_advisory_lock_shared(${operatorLockClass}, ${lock})`} as given,
      not pg_is_in_recovery() and (select c.master = $1 from pgkeeper.cluster_state c) as master,
      coalesce((select s.state from pgkeeper.status s where s.name = $1), 'unknown') as state`;
   try {
-    const [row] = (await queryWithDeadline(client, sql, [target], deadlineMs)).rows as TargetPoll[];
+    const [row] = (await queryWithTimeout(client, sql, [target], timeoutMs)).rows as TargetPoll[];
     return row ?? null;
   } catch (error) {
     if (classifyFailure(error).kind === 'timeout') return null;

@@ -13,7 +13,7 @@ export interface HistoryOptions extends ConnectionOptions {
   readonly verbose?: boolean;
 }
 
-const deadlineMs = 30_000;
+const timeoutMs = 30_000;
 
 export async function runHistory(options: HistoryOptions): Promise<ExitCode> {
   if (!/^[1-9]\d{0,8}$/.test(options.limit))
@@ -21,7 +21,7 @@ export async function runHistory(options: HistoryOptions): Promise<ExitCode> {
   const limit = Number(options.limit);
   const steps = options.verbose === true;
   const history = await withSession(conninfoOf(options), ({ client }) =>
-    readHistory(client, { deadlineMs, limit, steps }).catch((error: unknown) => {
+    readHistory(client, { timeoutMs, limit, steps }).catch((error: unknown) => {
       throw sqlFailure(error);
     }),
   );

@@ -13,7 +13,7 @@ import { answerWithinMs, Nodes, newToken } from '../../cluster/requests/node-ses
 import { pauseCluster } from '../../cluster/requests/pause.js';
 import { readConfiguration } from '../../cluster/requests/pending-configuration.js';
 import { openRequest, pauseOf } from '../../core/model/plan.js';
-import { queryWithDeadline } from '../../postgres/client/connect.js';
+import { queryWithTimeout } from '../../postgres/client/connect.js';
 import { classifyFailure } from '../../postgres/client/failure.js';
 import { type RestartRequest, readAnswer, sendRequest } from '../../postgres/reports/restart-request.js';
 import { confirm } from '../../terminal/confirmation.js';
@@ -154,7 +154,7 @@ async function stopMaster(
   const resume = async (): Promise<void> => {
     if (wasPaused) return;
     await nodes
-      .on(master, (client) => queryWithDeadline(client, 'select pgkeeper.resume()', [], resumeTimeoutMs))
+      .on(master, (client) => queryWithTimeout(client, 'select pgkeeper.resume()', [], resumeTimeoutMs))
       .then(
         () => say('the pause has been ended again'),
         () => undefined,

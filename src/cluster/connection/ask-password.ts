@@ -35,7 +35,7 @@ async function promptIfNeeded(command: Command): Promise<string | null> {
 export async function firstConninfo(command: Command): Promise<string> {
   const conninfo = conninfoOf(command.opts());
   if (conninfo !== '' || !command.options.some(({ long }) => long === '--config')) return conninfo;
-  return (await loadSettings({ ...loadRequestOf(command.opts()), deadlineMs: trialMs })).ownConninfo;
+  return (await loadSettings({ ...loadRequestOf(command.opts()), timeoutMs: trialMs })).ownConninfo;
 }
 
 /** Any other failure is left for the command to report. */

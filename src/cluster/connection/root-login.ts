@@ -10,7 +10,7 @@ import { fileURLToPath } from 'node:url';
 import type { Command } from 'commander';
 import { keywordOf, withKeywords } from '../../core/formats/conninfo.js';
 import { isSocketHost } from '../../core/formats/conninfo-rules.js';
-import { queryWithDeadline, targetOf, withClient } from '../../postgres/client/connect.js';
+import { queryWithTimeout, targetOf, withClient } from '../../postgres/client/connect.js';
 import { resolveKeywords } from '../../postgres/client/connection-parameters.js';
 import { classifyFailure, type FailureKind } from '../../postgres/client/failure.js';
 import { defaultPort } from '../../postgres/client/node-address.js';
@@ -86,7 +86,7 @@ async function tryLogin(conninfo: string): Promise<Trial> {
     const { rows } = await withClient(
       conninfo,
       { applicationName: 'pgkeeper', connectTimeoutMs: trialMs },
-      (client) => queryWithDeadline(client, sql, [], trialMs),
+      (client) => queryWithTimeout(client, sql, [], trialMs),
     );
     return { kind: 'logged-in', hasRoleRoot: rows.length > 0 };
   } catch (error) {

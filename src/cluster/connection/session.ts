@@ -3,7 +3,7 @@
 import type pg from 'pg';
 import { withKeywords } from '../../core/formats/conninfo.js';
 import { isSocketHost, listOf, replicationProblem } from '../../core/formats/conninfo-rules.js';
-import { discardClient, openClient, queryWithDeadline, targetOf } from '../../postgres/client/connect.js';
+import { discardClient, openClient, queryWithTimeout, targetOf } from '../../postgres/client/connect.js';
 import { type Keywords, resolveKeywords } from '../../postgres/client/connection-parameters.js';
 import {
   ConninfoError,
@@ -204,9 +204,9 @@ const roleSql = `select pg_is_in_recovery() as standby, reset_val = 'on' as read
   from pg_settings where name = 'default_transaction_read_only'`;
 
 /** Why the server does not meet target_session_attrs, or null. */
-async function unfitness(client: pg.Client, attrs: string, deadlineMs: number): Promise<string | null> {
+async function unfitness(client: pg.Client, attrs: string, timeoutMs: number): Promise<string | null> {
   if (attrs === 'any') return null;
-  const [row] = (await queryWithDeadline(client, roleSql, [], deadlineMs)).rows;
+  const [row] = (await queryWithTimeout(client, roleSql, [], timeoutMs)).rows;
   if (row?.standby === true) return attrs === 'standby' || attrs === 'read-only' ? null : 'a standby';
   if (row?.read_only === true && attrs.startsWith('read-'))
     return attrs === 'read-only' ? null : 'read-only by default_transaction_read_only';

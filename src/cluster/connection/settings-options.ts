@@ -52,7 +52,7 @@ function flagEntries(options: Readonly<Record<string, unknown>>): readonly Setti
   );
 }
 
-const loadDeadlineMs = 5000;
+const loadTimeoutMs = 5000;
 
 export function loadRequestOf(options: SettingsOptions): LoadRequest {
   const conninfo = conninfoOf(options);
@@ -64,6 +64,6 @@ export function loadRequestOf(options: SettingsOptions): LoadRequest {
     configFile: options.config ?? null,
     env: process.env,
     flags: [...flagEntries(options as Readonly<Record<string, unknown>>), ...connection],
-    deadlineMs: loadDeadlineMs,
+    timeoutMs: loadTimeoutMs,
   };
 }

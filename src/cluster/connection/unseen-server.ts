@@ -3,7 +3,7 @@
  * becomes master. If it could not see them, it would mistake a running server for a dead one.
  */
 import type pg from 'pg';
-import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
+import { queryWithTimeout, withClient } from '../../postgres/client/connect.js';
 import { findServerProcess } from '../../process/processes.js';
 
 const timeoutMs = 2000;
@@ -14,11 +14,11 @@ export const howToSee =
 
 /** Is the backend of this session visible in the local process list? */
 export async function isSeen(client: pg.Client, dataDirectory: string): Promise<boolean> {
-  const { rows } = await queryWithDeadline(client, 'select pg_backend_pid() as pid', [], timeoutMs);
+  const { rows } = await queryWithTimeout(client, 'select pg_backend_pid() as pid', [], timeoutMs);
   const { pid } = rows[0] as { readonly pid: number };
   if (findServerProcess(dataDirectory, pid) !== null) return true;
   // Throws if that process is missing only because the server has been stopped meanwhile.
-  await queryWithDeadline(client, 'select', [], timeoutMs);
+  await queryWithTimeout(client, 'select', [], timeoutMs);
   return false;
 }
 

@@ -14,7 +14,7 @@ import {
   type Replica,
   type Voter,
 } from '../../core/model/types.js';
-import { queryWithDeadline } from '../../postgres/client/connect.js';
+import { queryWithTimeout } from '../../postgres/client/connect.js';
 import { classifyFailure, type Failure, type FailureKind } from '../../postgres/client/failure.js';
 import { withReusedClient } from '../../postgres/client/reused-sessions.js';
 import { type Judged, judge } from '../../settings/check.js';
@@ -82,8 +82,8 @@ export interface Stranger {
 type AskedNode = Omit<Stranger, 'removedAt'>;
 
 /** The timeout for one server. All servers are polled in parallel. */
-export const serverPollDeadlineMs = 2000;
-export const pollSession = { applicationName: 'pgkeeper', connectTimeoutMs: serverPollDeadlineMs } as const;
+export const serverPollTimeoutMs = 2000;
+export const pollSession = { applicationName: 'pgkeeper', connectTimeoutMs: serverPollTimeoutMs } as const;
 
 /** Polls a server through its registered conninfo. Returns failures instead of throwing. */
 export async function pollDirectly(
@@ -93,7 +93,7 @@ export async function pollDirectly(
 ): Promise<Answered | Silent> {
   try {
     return await withReusedClient(voter.conninfo, pollSession, (client) =>
-      pollServer(client, withRegistry, witnessKeyOf(registry, voter), serverPollDeadlineMs),
+      pollServer(client, withRegistry, witnessKeyOf(registry, voter), serverPollTimeoutMs),
     );
   } catch (error) {
     return { kind: 'silent', failure: classifyFailure(error) };
@@ -101,9 +101,9 @@ export async function pollDirectly(
 }
 
 /** Polls the connected server. A failure ends the command. */
-export async function pollAsked(session: Session, deadlineMs = 2 * serverPollDeadlineMs): Promise<Answered> {
+export async function pollAsked(session: Session, timeoutMs = 2 * serverPollTimeoutMs): Promise<Answered> {
   try {
-    return await pollServer(session.client, true, null, deadlineMs);
+    return await pollServer(session.client, true, null, timeoutMs);
   } catch (error) {
     if (isMissingObject(error)) throw await missingObjects(session);
     const { kind, message } = classifyFailure(error);
@@ -121,7 +121,7 @@ function votersOf(registry: Registry): readonly Voter[] {
 }
 
 interface ConnectedServer {
-  readonly deadlineMs?: number;
+  readonly timeoutMs?: number;
   /** If the caller knows it, that node is not polled again at its registered address. */
   readonly name?: string;
 }
@@ -139,7 +139,7 @@ export async function pollCluster(
   withReplicas = false,
   connected: ConnectedServer = {},
 ): Promise<ClusterPoll | null> {
-  const asked = await pollAsked(session, connected.deadlineMs);
+  const asked = await pollAsked(session, connected.timeoutMs);
   let registry = asked.observation.registry;
   if (registry === null) {
     await refuseOtherDatabase(session);
@@ -207,7 +207,7 @@ async function pollOtherWal(
   const master = observed.find(({ voter }) => voter.name === registry.master);
   if (master === undefined) return new Map();
   const entries = observed.map(async (standby) => {
-    const kind = await otherWalOf(standby, master, serverPollDeadlineMs);
+    const kind = await otherWalOf(standby, master, serverPollTimeoutMs);
     return kind === null ? [] : [[standby.voter.name, kind] as const];
   });
   return new Map((await Promise.all(entries)).flat());
@@ -279,7 +279,7 @@ async function removalIn(client: pg.Client, name: string): Promise<string | null
   const sql = `select to_char(at at time zone 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS"Z"') as at, code from pgkeeper.events
     where code in ('node-removed', 'node-added') and node = $1 order by id desc limit 1`;
   try {
-    const { rows } = await queryWithDeadline(client, sql, [name], serverPollDeadlineMs);
+    const { rows } = await queryWithTimeout(client, sql, [name], serverPollTimeoutMs);
     const [last] = rows as { readonly at: string; readonly code: string }[];
     return last?.code === 'node-removed' ? last.at : null;
   } catch {

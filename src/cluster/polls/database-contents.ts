@@ -5,7 +5,7 @@
 
 import type pg from 'pg';
 import { withKeywords } from '../../core/formats/conninfo.js';
-import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
+import { queryWithTimeout, withClient } from '../../postgres/client/connect.js';
 import { classifyFailure } from '../../postgres/client/failure.js';
 
 export interface Subscription {
@@ -86,7 +86,7 @@ export async function readContents(conninfo: string, timeoutMs: number): Promise
   const inDatabase = <T>(place: string, work: (client: pg.Client) => Promise<T>): Promise<T> =>
     withClient(place, { applicationName: 'pgkeeper', connectTimeoutMs: leftMs() }, work);
   const rowOf = async <Row>(client: pg.Client, sql: string): Promise<Row> =>
-    (await queryWithDeadline(client, sql, [], leftMs())).rows[0] as Row;
+    (await queryWithTimeout(client, sql, [], leftMs())).rows[0] as Row;
   const contentsOf = async (client: pg.Client, name: string): Promise<DatabaseContents> => ({
     ...(await rowOf<DatabaseContents>(client, databaseSql)),
     name,

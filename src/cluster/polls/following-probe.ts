@@ -7,7 +7,7 @@ import type pg from 'pg';
 import { followConninfo } from '../../core/detection/following.js';
 import { keywordOf, withKeywords } from '../../core/formats/conninfo.js';
 import type { Observation, Voter } from '../../core/model/types.js';
-import { ConninfoError, openClient, queryWithDeadline } from '../../postgres/client/connect.js';
+import { ConninfoError, openClient, queryWithTimeout } from '../../postgres/client/connect.js';
 import { classifyFailure, sqlStateOf } from '../../postgres/client/failure.js';
 import { failureText } from '../connection/failure-text.js';
 import { answered, type ClusterPoll, type NodePoll } from './cluster-poll.js';
@@ -143,8 +143,8 @@ async function tryThere(client: pg.Client, conninfo: string, countsTimeout = fal
   try {
     // With a statement_timeout, pgkeeper.ask connects from this session itself. client_encoding must be that
     // of the database: any other would be set by SQL, which a WAL sender refuses.
-    await queryWithDeadline(client, `set statement_timeout = ${askMs + 1000}`, [], askMs);
-    const { rows } = await queryWithDeadline(
+    await queryWithTimeout(client, `set statement_timeout = ${askMs + 1000}`, [], askMs);
+    const { rows } = await queryWithTimeout(
       client,
       `select pgkeeper.ask($1 || ' replication=true client_encoding=' || getdatabaseencoding(), 'SHOW server_version', $2) as attempt`,
       [conninfo, askMs],

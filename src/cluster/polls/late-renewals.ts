@@ -1,7 +1,7 @@
 /** Reads the closest call of a master's lease from the events (core/lease/late-renewal.ts). */
 import type pg from 'pg';
-import { queryWithDeadline } from '../../postgres/client/connect.js';
-import { serverPollDeadlineMs } from './cluster-poll.js';
+import { queryWithTimeout } from '../../postgres/client/connect.js';
+import { serverPollTimeoutMs } from './cluster-poll.js';
 
 export interface LateRenewal {
   readonly node: string;
@@ -17,7 +17,7 @@ const sql = `select e.node, e.at, d.* from pgkeeper.events e,
 
 /** Null if the last day had none, or if this role may not read the events. */
 export function readLateRenewal(client: pg.Client): Promise<LateRenewal | null> {
-  return queryWithDeadline(client, sql, [], 2 * serverPollDeadlineMs).then(
+  return queryWithTimeout(client, sql, [], 2 * serverPollTimeoutMs).then(
     ({ rows }) => (rows[0] as LateRenewal | undefined) ?? null,
     () => null,
   );

@@ -7,7 +7,7 @@ import type { LogicalPoll } from '../../core/replication/logical-slots.js';
 import { withReusedClient } from '../../postgres/client/reused-sessions.js';
 import { pollLogicalSlots, readAwaitedSlots } from '../../postgres/upkeep/logical-slots.js';
 import type { ClusterPoll } from './cluster-poll.js';
-import { answered, pollSession, serverPollDeadlineMs, settingsOfNode } from './cluster-poll.js';
+import { answered, pollSession, serverPollTimeoutMs, settingsOfNode } from './cluster-poll.js';
 
 export interface LogicalNode {
   readonly name: string;
@@ -35,9 +35,9 @@ export async function pollLogical(cluster: ClusterPoll): Promise<LogicalCluster 
     const seen = answered(node);
     const managesSlots = seen === null || settingsOfNode(seen, name).settings?.manageSlots !== false;
     const read = async (client: pg.Client) => {
-      const poll = await pollLogicalSlots(client, serverPollDeadlineMs);
+      const poll = await pollLogicalSlots(client, serverPollTimeoutMs);
       const awaited =
-        poll.major < since.failoverSlots ? null : await readAwaitedSlots(client, serverPollDeadlineMs);
+        poll.major < since.failoverSlots ? null : await readAwaitedSlots(client, serverPollTimeoutMs);
       return { name, poll, managesSlots, givenUp: seen?.walRoom?.givenUp ?? [], awaited };
     };
     return withReusedClient(conninfo, pollSession, read).catch(() => null);
@@ -50,5 +50,5 @@ export async function pollLogical(cluster: ClusterPoll): Promise<LogicalCluster 
 
 /** Null if the server does not answer. */
 export function tryLogicalPoll(client: pg.Client): Promise<LogicalPoll | null> {
-  return pollLogicalSlots(client, serverPollDeadlineMs).catch(() => null);
+  return pollLogicalSlots(client, serverPollTimeoutMs).catch(() => null);
 }

@@ -5,7 +5,7 @@
  */
 import { keywordOf, withKeywords } from '../../core/formats/conninfo.js';
 import { serverMajorSql, since } from '../../core/formats/postgres-versions.js';
-import { queryWithDeadline, targetOf } from '../../postgres/client/connect.js';
+import { queryWithTimeout, targetOf } from '../../postgres/client/connect.js';
 import { resolveKeywords, withoutService } from '../../postgres/client/connection-parameters.js';
 import { wholeConninfo } from '../../postgres/client/node-address.js';
 import { ConnectionFailure, connect, connectTimeoutMs, type Session } from '../connection/session.js';
@@ -38,7 +38,7 @@ const maySetRoleSql = `select from pg_roles where rolname = $1 and pg_has_role(o
   case when ${serverMajorSql} >= ${since.setOptionOfMembership} then 'set' else 'member' end)`;
 
 async function maySetRole({ client, conninfo }: Session, role: string): Promise<boolean> {
-  const { rows } = await queryWithDeadline(client, maySetRoleSql, [role], connectTimeoutMs(conninfo));
+  const { rows } = await queryWithTimeout(client, maySetRoleSql, [role], connectTimeoutMs(conninfo));
   return rows.length > 0;
 }
 

@@ -5,7 +5,7 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
-import { queryWithDeadline } from '../../postgres/client/connect.js';
+import { queryWithTimeout } from '../../postgres/client/connect.js';
 import { isWorkerSql } from '../../postgres/client/worker-role.js';
 
 /** The worker polls at least once a second. Statements that are closer together count as one. */
@@ -28,7 +28,7 @@ const activitySql = `select extract(epoch from clock_timestamp())::float8 * 1000
   from pg_stat_activity a where a.application_name like 'pgk master:%' and ${isWorkerSql}`;
 
 export async function readWorkerActivity(client: pg.Client): Promise<WorkerActivity> {
-  return (await queryWithDeadline(client, activitySql, [], timeoutMs)).rows[0] as WorkerActivity;
+  return (await queryWithTimeout(client, activitySql, [], timeoutMs)).rows[0] as WorkerActivity;
 }
 
 /** False if no worker runs as master there, or if it is not seen to poll in time. */

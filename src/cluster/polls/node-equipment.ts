@@ -4,10 +4,10 @@ import type pg from 'pg';
 import { isRepackSlotSql, majorOfNumber, since } from '../../core/formats/postgres-versions.js';
 import type { Voter } from '../../core/model/types.js';
 import type { Slot } from '../../core/replication/slot-plan.js';
-import { queryWithDeadline } from '../../postgres/client/connect.js';
+import { queryWithTimeout } from '../../postgres/client/connect.js';
 import { withReusedClient } from '../../postgres/client/reused-sessions.js';
 import { pollSlots } from '../../postgres/upkeep/slots.js';
-import { pollSession, serverPollDeadlineMs, settingsOfNode } from './cluster-poll.js';
+import { pollSession, serverPollTimeoutMs, settingsOfNode } from './cluster-poll.js';
 import { type ValueInForce, valuesInForceSql } from './server-facts.js';
 import type { Answered } from './server-poll.js';
 
@@ -58,8 +58,8 @@ const collationsSql = `select json_strip_nulls(json_object_agg(datname, pg_datab
 export function readEquipment({ name, conninfo }: Voter, poll: Answered): Promise<EquippedNode> {
   const managesSlots = settingsOfNode(poll, name).settings?.manageSlots !== false;
   return withReusedClient(conninfo, pollSession, async (client) => {
-    const { userSlots = [], isBounded = false } = await pollSlots(client, serverPollDeadlineMs);
-    const [row] = (await queryWithDeadline(client, equipmentSql, [], serverPollDeadlineMs)).rows;
+    const { userSlots = [], isBounded = false } = await pollSlots(client, serverPollTimeoutMs);
+    const [row] = (await queryWithTimeout(client, equipmentSql, [], serverPollTimeoutMs)).rows;
     const own = row as Pick<
       EquippedNode,
       'values' | 'backups' | 'freeSlots' | 'segmentBytes' | 'isLogical' | 'logicalSlots'
@@ -83,7 +83,7 @@ export function readEquipment({ name, conninfo }: Voter, poll: Answered): Promis
 }
 
 function optional<T>(client: pg.Client, sql: string): Promise<T | null> {
-  return queryWithDeadline(client, sql, [], serverPollDeadlineMs).then(
+  return queryWithTimeout(client, sql, [], serverPollTimeoutMs).then(
     ({ rows }) => rows[0]?.found as T,
     () => null,
   );

@@ -4,7 +4,7 @@
  */
 
 import { secretKeywords, withKeywords } from '../../core/formats/conninfo.js';
-import { queryWithDeadline } from '../../postgres/client/connect.js';
+import { queryWithTimeout } from '../../postgres/client/connect.js';
 import { shellWord } from '../../terminal/command-advice.js';
 import { CommandFailure, exitCodes, refused } from '../../terminal/exit-codes.js';
 import { say } from '../../terminal/output.js';
@@ -105,7 +105,7 @@ async function identityOf({ client, conninfo }: Session): Promise<Identity> {
   const sql = `select pg_is_in_recovery() as standby, system_identifier::text as identifier
     from pg_control_system()`;
   try {
-    return (await queryWithDeadline(client, sql, [], connectTimeoutMs(conninfo))).rows[0] as Identity;
+    return (await queryWithTimeout(client, sql, [], connectTimeoutMs(conninfo))).rows[0] as Identity;
   } catch (error) {
     throw sqlFailure(error);
   }

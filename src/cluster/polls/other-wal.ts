@@ -19,7 +19,7 @@ export interface ObservedNode {
 export async function otherWalOf(
   standby: ObservedNode,
   master: ObservedNode,
-  deadlineMs: number,
+  timeoutMs: number,
 ): Promise<OtherWal | null> {
   const [ofStandby, ofMaster] = [standby.observation, master.observation];
   const isStopped = followsNobody(ofStandby) || (standby.hasStreamingError && ofStandby.walReceiver === null);
@@ -33,7 +33,7 @@ export async function otherWalOf(
   });
   const servers = { master: serverOf(master), standby: serverOf(standby) };
   const verdict = await compareWal(
-    { voter: standby.voter.name, ...servers, timeline, received, deadlineMs },
+    { voter: standby.voter.name, ...servers, timeline, received, timeoutMs },
     '',
   );
   return verdict === 'same' || verdict === 'failed' ? null : verdict;

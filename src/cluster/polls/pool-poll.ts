@@ -1,7 +1,7 @@
 /** Asks each configured PgBouncer whether it accepts admin commands, and whether it leads to the master. */
 
 import { placeOf, withKeywords } from '../../core/formats/conninfo.js';
-import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
+import { queryWithTimeout, withClient } from '../../postgres/client/connect.js';
 import { examineConsole, isStopped, show } from '../../postgres/upkeep/pool-console.js';
 import {
   fetchPoolPassword,
@@ -72,7 +72,7 @@ export async function pathProblem(
     withKeywords(login, { dbname: hasOwn ? poolAuthDatabase : database }),
     options,
     async (client) => {
-      const [{ isStandby, name }] = (await queryWithDeadline(client, sql, [], pathTimeoutMs)).rows;
+      const [{ isStandby, name }] = (await queryWithTimeout(client, sql, [], pathTimeoutMs)).rows;
       return isStandby || (name ?? master) !== master ? `it leads to ${name ?? 'a standby'}` : null;
     },
   ).catch(maskedMessageOf);

@@ -1,7 +1,7 @@
 /** Explains why a command cannot read the registry: it is in another database, not installed, or locked. */
 
 import type pg from 'pg';
-import { discardClient, openClient, queryWithDeadline } from '../../postgres/client/connect.js';
+import { discardClient, openClient, queryWithTimeout } from '../../postgres/client/connect.js';
 import { keepsReadersOut } from '../../postgres/voting/poll.js';
 import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
 import type { Session } from '../connection/session.js';
@@ -78,7 +78,7 @@ async function lockerOn(conninfo: string): Promise<Locker | undefined> {
   let client: pg.Client | null = null;
   try {
     client = await openClient(conninfo, { applicationName: 'pgkeeper', connectTimeoutMs: lockerTimeoutMs });
-    return (await queryWithDeadline(client, sql, [], lockerTimeoutMs)).rows[0] as Locker | undefined;
+    return (await queryWithTimeout(client, sql, [], lockerTimeoutMs)).rows[0] as Locker | undefined;
   } catch {
     return undefined;
   } finally {

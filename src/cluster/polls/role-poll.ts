@@ -4,11 +4,11 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
-import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
+import { queryWithTimeout, withClient } from '../../postgres/client/connect.js';
 import { isWorkerSessionSql } from '../../postgres/client/worker-role.js';
 import { isVoteLockSql } from '../../postgres/voting/vote-lock.js';
 import type { Session } from '../connection/session.js';
-import { pollAsked, serverPollDeadlineMs } from './cluster-poll.js';
+import { pollAsked, serverPollTimeoutMs } from './cluster-poll.js';
 import { type NodeRole, standbyRole, type Vote, writableRole } from './node-role.js';
 import { workerOf } from './server-poll.js';
 
@@ -35,7 +35,7 @@ async function pollOnce(session: Session): Promise<NodeRole> {
     voters: new Map<string, Vote>(),
     isMasterSilent: false,
   };
-  const options = { applicationName: 'pgkeeper', connectTimeoutMs: serverPollDeadlineMs };
+  const options = { applicationName: 'pgkeeper', connectTimeoutMs: serverPollTimeoutMs };
   return new Promise((resolve, reject) => {
     const polls = (registry?.voters ?? []).map(async ({ name, conninfo }) => {
       const read = (client: pg.Client) => readVote(client, systemIdentifier);
@@ -61,7 +61,7 @@ interface VoteRow {
 }
 
 async function readVote(client: pg.Client, systemIdentifier: string): Promise<Vote> {
-  const { rows } = await queryWithDeadline(client, voteSql, [systemIdentifier], serverPollDeadlineMs);
+  const { rows } = await queryWithTimeout(client, voteSql, [systemIdentifier], serverPollTimeoutMs);
   const { started, holders } = rows[0] as VoteRow;
   // Any role can take this lock in another database. That does not take the vote from a worker.
   const workers = holders.flatMap(({ name, silentMs }) => {

@@ -8,7 +8,7 @@ import { keywordOf } from '../../core/formats/conninfo.js';
 import { majorOfNumber, since } from '../../core/formats/postgres-versions.js';
 import type { ArchiveFigures } from '../../core/model/server-figures.js';
 import { senderTimeoutSetting } from '../../core/switchover/sender-timeout.js';
-import { openClient, queryWithDeadline, targetOf } from '../../postgres/client/connect.js';
+import { openClient, queryWithTimeout, targetOf } from '../../postgres/client/connect.js';
 import { configuredStandbyNamesSql, fileSettingNameSql } from '../../postgres/client/file-settings.js';
 import {
   type InstalledSchema,
@@ -242,14 +242,11 @@ interface FactsRow {
   readonly free_connections: number;
 }
 
-const factsDeadlineMs = 5000;
+const factsTimeoutMs = 5000;
 
 export async function factsOf(client: pg.Client, name: string): Promise<ServerFacts> {
   const ask = async (sql: string, values: readonly unknown[] = []) =>
-    (await queryWithDeadline(client, sql, values, factsDeadlineMs)).rows as readonly Record<
-      string,
-      unknown
-    >[];
+    (await queryWithTimeout(client, sql, values, factsTimeoutMs)).rows as readonly Record<string, unknown>[];
   const [row] = (await ask(factsSql, [settingNames])) as unknown as readonly FactsRow[];
   if (row === undefined) throw new Error('the server returned no row for the current role');
   const schema = await installedSchema((sql) => ask(sql));
@@ -312,7 +309,7 @@ export async function factsOf(client: pg.Client, name: string): Promise<ServerFa
 
 /** The roles that can read the registered conninfos. Empty if this role may not use the schema. */
 export async function conninfoReaders(client: pg.Client): Promise<readonly string[]> {
-  const result = await queryWithDeadline(client, conninfoReadersSql, [], factsDeadlineMs).catch(() => null);
+  const result = await queryWithTimeout(client, conninfoReadersSql, [], factsTimeoutMs).catch(() => null);
   return (result?.rows ?? []).map(({ name }) => String(name));
 }
 
@@ -359,14 +356,14 @@ export async function reachFrom(
 
 async function failureOf(client: pg.Client, conninfo: string): Promise<string | null> {
   const sql = `select pgkeeper.ask($1, 'select 1::text', $2) ->> 'failure' as failure`;
-  const { rows } = await queryWithDeadline(client, sql, [conninfo, pollMs], pollMs * 3);
+  const { rows } = await queryWithTimeout(client, sql, [conninfo, pollMs], pollMs * 3);
   return (rows[0] as { readonly failure: string | null }).failure;
 }
 
-export const factsSession = { applicationName: 'pgkeeper', connectTimeoutMs: factsDeadlineMs } as const;
+export const factsSession = { applicationName: 'pgkeeper', connectTimeoutMs: factsTimeoutMs } as const;
 
 export function openFor(conninfo: string): Promise<pg.Client> {
-  return openClient(conninfo, { applicationName: 'pgkeeper check', connectTimeoutMs: factsDeadlineMs });
+  return openClient(conninfo, { applicationName: 'pgkeeper check', connectTimeoutMs: factsTimeoutMs });
 }
 
 /** host:port of a conninfo, for messages. */

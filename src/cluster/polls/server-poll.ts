@@ -5,7 +5,7 @@ import { gateGuardsSql } from '../../core/formats/restore-command.js';
 import { isManualPromotion } from '../../core/history/ranking.js';
 import type { WitnessKey } from '../../core/model/effects.js';
 import type { Observation } from '../../core/model/types.js';
-import { backstopFor, queryWithDeadline, usesWalSender } from '../../postgres/client/connect.js';
+import { backstopFor, queryWithTimeout, usesWalSender } from '../../postgres/client/connect.js';
 import { configuredStandbyNamesSql } from '../../postgres/client/file-settings.js';
 import { isMonitorSql, isWorkerSessionSql, isWorkerSql } from '../../postgres/client/worker-role.js';
 import {
@@ -206,19 +206,19 @@ async function observe(
   client: pg.Client,
   withRegistry: boolean,
   witness: WitnessKey | null,
-  deadlineMs: number,
+  timeoutMs: number,
 ): Promise<Pick<Answered, 'observation' | 'neighbours'>> {
-  if (witness === null) return { observation: await observeBy(client, 'pgkeeper', withRegistry, deadlineMs) };
-  const known = await queryWithDeadline(client, witnessTableSql, [], deadlineMs);
+  if (witness === null) return { observation: await observeBy(client, 'pgkeeper', withRegistry, timeoutMs) };
+  const known = await queryWithTimeout(client, witnessTableSql, [], timeoutMs);
   const hasState = (known.rows[0] as { readonly known: boolean }).known;
   const values = witnessValues('pgkeeper', witness, hasState);
-  const { rows } = await queryWithDeadline(client, witnessSql(hasState), values, deadlineMs);
+  const { rows } = await queryWithTimeout(client, witnessSql(hasState), values, timeoutMs);
   const observation = witnessObservation(rows[0] as WitnessRow);
-  const neighbours = await queryWithDeadline(
+  const neighbours = await queryWithTimeout(
     client,
     neighboursSql(hasState),
     neighboursValues(witness),
-    deadlineMs,
+    timeoutMs,
   );
   return { observation, neighbours: neighbours.rows[0] as Neighbours };
 }
@@ -228,17 +228,17 @@ export async function pollServer(
   client: pg.Client,
   withRegistry: boolean,
   witness: WitnessKey | null,
-  deadlineMs: number,
+  timeoutMs: number,
 ): Promise<Answered> {
   const ask = (text: string, values: readonly unknown[] = []) =>
-    queryWithDeadline(client, text, values, deadlineMs);
+    queryWithTimeout(client, text, values, timeoutMs);
   // Use one snapshot, so that cluster_state and the other tables agree.
   await ask(
-    `begin isolation level repeatable read, read only; set local ${backstopFor(deadlineMs)};
+    `begin isolation level repeatable read, read only; set local ${backstopFor(timeoutMs)};
      set local plan_cache_mode = force_generic_plan; savepoint observed`,
   );
   try {
-    const seen = await observe(client, withRegistry, witness, deadlineMs);
+    const seen = await observe(client, withRegistry, witness, timeoutMs);
     // Reading the fork point of such a server fails, and aborts the transaction, if this role may not read files.
     if (isManualPromotion(seen.observation)) await ask('rollback to observed');
     return { ...(await readDetails(ask, seen, withRegistry, witness)), isFull: usesWalSender(client) };

@@ -1,7 +1,7 @@
 /** Finds the roles, other than superusers and the workers' role, that can change the tables that steer the workers. */
 import type pg from 'pg';
 import { majorOfNumber, since } from '../../core/formats/postgres-versions.js';
-import { queryWithDeadline } from '../../postgres/client/connect.js';
+import { queryWithTimeout } from '../../postgres/client/connect.js';
 
 export interface Writer {
   readonly role: string;
@@ -15,7 +15,7 @@ export interface Writer {
   readonly way: 'grant' | 'no-guard' | 'skips-triggers';
 }
 
-const deadlineMs = 5000;
+const timeoutMs = 5000;
 
 /**
  * `g` is a role whose rights `r` has or can take by SET ROLE. Whoever can create a trigger on a table, or a function in the
@@ -62,8 +62,6 @@ export async function pollWriters(client: pg.Client, versionNum: number): Promis
       ? 'false'
       : `exists (select from pg_parameter_acl p, aclexplode(p.paracl) a where p.parname = 'session_replication_role'
           and a.privilege_type = 'SET' and case a.grantee when 0 then true else pg_has_role(r.oid, a.grantee, 'member') end)`;
-  const result = await queryWithDeadline(client, writersSql(maySkipTriggers), [], deadlineMs).catch(
-    () => null,
-  );
+  const result = await queryWithTimeout(client, writersSql(maySkipTriggers), [], timeoutMs).catch(() => null);
   return result === null ? null : (result.rows as Writer[]);
 }

@@ -22,7 +22,7 @@ import {
   type ClusterPoll,
   type NodePoll,
   pollCluster,
-  serverPollDeadlineMs,
+  serverPollTimeoutMs,
   workerStateOf,
 } from '../polls/cluster-poll.js';
 import { notOnStandby } from '../polls/on-master.js';
@@ -47,7 +47,7 @@ export interface Answers {
 
 const pollMs = 400;
 /** The master may be overloaded, and this change may be the remedy. */
-const masterDeadlineMs = 20_000;
+const masterTimeoutMs = 20_000;
 
 export class NodeAnswers {
   readonly #master: Session;
@@ -62,7 +62,7 @@ export class NodeAnswers {
   }
 
   async read(withReplicas = false): Promise<Answers> {
-    const cluster = await pollCluster(this.#master, null, withReplicas, { deadlineMs: masterDeadlineMs });
+    const cluster = await pollCluster(this.#master, null, withReplicas, { timeoutMs: masterTimeoutMs });
     if (cluster === null)
       throw refused('no node is registered', ['On the master: pgkeeper add-node NAME CONNINFO']);
     this.#sawStrictWait ||= strictWaitOf(cluster) !== null;
@@ -94,7 +94,7 @@ export class NodeAnswers {
       const read = (file: string): Promise<string | null> =>
         session.run(
           conninfo,
-          name === cluster.registry.master ? masterDeadlineMs : serverPollDeadlineMs,
+          name === cluster.registry.master ? masterTimeoutMs : serverPollTimeoutMs,
           (client) => readServerFile(client, file),
         );
       return {

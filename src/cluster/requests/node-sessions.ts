@@ -3,7 +3,7 @@
 import { randomBytes } from 'node:crypto';
 import type pg from 'pg';
 import { pollUntil } from '../../poll-until.js';
-import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
+import { queryWithTimeout, withClient } from '../../postgres/client/connect.js';
 import { KeptSession } from '../../postgres/client/kept-session.js';
 import { withReusedClient } from '../../postgres/client/reused-sessions.js';
 import { type RestartAnswer, readAnswer, sendRequest } from '../../postgres/reports/restart-request.js';
@@ -11,8 +11,8 @@ import { restartLockClass } from '../../postgres/voting/operator-lock.js';
 import { refused } from '../../terminal/exit-codes.js';
 import { type ClusterPoll, pollCluster } from '../polls/cluster-poll.js';
 
-const deadlineMs = 3000;
-const options = { applicationName: 'pgkeeper', connectTimeoutMs: deadlineMs };
+const timeoutMs = 3000;
+const options = { applicationName: 'pgkeeper', connectTimeoutMs: timeoutMs };
 /** A worker looks for requests at least every 3 s, unless its upkeep is busy. */
 export const answerWithinMs = 10_000;
 const answerPollMs = 100;
@@ -79,8 +79,8 @@ export class Nodes {
    */
   async lock(master: string): Promise<void> {
     const sql = `select pg_try_advisory_lock(${restartLockClass}, 0) as locked`;
-    const { rows } = await this.#lock.run(this.conninfoOf(master), deadlineMs, (client) =>
-      queryWithDeadline(client, sql, [], deadlineMs),
+    const { rows } = await this.#lock.run(this.conninfoOf(master), timeoutMs, (client) =>
+      queryWithTimeout(client, sql, [], timeoutMs),
     );
     if (rows[0]?.locked !== true) throw refused('another pgkeeper restart is running in this cluster');
   }

@@ -1,7 +1,7 @@
 /** Reads what a restart of one server would change, and what would keep that server from starting. */
 
 import type pg from 'pg';
-import { queryWithDeadline } from '../../postgres/client/connect.js';
+import { queryWithTimeout } from '../../postgres/client/connect.js';
 import { fileSettingNameSql } from '../../postgres/client/file-settings.js';
 import { mayRestartSql } from '../../postgres/reports/restart-request.js';
 import { standbyLimits } from '../../process/standby-limits.js';
@@ -38,7 +38,7 @@ interface SettingRow {
   readonly pending_restart: boolean;
 }
 
-const deadlineMs = 5000;
+const timeoutMs = 5000;
 
 const rightsSql = `select ${mayRestartSql('current_user')} and pg_has_role('pg_monitor', 'usage')
     and has_table_privilege('pg_catalog.pg_file_settings', 'select') as allowed,
@@ -52,7 +52,7 @@ const hbaSql = `select 'pg_hba.conf:' || line_number || ': ' || error as error f
 
 export async function readConfiguration(client: pg.Client): Promise<Configuration> {
   const ask = async <Row>(sql: string, values: readonly unknown[] = []) =>
-    (await queryWithDeadline(client, sql, values, deadlineMs)).rows as Row[];
+    (await queryWithTimeout(client, sql, values, timeoutMs)).rows as Row[];
   const [rights] = await ask<{ allowed: boolean; reads_hba: boolean }>(rightsSql);
   if (rights?.allowed !== true)
     throw refused('this role may not restart nodes', [

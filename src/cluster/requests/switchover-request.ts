@@ -1,7 +1,7 @@
 /** Follows a request for a switchover across the change of master. */
 import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
-import { discardClient, openClient, queryWithDeadline } from '../../postgres/client/connect.js';
+import { discardClient, openClient, queryWithTimeout } from '../../postgres/client/connect.js';
 import { say } from '../../terminal/output.js';
 import { answerTimeoutMs } from '../connection/session.js';
 import type { WarmingLines } from './warming-lines.js';
@@ -85,9 +85,9 @@ function isFinished(state: string): boolean {
 }
 
 /** Returns null on a standby, whose copy of the request may be stale. */
-async function readRequest(client: pg.Client, id: number, deadlineMs: number): Promise<RequestRow | null> {
+async function readRequest(client: pg.Client, id: number, timeoutMs: number): Promise<RequestRow | null> {
   const sql = `select id::int as id, target, state, reason from pgkeeper.requests where id = $1 and not pg_is_in_recovery()`;
-  const [row] = (await queryWithDeadline(client, sql, [id], deadlineMs)).rows as RequestRow[];
+  const [row] = (await queryWithTimeout(client, sql, [id], timeoutMs)).rows as RequestRow[];
   return row ?? null;
 }
 

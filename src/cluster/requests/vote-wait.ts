@@ -1,7 +1,7 @@
 /** Waits until a change of the registry has given a server its vote, or taken it away. */
 import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
-import { queryWithDeadline } from '../../postgres/client/connect.js';
+import { queryWithTimeout } from '../../postgres/client/connect.js';
 import { classifyFailure } from '../../postgres/client/failure.js';
 import { answerTimeoutMs } from '../connection/session.js';
 
@@ -42,14 +42,14 @@ interface VoteRow {
 async function pollVote(
   client: pg.Client,
   node: string,
-  deadlineMs: number,
+  timeoutMs: number,
 ): Promise<VoteRow | undefined | 'silent'> {
   const sql = `select exists (select from jsonb_array_elements(c.voters) v where v ->> 'name' = $1) as votes,
        exists (select from pg_stat_activity a where a.application_name like 'pgk master:%'
          and a.application_name = left('pgk ' || split_part(a.application_name, ' ', 2) || ' ' || c.master, 63)) as worker
      from pgkeeper.cluster_state c`;
   try {
-    return (await queryWithDeadline(client, sql, [node], deadlineMs)).rows[0] as VoteRow | undefined;
+    return (await queryWithTimeout(client, sql, [node], timeoutMs)).rows[0] as VoteRow | undefined;
   } catch (error) {
     if (classifyFailure(error).kind === 'timeout') return 'silent';
     throw error;

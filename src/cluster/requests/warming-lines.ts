@@ -16,10 +16,10 @@ export class WarmingLines {
   }
 
   /** Tells the progress once a second, and the outcome once. `client` is a session on the master. */
-  async poll(client: pg.Client, request: number, target: string, deadlineMs: number): Promise<void> {
+  async poll(client: pg.Client, request: number, target: string, timeoutMs: number): Promise<void> {
     if (this.#isOver) return;
     try {
-      const { progress, outcome } = await readWarming(client, request, deadlineMs);
+      const { progress, outcome } = await readWarming(client, request, timeoutMs);
       this.#isOver = outcome !== null;
       if (outcome !== null) return this.#tell(outcome);
       if (progress === null || performance.now() - this.#toldAt < everyMs) return;

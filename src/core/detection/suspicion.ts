@@ -22,7 +22,7 @@ import type { Arrived, Keeper, Link, Standby, Suspicion } from '../model/state.j
 import {
   failoverTimeMs,
   type Observation,
-  pollDeadlineMs,
+  pollTimeoutMs,
   type Voter,
   type WalReceiver,
 } from '../model/types.js';
@@ -167,7 +167,7 @@ export function watchMaster(k: Keeper, turn: Turn, role: Standby): void {
   if (!due(k, turn, role.suspectAfter) || answersInTime(link)) return;
   const fast = hasCrashEvidence(k, link);
   const silentAt = lastMasterLife(k, link) + failoverTimeMs(k.settings);
-  const askMs = pollDeadlineMs(k.settings);
+  const askMs = pollTimeoutMs(k.settings);
   if (!fast && !due(k, turn, silentAt - askMs)) return;
   const peers = peersToAsk(k, turn, link);
   role.suspicion = {
@@ -198,13 +198,13 @@ const mostPeersAsked = 2;
 function askToPoll(k: Keeper, turn: Turn, suspicion: Suspicion): void {
   suspicion.peersAsked = true;
   const conninfo = voterNamed(k, k.registry?.master ?? '')?.conninfo ?? '';
-  const deadlineMs = pollDeadlineMs(k.settings);
+  const timeoutMs = pollTimeoutMs(k.settings);
   const open = [...suspicion.answers.keys()].filter((peer) => !lostItToo(k, suspicion, peer));
   // Each node starts at its own name, so that every peer is asked by somebody.
   const { name } = k.settings;
   const peers = [...open.filter((peer) => peer > name).sort(), ...open.filter((peer) => peer < name).sort()];
   for (const via of peers.slice(0, mostPeersAsked))
-    turn.effects.push({ kind: 'indirect-poll', via, conninfo, round: suspicion.round, deadlineMs });
+    turn.effects.push({ kind: 'indirect-poll', via, conninfo, round: suspicion.round, timeoutMs });
 }
 
 export function ingestIndirectAnswer(suspicion: Suspicion, via: string, sees: boolean | null): void {
@@ -260,7 +260,7 @@ export function masterHeardAt(k: Keeper, arrived: Arrived): number {
  * After a crash, polling a peer on the open session tells as much as asking it. Only peers not polled within
  * this time are asked. Otherwise N nodes would start N x N processes just before an election.
  */
-const pollFirstMs = (k: Keeper): number => pollDeadlineMs(k.settings) / 2;
+const pollFirstMs = (k: Keeper): number => pollTimeoutMs(k.settings) / 2;
 
 /** After a crash, a fresh poll that shows the peer no longer streaming stands in for the peer's answer. */
 function lostItToo(k: Keeper, suspicion: Suspicion, peer: string): boolean {
@@ -288,7 +288,7 @@ export function judgeSuspicion(k: Keeper, turn: Turn, role: Standby): Verdict {
     if (peer === undefined || voter.name === master.name) continue;
     // After a crash, a server that has lost its stream has nothing more to show.
     const isDone = seenSince(peer, suspicion.since) && peer.obs !== null && !streamsFrom(peer.obs, master);
-    observe(k, turn, peer, !suspicion.fast ? 100 : isDone ? pollDeadlineMs(k.settings) : 10);
+    observe(k, turn, peer, !suspicion.fast ? 100 : isDone ? pollTimeoutMs(k.settings) : 10);
   }
   const hearer = noMore ? null : hearsMaster(k, suspicion, master);
   if (hearer !== null) {

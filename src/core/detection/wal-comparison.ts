@@ -9,7 +9,7 @@ import { due, note, type Turn } from '../links/turn.js';
 import type { ComparedServer } from '../model/effects.js';
 import type { KeeperEvent } from '../model/events.js';
 import type { Keeper, Link } from '../model/state.js';
-import { type Observation, pollDeadlineMs, startupPolls, type WalVerdict } from '../model/types.js';
+import { type Observation, pollTimeoutMs, startupPolls, type WalVerdict } from '../model/types.js';
 import { followsNobody } from './following.js';
 
 /** Why the master lacks WAL of a standby, for each verdict that says so. */
@@ -81,7 +81,7 @@ export function compareContent(k: Keeper, turn: Turn, master: Link, standby: Lin
     standby: serverOf(k, standby, obs),
     timeline: obs.timeline,
     received: obs.received,
-    deadlineMs: startupPolls * pollDeadlineMs(k.settings),
+    timeoutMs: startupPolls * pollTimeoutMs(k.settings),
   });
 }
 

@@ -21,7 +21,7 @@ import type { Election } from '../model/election-state.js';
 import { forbidsPromotion } from '../model/plan.js';
 import { replicasOf } from '../model/replicas.js';
 import type { Keeper, Link } from '../model/state.js';
-import { failoverTimeMs, pollDeadlineMs, type Registry } from '../model/types.js';
+import { failoverTimeMs, pollTimeoutMs, type Registry } from '../model/types.js';
 import { abandon, enterPhase, failClaim } from './election-round.js';
 
 /**
@@ -46,7 +46,7 @@ export function walkGather(k: Keeper, turn: Turn, e: Election): void {
     if (link.session === 'open' && isIdle(link)) send(k, turn, link, { kind: 'observe' });
     if (isAwaited(k, turn, link) || voter.name === k.settings.name) waiting = true;
   }
-  if (waiting && !due(k, turn, e.phaseAt + pollDeadlineMs(k.settings))) return;
+  if (waiting && !due(k, turn, e.phaseAt + pollTimeoutMs(k.settings))) return;
   const reachable = voters.filter((voter) => {
     const link = linkOf(k, voter.name);
     return link !== undefined && seenSince(link, e.startedAt);
@@ -65,7 +65,7 @@ export function walkGather(k: Keeper, turn: Turn, e: Election): void {
       e.cause === 'claim' &&
       e.round === 0 &&
       isOpening(k) &&
-      !due(k, turn, e.phaseAt + pollDeadlineMs(k.settings))
+      !due(k, turn, e.phaseAt + pollTimeoutMs(k.settings))
     )
       return;
     if (e.round === 0)
@@ -204,7 +204,7 @@ function goesFirst(k: Keeper, turn: Turn, e: Election, registry: Registry): bool
 function isAtWork(k: Keeper, turn: Turn, link: Link): boolean {
   const { voter, obs } = link;
   if (!isAwaited(k, turn, link) || obs === null) return false;
-  const recentMs = 2 * pollDeadlineMs(k.settings);
+  const recentMs = 2 * pollTimeoutMs(k.settings);
   return obs.workers.some(({ name, silentMs }) => mayBeOf(name, voter) && silentMs < recentMs);
 }
 

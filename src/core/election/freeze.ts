@@ -26,7 +26,7 @@ import { due, note, randomBetween, send, type Turn } from '../links/turn.js';
 import type { Election } from '../model/election-state.js';
 import { forbidsPromotion } from '../model/plan.js';
 import type { Arrived, Keeper, Link } from '../model/state.js';
-import { holdNames, type Observation, pollDeadlineMs, type Registry, type Voter } from '../model/types.js';
+import { holdNames, type Observation, pollTimeoutMs, type Registry, type Voter } from '../model/types.js';
 import { mayHaveMissedBranch } from '../replication/archive-readers.js';
 import { isKnownToFollow, isOnEarlierTimeline } from '../replication/earlier-timeline.js';
 import { isServed, waitsOnDeadStreams } from '../replication/established.js';
@@ -294,7 +294,7 @@ function oldMasterAnswers(k: Keeper, turn: Turn, e: Election): boolean {
   if (link === undefined || link.session !== 'open') return false;
   if (!seenSince(link, e.phaseAt)) {
     observe(k, turn, link, 5);
-    return !due(k, turn, e.phaseAt + pollDeadlineMs(k.settings));
+    return !due(k, turn, e.phaseAt + pollTimeoutMs(k.settings));
   }
   if (link.obs?.inRecovery !== false || link.obs.registry?.epoch !== k.registry?.epoch) return false;
   note(k, turn, 'election-aborted', { why: `${e.oldMaster} answers as master` });

@@ -20,7 +20,7 @@ import { due, note, randomBetween, type Turn, wake } from '../links/turn.js';
 import type { Election } from '../model/election-state.js';
 import { isHandedTo } from '../model/plan.js';
 import type { Keeper } from '../model/state.js';
-import { failoverTimeMs, pollDeadlineMs, type Voter } from '../model/types.js';
+import { failoverTimeMs, pollTimeoutMs, type Voter } from '../model/types.js';
 import { abandon, enterPhase, isFresh } from './election-round.js';
 import { needsMoreVotes } from './overtaken.js';
 
@@ -109,7 +109,7 @@ function votePauseMs(k: Keeper, e: Election): number {
 
 /** A try waits on the voter, so the vote passes to this worker as soon as the old master frees it. */
 function voteWaitMs(k: Keeper): number {
-  return Math.min(50, Math.floor(pollDeadlineMs(k.settings) / 4));
+  return Math.min(50, Math.floor(pollTimeoutMs(k.settings) / 4));
 }
 
 /**
@@ -124,7 +124,7 @@ function isAnswerOnItsWay(k: Keeper, turn: Turn, e: Election, asked: readonly Vo
   const isRefused = links.some(({ vote, refusedAt }) => vote === null && refusedAt >= e.phaseAt);
   return links.some(({ busy }) => {
     if (busy?.command.kind !== 'try-vote' || busy.sentAt < e.phaseAt) return false;
-    return !isRefused || !due(k, turn, busy.sentAt + pollDeadlineMs(k.settings));
+    return !isRefused || !due(k, turn, busy.sentAt + pollTimeoutMs(k.settings));
   });
 }
 

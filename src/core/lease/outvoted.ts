@@ -2,7 +2,7 @@
 import { linkOf, observe, seenSince, votersOf } from '../links/links.js';
 import { due, type Turn } from '../links/turn.js';
 import type { Keeper, Link } from '../model/state.js';
-import { type Observation, pollDeadlineMs } from '../model/types.js';
+import { type Observation, pollTimeoutMs } from '../model/types.js';
 import { heldLinks, isNewlyHeld, isVoteGood, neededVotes } from './lease.js';
 
 /**
@@ -47,6 +47,6 @@ export function isLeftOver(k: Keeper, turn: Turn, fought: Link): boolean | null 
   );
   if (without.length >= neededVotes(k)) return true;
   for (const link of awaited) observe(k, turn, link, 0);
-  const isLate = due(k, turn, since + pollDeadlineMs(k.settings));
+  const isLate = due(k, turn, since + pollTimeoutMs(k.settings));
   return awaited.length === 0 || isLate ? false : null;
 }

@@ -18,7 +18,7 @@ import {
   type LinkFailure,
   loginTimeoutMs,
   type Observation,
-  pollDeadlineMs,
+  pollTimeoutMs,
   type Registry,
   type Voter,
 } from '../model/types.js';
@@ -173,7 +173,7 @@ export function openLinks(k: Keeper, turn: Turn): void {
 
 /** Longer than any connection attempt should take. Each stage of an attempt has its own deadline. */
 function openingTimeoutMs(k: Keeper): number {
-  return loginTimeoutMs(k.settings) + pollDeadlineMs(k.settings) + 1000;
+  return loginTimeoutMs(k.settings) + pollTimeoutMs(k.settings) + 1000;
 }
 
 function giveUpOpening(k: Keeper, turn: Turn, link: Link): void {
@@ -215,7 +215,7 @@ export function observe(k: Keeper, turn: Turn, link: Link, everyMs: number, wait
 /** Whether an election waits for this session: it is open, and no command has been stuck on it for long. */
 export function isAwaited(k: Keeper, turn: Turn, link: Link | undefined): boolean {
   if (link?.session !== 'open') return false;
-  return link.busy === null || !due(k, turn, link.busy.sentAt + pollDeadlineMs(k.settings));
+  return link.busy === null || !due(k, turn, link.busy.sentAt + pollTimeoutMs(k.settings));
 }
 
 /** Whether the session is open and its observation comes from a poll sent at or after `since`. */
@@ -229,7 +229,7 @@ export function seenSince(link: Link, since: number): boolean {
  */
 export function heartbeatMs({ settings }: Keeper): number {
   const { keepaliveTimeMs: timeMs, leaseTtlMs } = settings;
-  return Math.min(leaseTtlMs * 0.4, Math.max(timeMs - pollDeadlineMs(settings), timeMs / 2));
+  return Math.min(leaseTtlMs * 0.4, Math.max(timeMs - pollTimeoutMs(settings), timeMs / 2));
 }
 
 function signOfLife(link: Link, at: number): void {

@@ -5,7 +5,7 @@
 import type { Command, Effect } from '../model/effects.js';
 import type { ReasonCode, ReasonRecord, ReasonValue } from '../model/reasons.js';
 import type { Keeper, Link } from '../model/state.js';
-import { failoverTimeMs, holdNames, leaseMarginMs, pollDeadlineMs } from '../model/types.js';
+import { failoverTimeMs, holdNames, leaseMarginMs, pollTimeoutMs } from '../model/types.js';
 import { heedOf } from './renewal.js';
 
 export interface Turn {
@@ -101,7 +101,7 @@ export function isIdle(link: Link): boolean {
 }
 
 /** Deadline of a command that changes something: ALTER SYSTEM and commits wait for disks. */
-export const changeDeadlineMs = 3000;
+export const changeTimeoutMs = 3000;
 const slowCommands: ReadonlySet<Command['kind']> = new Set<Command['kind']>([
   'follow',
   'reset-retry',
@@ -126,15 +126,15 @@ const slowCommands: ReadonlySet<Command['kind']> = new Set<Command['kind']>([
  * After this time the server counts as silent. Most commands then end their session, and a new one costs a busy
  * server more than the late answer would. So only a poll of the master, by which its failure is detected, has a short deadline.
  */
-function leastDeadlineMs({ settings, registry, own, role }: Keeper, link: Link, { kind }: Command): number {
-  const pollMs = pollDeadlineMs(settings);
+function minTimeoutMs({ settings, registry, own, role }: Keeper, link: Link, { kind }: Command): number {
+  const pollMs = pollTimeoutMs(settings);
   // Nothing depends on a session of a standby's worker, unless it leads to the master.
   if (role.kind === 'standby' && link !== own && link.voter !== registry?.master)
-    return Math.min(changeDeadlineMs, Math.max(pollMs, failoverTimeMs(settings)));
+    return Math.min(changeTimeoutMs, Math.max(pollMs, failoverTimeMs(settings)));
   const longMs = Math.max(settings.leaseTtlMs / 2, pollMs);
   if (link === own && !slowCommands.has(kind)) return longMs;
   const detects = link.voter === registry?.master && !slowCommands.has(kind);
-  return detects ? pollMs : Math.min(changeDeadlineMs, longMs);
+  return detects ? pollMs : Math.min(changeTimeoutMs, longMs);
 }
 
 /**
@@ -182,7 +182,7 @@ const harmlessCommands: ReadonlySet<Command['kind']> = new Set([
 /** A firewall may have forgotten a remote connection. Its replacement must be able to answer before T. */
 export function keptMs({ settings, own }: Keeper, link: Link): number {
   return (
-    failoverTimeMs(settings) - (link === own ? 0 : settings.keepaliveTimeMs + 2 * pollDeadlineMs(settings))
+    failoverTimeMs(settings) - (link === own ? 0 : settings.keepaliveTimeMs + 2 * pollTimeoutMs(settings))
   );
 }
 
@@ -190,7 +190,7 @@ export function keptMs({ settings, own }: Keeper, link: Link): number {
 export function send(k: Keeper, turn: Turn, link: Link, command: Command): boolean {
   if (!isIdle(link)) return false;
   const id = k.nextId++;
-  const timeoutMs = Math.max(leastDeadlineMs(k, link, command), maxWaitMs(k, link));
+  const timeoutMs = Math.max(minTimeoutMs(k, link, command), maxWaitMs(k, link));
   const lateAt = mayBeLate(k, link, command) ? k.now + timeoutMs : undefined;
   link.busy = { id, command, sentAt: k.now, lateAt };
   if (lateAt !== undefined) wake(k, turn, lateAt);
@@ -203,7 +203,7 @@ export function send(k: Keeper, turn: Turn, link: Link, command: Command): boole
     id,
     command,
     heed: heedOf(k, link, command),
-    deadlineMs: keepsSession ? Math.max(timeoutMs, keptMs(k, link)) : timeoutMs,
+    timeoutMs: keepsSession ? Math.max(timeoutMs, keptMs(k, link)) : timeoutMs,
   });
   return true;
 }

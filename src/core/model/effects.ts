@@ -139,7 +139,7 @@ export interface WalComparisonRequest {
   readonly standby: ComparedServer;
   readonly timeline: number;
   readonly received: Lsn;
-  readonly deadlineMs: number;
+  readonly timeoutMs: number;
 }
 
 export type Effect =
@@ -159,18 +159,18 @@ export type Effect =
       readonly id: number;
       readonly command: Command;
       readonly heed: Heed;
-      readonly deadlineMs: number;
+      readonly timeoutMs: number;
     }
   | {
       readonly kind: 'indirect-poll';
       readonly via: string;
       readonly conninfo: string;
       readonly round: number;
-      readonly deadlineMs: number;
+      readonly timeoutMs: number;
     }
-  | { readonly kind: 'probe-own'; readonly deadlineMs: number }
+  | { readonly kind: 'probe-own'; readonly timeoutMs: number }
   | { readonly kind: 'probe-login'; readonly timeoutMs: number }
-  | { readonly kind: 'probe-standby'; readonly voter: string; readonly deadlineMs: number }
+  | { readonly kind: 'probe-standby'; readonly voter: string; readonly timeoutMs: number }
   | ({ readonly kind: 'compare-wal' } & WalComparisonRequest)
   | { readonly kind: 'listen'; readonly conninfo: string | null; readonly voter: string | null }
   | { readonly kind: 'inspect-server' }
@@ -183,16 +183,16 @@ export type Effect =
       readonly kind: 'warm-target';
       readonly request: number;
       readonly target: string;
-      readonly deadlineMs: number;
+      readonly timeoutMs: number;
     }
   /** Runs a checkpoint on the local server, so that its shutdown has little left to write. */
-  | { readonly kind: 'checkpoint-own'; readonly deadlineMs: number }
+  | { readonly kind: 'checkpoint-own'; readonly timeoutMs: number }
   /** Runs PAUSE on every configured PgBouncer. If one fails, none is left paused. */
-  | { readonly kind: 'pause-pools'; readonly deadlineMs: number }
+  | { readonly kind: 'pause-pools'; readonly timeoutMs: number }
   /** Runs RESUME on every PgBouncer, after it has reloaded its configuration. */
   | { readonly kind: 'resume-pools' }
   /** Shuts the server down cleanly. Every streaming standby then has all of its WAL. */
-  | { readonly kind: 'stop-server'; readonly deadlineMs: number }
+  | { readonly kind: 'stop-server'; readonly timeoutMs: number }
   | {
       readonly kind: 'rejoin-server';
       readonly source: string;

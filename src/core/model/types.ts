@@ -299,7 +299,7 @@ export function failoverTimeMs(settings: CoreSettings): number {
 }
 
 /** Deadline of one poll. Half an interval, so that the last of `count` polls can fail exactly at T; 0.1 to 1 s. */
-export function pollDeadlineMs(settings: CoreSettings): number {
+export function pollTimeoutMs(settings: CoreSettings): number {
   return Math.min(1000, Math.max(100, settings.keepaliveTimeMs / 2));
 }
 
@@ -311,7 +311,7 @@ export const startupPolls = 3;
  * server adds load: N x N sessions that time out and reopen can keep slow machines busy forever.
  */
 export function loginTimeoutMs(settings: CoreSettings): number {
-  return Math.max(startupPolls * pollDeadlineMs(settings), Math.min(5000, failoverTimeMs(settings)));
+  return Math.max(startupPolls * pollTimeoutMs(settings), Math.min(5000, failoverTimeMs(settings)));
 }
 
 /** Safety margin between the holder's idea of a lease and the voter's: 5 %, at least 20 ms. */

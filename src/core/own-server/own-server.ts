@@ -12,7 +12,7 @@ import { endSession, everybody, livingMaster, ownLink, votersOf } from '../links
 import { alignedMs, due, note, type Turn } from '../links/turn.js';
 import type { KeeperEvent } from '../model/events.js';
 import type { Keeper, Role } from '../model/state.js';
-import { failoverTimeMs, holdNames, pollDeadlineMs } from '../model/types.js';
+import { failoverTimeMs, holdNames, pollTimeoutMs } from '../model/types.js';
 import {
   decideHandoverStop,
   type HandoverStep,
@@ -343,13 +343,13 @@ export function probeOwnServer(k: Keeper, turn: Turn, role: Extract<Role, { kind
   if (!due(k, turn, role.probedAt + alignedMs(role.probedAt, probeEveryMs(k)))) return;
   role.probedAt = k.now;
   // A probe waits until the next one begins, so a hung server that resumes before T always answers one.
-  turn.effects.push({ kind: 'probe-own', deadlineMs: Math.max(probeDeadlineMs(k), probeEveryMs(k)) });
+  turn.effects.push({ kind: 'probe-own', timeoutMs: Math.max(probeTimeoutMs(k), probeEveryMs(k)) });
 }
 
 export function probeEveryMs(k: Keeper): number {
   return Math.min(k.settings.keepaliveTimeMs, failoverTimeMs(k.settings) / 2);
 }
 
-export function probeDeadlineMs(k: Keeper): number {
-  return Math.min(k.settings.keepaliveTimeMs, 2 * pollDeadlineMs(k.settings));
+export function probeTimeoutMs(k: Keeper): number {
+  return Math.min(k.settings.keepaliveTimeMs, 2 * pollTimeoutMs(k.settings));
 }

@@ -12,7 +12,7 @@ import type { Arrived, Keeper } from '../model/state.js';
 import { failoverTimeMs } from '../model/types.js';
 import { problemOf } from '../switchover/switchover-target.js';
 import { hungLoginsMs } from './logins.js';
-import { probeDeadlineMs, probeEveryMs, retire } from './own-server.js';
+import { probeEveryMs, probeTimeoutMs, retire } from './own-server.js';
 import { hasSuccessor } from './successor.js';
 
 /**
@@ -92,7 +92,7 @@ function probeStandbys(k: Keeper, turn: Turn, usability: Usability): void {
   usability.probedAt = k.now;
   for (const { name, kind } of votersOf(k))
     if (kind === 'node' && name !== k.settings.name)
-      turn.effects.push({ kind: 'probe-standby', voter: name, deadlineMs: probeDeadlineMs(k) });
+      turn.effects.push({ kind: 'probe-standby', voter: name, timeoutMs: probeTimeoutMs(k) });
 }
 
 function whyNotReplaced(k: Keeper, { hasWorked, passesSince }: Usability, fault: Fault): string | null {

@@ -14,7 +14,7 @@ import { isSettled } from '../history/ranking.js';
 import { observe, ownLink, seenSince, voterNamed } from '../links/links.js';
 import { due, keptMs, note, type Turn } from '../links/turn.js';
 import type { Keeper, Link } from '../model/state.js';
-import { failoverTimeMs, type Observation, pollDeadlineMs, type ReplicationRow } from '../model/types.js';
+import { failoverTimeMs, type Observation, pollTimeoutMs, type ReplicationRow } from '../model/types.js';
 import { mayEndStreams } from './foreign-senders.js';
 
 export function endStalledReceiver(k: Keeper, turn: Turn, master: Link): void {
@@ -42,7 +42,7 @@ export function endStalledReceiver(k: Keeper, turn: Turn, master: Link): void {
 /** The firewall may have forgotten this worker's session too. The wait for its late poll then counts. */
 function blindMs(k: Keeper, master: Link): number {
   if (master.cut !== 'timeout' || k.now - master.cutAt >= k.settings.keepaliveTimeMs) return 0;
-  return Math.max(0, keptMs(k, master) - pollDeadlineMs(k.settings));
+  return Math.max(0, keptMs(k, master) - pollTimeoutMs(k.settings));
 }
 
 /**

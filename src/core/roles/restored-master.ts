@@ -14,7 +14,7 @@ import { objectionTo } from '../history/ranking.js';
 import { observe, ownLink, voterNamed } from '../links/links.js';
 import { due, note, type Turn } from '../links/turn.js';
 import type { Keeper, Link, Standby } from '../model/state.js';
-import { compareRegistry, type Observation, pollDeadlineMs } from '../model/types.js';
+import { compareRegistry, type Observation, pollTimeoutMs } from '../model/types.js';
 import { retire } from '../own-server/own-server.js';
 import { hasSource, leaveDeadEnd } from './leaving.js';
 
@@ -65,7 +65,7 @@ function passedStandby(k: Keeper, turn: Turn, nodes: readonly Link[], ours: Obse
 /** True during one poll deadline of the first attempt to connect. */
 function mayAnswerSoon(k: Keeper, turn: Turn, { session, failure, openingSince }: Link): boolean {
   if (failure !== null) return false;
-  return session === 'none' || !due(k, turn, openingSince + pollDeadlineMs(k.settings));
+  return session === 'none' || !due(k, turn, openingSince + pollTimeoutMs(k.settings));
 }
 
 /** Whether the node still has WAL that the master should have. Null while that is not known. */

@@ -24,7 +24,7 @@ export function namesPools(k: Keeper): boolean {
 export function pausePools(k: Keeper, turn: Turn, request: number): void {
   const epoch = k.registry?.epoch ?? 0;
   k.poolsPaused = { request, epoch, until: k.now + lastResortMs(k) };
-  turn.effects.push({ kind: 'pause-pools', deadlineMs: k.settings.poolPauseMs });
+  turn.effects.push({ kind: 'pause-pools', timeoutMs: k.settings.poolPauseMs });
 }
 
 /** Harmless if the pools are not paused. */

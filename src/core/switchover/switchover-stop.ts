@@ -29,7 +29,7 @@ export function enterHandover(k: Keeper, turn: Turn, target: string): void {
     tries: 0,
     handover: { target, end: null, phaseAt: k.now, until },
   };
-  turn.effects.push({ kind: 'stop-server', deadlineMs: shutdownTimeoutMs });
+  turn.effects.push({ kind: 'stop-server', timeoutMs: shutdownTimeoutMs });
 }
 
 export function isHandingOver(role: Down): boolean {

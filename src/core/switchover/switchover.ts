@@ -86,7 +86,7 @@ export function decideHandover(k: Keeper, turn: Turn, m: Master, obs: Observatio
         return false;
       }
       h.sent = true;
-      turn.effects.push({ kind: 'checkpoint-own', deadlineMs: checkpointTimeoutMs });
+      turn.effects.push({ kind: 'checkpoint-own', timeoutMs: checkpointTimeoutMs });
       return false;
     case 'pause':
       decidePause(k, turn, m, h, registry);
@@ -186,11 +186,11 @@ function decideCheck(
  */
 function decideWarm(k: Keeper, turn: Turn, h: Handover): void {
   const { request, target } = h;
-  const deadlineMs = k.settings.warmMs ?? 0;
-  if (target === null || deadlineMs === 0) return enter(k, h, 'checkpoint');
-  if (!h.sent) turn.effects.push({ kind: 'warm-target', request, target, deadlineMs });
+  const timeoutMs = k.settings.warmMs ?? 0;
+  if (target === null || timeoutMs === 0) return enter(k, h, 'checkpoint');
+  if (!h.sent) turn.effects.push({ kind: 'warm-target', request, target, timeoutMs });
   h.sent = true;
-  if (!due(k, turn, h.since + deadlineMs + warmSlackMs)) return;
+  if (!due(k, turn, h.since + timeoutMs + warmSlackMs)) return;
   note(k, turn, 'target-not-warmed', { target, detail: 'warm_timeout has passed' });
   enter(k, h, 'checkpoint');
 }

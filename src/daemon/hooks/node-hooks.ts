@@ -36,7 +36,7 @@ export function hooksOf(
   const outward = (): Settings => (worker().isDrill() ? { ...settings(), ...noHooks } : settings());
   const context: HookContext = {
     nodeName,
-    deadlineMs: () => settings().commandTimeoutMs,
+    timeoutMs: () => settings().commandTimeoutMs,
     dataDirectory: () => settings().dataDirectory ?? '',
     callersCommands: () => settings().callersCommands,
     conninfoOf: (node) => worker().conninfoOf(node),

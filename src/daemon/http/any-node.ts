@@ -23,7 +23,7 @@ const connectTimeoutMs = 2000;
 /** Bounds the statements that have no deadline of their own. */
 const sessionMs = 10_000;
 /** The longest deadline that a read may give a statement. */
-export const readDeadlineMs = 4000;
+export const readTimeoutMs = 4000;
 
 /** Tries `nodes` in their order. Never rejects. */
 export async function readFromAny<T>(
@@ -45,7 +45,7 @@ function readFrom<T>(conninfo: string, read: (session: Session) => Promise<T>): 
   return withClient(conninfo, { applicationName: 'pgkeeper', connectTimeoutMs }, async (client) => {
     const timer = setTimeout(() => discardClient(client), sessionMs).unref();
     try {
-      await client.query(`set ${backstopFor(readDeadlineMs)}`);
+      await client.query(`set ${backstopFor(readTimeoutMs)}`);
       return await read({ client, conninfo });
     } finally {
       clearTimeout(timer);

@@ -15,7 +15,7 @@ import {
 import { sharedRead } from '../../http/shared-read.js';
 import { readHistory } from '../../postgres/registry/history.js';
 import { readServerDetails } from '../../postgres/upkeep/server-details.js';
-import { type NodeAddress, readDeadlineMs, readFromAny } from './any-node.js';
+import { type NodeAddress, readFromAny, readTimeoutMs } from './any-node.js';
 import { type ClusterSnapshot, snapshotKeepMs } from './cluster-snapshot.js';
 import { patroniCluster } from './patroni-cluster.js';
 import { patroniHistory } from './patroni-history.js';
@@ -71,9 +71,7 @@ function nodeRoute({ view, settings, clusterName, version }: RouteSources): Rout
 }
 
 async function historyAnswer(servers: readonly NodeAddress[]): Promise<Answer> {
-  const read = await readFromAny(servers, ({ client }) =>
-    readHistory(client, { deadlineMs: readDeadlineMs }),
-  );
+  const read = await readFromAny(servers, ({ client }) => readHistory(client, { timeoutMs: readTimeoutMs }));
   if (read.kind === 'failed') return textAnswer(503, read.reason);
   const history = read.value;
   return history.kind === 'history'

@@ -7,7 +7,7 @@ import type { Note } from '../../core/model/reasons.js';
 import type { Registry } from '../../core/model/types.js';
 import type { NodeView } from '../../core/node-view.js';
 import type { Logger } from '../../logging.js';
-import { queryWithDeadline } from '../../postgres/client/connect.js';
+import { queryWithTimeout } from '../../postgres/client/connect.js';
 import { KeptSession } from '../../postgres/client/kept-session.js';
 import { addressNoticeOf, proveAddress, readSight } from '../../postgres/reports/address-proof.js';
 import { isMembershipSettled, recordAddresses } from '../../postgres/upkeep/addresses.js';
@@ -26,7 +26,7 @@ import { maskedMessageOf } from '../../text/error-text.js';
 import { parseState } from '../../text/worker-state.js';
 import type { Warnings } from './warnings.js';
 
-const deadlineMs = 3000;
+const timeoutMs = 3000;
 /** An address that could not be verified for this long is dropped. A server may turn up there much later. */
 const maxWaitMs = 86_400_000;
 
@@ -80,7 +80,7 @@ export class AddressWatch {
       (await runningPostmaster(dataDirectory)) === null
     )
       await this.#options.startAsStandby();
-    await this.#session.run(ownConninfo, deadlineMs, (client) => this.#work(client, given));
+    await this.#session.run(ownConninfo, timeoutMs, (client) => this.#work(client, given));
   }
 
   async #work(client: pg.Client, given: readonly GivenChange[]): Promise<void> {
@@ -131,7 +131,7 @@ export class AddressWatch {
     const own = JSON.stringify(open.filter(({ name }) => name === this.#options.nodeName));
     if (own === '[]' || own === this.#restartedFor) return false;
     const sql = `select from pg_settings where name = 'listen_addresses' and pending_restart`;
-    if ((await queryWithDeadline(client, sql, [], deadlineMs)).rows.length === 0 || this.#hasEnded)
+    if ((await queryWithTimeout(client, sql, [], timeoutMs)).rows.length === 0 || this.#hasEnded)
       return false;
     this.#restartedFor = own;
     this.#options.logger.info(

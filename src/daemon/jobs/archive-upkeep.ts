@@ -35,7 +35,7 @@ import { archiveLate } from './late-archiving.js';
 import type { Next } from './scheduler.js';
 import type { SharedSession } from './shared-session.js';
 
-const deadlineMs = 3000;
+const timeoutMs = 3000;
 const longestPollPauseMs = 5000;
 const commandTimeoutMs = 300_000;
 const retryMs = { first: 5000, longest: 600_000 };
@@ -104,7 +104,7 @@ export class ArchiveUpkeep {
 
   async #examine(client: pg.Client): Promise<void> {
     const interruptions = this.#interruptions;
-    const local = await localArchiver(client, deadlineMs);
+    const local = await localArchiver(client, timeoutMs);
     if (interruptions !== this.#interruptions) return;
     this.#local = local;
     // A restart of the server may pass without a change of the role.
@@ -126,7 +126,7 @@ export class ArchiveUpkeep {
     if (local === null || master === null || master.name === this.#options.settings().nodeName) return;
     const began = performance.now();
     const poll = async (client: pg.Client) => {
-      const position = await masterPosition(client, deadlineMs);
+      const position = await masterPosition(client, timeoutMs);
       const segmentOf = (lsn: Lsn) => lsn / BigInt(local.segmentBytes);
       const before = this.#sample;
       const isAsBefore =
@@ -134,13 +134,13 @@ export class ArchiveUpkeep {
         before.timeline === position.timeline &&
         segmentOf(before.flushed) === segmentOf(position.flushed);
       const isClear = isAsBefore || !position.archives;
-      const oldestPending = isClear ? null : await oldestPendingSegment(client, deadlineMs);
+      const oldestPending = isClear ? null : await oldestPendingSegment(client, timeoutMs);
       this.#sample = { ...position, node: master.name, oldestPending };
     };
     try {
       await this.#options.sessionOnMaster.use(async (session) => {
         // A switchover may have begun during the wait for the session.
-        if (this.#local !== null) await session.run(wholeConninfo(master.conninfo), deadlineMs, poll);
+        if (this.#local !== null) await session.run(wholeConninfo(master.conninfo), timeoutMs, poll);
       });
     } catch (error) {
       this.#options.logger.debug(`could not poll the archiver of ${master.name}: ${messageOf(error)}`);
@@ -160,7 +160,7 @@ export class ArchiveUpkeep {
     const segments = sample.archives
       ? rangesOf(unconfirmedSegments(sample, past, local.segmentBytes), local.segmentBytes)
       : unarchivedTimeline(sample.timeline, past, local.segmentBytes);
-    const presence = segments === '' ? null : await presenceOf(client, sample.node, deadlineMs);
+    const presence = segments === '' ? null : await presenceOf(client, sample.node, timeoutMs);
     // A former master that is back archives them, or reports the gap, itself.
     if (presence !== null && !presence.streams) {
       this.#promotedAt ??= performance.now();
@@ -210,7 +210,7 @@ export class ArchiveUpkeep {
       node: nodeName,
       local,
       history: { timeline: local.timeline, past: await this.#history(local) },
-      deadlineMs: commandTimeoutMs,
+      timeoutMs: commandTimeoutMs,
       signal,
       isLastTry: this.#retryMs === retryMs.longest,
       note: this.#options.note,
@@ -226,7 +226,7 @@ export class ArchiveUpkeep {
       segmentBytes: local.segmentBytes,
       isRunning: true,
       hasArchiver: !local.inRecovery || local.mode === 'always',
-      deadlineMs: commandTimeoutMs,
+      timeoutMs: commandTimeoutMs,
       limitBytes: lostWalLimitBytes,
       signal,
       onNote: this.#options.note,

@@ -1,5 +1,5 @@
 /** Ends the pause that `pgkeeper stop` or an aborted upgrade began, once this node is master again. */
-import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
+import { queryWithTimeout, withClient } from '../../postgres/client/connect.js';
 import { forgetStart, readStarting } from '../../process/stop-mark.js';
 import type { WorkerState } from '../../text/worker-state.js';
 import type { Next } from './scheduler.js';
@@ -38,7 +38,7 @@ export class ClusterStart {
 
   #resume(): Promise<boolean> {
     return withClient(this.#options.ownConninfo, login, (client) =>
-      queryWithDeadline(client, 'select pgkeeper.resume()', [], resumeTimeoutMs),
+      queryWithTimeout(client, 'select pgkeeper.resume()', [], resumeTimeoutMs),
     ).then(
       () => true,
       () => false,

@@ -22,7 +22,7 @@ import type { Next } from './scheduler.js';
 import type { SharedSession } from './shared-session.js';
 import type { Situation } from './situation.js';
 
-const deadlineMs = 3000;
+const timeoutMs = 3000;
 const copyEveryMs = 4000;
 /** A failover takes less. Until then, a standby's polls would only slow it down. */
 const waitForMasterMs = 3000;
@@ -95,7 +95,7 @@ export class DiagnosisPublisher {
     if (at - changedAt > copyEveryMs && at - last.at < copyEveryMs) return true;
     if (conninfo === null) return false;
     const diagnosis = await sessionOnMaster
-      .use((session) => session.run(conninfo, deadlineMs, (client) => readDiagnosis(client, deadlineMs)))
+      .use((session) => session.run(conninfo, timeoutMs, (client) => readDiagnosis(client, timeoutMs)))
       .catch(() => null);
     if (!diagnosis) return false;
     const text = JSON.stringify(diagnosis);
@@ -117,9 +117,7 @@ export class DiagnosisPublisher {
     }
     const { ownConninfo: conninfo, nodeName } = settings();
     const cluster = await this.#session
-      .run(conninfo, deadlineMs, (client) =>
-        pollCluster({ client, conninfo }, null, true, { name: nodeName }),
-      )
+      .run(conninfo, timeoutMs, (client) => pollCluster({ client, conninfo }, null, true, { name: nodeName }))
       .catch(() => null);
     const diagnosis = cluster && publishedDiagnosis(diagnose({ cluster }));
     const isHealthy = diagnosis?.findings.every(({ severity }) => severity !== 'problem') === true;

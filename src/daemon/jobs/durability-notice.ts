@@ -1,11 +1,11 @@
 /** Keeps the session that shows sync_mode and max_failover_lag (postgres/reports/durability-notice.ts). */
 import type pg from 'pg';
-import { queryWithDeadline } from '../../postgres/client/connect.js';
+import { queryWithTimeout } from '../../postgres/client/connect.js';
 import { KeptSession } from '../../postgres/client/kept-session.js';
 import { type Durability, noticeOf } from '../../postgres/reports/durability-notice.js';
 import type { Next } from './scheduler.js';
 
-const deadlineMs = 3000;
+const timeoutMs = 3000;
 
 export class DurabilityNotice {
   readonly #read: () => Durability & { readonly ownConninfo: string };
@@ -25,7 +25,7 @@ export class DurabilityNotice {
       return 'asleep';
     }
     await this.#session
-      .run(now.ownConninfo, deadlineMs, (client) => this.#rename(client, notice))
+      .run(now.ownConninfo, timeoutMs, (client) => this.#rename(client, notice))
       .catch(() => undefined);
     return 'idle';
   }
@@ -36,7 +36,7 @@ export class DurabilityNotice {
 
   async #rename(client: pg.Client, notice: string): Promise<void> {
     if (this.#shown?.client === client && this.#shown.notice === notice) return;
-    await queryWithDeadline(client, "select set_config('application_name', $1, false)", [notice], deadlineMs);
+    await queryWithTimeout(client, "select set_config('application_name', $1, false)", [notice], timeoutMs);
     this.#shown = { client, notice };
   }
 }

@@ -20,7 +20,7 @@ import type { Warnings } from './warnings.js';
 
 /** The pause after a deletion of old events that found less than a full batch. */
 const retentionPauseMs = 600_000;
-const deadlineMs = 3000;
+const timeoutMs = 3000;
 
 export interface HousekeepingOptions {
   readonly settings: () => Settings;
@@ -60,7 +60,7 @@ export class Housekeeping {
       client,
       tidies ? eventRetentionMs : null,
       isSpare ? null : nameThatShows(settings),
-      deadlineMs,
+      timeoutMs,
     );
     if (tidies) this.#takeDeleted(found.deletedEvents);
     this.#schema = found.schema ?? this.#schema;
@@ -96,7 +96,7 @@ export class Housekeeping {
 
   async #advanceSequences(client: pg.Client): Promise<void> {
     if (!this.hasObjectsOf('0.3.0')) return;
-    const moved = await advanceSequences(client, deadlineMs).catch(() => []);
+    const moved = await advanceSequences(client, timeoutMs).catch(() => []);
     if (moved.length > 0)
       this.#options.logger.warn(
         `these sequences had gone back, as after the restore of a dump, and were moved forward: ${moved.join(', ')}`,

@@ -62,7 +62,7 @@ export class KeepWarm {
         master,
         standby: settings().ownConninfo,
         readers: 1,
-        deadlineMs: roundTimeoutMs,
+        timeoutMs: roundTimeoutMs,
         signal: round.signal,
         mustWait: () => false,
       });

@@ -6,7 +6,7 @@ import type { Settings } from '../../settings/settings.js';
 import { messageOf } from '../../text/error-text.js';
 import type { Warnings } from './warnings.js';
 
-const deadlineMs = 3000;
+const timeoutMs = 3000;
 
 export interface LagSamplerOptions {
   readonly settings: () => Pick<Settings, 'lagHistoryIntervalMs' | 'lagHistoryRetentionMs'>;
@@ -22,7 +22,7 @@ export async function sampleLag(client: pg.Client, options: LagSamplerOptions): 
   if (!mayWrite()) return;
   const { lagHistoryIntervalMs, lagHistoryRetentionMs: retentionMs } = settings();
   const records = lagHistoryIntervalMs > 0;
-  const failure = await maintainLagHistory(client, { records, retentionMs, deadlineMs }).then(
+  const failure = await maintainLagHistory(client, { records, retentionMs, timeoutMs }).then(
     (unavailable) => unavailable?.message ?? null,
     messageOf,
   );

@@ -22,7 +22,7 @@ export interface LateArchiving {
   readonly node: string;
   readonly local: LocalArchiver;
   readonly history: History;
-  readonly deadlineMs: number;
+  readonly timeoutMs: number;
   readonly signal: AbortSignal;
   /** A failure is reported, and not tried again. An archive may refuse a file because it has it already. */
   readonly isLastTry: boolean;
@@ -83,7 +83,7 @@ async function markSegments(
  * stop the archiver for ever.
  */
 async function archiveHistory(request: LateArchiving, timeline: number, isOwn: boolean): Promise<boolean> {
-  const { dataDirectory, local, deadlineMs, signal } = request;
+  const { dataDirectory, local, timeoutMs, signal } = request;
   const name = historyName(timeline);
   if (isOwn && (await archiveStatusOf(dataDirectory, name)) !== null) return true;
   if (local.library !== '' && !local.inRecovery) {
@@ -95,7 +95,7 @@ async function archiveHistory(request: LateArchiving, timeline: number, isOwn: b
   const result =
     local.command === ''
       ? null
-      : await runArchiveCommand(dataDirectory, local.command, file, { deadlineMs, environment, signal });
+      : await runArchiveCommand(dataDirectory, local.command, file, { timeoutMs, environment, signal });
   if (result?.ok === true) {
     await setArchiveStatus(dataDirectory, name, 'done');
     return true;
@@ -103,7 +103,7 @@ async function archiveHistory(request: LateArchiving, timeline: number, isOwn: b
   const why =
     result === null
       ? 'this node has no archive_command'
-      : maskedMessageOf(describeFailure('archive_command failed', result, deadlineMs));
+      : maskedMessageOf(describeFailure('archive_command failed', result, timeoutMs));
   if (request.isLastTry && isOwn) request.note({ code: 'archive-gap', details: { segments: name, why } });
   else if (!signal.aborted)
     request.warn(`could not archive ${name}, which the archive may have already: ${why}`);

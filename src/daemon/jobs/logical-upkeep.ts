@@ -45,7 +45,7 @@ import { messageOf } from '../../text/error-text.js';
 import type { Next } from './scheduler.js';
 import type { Warnings } from './warnings.js';
 
-const deadlineMs = 3000;
+const timeoutMs = 3000;
 
 const dropReasons: Readonly<Record<Drop['why'], string>> = {
   superseded: 'it dates from when this server was master, and the present master has that slot',
@@ -105,7 +105,7 @@ export class LogicalUpkeep {
   async run(): Promise<Next> {
     const { mayRun, settings } = this.#options;
     if (!mayRun()) return 'busy';
-    const run = () => this.#session.run(settings().ownConninfo, deadlineMs, (client) => this.#tend(client));
+    const run = () => this.#session.run(settings().ownConninfo, timeoutMs, (client) => this.#tend(client));
     const next = await this.#attempt<Next>('check the logical slots', run, 'busy');
     // A session may have been opened after an interruption.
     if (next === 'asleep' || !mayRun()) this.interrupt();
@@ -114,8 +114,8 @@ export class LogicalUpkeep {
 
   async #tend(client: pg.Client): Promise<Next> {
     const { nodeName, manageSlots } = this.#options.settings();
-    const own = await pollLogicalSlots(client, deadlineMs);
-    const around = await readSurroundings(client, deadlineMs);
+    const own = await pollLogicalSlots(client, timeoutMs);
+    const around = await readSurroundings(client, timeoutMs);
     // The registry of a server that is changing its role still describes the other role.
     if (own.inRecovery === (around.master === nodeName)) return 'busy';
     const isNode = !this.#options.isReplica() && around.nodes.some(({ name }) => name === nodeName);
@@ -160,7 +160,7 @@ export class LogicalUpkeep {
     isMember: boolean,
   ): Promise<void> {
     const { logger, settings } = this.#options;
-    const setting = await readAwaitedSlots(client, deadlineMs);
+    const setting = await readAwaitedSlots(client, timeoutMs);
     const isOperators = isOperatorsSetting(setting);
     if (this.#isNews('operator', isOperators ? 'set' : ''))
       logger.warn(
@@ -188,7 +188,7 @@ export class LogicalUpkeep {
     const isPending = !isOperators && from === to && setting.names.join(', ') !== to;
     const repeats = this.#isNews('reload', isPending ? `to '${to}'` : '');
     if ((from === to && !repeats) || !this.#options.mayRun()) return;
-    await writeAwaitedSlots(client, wanted, deadlineMs);
+    await writeAwaitedSlots(client, wanted, timeoutMs);
     if (from !== to) logger.info(`synchronized_standby_slots: changed from '${from}' to '${to}'`);
   }
 
@@ -196,8 +196,8 @@ export class LogicalUpkeep {
     const { mayRun, settings } = this.#options;
     const node = around.nodes.find(({ name }) => name === around.master);
     if (node === undefined || !mayRun()) return 'idle';
-    const onMaster = <T>(work: (client: pg.Client, deadlineMs: number) => Promise<T>) =>
-      this.#sessionOnMaster.run(wholeConninfo(node.conninfo), deadlineMs, (there) => work(there, deadlineMs));
+    const onMaster = <T>(work: (client: pg.Client, timeoutMs: number) => Promise<T>) =>
+      this.#sessionOnMaster.run(wholeConninfo(node.conninfo), timeoutMs, (there) => work(there, timeoutMs));
     const master = await onMaster(pollLogicalSlots);
     const givenUp = await this.#options.givenUp();
     if (master.inRecovery) return 'busy';
@@ -230,7 +230,7 @@ export class LogicalUpkeep {
   /** After a change of master, the slot sync worker may wait for the silent former one until TCP gives up. */
   async #freeSlotSync(client: pg.Client): Promise<void> {
     const { dataDirectory } = this.#options.settings();
-    if (dataDirectory === null || !(await isSlotSyncWaiting(client, deadlineMs))) return;
+    if (dataDirectory === null || !(await isSlotSyncWaiting(client, timeoutMs))) return;
     await endSlotSyncWorker(dataDirectory);
     this.#options.logger.info('restarting the slot sync worker, which may be waiting for the former master');
   }
@@ -265,7 +265,7 @@ export class LogicalUpkeep {
 
   async #drop(client: pg.Client, drops: readonly Drop[]): Promise<void> {
     for (const { name, why } of drops)
-      if (this.#options.mayRun() && (await dropOnStandby(client, name, deadlineMs)))
+      if (this.#options.mayRun() && (await dropOnStandby(client, name, timeoutMs)))
         this.#options.logger.info(`logical slot ${name}: dropped, because ${dropReasons[why]}`);
   }
 

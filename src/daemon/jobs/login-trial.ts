@@ -5,7 +5,7 @@ import { keywordOf, withKeywords } from '../../core/formats/conninfo.js';
 import { replicaAsServer, replicaNamed } from '../../core/model/replicas.js';
 import type { Registry, Voter } from '../../core/model/types.js';
 import { UnsupportedMethodError } from '../../postgres/client/authentication.js';
-import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
+import { queryWithTimeout, withClient } from '../../postgres/client/connect.js';
 import { withCredentialsOf } from '../../postgres/client/connection-parameters.js';
 import {
   type EndDate,
@@ -37,10 +37,10 @@ export interface TrialPlan {
   readonly only: ReadonlySet<string> | null;
 }
 
-const deadlineMs = 10_000;
+const timeoutMs = 10_000;
 const options = {
   applicationName: 'pgkeeper trial',
-  connectTimeoutMs: deadlineMs,
+  connectTimeoutMs: timeoutMs,
   whenFull: 'fail',
 } as const;
 
@@ -87,7 +87,7 @@ export class LoginTrial {
   }
 
   async #readUpstream(client: pg.Client, server: string): Promise<void> {
-    const { rows } = await queryWithDeadline(client, 'show primary_conninfo', [], deadlineMs);
+    const { rows } = await queryWithTimeout(client, 'show primary_conninfo', [], timeoutMs);
     this.#upstreams.set(server, (rows[0] as { readonly primary_conninfo: string }).primary_conninfo);
   }
 

@@ -5,11 +5,11 @@
  */
 import type pg from 'pg';
 import type { Logger } from '../../logging.js';
-import { queryWithDeadline } from '../../postgres/client/connect.js';
+import { queryWithTimeout } from '../../postgres/client/connect.js';
 import { endWithChildren } from '../../process/terminate.js';
 import type { Settings } from '../../settings/settings.js';
 
-const deadlineMs = 3000;
+const timeoutMs = 3000;
 /** A session is ended at the second look, because a short wait for a client is normal. */
 const sessionTimeoutMs = 500;
 
@@ -47,7 +47,7 @@ export class PromotionWatch {
 
   async run(client: pg.Client): Promise<void> {
     const { dataDirectory, settings, logger } = this.#options;
-    const waiting = (await queryWithDeadline(client, activitySql, [], deadlineMs)).rows as Activity[];
+    const waiting = (await queryWithTimeout(client, activitySql, [], timeoutMs)).rows as Activity[];
     if (!waiting.some(({ backend_type }) => backend_type === 'startup')) return this.reset();
     const now = performance.now();
     this.#waitsSince = new Map(waiting.map(({ pid }) => [pid, this.#waitsSince.get(pid) ?? now]));

@@ -19,7 +19,7 @@ import {
   type WalDisk,
   worthwhileBytes,
 } from '../../core/replication/wal-room.js';
-import { queryWithDeadline } from '../../postgres/client/connect.js';
+import { queryWithTimeout } from '../../postgres/client/connect.js';
 import { KeptSession } from '../../postgres/client/kept-session.js';
 import { roomSession, showRoom, type WalRoom } from '../../postgres/reports/room-notice.js';
 import type { SeenSlots, SlotMemoryStore } from '../../postgres/upkeep/slots.js';
@@ -33,7 +33,7 @@ import type { LogicalUpkeep } from './logical-upkeep.js';
 import type { Next, WithSession } from './scheduler.js';
 import type { Warnings } from './warnings.js';
 
-const deadlineMs = 3000;
+const timeoutMs = 3000;
 const checkpointTimeoutMs = 600_000;
 /** A lack of room that the worker cannot cure is reported again after this time. */
 const remindMs = 3_600_000;
@@ -114,7 +114,7 @@ export class RoomWatch {
   }
 
   async #tend(client: pg.Client, free: number, bytesPerSecond: number): Promise<void> {
-    const wal = await pollWal(client, deadlineMs);
+    const wal = await pollWal(client, timeoutMs);
     const disk: WalDisk = { ...wal, roomBytes: free + wal.recycledBytes, bytesPerSecond };
     const wasShort = this.#isShort;
     this.#isShort = isShortOfRoom(disk);
@@ -131,7 +131,7 @@ export class RoomWatch {
   async #relieve(client: pg.Client, disk: WalDisk, seen: SeenSlots): Promise<WalRoom['obstacle']> {
     const { memory, logical, mayRun, note, settings } = this.#options;
     // The slots have advanced since the first poll.
-    const { slots, holders } = await pollWal(client, deadlineMs);
+    const { slots, holders } = await pollWal(client, timeoutMs);
     const owners = { ...seen, copies: (await memory.read()).copies, logicalCopies: logical.copied };
     const plan = planRoom(disk, [...holders, ...slotHolders(slots, owners)]);
     for (const holder of plan.giveUp)
@@ -167,7 +167,7 @@ export class RoomWatch {
       await memory.write({ ...before, givenUp }).catch((error) => this.#fail(error));
       if (entry.isLogical) logical.endCopy(name);
     }
-    await giveUpSlot(client, holder, deadlineMs);
+    await giveUpSlot(client, holder, timeoutMs);
     const { nodes, replicas = [] } = seen.own;
     const node = [...nodes, ...replicas].find((one) => slotNameOf(one) === name);
     const effect = {
@@ -196,7 +196,7 @@ export class RoomWatch {
     const room = { roomBytes: disk.roomBytes, capacityBytes: capacityOf(disk), obstacle, givenUp };
     const fits = wal.limitBytes !== null && wal.limitBytes <= room.capacityBytes;
     if (fits && obstacle === null && givenUp.length === 0) return this.#notice.end();
-    await this.#notice.run(settings().ownConninfo, deadlineMs, (there) => showRoom(there, room, deadlineMs));
+    await this.#notice.run(settings().ownConninfo, timeoutMs, (there) => showRoom(there, room, timeoutMs));
   }
 
   #fail(error: unknown): void {
@@ -218,8 +218,8 @@ class Checkpoints {
     if (this.#isRunning || performance.now() < this.#nextAt) return;
     this.#isRunning = true;
     try {
-      await this.#session.run(conninfo, deadlineMs, (client) =>
-        queryWithDeadline(client, 'checkpoint', [], checkpointTimeoutMs),
+      await this.#session.run(conninfo, timeoutMs, (client) =>
+        queryWithTimeout(client, 'checkpoint', [], checkpointTimeoutMs),
       );
     } finally {
       this.#session.end();

@@ -24,7 +24,7 @@ import type { Warnings } from './warnings.js';
  * from streaming from a restored master, and the comparison of their WAL begins within this time (I31).
  */
 const pauseMs = 900;
-const deadlineMs = 3000;
+const timeoutMs = 3000;
 
 export interface SlotUpkeepOptions {
   readonly settings: () => Settings;
@@ -110,7 +110,7 @@ export class SlotUpkeep {
         isShort: room().isShort,
         inDoubt: standbysInDoubt(),
       };
-      return reconcileSlots(client, onMaster, node, memory, deadlineMs);
+      return reconcileSlots(client, onMaster, node, memory, timeoutMs);
     });
     for (const slot of report?.lostUserSlots ?? []) note({ code: 'user-slot-lost', details: { slot } });
     return report?.seen ?? null;
@@ -127,12 +127,12 @@ export class SlotUpkeep {
     const node = { name, manages: false, isEverywhere: false, isLeftAlone: false };
     room().withdraw();
     await this.#attempt(async (session) => {
-      const report = await reconcileSlots(client, session, node, memory, deadlineMs);
+      const report = await reconcileSlots(client, session, node, memory, timeoutMs);
       // The next step fails while the master is down.
       if (report.usesLogical === true) onLogicalSlots();
       const conninfo = masterConninfo();
       if (conninfo !== null && situation().state.name === 'replica:streaming')
-        await advanceReplicaSlot(client, { session, conninfo }, name, deadlineMs);
+        await advanceReplicaSlot(client, { session, conninfo }, name, timeoutMs);
       return report;
     });
   }

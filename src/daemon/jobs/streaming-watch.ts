@@ -5,7 +5,7 @@
 import type pg from 'pg';
 import { homeOfServer } from '../../cluster/connection/streaming-error.js';
 import type { NodeView } from '../../core/node-view.js';
-import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
+import { queryWithTimeout, withClient } from '../../postgres/client/connect.js';
 import { KeptSession } from '../../postgres/client/kept-session.js';
 import { readReceiver, tryReceiver } from '../../postgres/client/receiver-trial.js';
 import { showStreamingError, streamingErrorSession } from '../../postgres/reports/streaming-error.js';
@@ -14,7 +14,7 @@ import { parseState } from '../../text/worker-state.js';
 import type { Next } from './scheduler.js';
 import type { Warnings } from './warnings.js';
 
-const deadlineMs = 3000;
+const timeoutMs = 3000;
 /** A change of the upstream server or of the slot interrupts the stream for less than this. */
 const firstTrialTicks = 3;
 /** Without contact to the master an election is likely, and the trial waits until it should be over. */
@@ -101,7 +101,7 @@ export class StreamingWatch {
 
   async #try(signal: AbortSignal): Promise<void> {
     const { ownConninfo, warnings } = this.#options;
-    const login = { applicationName: 'pgkeeper trial', connectTimeoutMs: deadlineMs };
+    const login = { applicationName: 'pgkeeper trial', connectTimeoutMs: timeoutMs };
     const receiver = await withClient(ownConninfo, login, readReceiver);
     if (receiver === null || signal.aborted) return;
     const found = await tryReceiver(receiver, { home: this.#home, signal });
@@ -109,11 +109,11 @@ export class StreamingWatch {
     // The standby's own receiver may have taken its slot since the trial began.
     const hasReceiver = async (client: pg.Client): Promise<boolean> =>
       (
-        await queryWithDeadline(
+        await queryWithTimeout(
           client,
           `select from pg_stat_wal_receiver where status = 'streaming'`,
           [],
-          deadlineMs,
+          timeoutMs,
         )
       ).rows.length > 0;
     if (
@@ -123,7 +123,7 @@ export class StreamingWatch {
       return this.#session.end();
     const error = oneLine(found);
     warnings.warn('streaming', `this standby does not stream: ${error}`);
-    await this.#session.run(ownConninfo, deadlineMs, (client) => showStreamingError(client, error));
+    await this.#session.run(ownConninfo, timeoutMs, (client) => showStreamingError(client, error));
     if (signal.aborted) this.#session.end();
   }
 }

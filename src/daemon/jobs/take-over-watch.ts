@@ -6,11 +6,11 @@ import { pollServer } from '../../cluster/polls/server-poll.js';
 import { everybody } from '../../core/links/links.js';
 import { replicasOf } from '../../core/model/replicas.js';
 import { isDrill, type Registry } from '../../core/model/types.js';
-import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
+import { queryWithTimeout, withClient } from '../../postgres/client/connect.js';
 import type { Next } from './scheduler.js';
 
-const deadlineMs = 3000;
-const options = { applicationName: 'pgkeeper take-over watch', connectTimeoutMs: deadlineMs };
+const timeoutMs = 3000;
+const options = { applicationName: 'pgkeeper take-over watch', connectTimeoutMs: timeoutMs };
 
 export interface TakeOverWatchOptions {
   readonly nodeName: string;
@@ -74,7 +74,7 @@ async function askReplica(
   const askedAt = performance.now();
   const ageMs = await numberAt(conninfo, takeOverAgeSql, [ours.epoch]);
   // A dead host takes the whole timeout.
-  if (ageMs !== null) delayElection?.(3 * deadlineMs);
+  if (ageMs !== null) delayElection?.(3 * timeoutMs);
   if (ageMs !== null && !(await hasRunThroughout(ours, askedAt - ageMs))) onTakeOver(theirs);
   return ageMs !== null;
 }
@@ -107,14 +107,14 @@ async function hasRunThroughout(ours: Registry, takenOverAt: number): Promise<bo
 
 /** Undefined if the server does not answer, and null if it has no cluster state. */
 function registryAt(conninfo: string): Promise<Registry | null | undefined> {
-  return withClient(conninfo, options, (client) => pollServer(client, true, null, deadlineMs)).then(
+  return withClient(conninfo, options, (client) => pollServer(client, true, null, timeoutMs)).then(
     ({ observation }) => observation.registry,
     () => undefined,
   );
 }
 
 function numberAt(conninfo: string, sql: string, values: readonly unknown[]): Promise<number | null> {
-  return withClient(conninfo, options, (client) => queryWithDeadline(client, sql, values, deadlineMs)).then(
+  return withClient(conninfo, options, (client) => queryWithTimeout(client, sql, values, timeoutMs)).then(
     ({ rows }) => Number(rows[0]?.value),
     () => null,
   );

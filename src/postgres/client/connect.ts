@@ -8,13 +8,13 @@ import type { Duplex } from 'node:stream';
 import pg from 'pg';
 import { isSocketHost } from '../../core/formats/conninfo-rules.js';
 import { type Keywords, passwordIn, resolveKeywords, targetIn } from './connection-parameters.js';
-import { onDeadline } from './deadline.js';
 import { ConnectionError, classifyFailure, isSilence, NoPasswordError, sqlStateOf } from './failure.js';
 import type { Target } from './node-address.js';
 import { statementName } from './prepared.js';
 import { isSpareSql, withValues } from './sender-session.js';
 import { type Encryption, ServerStream } from './server-stream.js';
 import { sessionSettingsSql, watchVersion } from './session-settings.js';
+import { onTimeout } from './timeout.js';
 
 export { ConninfoError } from './failure.js';
 
@@ -160,8 +160,8 @@ async function start(client: pg.Client, options: OpenOptions): Promise<void> {
   try {
     await client.connect();
     if (options.replication === true || options.adminConsole === true || options.isLoginOnly === true) return;
-    const deadlineMs = options.startupTimeoutMs ?? options.connectTimeoutMs;
-    await queryWithDeadline(client, sessionSettingsSql(major(), usesWalSender(client)), [], deadlineMs);
+    const timeoutMs = options.startupTimeoutMs ?? options.connectTimeoutMs;
+    await queryWithTimeout(client, sessionSettingsSql(major(), usesWalSender(client)), [], timeoutMs);
   } catch (error) {
     discardClient(client);
     throw error;
@@ -241,7 +241,7 @@ async function openOnWalSender(conninfo: string, options: OpenOptions): Promise<
   const { client } = await open(conninfo, { ...options, replication: 'database' });
   let isKept = false;
   try {
-    const { rows } = await queryWithDeadline(client, isSpareSql, [], options.connectTimeoutMs);
+    const { rows } = await queryWithTimeout(client, isSpareSql, [], options.connectTimeoutMs);
     isKept = options.whenFull === 'any-sender' || (rows[0] as { readonly is_spare: boolean }).is_spare;
     return isKept ? client : null;
   } finally {
@@ -268,17 +268,17 @@ export async function clientConfigOf(
 }
 
 /** Runs a query with a client-side deadline. When the deadline passes, the socket is closed. */
-export async function queryWithDeadline(
+export async function queryWithTimeout(
   client: pg.Client,
   text: string,
   values: readonly unknown[],
-  deadlineMs: number,
+  timeoutMs: number,
 ): Promise<pg.QueryResult> {
   let cancel = (): void => undefined;
   const late = new Promise<never>((_, reject) => {
-    cancel = onDeadline(deadlineMs, () => {
+    cancel = onTimeout(timeoutMs, () => {
       discardClient(client);
-      reject(new ConnectionError('timeout', `timeout: no answer in ${Math.round(deadlineMs)} ms`));
+      reject(new ConnectionError('timeout', `timeout: no answer in ${Math.round(timeoutMs)} ms`));
     });
   });
   const name = statementName(client, text);
@@ -298,8 +298,8 @@ export async function queryWithDeadline(
  * backend that waits for a lock does not notice a closed socket, so repeated reads would use up
  * max_connections.
  */
-export function backstopFor(deadlineMs: number): string {
-  return `statement_timeout = ${Math.ceil(deadlineMs) + 1000}`;
+export function backstopFor(timeoutMs: number): string {
+  return `statement_timeout = ${Math.ceil(timeoutMs) + 1000}`;
 }
 
 /** Runs `work` on a new connection. Always closes the connection afterwards, without waiting for that. */

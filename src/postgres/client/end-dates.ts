@@ -4,7 +4,7 @@ import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import type pg from 'pg';
 import { oneLine } from '../../text/one-line.js';
-import { queryWithDeadline, serverCertificatesOf } from './connect.js';
+import { queryWithTimeout, serverCertificatesOf } from './connect.js';
 import { resolveKeywords } from './connection-parameters.js';
 import { revocationFilesIn, tlsFiles } from './tls-options.js';
 
@@ -81,7 +81,7 @@ export async function verificationEndDates(client: pg.Client, conninfo: string):
   const sql = `select current_setting('data_directory') as data, current_setting('ssl_ca_file') as roots,
       current_setting('ssl_crl_file') as list, current_setting('ssl_crl_dir') as lists
     where current_setting('ssl')::boolean and current_setting('ssl_ca_file') <> ''`;
-  const { rows } = await queryWithDeadline(client, sql, [], deadlineMs);
+  const { rows } = await queryWithTimeout(client, sql, [], timeoutMs);
   const row = rows[0] as Readonly<Record<'data' | 'roots' | 'list' | 'lists', string>> | undefined;
   if (row === undefined) return [];
   const pathOf = (name: string): string => (name === '' ? '' : resolve(row.data, name));
@@ -93,7 +93,7 @@ export async function verificationEndDates(client: pg.Client, conninfo: string):
   ];
 }
 
-const deadlineMs = 3000;
+const timeoutMs = 3000;
 
 /** VALID UNTIL of the session's role and of `roles`. */
 export async function passwordEndDates(
@@ -102,7 +102,7 @@ export async function passwordEndDates(
 ): Promise<readonly EndDate[]> {
   const sql = `select rolname as subject, greatest(0, extract(epoch from rolvaliduntil) * 1000)::float8 as at from pg_roles
     where (rolname = session_user or rolname = any ($1::text[])) and rolvaliduntil < '9999-01-01'`;
-  const { rows } = await queryWithDeadline(client, sql, [roles], deadlineMs);
+  const { rows } = await queryWithTimeout(client, sql, [roles], timeoutMs);
   return (rows as Omit<EndDate, 'kind'>[]).map(({ subject, at }) => ({
     kind: 'password',
     subject: oneLine(subject),

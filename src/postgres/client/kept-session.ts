@@ -17,11 +17,11 @@ export class KeptSession {
 
   /**
    * Runs `work`, and first connects if there is no session for this conninfo. Throws if connecting takes
-   * longer than `deadlineMs`. If `work` throws, the session is closed and the error is passed on.
+   * longer than `timeoutMs`. If `work` throws, the session is closed and the error is passed on.
    */
-  async run<T>(conninfo: string, deadlineMs: number, work: (client: pg.Client) => Promise<T>): Promise<T> {
+  async run<T>(conninfo: string, timeoutMs: number, work: (client: pg.Client) => Promise<T>): Promise<T> {
     if (this.#conninfo !== conninfo) this.end();
-    const client = this.#client ?? (await this.#open(conninfo, deadlineMs));
+    const client = this.#client ?? (await this.#open(conninfo, timeoutMs));
     try {
       return await work(client);
     } catch (error) {
@@ -34,10 +34,10 @@ export class KeptSession {
     if (this.#client !== null) this.#giveUp(this.#client);
   }
 
-  async #open(conninfo: string, deadlineMs: number): Promise<pg.Client> {
+  async #open(conninfo: string, timeoutMs: number): Promise<pg.Client> {
     const client = await openClient(conninfo, {
       applicationName: this.#applicationName,
-      connectTimeoutMs: deadlineMs,
+      connectTimeoutMs: timeoutMs,
       // It would keep a WAL sender from the sessions that hold votes.
       whenFull: 'fail',
     });

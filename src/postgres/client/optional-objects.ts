@@ -1,6 +1,6 @@
 /** Queries on objects that an older registry lacks, or that the role has not been granted yet. */
 import type pg from 'pg';
-import { queryWithDeadline } from './connect.js';
+import { queryWithTimeout } from './connect.js';
 
 export interface Unavailable {
   readonly kind: 'unavailable';
@@ -27,10 +27,10 @@ export function unavailableBy(error: unknown, object: string): Unavailable {
 }
 
 /** Returns a query function whose calls share one deadline. When it passes, the client is closed. */
-export function queriesWithin(client: pg.Client, deadlineMs: number) {
-  const endsAt = performance.now() + deadlineMs;
+export function queriesWithin(client: pg.Client, timeoutMs: number) {
+  const endsAt = performance.now() + timeoutMs;
   return async <Row>(sql: string, values: readonly unknown[]): Promise<Row[]> =>
-    (await queryWithDeadline(client, sql, values, Math.max(1, endsAt - performance.now()))).rows as Row[];
+    (await queryWithTimeout(client, sql, values, Math.max(1, endsAt - performance.now()))).rows as Row[];
 }
 
 /** SQL for a timestamptz as ISO 8601 text in UTC. It does not depend on DateStyle or TimeZone. */

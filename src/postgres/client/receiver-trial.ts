@@ -9,7 +9,7 @@ import { leadsNowhere } from '../../core/detection/following.js';
 import { isUri, keywordOf, withKeywords } from '../../core/formats/conninfo.js';
 import { formatLsn, type Lsn, parseLsn } from '../../core/formats/lsn.js';
 import { parseHistory } from '../../core/formats/timeline-history.js';
-import { discardClient, openClient, queryWithDeadline } from './connect.js';
+import { discardClient, openClient, queryWithTimeout } from './connect.js';
 import { resolveKeywords, targetIn } from './connection-parameters.js';
 import { ConninfoError, classifyFailure, sqlStateOf } from './failure.js';
 
@@ -36,7 +36,7 @@ export interface TrialOptions {
   readonly signal?: AbortSignal;
 }
 
-const deadlineMs = 3000;
+const timeoutMs = 3000;
 /** If the network fails during a trial, the WAL sender releases the slot after this time. */
 const senderOptions = '-c wal_sender_timeout=2s';
 const unfit = 'pgkeeper cannot connect with this primary_conninfo; the log of the standby has the error';
@@ -60,7 +60,7 @@ interface ReceiverRow {
 
 /** What the WAL receiver of this server would ask for. Null if the server is not a standby. */
 export async function readReceiver(client: pg.Client): Promise<Receiver | null> {
-  const [row] = (await queryWithDeadline(client, receiverSql, [], deadlineMs)).rows as ReceiverRow[];
+  const [row] = (await queryWithTimeout(client, receiverSql, [], timeoutMs)).rows as ReceiverRow[];
   if (row === undefined) return null;
   const position = parseLsn(row.position);
   const from = (position - (position % BigInt(row.segment_bytes))) as Lsn;
@@ -130,7 +130,7 @@ async function ask(
 ): Promise<string | null> {
   const client = await openClient(conninfo, {
     applicationName: 'pgkeeper trial',
-    connectTimeoutMs: deadlineMs,
+    connectTimeoutMs: timeoutMs,
     replication: true,
     ownPasswordOnly: true,
   });
@@ -138,7 +138,7 @@ async function ask(
   signal?.addEventListener('abort', end);
   try {
     if (wanted === null || signal?.aborted === true) return null;
-    const { rows } = await queryWithDeadline(client, 'IDENTIFY_SYSTEM', [], deadlineMs);
+    const { rows } = await queryWithTimeout(client, 'IDENTIFY_SYSTEM', [], timeoutMs);
     const { systemid, timeline } = rows[0] as { readonly systemid: string; readonly timeline: unknown };
     if (systemid !== wanted.systemIdentifier)
       return `its system identifier is ${systemid}, but that of the standby is ${wanted.systemIdentifier}`;
@@ -147,11 +147,11 @@ async function ask(
     // The error about a removed segment comes in place of the first data.
     await Promise.race([
       new Promise((resolve) => client.connection.once('copyData', resolve)),
-      queryWithDeadline(
+      queryWithTimeout(
         client,
         `START_REPLICATION ${by}${formatLsn(wanted.from)} TIMELINE ${on}`,
         [],
-        deadlineMs,
+        timeoutMs,
       ),
     ]);
     return null;
@@ -164,7 +164,7 @@ async function ask(
 /** The timeline that holds `position` in the history of the server, whose own timeline is `newest`. */
 async function timelineAt(client: pg.Client, newest: number, position: Lsn): Promise<number> {
   if (newest === 1) return newest;
-  const { rows } = await queryWithDeadline(client, `TIMELINE_HISTORY ${newest}`, [], deadlineMs);
+  const { rows } = await queryWithTimeout(client, `TIMELINE_HISTORY ${newest}`, [], timeoutMs);
   const past = parseHistory(String((rows[0] as { readonly content: unknown }).content));
   return past.find(({ end }) => position < end)?.timeline ?? newest;
 }

@@ -4,7 +4,7 @@
  * probe of a login or of a port needs a new connection.
  */
 import type pg from 'pg';
-import { discardClient, type OpenOptions, openClient, queryWithDeadline, usesWalSender } from './connect.js';
+import { discardClient, type OpenOptions, openClient, queryWithTimeout, usesWalSender } from './connect.js';
 import { preparesQueries } from './prepared.js';
 
 /**
@@ -52,7 +52,7 @@ export async function borrowClient(conninfo: string, options: Options): Promise<
   if (kept !== undefined) {
     socketOf(kept).ref();
     try {
-      await queryWithDeadline(kept, 'select', [], Math.min(silentMs, options.connectTimeoutMs));
+      await queryWithTimeout(kept, 'select', [], Math.min(silentMs, options.connectTimeoutMs));
       return kept;
     } catch {
       discardClient(kept);

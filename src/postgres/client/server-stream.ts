@@ -12,10 +12,10 @@ import { isSocketHost } from '../../core/formats/conninfo-rules.js';
 import { messageOf } from '../../text/error-text.js';
 import { Authentication } from './authentication.js';
 import type { Keywords } from './connection-parameters.js';
-import { onDeadline } from './deadline.js';
 import { ConnectionError, protocolError } from './failure.js';
 import { forkFailure, headerBytes, MessageReader } from './message-reader.js';
 import type { Target } from './node-address.js';
+import { onTimeout } from './timeout.js';
 import { tlsOptions } from './tls-options.js';
 
 /** `optional` goes on without TLS if the server has none. */
@@ -68,7 +68,7 @@ export class ServerStream extends EventEmitter {
             `timeout: the host did not accept the connection in ${Math.round(ms)} ms`,
           ),
         );
-      const cancel = onDeadline(ms, late);
+      const cancel = onTimeout(ms, late);
       for (const event of ['connect', 'close']) socket.once(event, cancel);
     }
     socket.once('connect', () => this.#guarded(() => this.#negotiate()));

@@ -3,7 +3,7 @@
 import type pg from 'pg';
 import { hasEffectiveWalLevelSql, serverMajorSql } from '../../core/formats/postgres-versions.js';
 import { gateGuardsSql } from '../../core/formats/restore-command.js';
-import { queryWithDeadline } from '../client/connect.js';
+import { queryWithTimeout } from '../client/connect.js';
 import { foreignSettingsSql, isOwnRowSql } from './foreign-rows.js';
 
 /** New values by setting name. Null resets a setting. */
@@ -44,14 +44,14 @@ export interface StoredSettings {
   readonly hbaVersion?: string | null;
 }
 
-const deadlineMs = 5000;
+const timeoutMs = 5000;
 
 export async function ask<Row>(
   client: pg.Client,
   sql: string,
   values: readonly unknown[] = [],
 ): Promise<Row[]> {
-  return (await queryWithDeadline(client, sql, values, deadlineMs)).rows as Row[];
+  return (await queryWithTimeout(client, sql, values, timeoutMs)).rows as Row[];
 }
 
 export const timeSql = (time: string): string =>

@@ -1,6 +1,6 @@
 /** Tells the stored settings and rules of this cluster from those that a dump has brought (triggers/mark_cluster.sql). */
 import type pg from 'pg';
-import { queryWithDeadline } from '../client/connect.js';
+import { queryWithTimeout } from '../client/connect.js';
 
 const ownIdentifierSql = '(select system_identifier::text from pg_control_system())';
 
@@ -19,12 +19,12 @@ export interface ForeignRows {
   readonly hasRules: boolean;
 }
 
-const deadlineMs = 5000;
+const timeoutMs = 5000;
 
 /** Null if there are none, or if the tables cannot be read. */
 export async function readForeignRows(client: pg.Client): Promise<ForeignRows | null> {
   const sql = `select ${foreignSettingsSql} as settings, exists (select from pgkeeper.hba r where not ${isOwnRowSql}) as "hasRules"`;
-  const result = await queryWithDeadline(client, sql, [], deadlineMs).catch(() => null);
+  const result = await queryWithTimeout(client, sql, [], timeoutMs).catch(() => null);
   const found = result?.rows[0] as ForeignRows | undefined;
   return found !== undefined && (found.hasRules || found.settings.length > 0) ? found : null;
 }
@@ -45,9 +45,9 @@ export const foreignRowsFix = [
 export async function markUpgradedRows(client: pg.Client): Promise<void> {
   const marked = `select attrelid::regclass::text as name from pg_attribute
     where attrelid in ('pgkeeper.settings'::regclass, 'pgkeeper.hba'::regclass) and attname = 'system_identifier'`;
-  for (const { name } of (await queryWithDeadline(client, marked, [], deadlineMs)).rows) {
+  for (const { name } of (await queryWithTimeout(client, marked, [], timeoutMs)).rows) {
     const sql = `update ${name} r set system_identifier = ${ownIdentifierSql} from pgkeeper.cluster_state c
       where r.system_identifier = coalesce(c.system_identifier, c.promotions -> -1 ->> 'drill')`;
-    await queryWithDeadline(client, sql, [], deadlineMs);
+    await queryWithTimeout(client, sql, [], timeoutMs);
   }
 }

@@ -54,7 +54,7 @@ export interface MasterChange {
 
 export interface HistoryOptions {
   /** For the whole call. When it passes, the client is closed and the call throws. */
-  readonly deadlineMs: number;
+  readonly timeoutMs: number;
   /** Read only the newest changes. The default is 100. */
   readonly limit?: number;
   readonly steps?: boolean;
@@ -123,8 +123,8 @@ type StepRow = ChangeStep & { readonly lastEvent: string };
 
 /** Returns `unavailable` on a registry of version 0.2.0, or without the privilege. Throws on other errors. */
 export async function readHistory(client: pg.Client, options: HistoryOptions): Promise<History> {
-  const { deadlineMs, limit = 100 } = options;
-  const query = queriesWithin(client, deadlineMs);
+  const { timeoutMs, limit = 100 } = options;
+  const query = queriesWithin(client, timeoutMs);
   try {
     const found = await query<ChangeRow>(changesSql, [limit + 1]);
     const rows = found.slice(0, limit).reverse();

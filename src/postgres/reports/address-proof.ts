@@ -4,14 +4,14 @@ import { replicationConninfo } from '../../core/detection/replication-host.js';
 import { replicaNamed } from '../../core/model/replicas.js';
 import type { Registry, Voter } from '../../core/model/types.js';
 import { oneLine } from '../../text/one-line.js';
-import { queryWithDeadline, targetOf, withClient } from '../client/connect.js';
+import { queryWithTimeout, targetOf, withClient } from '../client/connect.js';
 import { classifyFailure } from '../client/failure.js';
 import { isWorkerSql } from '../client/worker-role.js';
 import { readStoredRegistry } from '../upkeep/addresses.js';
 import { type AddressChange, addressIn, appliesTo, isSameAddress, moved } from '../voting/new-addresses.js';
 import { witnessTableSql } from '../voting/witness.js';
 
-const deadlineMs = 3000;
+const timeoutMs = 3000;
 const noticePrefix = 'pgkeeper moves ';
 
 /** The application_name of a session that a worker keeps on its own server while it has new addresses. */
@@ -49,7 +49,7 @@ export type Proof =
 
 export async function readSight(client: pg.Client, witness: Voter['identity']): Promise<Sight> {
   const ask = async (sql: string, values: readonly unknown[] = []) =>
-    (await queryWithDeadline(client, sql, values, deadlineMs)).rows;
+    (await queryWithTimeout(client, sql, values, timeoutMs)).rows;
   const [facts] = await ask(sightSql);
   const hasWitnessRow =
     witness !== undefined &&
@@ -61,7 +61,7 @@ export async function readSight(client: pg.Client, witness: Voter['identity']): 
 
 /** Returns the error if the server does not answer. */
 function sightAt(conninfo: string, { identity }: Voter): Promise<Sight | string> {
-  const options = { applicationName: 'pgkeeper trial', connectTimeoutMs: deadlineMs };
+  const options = { applicationName: 'pgkeeper trial', connectTimeoutMs: timeoutMs };
   return withClient(conninfo, options, (client) => readSight(client, identity)).catch((error: unknown) =>
     oneLine(classifyFailure(error).message),
   );

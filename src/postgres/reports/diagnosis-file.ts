@@ -1,6 +1,6 @@
 /** What a worker publishes for the views health and findings. functions/diagnosis.sql reads it. */
 import type pg from 'pg';
-import { queryWithDeadline } from '../client/connect.js';
+import { queryWithTimeout } from '../client/connect.js';
 
 /** In the data directory. No backup, copy or rewind takes the files of that folder along. */
 export const diagnosisFile = 'pg_stat_tmp/pgkeeper.diagnosis';
@@ -34,8 +34,8 @@ export function formatDiagnosis(diagnosis: PublishedDiagnosis, node: string, max
 /** Null unless that server's worker keeps one current. */
 export async function readDiagnosis(
   client: pg.Client,
-  deadlineMs: number,
+  timeoutMs: number,
 ): Promise<PublishedDiagnosis | null> {
   const sql = `select d from pgkeeper.diagnosis(false) d where not d ? 'unknown'`;
-  return (await queryWithDeadline(client, sql, [], deadlineMs)).rows[0]?.d ?? null;
+  return (await queryWithTimeout(client, sql, [], timeoutMs)).rows[0]?.d ?? null;
 }

@@ -5,7 +5,7 @@
  */
 import type pg from 'pg';
 import { oneLine } from '../../text/one-line.js';
-import { queryWithDeadline } from '../client/connect.js';
+import { queryWithTimeout } from '../client/connect.js';
 import { type EndDate, endDateName } from '../client/end-dates.js';
 import { isWorkerSql } from '../client/worker-role.js';
 
@@ -52,7 +52,7 @@ export function grouped(
   });
 }
 
-const deadlineMs = 3000;
+const timeoutMs = 3000;
 /** pg_stat_activity shows 1023 bytes of a statement by default. */
 const mostCharacters = 1000;
 const mostErrorCharacters = 160;
@@ -92,7 +92,7 @@ function inAscii(entries: readonly Entry[]): string {
 }
 
 export async function showLoginReport(client: pg.Client, report: LoginReport): Promise<void> {
-  await queryWithDeadline(client, `select -- ${reportComment(report)}`, [], deadlineMs);
+  await queryWithTimeout(client, `select -- ${reportComment(report)}`, [], timeoutMs);
 }
 
 /** Selects the comment, or null. It takes the newest session, because a broken one may linger. */

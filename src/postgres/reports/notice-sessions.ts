@@ -2,10 +2,10 @@
  * Shows one fact on some servers, as the application_name of a session on each. That needs no write, and it
  * works while the local server is down.
  */
-import { queryWithDeadline } from '../client/connect.js';
+import { queryWithTimeout } from '../client/connect.js';
 import { KeptSession } from '../client/kept-session.js';
 
-const deadlineMs = 3000;
+const timeoutMs = 3000;
 
 export class NoticeSessions {
   readonly #conninfos: () => readonly string[];
@@ -35,7 +35,7 @@ export class NoticeSessions {
     if (this.#busy.has(session)) return;
     this.#busy.add(session);
     await session
-      .run(conninfo, deadlineMs, (client) => queryWithDeadline(client, sql, [], deadlineMs))
+      .run(conninfo, timeoutMs, (client) => queryWithTimeout(client, sql, [], timeoutMs))
       .catch(() => undefined);
     this.#busy.delete(session);
     // The notice ended while the session was being opened.

@@ -5,7 +5,7 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
-import { queryWithDeadline, withClient } from '../client/connect.js';
+import { queryWithTimeout, withClient } from '../client/connect.js';
 import { isWorkerSql } from '../client/worker-role.js';
 
 const requestKinds = [
@@ -37,7 +37,7 @@ export interface RestartAnswer {
   readonly detail: string;
 }
 
-const deadlineMs = 3000;
+const timeoutMs = 3000;
 /** How long an answer stays visible. The command polls several times a second. */
 const answerShownMs = 3000;
 const requestPattern = `^pgkeeper restart (${requestKinds.join('|')}) ([0-9a-f]+)$`;
@@ -49,7 +49,7 @@ export const mayRestartSql = (role: string): string =>
 /** The request stands until this session ends or gets another name. */
 export async function sendRequest(client: pg.Client, { kind, token }: RestartRequest): Promise<void> {
   const name = `pgkeeper restart ${kind} ${token}`;
-  await queryWithDeadline(client, `select set_config('application_name', $1, false)`, [name], deadlineMs);
+  await queryWithTimeout(client, `select set_config('application_name', $1, false)`, [name], timeoutMs);
 }
 
 /** Any role can choose any application_name, so the session's role is checked. */
@@ -57,15 +57,15 @@ export async function readRequests(client: pg.Client): Promise<readonly RestartR
   const sql = `select m[1] as kind, m[2] as token
     from pg_stat_activity a, regexp_match(a.application_name, '${requestPattern}') m
     where m is not null and ${mayRestartSql('a.usesysid')}`;
-  return (await queryWithDeadline(client, sql, [], deadlineMs)).rows as RestartRequest[];
+  return (await queryWithTimeout(client, sql, [], timeoutMs)).rows as RestartRequest[];
 }
 
 /** The detail does not fit into application_name. It is a comment in the session's last statement. */
 export function showAnswer(conninfo: string, token: string, answer: RestartAnswer): Promise<void> {
   const applicationName = `pgkeeper restart ${answer.verdict} ${token}`;
-  return withClient(conninfo, { applicationName, connectTimeoutMs: deadlineMs }, async (client) => {
+  return withClient(conninfo, { applicationName, connectTimeoutMs: timeoutMs }, async (client) => {
     const line = answer.detail.replace(/[\s\p{Cc}]+/gu, ' ');
-    await queryWithDeadline(client, `select -- ${line}`, [], deadlineMs);
+    await queryWithTimeout(client, `select -- ${line}`, [], timeoutMs);
     await delay(answerShownMs);
   });
 }
@@ -76,6 +76,6 @@ export async function readAnswer(client: pg.Client, token: string): Promise<Rest
     from pg_stat_activity a
     where a.application_name ~ ('^pgkeeper restart (ready|refused|failed) ' || $1 || '$') and ${isWorkerSql}
       and (a.query like 'select --%' or a.state = 'disabled')`;
-  const { rows } = await queryWithDeadline(client, sql, [token], deadlineMs);
+  const { rows } = await queryWithTimeout(client, sql, [token], timeoutMs);
   return (rows[0] as RestartAnswer | undefined) ?? null;
 }

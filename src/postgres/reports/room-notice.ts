@@ -3,7 +3,7 @@
  * report, it keeps a session on the local server, whose last statement has the facts as a comment.
  */
 import type pg from 'pg';
-import { queryWithDeadline } from '../client/connect.js';
+import { queryWithTimeout } from '../client/connect.js';
 import { isWorkerSql } from '../client/worker-role.js';
 
 export interface WalRoom {
@@ -19,10 +19,10 @@ export interface WalRoom {
 export const roomSession = 'pgkeeper room';
 
 /** Slot names have only letters, digits and underscores. */
-export async function showRoom(client: pg.Client, room: WalRoom, deadlineMs: number): Promise<void> {
+export async function showRoom(client: pg.Client, room: WalRoom, timeoutMs: number): Promise<void> {
   const { roomBytes, capacityBytes, obstacle, givenUp } = room;
   const facts = [roomBytes, capacityBytes, `${obstacle?.kind ?? ''}:${obstacle?.name ?? ''}`, ...givenUp];
-  await queryWithDeadline(client, `select -- ${facts.join(' ').replace(/[^\w :-]/g, '')} `, [], deadlineMs);
+  await queryWithTimeout(client, `select -- ${facts.join(' ').replace(/[^\w :-]/g, '')} `, [], timeoutMs);
 }
 
 /** Selects the statement, or null. It takes the newest session, because a broken one may linger. */

@@ -4,7 +4,7 @@
  */
 import type pg from 'pg';
 import { oneLine } from '../../text/one-line.js';
-import { queryWithDeadline } from '../client/connect.js';
+import { queryWithTimeout } from '../client/connect.js';
 import { isWorkerSql } from '../client/worker-role.js';
 
 /** What each topic is about. */
@@ -32,12 +32,12 @@ export interface Unapplied {
 const prefix = 'pgkeeper unapplied ';
 export const unappliedSession = (topic: RunTopic): string => prefix + topic;
 
-const deadlineMs = 3000;
+const timeoutMs = 3000;
 
 /** The fix comes first, because track_activity_query_size may cut the comment. */
 export async function showUnapplied(client: pg.Client, { reason, fix }: Unapplied): Promise<void> {
   const comment = Buffer.from(`${fix}\n${reason}`).toString('base64');
-  await queryWithDeadline(client, `select -- ${comment}`, [], deadlineMs);
+  await queryWithTimeout(client, `select -- ${comment}`, [], timeoutMs);
 }
 
 export type UnappliedComments = Readonly<Partial<Record<RunTopic, string | null>>> | null;

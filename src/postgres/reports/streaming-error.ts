@@ -6,16 +6,16 @@
 import type pg from 'pg';
 import { noServer } from '../../core/detection/following.js';
 import { oneLine } from '../../text/one-line.js';
-import { queryWithDeadline } from '../client/connect.js';
+import { queryWithTimeout } from '../client/connect.js';
 import { isWorkerSql } from '../client/worker-role.js';
 
 export const streamingErrorSession = 'pgkeeper streaming error';
 
-const deadlineMs = 3000;
+const timeoutMs = 3000;
 
 /** The error stays visible until the next statement of that session, or its end. */
 export async function showStreamingError(client: pg.Client, error: string): Promise<void> {
-  await queryWithDeadline(client, `select -- ${Buffer.from(error).toString('base64')}`, [], deadlineMs);
+  await queryWithTimeout(client, `select -- ${Buffer.from(error).toString('base64')}`, [], timeoutMs);
 }
 
 /** Selects the comment, or null. It takes the newest session, because a broken one may linger. */

@@ -3,7 +3,7 @@
  * on the master, which needs no write. The outcome is an event.
  */
 import type pg from 'pg';
-import { queryWithDeadline } from '../client/connect.js';
+import { queryWithTimeout } from '../client/connect.js';
 import { isWorkerSql } from '../client/worker-role.js';
 import type { WarmingProgress } from '../upkeep/warm-cache.js';
 
@@ -29,9 +29,9 @@ const reportSql = `with recent as (select id, code, sentence, details from pgkee
 export async function readWarming(
   client: pg.Client,
   request: number,
-  deadlineMs: number,
+  timeoutMs: number,
 ): Promise<WarmingReport> {
-  const { rows } = await queryWithDeadline(client, reportSql, [String(request)], deadlineMs);
+  const { rows } = await queryWithTimeout(client, reportSql, [String(request)], timeoutMs);
   const { notice, outcome } = rows[0] as { readonly notice: string | null; readonly outcome: string | null };
   const [doneBytes = 0, totalBytes = 0] = notice?.split(' ').slice(3).map(Number) ?? [];
   return { progress: notice === null ? null : { doneBytes, totalBytes }, outcome };

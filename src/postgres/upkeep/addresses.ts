@@ -3,15 +3,15 @@ import type pg from 'pg';
 import { isSameVoter } from '../../core/history/same-voter.js';
 import { replicaNamed } from '../../core/model/replicas.js';
 import type { Registry } from '../../core/model/types.js';
-import { queryWithDeadline } from '../client/connect.js';
+import { queryWithTimeout } from '../client/connect.js';
 import { type AddressChange, appliesTo, moved, serversOf } from '../voting/new-addresses.js';
 import { type RegistryJson, registrySql, storedRegistryOf } from '../voting/observation.js';
 
-const deadlineMs = 3000;
+const timeoutMs = 3000;
 
 /** The cluster state without the changes that this process uses. */
 export async function readStoredRegistry(client: pg.Client): Promise<Registry | null> {
-  const { rows } = await queryWithDeadline(client, `select ${registrySql} as registry`, [], deadlineMs);
+  const { rows } = await queryWithTimeout(client, `select ${registrySql} as registry`, [], timeoutMs);
   return storedRegistryOf((rows[0] as { readonly registry: RegistryJson | null }).registry);
 }
 
@@ -34,7 +34,7 @@ export async function recordAddresses(
   withVoters: boolean,
 ): Promise<void> {
   const run = (sql: string, ...values: readonly unknown[]) =>
-    queryWithDeadline(client, sql, values, deadlineMs);
+    queryWithTimeout(client, sql, values, timeoutMs);
   await run(`begin; set local synchronous_commit = local; set local lock_timeout = '1s';
     set local pg_keeper.edit_node_info = on; select from pgkeeper.cluster_state for update`);
   const registry = await readStoredRegistry(client);

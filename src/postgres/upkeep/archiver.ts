@@ -1,7 +1,7 @@
 /** Queries about WAL archiving: how far a master has got, and how the local server is set up. */
 import type pg from 'pg';
 import { type Lsn, parseLsn } from '../../core/formats/lsn.js';
-import { queryWithDeadline } from '../client/connect.js';
+import { queryWithTimeout } from '../client/connect.js';
 
 const timelineSql = `('x' || left(pg_walfile_name(pg_current_wal_flush_lsn()), 8))::bit(32)::int`;
 
@@ -22,8 +22,8 @@ export const archiveFiguresSql = `${archiverStateSql} || (select jsonb_build_obj
   from pg_stat_archiver a,
     (select min(modification) as since from pg_ls_archive_statusdir() where name like '%.ready') w)`;
 
-async function rowOf<Row>(client: pg.Client, sql: string, deadlineMs: number): Promise<Row> {
-  return (await queryWithDeadline(client, sql, [], deadlineMs)).rows[0] as Row;
+async function rowOf<Row>(client: pg.Client, sql: string, timeoutMs: number): Promise<Row> {
+  return (await queryWithTimeout(client, sql, [], timeoutMs)).rows[0] as Row;
 }
 
 export interface MasterPosition {
@@ -33,18 +33,18 @@ export interface MasterPosition {
 }
 
 /** Throws on a standby. */
-export async function masterPosition(client: pg.Client, deadlineMs: number): Promise<MasterPosition> {
+export async function masterPosition(client: pg.Client, timeoutMs: number): Promise<MasterPosition> {
   const sql = `select current_setting('archive_mode') <> 'off' as archives, ${timelineSql} as timeline,
     pg_current_wal_flush_lsn()::text as flushed`;
-  const row = await rowOf<{ archives: boolean; timeline: number; flushed: string }>(client, sql, deadlineMs);
+  const row = await rowOf<{ archives: boolean; timeline: number; flushed: string }>(client, sql, timeoutMs);
   return { ...row, flushed: parseLsn(row.flushed) };
 }
 
 /** The oldest segment that waits to be archived, or null. This reads a whole directory. */
-export async function oldestPendingSegment(client: pg.Client, deadlineMs: number): Promise<string | null> {
+export async function oldestPendingSegment(client: pg.Client, timeoutMs: number): Promise<string | null> {
   const sql = `select left(min(name collate "C"), 24) as name from pg_ls_archive_statusdir()
     where name ~ '^[0-9A-F]{24}[.]ready$'`;
-  return (await rowOf<{ name: string | null }>(client, sql, deadlineMs)).name;
+  return (await rowOf<{ name: string | null }>(client, sql, timeoutMs)).name;
 }
 
 export interface LocalArchiver {
@@ -62,7 +62,7 @@ export interface LocalArchiver {
   readonly master: { readonly name: string; readonly conninfo: string } | null;
 }
 
-export async function localArchiver(client: pg.Client, deadlineMs: number): Promise<LocalArchiver> {
+export async function localArchiver(client: pg.Client, timeoutMs: number): Promise<LocalArchiver> {
   const sql = `select current_setting('archive_mode') as mode,
       current_setting('archive_command') as command,
       coalesce(current_setting('archive_library', true), '') as library,
@@ -74,7 +74,7 @@ export async function localArchiver(client: pg.Client, deadlineMs: number): Prom
       case when pg_is_in_recovery() then '0/0' else pg_current_wal_flush_lsn()::text end as flushed,
       (select json_build_object('name', name, 'conninfo', conninfo) from pgkeeper.node_info
         where is_master limit 1) as master`;
-  const row = await rowOf<Omit<LocalArchiver, 'flushed'> & { flushed: string }>(client, sql, deadlineMs);
+  const row = await rowOf<Omit<LocalArchiver, 'flushed'> & { flushed: string }>(client, sql, timeoutMs);
   return { ...row, flushed: parseLsn(row.flushed) };
 }
 
@@ -82,12 +82,12 @@ export async function localArchiver(client: pg.Client, deadlineMs: number): Prom
 export async function presenceOf(
   client: pg.Client,
   node: string,
-  deadlineMs: number,
+  timeoutMs: number,
 ): Promise<{ readonly streams: boolean; readonly hasWorker: boolean }> {
   const sql = `select
     exists (select from pg_stat_replication where application_name = $1 and state = 'streaming') as streams,
     exists (select from pg_stat_activity
       where starts_with(application_name, 'pgk ') and split_part(application_name, ' ', 3) = $1) as "hasWorker"`;
-  const { rows } = await queryWithDeadline(client, sql, [node], deadlineMs);
+  const { rows } = await queryWithTimeout(client, sql, [node], timeoutMs);
   return rows[0] as { streams: boolean; hasWorker: boolean };
 }

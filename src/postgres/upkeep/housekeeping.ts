@@ -4,7 +4,7 @@
  * has no effect.
  */
 import type pg from 'pg';
-import { queryWithDeadline } from '../client/connect.js';
+import { queryWithTimeout } from '../client/connect.js';
 import { type InstalledSchema, installedSchema } from '../registry/schema-version.js';
 
 export interface Upkeep {
@@ -32,28 +32,28 @@ export async function runUpkeep(
   client: pg.Client,
   retentionMs: number | null,
   name: string | null,
-  deadlineMs: number,
+  timeoutMs: number,
 ): Promise<Upkeep> {
   const sql = `select pg_conf_load_time()::text as at,
     set_config('application_name', coalesce($1, current_setting('application_name')), false)`;
-  const asked = await queryWithDeadline(client, sql, [name], deadlineMs);
+  const asked = await queryWithTimeout(client, sql, [name], timeoutMs);
   const schema = await installedSchema(
-    async (sql) => (await queryWithDeadline(client, sql, [], deadlineMs)).rows as Record<string, unknown>[],
+    async (sql) => (await queryWithTimeout(client, sql, [], timeoutMs)).rows as Record<string, unknown>[],
   ).catch(() => null);
   return {
     confLoadedAt: String((asked.rows[0] as { at?: unknown } | undefined)?.at),
     schema,
-    deletedEvents: retentionMs === null ? 0 : await deleteOld(client, retentionMs, deadlineMs).catch(() => 0),
+    deletedEvents: retentionMs === null ? 0 : await deleteOld(client, retentionMs, timeoutMs).catch(() => 0),
   };
 }
 
 /** Settings for a housekeeping write: it does not wait for standbys, and waits at most 100 ms for a lock. */
-export function upkeepLimitsSql(deadlineMs: number): string {
-  return `set synchronous_commit = local; set lock_timeout = '100ms'; set statement_timeout = ${deadlineMs}`;
+export function upkeepLimitsSql(timeoutMs: number): string {
+  return `set synchronous_commit = local; set lock_timeout = '100ms'; set statement_timeout = ${timeoutMs}`;
 }
 
-async function deleteOld(client: pg.Client, retentionMs: number, deadlineMs: number): Promise<number> {
-  await queryWithDeadline(client, upkeepLimitsSql(deadlineMs), [], deadlineMs);
-  const deleted = await queryWithDeadline(client, deleteSql, [retentionMs], deadlineMs);
+async function deleteOld(client: pg.Client, retentionMs: number, timeoutMs: number): Promise<number> {
+  await queryWithTimeout(client, upkeepLimitsSql(timeoutMs), [], timeoutMs);
+  const deleted = await queryWithTimeout(client, deleteSql, [retentionMs], timeoutMs);
   return deleted.rowCount ?? 0;
 }

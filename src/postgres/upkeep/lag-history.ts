@@ -28,7 +28,7 @@ export interface LagSeries {
 
 export interface LagHistoryOptions {
   /** When it passes, the client is closed and the call throws. */
-  readonly deadlineMs: number;
+  readonly timeoutMs: number;
   /** How far back to read. The default is one hour. */
   readonly periodMs?: number;
   /** The most points in a series. The default is 240. */
@@ -57,10 +57,10 @@ const seriesSql = `select name, ${isoTimeSql('max(at)')} as at, max(replication_
 
 /** Returns `unavailable` on a registry of version 0.2.0, or without the privilege. Throws on other errors. */
 export async function readLagHistory(client: pg.Client, options: LagHistoryOptions): Promise<LagHistory> {
-  const { deadlineMs, periodMs = 3_600_000, points = 240 } = options;
+  const { timeoutMs, periodMs = 3_600_000, points = 240 } = options;
   const stepMs = Math.ceil(periodMs / points);
   try {
-    const query = queriesWithin(client, deadlineMs);
+    const query = queriesWithin(client, timeoutMs);
     const rows = await query<LagPoint & { readonly name: string }>(seriesSql, [periodMs, stepMs]);
     const series = [...new Set(rows.map(({ name }) => name))].map((name) => ({
       name,
@@ -100,7 +100,7 @@ export interface LagUpkeep {
   /** False only deletes old samples. */
   readonly records: boolean;
   readonly retentionMs: number;
-  readonly deadlineMs: number;
+  readonly timeoutMs: number;
 }
 
 /**
@@ -108,9 +108,9 @@ export interface LagUpkeep {
  * and waits at most 100 ms for a lock. It changes settings of the session. Returns null if it succeeded.
  */
 export async function maintainLagHistory(client: pg.Client, upkeep: LagUpkeep): Promise<Unavailable | null> {
-  const query = queriesWithin(client, upkeep.deadlineMs);
+  const query = queriesWithin(client, upkeep.timeoutMs);
   try {
-    await query(upkeepLimitsSql(upkeep.deadlineMs), []);
+    await query(upkeepLimitsSql(upkeep.timeoutMs), []);
     const [access] = await query<{ readonly granted: boolean }>(accessSql, []);
     if (access?.granted !== true)
       return unavailable(

@@ -10,7 +10,7 @@ import {
 } from '../../core/formats/postgres-versions.js';
 import { type AwaitedSetting, isWorkersValue, slotNamesIn } from '../../core/replication/awaited-slots.js';
 import type { LogicalPoll, LogicalSlot, Prerequisite } from '../../core/replication/logical-slots.js';
-import { queryWithDeadline } from '../client/connect.js';
+import { queryWithTimeout } from '../client/connect.js';
 import { fileSettingNameSql } from '../client/file-settings.js';
 import { lostSlot } from '../voting/observation.js';
 
@@ -51,14 +51,14 @@ interface PollRow {
   readonly has_other_copier: boolean;
 }
 
-async function rowOf<Row>(client: pg.Client, sql: string, deadlineMs: number): Promise<Row> {
-  const [row] = (await queryWithDeadline(client, sql, [], deadlineMs)).rows as Row[];
+async function rowOf<Row>(client: pg.Client, sql: string, timeoutMs: number): Promise<Row> {
+  const [row] = (await queryWithTimeout(client, sql, [], timeoutMs)).rows as Row[];
   if (row === undefined) throw new Error('the query for logical slots returned no row');
   return row;
 }
 
-export async function pollLogicalSlots(client: pg.Client, deadlineMs: number): Promise<LogicalPoll> {
-  const row = await rowOf<PollRow>(client, pollSql, deadlineMs);
+export async function pollLogicalSlots(client: pg.Client, timeoutMs: number): Promise<LogicalPoll> {
+  const row = await rowOf<PollRow>(client, pollSql, timeoutMs);
   return {
     major: row.major,
     inRecovery: row.in_recovery,
@@ -91,8 +91,8 @@ select c.master, c.sync_members as "syncMembers", c.sync_needed as "syncNeeded",
   ${usesLogicalSlotsSql} as "usesLogical"
 from pgkeeper.cluster_state c`;
 
-export function readSurroundings(client: pg.Client, deadlineMs: number): Promise<Surroundings> {
-  return rowOf(client, surroundingsSql, deadlineMs);
+export function readSurroundings(client: pg.Client, timeoutMs: number): Promise<Surroundings> {
+  return rowOf(client, surroundingsSql, timeoutMs);
 }
 
 const awaitedSql = `
@@ -103,11 +103,11 @@ select setting as value, (select setting from entries where is_altered order by 
 from pg_settings where name = 'synchronized_standby_slots'`;
 
 /** Needs PostgreSQL 17. */
-export async function readAwaitedSlots(client: pg.Client, deadlineMs: number): Promise<AwaitedSetting> {
+export async function readAwaitedSlots(client: pg.Client, timeoutMs: number): Promise<AwaitedSetting> {
   const row = await rowOf<{ value: string; altered: string | null; is_configured: boolean }>(
     client,
     awaitedSql,
-    deadlineMs,
+    timeoutMs,
   );
   return {
     names: slotNamesIn(row.value),
@@ -120,37 +120,37 @@ export async function readAwaitedSlots(client: pg.Client, deadlineMs: number): P
 export async function writeAwaitedSlots(
   client: pg.Client,
   names: readonly string[],
-  deadlineMs: number,
+  timeoutMs: number,
 ): Promise<void> {
   const sql =
     names.length === 0
       ? 'alter system reset synchronized_standby_slots'
       : `alter system set synchronized_standby_slots = ${client.escapeLiteral(names.join(', '))}`;
-  await queryWithDeadline(client, sql, [], deadlineMs);
-  await queryWithDeadline(client, 'select pg_reload_conf()', [], deadlineMs);
+  await queryWithTimeout(client, sql, [], timeoutMs);
+  await queryWithTimeout(client, 'select pg_reload_conf()', [], timeoutMs);
 }
 
 /** Removes the worker's value, if there is one. Consumers would wait forever for slots that are dropped. */
-export async function resetAwaitedSlots(client: pg.Client, deadlineMs: number): Promise<void> {
-  const { major } = await pollLogicalSlots(client, deadlineMs);
-  if (major >= since.failoverSlots && isWorkersValue(await readAwaitedSlots(client, deadlineMs)))
-    await writeAwaitedSlots(client, [], deadlineMs);
+export async function resetAwaitedSlots(client: pg.Client, timeoutMs: number): Promise<void> {
+  const { major } = await pollLogicalSlots(client, timeoutMs);
+  if (major >= since.failoverSlots && isWorkersValue(await readAwaitedSlots(client, timeoutMs)))
+    await writeAwaitedSlots(client, [], timeoutMs);
 }
 
 /** Returns false if the server was promoted, or the slot is in use or gone. */
-export async function dropOnStandby(client: pg.Client, name: string, deadlineMs: number): Promise<boolean> {
+export async function dropOnStandby(client: pg.Client, name: string, timeoutMs: number): Promise<boolean> {
   const sql = `select pg_drop_replication_slot(slot_name) from pg_replication_slots
     where slot_name = $1 and not active and pg_is_in_recovery()`;
-  return (await queryWithDeadline(client, sql, [name], deadlineMs)).rows.length > 0;
+  return (await queryWithTimeout(client, sql, [name], timeoutMs)).rows.length > 0;
 }
 
 /** True if the slot sync worker is waiting for an answer. It reads no new primary_conninfo until it has one. */
-export async function isSlotSyncWaiting(client: pg.Client, deadlineMs: number): Promise<boolean> {
+export async function isSlotSyncWaiting(client: pg.Client, timeoutMs: number): Promise<boolean> {
   const sql = `select from pg_stat_activity where backend_type = 'slotsync worker' and wait_event ilike 'libpqwalreceiver%'`;
-  return (await queryWithDeadline(client, sql, [], deadlineMs)).rows.length > 0;
+  return (await queryWithTimeout(client, sql, [], timeoutMs)).rows.length > 0;
 }
 
 /** Makes a master write a running-xacts record. An idle master writes none by itself. */
-export async function logStandbySnapshot(client: pg.Client, deadlineMs: number): Promise<void> {
-  await queryWithDeadline(client, 'select pg_log_standby_snapshot()', [], deadlineMs);
+export async function logStandbySnapshot(client: pg.Client, timeoutMs: number): Promise<void> {
+  await queryWithTimeout(client, 'select pg_log_standby_snapshot()', [], timeoutMs);
 }

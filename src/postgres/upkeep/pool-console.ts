@@ -4,7 +4,7 @@ import type pg from 'pg';
 import { placeOf } from '../../core/formats/conninfo.js';
 import { maskedMessageOf } from '../../text/error-text.js';
 import { oneLine } from '../../text/one-line.js';
-import { discardClient, openClient, queryWithDeadline, withClient } from '../client/connect.js';
+import { discardClient, openClient, queryWithTimeout, withClient } from '../client/connect.js';
 import { classifyFailure, NoPasswordError } from '../client/failure.js';
 
 const connectTimeoutMs = 2000;
@@ -29,7 +29,7 @@ export async function withConsole<T>(
 /** Returns why this PgBouncer cannot be paused, or null if it can. Changes nothing there. */
 export async function examineConsole(conninfo: string, applicationName: string): Promise<string | null> {
   const problem = await withConsole(conninfo, applicationName, async (client) => {
-    const { rows } = await queryWithDeadline(client, 'SHOW VERSION', [], commandTimeoutMs);
+    const { rows } = await queryWithTimeout(client, 'SHOW VERSION', [], commandTimeoutMs);
     if (!JSON.stringify(rows).includes('PgBouncer')) return 'that is not PgBouncer';
     if (!(await mayCommand(client))) return 'the user is not among its admin_users';
     return (await isPaused(client)) ? pausedAlready : null;
@@ -59,7 +59,7 @@ export function consoleText(error: unknown): string {
  */
 async function mayCommand(client: pg.Client): Promise<boolean> {
   try {
-    await queryWithDeadline(client, `SET pgkeeper_probe = '1'`, [], commandTimeoutMs);
+    await queryWithTimeout(client, `SET pgkeeper_probe = '1'`, [], commandTimeoutMs);
   } catch (error) {
     return !/admin access/i.test(maskedMessageOf(error));
   }
@@ -69,7 +69,7 @@ async function mayCommand(client: pg.Client): Promise<boolean> {
 /** Before PgBouncer 1.19 there is no SHOW STATE, and only a PAUSE reveals an existing pause. */
 async function isPaused(client: pg.Client): Promise<boolean> {
   try {
-    const { rows } = await queryWithDeadline(client, 'SHOW STATE', [], commandTimeoutMs);
+    const { rows } = await queryWithTimeout(client, 'SHOW STATE', [], commandTimeoutMs);
     return (rows as { key: string; value: string }[]).some(
       ({ key, value }) => key !== 'active' && value === 'yes',
     );
@@ -89,7 +89,7 @@ export function isStopped(conninfo: string): Promise<boolean> {
 /** No rows if it does not answer. */
 export async function show<Row>(conninfo: string, what: string): Promise<readonly Row[]> {
   const read = (client: pg.Client): Promise<pg.QueryResult> =>
-    queryWithDeadline(client, `SHOW ${what}`, [], commandTimeoutMs);
+    queryWithTimeout(client, `SHOW ${what}`, [], commandTimeoutMs);
   return (await withConsole(conninfo, 'pgkeeper', read).catch(() => ({ rows: [] }))).rows;
 }
 
@@ -105,7 +105,7 @@ export async function oldTransactions(conninfo: string, master: string, minAgeMs
   const { rows } = await withClient(
     master,
     { applicationName: 'pgkeeper pools', connectTimeoutMs },
-    (client) => queryWithDeadline(client, sql, [pids, Math.round(minAgeMs)], commandTimeoutMs),
+    (client) => queryWithTimeout(client, sql, [pids, Math.round(minAgeMs)], commandTimeoutMs),
   ).catch(() => ({ rows: [] }));
   return oneLine(rows.map(({ text }) => text).join('; '));
 }

@@ -6,7 +6,7 @@
  */
 import type pg from 'pg';
 import { keywordOf, withKeywords } from '../../core/formats/conninfo.js';
-import { queryWithDeadline, withClient } from '../client/connect.js';
+import { queryWithTimeout, withClient } from '../client/connect.js';
 import { scramVerifier } from '../client/new-password.js';
 
 /** Also the name of the schema. */
@@ -70,7 +70,7 @@ const withoutLoggingSql = `set local log_statement = none; set local log_min_dur
 /** Needs a superuser's session on the master, in the registry's database. It can be repeated. */
 export async function installPoolLogin(client: pg.Client, password: string): Promise<void> {
   const run = (sql: string, ...values: readonly string[]): Promise<unknown> =>
-    queryWithDeadline(client, sql, values, installMs);
+    queryWithTimeout(client, sql, values, installMs);
   await run(`begin; ${withoutLoggingSql}`);
   try {
     await run(objectsSql);
@@ -88,15 +88,15 @@ export async function readPoolPassword(client: pg.Client): Promise<string | null
   // Another role could make a function of that name, which would then run with the caller's rights.
   const isInstalledSql = `select from pg_proc p join pg_namespace n on n.oid = p.pronamespace join pg_roles r on r.oid = n.nspowner
     where n.nspname = '${poolRole}' and p.proname = 'password' and r.rolsuper and to_regrole('${poolRole}') is not null`;
-  if ((await queryWithDeadline(client, isInstalledSql, [], answerMs)).rows.length === 0) return undefined;
-  const { rows } = await queryWithDeadline(client, `select ${poolRole}.password()`, [], answerMs);
+  if ((await queryWithTimeout(client, isInstalledSql, [], answerMs)).rows.length === 0) return undefined;
+  const { rows } = await queryWithTimeout(client, `select ${poolRole}.password()`, [], answerMs);
   return (rows[0] as { password: string | null }).password;
 }
 
 /** Whether the role and its objects still work. Null unless a superuser asks. */
 export async function isPoolLoginIntact(client: pg.Client): Promise<boolean | null> {
   const rowsOf = async (sql: string): Promise<readonly Record<string, string>[]> =>
-    (await queryWithDeadline(client, sql, [], answerMs)).rows;
+    (await queryWithTimeout(client, sql, [], answerMs)).rows;
   if ((await rowsOf(`select where current_setting('is_superuser')::boolean`)).length === 0) return null;
   const password = await readPoolPassword(client).catch(() => null);
   if (!password) return false;

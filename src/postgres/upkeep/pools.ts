@@ -8,7 +8,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { placeOf } from '../../core/formats/conninfo.js';
 import type { Emit, Pools } from '../../ports.js';
 import { maskedMessageOf } from '../../text/error-text.js';
-import { queryWithDeadline } from '../client/connect.js';
+import { queryWithTimeout } from '../client/connect.js';
 import { classifyFailure } from '../client/failure.js';
 import {
   commandTimeoutMs,
@@ -64,12 +64,12 @@ export class PgBouncerPools implements Pools {
     this.#timeouts = options.timeouts ?? { toldAfterMs: 10_000, askedEveryMs: 5000 };
   }
 
-  pause(deadlineMs: number): void {
+  pause(timeoutMs: number): void {
     this.#turn += 1;
     const turn = this.#turn;
     this.#last = this.#last.then(async () => {
       await this.#readPassword();
-      return this.#options.isStopping?.() ? this.#pauseSome(deadlineMs) : this.#pause(deadlineMs, turn);
+      return this.#options.isStopping?.() ? this.#pauseSome(timeoutMs) : this.#pause(timeoutMs, turn);
     });
   }
 
@@ -92,12 +92,12 @@ export class PgBouncerPools implements Pools {
    * Never fails. A PAUSE that has timed out stays in force, so only the clients with an open transaction get an
    * error.
    */
-  async #pauseSome(deadlineMs: number): Promise<void> {
+  async #pauseSome(timeoutMs: number): Promise<void> {
     const consoles = this.#options.consoles();
     const found = await Promise.all(consoles.map((conninfo) => this.#examine(conninfo)));
     const working = consoles.filter((_, place) => found[place] === null);
     const outcomes = await Promise.all(
-      working.map((conninfo) => this.#pauseOne(conninfo, Math.min(deadlineMs, stoppingPauseMs))),
+      working.map((conninfo) => this.#pauseOne(conninfo, Math.min(timeoutMs, stoppingPauseMs))),
     );
     this.#paused = [...new Set([...this.#paused, ...working])];
     const problems = [...found, ...outcomes.map(({ problem }) => problem)].filter((one) => one !== null);
@@ -112,7 +112,7 @@ export class PgBouncerPools implements Pools {
    * Pauses all running PgBouncers or none. It first resumes any that this worker left paused, so a pause that is
    * found afterwards is somebody else's.
    */
-  async #pause(deadlineMs: number, turn: number): Promise<void> {
+  async #pause(timeoutMs: number, turn: number): Promise<void> {
     const named = this.#options.consoles();
     const stopped = await Promise.all(named.map((one) => isStopped(withPoolPassword(one, this.#password))));
     const consoles = named.filter((_, place) => !stopped[place]);
@@ -123,13 +123,13 @@ export class PgBouncerPools implements Pools {
         (problem) => problem !== null,
       );
     if (problems.length === 0) {
-      const outcomes = await Promise.all(consoles.map((conninfo) => this.#pauseOne(conninfo, deadlineMs)));
+      const outcomes = await Promise.all(consoles.map((conninfo) => this.#pauseOne(conninfo, timeoutMs)));
       problems = outcomes.flatMap(({ problem }) => problem ?? []);
       const ours = consoles.filter((_, place) => outcomes[place]?.mayBePaused === true);
       this.#paused = [...this.#paused, ...ours];
       if (problems.length > 0) {
         await this.#resumeAll(ours, this.#timeouts.toldAfterMs / 2, turn);
-        problems.push(...(await this.#oldTransactions(ours, deadlineMs)));
+        problems.push(...(await this.#oldTransactions(ours, timeoutMs)));
       }
     }
     this.#emit({ kind: 'pools-paused', ok: problems.length === 0, detail: problems.join('; ') });
@@ -146,10 +146,10 @@ export class PgBouncerPools implements Pools {
 
   async #pauseOne(
     conninfo: string,
-    deadlineMs: number,
+    timeoutMs: number,
   ): Promise<{ readonly problem: string | null; readonly mayBePaused: boolean }> {
     try {
-      await this.#command(conninfo, 'PAUSE', deadlineMs);
+      await this.#command(conninfo, 'PAUSE', timeoutMs);
       return { problem: null, mayBePaused: true };
     } catch (error) {
       const text = maskedMessageOf(error);
@@ -157,7 +157,7 @@ export class PgBouncerPools implements Pools {
       const why = foreign
         ? pausedAlready
         : classifyFailure(error).kind === 'timeout'
-          ? `PAUSE was not done after ${deadlineMs} ms: a client has a transaction open, or pool_mode is session; ${text}`
+          ? `PAUSE was not done after ${timeoutMs} ms: a client has a transaction open, or pool_mode is session; ${text}`
           : text;
       return { problem: `PgBouncer ${placeOf(conninfo)}: ${why}`, mayBePaused: !foreign };
     }
@@ -230,9 +230,9 @@ export class PgBouncerPools implements Pools {
     }
   }
 
-  async #command(conninfo: string, command: string, deadlineMs: number): Promise<void> {
+  async #command(conninfo: string, command: string, timeoutMs: number): Promise<void> {
     await withConsole(withPoolPassword(conninfo, this.#password), this.#name, (client) =>
-      queryWithDeadline(client, command, [], deadlineMs),
+      queryWithTimeout(client, command, [], timeoutMs),
     );
   }
 

@@ -4,7 +4,7 @@
  */
 import type pg from 'pg';
 import { slotNameOf } from '../../core/formats/slot-names.js';
-import { queryWithDeadline } from '../client/connect.js';
+import { queryWithTimeout } from '../client/connect.js';
 import type { KeptSession } from '../client/kept-session.js';
 
 const positionSql = `select flushed_lsn::text as flushed from pg_stat_wal_receiver where status = 'streaming'`;
@@ -18,13 +18,13 @@ export async function advanceReplicaSlot(
   client: pg.Client,
   master: { readonly session: KeptSession; readonly conninfo: string },
   name: string,
-  deadlineMs: number,
+  timeoutMs: number,
 ): Promise<void> {
-  const [row] = (await queryWithDeadline(client, positionSql, [], deadlineMs)).rows as {
+  const [row] = (await queryWithTimeout(client, positionSql, [], timeoutMs)).rows as {
     flushed: string | null;
   }[];
   if (row?.flushed == null) return;
-  await master.session.run(master.conninfo, deadlineMs, (onMaster) =>
-    queryWithDeadline(onMaster, advanceSql, [slotNameOf(name), name, row.flushed], deadlineMs),
+  await master.session.run(master.conninfo, timeoutMs, (onMaster) =>
+    queryWithTimeout(onMaster, advanceSql, [slotNameOf(name), name, row.flushed], timeoutMs),
   );
 }

@@ -1,6 +1,6 @@
 /** Moves the registry's sequences past their tables. A restored dump sets them back, even if none of its rows load. */
 import type pg from 'pg';
-import { queryWithDeadline } from '../client/connect.js';
+import { queryWithTimeout } from '../client/connect.js';
 import { upkeepLimitsSql } from './housekeeping.js';
 
 const maxOf = (column: string, ...tables: readonly string[]): string =>
@@ -19,8 +19,8 @@ const advanceSql = `select name, setval('pgkeeper.' || name, used) from (${Objec
   .join(' union all ')}) s (name, next, used) where next <= used`;
 
 /** Returns the names of the moved sequences. Needs the objects of 0.3.0 or newer. */
-export async function advanceSequences(client: pg.Client, deadlineMs: number): Promise<readonly string[]> {
-  const sql = `${upkeepLimitsSql(deadlineMs)}; ${advanceSql}`;
-  const results = [await queryWithDeadline(client, sql, [], deadlineMs)].flat();
+export async function advanceSequences(client: pg.Client, timeoutMs: number): Promise<readonly string[]> {
+  const sql = `${upkeepLimitsSql(timeoutMs)}; ${advanceSql}`;
+  const results = [await queryWithTimeout(client, sql, [], timeoutMs)].flat();
   return (results.at(-1)?.rows ?? []).map(({ name }) => String(name));
 }

@@ -1,6 +1,6 @@
 /** Facts about a server that no decision needs, so the worker's polls leave them out. */
 import type pg from 'pg';
-import { queryWithDeadline } from '../client/connect.js';
+import { queryWithTimeout } from '../client/connect.js';
 
 /** The keys are those of Patroni's `GET /patroni`. */
 export interface ServerDetails {
@@ -17,6 +17,6 @@ const detailsSql = `select current_setting('server_version_num')::int as server_
   (select json_agg(r order by application_name) from (select usename, application_name, client_addr, state,
     sync_state, sync_priority from pg_stat_replication) r) as replication`;
 
-export async function readServerDetails(client: pg.Client, deadlineMs: number): Promise<ServerDetails> {
-  return (await queryWithDeadline(client, detailsSql, [], deadlineMs)).rows[0] as ServerDetails;
+export async function readServerDetails(client: pg.Client, timeoutMs: number): Promise<ServerDetails> {
+  return (await queryWithTimeout(client, detailsSql, [], timeoutMs)).rows[0] as ServerDetails;
 }

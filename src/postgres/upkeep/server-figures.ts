@@ -1,10 +1,10 @@
 /** Reads the local server's figures for the metrics. It has its own session, so that no vote waits for it. */
 import type { ServerFigures } from '../../core/model/server-figures.js';
-import { queryWithDeadline } from '../client/connect.js';
+import { queryWithTimeout } from '../client/connect.js';
 import { KeptSession } from '../client/kept-session.js';
 import { archiveFiguresSql } from './archiver.js';
 
-const deadlineMs = 2000;
+const timeoutMs = 2000;
 /** The session is closed when nobody has scraped for this long. */
 const idleMs = 150_000;
 
@@ -27,8 +27,8 @@ export function serverFiguresReader(conninfo: () => string): () => Promise<Serve
   return () => {
     clearTimeout(idle);
     idle = setTimeout(() => session.end(), idleMs).unref();
-    return session.run(conninfo(), deadlineMs, async (client) => {
-      const { rows } = await queryWithDeadline(client, figuresSql, [], deadlineMs);
+    return session.run(conninfo(), timeoutMs, async (client) => {
+      const { rows } = await queryWithTimeout(client, figuresSql, [], timeoutMs);
       return (rows[0] as { readonly figures: ServerFigures }).figures;
     });
   };

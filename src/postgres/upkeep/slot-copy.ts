@@ -9,7 +9,7 @@ import { withKeywords } from '../../core/formats/conninfo.js';
 import { formatLsn } from '../../core/formats/lsn.js';
 import { draftNameOf } from '../../core/formats/slot-names.js';
 import type { CopyAction } from '../../core/replication/logical-slot-plan.js';
-import { queryWithDeadline } from '../client/connect.js';
+import { queryWithTimeout } from '../client/connect.js';
 import { ConnectionError } from '../client/failure.js';
 import { KeptSession } from '../client/kept-session.js';
 
@@ -56,12 +56,12 @@ async function prepare(client: pg.Client): Promise<void> {
     // Decoding writes to the server log, and each entry would repeat the statement.
     'log_min_error_statement = panic',
   ])
-    await queryWithDeadline(client, `set ${setting}`, [], connectMs).catch(() => undefined);
+    await queryWithTimeout(client, `set ${setting}`, [], connectMs).catch(() => undefined);
 }
 
 async function perform(client: pg.Client, action: CopyAction): Promise<void> {
   const run = (sql: string, values: readonly unknown[] = []) =>
-    queryWithDeadline(client, sql, values, statementMs);
+    queryWithTimeout(client, sql, values, statementMs);
   const { name, plugin } = action.slot;
   const draft = draftNameOf(name);
   const dropDraft = () =>

@@ -20,7 +20,7 @@ import {
 import { planUserSlots, type UserSlotMemory } from '../../core/replication/user-slot-plan.js';
 import { messageOf } from '../../text/error-text.js';
 import { whyInvalidated } from '../../text/slot-invalidation.js';
-import { queryWithDeadline } from '../client/connect.js';
+import { queryWithTimeout } from '../client/connect.js';
 import type { KeptSession } from '../client/kept-session.js';
 import { wholeConninfo } from '../client/node-address.js';
 import { lostSlot } from '../voting/observation.js';
@@ -122,14 +122,14 @@ export async function reconcileSlots(
   toMaster: KeptSession,
   node: SlotNode,
   store: SlotMemoryStore,
-  deadlineMs: number,
+  timeoutMs: number,
 ): Promise<SlotReport> {
-  const row = await pollRow(client, deadlineMs);
-  const nodes = row.installed ? await registeredNodes(client, deadlineMs) : [];
+  const row = await pollRow(client, timeoutMs);
+  const nodes = row.installed ? await registeredNodes(client, timeoutMs) : [];
   const own: OwnSlotPoll = {
     ...slotPollOf(row),
     nodes: nodes.map(({ name }) => name),
-    replicas: row.installed ? await registeredReplicas(client, deadlineMs) : [],
+    replicas: row.installed ? await registeredReplicas(client, timeoutMs) : [],
     master: nodes.find(({ is_master }) => is_master)?.name ?? null,
     redo: parseLsn(row.redo),
     replayed: row.replayed === null ? null : parseLsn(row.replayed),
@@ -142,7 +142,7 @@ export async function reconcileSlots(
   let poll: SlotPoll | null = null;
   if (!own.inRecovery) toMaster.end();
   else if (takesPart(own.nodes, node) && master !== undefined)
-    poll = await slotsOf(toMaster, wholeConninfo(master.conninfo), deadlineMs).catch((error: unknown) => {
+    poll = await slotsOf(toMaster, wholeConninfo(master.conninfo), timeoutMs).catch((error: unknown) => {
       failures.push(`could not read the replication slots of ${master.name}: ${messageOf(error)}`);
       return null;
     });
@@ -157,7 +157,7 @@ export async function reconcileSlots(
   for (const action of [...planSlots(own, poll, node), ...copies.actions]) {
     try {
       const invalidation = row.slots?.find(({ name }) => name === action.slot)?.invalidation;
-      if (await perform(client, action, row, deadlineMs))
+      if (await perform(client, action, row, timeoutMs))
         done.push(invalidation ? { ...action, invalidation } : action);
     } catch (error) {
       const { code } = error as { readonly code?: string };
@@ -197,21 +197,21 @@ export function describeAction(action: DoneAction): string {
   }
 }
 
-async function pollRow(client: pg.Client, deadlineMs: number): Promise<PollRow> {
-  const [row] = (await queryWithDeadline(client, pollSql, [], deadlineMs)).rows as PollRow[];
+async function pollRow(client: pg.Client, timeoutMs: number): Promise<PollRow> {
+  const [row] = (await queryWithTimeout(client, pollSql, [], timeoutMs)).rows as PollRow[];
   if (row === undefined) throw new Error('the query for replication slots returned no row');
   return row;
 }
 
-async function registeredNodes(client: pg.Client, deadlineMs: number): Promise<readonly NodeRow[]> {
+async function registeredNodes(client: pg.Client, timeoutMs: number): Promise<readonly NodeRow[]> {
   const sql = 'select name, conninfo, is_master from pgkeeper.node_info order by seqno';
-  return (await queryWithDeadline(client, sql, [], deadlineMs)).rows as NodeRow[];
+  return (await queryWithTimeout(client, sql, [], timeoutMs)).rows as NodeRow[];
 }
 
 /** Reads the cluster state, because the objects of 0.2.0 have no replica_info. */
-async function registeredReplicas(client: pg.Client, deadlineMs: number): Promise<readonly string[]> {
+async function registeredReplicas(client: pg.Client, timeoutMs: number): Promise<readonly string[]> {
   const sql = `select jsonb_path_query(nodes, '$[*].replicas[*].name') as name from pgkeeper.cluster_state`;
-  const { rows } = await queryWithDeadline(client, sql, [], deadlineMs);
+  const { rows } = await queryWithTimeout(client, sql, [], timeoutMs);
   return (rows as { readonly name: string }[]).map(({ name }) => name);
 }
 
@@ -237,12 +237,12 @@ function slotPollOf(row: PollRow): SlotPoll {
   };
 }
 
-export async function pollSlots(client: pg.Client, deadlineMs: number): Promise<SlotPoll> {
-  return slotPollOf(await pollRow(client, deadlineMs));
+export async function pollSlots(client: pg.Client, timeoutMs: number): Promise<SlotPoll> {
+  return slotPollOf(await pollRow(client, timeoutMs));
 }
 
-function slotsOf(session: KeptSession, conninfo: string, deadlineMs: number): Promise<SlotPoll> {
-  return session.run(conninfo, deadlineMs, (client) => pollSlots(client, deadlineMs));
+function slotsOf(session: KeptSession, conninfo: string, timeoutMs: number): Promise<SlotPoll> {
+  return session.run(conninfo, timeoutMs, (client) => pollSlots(client, timeoutMs));
 }
 
 /** Returns false if the action was skipped, because the server has changed since the poll. */
@@ -250,10 +250,10 @@ async function perform(
   client: pg.Client,
   action: SlotAction,
   seen: PollRow,
-  deadlineMs: number,
+  timeoutMs: number,
 ): Promise<boolean> {
   const run = (sql: string, values: readonly unknown[] = []) =>
-    queryWithDeadline(client, sql, values, deadlineMs);
+    queryWithTimeout(client, sql, values, timeoutMs);
   const slot = client.escapeLiteral(action.slot);
   // After a promotion, a copy is the original.
   const guard = isManagedSlot(action.slot) ? '' : ' where pg_is_in_recovery()';
@@ -277,31 +277,26 @@ async function perform(
       ]);
       return true;
     case 'stream-by':
-      return streamBy(client, action.slot, seen, deadlineMs);
+      return streamBy(client, action.slot, seen, timeoutMs);
   }
 }
 
 /**
  * Does nothing if an election has re-pointed the server since the poll. That election has chosen the slot.
  */
-async function streamBy(
-  client: pg.Client,
-  slot: string,
-  seen: PollRow,
-  deadlineMs: number,
-): Promise<boolean> {
+async function streamBy(client: pg.Client, slot: string, seen: PollRow, timeoutMs: number): Promise<boolean> {
   const same = `select pg_is_in_recovery() = $1 and current_setting('primary_conninfo') = $2
     and current_setting('primary_slot_name') = $3 as same`;
   const values = [seen.in_recovery, seen.follows, seen.streams_by];
-  const [now] = (await queryWithDeadline(client, same, values, deadlineMs)).rows as { same: boolean }[];
+  const [now] = (await queryWithTimeout(client, same, values, timeoutMs)).rows as { same: boolean }[];
   if (now?.same !== true) return false;
   // ALTER SYSTEM cannot run in a transaction block, so it is a separate statement.
-  await queryWithDeadline(
+  await queryWithTimeout(
     client,
     `alter system set primary_slot_name = ${client.escapeLiteral(slot)}`,
     [],
-    deadlineMs,
+    timeoutMs,
   );
-  await queryWithDeadline(client, 'select pg_reload_conf()', [], deadlineMs);
+  await queryWithTimeout(client, 'select pg_reload_conf()', [], timeoutMs);
   return true;
 }

@@ -3,7 +3,7 @@ import type pg from 'pg';
 import { type Lsn, parseLsn } from '../../core/formats/lsn.js';
 import type { HoldingSlot } from '../../core/replication/wal-holders.js';
 import type { ExpendableHolder, WalHolder } from '../../core/replication/wal-room.js';
-import { queryWithDeadline } from '../client/connect.js';
+import { queryWithTimeout } from '../client/connect.js';
 import { lostSlot } from '../voting/observation.js';
 import { dropOnStandby } from './logical-slots.js';
 import { isSilentSql } from './slots.js';
@@ -47,8 +47,8 @@ interface PollRow {
   readonly slots: readonly (Omit<HoldingSlot, 'restart'> & { readonly restart: string })[] | null;
 }
 
-export async function pollWal(client: pg.Client, deadlineMs: number): Promise<WalPoll> {
-  const [row] = (await queryWithDeadline(client, pollSql, [], deadlineMs)).rows as PollRow[];
+export async function pollWal(client: pg.Client, timeoutMs: number): Promise<WalPoll> {
+  const [row] = (await queryWithTimeout(client, pollSql, [], timeoutMs)).rows as PollRow[];
   if (row === undefined) throw new Error('the query for WAL files returned no row');
   const startOf = (name: string): Lsn =>
     ((BigInt(`0x${name.slice(0, 8)}`) << 32n) +
@@ -79,10 +79,10 @@ export async function pollWal(client: pg.Client, deadlineMs: number): Promise<Wa
 export async function giveUpSlot(
   client: pg.Client,
   { kind, name }: ExpendableHolder,
-  deadlineMs: number,
+  timeoutMs: number,
 ): Promise<void> {
   const slot = client.escapeLiteral(name);
-  const run = (sql: string) => queryWithDeadline(client, sql, [], deadlineMs);
+  const run = (sql: string) => queryWithTimeout(client, sql, [], timeoutMs);
   switch (kind) {
     case 'absent-node': {
       // A WAL sender with a full socket ends only at the second signal.
@@ -103,6 +103,6 @@ export async function giveUpSlot(
       );
       return;
     default:
-      await dropOnStandby(client, name, deadlineMs);
+      await dropOnStandby(client, name, timeoutMs);
   }
 }

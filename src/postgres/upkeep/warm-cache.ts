@@ -6,7 +6,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
 import { maskedMessageOf } from '../../text/error-text.js';
-import { backstopFor, discardClient, openClient, queryWithDeadline } from '../client/connect.js';
+import { backstopFor, discardClient, openClient, queryWithTimeout } from '../client/connect.js';
 import { sqlStateOf } from '../client/failure.js';
 import { unavailable } from '../client/optional-objects.js';
 
@@ -22,7 +22,7 @@ export interface WarmingOptions {
   /** How many sessions read at once. */
   readonly readers: number;
   /** The servers end a statement after this time. The caller ends the warming with `signal`. */
-  readonly deadlineMs: number;
+  readonly timeoutMs: number;
   readonly signal: AbortSignal;
   /** Nothing is read while this is true. */
   readonly mustWait: () => boolean;
@@ -59,7 +59,7 @@ export async function warmCache(options: WarmingOptions): Promise<number> {
   const read = async (client: pg.Client): Promise<void> => {
     for (let batch = batches.pop(); batch !== undefined; batch = batches.pop()) {
       while (mustWait()) await delay(waitMs, undefined, { signal });
-      const bytes = await readBatch(client, batch, options.deadlineMs);
+      const bytes = await readBatch(client, batch, options.timeoutMs);
       readBytes += bytes;
       doneBytes += Number(batch.bytes);
       onProgress?.({ doneBytes, totalBytes });
@@ -76,8 +76,8 @@ export async function warmCache(options: WarmingOptions): Promise<number> {
 
 async function inSession<T>(
   conninfo: string,
-  { signal, deadlineMs }: WarmingOptions,
-  work: (client: pg.Client, deadlineMs: number) => Promise<T>,
+  { signal, timeoutMs }: WarmingOptions,
+  work: (client: pg.Client, timeoutMs: number) => Promise<T>,
 ): Promise<T> {
   signal.throwIfAborted();
   const client = await openClient(conninfo, {
@@ -89,9 +89,9 @@ async function inSession<T>(
   signal.addEventListener('abort', close);
   try {
     signal.throwIfAborted();
-    const limits = `set ${backstopFor(deadlineMs)}; set client_connection_check_interval = 200`;
-    await queryWithDeadline(client, limits, [], connectMs);
-    return await work(client, deadlineMs);
+    const limits = `set ${backstopFor(timeoutMs)}; set client_connection_check_interval = 200`;
+    await queryWithTimeout(client, limits, [], connectMs);
+    return await work(client, timeoutMs);
   } catch (error) {
     signal.throwIfAborted();
     throw error;
@@ -101,14 +101,14 @@ async function inSession<T>(
   }
 }
 
-async function listBatches(client: pg.Client, deadlineMs: number): Promise<Batch[]> {
+async function listBatches(client: pg.Client, timeoutMs: number): Promise<Batch[]> {
   const sql = `begin; select bytes, ranges from ${listFunction}; rollback`;
   try {
-    const results = (await queryWithDeadline(
+    const results = (await queryWithTimeout(
       client,
       sql,
       [],
-      deadlineMs,
+      timeoutMs,
     )) as unknown as pg.QueryResult<Batch>[];
     return results[1]?.rows ?? [];
   } catch (error) {
@@ -129,10 +129,10 @@ function whyNoList(error: unknown): string {
   return `the master did not list its buffers: ${message}`;
 }
 
-async function readBatch(client: pg.Client, { ranges }: Batch, deadlineMs: number): Promise<number> {
+async function readBatch(client: pg.Client, { ranges }: Batch, timeoutMs: number): Promise<number> {
   for (;;) {
     try {
-      const { rows } = await queryWithDeadline(client, readSql, [ranges], deadlineMs);
+      const { rows } = await queryWithTimeout(client, readSql, [ranges], timeoutMs);
       return Number((rows[0] as { readonly bytes: string | null }).bytes);
     } catch (error) {
       const state = sqlStateOf(error);

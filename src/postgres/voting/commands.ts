@@ -4,7 +4,7 @@
  * session (voter-sessions.ts).
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import { changeDeadlineMs } from '../../core/links/turn.js';
+import { changeTimeoutMs } from '../../core/links/turn.js';
 import type { Command } from '../../core/model/effects.js';
 import type { Answer } from '../../core/model/events.js';
 import { holdNames } from '../../core/model/types.js';
@@ -29,7 +29,7 @@ const done: Answer = { kind: 'done' };
 export async function runCommand(
   session: SessionContext,
   command: Command,
-  deadlineMs: number,
+  timeoutMs: number,
 ): Promise<Answer> {
   switch (command.kind) {
     case 'observe':
@@ -52,7 +52,7 @@ export async function runCommand(
     case 'clear-fence':
       return clearFence(session);
     case 'set-names':
-      return setNames(session, command.names, Math.min(deadlineMs, changeDeadlineMs));
+      return setNames(session, command.names, Math.min(timeoutMs, changeTimeoutMs));
     case 'end-sessions':
       await endSessions(session);
       return done;
@@ -61,7 +61,7 @@ export async function runCommand(
     case 'promote':
       return promote(session, command);
     case 'prove-hold':
-      return proveHold(session, Math.min(deadlineMs, changeDeadlineMs));
+      return proveHold(session, Math.min(timeoutMs, changeTimeoutMs));
     case 'write-epoch':
       return writeEpoch(session, command);
     case 'write-sync':
@@ -164,12 +164,12 @@ async function clearFence(session: SessionContext): Promise<Answer> {
  * Returns when this session shows the new synchronous_standby_names. That does not prove that other processes
  * use it (hold-proof.ts).
  */
-async function setNames(session: SessionContext, names: string | null, deadlineMs: number): Promise<Answer> {
+async function setNames(session: SessionContext, names: string | null, timeoutMs: number): Promise<Answer> {
   const { client } = session;
   await alterSystem(session, 'synchronous_standby_names', names);
   await reload(session);
   if (names === null) return done;
-  const until = performance.now() + deadlineMs / 2;
+  const until = performance.now() + timeoutMs / 2;
   for (;;) {
     const { rows } = await client.query<{ shown: string }>(
       `select current_setting('synchronous_standby_names') as shown`,

@@ -22,8 +22,8 @@ export interface RecoveryHost {
 type Run<T> = (context: SessionContext) => Promise<T>;
 
 /** After a shorter cut, TCP's own retransmission comes before the deadline. */
-function probeAfterMs(deadlineMs: number): number {
-  return Math.max(300, deadlineMs / 3);
+function probeAfterMs(timeoutMs: number): number {
+  return Math.max(300, timeoutMs / 3);
 }
 
 function probeEveryMs({ ttlMs }: HeldVote): number {
@@ -71,18 +71,13 @@ export class CutRecovery {
   async run<T extends { readonly answer: Answer }>(
     context: SessionContext,
     { kind }: Command,
-    deadlineMs: number,
+    timeoutMs: number,
     run: Run<T>,
   ): Promise<T> {
     this.isMoving = false;
     if (this.#ttlMs !== null && (kind === 'renew' || kind === 'observe')) {
       const key = context.witness?.systemIdentifier ?? null;
-      return this.#runRepeatable(
-        context,
-        { holder: this.#backend, key, ttlMs: this.#ttlMs },
-        deadlineMs,
-        run,
-      );
+      return this.#runRepeatable(context, { holder: this.#backend, key, ttlMs: this.#ttlMs }, timeoutMs, run);
     }
     const outcome = await run(context);
     const { answer } = outcome;
@@ -94,7 +89,7 @@ export class CutRecovery {
   async #runRepeatable<T>(
     context: SessionContext,
     vote: HeldVote,
-    deadlineMs: number,
+    timeoutMs: number,
     run: Run<T>,
   ): Promise<T> {
     const first = run(context);
@@ -105,7 +100,7 @@ export class CutRecovery {
     let timer: NodeJS.Timeout | undefined;
     const reconnected = new Promise<readonly [Connection, Connection] | null>((resolve) => {
       const begin = (): void => resolve(this.#reconnect(context, vote).catch(() => null));
-      timer = setTimeout(begin, probeAfterMs(deadlineMs));
+      timer = setTimeout(begin, probeAfterMs(timeoutMs));
     });
     let moved: SessionContext | null = null;
     try {

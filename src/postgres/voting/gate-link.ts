@@ -8,7 +8,7 @@ import type { GateOrder } from '../../core/gate-time.js';
 import { isOrderCurrent } from '../../core/gate-time.js';
 import type { Gate } from '../../ports.js';
 import { maskedMessageOf } from '../../text/error-text.js';
-import { queryWithDeadline, withClient } from '../client/connect.js';
+import { queryWithTimeout, withClient } from '../client/connect.js';
 import { classifyFailure } from '../client/failure.js';
 import { KeptSession } from '../client/kept-session.js';
 import { noRight } from './session-context.js';
@@ -22,7 +22,7 @@ export interface GateLinkOptions {
 
 const applicationName = 'pgkeeper gate';
 /** A new session would take a busy server longer than the late answer. */
-const deadlineMs = 5000;
+const timeoutMs = 5000;
 const firstRetryMs = 20;
 const longestRetryMs = 1000;
 /** The gate may close this much too early. */
@@ -89,12 +89,12 @@ export class GateLink implements Gate {
   async #withSession(work: (client: pg.Client) => Promise<void>): Promise<void> {
     const { ownConninfo } = this.#options;
     try {
-      await this.#session.run(ownConninfo, deadlineMs, work);
+      await this.#session.run(ownConninfo, timeoutMs, work);
     } catch (error) {
       if (classifyFailure(error).kind !== 'too-many-connections') throw error;
       await withClient(
         ownConninfo,
-        { applicationName, connectTimeoutMs: deadlineMs, replication: 'database' },
+        { applicationName, connectTimeoutMs: timeoutMs, replication: 'database' },
         work,
       );
     }
@@ -111,7 +111,7 @@ export class GateLink implements Gate {
 
   /** Runs `sql`, whose first statement reads the gate's clock. Returns the best offset that is known. */
   async #measure(client: pg.Client, run: string, sql: string): Promise<number> {
-    const results = [await queryWithDeadline(client, sql, [], deadlineMs)].flat();
+    const results = [await queryWithTimeout(client, sql, [], timeoutMs)].flat();
     const clock = (results[0]?.rows[0] as { readonly clock: string | null } | undefined)?.clock ?? null;
     if (clock === null) throw new Error('the module is no longer loaded');
     const known = this.#offset?.run === run ? this.#offset.ms : Number.NEGATIVE_INFINITY;

@@ -24,15 +24,15 @@ async function notProven(detail: string): Promise<Answer> {
   return { kind: 'proven', proven: false, detail };
 }
 
-export async function proveHold(session: SessionContext, deadlineMs: number): Promise<Answer> {
-  const until = performance.now() + deadlineMs * 0.7;
+export async function proveHold(session: SessionContext, timeoutMs: number): Promise<Answer> {
+  const until = performance.now() + timeoutMs * 0.7;
   const { rows: database } = await session.client.query<{ name: string }>(
     'select current_database() as name',
   );
   const conninfo = withKeywords(session.conninfo, { dbname: database[0]?.name ?? 'postgres' });
   const options = {
     applicationName: 'pgkeeper marker',
-    connectTimeoutMs: deadlineMs / 2,
+    connectTimeoutMs: timeoutMs / 2,
     whenFull: 'any-sender',
   } as const;
   // Clients whose commits wait may have used up all connections. That must not end this session, which holds

@@ -6,8 +6,8 @@ import type pg from 'pg';
 import type { Answer } from '../../core/model/events.js';
 import type { ReasonRecord } from '../../core/model/reasons.js';
 import { backstopFor, discardClient, openClient } from '../client/connect.js';
-import { onDeadline } from '../client/deadline.js';
 import { classifyFailure } from '../client/failure.js';
+import { onTimeout } from '../client/timeout.js';
 import { report } from './registry-writes.js';
 import type { SessionContext } from './session-context.js';
 import { renew } from './votes.js';
@@ -63,7 +63,7 @@ export class LocalReports {
       const options = { applicationName: 'pgkeeper report', connectTimeoutMs: writeTimeoutMs };
       const opened = await openClient(conninfo, options);
       client = opened;
-      cancel = onDeadline(writeTimeoutMs, () => discardClient(opened));
+      cancel = onTimeout(writeTimeoutMs, () => discardClient(opened));
       await client.query(`set ${backstopFor(writeTimeoutMs)}`);
       const answer = await report({ client, ownName }, events, state, 'local');
       if (answer.kind === 'done') for (const record of events) this.#written.add(record);
@@ -84,7 +84,7 @@ export class LocalReports {
 
 function within(ms: number, write: Promise<Outcome>): Promise<Outcome> {
   return new Promise((resolve) => {
-    const cancel = onDeadline(ms, () => resolve(busy));
+    const cancel = onTimeout(ms, () => resolve(busy));
     void write.then(resolve).finally(cancel);
   });
 }

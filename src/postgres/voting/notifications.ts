@@ -9,7 +9,7 @@
 import type pg from 'pg';
 import pgListen from 'pg-listen';
 import type { Emit, Notifications } from '../../ports.js';
-import { clientConfigOf, queryWithDeadline } from '../client/connect.js';
+import { clientConfigOf, queryWithTimeout } from '../client/connect.js';
 import { withoutLimits } from '../client/session-settings.js';
 
 const channel = 'pgkeeper';
@@ -26,7 +26,7 @@ type Subscriber = ReturnType<typeof pgListen.default>;
 
 export class PostgresNotifications implements Notifications {
   readonly #ownConninfo: string;
-  readonly #deadlineMs: () => number;
+  readonly #timeoutMs: () => number;
   readonly #emit: Emit;
   #target: string | null = null;
   #subscriber: Subscriber | null = null;
@@ -34,9 +34,9 @@ export class PostgresNotifications implements Notifications {
   #generation = 0;
   #isHintDue = false;
 
-  constructor(ownConninfo: string, deadlineMs: () => number, emit: Emit) {
+  constructor(ownConninfo: string, timeoutMs: () => number, emit: Emit) {
     this.#ownConninfo = ownConninfo;
-    this.#deadlineMs = deadlineMs;
+    this.#timeoutMs = timeoutMs;
     this.#emit = emit;
   }
 
@@ -61,7 +61,7 @@ export class PostgresNotifications implements Notifications {
     if (this.#target === null) return;
     const options = {
       applicationName: 'pgkeeper listen',
-      connectTimeoutMs: this.#deadlineMs(),
+      connectTimeoutMs: this.#timeoutMs(),
       startupTimeoutMs: timeoutMs,
     };
     const config = await clientConfigOf(this.#target, options, refuseStandby);
@@ -120,6 +120,6 @@ export class PostgresNotifications implements Notifications {
  * election.
  */
 async function refuseStandby(client: pg.Client): Promise<void> {
-  const { rows } = await queryWithDeadline(client, 'select pg_is_in_recovery() as standby', [], timeoutMs);
+  const { rows } = await queryWithTimeout(client, 'select pg_is_in_recovery() as standby', [], timeoutMs);
   if (rows[0]?.standby !== false) throw new Error('not a master yet');
 }

@@ -3,7 +3,7 @@ import type pg from 'pg';
 import type { WitnessKey } from '../../core/model/effects.js';
 import type { Answer } from '../../core/model/events.js';
 import type { Observation } from '../../core/model/types.js';
-import { queryWithDeadline } from '../client/connect.js';
+import { queryWithTimeout } from '../client/connect.js';
 import { withForkPoint } from './fork-point.js';
 import { type ObservationRow, observationOf, observeSql, progressSql } from './observation.js';
 import { together } from './pipeline.js';
@@ -122,23 +122,23 @@ async function observeOnce(session: SessionContext): Promise<Observation> {
 
 /**
  * The same poll on a temporary connection. Rejects with PostgreSQL's error, or when one of its statements
- * takes longer than `deadlineMs`.
+ * takes longer than `timeoutMs`.
  */
 export async function observeBy(
   client: pg.Client,
   applicationName: string,
   withRegistry: boolean,
-  deadlineMs: number,
+  timeoutMs: number,
 ): Promise<Observation> {
-  const progress = await queryWithDeadline(client, progressSql, [], deadlineMs);
-  const { rows } = await queryWithDeadline(
+  const progress = await queryWithTimeout(client, progressSql, [], timeoutMs);
+  const { rows } = await queryWithTimeout(
     client,
     observeSql(withRegistry),
     [applicationName, null],
-    deadlineMs,
+    timeoutMs,
   );
   const observation = joined(progress.rows[0] as Progress, rows[0] as ObservationRow);
-  return withForkPoint((sql, values) => queryWithDeadline(client, sql, values, deadlineMs), observation);
+  return withForkPoint((sql, values) => queryWithTimeout(client, sql, values, timeoutMs), observation);
 }
 
 function joined(progress: Progress, row: ObservationRow): Observation {

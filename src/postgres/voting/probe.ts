@@ -6,7 +6,7 @@ import type pg from 'pg';
 import type { WalComparisonRequest } from '../../core/model/effects.js';
 import { startupPolls, type WalVerdict } from '../../core/model/types.js';
 import type { Emit, Probe } from '../../ports.js';
-import { discardClient, openClient, queryWithDeadline, targetOf, withClient } from '../client/connect.js';
+import { discardClient, openClient, queryWithTimeout, targetOf, withClient } from '../client/connect.js';
 import { classifyFailure, isInternalError, speaksProtocol } from '../client/failure.js';
 import { pingPostmaster } from '../client/ping.js';
 import { compareWal } from './wal-comparison.js';
@@ -24,16 +24,16 @@ export class PostgresProbe implements Probe {
     this.#emit = emit;
   }
 
-  indirectPoll(via: string, viaConninfo: string, target: string, round: number, deadlineMs: number): void {
-    ask(viaConninfo, target, deadlineMs).then(
+  indirectPoll(via: string, viaConninfo: string, target: string, round: number, timeoutMs: number): void {
+    ask(viaConninfo, target, timeoutMs).then(
       (sees) => this.#emit({ kind: 'indirect-answer', via, round, sees }),
       () => this.#emit({ kind: 'indirect-answer', via, round, sees: null }),
     );
   }
 
-  probeOwn(deadlineMs: number): void {
+  probeOwn(timeoutMs: number): void {
     const probe = async (): Promise<boolean> =>
-      this.#showsProgress() || pingPostmaster(targetOf(this.#ownConninfo), startupPolls * deadlineMs);
+      this.#showsProgress() || pingPostmaster(targetOf(this.#ownConninfo), startupPolls * timeoutMs);
     const emit = (alive: boolean): void => this.#emit({ kind: 'own-probe', alive });
     probe().then(emit, () => emit(false));
   }
@@ -66,10 +66,10 @@ export class PostgresProbe implements Probe {
       );
   }
 
-  probeStandby(voter: string, conninfo: string, deadlineMs: number): void {
-    const options = { applicationName: 'pgkeeper probe', connectTimeoutMs: deadlineMs };
+  probeStandby(voter: string, conninfo: string, timeoutMs: number): void {
+    const options = { applicationName: 'pgkeeper probe', connectTimeoutMs: timeoutMs };
     const emit = (passed: boolean): void => this.#emit({ kind: 'standby-probe', voter, passed });
-    withClient(conninfo, options, (client) => mayOpenGate(client, deadlineMs)).then(emit, () => emit(false));
+    withClient(conninfo, options, (client) => mayOpenGate(client, timeoutMs)).then(emit, () => emit(false));
   }
 
   compareWal(request: WalComparisonRequest): void {
@@ -80,9 +80,9 @@ export class PostgresProbe implements Probe {
 }
 
 /** True without a gate too. Before PostgreSQL 15 the workers' role is a superuser. */
-async function mayOpenGate(client: pg.Client, deadlineMs: number): Promise<boolean> {
+async function mayOpenGate(client: pg.Client, timeoutMs: number): Promise<boolean> {
   const ask = async (condition: string): Promise<boolean> =>
-    (await queryWithDeadline(client, `select where ${condition}`, [], deadlineMs)).rows.length > 0;
+    (await queryWithTimeout(client, `select where ${condition}`, [], timeoutMs)).rows.length > 0;
   return (
     (await ask(
       `current_setting('pg_keeper.gate_run', true) is null or current_setting('is_superuser') = 'on'`,
@@ -90,11 +90,11 @@ async function mayOpenGate(client: pg.Client, deadlineMs: number): Promise<boole
   );
 }
 
-async function ask(viaConninfo: string, target: string, deadlineMs: number): Promise<boolean> {
-  const until = performance.now() + deadlineMs;
+async function ask(viaConninfo: string, target: string, timeoutMs: number): Promise<boolean> {
+  const until = performance.now() + timeoutMs;
   const client = await openClient(viaConninfo, {
     applicationName: 'pgkeeper indirect polling',
-    connectTimeoutMs: deadlineMs,
+    connectTimeoutMs: timeoutMs,
   });
   try {
     const leftMs = Math.max(1, Math.round(until - performance.now()));
@@ -117,9 +117,9 @@ export async function pollThrough(
 ): Promise<boolean> {
   const until = performance.now() + deadlineMs;
   const store = `select set_config('pg_keeper.asked_conninfo', $1, false) is not null`;
-  await queryWithDeadline(client, store, [conninfo], deadlineMs);
+  await queryWithTimeout(client, store, [conninfo], deadlineMs);
   const leftMs = Math.max(1, Math.round(until - performance.now()));
-  const { rows } = await queryWithDeadline(
+  const { rows } = await queryWithTimeout(
     client,
     `select pgkeeper.indirect_polling(current_setting('pg_keeper.asked_conninfo'), $1) as sees`,
     [Math.min(timeoutMs, leftMs)],

@@ -9,9 +9,9 @@ import type { Command, Heed, WitnessKey } from '../../core/model/effects.js';
 import type { Answer } from '../../core/model/events.js';
 import { leaseMarginMs, type Observation } from '../../core/model/types.js';
 import type { Emit, SessionRequest, VoterSessions } from '../../ports.js';
-import { discardClient, openClient, queryWithDeadline } from '../client/connect.js';
-import { onDeadline } from '../client/deadline.js';
+import { discardClient, openClient, queryWithTimeout } from '../client/connect.js';
 import { ConnectionError, classifyFailure } from '../client/failure.js';
+import { onTimeout } from '../client/timeout.js';
 import { runCommand } from './commands.js';
 import { CutRecovery } from './cut-recovery.js';
 import { linkFailureOf } from './link-failure.js';
@@ -185,7 +185,7 @@ export class PostgresVoterSessions implements VoterSessions {
     const sql = `${sessionSettingsSql(this.#options.leaseTtlMs())} ${backendSql}`;
     try {
       // `pg` returns one result for each statement.
-      const results = [await queryWithDeadline(client, sql, [], this.#options.startupTimeoutMs())].flat();
+      const results = [await queryWithTimeout(client, sql, [], this.#options.startupTimeoutMs())].flat();
       return { client, backend: results.at(-1)?.rows[0] as Backend };
     } catch (error) {
       discardClient(client);
@@ -210,7 +210,7 @@ export class PostgresVoterSessions implements VoterSessions {
     if (session.client !== null) discardClient(session.client);
   }
 
-  command(voter: string, id: number, command: Command, deadlineMs: number, heed: Heed): void {
+  command(voter: string, id: number, command: Command, timeoutMs: number, heed: Heed): void {
     const session = this.#sessions.get(voter);
     if (session?.context === null || session?.context === undefined) return;
     // A release frees every lock of the session, and so can a refused vote.
@@ -220,14 +220,14 @@ export class PostgresVoterSessions implements VoterSessions {
         this.#isOverloaded && command.kind !== 'release' && command.kind !== 'try-vote',
       );
     const giveUp = (): void =>
-      this.#lose(session, new CommandError('timeout', `no answer to ${command.kind} in ${deadlineMs} ms`));
-    let cancel = onDeadline(deadlineMs, () => {
+      this.#lose(session, new CommandError('timeout', `no answer to ${command.kind} in ${timeoutMs} ms`));
+    let cancel = onTimeout(timeoutMs, () => {
       // A master's deadline is one margin before its vote runs out. A vote that is moving may use that margin.
       if (session.recovery?.isMoving !== true) giveUp();
-      else cancel = onDeadline(leaseMarginMs({ leaseTtlMs: this.#options.leaseTtlMs() }), giveUp);
+      else cancel = onTimeout(leaseMarginMs({ leaseTtlMs: this.#options.leaseTtlMs() }), giveUp);
     });
-    const run = (context: SessionContext) => runHeeding(context, command, deadlineMs, heed);
-    (session.recovery?.run(session.context, command, deadlineMs, run) ?? run(session.context)).then(
+    const run = (context: SessionContext) => runHeeding(context, command, timeoutMs, heed);
+    (session.recovery?.run(session.context, command, timeoutMs, run) ?? run(session.context)).then(
       (outcome) => {
         cancel();
         if (!session.ended) this.#emit({ kind: 'answer', voter, id, ...outcome });
@@ -275,14 +275,14 @@ interface Outcome {
 async function runHeeding(
   session: SessionContext,
   command: Command,
-  deadlineMs: number,
+  timeoutMs: number,
   heed: Heed,
 ): Promise<Outcome> {
-  if (heed === 'no') return { answer: await runCommand(session, command, deadlineMs) };
+  if (heed === 'no') return { answer: await runCommand(session, command, timeoutMs) };
   const [isFound, answer] = await together([
     hasNotice(session),
     // The check also renews the vote, so a renewal needs no other statement.
-    command.kind === 'renew' ? ({ kind: 'renewed' } as const) : runCommand(session, command, deadlineMs),
+    command.kind === 'renew' ? ({ kind: 'renewed' } as const) : runCommand(session, command, timeoutMs),
   ]);
   if (answer.kind === 'vote' && !answer.granted) return { answer };
   return { answer, underNotice: isFound && (heed === 'ask' || !(await endNotices(session))) };

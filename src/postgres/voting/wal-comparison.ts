@@ -9,7 +9,7 @@ import { serverMajorSql } from '../../core/formats/postgres-versions.js';
 import { hex8 } from '../../core/formats/timeline-history.js';
 import type { ComparedServer, WalComparisonRequest } from '../../core/model/effects.js';
 import type { WalVerdict } from '../../core/model/types.js';
-import { discardClient, openClient, queryWithDeadline } from '../client/connect.js';
+import { discardClient, openClient, queryWithTimeout } from '../client/connect.js';
 import { judgeWal, type PageReader } from './wal-fork.js';
 import { pageBytes } from './wal-page.js';
 
@@ -40,17 +40,17 @@ type Query = (sql: string, values: unknown[]) => Promise<unknown>;
  * of an unknown format.
  */
 export async function compareWal(request: WalComparisonRequest, ownConninfo: string): Promise<WalVerdict> {
-  const { deadlineMs } = request;
-  const until = performance.now() + deadlineMs;
+  const { timeoutMs } = request;
+  const until = performance.now() + timeoutMs;
   const connect = async ({ conninfo, database }: ComparedServer): Promise<pg.Client> =>
     openClient(withKeywords(conninfo ?? ownConninfo, database === null ? {} : { dbname: database }), {
       applicationName: 'pgkeeper probe',
-      connectTimeoutMs: deadlineMs,
+      connectTimeoutMs: timeoutMs,
     });
   const queryOn =
     (client: Promise<pg.Client>): Query =>
     async (sql, values) =>
-      (await queryWithDeadline(await client, sql, values, Math.max(1, until - performance.now()))).rows[0];
+      (await queryWithTimeout(await client, sql, values, Math.max(1, until - performance.now()))).rows[0];
   const [master, standby] = [connect(request.master), connect(request.standby)];
   try {
     return await compareOn(request, queryOn(master), queryOn(standby));

@@ -39,7 +39,7 @@ export interface ArchiveRequest {
   /** The server's archiver is running and handles the .ready files. */
   readonly hasArchiver: boolean;
   /** The limit for one run of archive_command. */
-  readonly deadlineMs: number;
+  readonly timeoutMs: number;
   /** The space allowed for copies of files that could not be archived. */
   readonly limitBytes: number;
   readonly signal?: AbortSignal;
@@ -116,7 +116,7 @@ async function archiveFiles(request: ArchiveRequest, files: readonly PendingFile
     const began = performance.now();
     const first = await tryEach(request, files);
     const left = files.filter(({ name }) => !first.archived.includes(name));
-    if (left.length === 0 || performance.now() - began >= request.deadlineMs / 2) return first;
+    if (left.length === 0 || performance.now() - began >= request.timeoutMs / 2) return first;
     await delay(retryPauseMs);
     const second = await tryEach(request, left);
     return { archived: [...first.archived, ...second.archived].sort(), failure: second.failure };
@@ -127,8 +127,8 @@ async function archiveFiles(request: ArchiveRequest, files: readonly PendingFile
 
 /** Archives the files in order, and stops when the archive keeps failing. */
 async function tryEach(request: ArchiveRequest, files: readonly PendingFile[]): Promise<Outcome> {
-  const { dataDirectory, settings, environment, deadlineMs, signal } = request;
-  const options = { deadlineMs, environment, ...(signal === undefined ? {} : { signal }) };
+  const { dataDirectory, settings, environment, timeoutMs, signal } = request;
+  const options = { timeoutMs, environment, ...(signal === undefined ? {} : { signal }) };
   const archived: string[] = [];
   let failure = 'they were removed from pg_wal before they could be archived';
   let failures = 0;
@@ -144,7 +144,7 @@ async function tryEach(request: ArchiveRequest, files: readonly PendingFile[]): 
       archived.push(name);
       failures = 0;
     } else {
-      failure = maskedMessageOf(describeFailure('archive_command failed', result, deadlineMs));
+      failure = maskedMessageOf(describeFailure('archive_command failed', result, timeoutMs));
       failures += result.timedOut ? failuresInRow : 1;
     }
   }

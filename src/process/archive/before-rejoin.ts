@@ -65,6 +65,6 @@ export async function archiveUpToFork(request: BeforeRejoin): Promise<void> {
     segmentBytes,
     isRunning: false,
     hasArchiver: false,
-    deadlineMs: commandTimeoutMs,
+    timeoutMs: commandTimeoutMs,
   });
 }

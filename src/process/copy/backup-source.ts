@@ -2,7 +2,7 @@
 
 import { join } from 'node:path';
 import { serverMajorSql, since } from '../../core/formats/postgres-versions.js';
-import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
+import { queryWithTimeout, withClient } from '../../postgres/client/connect.js';
 import { sqlStateOf } from '../../postgres/client/failure.js';
 import { replaceFile } from '../files/durable.js';
 
@@ -32,14 +32,14 @@ const librariesSql = `select setting as shared_preload_libraries from pg_setting
 
 export function readBackupSource(source: string): Promise<BackupSource> {
   return withClient(source, session, async (client) => {
-    const { rows } = await queryWithDeadline(client, factsSql, [], timeoutMs);
+    const { rows } = await queryWithTimeout(client, factsSql, [], timeoutMs);
     const { seesStandbys, ...facts } = rows[0] as BackupSource & { readonly seesStandbys: boolean };
     if (!seesStandbys)
       throw new Error('with clone_command, the role needs pg_monitor, to see when the copy has caught up');
     const found =
       facts.major < since.customResourceManagers
         ? []
-        : (await queryWithDeadline(client, librariesSql, [], timeoutMs)).rows;
+        : (await queryWithTimeout(client, librariesSql, [], timeoutMs)).rows;
     return { ...facts, replaySettings: { ...facts.replaySettings, ...(found[0] as object | undefined) } };
   });
 }
@@ -53,7 +53,7 @@ const filesSql = `select name, pg_read_binary_file(name) as content
  */
 export async function takeConfiguration(source: string, folder: string): Promise<void> {
   const { rows } = await withClient(source, session, (client) =>
-    queryWithDeadline(client, filesSql, [], timeoutMs).catch((error: unknown) => {
+    queryWithTimeout(client, filesSql, [], timeoutMs).catch((error: unknown) => {
       if (sqlStateOf(error) === '42501') return { rows: [] };
       throw error;
     }),

@@ -103,7 +103,7 @@ async function run({ source, signal }: FillOptions, command: CloneCommand, folde
   command.onStep?.('running clone_command');
   const result = await withProgramAccess(source, folder, (access) =>
     runShell(fillPlaceholders(command.text, values), {
-      deadlineMs: null,
+      timeoutMs: null,
       asOwnerOf: folder,
       environment: {
         ...command.environment,

@@ -61,7 +61,7 @@ async function baseBackup(options: FillOptions, folder: string, access: ProgramA
   const program = join(options.binDirectory, 'pg_basebackup');
   let messages = '';
   const result = await runProgram(program, argumentsOf(options, folder, access.conninfo), {
-    deadlineMs: null,
+    timeoutMs: null,
     asOwnerOf: folder,
     environment: { ...access.environment, LC_ALL: 'C' },
     ...(signal === undefined ? {} : { signal }),

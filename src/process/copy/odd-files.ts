@@ -83,6 +83,6 @@ function kindOf(stats: Stats, user: User): OddFile['kind'] | null {
 
 async function ownerOf(dataDirectory: string): Promise<User> {
   const { uid, gid } = await stat(dataDirectory);
-  const id = await runProgram('id', ['-G', String(uid)], { deadlineMs: idTimeoutMs, readsAll: true });
+  const id = await runProgram('id', ['-G', String(uid)], { timeoutMs: idTimeoutMs, readsAll: true });
   return { uid, groups: [gid, ...(id.ok ? id.output.split(/\s+/).map(Number) : [])] };
 }

@@ -4,7 +4,7 @@
  * pg_rewind misses it.
  */
 import type { Lsn } from '../../core/formats/lsn.js';
-import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
+import { queryWithTimeout, withClient } from '../../postgres/client/connect.js';
 import { pageBytes } from '../../postgres/voting/wal-page.js';
 import { bytesAt } from '../bytes-at.js';
 import { readControlFile } from '../control-file.js';
@@ -45,7 +45,7 @@ export async function hasOtherWal(dataDirectory: string, source: string): Promis
       .reverse();
     const options = { applicationName: 'pgkeeper rejoin', connectTimeoutMs: timeoutMs };
     const { rows } = await withClient(source, options, (client) =>
-      queryWithDeadline(client, bytesSql, [names, offset, length], timeoutMs),
+      queryWithTimeout(client, bytesSql, [names, offset, length], timeoutMs),
     );
     const theirs = (rows[0] as { readonly bytes: Buffer } | undefined)?.bytes;
     return theirs !== undefined && !theirs.equals(bytesAt(segment.path, offset, length));

@@ -137,7 +137,7 @@ async function refuseUnfitPlaces(
   places: ReadonlyMap<string, string>,
 ): Promise<void> {
   for (const place of [...places.values(), walPlaceOf(dataDirectory) ?? dataDirectory]) {
-    const options = { deadlineMs: programTimeoutMs, asOwnerOf: dataDirectory };
+    const options = { timeoutMs: programTimeoutMs, asOwnerOf: dataDirectory };
     const test = ['-c', 'test -d "$0" && test -w "$0"', nearestExisting(place)];
     if (!(await runProgram('sh', test, options)).ok)
       throw new Error(
@@ -157,7 +157,7 @@ async function refuseUnfitProgram(
   if (!hasBaseBackup(binDirectory)) return;
   const program = join(binDirectory, 'pg_basebackup');
   const result = await runProgram(program, ['--version'], {
-    deadlineMs: programTimeoutMs,
+    timeoutMs: programTimeoutMs,
     asOwnerOf: dataDirectory,
   });
   if (!result.ok) throw new Error(describeFailure(program, result, programTimeoutMs));

@@ -13,7 +13,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { withKeywords } from '../../core/formats/conninfo.js';
 import { formatLsn } from '../../core/formats/lsn.js';
-import { queryWithDeadline } from '../../postgres/client/connect.js';
+import { queryWithTimeout } from '../../postgres/client/connect.js';
 import { KeptSession } from '../../postgres/client/kept-session.js';
 import { readControlFile } from '../control-file.js';
 import { removeEntry, replaceFile } from '../files/durable.js';
@@ -124,7 +124,7 @@ async function untilCaughtUp({ server, folder, name, errors }: Replaying, replay
       if (server.hasEnded) throw failure('cannot be recovered');
       const { rows } = await session
         .run(replay.source, askTimeoutMs, (client) =>
-          queryWithDeadline(client, positionSql, values, askTimeoutMs),
+          queryWithTimeout(client, positionSql, values, askTimeoutMs),
         )
         .catch(() => ({ rows: [] }));
       const position = rows[0] as Position | undefined;

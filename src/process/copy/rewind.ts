@@ -134,7 +134,7 @@ const pipeTimeoutMs = 10_000;
 async function makePipe(path: string): Promise<boolean> {
   const temporary = `${path}.pgkeeper`;
   removeEntry(temporary);
-  const options = { deadlineMs: pipeTimeoutMs, asOwnerOf: dirname(path) };
+  const options = { timeoutMs: pipeTimeoutMs, asOwnerOf: dirname(path) };
   const { ok } = await runProgram('mkfifo', ['-m', '600', temporary], options);
   if (ok) moveEntry(temporary, path);
   return ok;
@@ -212,7 +212,7 @@ async function runWith(
   try {
     const result = await whileAnswering(request, async (signal) => {
       const ran = await runProgram(program, args, {
-        deadlineMs: null,
+        timeoutMs: null,
         asOwnerOf: dataDirectory,
         // A guarded restore_command tests PGKEEPER_EVENT. It also expects the server's working directory.
         environment: { ...access.environment, LC_ALL: 'C', PGKEEPER_EVENT: 'clone' },

@@ -1,7 +1,7 @@
 /** Finds out whether the source can read all of its own files. A copy fails at the first one that it cannot read. */
 import { join } from 'node:path';
 import { since } from '../../core/formats/postgres-versions.js';
-import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
+import { queryWithTimeout, withClient } from '../../postgres/client/connect.js';
 import { classifyFailure } from '../../postgres/client/failure.js';
 import { messageOf } from '../../text/error-text.js';
 import { describeFailure, runProgram } from '../run-command.js';
@@ -45,7 +45,7 @@ export async function refuseUnreadableSource(
     await whileAnswering(options, async (signal) => {
       try {
         await withClient(options.source, session, async (client) => {
-          const ask = (text: string) => queryWithDeadline(client, text, [], 2 * lookTimeoutMs);
+          const ask = (text: string) => queryWithTimeout(client, text, [], 2 * lookTimeoutMs);
           if (major >= since.backupTargets || !isStreamed || (await ask(mayLookSql)).rows.length > 0)
             await ask(readFilesSql);
         });
@@ -73,11 +73,11 @@ async function tryBackup(
   const args = ['--target', 'blackhole', '-X', 'fetch', '-c', 'fast', '--no-password'];
   const result = await withClient(source, session, async (client) => {
     // Without a free slot, wal_keep_size may be enough.
-    const attempt = (sql: string) => queryWithDeadline(client, sql, [], lookTimeoutMs).catch(() => null);
+    const attempt = (sql: string) => queryWithTimeout(client, sql, [], lookTimeoutMs).catch(() => null);
     await attempt(keepWalSql);
     return withProgramAccess(source, dataDirectory, ({ conninfo, environment }) =>
       runProgram(join(binDirectory, 'pg_basebackup'), [...args, '-d', conninfo], {
-        deadlineMs: null,
+        timeoutMs: null,
         asOwnerOf: dataDirectory,
         environment,
         signal,

@@ -1,7 +1,7 @@
 import type pg from 'pg';
 import { serverMajorSql, since } from '../../core/formats/postgres-versions.js';
 import { pollUntil } from '../../poll-until.js';
-import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
+import { queryWithTimeout, withClient } from '../../postgres/client/connect.js';
 import { classifyFailure } from '../../postgres/client/failure.js';
 import { messageOf } from '../../text/error-text.js';
 import { postgresFolders } from './data-layout.js';
@@ -19,7 +19,7 @@ export async function unfitness(source: string): Promise<string | null> {
       whenFull: 'fail',
     },
     async (client) => {
-      const { rows } = await queryWithDeadline(
+      const { rows } = await queryWithTimeout(
         client,
         `select current_setting('full_page_writes') as full_page_writes`,
         [],
@@ -27,7 +27,7 @@ export async function unfitness(source: string): Promise<string | null> {
       );
       if ((rows[0] as { readonly full_page_writes: string }).full_page_writes !== 'on')
         return 'full_page_writes is off on the master, and pg_rewind needs it';
-      const ask: Ask = (text) => queryWithDeadline(client, text, [], askTimeoutMs);
+      const ask: Ask = (text) => queryWithTimeout(client, text, [], askTimeoutMs);
       return (await settleTimeline(ask)) ?? (await unreadableFile(ask));
     },
   );
@@ -41,7 +41,7 @@ export async function unfitness(source: string): Promise<string | null> {
 export async function hastenCheckpoint(source: string): Promise<void> {
   const options = { applicationName: 'pgkeeper rejoin', connectTimeoutMs: askTimeoutMs };
   await withClient(source, options, async (client) => {
-    const ask: Ask = (text) => queryWithDeadline(client, text, [], askTimeoutMs);
+    const ask: Ask = (text) => queryWithTimeout(client, text, [], askTimeoutMs);
     const { rows } = await ask(`select where ${serverMajorSql} < ${since.rewindWithoutCheckpoint}`);
     if (rows.length > 0) await settleTimeline(ask, { timeoutMs: 0, pauseMs: 0 });
   }).catch(() => undefined);

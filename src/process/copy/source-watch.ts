@@ -6,7 +6,7 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
-import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
+import { queryWithTimeout, withClient } from '../../postgres/client/connect.js';
 import { classifyFailure, speaksProtocol } from '../../postgres/client/failure.js';
 import { findMaster, type KnownNode } from '../known-nodes.js';
 
@@ -43,7 +43,7 @@ async function ask(source: string, readsState: boolean): Promise<Answer | null> 
   try {
     return await withClient(source, options, async (client) => {
       const sql = 'select extract(epoch from pg_postmaster_start_time())::text as started_at';
-      const { rows } = await queryWithDeadline(client, sql, [], askTimeoutMs);
+      const { rows } = await queryWithTimeout(client, sql, [], askTimeoutMs);
       const startedAt = (rows[0] as { readonly started_at: string }).started_at;
       return { startedAt, leadership: readsState ? await leadershipOn(client) : null };
     });
@@ -54,7 +54,7 @@ async function ask(source: string, readsState: boolean): Promise<Answer | null> 
 
 /** Null if the cluster state cannot be read. */
 function leadershipOn(client: pg.Client): Promise<Leadership | null> {
-  return queryWithDeadline(
+  return queryWithTimeout(
     client,
     'select master, epoch::float8 from pgkeeper.cluster_state',
     [],

@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Lsn, parseLsn } from '../../core/formats/lsn.js';
 import { hex8, type PastTimeline, parseHistory } from '../../core/formats/timeline-history.js';
-import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
+import { queryWithTimeout, withClient } from '../../postgres/client/connect.js';
 
 export interface History {
   readonly timeline: number;
@@ -39,7 +39,7 @@ export async function sourceHistory(source: string): Promise<SourceHistory> {
       replication: true,
     },
     async (client) => {
-      const { rows } = await queryWithDeadline(client, 'IDENTIFY_SYSTEM', [], timeoutMs);
+      const { rows } = await queryWithTimeout(client, 'IDENTIFY_SYSTEM', [], timeoutMs);
       const row = rows[0] as {
         readonly systemid: string;
         readonly timeline: number;
@@ -48,7 +48,7 @@ export async function sourceHistory(source: string): Promise<SourceHistory> {
       const timeline = Number(row.timeline);
       const known = { systemIdentifier: row.systemid, timeline, position: parseLsn(row.xlogpos) };
       if (timeline === 1) return { ...known, past: [], files: new Map() };
-      const found = await queryWithDeadline(client, `TIMELINE_HISTORY ${timeline}`, [], timeoutMs);
+      const found = await queryWithTimeout(client, `TIMELINE_HISTORY ${timeline}`, [], timeoutMs);
       const content = (found.rows[0] as { readonly content: unknown } | undefined)?.content;
       const text = String(content);
       return { ...known, past: parseHistory(text), files: historyFilesOf(timeline, text) };

@@ -93,7 +93,7 @@ export class Disk {
     // The shell gives no reason for a failure, so the write is repeated without it.
     const dd = (flush: string) =>
       runProgram('dd', argsOf(flush), {
-        deadlineMs: null,
+        timeoutMs: null,
         asOwnerOf: this.dataDirectory,
         cwd: this.dataDirectory,
       });

@@ -19,6 +19,6 @@ export async function isBeingReplaced(binDirectory: string | undefined): Promise
   const major = /^\/usr\/lib\/postgresql\/(\d+)\/bin$/.exec(binDirectory ?? '')?.[1];
   if (major === undefined || !dpkgRuns()) return false;
   const args = ['--show', `--showformat=\${db:Status-Status}`, `postgresql-${major}`];
-  const { output } = await runProgram('dpkg-query', args, { deadlineMs: answerTimeoutMs, readsAll: true });
+  const { output } = await runProgram('dpkg-query', args, { timeoutMs: answerTimeoutMs, readsAll: true });
   return /^(half-installed|unpacked|half-configured)$/.test(output);
 }

@@ -210,7 +210,7 @@ function startBySocket({ startSocket }: InstalledUnit): Promise<string> {
   });
 }
 
-async function startAsRoot({ name }: InstalledUnit, deadlineMs: number): Promise<string> {
+async function startAsRoot({ name }: InstalledUnit, timeoutMs: number): Promise<string> {
   const args = ['restart', '--no-block', '--job-mode=fail', name];
-  return (await runProgram('systemctl', args, { deadlineMs, readsAll: true })).output;
+  return (await runProgram('systemctl', args, { timeoutMs, readsAll: true })).output;
 }

@@ -1,7 +1,7 @@
 /** A lasting session on the admin console of one pool. */
 import type pg from 'pg';
 import { withKeywords } from '../../core/formats/conninfo.js';
-import { discardClient, openClient, queryWithDeadline } from '../../postgres/client/connect.js';
+import { discardClient, openClient, queryWithTimeout } from '../../postgres/client/connect.js';
 import { classifyFailure } from '../../postgres/client/failure.js';
 import type { Peer } from '../peer-list.js';
 import { consoleOf } from './pool-setting.js';
@@ -42,7 +42,7 @@ export class WatchedPool {
     const options = { applicationName: 'pgkeeper run', connectTimeoutMs: answerMs, adminConsole: true };
     this.#client ??= await openClient(conninfo, options);
     try {
-      return (await queryWithDeadline(this.#client, text, [], answerMs)).rows as Record<string, unknown>[];
+      return (await queryWithTimeout(this.#client, text, [], answerMs)).rows as Record<string, unknown>[];
     } catch (error) {
       this.end();
       throw error;

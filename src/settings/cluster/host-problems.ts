@@ -4,7 +4,7 @@ import { runProgram } from '../../process/run-command.js';
 import { parseList } from '../../text/setting-values.js';
 import { isOn, type Transition } from './needs.js';
 
-const deadlineMs = 10_000;
+const timeoutMs = 10_000;
 const isWritable = 'test -d "$1" && test -w "$1"';
 
 export async function hostProblems(
@@ -13,7 +13,7 @@ export async function hostProblems(
 ): Promise<readonly string[]> {
   const touches = (...names: readonly string[]): boolean => names.some((name) => changed.includes(name));
   const holds = async (script: string, ...args: readonly string[]): Promise<boolean> =>
-    (await runProgram('/bin/sh', ['-c', script, 'sh', ...args], { deadlineMs, asOwnerOf: dataDirectory })).ok;
+    (await runProgram('/bin/sh', ['-c', script, 'sh', ...args], { timeoutMs, asOwnerOf: dataDirectory })).ok;
   const problems: string[] = [];
   if (touches('logging_collector', 'log_directory', 'log_filename') && isOn(next, 'logging_collector')) {
     const top = resolve(dataDirectory, next.get('log_directory') ?? 'log');

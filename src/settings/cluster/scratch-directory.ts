@@ -7,7 +7,7 @@ import { describeFailure, runProgram } from '../../process/run-command.js';
 /** A postmaster empties pg_notify before it reads pg_hba.conf. */
 const folders = ['global', 'pg_notify'];
 const copyScript = 'cp -- "$1/PG_VERSION" "$2" && cp -- "$1/global/pg_control" "$2/global"';
-const deadlineMs = 20_000;
+const timeoutMs = 20_000;
 
 /** The folder has `files` by their names, and no data. It is removed when `work` has ended. */
 export async function withScratch<T>(
@@ -27,8 +27,8 @@ export async function withScratch<T>(
     }
     // The server's user copies its own files, because root must not follow a link that this user has made.
     const args = ['-c', copyScript, 'sh', dataDirectory, folder];
-    const copy = await runProgram('/bin/sh', args, { deadlineMs, asOwnerOf: dataDirectory });
-    if (!copy.ok) throw new Error(describeFailure('copying pg_control', copy, deadlineMs));
+    const copy = await runProgram('/bin/sh', args, { timeoutMs, asOwnerOf: dataDirectory });
+    if (!copy.ok) throw new Error(describeFailure('copying pg_control', copy, timeoutMs));
     return await work(folder);
   } finally {
     await rm(folder, { recursive: true, force: true });

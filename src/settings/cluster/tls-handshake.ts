@@ -10,7 +10,7 @@ import { entryFor, hostEntriesHere } from '../../process/hosts-file.js';
 import { messageOf } from '../../text/error-text.js';
 import { isOn, type Values } from './needs.js';
 
-const deadlineMs = 5000;
+const timeoutMs = 5000;
 const defaultSuites = 'TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256:TLS_AES_128_GCM_SHA256';
 
 async function serverWith(values: Values, dataDirectory: string): Promise<Server> {
@@ -32,7 +32,7 @@ async function serverWith(values: Values, dataDirectory: string): Promise<Server
     ciphers: `${values.get('ssl_tls13_ciphers') || defaultSuites}:${ciphers}`,
     ecdhCurve: values.get('ssl_groups') ?? values.get('ssl_ecdh_curve') ?? 'prime256v1',
     dhparam: 'auto',
-    handshakeTimeout: deadlineMs,
+    handshakeTimeout: timeoutMs,
   });
 }
 

@@ -27,7 +27,7 @@ export interface TrialStart {
   readonly changed: readonly string[];
 }
 
-const deadlineMs = 20_000;
+const timeoutMs = 20_000;
 /** These would lead the trial to the files of the real server. */
 const leftOut = [
   'data_directory',
@@ -73,7 +73,7 @@ function hostsOf({ dataDirectory, values }: TrialStart): Buffer {
 async function problemsIn(folder: string, trial: TrialStart): Promise<readonly string[]> {
   const run = (...args: readonly string[]): Promise<CommandResult> =>
     runProgram(trial.postgres, [...args, '-D', folder, ...fixedOptions.flatMap((one) => ['-c', one])], {
-      deadlineMs,
+      timeoutMs,
       asOwnerOf: trial.dataDirectory,
       environment: { ...serverEnvironment(trial.dataDirectory), LC_ALL: 'C' },
       readsAll: true,
@@ -145,7 +145,7 @@ export function warningsAbout(names: readonly string[], output: string): readonl
 }
 
 export function failureText(result: CommandResult, folder: string): string {
-  if (result.timedOut) return `postgres did not finish its check in ${deadlineMs / 1000} s`;
+  if (result.timedOut) return `postgres did not finish its check in ${timeoutMs / 1000} s`;
   const place = new RegExp(` in file "${folder.replace(/\W/g, '\\$&')}[^"]*" line \\d+`, 'g');
   return messagesOf(result.output).join('; ').replace(place, '') || `postgres ended with ${result.exit}`;
 }

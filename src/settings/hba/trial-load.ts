@@ -13,7 +13,7 @@ import { withScratch } from '../cluster/scratch-directory.js';
 import { maskRuleError } from './secrets.js';
 import { blockTextOf } from './shared-block.js';
 
-const deadlineMs = 20_000;
+const timeoutMs = 20_000;
 const lastLine = 'pgkeeper_end_of_trial';
 /** The postmaster insists on a socket. Only the server's user can enter the scratch directory. */
 const options = [
@@ -38,7 +38,7 @@ export async function tryLoad(
     let output = '';
     const args = ['-D', folder, ...[...options, ...validators].flatMap((one) => ['-c', one])];
     const result = await runProgram(postgres, args, {
-      deadlineMs,
+      timeoutMs,
       asOwnerOf: dataDirectory,
       environment: { LC_ALL: 'C' },
       readsAll: true,
@@ -48,7 +48,7 @@ export async function tryLoad(
     });
     if (!output.includes(`"${lastLine}"`))
       return [
-        `the worker could not check the rules: ${maskRuleError(describeFailure('postgres', result, deadlineMs))}`,
+        `the worker could not check the rules: ${maskRuleError(describeFailure('postgres', result, timeoutMs))}`,
       ];
     // The scratch server has no certificate, so its ssl is always off.
     return errorsIn(output, join(folder, 'pg_hba.conf')).filter(

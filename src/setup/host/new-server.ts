@@ -65,7 +65,7 @@ export async function createServer(
     ...encoding,
     ...initdbArguments,
   ];
-  const options = { deadlineMs: initdbTimeoutMs, asOwnerOf: dataDirectory };
+  const options = { timeoutMs: initdbTimeoutMs, asOwnerOf: dataDirectory };
   const result = await runProgram(join(binDirectory, 'initdb'), args, options);
   if (!result.ok) throw new Error(describeFailure('initdb', result, initdbTimeoutMs));
   await configure(folder);

@@ -196,7 +196,7 @@ async function serverComplaints(
     const file = join(folder, 'postgresql.conf');
     writeFileSync(file, `${linesOf(settings).join('\n')}\n`);
     for (const path of [file, folder]) giveTo(owner, path);
-    const options = { deadlineMs: 30_000, asOwnerOf: folder, readsAll: true, environment: { LC_ALL: 'C' } };
+    const options = { timeoutMs: 30_000, asOwnerOf: folder, readsAll: true, environment: { LC_ALL: 'C' } };
     const { ok, output } = await runProgram(
       join(binDirectory, 'postgres'),
       ['-D', folder, '-C', 'port', '-c', 'lc_messages=C'],

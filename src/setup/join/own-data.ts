@@ -2,7 +2,7 @@
 
 import { join } from 'node:path';
 import { formatLsn, parseLsn } from '../../core/formats/lsn.js';
-import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
+import { queryWithTimeout, withClient } from '../../postgres/client/connect.js';
 import { isWalRemoved, readReceiver } from '../../postgres/client/receiver-trial.js';
 import { recoveryReadsArchive } from '../../process/archive/archive-access.js';
 import { lastValue } from '../../process/configuration-file.js';
@@ -45,7 +45,7 @@ function whyNeverStreams({ server, conninfo, source, origin }: PreparedJoin): Pr
 async function compare(dataDirectory: string, own: string, master: string): Promise<string | null> {
   const session = { applicationName: 'pgkeeper', connectTimeoutMs: timeoutMs };
   const { receiver, replayed } = await withClient(own, session, async (client) => {
-    const { rows } = await queryWithDeadline(
+    const { rows } = await queryWithTimeout(
       client,
       'select pg_last_wal_replay_lsn()::text as lsn',
       [],

@@ -190,7 +190,7 @@ async function fetchOnce(
     folder,
     filled,
     { name, path },
-    { deadlineMs: null, environment, signal },
+    { timeoutMs: null, environment, signal },
   );
   signal.throwIfAborted();
   const file = join(folder, path);

@@ -221,7 +221,7 @@ async function runCommand(
     for (const line of lines) warnings.ofTool('the command of --from-backup', line);
   };
   const result = await runShell(fillPlaceholders(command, values), {
-    deadlineMs: null,
+    timeoutMs: null,
     asOwnerOf: folder,
     environment,
     signal,

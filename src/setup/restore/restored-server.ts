@@ -55,7 +55,7 @@ export async function firstSuperuser(place: PrivatePlace, settings: SettingValue
   const single = ['--single', ...configurePrivateServer(restoredServer(place, settings)), 'template1'];
   const args = ['-c', 'printf "%s\\n" "$0" | "$@"', sql, join(binDirectory, 'postgres'), ...single];
   const result = await runProgram('/bin/sh', args, {
-    deadlineMs: null,
+    timeoutMs: null,
     asOwnerOf: folder,
     environment,
     readsAll: true,

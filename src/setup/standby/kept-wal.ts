@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import type pg from 'pg';
 import { failureText } from '../../cluster/connection/failure-text.js';
 import { formatLsn, type Lsn } from '../../core/formats/lsn.js';
-import { queryWithDeadline, targetOf } from '../../postgres/client/connect.js';
+import { queryWithTimeout, targetOf } from '../../postgres/client/connect.js';
 import { classifyFailure } from '../../postgres/client/failure.js';
 import { KeptSession } from '../../postgres/client/kept-session.js';
 import { copyFolderOf, insideCopy } from '../../process/copy/unfinished-data.js';
@@ -94,7 +94,7 @@ export class KeptWal {
     const reached = formatLsn(copiedTo(this.#dataDirectory));
     return this.#session.run(this.#upstream, timeoutMs, async (client) => {
       const ask = (sql: string, values: readonly unknown[] = []) =>
-        queryWithDeadline(client, sql, values, timeoutMs);
+        queryWithTimeout(client, sql, values, timeoutMs);
       if (this.#holder !== client) {
         await ask('set idle_session_timeout = 0');
         await ask(makeSql);

@@ -6,7 +6,7 @@ import { failureText } from '../../cluster/connection/failure-text.js';
 import { connectTimeoutMs, type Session } from '../../cluster/connection/session.js';
 import { refuseUnknownServer } from '../../cluster/requests/known-version.js';
 import { keywordOf, withKeywords } from '../../core/formats/conninfo.js';
-import { queryWithDeadline, targetOf, withClient } from '../../postgres/client/connect.js';
+import { queryWithTimeout, targetOf, withClient } from '../../postgres/client/connect.js';
 import { classifyFailure } from '../../postgres/client/failure.js';
 import { lastValue } from '../../process/configuration-file.js';
 import { sizeOf } from '../../process/copy/copy-source.js';
@@ -146,7 +146,7 @@ export async function cloneSource(
   found: Refusals,
 ): Promise<CloneSource> {
   await refuseUnknownServer(client, 'the source');
-  const { rows } = await queryWithDeadline(client, factsSql, [name, slot, standbyLimits], timeoutMs);
+  const { rows } = await queryWithTimeout(client, factsSql, [name, slot, standbyLimits], timeoutMs);
   const facts = rows[0] as Facts;
   const mayCopy = refuseRights(facts, found);
   if (name !== null && facts.own_name === name)
@@ -208,7 +208,7 @@ export async function identify(conninfo: string, user: string): Promise<string> 
         replication: true,
       },
       async (client) => {
-        const { rows } = await queryWithDeadline(client, 'IDENTIFY_SYSTEM', [], timeoutMs);
+        const { rows } = await queryWithTimeout(client, 'IDENTIFY_SYSTEM', [], timeoutMs);
         return (rows[0] as { readonly systemid: string }).systemid;
       },
     );

@@ -3,7 +3,7 @@
  * the copy, however long that takes.
  */
 import { type PollOptions, pollUntil } from '../../poll-until.js';
-import { queryWithDeadline } from '../../postgres/client/connect.js';
+import { queryWithTimeout } from '../../postgres/client/connect.js';
 import type { KeptSession } from '../../postgres/client/kept-session.js';
 import { serverProcesses } from '../../process/processes.js';
 import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
@@ -59,7 +59,7 @@ export async function streamOn(session: KeptSession, upstream: string, name: str
   const sql = `select host(client_addr) as address from pg_stat_replication where application_name = $1 and state = 'streaming'`;
   try {
     const { rows } = await session.run(upstream, timeoutMs, (client) =>
-      queryWithDeadline(client, sql, [name], timeoutMs),
+      queryWithTimeout(client, sql, [name], timeoutMs),
     );
     return (rows[0] as Stream | undefined) ?? null;
   } catch {

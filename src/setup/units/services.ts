@@ -39,19 +39,19 @@ import { debianDropIn, plainDropIn, serverUnit, type UnitFacts, workerUnit } fro
 const systemctlTimeoutMs = 600_000;
 
 export async function systemctl(...args: readonly string[]): Promise<void> {
-  const result = await runProgram('systemctl', args, { deadlineMs: systemctlTimeoutMs, readsAll: true });
+  const result = await runProgram('systemctl', args, { timeoutMs: systemctlTimeoutMs, readsAll: true });
   if (!result.ok) throw new Error(describeFailure(`systemctl ${args.join(' ')}`, result, systemctlTimeoutMs));
 }
 
 export async function unitProperty(unit: string, name: string): Promise<string> {
   const args = ['show', '--value', `--property=${name}`, '--', unit];
-  return (await runProgram('systemctl', args, { deadlineMs: systemctlTimeoutMs, readsAll: true })).output;
+  return (await runProgram('systemctl', args, { timeoutMs: systemctlTimeoutMs, readsAll: true })).output;
 }
 
 /** NaN if systemctl does not print it. */
 export async function systemdVersion(): Promise<number> {
   const { output } = await runProgram('systemctl', ['--version'], {
-    deadlineMs: systemctlTimeoutMs,
+    timeoutMs: systemctlTimeoutMs,
     readsAll: true,
   });
   return Number(/^systemd (\d+)/.exec(output)?.[1]);

@@ -66,7 +66,7 @@ export function tablespaceFolders(cluster: string, major: number): readonly stri
 /** Another process does this, because a worker's logins would queue behind the removal of so many files. */
 export async function removeTree(path: string): Promise<void> {
   if (!existsSync(path)) return;
-  const result = await runProgram('rm', ['-rf', '--', path], { deadlineMs: null, readsAll: true });
+  const result = await runProgram('rm', ['-rf', '--', path], { timeoutMs: null, readsAll: true });
   if (!result.ok) throw new Error(describeFailure(`could not remove ${path}`, result, null));
   await flushAsync(dirname(path));
 }

@@ -98,7 +98,7 @@ export async function linkStandby(clusters: Clusters, master: MastersFiles): Pro
 }
 
 async function flushCluster(cluster: string): Promise<void> {
-  const options = { deadlineMs: null, readsAll: true, environment: { LC_ALL: 'C' } };
+  const options = { timeoutMs: null, readsAll: true, environment: { LC_ALL: 'C' } };
   const result = await runProgram('sync', ['-f', cluster, ...tablespacesOf(cluster)], options);
   if (result.ok) return;
   // The kernel reports a failed write only once, so a second flush would hide it.

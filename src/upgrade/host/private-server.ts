@@ -152,7 +152,7 @@ export function runAt(
     (name) => /^PG(?!PASSFILE$)[A-Z]/.test(name) && !(name in environment),
   );
   return runProgram('/usr/bin/env', [...unset.flatMap((name) => ['-u', name]), program, ...args], {
-    deadlineMs: null,
+    timeoutMs: null,
     asOwnerOf: dataDirectory,
     cwd: folder,
     environment: { ...serverEnvironment(dataDirectory), ...environment, LC_ALL: 'C' },

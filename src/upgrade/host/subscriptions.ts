@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import pg from 'pg';
 import { withKeywords } from '../../core/formats/conninfo.js';
 import { since } from '../../core/formats/postgres-versions.js';
-import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
+import { queryWithTimeout, withClient } from '../../postgres/client/connect.js';
 import { replaceFileAsync } from '../../process/files/durable-async.js';
 import { textOf } from '../../process/text-of.js';
 import { maskedMessageOf } from '../../text/error-text.js';
@@ -41,7 +41,7 @@ const subscriptionsSql = `select current_database() as database, subname as name
 const savedIn = ({ folder }: Workplace): string => join(folder, 'subscriptions.json');
 
 async function rowsOf<Row>(client: pg.Client, sql: string): Promise<Row[]> {
-  return (await queryWithDeadline(client, sql, [], 600_000)).rows;
+  return (await queryWithTimeout(client, sql, [], 600_000)).rows;
 }
 
 /** Call it after the old server's last shutdown, because the position moves until then. */

@@ -21,7 +21,7 @@ export async function queryAsSuperuser<T>(
     const environment = { ...login, PGDATABASE: database, PGOPTIONS: options, PGCLIENTENCODING: 'UTF8' };
     const args = ['-XAtw', '-o', file, '-c', sql];
     const { ok } = await runAt({ ...place, environment }, join(place.newBin, 'psql'), args, {
-      deadlineMs: timeoutMs,
+      timeoutMs,
     });
     if (ok) return JSON.parse(textOf(file)) as T;
   }

@@ -96,7 +96,7 @@ async function checkDictionaries(
     fresh,
     `select setting as share from pg_config where name = 'SHAREDIR'`,
   )) as [{ share: string }];
-  const options = { deadlineMs: 60_000, asOwnerOf: dataDirectory, readsAll: true };
+  const options = { timeoutMs: 60_000, asOwnerOf: dataDirectory, readsAll: true };
   const old = await runProgram(join(oldBin, 'pg_config'), ['--sharedir'], options);
   const oldFolder = old.ok ? join(old.output, 'tsearch_data') : null;
   const [problems, warnings]: [string[], string[]] = [[], []];

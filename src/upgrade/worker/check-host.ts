@@ -7,7 +7,7 @@ import { accessSync, constants, existsSync, readdirSync, readlinkSync, realpathS
 import { dirname, isAbsolute, join } from 'node:path';
 import type pg from 'pg';
 import { withoutGuard } from '../../core/formats/restore-command.js';
-import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
+import { queryWithTimeout, withClient } from '../../postgres/client/connect.js';
 import { ask } from '../../postgres/registry/cluster-settings.js';
 import { isLink, isMountPoint, tablespacesOf } from '../../process/copy/outside-places.js';
 import { findSideFolder } from '../../process/copy/side-folder.js';
@@ -196,7 +196,7 @@ const neededSql = `select 2 * (select count(*) from pg_database) * (select sum(p
   + 6 * pg_size_bytes(current_setting('wal_segment_size')) as bytes`;
 
 async function checkSpace(client: pg.Client, { dataDirectory }: CheckInput): Promise<Partial<Findings>> {
-  const [{ bytes }] = (await queryWithDeadline(client, neededSql, [], 60_000)).rows;
+  const [{ bytes }] = (await queryWithTimeout(client, neededSql, [], 60_000)).rows;
   const free = (await freeBytes(dataDirectory)) ?? Number.POSITIVE_INFINITY;
   const has = `${dataDirectory} has ${formatBytes(free)} free`;
   if (free < Number(bytes))

@@ -8,7 +8,7 @@ import {
 } from '../../cluster/polls/text-indexes.js';
 import { withKeywords } from '../../core/formats/conninfo.js';
 import { serverMajorSql, since } from '../../core/formats/postgres-versions.js';
-import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
+import { queryWithTimeout, withClient } from '../../postgres/client/connect.js';
 import { ask } from '../../postgres/registry/cluster-settings.js';
 import type { Workplace } from '../host/private-server.js';
 import { copiedTablesSql } from '../host/subscriptions.js';
@@ -105,7 +105,7 @@ export async function readUses(
     ask<{ name: string }>(client, sql),
   );
   const read = async (client: pg.Client): Promise<Use> =>
-    (await queryWithDeadline(client, useSql, [], timeoutMs)).rows[0].use;
+    (await queryWithTimeout(client, useSql, [], timeoutMs)).rows[0].use;
   const [uses, unread]: [Use[], string[]] = [[], []];
   for (const { name } of databases) {
     const use = await withClient(withKeywords(conninfo, { dbname: name }), upgradeSession, read).catch(() =>

@@ -102,7 +102,7 @@ export class Finish {
   async #prepareArchive(command: string): Promise<string | null> {
     const { dataDirectory, signal } = this.#options;
     const environment = { ...serverEnvironment(dataDirectory), PGKEEPER_DATA_DIRECTORY: dataDirectory };
-    const options = { deadlineMs: prepareTimeoutMs, asOwnerOf: dataDirectory, environment, signal };
+    const options = { timeoutMs: prepareTimeoutMs, asOwnerOf: dataDirectory, environment, signal };
     const result = await this.#watch('the command of --keep-archive', (onOutput) =>
       runShell(command, { ...options, onOutput }),
     );

@@ -5,7 +5,7 @@
 import { join } from 'node:path';
 import type pg from 'pg';
 import type { Logger } from '../../logging.js';
-import { queryWithDeadline, withClient } from '../../postgres/client/connect.js';
+import { queryWithTimeout, withClient } from '../../postgres/client/connect.js';
 import { ask, readServerFile, reloadServer } from '../../postgres/registry/cluster-settings.js';
 import {
   commitLocally,
@@ -178,7 +178,7 @@ export class UpgradeService {
         provesLinks: true,
       };
       const result = await runProgram(process.execPath, [process.argv[1] ?? '', 'upgrade-check'], {
-        deadlineMs: null,
+        timeoutMs: null,
         environment: { [checkInputVariable]: JSON.stringify(input) },
         signal: withdrawn.signal,
       });
@@ -308,7 +308,7 @@ export class UpgradeService {
   async #checkpoint(): Promise<void> {
     this.#hasCheckpointed = true;
     const checkpoint = (client: pg.Client): Promise<unknown> =>
-      queryWithDeadline(client, 'checkpoint', [], 3_600_000);
+      queryWithTimeout(client, 'checkpoint', [], 3_600_000);
     await withClient(this.#options.settings().ownConninfo, upgradeSession, checkpoint).catch(() => undefined);
   }
 

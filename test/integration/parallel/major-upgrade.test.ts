@@ -284,7 +284,7 @@ describe('a major upgrade by links', { concurrency: false, skip: whyNoUpgrade },
     'each standby has the rows in its own old files, passes amcheck, and can take over',
     async () => {
       const tool = async (host: SetupHost, name: string, ...args: readonly string[]): Promise<void> => {
-        const options = { deadlineMs: 60_000, asOwnerOf: host.data, readsAll: true };
+        const options = { timeoutMs: 60_000, asOwnerOf: host.data, readsAll: true };
         const { ok, output } = await runProgram(join(target.binDirectory, name), args, options);
         assert.ok(ok, `${name} on ${host.name}: ${output}`);
       };

@@ -21,7 +21,7 @@ import { losePower } from '../../support/guards.js';
 import { startKilled } from '../../support/start-killed.js';
 
 /** How long a claim waits for the comparison of WAL (I31). */
-const pollDeadlineMs = Math.min(1000, keepaliveMs / 2);
+const pollTimeoutMs = Math.min(1000, keepaliveMs / 2);
 
 /** When the worker's latest run logged its settings, which it does before it connects. */
 function startOf({ worker }: TestNode): number {
@@ -136,7 +136,7 @@ describe('changes made without pgkeeper', { concurrency: false }, () => {
     late.worker.start();
     // On a busy machine the comparison can outlast the claim's wait. The lease then ends with the verdict.
     assert.ok(
-      lease === undefined || lease.time - startOf(old) >= pollDeadlineMs,
+      lease === undefined || lease.time - startOf(old) >= pollTimeoutMs,
       'the claim did not wait for the comparison',
     );
     await assertCopied(old, await three.untilTakenOver(old, since), wall);

@@ -90,7 +90,7 @@ describe('a restore and its archive', { concurrency: false, skip: whyNoPgBackRes
   async function follow(command: string, environment: Readonly<Record<string, string>> = {}): Promise<void> {
     const script = `pgkeeper() { ${process.execPath} ${program} "$@"; }; ${command}`;
     const PATH = `${installation.binDirectory}:${dirname(process.execPath)}:${process.env['PATH']}`;
-    const options = { deadlineMs: 180_000, asOwnerOf: plain, environment: { PATH, ...environment } };
+    const options = { timeoutMs: 180_000, asOwnerOf: plain, environment: { PATH, ...environment } };
     const { ok, output } = await runShell(script, options);
     assert.ok(ok, output);
   }

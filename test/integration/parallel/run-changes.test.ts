@@ -95,7 +95,7 @@ describe('routine changes under pgkeeper run', { concurrency: false }, () => {
         PGPORT: String(n1.port),
       };
       const status = await runProgram(process.execPath, [program, 'status'], {
-        deadlineMs: 60_000,
+        timeoutMs: 60_000,
         asOwnerOf: n1.server.data,
         environment,
       });
@@ -229,7 +229,7 @@ describe('routine changes under pgkeeper run', { concurrency: false }, () => {
       );
     const tool = `pgbackrest --config ${configure('')} --pg1-path=${n1.server.data}`;
     const made = await runShell(`${tool} --stanza=main --no-online stanza-create`, {
-      deadlineMs: 60_000,
+      timeoutMs: 60_000,
       asOwnerOf: repository,
     });
     assert.ok(made.ok, made.output);

@@ -32,7 +32,7 @@ describe('the volume of pgkeeper run', { concurrency: false, skip: whyNot ?? fal
   const inodeOf = (path: string) => statSync(path).ino;
   const stopServer = ({ server }: RunNode) =>
     runProgram(join(installation.binDirectory, 'pg_ctl'), ['stop', '-D', server.data], {
-      deadlineMs: 60_000,
+      timeoutMs: 60_000,
       asOwnerOf: server.data,
     });
 

@@ -187,11 +187,11 @@ describe('commands as root', { concurrency: false, skip }, () => {
         configFile: null,
         env: { PGDATA: host.data },
         flags,
-        deadlineMs: 10_000,
+        timeoutMs: 10_000,
       });
       const context = {
         nodeName: 'n1',
-        deadlineMs: () => 30_000,
+        timeoutMs: () => 30_000,
         dataDirectory: () => host.data,
         callersCommands: () => settings?.callersCommands,
         conninfoOf: () => null,

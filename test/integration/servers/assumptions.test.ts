@@ -149,7 +149,7 @@ describe('a master and its standby', { concurrency: false }, () => {
       const { output } = await runProgram(
         join(installation.binDirectory, 'pg_rewind'),
         ['--dry-run', '-D', former.dataDirectory, '--source-server', promoted.conninfo()],
-        { deadlineMs: 30_000, asOwnerOf: former.folder, environment: { LC_ALL: 'C' } },
+        { timeoutMs: 30_000, asOwnerOf: former.folder, environment: { LC_ALL: 'C' } },
       );
       return output;
     };

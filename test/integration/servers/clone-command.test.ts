@@ -36,7 +36,7 @@ describe('clone_command', { concurrency: false, skip }, () => {
   const fromArchive = setting(`restore_command = 'cp ${archive}/%%f %%p'`);
 
   async function shell(command: string): Promise<void> {
-    const { ok, output } = await runShell(command, { deadlineMs: 60_000, asOwnerOf: store });
+    const { ok, output } = await runShell(command, { timeoutMs: 60_000, asOwnerOf: store });
     assert.ok(ok, output);
   }
 
@@ -128,7 +128,7 @@ describe('clone_command', { concurrency: false, skip }, () => {
   test('the command of a killed run is ended before the next one', async () => {
     const folder = freshFolder(pair.folder, `it's $HOME.pgkeeper-copy`);
     const environment = { PGKEEPER_EVENT: 'clone', PGKEEPER_DATA_DIRECTORY: folder };
-    const orphan = runShell('sleep 60', { deadlineMs: 60_000, environment });
+    const orphan = runShell('sleep 60', { timeoutMs: 60_000, environment });
     await assert.rejects(copyBy('false'));
     assert.equal((await orphan).timedOut, false);
     assert.equal((await orphan).ok, false);
@@ -160,7 +160,7 @@ describe('clone_command', { concurrency: false, skip }, () => {
     await pair.master.changeSettings({ restore_command: guarded });
     assert.equal((await copyBy(restore('old'))).how, 'clone_command');
     const elsewhere = guarded.replace('%f %p', `00000002.history ${store}/fetched`);
-    assert.equal((await runShell(elsewhere, { deadlineMs: 10_000 })).exit, 'exit code 1');
+    assert.equal((await runShell(elsewhere, { timeoutMs: 10_000 })).exit, 'exit code 1');
     assert.ok(!existsSync(join(store, 'fetched')));
   });
 

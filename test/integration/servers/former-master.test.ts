@@ -28,7 +28,7 @@ const isRoot = process.getuid?.() === 0;
 
 /** Runs a script as the server's user, in its data directory. */
 async function shell({ dataDirectory }: TestServer, script: string): Promise<void> {
-  const options = { deadlineMs: 60_000, asOwnerOf: dataDirectory };
+  const options = { timeoutMs: 60_000, asOwnerOf: dataDirectory };
   const result = await runShell(`set -e; cd '${dataDirectory}'; ${script}`, options);
   assert.ok(result.ok, result.output);
 }

@@ -46,7 +46,7 @@ test('a server accepts the named pipe that a rewind leaves as standby.signal', a
   const server = servers.get('n2');
   await server.stop();
   const signal = join(server.dataDirectory, 'standby.signal');
-  await runProgram('mkfifo', [signal], { deadlineMs: 10_000, asOwnerOf: server.dataDirectory });
+  await runProgram('mkfifo', [signal], { timeoutMs: 10_000, asOwnerOf: server.dataDirectory });
   await server.start();
   assert.deepEqual(await server.query('select pg_is_in_recovery() as standby'), [{ standby: true }]);
 });

@@ -48,7 +48,7 @@ describe('harmful settings', { concurrency: false }, () => {
   }
 
   async function postgres(program: string, ...args: string[]) {
-    const options = { deadlineMs: 60_000, asOwnerOf: folder, cwd: folder, environment: { LANGUAGE: 'de' } };
+    const options = { timeoutMs: 60_000, asOwnerOf: folder, cwd: folder, environment: { LANGUAGE: 'de' } };
     const result = await runProgram(join(installation.binDirectory, program), args, options);
     assert.ok(result.ok, result.output);
   }

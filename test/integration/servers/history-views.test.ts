@@ -15,7 +15,7 @@ import { pgkeeper } from '../../support/command-line.js';
 import { RegistryServers } from '../../support/registry-servers.js';
 
 const servers = new RegistryServers();
-const deadlineMs = 30_000;
+const timeoutMs = 30_000;
 let client: pg.Client;
 
 before(async () => {
@@ -41,7 +41,7 @@ async function store(...events: readonly Event[]): Promise<void> {
 }
 
 async function changes(): Promise<readonly MasterChange[]> {
-  const history = await readHistory(client, { deadlineMs, steps: true });
+  const history = await readHistory(client, { timeoutMs, steps: true });
   assert.ok(history.kind === 'history');
   return history.changes;
 }
@@ -282,7 +282,7 @@ describe('the history of masters', { concurrency: false }, () => {
 });
 
 describe('the lag history', { concurrency: false }, () => {
-  const upkeep = { records: true, retentionMs: 3_600_000, deadlineMs };
+  const upkeep = { records: true, retentionMs: 3_600_000, timeoutMs };
   const count = async () => (await client.query('select from pgkeeper.lag_history')).rows.length;
   const insert = (select: string) =>
     client.query(`insert into pgkeeper.lag_samples (master, state, name, at, replication_lag, apply_lag, time_lag)
@@ -316,7 +316,7 @@ describe('the lag history', { concurrency: false }, () => {
   test('a series is bounded and keeps the peaks', async () => {
     await insert(`name, now() - n * interval '1 s', 5, case when n = 777 then 1000 else 0 end, interval '2 s'
       from generate_series(1, 5000) n, unnest(array['n3', 'n2']) name`);
-    const found = await readLagHistory(client, { deadlineMs, points: 60 });
+    const found = await readLagHistory(client, { timeoutMs, points: 60 });
     assert.ok(found.kind === 'lag-history');
     assert.deepEqual(
       found.series.map(({ name, points }) => [name, points.length]),
@@ -348,8 +348,8 @@ describe('the lag history', { concurrency: false }, () => {
     await client.query('set role stranger');
     const found = [
       await maintainLagHistory(client, upkeep),
-      await readLagHistory(client, { deadlineMs }),
-      await readHistory(client, { deadlineMs }),
+      await readLagHistory(client, { timeoutMs }),
+      await readHistory(client, { timeoutMs }),
     ];
     await client.query('reset role');
     for (const one of found) assert.equal(one?.kind === 'unavailable' && one.cause, 'missing-privilege');
@@ -358,7 +358,7 @@ describe('the lag history', { concurrency: false }, () => {
   test('an older registry is logged once, and sampling begins after the upgrade', async () => {
     await client.query(`alter table pgkeeper.lag_samples rename to hidden_samples;
       drop view pgkeeper.history; alter view pgkeeper.lag_history rename to hidden_history`);
-    assert.equal((await readLagHistory(client, { deadlineMs })).kind, 'unavailable');
+    assert.equal((await readLagHistory(client, { timeoutMs })).kind, 'unavailable');
     const command = await history();
     assert.equal(command.code, 1);
     assert.match(command.err, /pgkeeper\.history does not exist.*pgkeeper migrate/);

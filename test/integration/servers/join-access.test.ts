@@ -59,7 +59,7 @@ describe("join keeps the meaning of the master's configuration", { concurrency: 
   }
 
   async function postgres(program: string, ...args: string[]) {
-    const options = { deadlineMs: 60_000, asOwnerOf: folder };
+    const options = { timeoutMs: 60_000, asOwnerOf: folder };
     const result = await runProgram(join(installation.binDirectory, program), args, options);
     assert.ok(result.ok, result.output);
   }

@@ -21,7 +21,7 @@ const folder = join(parent, 'data');
 const never = new AbortController().signal;
 
 async function run(program: string, ...args: readonly string[]): Promise<void> {
-  const options = { deadlineMs: 60_000, asOwnerOf: parent };
+  const options = { timeoutMs: 60_000, asOwnerOf: parent };
   const { ok, output } = await runProgram(join(binDirectory, program), ['-D', folder, ...args], options);
   assert.ok(ok, output);
 }

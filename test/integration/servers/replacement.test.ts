@@ -194,7 +194,7 @@ describe('the replacement of a data directory', { concurrency: false }, () => {
       process.execPath,
       [program, ...clone, '--bin-directory', binDirectory],
       {
-        deadlineMs: 60_000,
+        timeoutMs: 60_000,
         asOwnerOf: data,
       },
     );

@@ -4,7 +4,7 @@ import { execFile } from 'node:child_process';
 import { after, before, test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { queryWithDeadline } from '../../../src/postgres/client/connect.js';
+import { queryWithTimeout } from '../../../src/postgres/client/connect.js';
 import { classifyFailure } from '../../../src/postgres/client/failure.js';
 import { withReusedClient } from '../../../src/postgres/client/reused-sessions.js';
 import { RegistryServers } from '../../support/registry-servers.js';
@@ -37,8 +37,8 @@ test('a long query is prepared once, and still sees changes; several statements 
   const sql = `select current_setting('work_mem') as memory /* ${'-'.repeat(400)} */`;
   await withReusedClient(servers.master.conninfo(), optionsOf('prepared'), async (client) => {
     for (const memory of ['5MB', '6MB']) {
-      await queryWithDeadline(client, `${sql}; set work_mem = '${memory}'`, [], 5000);
-      assert.deepEqual((await queryWithDeadline(client, sql, [], 5000)).rows, [{ memory }]);
+      await queryWithTimeout(client, `${sql}; set work_mem = '${memory}'`, [], 5000);
+      assert.deepEqual((await queryWithTimeout(client, sql, [], 5000)).rows, [{ memory }]);
     }
     assert.deepEqual((await client.query('select statement from pg_prepared_statements')).rows, [
       { statement: sql },

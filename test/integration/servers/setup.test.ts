@@ -40,7 +40,7 @@ describe('init and join', { concurrency: false }, () => {
 
   async function postgres(program: string, ...args: string[]) {
     const result = await runProgram(join(installation.binDirectory, program), args, {
-      deadlineMs: 60_000,
+      timeoutMs: 60_000,
       asOwnerOf: folder,
     });
     assert.ok(result.ok, result.output);

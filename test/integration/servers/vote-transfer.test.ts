@@ -17,7 +17,7 @@ const { voter, sessionOf } = bareVoter();
 
 const keySql = '(pg_control_system()).system_identifier';
 /** Probing starts after a third of the deadline. */
-const deadlineMs = 3000;
+const timeoutMs = 3000;
 const cutMs = 1200;
 
 async function holders(): Promise<number[]> {
@@ -51,7 +51,7 @@ async function holdingThroughProxy() {
   assert.equal(await session.isGranted(), true);
   async function renewThroughCut(meanwhile?: () => Promise<unknown>): Promise<KeeperEvent> {
     proxy.cut();
-    const event = session.ask({ kind: 'renew' }, 'ask', deadlineMs);
+    const event = session.ask({ kind: 'renew' }, 'ask', timeoutMs);
     await Promise.all([delay(cutMs), meanwhile?.()]);
     await proxy.listen();
     return event;
@@ -149,7 +149,7 @@ describe('a session that holds a vote', { concurrency: false }, () => {
     const { proxy, session } = await holdingThroughProxy();
     const before = await holders();
     proxy.stall();
-    const event = session.ask({ kind: 'renew' }, 'ask', deadlineMs);
+    const event = session.ask({ kind: 'renew' }, 'ask', timeoutMs);
     await delay(cutMs + 400);
     proxy.resume();
     assert.equal((await event).kind, 'answer');

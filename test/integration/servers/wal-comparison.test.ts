@@ -38,7 +38,7 @@ describe('comparing WAL', { concurrency: false }, () => {
       standby: { conninfo: pair.standby.conninfo(user), database: null, startedAt: standby.startedAt },
       timeline: master.timeline,
       received: standby.received,
-      deadlineMs: 20_000,
+      timeoutMs: 20_000,
     };
   }
 
@@ -55,7 +55,7 @@ describe('comparing WAL', { concurrency: false }, () => {
 
   async function copy(from: string, to: string): Promise<void> {
     rmSync(to, { recursive: true, force: true });
-    assert.ok((await runProgram('cp', ['-a', from, to], { deadlineMs: 60_000 })).ok);
+    assert.ok((await runProgram('cp', ['-a', from, to], { timeoutMs: 60_000 })).ok);
   }
 
   /** Replaces the standby by a copy of the master, which is stopped cleanly for that. */

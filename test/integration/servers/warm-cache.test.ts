@@ -66,7 +66,7 @@ function warm(options: Partial<WarmingOptions> = {}): Promise<number> {
     master: master.conninfo(keeperRole),
     standby: standby.conninfo(keeperRole),
     readers: 4,
-    deadlineMs: 60_000,
+    timeoutMs: 60_000,
     signal: new AbortController().signal,
     mustWait: () => false,
     ...options,

@@ -2,7 +2,7 @@
  * Runs a worker's commands on a modelled server, statement by statement, as src/postgres does. `yield null`
  * ends a statement, and the next one arrives over the network. `yield ms` waits inside a statement.
  */
-import { changeDeadlineMs } from '../../../src/core/links/turn.js';
+import { changeTimeoutMs } from '../../../src/core/links/turn.js';
 import type { Awaited, Command, SyncRow } from '../../../src/core/model/effects.js';
 import type { Answer } from '../../../src/core/model/events.js';
 import { openRequest } from '../../../src/core/model/plan.js';
@@ -22,7 +22,7 @@ import { release, tryVote } from './vote.js';
 export interface BackendContext {
   /** The host of the worker that sent the command. */
   readonly host: Host;
-  readonly deadlineMs: number;
+  readonly timeoutMs: number;
 }
 
 type Steps = Generator<number | null, Answer>;
@@ -79,7 +79,7 @@ export function* runCommand(session: Session, command: Command, context: Backend
       server.reload();
       return done;
     case 'set-names':
-      return yield* setNames(session, command.names, Math.min(context.deadlineMs, changeDeadlineMs));
+      return yield* setNames(session, command.names, Math.min(context.timeoutMs, changeTimeoutMs));
     case 'end-sessions':
       server.endClients(session);
       return done;
@@ -98,7 +98,7 @@ export function* runCommand(session: Session, command: Command, context: Backend
       yield null;
       return { kind: 'observed', observation: pollServer(session) };
     case 'prove-hold':
-      return yield* proveHold(session, Math.min(context.deadlineMs, changeDeadlineMs));
+      return yield* proveHold(session, Math.min(context.timeoutMs, changeTimeoutMs));
     case 'write-epoch':
       return yield* write(
         session,
@@ -174,14 +174,14 @@ function isReached(server: Server, wait: Awaited): boolean {
   }
 }
 
-function* setNames(session: Session, names: string | null, deadlineMs: number): Steps {
+function* setNames(session: Session, names: string | null, timeoutMs: number): Steps {
   const { server } = session;
   const { world } = server.around;
   server.alterSystem({ autoNames: names });
   yield null;
   server.reload();
   if (names === null) return done;
-  const until = world.now + deadlineMs / 2;
+  const until = world.now + timeoutMs / 2;
   for (let pauseMs = 2; ; pauseMs = Math.min(50, pauseMs * 2)) {
     yield null;
     if (namesOf(session.configuration) === names) return done;
@@ -277,10 +277,10 @@ function* writeFlags(
   });
 }
 
-function* proveHold(session: Session, deadlineMs: number): Steps {
+function* proveHold(session: Session, timeoutMs: number): Steps {
   const { server } = session;
   const { world } = server.around;
-  const until = world.now + deadlineMs * 0.7;
+  const until = world.now + timeoutMs * 0.7;
   const notProven = (detail: string): Answer => ({ kind: 'proven', proven: false, detail });
   yield world.random.tail(6, 60);
   if (namesOf(server.postmasterConfiguration) !== holdNames)

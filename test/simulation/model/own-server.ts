@@ -84,7 +84,7 @@ export class OwnServerModel implements OwnServer {
   }
 
   /** A hung standby delays a clean stop. After the deadline, the server is killed. */
-  stop(deadlineMs: number): void {
+  stop(timeoutMs: number): void {
     const { server, world, mistakes } = this.#host;
     const report = (ok: boolean, detail: string) =>
       this.#emit({ kind: 'server-stopped', ok, detail, end: ok ? toLsn(server.end - checkpointSize) : null });
@@ -98,7 +98,7 @@ export class OwnServerModel implements OwnServer {
       over = true;
       this.#later(world.random.tail(5, 40), () => report(true, ''));
     });
-    this.#later(deadlineMs, () => {
+    this.#later(timeoutMs, () => {
       if (over) return;
       over = true;
       server.crash('did not stop in time');

@@ -18,7 +18,7 @@ export class PoolsModel implements Pools {
   }
 
   /** No transaction starts once PAUSE has arrived. PAUSE returns when the open transactions have ended. */
-  pause(deadlineMs: number): void {
+  pause(timeoutMs: number): void {
     const { random } = this.#host.world;
     // Sometimes a transaction stays open. PAUSE then times out, and the pool is resumed.
     const tooLong = random.chance(0.1);
@@ -27,7 +27,7 @@ export class PoolsModel implements Pools {
       wasAlreadyPaused = pool.paused;
       pool.paused = true;
     });
-    this.#enqueue(tooLong ? deadlineMs : random.tail(2, deadlineMs), (pool) => {
+    this.#enqueue(tooLong ? timeoutMs : random.tail(2, timeoutMs), (pool) => {
       const ok = !tooLong && !wasAlreadyPaused;
       if (!wasAlreadyPaused && tooLong) pool.paused = false;
       this.#emit({ kind: 'pools-paused', ok, detail: ok ? '' : 'PAUSE did not complete' });

@@ -18,7 +18,7 @@ import { holds } from './wal.js';
 function ask(
   from: Machine,
   server: Server,
-  deadlineMs: number,
+  timeoutMs: number,
   work: ((reply: (text: boolean | null) => void) => void) | null,
   answer: (outcome: 'answered' | 'error' | null, result: boolean | null) => void,
 ): void {
@@ -31,7 +31,7 @@ function ask(
     connection.close(0);
     answer(outcome, result);
   };
-  world.after(deadlineMs, () => finish(null, null));
+  world.after(timeoutMs, () => finish(null, null));
   connection.onEnd[0] = () => finish(null, null);
   connection.send(0, () =>
     server.accept(connection, 'probe', 'postgres', (session) => {
@@ -59,7 +59,7 @@ export class ProbeModel implements Probe {
     this.#emit = emit;
   }
 
-  indirectPoll(via: string, viaConninfo: string, target: string, round: number, deadlineMs: number): void {
+  indirectPoll(via: string, viaConninfo: string, target: string, round: number, timeoutMs: number): void {
     const { server } = this.#host;
     const { around } = server;
     const peer = around.serverNamed(targetOf(viaConninfo).host);
@@ -71,9 +71,9 @@ export class ProbeModel implements Probe {
     ask(
       this.#host,
       peer,
-      deadlineMs,
+      timeoutMs,
       (reply) =>
-        ask(peer.machine, targetServer, deadlineMs, null, (outcome) =>
+        ask(peer.machine, targetServer, timeoutMs, null, (outcome) =>
           peer.receiveMessage(() => reply(outcome === 'answered')),
         ),
       (outcome, result) =>
@@ -81,11 +81,11 @@ export class ProbeModel implements Probe {
     );
   }
 
-  probeStandby(voter: string, conninfo: string, deadlineMs: number): void {
+  probeStandby(voter: string, conninfo: string, timeoutMs: number): void {
     const emit = (passed: boolean) => this.#emit({ kind: 'standby-probe', voter, passed });
     const standby = this.#host.server.around.serverNamed(targetOf(conninfo).host);
     if (standby === undefined) emit(false);
-    else ask(this.#host, standby, deadlineMs, null, (outcome) => emit(outcome === 'answered'));
+    else ask(this.#host, standby, timeoutMs, null, (outcome) => emit(outcome === 'answered'));
   }
 
   /** The network is left out. Only the search for a fork takes time. */
@@ -105,9 +105,9 @@ export class ProbeModel implements Probe {
   }
 
   /** Load does not hide a postmaster's progress. A hung one answers if it resumes in time. */
-  probeOwn(deadlineMs: number): void {
+  probeOwn(timeoutMs: number): void {
     const { server, world } = this.#host;
-    const deadline = world.now + deadlineMs;
+    const deadline = world.now + timeoutMs;
     server.after(0.1, () =>
       this.#emit({ kind: 'own-probe', alive: server.life !== 'down' && world.now <= deadline }),
     );

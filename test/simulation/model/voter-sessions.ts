@@ -3,7 +3,7 @@
 import type { Command, Heed } from '../../../src/core/model/effects.js';
 import type { Answer } from '../../../src/core/model/events.js';
 import type { LinkFailure, Registry } from '../../../src/core/model/types.js';
-import { fencedStates, loginTimeoutMs, pollDeadlineMs } from '../../../src/core/model/types.js';
+import { fencedStates, loginTimeoutMs, pollTimeoutMs } from '../../../src/core/model/types.js';
 import type { Emit, SessionRequest, VoterSessions } from '../../../src/ports.js';
 import { withMemory } from '../../../src/postgres/voting/poll.js';
 import { changesElsewhere, sendApart } from '../mutations/late-statements.js';
@@ -20,7 +20,7 @@ import { isUnderNotice, noticesTo } from './vote.js';
 interface Pending {
   readonly id: number;
   readonly command: Command;
-  readonly deadlineMs: number;
+  readonly timeoutMs: number;
   readonly heed: Heed;
   readonly dueAt: number;
   steps: ReturnType<typeof runCommand> | null;
@@ -68,10 +68,10 @@ class VoterSession {
     this.connection = new Connection(server.around.network, host, server.machine);
   }
 
-  begin(id: number, command: Command, deadlineMs: number, heed: Heed): void {
+  begin(id: number, command: Command, timeoutMs: number, heed: Heed): void {
     const { world, clock } = this.#host;
-    const dueAt = world.now + deadlineMs / clock.rate;
-    this.pending = { id, command, deadlineMs, heed, dueAt, steps: null, wasFound: false };
+    const dueAt = world.now + timeoutMs / clock.rate;
+    this.pending = { id, command, timeoutMs, heed, dueAt, steps: null, wasFound: false };
     this.#watch(dueAt);
     this.connection.send(0, this.#arrive);
   }
@@ -91,9 +91,9 @@ class VoterSession {
     if (pending === null) return;
     if (pending.dueAt > now) return this.#watch(pending.dueAt);
     this.#host.run(() => {
-      const { command, deadlineMs } = pending;
+      const { command, timeoutMs } = pending;
       if (this.pending === pending)
-        this.#model.lose(this, 'timeout', `no answer to ${command.kind} in ${deadlineMs} ms`);
+        this.#model.lose(this, 'timeout', `no answer to ${command.kind} in ${timeoutMs} ms`);
     }, 'timer');
   };
 
@@ -124,7 +124,7 @@ class VoterSession {
     if (answer === null) {
       pending.steps ??= runCommand(session, pending.command, {
         host: this.#host,
-        deadlineMs: pending.deadlineMs / server.clock.rate,
+        timeoutMs: pending.timeoutMs / server.clock.rate,
       });
       const result = this.#next(session, pending.steps);
       if (result === null) return;
@@ -242,7 +242,7 @@ export class SessionsModel implements VoterSessions {
    */
   #watchOpening(link: VoterSession): void {
     const { world, clock, settings } = this.#host;
-    const pollMs = pollDeadlineMs(settings) / clock.rate;
+    const pollMs = pollTimeoutMs(settings) / clock.rate;
     const giveUp = (detail: string) => this.#host.run(() => this.lose(link, 'timeout', detail), 'timer');
     world.after(pollMs, () => {
       if (link.session !== null || link.ended) return;
@@ -289,14 +289,14 @@ export class SessionsModel implements VoterSessions {
     link.connection.close(0);
   }
 
-  command(voter: string, id: number, command: Command, deadlineMs: number, heed: Heed): void {
+  command(voter: string, id: number, command: Command, timeoutMs: number, heed: Heed): void {
     const link = this.#links.get(voter);
     if (link === undefined || link.session === null || link.ended) return;
     if (changesElsewhere(command) && this.#host.mistakes.has('statements-apart'))
-      return sendApart(this.#host, link.session, command, deadlineMs, (answer) => {
+      return sendApart(this.#host, link.session, command, timeoutMs, (answer) => {
         if (!link.ended) this.emit({ kind: 'answer', voter, id, answer });
       });
-    link.begin(id, command, deadlineMs, heed);
+    link.begin(id, command, timeoutMs, heed);
   }
 
   lose(link: VoterSession, failure: LinkFailure, detail: string): void {

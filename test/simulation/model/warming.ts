@@ -12,10 +12,10 @@ export class WarmingModel implements Warming {
   }
 
   /** Sometimes the report comes long after the deadline, when the switchover has gone on or another has begun. */
-  warm(request: number, _target: string, deadlineMs: number): void {
+  warm(request: number, _target: string, timeoutMs: number): void {
     const { world } = this.#host;
     const { random } = world;
-    const ms = random.chance(0.1) ? random.between(deadlineMs, 5 * deadlineMs) : random.tail(20, deadlineMs);
+    const ms = random.chance(0.1) ? random.between(timeoutMs, 5 * timeoutMs) : random.tail(20, timeoutMs);
     const ok = random.chance(0.8);
     world.at(world.now + ms, () => this.#emit({ kind: 'target-warmed', request, ok, detail: '' }));
   }

@@ -18,7 +18,7 @@ export function sendApart(
   host: Host,
   { server, token, database }: Session,
   command: Command,
-  deadlineMs: number,
+  timeoutMs: number,
   answered: (answer: Answer) => void,
 ): void {
   const connection = new Connection(server.around.network, host, server.machine);
@@ -27,7 +27,7 @@ export function sendApart(
       if (server.life !== 'up') return;
       const session = new Session(server, connection, 'probe', database);
       session.token = token;
-      const answer = atOnce(runCommand(session, command, { host, deadlineMs }));
+      const answer = atOnce(runCommand(session, command, { host, timeoutMs }));
       if (answer !== null) connection.send(1, () => host.run(() => answered(answer)));
     }),
   );

@@ -140,7 +140,7 @@ function decided(k: Keeper): readonly string[] {
 test('in a switchover the guard waits for a slow shutdown, but only while the lease is renewed', () => {
   const turn = newTurn();
   const k = keeper(3, 0, (one) => enterHandover(one, turn, 'n2'));
-  assert.deepEqual(turn.effects, [{ kind: 'stop-server', deadlineMs: 30_000 }]);
+  assert.deepEqual(turn.effects, [{ kind: 'stop-server', timeoutMs: 30_000 }]);
   renewAt(k, renewedAt + 29_000);
   assert.ok(!decided(k).includes('retire-server'));
   assert.equal(endsAt(guardOrder(k)), leaseEnd + 29_000 + marginMs / 2);

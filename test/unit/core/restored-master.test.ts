@@ -7,7 +7,7 @@ import { parseLsn } from '../../../src/core/formats/lsn.js';
 import { newTurn } from '../../../src/core/links/turn.js';
 import { newKeeper, newLink } from '../../../src/core/model/new-keeper.js';
 import type { Keeper, Link } from '../../../src/core/model/state.js';
-import { type Observation, pollDeadlineMs, type WalVerdict } from '../../../src/core/model/types.js';
+import { type Observation, pollTimeoutMs, type WalVerdict } from '../../../src/core/model/types.js';
 import { fenceIfRestored } from '../../../src/core/roles/restored-master.js';
 import { poll, rowOf, settingsOfN1 } from '../../support/core-state.js';
 
@@ -91,7 +91,7 @@ test('a master that a standby follows stays, also when that standby is gone', ()
 test('a silent standby is waited for during one poll deadline', () => {
   const keeper = masterOf(standby('n2'), { ...newLink('n3', 0), session: 'opening', openingSince: 0 });
   assert.equal(isFenced(keeper, 'restored'), false);
-  keeper.now = pollDeadlineMs(settingsOfN1);
+  keeper.now = pollTimeoutMs(settingsOfN1);
   assert.equal(isFenced(keeper), true);
 });
 

@@ -78,7 +78,7 @@ test('two lock timeouts fit into the deadline of every write, whatever the lease
     assert.ok(effect?.kind === 'command');
     const timeoutMs = lockTimeoutMs(leaseTtlMs);
     assert.ok(timeoutMs > 0, '0 would disable the timeout');
-    assert.ok(3 * timeoutMs <= effect.deadlineMs, `${timeoutMs} ms of ${effect.deadlineMs} ms`);
+    assert.ok(3 * timeoutMs <= effect.timeoutMs, `${timeoutMs} ms of ${effect.timeoutMs} ms`);
   }
 });
 

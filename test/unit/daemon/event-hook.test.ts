@@ -85,7 +85,7 @@ test('the shell gets the code, and the sentence as text without passwords', asyn
   const printed: string[] = [];
   const context = {
     nodeName: 'n1',
-    deadlineMs: () => 30_000,
+    timeoutMs: () => 30_000,
     dataDirectory: () => '/data',
     conninfoOf: () => null,
     log: ({ detail }: { readonly detail: string }) => void printed.push(detail),

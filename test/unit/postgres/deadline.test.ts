@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { test } from 'node:test';
 import { setTimeout as delay, setImmediate as nextTurn } from 'node:timers/promises';
-import { onDeadline } from '../../../src/postgres/client/deadline.js';
+import { onTimeout } from '../../../src/postgres/client/timeout.js';
 
 test('an answer that arrived while the process was delayed is not late', async () => {
   const server = createServer().listen(0, '127.0.0.1');
@@ -17,7 +17,7 @@ test('an answer that arrived while the process was delayed is not late', async (
   // From here on, the timers run before the sockets are read.
   await nextTurn();
   const seen: string[] = [];
-  const cancel = onDeadline(10, () => seen.push('late'));
+  const cancel = onTimeout(10, () => seen.push('late'));
   client.on('data', () => {
     seen.push('answer');
     cancel();
@@ -31,6 +31,6 @@ test('an answer that arrived while the process was delayed is not late', async (
 });
 
 test('a deadline without an answer passes', async () => {
-  const outcome = await new Promise((resolve) => onDeadline(1, () => resolve('late')));
+  const outcome = await new Promise((resolve) => onTimeout(1, () => resolve('late')));
   assert.equal(outcome, 'late');
 });

@@ -167,7 +167,7 @@ test('after a killed rewind, the worker uses its own configuration, not the copi
     configFile: null,
     env: { PGKEEPER_DATA_DIRECTORY: data },
     flags: [],
-    deadlineMs: 1000,
+    timeoutMs: 1000,
     finishesCopies: true,
   });
   assert.equal(loaded.values.get('node_name')?.text, 'n1');

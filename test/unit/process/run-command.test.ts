@@ -34,13 +34,13 @@ test('a program run as a folder’s owner gets all of that user’s groups, whic
   const folder = mkdtempSync(join(tmpdir(), 'pgkeeper-groups-'));
   try {
     chownSync(folder, user.uid, user.gid);
-    const result = await runProgram('id', ['-G'], { deadlineMs: 10_000, asOwnerOf: folder, readsAll: true });
+    const result = await runProgram('id', ['-G'], { timeoutMs: 10_000, asOwnerOf: folder, readsAll: true });
     const sorted = (text: string) => text.trim().split(' ').sort();
     assert.deepEqual(
       sorted(result.output),
       sorted(execFileSync('id', ['-G', user.name], { encoding: 'utf8' })),
     );
-    const who = await runProgram('id', ['-un'], { deadlineMs: 10_000, asOwnerOf: folder, readsAll: true });
+    const who = await runProgram('id', ['-un'], { timeoutMs: 10_000, asOwnerOf: folder, readsAll: true });
     assert.equal(who.output, user.name);
   } finally {
     rmSync(folder, { recursive: true });

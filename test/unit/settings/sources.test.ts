@@ -166,7 +166,7 @@ test('while the server is down its files are read, and flags still win', async (
     configFile: null,
     env: { PGDATA: path },
     flags: [{ name: 'keepalive_time', text: '1s', source: { kind: 'flag', flag: '--keepalive-time' } }],
-    deadlineMs: 500,
+    timeoutMs: 500,
   });
   assert.deepEqual(loaded.problems, []);
   assert.equal(loaded.server.kind, 'files');
@@ -190,7 +190,7 @@ test('the settings last read from the server apply until it answers again', asyn
     { name: 'conninfo', text: `host=${folder} port=2`, source: { kind: 'flag', flag: '-h' } },
     { name: 'node_name', text: 'n7', source: { kind: 'flag', flag: '--node-name' } },
   ] as const;
-  const loaded = await loadSettings({ configFile: null, env: {}, flags, deadlineMs: 500, heard });
+  const loaded = await loadSettings({ configFile: null, env: {}, flags, timeoutMs: 500, heard });
   assert.equal(loaded.server.kind, 'none');
   assert.equal(loaded.settings?.fencingCommand, 'fence');
   assert.equal(loaded.settings?.keepaliveTimeMs, 9000);
@@ -201,7 +201,7 @@ test('the server’s files override remembered settings, as far as they are read
   const heard = { entries: [fence, longer], dataDirectory: null };
   const load = (conf: string) => {
     const env = { PGDATA: dataDirectory('heard', `port = 1\npg_keeper.node_name = 'n7'\n${conf}`) };
-    return loadSettings({ configFile: null, env, flags: [], deadlineMs: 500, heard });
+    return loadSettings({ configFile: null, env, flags: [], timeoutMs: 500, heard });
   };
   const whole = await load('');
   assert.equal(whole.server.kind, 'files');
@@ -217,7 +217,7 @@ test('without a server or data directory, only the given values are known', asyn
     configFile: null,
     env: {},
     flags: [{ name: 'conninfo', text: `host=${folder} port=2`, source: { kind: 'flag', flag: '-h' } }],
-    deadlineMs: 500,
+    timeoutMs: 500,
   });
   assert.equal(loaded.server.kind, 'none');
   assert.equal(loaded.settings, null);

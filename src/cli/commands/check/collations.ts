@@ -16,7 +16,7 @@ import {
 } from '../../../cluster/polls/text-indexes.js';
 import { withKeywords } from '../../../core/formats/conninfo.js';
 import { majorOfNumber, since } from '../../../core/formats/postgres-versions.js';
-import { queryWithDeadline, withClient } from '../../../postgres/client/connect.js';
+import { queryWithTimeout, withClient } from '../../../postgres/client/connect.js';
 import { withReusedClient } from '../../../postgres/client/reused-sessions.js';
 
 type Changed = Collation & { readonly actual: string };
@@ -42,7 +42,7 @@ export async function collationFindings(cluster: ClusterPoll): Promise<readonly 
     const leftMs = until - performance.now();
     const session = { applicationName: 'pgkeeper', connectTimeoutMs: leftMs };
     const rowsOf = async (client: pg.Client): Promise<Row[]> =>
-      (await queryWithDeadline(client, sql, [], leftMs)).rows;
+      (await queryWithTimeout(client, sql, [], leftMs)).rows;
     // No session stays in another database, where it would hold up CREATE DATABASE or DROP DATABASE.
     const withOne = conninfo === master.conninfo ? withReusedClient : withClient;
     return leftMs <= 0 ? null : withOne(conninfo, session, rowsOf).catch(() => null);

@@ -6,7 +6,7 @@ import { missingRightFindings } from '../../../cluster/diagnosis/prerequisites/r
 import type { ClusterPoll } from '../../../cluster/polls/cluster-poll.js';
 import { rightsOf } from '../../../cluster/polls/missing-rights.js';
 import { factsSession, type ServerFacts } from '../../../cluster/polls/server-facts.js';
-import { queryWithDeadline, targetOf } from '../../../postgres/client/connect.js';
+import { queryWithTimeout, targetOf } from '../../../postgres/client/connect.js';
 
 /** Grants replicate, so the command's session can read them on any node. */
 export async function deniedRoleFindings(
@@ -17,7 +17,7 @@ export async function deniedRoleFindings(
   const master = registry.nodes.find(({ name }) => name === registry.master);
   if (master === undefined || examined.length > 0) return [];
   const ask = async (sql: string, values: readonly unknown[] = []): Promise<Record<string, unknown>[]> =>
-    (await queryWithDeadline(client, sql, values, factsSession.connectTimeoutMs)).rows;
+    (await queryWithTimeout(client, sql, values, factsSession.connectTimeoutMs)).rows;
   try {
     const grantee = targetOf(master.conninfo);
     return missingRightFindings(null, grantee, (await rightsOf(ask, grantee.user, false)).missing);

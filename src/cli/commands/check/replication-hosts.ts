@@ -6,7 +6,7 @@ import { openFor } from '../../../cluster/polls/server-facts.js';
 import { replicationConninfo } from '../../../core/detection/replication-host.js';
 import { withKeywords } from '../../../core/formats/conninfo.js';
 import type { Voter } from '../../../core/model/types.js';
-import { queryWithDeadline } from '../../../postgres/client/connect.js';
+import { queryWithTimeout } from '../../../postgres/client/connect.js';
 import { classifyFailure } from '../../../postgres/client/failure.js';
 
 const topic = 'replication_host';
@@ -46,7 +46,7 @@ async function troubleOf(from: Voter, to: Voter): Promise<string | null> {
   if (client === null) return null;
   const identityAt = async (conninfo: string): Promise<string> => {
     const values = [withKeywords(conninfo, { connect_timeout: '2' })];
-    const { rows } = await queryWithDeadline(client, identitySql, values, timeoutMs);
+    const { rows } = await queryWithTimeout(client, identitySql, values, timeoutMs);
     return (rows[0] as { readonly identity: string }).identity;
   };
   try {

@@ -3,7 +3,7 @@
 import { isatty } from 'node:tty';
 import type pg from 'pg';
 import { keywordOf, withKeywords } from '../../../core/formats/conninfo.js';
-import { queryWithDeadline } from '../../../postgres/client/connect.js';
+import { queryWithTimeout } from '../../../postgres/client/connect.js';
 import { CommandFailure, exitCodes, wrongUsage } from '../../../terminal/exit-codes.js';
 import { askPassword, passwordInFile } from '../../../terminal/given-password.js';
 
@@ -53,7 +53,7 @@ export async function registerWithPrompt(
 /** dblink demands a password of a role that is no superuser. It says so before it connects. */
 function dblinkNeedsPassword(client: pg.Client, conninfo: string): Promise<boolean> {
   const sql = `select from pgkeeper.ask($1, 'select 1::text', 1000) answer where answer ->> 'cause' = 'needs-password'`;
-  return queryWithDeadline(client, sql, [conninfo], 5000).then(
+  return queryWithTimeout(client, sql, [conninfo], 5000).then(
     ({ rows }) => rows.length > 0,
     () => false,
   );

@@ -3,7 +3,7 @@
 import type { Session } from '../../../cluster/connection/session.js';
 import { pollPools } from '../../../cluster/polls/pool-poll.js';
 import { placeOf } from '../../../core/formats/conninfo.js';
-import { queryWithDeadline } from '../../../postgres/client/connect.js';
+import { queryWithTimeout } from '../../../postgres/client/connect.js';
 import { oldTransactions, withConsole } from '../../../postgres/upkeep/pool-console.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../../../terminal/exit-codes.js';
 import { print, printJson, say } from '../../../terminal/output.js';
@@ -18,7 +18,7 @@ export async function renewPools(master: Session, timeoutMs: number, json: boole
       try {
         await withConsole(login, 'pgkeeper', async (client) => {
           for (const command of ['RECONNECT', 'WAIT_CLOSE'])
-            await queryWithDeadline(client, command, [], timeoutMs);
+            await queryWithTimeout(client, command, [], timeoutMs);
         });
         renewed.push(placeOf(login));
       } catch (error) {

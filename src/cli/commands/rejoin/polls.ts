@@ -10,7 +10,7 @@ import { isOtherHistory, isSettled } from '../../../core/history/ranking.js';
 import { replicasOf } from '../../../core/model/replicas.js';
 import type { Observation, Registry } from '../../../core/model/types.js';
 import { type PollOptions, pollUntil } from '../../../poll-until.js';
-import { openClient, queryWithDeadline } from '../../../postgres/client/connect.js';
+import { openClient, queryWithTimeout } from '../../../postgres/client/connect.js';
 import { classifyFailure } from '../../../postgres/client/failure.js';
 import { withReusedClient } from '../../../postgres/client/reused-sessions.js';
 import { observeBy } from '../../../postgres/voting/poll.js';
@@ -35,7 +35,7 @@ async function poll(client: pg.Client): Promise<Past> {
     if (code === '42P01' || code === '3F000' || code === '42501') return ask(false);
     throw error;
   });
-  const version = await queryWithDeadline(client, `select ${serverMajorSql} as major`, [], askTimeoutMs);
+  const version = await queryWithTimeout(client, `select ${serverMajorSql} as major`, [], askTimeoutMs);
   const { major } = version.rows[0] as { readonly major: number };
   return { observation, major };
 }
@@ -109,7 +109,7 @@ export async function streamsUnder(source: string, name: string, timeoutMs: numb
   const until = performance.now() + timeoutMs;
   try {
     for (;;) {
-      const { rows } = await queryWithDeadline(
+      const { rows } = await queryWithTimeout(
         client,
         `select from pg_stat_replication where application_name = $1 and state = 'streaming'`,
         [name],

@@ -16,7 +16,7 @@ import { readConfiguration } from '../../../cluster/requests/pending-configurati
 import { saidOnce, switchoverQuery, untilFinished } from '../../../cluster/requests/switchover-request.js';
 import { WarmingLines } from '../../../cluster/requests/warming-lines.js';
 import { pauseOf } from '../../../core/model/plan.js';
-import { queryWithDeadline } from '../../../postgres/client/connect.js';
+import { queryWithTimeout } from '../../../postgres/client/connect.js';
 import { sendRequest } from '../../../postgres/reports/restart-request.js';
 import { CommandFailure, exitCodes } from '../../../terminal/exit-codes.js';
 import { say } from '../../../terminal/output.js';
@@ -90,7 +90,7 @@ export class StepRun {
 
   #askMaster(sql: string, values: readonly unknown[] = []): Promise<pg.QueryResult> {
     return this.#nodes.on(this.#master, (client) =>
-      queryWithDeadline(client, sql, values, this.#leftMs).catch((error: unknown) => {
+      queryWithTimeout(client, sql, values, this.#leftMs).catch((error: unknown) => {
         throw sqlFailure(error);
       }),
     );
@@ -117,8 +117,8 @@ export class StepRun {
   /** Shortens the shutdown. A master that is down for longer than T is replaced. */
   #checkpoint(): Promise<void> {
     return this.#nodes.on(this.#step.node, async (client) => {
-      await queryWithDeadline(client, 'set statement_timeout = 0', [], this.#leftMs);
-      await queryWithDeadline(client, 'checkpoint', [], this.#leftMs).catch((error: unknown) => {
+      await queryWithTimeout(client, 'set statement_timeout = 0', [], this.#leftMs);
+      await queryWithTimeout(client, 'checkpoint', [], this.#leftMs).catch((error: unknown) => {
         throw sqlFailure(error);
       });
     });

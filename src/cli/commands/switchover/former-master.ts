@@ -2,7 +2,7 @@
 
 import { setTimeout as delay } from 'node:timers/promises';
 import { failureText } from '../../../cluster/connection/failure-text.js';
-import { queryWithDeadline } from '../../../postgres/client/connect.js';
+import { queryWithTimeout } from '../../../postgres/client/connect.js';
 import { classifyFailure } from '../../../postgres/client/failure.js';
 import { withReusedClient } from '../../../postgres/client/reused-sessions.js';
 import { streamingErrorIn, streamingErrorSql } from '../../../postgres/reports/streaming-error.js';
@@ -52,7 +52,7 @@ async function pollServer(conninfo: string): Promise<string | null> {
       conninfo,
       { applicationName: 'pgkeeper', connectTimeoutMs: answerMs },
       async (client) => {
-        const { rows } = await queryWithDeadline(client, pollSql, [], answerMs);
+        const { rows } = await queryWithTimeout(client, pollSql, [], answerMs);
         const row = rows[0] as
           | { readonly standby: boolean; readonly streams: boolean; readonly error: string | null }
           | undefined;

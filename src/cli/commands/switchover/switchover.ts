@@ -18,7 +18,7 @@ import {
 import { verifyPools } from '../../../cluster/requests/verify-pools.js';
 import { WarmingLines } from '../../../cluster/requests/warming-lines.js';
 import { replicaNamed } from '../../../core/model/replicas.js';
-import { queryWithDeadline } from '../../../postgres/client/connect.js';
+import { queryWithTimeout } from '../../../postgres/client/connect.js';
 import { wholeConninfo } from '../../../postgres/client/node-address.js';
 import { CommandFailure, type ExitCode, exitCodes, wrongUsage } from '../../../terminal/exit-codes.js';
 import { printJson, say } from '../../../terminal/output.js';
@@ -57,7 +57,7 @@ export async function runSwitchover(
     const warnings = [...losses, ...ofPools];
     try {
       const ask = async (text: string, values: readonly unknown[] = []) =>
-        (await queryWithDeadline(client, text, values, answerTimeoutMs(until))).rows;
+        (await queryWithTimeout(client, text, values, answerTimeoutMs(until))).rows;
       const [asked] = await ask(...switchoverQuery(target, until - performance.now()));
       const nodes: readonly NodeRow[] = await ask(
         'select name, conninfo, is_master from pgkeeper.node_info order by seqno',

@@ -1,7 +1,7 @@
 /** What a take-over that is declared as a drill checks and says. The first site may run meanwhile. */
 
 import type { Session } from '../../../cluster/connection/session.js';
-import { queryWithDeadline, withClient } from '../../../postgres/client/connect.js';
+import { queryWithTimeout, withClient } from '../../../postgres/client/connect.js';
 import { installedSchema, judgeSchema } from '../../../postgres/registry/schema-version.js';
 import { shellWord } from '../../../terminal/command-advice.js';
 import { refused } from '../../../terminal/exit-codes.js';
@@ -9,7 +9,7 @@ import { programVersion } from '../../../terminal/version.js';
 import type { Outlook } from './outlook.js';
 import type { Survey } from './survey.js';
 
-const deadlineMs = 10_000;
+const timeoutMs = 10_000;
 
 /** The settings by which a promoted server would change production, each with its harmless value. */
 const outwardSql = `select setting, harm from (values
@@ -33,9 +33,9 @@ export async function refuseOutwardSettings(
   const found: { readonly name: string; readonly rows: readonly Outward[] }[] = [];
   for (const name of [replica, ...followers]) {
     const conninfo = replicas.find(({ voter }) => voter.name === name)?.voter.conninfo ?? '';
-    const options = { applicationName: 'pgkeeper', connectTimeoutMs: deadlineMs };
+    const options = { applicationName: 'pgkeeper', connectTimeoutMs: timeoutMs };
     const { rows } = await withClient(conninfo, options, (client) =>
-      queryWithDeadline(client, outwardSql, [], deadlineMs),
+      queryWithTimeout(client, outwardSql, [], timeoutMs),
     );
     if (rows.length > 0) found.push({ name, rows: rows as Outward[] });
   }

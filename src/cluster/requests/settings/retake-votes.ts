@@ -5,10 +5,10 @@
  */
 
 import { neededOf } from '../../../core/lease/lease.js';
-import { queryWithDeadline, withClient } from '../../../postgres/client/connect.js';
+import { queryWithTimeout, withClient } from '../../../postgres/client/connect.js';
 import { isWorkerSessionSql } from '../../../postgres/client/worker-role.js';
 import { isVoteLockSql } from '../../../postgres/voting/vote-lock.js';
-import { answerOf, type ClusterPoll, heldByMaster, serverPollDeadlineMs } from '../../polls/cluster-poll.js';
+import { answerOf, type ClusterPoll, heldByMaster, serverPollTimeoutMs } from '../../polls/cluster-poll.js';
 import { quorumOf } from '../../polls/quorum.js';
 import type { NodeAnswers } from '../node-answers.js';
 
@@ -37,9 +37,9 @@ export async function retakeVotes(
     // No worker takes the vote of a server that is younger than lease_ttl.
     const isOldEnough = (pollOf(name)?.observation.birthAgeMs ?? 0) > leaseTtlMs;
     if (!holdsAll(cluster) || cluster.registry.epoch !== epoch || !isOldEnough) return false;
-    const options = { applicationName: 'pgkeeper set', connectTimeoutMs: serverPollDeadlineMs };
+    const options = { applicationName: 'pgkeeper set', connectTimeoutMs: serverPollTimeoutMs };
     const result = await withClient(conninfo, options, (client) =>
-      queryWithDeadline(client, endHolderSql, [key], serverPollDeadlineMs),
+      queryWithTimeout(client, endHolderSql, [key], serverPollTimeoutMs),
     ).catch(() => null);
     if (result?.rows[0]?.ended !== true) return false;
     // A lock shows before its worker counts the vote, so the votes must be seen twice in a row.

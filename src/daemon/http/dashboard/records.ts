@@ -3,12 +3,12 @@ import { maskConninfo } from '../../../core/formats/conninfo.js';
 import { type Change, type LagSample, type Listing, lagIntervals } from '../../../http/dashboard/data.js';
 import { type MasterChange, readHistory, reasonText } from '../../../postgres/registry/history.js';
 import { readLagHistory } from '../../../postgres/upkeep/lag-history.js';
-import { type NodeAddress, readDeadlineMs, readFromAny } from '../any-node.js';
+import { type NodeAddress, readFromAny, readTimeoutMs } from '../any-node.js';
 
 const mostChanges = 10;
 
 export async function changesFrom(servers: readonly NodeAddress[]): Promise<Listing<Change>> {
-  const options = { deadlineMs: readDeadlineMs, limit: mostChanges, steps: true };
+  const options = { timeoutMs: readTimeoutMs, limit: mostChanges, steps: true };
   const read = await readFromAny(servers, ({ client }) => readHistory(client, options));
   if (read.kind === 'failed') return { items: [], note: `No history: ${read.reason}.` };
   if (read.value.kind === 'unavailable') return { items: [], note: `No history: ${read.value.message}.` };
@@ -42,7 +42,7 @@ export async function lagFrom(
   servers: readonly NodeAddress[],
   periodMs: number,
 ): Promise<Listing<LagSample>> {
-  const options = { deadlineMs: readDeadlineMs, periodMs, points: lagIntervals };
+  const options = { timeoutMs: readTimeoutMs, periodMs, points: lagIntervals };
   const read = await readFromAny(servers, ({ client }) => readLagHistory(client, options));
   if (read.kind === 'failed') return { items: [], note: `Live samples only: ${read.reason}.` };
   if (read.value.kind === 'unavailable')

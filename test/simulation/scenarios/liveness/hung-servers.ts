@@ -25,8 +25,8 @@ export const hungServers: readonly Scenario[] = [
       rule: 'a probe waits until the next one begins',
       replacements: one(
         'core/own-server/own-server.js',
-        'Math.max(probeDeadlineMs(k), probeEveryMs(k))',
-        'probeDeadlineMs(k)',
+        'Math.max(probeTimeoutMs(k), probeEveryMs(k))',
+        'probeTimeoutMs(k)',
       ),
       shows: /server-frozen/,
     },

@@ -5,7 +5,7 @@
  * Node.js runs the timers before it reads the sockets. So the call waits until the sockets have been read:
  * an answer that has already arrived is not late.
  */
-export function onDeadline(ms: number, late: () => void): () => void {
+export function onTimeout(ms: number, late: () => void): () => void {
   let check: NodeJS.Immediate | undefined;
   const timer = setTimeout(() => {
     check = setImmediate(late);
