@@ -17,21 +17,21 @@ export function clusterDigest(k: Keeper): ClusterDigest {
   const maxLag = k.settings.maxFailoverLagBytes ?? 0;
   const overMaxLag = ({ received, replication }: Observation): number =>
     replication.filter(({ flushLsn }) => maxLag > 0 && (received ?? 0n) - (flushLsn ?? 0n) > maxLag).length;
-  const serverOf = ({ session, openedAt, obs }: Link): unknown =>
+  const serverOf = ({ session, openedAt, observation }: Link): unknown =>
     session === 'open' &&
-    obs !== null && [
+    observation !== null && [
       [
         openedAt,
-        obs.inRecovery,
-        obs.fenced,
-        obs.priority,
-        obs.replayPaused,
-        obs.isDelayed,
-        obs.names,
-        obs.gate?.state,
+        observation.inRecovery,
+        observation.fenced,
+        observation.priority,
+        observation.replayPaused,
+        observation.isDelayed,
+        observation.names,
+        observation.gate?.state,
       ],
-      obs.workers.flatMap(({ name, silentMs }) => (silentMs < maxSilenceMs ? name : [])).sort(),
-      obs.replication.flatMap(({ name, state }) => (state === 'streaming' ? name : [])).sort(),
+      observation.workers.flatMap(({ name, silentMs }) => (silentMs < maxSilenceMs ? name : [])).sort(),
+      observation.replication.flatMap(({ name, state }) => (state === 'streaming' ? name : [])).sort(),
     ];
   return {
     members: JSON.stringify([
@@ -41,7 +41,14 @@ export function clusterDigest(k: Keeper): ClusterDigest {
       links.map(serverOf),
     ]),
     progress: JSON.stringify(
-      links.map(({ obs }) => obs && [obs.replayHeldUp, overMaxLag(obs), standbysKeepingUp(obs).toSorted()]),
+      links.map(
+        ({ observation }) =>
+          observation && [
+            observation.replayHeldUp,
+            overMaxLag(observation),
+            standbysKeepingUp(observation).toSorted(),
+          ],
+      ),
     ),
   };
 }

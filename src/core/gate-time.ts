@@ -24,7 +24,7 @@ const closed = Number.NEGATIVE_INFINITY;
 
 /** Null = the server has no module, or the last order stays in force, whichever worker gave it. */
 export function gateOrder(k: Keeper): GateOrder | null {
-  const run = k.own.obs?.gate?.run;
+  const run = k.own.observation?.gate?.run;
   if (run === undefined) return null;
   if (needsNoGate(k)) return { run, waitMs: 0, until: closed };
   const until = openUntil(k);
@@ -77,7 +77,7 @@ function openUntil(k: Keeper): number | null {
  * meanwhile, and a candidate that sees that waits for no rival's lease (rivals.ts).
  */
 function awaitsEpoch(k: Keeper, { cause, phase }: Election): boolean {
-  return cause === 'failover' && phase !== 'names' && k.own.obs?.names !== holdNames;
+  return cause === 'failover' && phase !== 'names' && k.own.observation?.names !== holdNames;
 }
 
 /** A master keeps its lease while its server runs but refuses the worker a new session. */

@@ -68,7 +68,7 @@ export function guardOrder(k: Keeper): GuardOrder {
       return endAt(Math.min(leaseUntil(k) + graceMs, silentUntil), true);
     case 'electing': {
       const mayBeWritable =
-        role.cause === 'claim' || mayHaveLeftRecovery(role) || ownLink(k).obs?.inRecovery === false;
+        role.cause === 'claim' || mayHaveLeftRecovery(role) || ownLink(k).observation?.inRecovery === false;
       if (!mayBeWritable) return { kind: isPromotedBefore(k) ? 'unchanged' : 'stand-down' };
       if (role.giveUpAt !== null && isUndecided(role))
         return isNobodyElse(k, role, graceMs > 0)
@@ -116,8 +116,8 @@ export function guardOrder(k: Keeper): GuardOrder {
  */
 function isPromotedBefore(k: Keeper): boolean {
   if (k.now - k.startedAt < failoverTimeMs(k.settings)) return true;
-  const { obs } = ownLink(k);
-  return obs !== null && isAskedToPromote(obs);
+  const { observation } = ownLink(k);
+  return observation !== null && isAskedToPromote(observation);
 }
 
 /**
@@ -132,6 +132,6 @@ function isNobodyElse(k: Keeper, claim: Election, syncInEffect: boolean): boolea
 }
 
 function hasFollowedAnother(k: Keeper, { name, kind }: Voter): boolean {
-  const theirs = linkOf(k, name)?.obs;
+  const theirs = linkOf(k, name)?.observation;
   return kind === 'node' && theirs != null && hasLaterTimeline(k, theirs);
 }

@@ -72,7 +72,7 @@ const gateOpensMs = 500;
 export function nodeView(k: Keeper, now: number): NodeView {
   const { role, registry, settings } = k;
   const own = ownLink(k);
-  const local = own.session === 'open' ? own.obs : null;
+  const local = own.session === 'open' ? own.observation : null;
   const leaseLeftMs = role.kind === 'master' ? Math.max(0, leaseUntil(k) - now) : 0;
   const isReplica = local !== null && servesReads(k, local);
   return {
@@ -114,9 +114,9 @@ export function nodeView(k: Keeper, now: number): NodeView {
 
 function isWorking(k: Keeper, node: string): boolean {
   const link = linkOf(k, node);
-  if (link?.session !== 'open' || link.obs === null) return false;
+  if (link?.session !== 'open' || link.observation === null) return false;
   const timeoutMs = failoverTimeMs(k.settings);
-  return link.obs.workers.some(({ name, silentMs }) => mayBeOf(name, node) && silentMs < timeoutMs);
+  return link.observation.workers.some(({ name, silentMs }) => mayBeOf(name, node) && silentMs < timeoutMs);
 }
 
 function waitsStrictly({ strictProblem, zoneProblem }: Master): boolean {
@@ -125,12 +125,12 @@ function waitsStrictly({ strictProblem, zoneProblem }: Master): boolean {
 
 function acknowledges(k: Keeper, master: Master, local: Observation, now: number): boolean {
   if (local.inRecovery || master.holdProven || master.lapsedAt !== null) return false;
-  if (local.gate?.state === 'closed' && ownLink(k).obsAt > master.since + gateOpensMs) return false;
+  if (local.gate?.state === 'closed' && ownLink(k).observedAt > master.since + gateOpensMs) return false;
   if (local.names !== holdNames || now - master.changeHeldAt < briefHoldMs) return true;
   // A master that waits for a standby in strict mode keeps its clients, and serves their reads.
   if (waitsStrictly(master)) return true;
   // With sync off, an election lifts the hold by resetting the setting. Only the next poll shows that.
-  return k.registry?.syncWished === 0 && ownLink(k).obsAt < master.since;
+  return k.registry?.syncWished === 0 && ownLink(k).observedAt < master.since;
 }
 
 function servesReads(k: Keeper, local: Observation): boolean {
@@ -150,7 +150,7 @@ function syncMethod(k: Keeper): NodeView['sync'] {
   const parsed = parseStandbyNames(registry.syncWish);
   if (parsed.kind === 'parsed' && parsed.value.method === 'quorum') return 'quorum';
   // With FIRST k, commits wait only for the k streaming members of the highest priority.
-  const awaited = (master.obs?.replication ?? [])
+  const awaited = (master.observation?.replication ?? [])
     .filter(({ state, priority }) => state === 'streaming' && priority > 0)
     .sort((a, b) => a.priority - b.priority)
     .slice(0, registry.syncNeeded);
@@ -163,10 +163,11 @@ function syncMethod(k: Keeper): NodeView['sync'] {
  */
 function lagBytes(k: Keeper, local: Observation): number | null {
   const master = masterLink(k);
-  if (master === undefined || master === k.own || master.obs === null) return null;
-  const reported = master.obs.replication.find(({ name }) => name === k.settings.name)?.replayLsn ?? null;
+  if (master === undefined || master === k.own || master.observation === null) return null;
+  const reported =
+    master.observation.replication.find(({ name }) => name === k.settings.name)?.replayLsn ?? null;
   const replayed = reported !== null && reported > local.replayed ? reported : local.replayed;
-  return Math.max(0, Number(master.obs.received - replayed));
+  return Math.max(0, Number(master.observation.received - replayed));
 }
 
 function withoutSecrets({ primaryConninfo: _, registry: __, ...rest }: Observation): ServerView {

@@ -17,13 +17,13 @@ import { failoverTimeMs } from './model/types.js';
 /** Call this before a role sends any command, because `release` carries the resignation with it. */
 export function trackResignation(k: Keeper): void {
   k.isHarmless = isHarmless(k) ?? k.isHarmless;
-  k.lastOwnRow = ownLink(k).obs?.registry ?? k.lastOwnRow;
+  k.lastOwnRow = ownLink(k).observation?.registry ?? k.lastOwnRow;
   k.resigns = k.isHarmless && mayBeWaitedFor(k) && !votesAnotherByItsName(k) && !isCopy(k);
 }
 
 /** A copy can promise nothing about the node whose name it has. */
 function isCopy(k: Keeper): boolean {
-  return isMarkedAsCopy(ownLink(k).obs?.primaryConninfo ?? '');
+  return isMarkedAsCopy(ownLink(k).observation?.primaryConninfo ?? '');
 }
 
 /**
@@ -55,9 +55,9 @@ function isHarmless(k: Keeper): boolean | null {
  * A promotion that the previous worker requested may not be visible yet. That worker's lease ends within T.
  */
 function isPlainStandby(k: Keeper): boolean | null {
-  const { obs } = ownLink(k);
-  if (obs === null) return null;
-  if (!obs.inRecovery || isAskedToPromote(obs)) return false;
+  const { observation } = ownLink(k);
+  if (observation === null) return null;
+  if (!observation.inRecovery || isAskedToPromote(observation)) return false;
   const isKnown = k.role.kind === 'standby' || k.role.kind === 'down';
   return isKnown && k.now - k.startedAt >= failoverTimeMs(k.settings) ? true : null;
 }
@@ -68,7 +68,7 @@ function isPlainStandby(k: Keeper): boolean | null {
  */
 function mayBeWaitedFor({ role, registry, settings, links }: Keeper): boolean {
   if (registry?.master === settings.name || (role.kind === 'down' && role.wasMaster)) return true;
-  for (const { session, obs } of links.values())
-    if (session === 'open' && obs?.registry?.master === settings.name) return true;
+  for (const { session, observation } of links.values())
+    if (session === 'open' && observation?.registry?.master === settings.name) return true;
   return false;
 }

@@ -160,13 +160,13 @@ function ingest(k: Keeper, turn: Turn, event: KeeperEvent): void {
 function hintLink(k: Keeper, voter: string): void {
   if (voter !== k.settings.name && voter !== k.registry?.master) return;
   const link = k.links.get(voter);
-  if (link !== undefined) link.obsAt = Math.min(link.obsAt, k.now - k.settings.keepaliveTimeMs);
+  if (link !== undefined) link.observedAt = Math.min(link.observedAt, k.now - k.settings.keepaliveTimeMs);
   if (k.role.kind === 'master') k.role.wishAt = Number.NEGATIVE_INFINITY;
 }
 
 /** A refused connection counts as an answer too, because a server that is down has to be started. */
-function hasAnswered({ obs, failure }: Link): boolean {
-  return obs !== null || failure !== null;
+function hasAnswered({ observation, failure }: Link): boolean {
+  return observation !== null || failure !== null;
 }
 
 /**
@@ -178,9 +178,15 @@ function hasAnswered({ obs, failure }: Link): boolean {
 function endPromisedInVain(k: Keeper, turn: Turn): void {
   const { role, registry } = k;
   if (role.kind !== 'standby' && role.kind !== 'idle') return;
-  const { obs } = ownLink(k);
+  const { observation } = ownLink(k);
   const master = livingMaster(k);
-  if (obs === null || registry === null || master === undefined || !isPromisedInVain(obs, registry)) return;
+  if (
+    observation === null ||
+    registry === null ||
+    master === undefined ||
+    !isPromisedInVain(observation, registry)
+  )
+    return;
   if (isInMaintenance(registry, k.settings.name)) return;
   note(k, turn, 'promotion-void', { master: master.voter, epoch: registry.epoch });
   retire(k, turn);
@@ -228,7 +234,13 @@ const reportPauseMs = 5000;
 /** Writes this worker's events and state to the master's tables when the session there is idle. */
 function report(k: Keeper, turn: Turn): void {
   const link = reportLink(k);
-  if (link?.obs === undefined || link.obs === null || link.obs.inRecovery || !isIdle(link)) return;
+  if (
+    link?.observation === undefined ||
+    link.observation === null ||
+    link.observation.inRecovery ||
+    !isIdle(link)
+  )
+    return;
   // Require a poll on this session. An older one may predate a restart of the master, and the report would
   // then end each new session in turn.
   if (!seenSince(link, link.openedAt)) return;
@@ -274,16 +286,19 @@ function listen(k: Keeper, turn: Turn): void {
 /** The node's state as users see it: the names of pg_keeper 2.0, plus those that pgkeeper adds. */
 export function stateName(k: Keeper): string {
   const { role } = k;
-  const writable = ownLink(k).obs?.inRecovery === false;
+  const writable = ownLink(k).observation?.inRecovery === false;
   switch (role.kind) {
     case 'starting':
     case 'idle':
-      if (role.kind === 'starting' && role.asStandby === true && ownLink(k).obs === null) return 'fenced';
+      if (role.kind === 'starting' && role.asStandby === true && ownLink(k).observation === null)
+        return 'fenced';
       return writable ? 'master:ready' : 'standby:ready';
     case 'standby':
       return standbyState(k, role);
     case 'replica':
-      return ownLink(k).obs?.fenced === true && role.shown === 'waiting' ? 'fenced' : `replica:${role.shown}`;
+      return ownLink(k).observation?.fenced === true && role.shown === 'waiting'
+        ? 'fenced'
+        : `replica:${role.shown}`;
     case 'electing':
       return role.cause === 'claim' ? 'master:ready' : 'standby:electing';
     case 'master':

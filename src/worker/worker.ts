@@ -116,7 +116,9 @@ export class Worker {
     const answering = this.otherNodes()
       .map(({ name }) => this.#keeper.links.get(name))
       .filter((link) => link === undefined || link.failure === null);
-    return answering.length > 0 && answering.every((link) => link?.obs?.slots?.includes(slot) === true);
+    return (
+      answering.length > 0 && answering.every((link) => link?.observation?.slots?.includes(slot) === true)
+    );
   }
 
   /** False for a replica and a removed node. Null while the server is not known to be registered. */

@@ -26,12 +26,12 @@ export function keeperOf(
   for (const node of cluster.nodes) {
     const link = k.links.get(node.voter.name) ?? newLink(node.voter.name, 0);
     k.links.set(link.voter, link);
-    link.obs = answered(node)?.observation ?? null;
-    if (link.obs === null) continue;
+    link.observation = answered(node)?.observation ?? null;
+    if (link.observation === null) continue;
     const vote = { renewedAt: stepAt, grantedAt: 0, ttlMs: k.settings.leaseTtlMs, resigned: [] };
     Object.assign(link, {
       session: 'open',
-      obsAt: stepAt,
+      observedAt: stepAt,
       lastAlive: stepAt,
       vote: name === 'n1' ? vote : null,
     });

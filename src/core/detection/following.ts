@@ -115,8 +115,8 @@ function leadingNowhere(present: string, more: Readonly<Record<string, string | 
   return withKeywords(isReadable ? present : '', { host: noServer, hostaddr: null, port: null, ...more });
 }
 
-export function followsNobody(obs: Observation): boolean {
-  return leadsNowhere(obs.primaryConninfo);
+export function followsNobody(observation: Observation): boolean {
+  return leadsNowhere(observation.primaryConninfo);
 }
 
 export function leadsNowhere(conninfo: string): boolean {
@@ -128,21 +128,21 @@ export function leadsNowhere(conninfo: string): boolean {
  * promotion from the election of its present ballot, and a new ballot would hide whose timeline that is. So
  * it first follows nobody under the old ballot, and is polled when its stream has ended.
  */
-export function mustStopFirst(obs: Observation, epoch: number): boolean {
-  return hasOpenBallot(obs, epoch) && !isStopped(obs);
+export function mustStopFirst(observation: Observation, epoch: number): boolean {
+  return hasOpenBallot(observation, epoch) && !isStopped(observation);
 }
 
 /**
  * True if the ballot is for another epoch than `epoch`, and the node's cluster state does not show the
  * outcome.
  */
-export function hasOpenBallot(obs: Observation, epoch: number): boolean {
-  return obs.ballot > (obs.registry?.epoch ?? 0) && obs.ballot !== epoch;
+export function hasOpenBallot(observation: Observation, epoch: number): boolean {
+  return observation.ballot > (observation.registry?.epoch ?? 0) && observation.ballot !== epoch;
 }
 
 /** True if the standby streams from nobody, and will not start by itself. */
-export function isStopped(obs: Observation): boolean {
-  return followsNobody(obs) && obs.walReceiver === null;
+export function isStopped(observation: Observation): boolean {
+  return followsNobody(observation) && observation.walReceiver === null;
 }
 
 /** A conninfo that ends the stream and keeps the ballot. */
@@ -151,12 +151,12 @@ export function stoppedConninfo(node: Pick<Voter, 'name'>, present: string): str
 }
 
 /** True if primary_conninfo leads to the target, at any of its addresses. */
-export function isPointedAt(obs: Observation, target: Voter): boolean {
-  const actual = addressOf(obs.primaryConninfo);
-  return actual !== null && isAddressOf(target, actual) && obs.primaryConninfo.trim() !== '';
+export function isPointedAt(observation: Observation, target: Voter): boolean {
+  const actual = addressOf(observation.primaryConninfo);
+  return actual !== null && isAddressOf(target, actual) && observation.primaryConninfo.trim() !== '';
 }
 
 /** True if primary_conninfo names the host at which the target serves WAL now. */
-export function usesReplicationHost(obs: Observation, target: Voter): boolean {
-  return addressOf(obs.primaryConninfo)?.host === addressOf(replicationConninfo(target))?.host;
+export function usesReplicationHost(observation: Observation, target: Voter): boolean {
+  return addressOf(observation.primaryConninfo)?.host === addressOf(replicationConninfo(target))?.host;
 }

@@ -23,7 +23,7 @@ export function searchMaster(k: Keeper, turn: Turn): void {
   const { asked, since, round } = k.search;
   const link = asked === null ? undefined : linkOf(k, asked);
   for (const each of [masterLink(k), link]) if (each !== undefined) observe(k, turn, each, askForMs / 2);
-  const isSilent = link !== undefined && link.obs === null && link.failure === null;
+  const isSilent = link !== undefined && link.observation === null && link.failure === null;
   if (!due(k, turn, since + (isSilent ? silentMs : askForMs))) return;
   k.search = { asked: serverFor(k, round), since: k.now, round: round + 1 };
   k.linksMatch = undefined;

@@ -12,7 +12,7 @@ const stopped: ReadonlySet<LinkFailure> = new Set<LinkFailure>(['planned-stop', 
 
 /** True if the master's session ended with the announced stop, or its server is a standby by now. */
 function hasStopped(master: Link): boolean {
-  if (isConnected(master)) return master.obs?.inRecovery === true;
+  if (isConnected(master)) return master.observation?.inRecovery === true;
   return (
     (master.cut !== null && stopped.has(master.cut)) ||
     (master.failure !== null && stopped.has(master.failure))
@@ -29,7 +29,9 @@ export function isMyTurn(k: Keeper, turn: Turn): boolean {
   const own = ownLink(k);
   // The cluster state that names the target arrived just before the stop, so read it again.
   if (!seenSince(own, master.cutAt)) observe(k, turn, own, 0);
-  return isHandedTo(own.obs?.registry ?? null, k.settings.name) && isHandedTo(k.registry, k.settings.name);
+  return (
+    isHandedTo(own.observation?.registry ?? null, k.settings.name) && isHandedTo(k.registry, k.settings.name)
+  );
 }
 
 /**

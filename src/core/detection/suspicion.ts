@@ -37,8 +37,8 @@ export const addressOf = remembering((conninfo): { readonly host: string; readon
 });
 
 /** Does that server's WAL receiver get messages from this voter? */
-export function streamsFrom(obs: Observation, source: Voter): boolean {
-  const receiver = obs.walReceiver;
+export function streamsFrom(observation: Observation, source: Voter): boolean {
+  const receiver = observation.walReceiver;
   if (receiver === null || receiver.status !== 'streaming') return false;
   return isAddressOf(source, receiver);
 }
@@ -51,7 +51,7 @@ export function isAddressOf(node: Voter, { host, port }: Pick<WalReceiver, 'host
 
 /** True if the master's server answers, but is now a standby. */
 function isStandbyNow(link: Link): boolean {
-  return link.session === 'open' && link.obs?.inRecovery === true && Number.isFinite(link.obsAt);
+  return link.session === 'open' && link.observation?.inRecovery === true && Number.isFinite(link.observedAt);
 }
 
 /**
@@ -66,9 +66,9 @@ function isSaidToBeFenced(k: Keeper, link: Link): boolean {
   for (const { kind, name } of votersOf(k)) {
     const peer = linkOf(k, name);
     // A witness does not show this report.
-    if (kind !== 'node' || peer?.session !== 'open' || peer.obs === null) continue;
-    for (const worker of peer.obs.workers) {
-      const saidAt = peer.obsAt - worker.silentMs;
+    if (kind !== 'node' || peer?.session !== 'open' || peer.observation === null) continue;
+    for (const worker of peer.observation.workers) {
+      const saidAt = peer.observedAt - worker.silentMs;
       if (worker.name === link.voter && saidAt > last.saidAt) last = { saidAt, fenced: worker.fenced };
     }
   }
@@ -85,10 +85,11 @@ function isMasterNoMore(k: Keeper, link: Link): boolean {
  */
 function graceEnd(k: Keeper): number {
   let bootedAt = k.startedAt;
-  for (const { voter, witness, obs, obsDoneAt } of k.links.values()) {
-    if (witness !== null || obs === null) continue;
-    const mayLead = priorityOf(k.registry, voter, obs.priority) > 0 && !isInMaintenance(k.registry, voter);
-    if (mayLead) bootedAt = Math.min(bootedAt, obsDoneAt - obs.birthAgeMs);
+  for (const { voter, witness, observation, observationDoneAt } of k.links.values()) {
+    if (witness !== null || observation === null) continue;
+    const mayLead =
+      priorityOf(k.registry, voter, observation.priority) > 0 && !isInMaintenance(k.registry, voter);
+    if (mayLead) bootedAt = Math.min(bootedAt, observationDoneAt - observation.birthAgeMs);
   }
   return Math.max(k.startedAt, bootedAt + k.settings.startupGraceMs);
 }
@@ -132,8 +133,8 @@ function hangsFenced(k: Keeper, link: Link): boolean {
 function answersInTime(link: Link): boolean {
   return (
     link.session === 'open' &&
-    link.obsAt >= link.openedAt &&
-    link.obs?.inRecovery === false &&
+    link.observedAt >= link.openedAt &&
+    link.observation?.inRecovery === false &&
     link.busy?.command.kind === 'observe'
   );
 }
@@ -159,7 +160,7 @@ export function watchMaster(k: Keeper, turn: Turn, role: Standby): void {
   if (link === undefined || role.suspicion !== null) return;
   if (
     link.session === 'open' &&
-    link.obs?.inRecovery === false &&
+    link.observation?.inRecovery === false &&
     k.now - link.lastAlive < failoverTimeMs(k.settings) / 2
   ) {
     role.suspectAfter = Math.min(role.suspectAfter, k.now);
@@ -226,12 +227,12 @@ function hearsMaster(
 ): { readonly name: string; readonly until: number } | null {
   for (const voter of votersOf(k)) {
     const link = linkOf(k, voter.name);
-    if (link === undefined || link.obs === null || !seenSince(link, suspicion.since)) continue;
-    const age = link.obs.walReceiver?.lastMessageAgeMs ?? Number.POSITIVE_INFINITY;
+    if (link === undefined || link.observation === null || !seenSince(link, suspicion.since)) continue;
+    const age = link.observation.walReceiver?.lastMessageAgeMs ?? Number.POSITIVE_INFINITY;
     // A negative age means that the server's clock was set back, and no message has arrived since.
     if (age < -clockSlackMs) continue;
-    const until = link.obsAt + failoverTimeMs(k.settings) - age;
-    if (k.now < until && streamsFrom(link.obs, master)) return { name: voter.name, until };
+    const until = link.observedAt + failoverTimeMs(k.settings) - age;
+    if (k.now < until && streamsFrom(link.observation, master)) return { name: voter.name, until };
   }
   return null;
 }
@@ -287,7 +288,8 @@ export function judgeSuspicion(k: Keeper, turn: Turn, role: Standby): Verdict {
     const peer = linkOf(k, voter.name);
     if (peer === undefined || voter.name === master.name) continue;
     // After a crash, a server that has lost its stream has nothing more to show.
-    const isDone = seenSince(peer, suspicion.since) && peer.obs !== null && !streamsFrom(peer.obs, master);
+    const isDone =
+      seenSince(peer, suspicion.since) && peer.observation !== null && !streamsFrom(peer.observation, master);
     observe(k, turn, peer, !suspicion.fast ? 100 : isDone ? pollTimeoutMs(k.settings) : 10);
   }
   const hearer = noMore ? null : hearsMaster(k, suspicion, master);

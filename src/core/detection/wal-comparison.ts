@@ -30,9 +30,12 @@ export function isSameSpan(standby: Observation, master: Observation): boolean {
 }
 
 /** The verdict on these two polls. Null if none was asked for. */
-export function walVerdict({ obs, walComparison }: Link, master: Observation): WalVerdict | 'asking' | null {
-  if (obs === null || walComparison === null) return null;
-  return walComparison.subject === subjectOf(obs, master) ? walComparison.verdict : null;
+export function walVerdict(
+  { observation, walComparison }: Link,
+  master: Observation,
+): WalVerdict | 'asking' | null {
+  if (observation === null || walComparison === null) return null;
+  return walComparison.subject === subjectOf(observation, master) ? walComparison.verdict : null;
 }
 
 /** True if the master lacks WAL that this standby has replayed. Streaming would overwrite that WAL (P47). */
@@ -46,25 +49,34 @@ export function hasOtherWal(standby: Link, master: Observation): boolean {
  * such a standby from streaming until it is pointed at nobody.
  */
 export function standbysInDoubt(k: Keeper): readonly string[] {
-  const master = masterLink(k)?.obs ?? null;
+  const master = masterLink(k)?.observation ?? null;
   if (master === null) return [];
   const isInDoubt = (link: Link, standby: Observation): boolean =>
     link.walComparison?.verdict === 'asking' ||
     hasOtherWal(link, master) ||
     (isSameSpan(standby, master) && standby.walReceiver === null && standby.received > master.received);
   return [...k.links.values()]
-    .filter((link) => link.obs !== null && !followsNobody(link.obs) && isInDoubt(link, link.obs))
+    .filter(
+      (link) =>
+        link.observation !== null && !followsNobody(link.observation) && isInDoubt(link, link.observation),
+    )
     .map(({ voter }) => voter);
 }
 
 /** Starts a comparison, unless there is one for these polls. A failed one is repeated. */
 export function compareContent(k: Keeper, turn: Turn, master: Link, standby: Link): void {
-  const { obs, walComparison: last } = standby;
-  if (obs === null || master.obs === null || last?.verdict === 'asking') return;
-  if (obs.walReceiver?.status === 'streaming' || obs.fenced || !isSameSpan(obs, master.obs)) return;
-  const isAtEnd = obs.readToEnd && (obs.waitsForWal || obs.replayed >= obs.received);
-  if (!isAtEnd || obs.received > master.obs.received) return;
-  const subject = subjectOf(obs, master.obs);
+  const { observation, walComparison: last } = standby;
+  if (observation === null || master.observation === null || last?.verdict === 'asking') return;
+  if (
+    observation.walReceiver?.status === 'streaming' ||
+    observation.fenced ||
+    !isSameSpan(observation, master.observation)
+  )
+    return;
+  const isAtEnd =
+    observation.readToEnd && (observation.waitsForWal || observation.replayed >= observation.received);
+  if (!isAtEnd || observation.received > master.observation.received) return;
+  const subject = subjectOf(observation, master.observation);
   if (last?.subject === subject && (last.verdict !== 'failed' || !due(k, turn, last.retryAt))) return;
   const retryAt = k.now + k.settings.keepaliveTimeMs;
   standby.walComparison = {
@@ -77,10 +89,10 @@ export function compareContent(k: Keeper, turn: Turn, master: Link, standby: Lin
   turn.effects.push({
     kind: 'compare-wal',
     voter: standby.voter,
-    master: serverOf(k, master, master.obs),
-    standby: serverOf(k, standby, obs),
-    timeline: obs.timeline,
-    received: obs.received,
+    master: serverOf(k, master, master.observation),
+    standby: serverOf(k, standby, observation),
+    timeline: observation.timeline,
+    received: observation.received,
     timeoutMs: startupPolls * pollTimeoutMs(k.settings),
   });
 }

@@ -80,13 +80,16 @@ export function walkGather(k: Keeper, turn: Turn, e: Election): void {
   if (standsAside(k, turn, e)) return;
   const other = writableElsewhere(k, e, registry);
   if (other !== null) return newerMaster(k, turn, e, other, registry);
-  if (e.cause === 'failover' && forbidsPromotion(registry, k.settings.name, ownLink(k).obs)) {
+  if (e.cause === 'failover' && forbidsPromotion(registry, k.settings.name, ownLink(k).observation)) {
     note(k, turn, 'election-aborted', { why: 'the cluster is paused' });
     return abandon(k, turn, e, k.settings.keepaliveTimeMs);
   }
   if (e.cause === 'failover' && !e.byOperator && !goesFirst(k, turn, e, registry)) return;
   const polls = reachable.flatMap(({ name }) => linkOf(k, name) ?? []);
-  e.roundTripMs = Math.max(0, ...polls.map(({ obsAt, obsDoneAt }) => obsDoneAt - obsAt));
+  e.roundTripMs = Math.max(
+    0,
+    ...polls.map(({ observedAt, observationDoneAt }) => observationDoneAt - observedAt),
+  );
   enterPhase(k, e, 'vote');
 }
 
@@ -102,9 +105,11 @@ function awaitsReplicas(k: Keeper, registry: Registry): boolean {
  */
 function isAnotherByNow(k: Keeper): boolean {
   const voter = votersOf(k).find(({ name }) => name === k.settings.name);
-  const { obs } = ownLink(k);
-  if (voter === undefined || !obs?.registry || !isSettled(obs)) return false;
-  return ![...obs.registry.nodes, ...obs.registry.voters].some((known) => isSameVoter(known, voter));
+  const { observation } = ownLink(k);
+  if (voter === undefined || !observation?.registry || !isSettled(observation)) return false;
+  return ![...observation.registry.nodes, ...observation.registry.voters].some((known) =>
+    isSameVoter(known, voter),
+  );
 }
 
 /**
@@ -112,7 +117,7 @@ function isAnotherByNow(k: Keeper): boolean {
  * Called again when replay has finished.
  */
 export function standsAside(k: Keeper, turn: Turn, e: Election): boolean {
-  const diverged = ownLink(k).obs?.diverged === true;
+  const diverged = ownLink(k).observation?.diverged === true;
   if (!isAnotherByNow(k) && !diverged) return false;
   const why = diverged ? `this server ${divergedObjection}` : `another server votes as ${k.settings.name}`;
   if (e.cause === 'claim') failClaim(k, turn, why);
@@ -131,8 +136,9 @@ function isOpening(k: Keeper): boolean {
 /** Another node that is writable and is the master of the newest epoch. Older masters do not count. */
 function writableElsewhere(k: Keeper, e: Election, registry: Registry): string | null {
   for (const link of k.links.values()) {
-    if (link.voter === k.settings.name || link.obs === null || !seenSince(link, e.startedAt)) continue;
-    if (link.obs.inRecovery || link.obs.registry?.epoch !== registry.epoch) continue;
+    if (link.voter === k.settings.name || link.observation === null || !seenSince(link, e.startedAt))
+      continue;
+    if (link.observation.inRecovery || link.observation.registry?.epoch !== registry.epoch) continue;
     if (registry.master === link.voter) return link.voter;
   }
   return null;
@@ -146,17 +152,18 @@ function newerMaster(k: Keeper, turn: Turn, e: Election, master: string, registr
 
 function ownObjection(k: Keeper, registry: Registry): string {
   const self = votersOf(k).find((voter) => voter.name === k.settings.name);
-  const { obs } = ownLink(k);
-  if (self === undefined || obs === null) return 'has no vote';
-  return objectionTo(self, obs, registry) ?? 'was not polled in this election';
+  const { observation } = ownLink(k);
+  if (self === undefined || observation === null) return 'has no vote';
+  return objectionTo(self, observation, registry) ?? 'was not polled in this election';
 }
 
 /** True when this node need not wait any longer for a better candidate. */
 function goesFirst(k: Keeper, turn: Turn, e: Election, registry: Registry): boolean {
   const candidates = votersOf(k).flatMap((voter) => {
     const link = linkOf(k, voter.name);
-    if (link?.obs === undefined || link.obs === null || !seenSince(link, e.startedAt)) return [];
-    const candidate = candidateOf(voter, link.obs, registry);
+    if (link?.observation === undefined || link.observation === null || !seenSince(link, e.startedAt))
+      return [];
+    const candidate = candidateOf(voter, link.observation, registry);
     return candidate === null ? [] : [candidate];
   });
   const ranking = rank(candidates, registry.master === null ? null : preferredOf(registry));
@@ -169,10 +176,10 @@ function goesFirst(k: Keeper, turn: Turn, e: Election, registry: Registry): bool
     abandon(k, turn, e, k.settings.keepaliveTimeMs);
     return false;
   }
-  const before = e.waitsFor === null ? undefined : linkOf(k, e.waitsFor)?.obs;
+  const before = e.waitsFor === null ? undefined : linkOf(k, e.waitsFor)?.observation;
   const isPromoting = !!before && (!before.inRecovery || isAskedToPromote(before));
   // A ballot on the local server shows that the better candidate has won the votes.
-  const hasVotes = isPromoting || (ownLink(k).obs?.ballot ?? 0) > registry.epoch;
+  const hasVotes = isPromoting || (ownLink(k).observation?.ballot ?? 0) > registry.epoch;
   // The ranking no longer shows that candidate first: it drops out when it is promoted, and this server may show
   // the new timeline before a poll of the candidate does.
   if (e.waitsFor === null || !hasVotes) e.waitsFor = place === 0 ? null : (ranking[0]?.name ?? null);
@@ -202,10 +209,10 @@ function goesFirst(k: Keeper, turn: Turn, e: Election, registry: Registry): bool
 
 /** True if the node's server answers, and its worker has just used that server, as a candidate does. */
 function isAtWork(k: Keeper, turn: Turn, link: Link): boolean {
-  const { voter, obs } = link;
-  if (!isAwaited(k, turn, link) || obs === null) return false;
+  const { voter, observation } = link;
+  if (!isAwaited(k, turn, link) || observation === null) return false;
   const recentMs = 2 * pollTimeoutMs(k.settings);
-  return obs.workers.some(({ name, silentMs }) => mayBeOf(name, voter) && silentMs < recentMs);
+  return observation.workers.some(({ name, silentMs }) => mayBeOf(name, voter) && silentMs < recentMs);
 }
 
 /** The first member of R other than the master. This is how the original pg_keeper picks the next master. */

@@ -28,12 +28,12 @@ const catchUpTimeoutMs = 10_000;
  * candidate begins to catch up.
  */
 export function yieldOrCatchUp(k: Keeper, turn: Turn, e: Election, ahead: Link): void {
-  const obs = ahead.obs;
-  const ours = ownLink(k).obs;
-  if (obs === null || ours === null) return;
-  const theirs = `${obs.timeline}:${formatLsn(obs.received)}`;
+  const observation = ahead.observation;
+  const ours = ownLink(k).observation;
+  if (observation === null || ours === null) return;
+  const theirs = `${observation.timeline}:${formatLsn(observation.received)}`;
   const details = { peer: ahead.voter, theirs, ours: `${ours.timeline}:${formatLsn(ours.received)}` };
-  if (e.cause === 'failover' && isOtherHistory(ours, obs)) {
+  if (e.cause === 'failover' && isOtherHistory(ours, observation)) {
     note(k, turn, 'peer-ahead', { ...details, what: 'this node needs a fresh copy and cannot be promoted' });
     return abandon(k, turn, e, randomBetween(k, 1000, 3000));
   }
@@ -43,7 +43,7 @@ export function yieldOrCatchUp(k: Keeper, turn: Turn, e: Election, ahead: Link):
   }
   note(k, turn, 'peer-ahead', { ...details, what: 'streaming the missing WAL from it' });
   e.aheadOf = ahead.voter;
-  e.marks.set('target', Number(obs.received));
+  e.marks.set('target', Number(observation.received));
   enterPhase(k, e, 'catch-up');
 }
 
@@ -54,24 +54,24 @@ export function yieldOrCatchUp(k: Keeper, turn: Turn, e: Election, ahead: Link):
 export function walkCatchUp(k: Keeper, turn: Turn, e: Election): void {
   const own = ownLink(k);
   const source = e.aheadOf === null ? undefined : voterNamed(k, e.aheadOf);
-  const sourceObs = e.aheadOf === null ? null : linkOf(k, e.aheadOf)?.obs;
+  const sourceObservation = e.aheadOf === null ? null : linkOf(k, e.aheadOf)?.observation;
   const self = votersOf(k).find((voter) => voter.name === k.settings.name);
-  if (source === undefined || self === undefined || !sourceObs || own.obs === null)
+  if (source === undefined || self === undefined || !sourceObservation || own.observation === null)
     return abandon(k, turn, e, randomBetween(k, 200, 500));
   if (!e.sent.has('follow')) {
-    const mayGetMore = hasUnrecordedPromotion(sourceObs) || mustStopFirst(sourceObs, e.epoch);
+    const mayGetMore = hasUnrecordedPromotion(sourceObservation) || mustStopFirst(sourceObservation, e.epoch);
     if (mayGetMore && !followersStopped(k, turn, e)) return;
     if (
       send(k, turn, own, {
         kind: 'follow',
         conninfo: followConninfo(
           self,
-          own.obs.primaryConninfo,
+          own.observation.primaryConninfo,
           source,
-          ballotText(e.epoch, originsFrom(sourceObs, own.obs)),
-          sourceObs.primaryConninfo,
+          ballotText(e.epoch, originsFrom(sourceObservation, own.observation)),
+          sourceObservation.primaryConninfo,
         ),
-        slots: sourceObs.slots ?? [],
+        slots: sourceObservation.slots ?? [],
       })
     )
       e.sent.add('follow');
@@ -80,8 +80,8 @@ export function walkCatchUp(k: Keeper, turn: Turn, e: Election): void {
   observe(k, turn, own, 10);
   const caughtUp =
     seenSince(own, e.phaseAt) &&
-    isSettled(own.obs) &&
-    compareWal(logEndOf(own.obs), logEndOf(sourceObs)) >= 0;
+    isSettled(own.observation) &&
+    compareWal(logEndOf(own.observation), logEndOf(sourceObservation)) >= 0;
   if (caughtUp) {
     e.frozen.clear();
     e.balloted.clear();

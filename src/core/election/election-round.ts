@@ -135,7 +135,7 @@ function forgetEpoch(e: Election): void {
  * next reload would then lift it.
  */
 export function isUnderHold(k: Keeper, e: Election): boolean {
-  return e.holdWritten && ownLink(k).obs?.names === holdNames;
+  return e.holdWritten && ownLink(k).observation?.names === holdNames;
 }
 
 /**
@@ -144,12 +144,13 @@ export function isUnderHold(k: Keeper, e: Election): boolean {
  */
 export function holdMeanwhile(k: Keeper, turn: Turn, e: Election): void {
   const own = ownLink(k);
-  if (own.obs === null || own.obs.inRecovery || isUnderHold(k, e)) return;
+  if (own.observation === null || own.observation.inRecovery || isUnderHold(k, e)) return;
   // Spare a synchronous_standby_names that the operator has set and no cluster state records yet: the commit
   // hold would overwrite it for good. A claim without a deadline never spares it, because only the hold keeps
   // that server from acknowledging beside another master.
-  const maySpare = e.giveUpAt !== null && !e.mustHold && own.obs.names !== holdNames;
-  if (maySpare && (k.registry?.syncWish ?? '') === '' && own.obs.names !== '' && !meetsSync(k)) return;
+  const maySpare = e.giveUpAt !== null && !e.mustHold && own.observation.names !== holdNames;
+  if (maySpare && (k.registry?.syncWish ?? '') === '' && own.observation.names !== '' && !meetsSync(k))
+    return;
   if (!due(k, turn, e.holdAskedAt + holdEveryMs)) return;
   if (send(k, turn, own, { kind: 'set-names', names: holdNames })) e.holdAskedAt = k.now;
   else wake(k, turn, k.now + 5);
@@ -204,9 +205,9 @@ export function claimUnderHold(k: Keeper, turn: Turn, since: number): void {
  * under this election's ballot.
  */
 export function isFrozen(link: Link, self: Voter, epoch: number): boolean {
-  const { obs } = link;
-  if (obs?.registry == null) return false;
-  return isPointedAt(obs, self) && obs.ballot === epoch && streamsFrom(obs, self);
+  const { observation } = link;
+  if (observation?.registry == null) return false;
+  return isPointedAt(observation, self) && observation.ballot === epoch && streamsFrom(observation, self);
 }
 
 /** True if the master of the newest epoch has its data, and is this node or is re-pointed to it. */
@@ -218,8 +219,10 @@ export function formerMasterIsHere(
 ): boolean {
   if (registry.master === null || !here.has(registry.master)) return false;
   if (k.masterLostWalIn === registry.epoch) return false;
-  const obs = linkOf(k, registry.master)?.obs;
+  const observation = linkOf(k, registry.master)?.observation;
   const isSelf = registry.master === k.settings.name;
-  if (!obs || obs.registry?.epoch !== registry.epoch) return false;
-  return isSelf ? e.cause === 'claim' || obs.readToEnd : obs.inRecovery && obs.readToEnd;
+  if (!observation || observation.registry?.epoch !== registry.epoch) return false;
+  return isSelf
+    ? e.cause === 'claim' || observation.readToEnd
+    : observation.inRecovery && observation.readToEnd;
 }

@@ -47,7 +47,7 @@ export function decideElection(k: Keeper, turn: Turn, e: Election): void {
     ownServerGone(k, turn, e, own)
   )
     return;
-  if (e.cause === 'failover' && isUndecided(e) && own.obs?.inRecovery === false) {
+  if (e.cause === 'failover' && isUndecided(e) && own.observation?.inRecovery === false) {
     // The previous worker asked for this promotion. A claim follows, which has a deadline.
     note(k, turn, 'election-aborted', { why: 'this server has left recovery' });
     return abandon(k, turn, e, 0);
@@ -88,7 +88,7 @@ function outlastsClaim(k: Keeper, turn: Turn, e: Election): boolean {
     return true;
   }
   // A restarted worker that is cut off cannot know whether the pause is over. Commits wait until it can.
-  const isHeld = ownLink(k).obs?.names === holdNames && (e.holdProven || !needsProof(k));
+  const isHeld = ownLink(k).observation?.names === holdNames && (e.holdProven || !needsProof(k));
   if (isHeld) waitUnderHold(k, turn);
   return isHeld;
 }

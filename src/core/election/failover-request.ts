@@ -77,7 +77,7 @@ function readFailoverRequest(k: Keeper, turn: Turn): void {
 
 function isHere(k: Keeper, voter: Voter): boolean {
   const link = linkOf(k, voter.name);
-  return voter.name === k.settings.name || (link?.session === 'open' && link.obs !== null);
+  return voter.name === k.settings.name || (link?.session === 'open' && link.observation !== null);
 }
 
 /**

@@ -33,19 +33,26 @@ export function freezeOne(
   pointing: boolean,
 ): void {
   const link = linkOf(k, voter.name);
-  const own = ownLink(k).obs;
-  if (link?.obs === undefined || link.obs === null || own === null || e.frozen.has(voter.name)) return;
-  if (!link.obs.inRecovery) return holdLeftover(k, turn, e, link);
+  const own = ownLink(k).observation;
+  if (
+    link?.observation === undefined ||
+    link.observation === null ||
+    own === null ||
+    e.frozen.has(voter.name)
+  )
+    return;
+  if (!link.observation.inRecovery) return holdLeftover(k, turn, e, link);
   if (!e.sentTo.pointed.has(voter.name)) {
     if (walVerdict(link, own) === 'asking') return;
-    if (mustStopFirst(link.obs, e.epoch)) return stopFirst(k, turn, e, link, link.obs, voter);
-    if (mayShowTooLittle(link, link.obs, e.epoch)) return awaitReplay(k, turn, e, link);
-    if (hasMoreUnreplayed(link.obs, own)) return awaitReplay(k, turn, e, link);
-    if (mayTurnAtFork(link.obs, own)) return awaitReplay(k, turn, e, link);
-    if (pointing && hasComeToRest(k, turn, link)) pointAtSelf(k, turn, e, link, link.obs, own, voter, self);
+    if (mustStopFirst(link.observation, e.epoch)) return stopFirst(k, turn, e, link, link.observation, voter);
+    if (mayShowTooLittle(link, link.observation, e.epoch)) return awaitReplay(k, turn, e, link);
+    if (hasMoreUnreplayed(link.observation, own)) return awaitReplay(k, turn, e, link);
+    if (mayTurnAtFork(link.observation, own)) return awaitReplay(k, turn, e, link);
+    if (pointing && hasComeToRest(k, turn, link))
+      pointAtSelf(k, turn, e, link, link.observation, own, voter, self);
     return;
   }
-  if (link.obs.ballot === e.epoch) e.balloted.add(voter.name);
+  if (link.observation.ballot === e.epoch) e.balloted.add(voter.name);
   if (isFrozen(link, self, e.epoch)) {
     e.frozen.add(voter.name);
     return;
@@ -60,16 +67,16 @@ export function freezeOne(
  * more than this node has (P45), so the candidate streams the difference first. The node need not have a
  * ballot for this to happen: its master may have been re-elected without its vote.
  */
-function hasMoreUnreplayed(obs: Observation, own: Observation): boolean {
-  return obs.received > own.received && !isSettled(obs);
+function hasMoreUnreplayed(observation: Observation, own: Observation): boolean {
+  return observation.received > own.received && !isSettled(observation);
 }
 
 /**
  * True if this node is on a later, unrecorded timeline, and the other node has WAL left to replay. Some of that WAL
  * may lie beyond the fork. PostgreSQL refuses the timeline only once replay has passed the fork (P45).
  */
-function mayTurnAtFork(obs: Observation, local: Observation): boolean {
-  return hasUnrecordedPromotion(local) && local.timeline > obs.timeline && !isSettled(obs);
+function mayTurnAtFork(observation: Observation, local: Observation): boolean {
+  return hasUnrecordedPromotion(local) && local.timeline > observation.timeline && !isSettled(observation);
 }
 
 function awaitReplay(k: Keeper, turn: Turn, e: Election, link: Link): void {
@@ -80,10 +87,10 @@ function awaitReplay(k: Keeper, turn: Turn, e: Election, link: Link): void {
  * The origins for a follower's new ballot: its own unrecorded promotion, or else the one it is about to
  * receive from this node, and any promotion that it was asked for itself.
  */
-function originsOfFollower(obs: Observation, own: Observation): readonly Origin[] {
-  const kept = originsToKeep(obs);
+function originsOfFollower(observation: Observation, own: Observation): readonly Origin[] {
+  const kept = originsToKeep(observation);
   const unfinished = unfinishedOf(own);
-  return unfinished === null || unfinishedOf(obs) !== null ? kept : [unfinished, ...kept];
+  return unfinished === null || unfinishedOf(observation) !== null ? kept : [unfinished, ...kept];
 }
 
 /**
@@ -95,21 +102,21 @@ function pointAtSelf(
   turn: Turn,
   e: Election,
   link: Link,
-  obs: Observation,
+  observation: Observation,
   own: Observation,
   voter: Voter,
   self: Voter,
 ): void {
-  const other = isOtherHistory(obs, own);
-  if (other && !isSettled(obs)) return awaitReplay(k, turn, e, link);
+  const other = isOtherHistory(observation, own);
+  if (other && !isSettled(observation)) return awaitReplay(k, turn, e, link);
   const conninfo =
     other || hasOtherWal(link, own)
-      ? nowhereConninfo(voter, obs.primaryConninfo, ballotText(e.epoch, originsToKeep(obs)))
+      ? nowhereConninfo(voter, observation.primaryConninfo, ballotText(e.epoch, originsToKeep(observation)))
       : followConninfo(
           voter,
-          obs.primaryConninfo,
+          observation.primaryConninfo,
           self,
-          ballotText(e.epoch, originsOfFollower(obs, own)),
+          ballotText(e.epoch, originsOfFollower(observation, own)),
           own.primaryConninfo,
         );
   if (!send(k, turn, link, { kind: 'follow', conninfo, slots: own.slots ?? [] })) return;
@@ -121,6 +128,6 @@ function pointAtSelf(
  * does not count as re-pointed.
  */
 function holdLeftover(k: Keeper, turn: Turn, e: Election, link: Link): void {
-  if (link.obs?.names === holdNames || e.sentTo.pointed.has(link.voter)) return;
+  if (link.observation?.names === holdNames || e.sentTo.pointed.has(link.voter)) return;
   if (send(k, turn, link, { kind: 'set-names', names: holdNames })) e.sentTo.pointed.add(link.voter);
 }

@@ -81,7 +81,7 @@ export function walkFreeze(k: Keeper, turn: Turn, e: Election): void {
   // While the other nodes switch over, read the desired configuration, which the promotion needs.
   if (e.cause === 'failover' && !e.wishRead) send(k, turn, own, { kind: 'read-wish' });
   // Until local replay has finished, a newer cluster state may still be in the WAL.
-  if (own.obs === null || !isSettled(own.obs)) return waitForReplay(k, turn, e);
+  if (own.observation === null || !isSettled(own.observation)) return waitForReplay(k, turn, e);
   const ahead = nodeAhead(k, e);
   if (ahead !== null) return yieldOrCatchUp(k, turn, e, ahead);
   const missing = others.filter((voter) => !e.frozen.has(voter.name));
@@ -92,8 +92,8 @@ export function walkFreeze(k: Keeper, turn: Turn, e: Election): void {
 
 /** True if this election has pointed the node at nobody, because it has another history (freeze-node.ts). */
 function hasOnlyBallot(k: Keeper, e: Election, name: string): boolean {
-  const obs = linkOf(k, name)?.obs;
-  return e.cause === 'failover' && e.balloted.has(name) && !!obs && followsNobody(obs);
+  const observation = linkOf(k, name)?.observation;
+  return e.cause === 'failover' && e.balloted.has(name) && !!observation && followsNobody(observation);
 }
 
 /** True while the election waits for these nodes to stream from here. */
@@ -113,11 +113,13 @@ function awaitsStreams(
  * missing. It usually has WAL beyond the fork, and follows only after a rewind.
  */
 function mayNeedRewind(k: Keeper, e: Election, name: string): boolean {
-  const obs = linkOf(k, name)?.obs;
-  const local = ownLink(k).obs;
-  if (e.cause === 'claim' || !e.balloted.has(name) || !obs?.fenced || !local?.registry) return false;
+  const observation = linkOf(k, name)?.observation;
+  const local = ownLink(k).observation;
+  if (e.cause === 'claim' || !e.balloted.has(name) || !observation?.fenced || !local?.registry) return false;
   const isNeeded = local.registry.master === name || local.registry.syncMembers.includes(name);
-  return !isNeeded && isSettled(obs) && obs.registry?.promotionId !== local.registry.promotionId;
+  return (
+    !isNeeded && isSettled(observation) && observation.registry?.promotionId !== local.registry.promotionId
+  );
 }
 
 /**
@@ -148,18 +150,21 @@ function keepMaster(k: Keeper, turn: Turn, e: Election, held: number): void {
 function settle(k: Keeper, turn: Turn, e: Election, frozen: number): void {
   const own = ownLink(k);
   observe(k, turn, own, 3);
-  const { obs } = own;
-  if (obs === null || obs.registry === null || !seenSince(own, e.phaseAt)) return;
-  const registry = rowInForce(k, obs.registry);
+  const { observation } = own;
+  if (observation === null || observation.registry === null || !seenSince(own, e.phaseAt)) return;
+  const registry = rowInForce(k, observation.registry);
   if (standsAside(k, turn, e)) return;
   // Check both cluster states: after a manual promotion, this node is ahead of one that has the pause.
   const rows = [registry, k.registry ?? registry];
-  if (e.cause === 'failover' && rows.some((row) => forbidsPromotion(row, k.settings.name, obs))) {
+  if (e.cause === 'failover' && rows.some((row) => forbidsPromotion(row, k.settings.name, observation))) {
     note(k, turn, 'election-aborted', { why: 'the cluster is paused' });
     return abandon(k, turn, e, k.settings.keepaliveTimeMs);
   }
-  if (wouldAcknowledge(k, e) || !standsBehind(k, turn, e, obs)) return waitForMajority(k, turn, e);
-  if (e.cause === 'claim' && [...e.frozen].some((name) => own.obsAt < (linkOf(k, name)?.obsDoneAt ?? 0)))
+  if (wouldAcknowledge(k, e) || !standsBehind(k, turn, e, observation)) return waitForMajority(k, turn, e);
+  if (
+    e.cause === 'claim' &&
+    [...e.frozen].some((name) => own.observedAt < (linkOf(k, name)?.observationDoneAt ?? 0))
+  )
     return;
   if (e.cause === 'failover' && !registry.nodes.some(({ name }) => name === k.settings.name)) {
     note(k, turn, 'election-aborted', { why: 'this node was removed from the registry' });
@@ -173,19 +178,19 @@ function settle(k: Keeper, turn: Turn, e: Election, frozen: number): void {
   const unserved = [...e.frozen].filter((name) =>
     isOnEarlierTimeline(k, name)
       ? !isKnownToFollow(k, name)
-      : hasUnrecordedPromotion(obs) && !isServed(obs, name),
+      : hasUnrecordedPromotion(observation) && !isServed(observation, name),
   );
   if (awaitsStreams(k, turn, e, unserved, 2 * freezeTimeoutMs)) return;
   // A node whose WAL cannot be compared with this one's may have anything, so it does not count.
   const isKnown = (name: string) => {
-    const theirs = linkOf(k, name)?.obs;
-    return name === k.settings.name || (!!theirs && isComparable(theirs, obs));
+    const theirs = linkOf(k, name)?.observation;
+    return name === k.settings.name || (!!theirs && isComparable(theirs, observation));
   };
   const counts = (name: string) => heldNames.has(name) && !unserved.includes(name) && isKnown(name);
-  const here = new Set([...e.frozen, ...forkedOff(k, e, obs), k.settings.name].filter(counts));
+  const here = new Set([...e.frozen, ...forkedOff(k, e, observation), k.settings.name].filter(counts));
   const formerHere = formerMasterIsHere(k, e, registry, here);
-  if (!formerHere && !e.lossAccepted && wasLeftBehind(k, turn, e, registry, obs)) return;
-  if (!formerHere && lagsTooFar(k, turn, e, registry, obs)) return;
+  if (!formerHere && !e.lossAccepted && wasLeftBehind(k, turn, e, registry, observation)) return;
+  if (!formerHere && lagsTooFar(k, turn, e, registry, observation)) return;
   const verdict = restriction(registry, here, formerHere);
   if (!verdict.satisfied && !e.lossAccepted) {
     const awaited = verdict.awaited.join(', ');
@@ -199,7 +204,7 @@ function settle(k: Keeper, turn: Turn, e: Election, frozen: number): void {
     frozen,
     nodes: [...e.frozen].filter((name) => name !== k.settings.name).join(', ') || 'none',
     tookMs: Math.round(k.now - e.phaseAt),
-    lsn: formatLsn(obs.received),
+    lsn: formatLsn(observation.received),
   });
   e.judgedBy = registry;
   enterPhase(k, e, firstOfPromotion(k, e));
@@ -212,7 +217,7 @@ function settle(k: Keeper, turn: Turn, e: Election, frozen: number): void {
  */
 function forkedOff(k: Keeper, e: Election, ours: Observation): readonly string[] {
   return [...e.balloted].filter((name) => {
-    const theirs = linkOf(k, name)?.obs;
+    const theirs = linkOf(k, name)?.observation;
     return theirs?.inRecovery === true && forksBefore(theirs, ours);
   });
 }
@@ -230,13 +235,24 @@ function newerEpoch(k: Keeper, turn: Turn, e: Election): void {
  * cluster state shows that the master went on without this node for T or longer. With no other node to
  * compare with, only an operator may accept that loss.
  */
-function wasLeftBehind(k: Keeper, turn: Turn, e: Election, registry: Registry, obs: Observation): boolean {
-  if (registry.syncWished > 0 || obs.registry === null) return false;
-  const ahead = witnessAhead(k, obs.registry);
+function wasLeftBehind(
+  k: Keeper,
+  turn: Turn,
+  e: Election,
+  registry: Registry,
+  observation: Observation,
+): boolean {
+  if (registry.syncWished > 0 || observation.registry === null) return false;
+  const ahead = witnessAhead(k, observation.registry);
   if (ahead === null) return false;
   const awaited = registry.master ?? 'the master';
   const rowOf = (row: Registry) => `${row.epoch}.${row.version}`;
-  const details = { witness: ahead.voter, theirs: rowOf(ahead.row), ours: rowOf(obs.registry), awaited };
+  const details = {
+    witness: ahead.voter,
+    theirs: rowOf(ahead.row),
+    ours: rowOf(observation.registry),
+    awaited,
+  };
   note(k, turn, 'election-left-behind', details);
   abandon(k, turn, e, randomBetween(k, 500, 1500), awaited);
   return true;
@@ -252,9 +268,9 @@ function standsBehind(k: Keeper, turn: Turn, e: Election, ours: Observation): bo
     if (voter.kind === 'witness')
       return e.balloted.has(voter.name) && (e.lossAccepted || remembers(k, voter));
     const link = linkOf(k, voter.name);
-    if (!link?.obs || hidesNewerRow(k, link.obs)) return false;
-    if (e.balloted.has(voter.name) && isComparable(link.obs, ours)) return true;
-    if (e.balloted.has(voter.name) && e.lossAccepted && link.obs.diverged === true) return true;
+    if (!link?.observation || hidesNewerRow(k, link.observation)) return false;
+    if (e.balloted.has(voter.name) && isComparable(link.observation, ours)) return true;
+    if (e.balloted.has(voter.name) && e.lossAccepted && link.observation.diverged === true) return true;
     observe(k, turn, link, 10);
     return false;
   });
@@ -296,7 +312,8 @@ function oldMasterAnswers(k: Keeper, turn: Turn, e: Election): boolean {
     observe(k, turn, link, 5);
     return !due(k, turn, e.phaseAt + pollTimeoutMs(k.settings));
   }
-  if (link.obs?.inRecovery !== false || link.obs.registry?.epoch !== k.registry?.epoch) return false;
+  if (link.observation?.inRecovery !== false || link.observation.registry?.epoch !== k.registry?.epoch)
+    return false;
   note(k, turn, 'election-aborted', { why: `${e.oldMaster} answers as master` });
   abandon(k, turn, e, randomBetween(k, 200, 500));
   return true;
@@ -315,15 +332,15 @@ export function chooseEpoch(k: Keeper, e: Election): boolean {
   const { registry } = k;
   const held = heldVoters(k);
   const seen = held.map((voter) => {
-    const obs = linkOf(k, voter.name)?.obs;
-    return obs ? Math.max(obs.ballot, obs.registry?.epoch ?? 0) : 0;
+    const observation = linkOf(k, voter.name)?.observation;
+    return observation ? Math.max(observation.ballot, observation.registry?.epoch ?? 0) : 0;
   });
   e.outbid = new Set(held.map(({ name }) => name));
   const known = registry?.epoch ?? 0;
   // The voters that were given up may be a majority of the old cluster and elect masters of their own. A far
   // higher epoch deposes those masters as soon as they see it.
   e.epoch = Math.max(known, ...seen) + (isForced(k) ? epochsOfTheLost : 1);
-  const ours = ownLink(k).obs;
+  const ours = ownLink(k).observation;
   e.keepEpoch =
     e.cause === 'claim' &&
     registry?.master === k.settings.name &&
@@ -348,20 +365,22 @@ export function chooseEpoch(k: Keeper, e: Election): boolean {
  * forked, and could then no longer follow the best node.
  */
 export function nodeAhead(k: Keeper, e: Election): Link | null {
-  const ours = ownLink(k).obs;
+  const ours = ownLink(k).observation;
   if (ours === null) return null;
   let best: { readonly link: Link; readonly end: LogEnd } | null = null;
   for (const voter of heldVoters(k)) {
     const link = linkOf(k, voter.name);
     if (voter.kind !== 'node' || voter.name === k.settings.name) continue;
-    if (!link?.obs || !isFresh(k, e, link) || !isComparable(link.obs, ours)) continue;
+    if (!link?.observation || !isFresh(k, e, link) || !isComparable(link.observation, ours)) continue;
     // A writable server keeps writing, so compare only its position from after the other node's answer.
-    if (e.cause === 'claim' && ownLink(k).obsAt < link.obsDoneAt) continue;
-    if (leadsNowhere(k, link.obs)) continue;
-    if (hasOwnWal(ours, link.obs) || (forksBefore(ours, link.obs) && !e.lossAccepted)) return link;
+    if (e.cause === 'claim' && ownLink(k).observedAt < link.observationDoneAt) continue;
+    if (leadsNowhere(k, link.observation)) continue;
+    if (hasOwnWal(ours, link.observation) || (forksBefore(ours, link.observation) && !e.lossAccepted))
+      return link;
     // Never stream from a former master that is still writable: that would release its waiting commits.
-    if (e.cause === 'failover' && !link.obs.inRecovery && !hasUnrecordedPromotion(link.obs)) continue;
-    const end = logEndOf(link.obs);
+    if (e.cause === 'failover' && !link.observation.inRecovery && !hasUnrecordedPromotion(link.observation))
+      continue;
+    const end = logEndOf(link.observation);
     if (compareWal(end, best?.end ?? logEndOf(ours)) > 0) best = { link, end };
   }
   return best?.link ?? null;

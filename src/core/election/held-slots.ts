@@ -26,12 +26,15 @@ export function bypassHeldSlots(k: Keeper, turn: Turn, e: Election): void {
     const link = linkOf(k, name);
     const slot = slotNameOf(name);
     if (!link?.vote || !isVoteGood(k, link) || e.sentTo.slotless.has(name)) continue;
-    if (!local.obs?.replication.some((sender) => sender.slot === slot)) continue;
-    const obs = seenSince(link, Math.max(since, link.vote.grantedAt)) ? link.obs : null;
+    if (!local.observation?.replication.some((sender) => sender.slot === slot)) continue;
+    const observation = seenSince(link, Math.max(since, link.vote.grantedAt)) ? link.observation : null;
     const isKeptOut =
-      obs?.walReceiver === null && obs.slotName === slot && obs.ballot === e.epoch && isPointedAt(obs, self);
+      observation?.walReceiver === null &&
+      observation.slotName === slot &&
+      observation.ballot === e.epoch &&
+      isPointedAt(observation, self);
     if (!isKeptOut) observe(k, turn, link, pollMs);
-    else if (send(k, turn, link, { kind: 'follow', conninfo: obs.primaryConninfo, slots: [] }))
+    else if (send(k, turn, link, { kind: 'follow', conninfo: observation.primaryConninfo, slots: [] }))
       e.sentTo.slotless.add(name);
   }
 }

@@ -24,8 +24,9 @@ export function showsLostWal(former: Observation, standby: Observation): boolean
 
 export function trackLostWal(k: Keeper): void {
   const link = masterLink(k);
-  const former = link?.obs;
+  const former = link?.observation;
   if (link === undefined || former?.inRecovery !== true || !seenSince(link, link.openedAt)) return;
-  for (const { obs } of k.links.values())
-    if (obs !== null && showsLostWal(former, obs)) k.masterLostWalIn = k.registry?.epoch ?? null;
+  for (const { observation } of k.links.values())
+    if (observation !== null && showsLostWal(former, observation))
+      k.masterLostWalIn = k.registry?.epoch ?? null;
 }

@@ -55,7 +55,7 @@ export function mayWait(k: Keeper, e: Election): boolean {
   if (registry === null || registry.syncWished === 0 || registry.master !== k.settings.name) return false;
   if (registry.syncNeeded > 0) return true;
   // A standby had the commit hold all along. On a master it may show before it is in force (P12).
-  return ownLink(k).obs?.names === holdNames && (e.cause === 'failover' || e.holdProven);
+  return ownLink(k).observation?.names === holdNames && (e.cause === 'failover' || e.holdProven);
 }
 
 /** Frees the votes for a while, so that nodes that must be copied can take their own and begin. */
@@ -112,7 +112,7 @@ function withoutStrays(k: Keeper, e: Election, row: SyncRow): SyncRow {
   const members = row.members.filter((name) => {
     // A host that was never polled may come back with any WAL, so require a flush. Its status is no evidence:
     // a lost standby shows as streaming until wal_sender_timeout.
-    if (!linkOf(k, name)?.obs) return hasFlushedHeld(k, e, name);
+    if (!linkOf(k, name)?.observation) return hasFlushedHeld(k, e, name);
     return !isOnEarlierTimeline(k, name) || e.frozen.has(name);
   });
   if (members.length === 0) return { ...row, needed: 0 };
@@ -124,7 +124,9 @@ function withoutStrays(k: Keeper, e: Election, row: SyncRow): SyncRow {
  * would be left without them.
  */
 function awaitUnseen(k: Keeper, turn: Turn, e: Election, row: SyncRow): boolean {
-  const unseen = row.members.flatMap((name) => linkOf(k, name) ?? []).filter(({ obs }) => obs === null);
+  const unseen = row.members
+    .flatMap((name) => linkOf(k, name) ?? [])
+    .filter(({ observation }) => observation === null);
   if (unseen.length === 0 || withoutStrays(k, e, row).needed >= row.needed) return false;
   for (const link of unseen) observe(k, turn, link, 0);
   if (isHoldProven(k, turn, e) && heldLsn(k, turn, e) !== null) observe(k, turn, ownLink(k), 5);
@@ -145,7 +147,7 @@ function heldLsn(k: Keeper, turn: Turn, e: Election): Lsn | null {
   const local = ownLink(k);
   e.heldFrom ??= { since: k.now, lsn: null };
   const known = e.heldFrom;
-  if (known.lsn === null && seenSince(local, known.since)) known.lsn = local.obs?.received ?? null;
+  if (known.lsn === null && seenSince(local, known.since)) known.lsn = local.observation?.received ?? null;
   if (known.lsn === null) observe(k, turn, local, 0);
   return known.lsn;
 }
@@ -172,7 +174,7 @@ function mayLeaveOut(k: Keeper, turn: Turn, e: Election, sync: SyncRow): boolean
 export function willSync(k: Keeper, e: Election): boolean {
   const { registry } = k;
   if (registry === null) return false;
-  const basis = basisOf(k, e, ownLink(k).obs?.registry ?? registry);
+  const basis = basisOf(k, e, ownLink(k).observation?.registry ?? registry);
   const isWished = [registry, basis].some((row) => syncOfNewEpoch(k, e, row).wished > 0);
   return registry.syncWished > 0 || isWished || lagsWithSync(k, e);
 }
@@ -183,8 +185,8 @@ export function willSync(k: Keeper, e: Election): boolean {
  */
 function lagsWithSync(k: Keeper, e: Election): boolean {
   const counted = [...heldVoters(k).map(({ name }) => name), ...e.balloted];
-  const rows = counted.flatMap((name) => linkOf(k, name)?.obs?.registry ?? []);
-  const ours = ownLink(k).obs?.registry ?? null;
+  const rows = counted.flatMap((name) => linkOf(k, name)?.observation?.registry ?? []);
+  const ours = ownLink(k).observation?.registry ?? null;
   // Between an older cluster state and the local one there may be one in which sync is desired.
   return rows.some((row) => row.syncWished > 0 || (ours !== null && compareRegistry(row, ours) < 0));
 }
@@ -198,7 +200,7 @@ function basisOf(k: Keeper, { judgedBy }: Election, ours: Registry): Registry {
 }
 
 export function walkEpoch(k: Keeper, turn: Turn, e: Election): void {
-  const ours = ownLink(k).obs?.registry ?? null;
+  const ours = ownLink(k).observation?.registry ?? null;
   if (ours === null || e.sent.has('epoch')) return;
   const basis = k.forced?.forced ?? basisOf(k, e, ours);
   if (e.cause === 'claim' && e.sync === null && awaitUnseen(k, turn, e, syncRowOf(basis))) return;
@@ -207,7 +209,8 @@ export function walkEpoch(k: Keeper, turn: Turn, e: Election): void {
   if (e.cause === 'claim' && isLess && !mayLeaveOut(k, turn, e, e.sync)) {
     if (!due(k, turn, e.phaseAt + maxWaitMs(k, e) + newSetTimeoutMs)) return;
     // If the commit hold does not even show (an error in the files), no other value would take effect.
-    e.sync = ownLink(k).obs?.names === holdNames ? { ...syncRowOf(basis), needed: 0 } : syncRowOf(basis);
+    e.sync =
+      ownLink(k).observation?.names === holdNames ? { ...syncRowOf(basis), needed: 0 } : syncRowOf(basis);
   }
   const command: Command = {
     kind: 'write-epoch',
@@ -315,12 +318,12 @@ function isHoldProven(k: Keeper, turn: Turn, e: Election): boolean {
 }
 
 function isFencedNode(k: Keeper, voter: Voter): boolean {
-  const obs = linkOf(k, voter.name)?.obs;
+  const observation = linkOf(k, voter.name)?.observation;
   const self = voterNamed(k, k.settings.name);
-  const ours = ownLink(k).obs;
-  if (voter.name === k.settings.name || !obs || ours === null || self === undefined) return false;
-  if (!mustBeRemade(obs, ours)) return false;
-  return !streamsFrom(obs, self) && canSpare(k, voter);
+  const ours = ownLink(k).observation;
+  if (voter.name === k.settings.name || !observation || ours === null || self === undefined) return false;
+  if (!mustBeRemade(observation, ours)) return false;
+  return !streamsFrom(observation, self) && canSpare(k, voter);
 }
 
 export function walkNames(k: Keeper, turn: Turn, e: Election): void {
@@ -334,6 +337,7 @@ export function walkNames(k: Keeper, turn: Turn, e: Election): void {
   const names = e.sync.wished === 0 ? null : namesFor(e.sync, method, k);
   // A claim that needed no commit hold has not changed the setting. The master will read any value that the
   // operator has set meanwhile.
-  if (names === null && e.cause === 'claim' && ownLink(k).obs?.names !== holdNames) return won(k, turn, e);
+  if (names === null && e.cause === 'claim' && ownLink(k).observation?.names !== holdNames)
+    return won(k, turn, e);
   if (send(k, turn, ownLink(k), { kind: 'set-names', names })) e.sent.add('names');
 }

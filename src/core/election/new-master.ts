@@ -96,7 +96,7 @@ export function won(k: Keeper, turn: Turn, e: Election): void {
   k.role = newMaster(k, promoted ? e.oldMaster : null, promoted ? e.file : undefined);
   // This synchronous_standby_names belongs to a cluster state that was just established. So it is safe,
   // whatever the last observations of the other voters show (altered-names.ts).
-  const names = e.sync?.wished === 0 ? '' : (k.own.obs?.names ?? null);
+  const names = e.sync?.wished === 0 ? '' : (k.own.observation?.names ?? null);
   k.safeNames = e.keepEpoch ? null : names;
   if (promoted) {
     k.role.commandRuns = true;

@@ -24,7 +24,7 @@ import { compareRegistry, type Observation, type Registry, type Voter } from '..
  * before the end of the WAL of a member of R, or removed WAL that a member needs.
  */
 function isOvertaken(k: Keeper, theirs: Observation): boolean {
-  const ours = ownLink(k).obs;
+  const ours = ownLink(k).observation;
   const { registry } = k;
   if (ours === null || registry === null || registry.master !== k.settings.name) return false;
   if (registry.syncWished === 0 || ours.registry?.epoch !== registry.epoch) return false;
@@ -46,8 +46,8 @@ function isOvertaken(k: Keeper, theirs: Observation): boolean {
 function isOnNoMajority(k: Keeper, row: Registry): boolean {
   const without = heldVoters(k).filter(({ name }) => {
     const link = linkOf(k, name);
-    if (!link?.vote || !link.obs?.registry || !seenSince(link, link.vote.grantedAt)) return false;
-    return isSettled(link.obs) && compareRegistry(link.obs.registry, row) < 0;
+    if (!link?.vote || !link.observation?.registry || !seenSince(link, link.vote.grantedAt)) return false;
+    return isSettled(link.observation) && compareRegistry(link.observation.registry, row) < 0;
   });
   return without.length >= neededVotes(k);
 }
@@ -57,7 +57,7 @@ function isOnNoMajority(k: Keeper, row: Registry): boolean {
  * than this node's WAL.
  */
 export function leadsNowhere(k: Keeper, theirs: Observation): boolean {
-  const ours = ownLink(k).obs;
+  const ours = ownLink(k).observation;
   return (
     ours !== null && (isLostPromotion(theirs, ours) || hasOwnWal(theirs, ours) || isOvertaken(k, theirs))
   );
@@ -68,7 +68,7 @@ export function leadsNowhere(k: Keeper, theirs: Observation): boolean {
  * state may be established, and the node may be the only one of this majority that has it.
  */
 export function hidesNewerRow(k: Keeper, theirs: Observation): boolean {
-  const ours = ownLink(k).obs;
+  const ours = ownLink(k).observation;
   if (!ours?.registry || theirs.registry === null) return false;
   const row = rowInForce(k, ours.registry);
   // A later timeline puts this node ahead, but it may be a manual promotion while the master went on.
@@ -78,7 +78,7 @@ export function hidesNewerRow(k: Keeper, theirs: Observation): boolean {
 
 /** True if the other node is on a timeline that this node lacks and cannot pass over. */
 export function hasLaterTimeline(k: Keeper, theirs: Observation): boolean {
-  return theirs.timeline > (ownLink(k).obs?.timeline ?? 0) && !leadsNowhere(k, theirs);
+  return theirs.timeline > (ownLink(k).observation?.timeline ?? 0) && !leadsNowhere(k, theirs);
 }
 
 /** True if the other node has an unrecorded promotion that this node lacks and may have to wait for. */
@@ -94,7 +94,9 @@ export function isUnfinishedAhead(k: Keeper, theirs: Observation): boolean {
 export function needsMoreVotes(k: Keeper): boolean {
   if (k.registry?.master !== k.settings.name) return false;
   const links = votersOf(k).map(({ name }) => linkOf(k, name));
-  const isAhead = links.some((link) => link?.vote && link.obs && isUnfinishedAhead(k, link.obs));
+  const isAhead = links.some(
+    (link) => link?.vote && link.observation && isUnfinishedAhead(k, link.observation),
+  );
   return isAhead && links.some((link) => link?.session === 'open' && link.vote === null);
 }
 
@@ -103,7 +105,10 @@ export function needsMoreVotes(k: Keeper): boolean {
  * still points here counts even while its cluster state is locked, because no other election has counted it.
  */
 export function tellsOfEpochs(k: Keeper, voter: Voter): boolean {
-  const obs = linkOf(k, voter.name)?.obs;
+  const observation = linkOf(k, voter.name)?.observation;
   const self = voterNamed(k, k.settings.name);
-  return remembers(k, voter) || (obs?.inRecovery === true && self !== undefined && isPointedAt(obs, self));
+  return (
+    remembers(k, voter) ||
+    (observation?.inRecovery === true && self !== undefined && isPointedAt(observation, self))
+  );
 }

@@ -141,11 +141,11 @@ function askFencing(k: Keeper, turn: Turn, e: Election): void {
 function walkPromote(k: Keeper, turn: Turn, e: Election): void {
   const own = ownLink(k);
   if (e.sent.has('promote')) {
-    if (seenSince(own, e.phaseAt) && own.obs?.inRecovery === false) {
+    if (seenSince(own, e.phaseAt) && own.observation?.inRecovery === false) {
       note(k, turn, 'promoted', { tookMs: Math.round(k.now - e.phaseAt) });
       // The server kept streaming until pg_promote, so sync may have been switched on meanwhile. A candidate
       // that sees that cluster state assumes that every rival holds its commits (rivals.ts).
-      if (e.sent.has('without hold') && (own.obs.registry?.syncWished ?? 0) > 0)
+      if (e.sent.has('without hold') && (own.observation.registry?.syncWished ?? 0) > 0)
         return fail(
           k,
           turn,
@@ -174,7 +174,7 @@ function walkPromote(k: Keeper, turn: Turn, e: Election): void {
   const needed = registry?.syncNeeded ?? 0;
   const details = {
     epoch: e.epoch,
-    lsn: formatLsn(own.obs?.received ?? (0n as never)),
+    lsn: formatLsn(own.observation?.received ?? (0n as never)),
     held: heldVoters(k).length,
     voters: votersOf(k).length,
     members: `{${members}}`,
@@ -186,8 +186,8 @@ function walkPromote(k: Keeper, turn: Turn, e: Election): void {
   };
   const conninfo = nowhereConninfo(
     { name: k.settings.name },
-    own.obs?.primaryConninfo ?? '',
-    ballotText(e.epoch, originsOfPromotion(e, own.obs)),
+    own.observation?.primaryConninfo ?? '',
+    ballotText(e.epoch, originsOfPromotion(e, own.observation)),
   );
   // Write the commit hold even if it is in force. It may be missing from the file after a reset whose reload
   // was lost, and the next reload would lift it.
@@ -195,7 +195,7 @@ function walkPromote(k: Keeper, turn: Turn, e: Election): void {
   if (!send(k, turn, own, { kind: 'promote', conninfo, names })) return;
   // A hung startup process does not stop its WAL receiver. The old master could return and count this server
   // among its standbys.
-  if (own.obs?.walReceiver != null) turn.effects.push({ kind: 'end-wal-receiver' });
+  if (own.observation?.walReceiver != null) turn.effects.push({ kind: 'end-wal-receiver' });
   e.sent.add('promote');
   if (!willSync(k, e)) e.sent.add('without hold');
   note(k, turn, 'promoting', details);
@@ -206,10 +206,14 @@ function walkPromote(k: Keeper, turn: Turn, e: Election): void {
  * promotion it already has. Another candidate may re-point this server under another ballot before it has
  * left recovery. The origins then show which election created its timeline.
  */
-function originsOfPromotion(e: Election, obs: Observation | null): readonly Origin[] {
-  if (obs === null) return [];
-  const promised: Origin = { timeline: obs.timeline + 1, epoch: e.epoch, promisedBy: obs.startedAt };
-  const unfinished = unfinishedOf(obs);
+function originsOfPromotion(e: Election, observation: Observation | null): readonly Origin[] {
+  if (observation === null) return [];
+  const promised: Origin = {
+    timeline: observation.timeline + 1,
+    epoch: e.epoch,
+    promisedBy: observation.startedAt,
+  };
+  const unfinished = unfinishedOf(observation);
   return unfinished === null ? [promised] : [unfinished, promised];
 }
 
@@ -219,7 +223,7 @@ function originsOfPromotion(e: Election, obs: Observation | null): readonly Orig
  */
 function prepareOwnServer(k: Keeper, turn: Turn, e: Election): void {
   const own = ownLink(k);
-  const mustHold = willSync(k, e) && own.obs?.names !== holdNames && !e.sent.has('hold');
+  const mustHold = willSync(k, e) && own.observation?.names !== holdNames && !e.sent.has('hold');
   if (!e.wishRead) send(k, turn, own, { kind: 'read-wish' });
   else if (mustHold) {
     if (send(k, turn, own, { kind: 'set-names', names: holdNames })) e.sent.add('hold');

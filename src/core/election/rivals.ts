@@ -79,14 +79,15 @@ export function ingestBallot(k: Keeper, e: Election, { voter, command, answer }:
 export function meetsLateBallot(k: Keeper, e: Election): boolean {
   const late = heldVoters(k).filter(({ name }) => !e.outbid.has(name));
   for (const { name } of late) e.outbid.add(name);
-  return late.some(({ name }) => (linkOf(k, name)?.obs?.ballot ?? 0) > e.baseEpoch);
+  return late.some(({ name }) => (linkOf(k, name)?.observation?.ballot ?? 0) > e.baseEpoch);
 }
 
 /** The held voters with another worker's ballot above every known epoch. Some node stood for that epoch. */
 function foughtOver(k: Keeper): readonly Link[] {
   const epoch = k.registry?.epoch ?? 0;
   return heldLinks(k).filter(
-    ({ obs, foughtFor }) => obs !== null && obs.ballot > epoch && obs.ballot !== foughtFor,
+    ({ observation, foughtFor }) =>
+      observation !== null && observation.ballot > epoch && observation.ballot !== foughtFor,
   );
 }
 
@@ -95,8 +96,8 @@ function foughtOver(k: Keeper): readonly Link[] {
  * missed a majority, and the author of the ballot may have been promoted without the commit hold
  * (`willSync`).
  */
-function showedSyncToRival({ obs }: Link): boolean {
-  return (obs?.registry?.syncWished ?? 0) > 0;
+function showedSyncToRival({ observation }: Link): boolean {
+  return (observation?.registry?.syncWished ?? 0) > 0;
 }
 
 /**
@@ -106,13 +107,16 @@ function showedSyncToRival({ obs }: Link): boolean {
 function rivals(k: Keeper, e: Election): readonly Voter[] {
   const held = new Set(heldVoters(k).map(({ name }) => name));
   // The cluster state that removed or added a node's vote may not be on a majority.
-  const before = foughtOver(k).flatMap(({ obs }) => [...everybody(obs?.registry ?? null).values()]);
+  const before = foughtOver(k).flatMap(({ observation }) => [
+    ...everybody(observation?.registry ?? null).values(),
+  ]);
   const all = new Map([...before, ...votersOf(k)].map((voter) => [voter.name, voter]));
   return [...all.values()].filter(({ kind, name }) => {
     if (kind !== 'node' || name === k.settings.name || hasResigned(k, name)) return false;
     const link = linkOf(k, name);
-    if (!held.has(name) || link === undefined || !isFresh(k, e, link) || link.obs === null) return true;
-    return !link.obs.inRecovery || isAskedToPromote(link.obs);
+    if (!held.has(name) || link === undefined || !isFresh(k, e, link) || link.observation === null)
+      return true;
+    return !link.observation.inRecovery || isAskedToPromote(link.observation);
   });
 }
 
@@ -120,12 +124,14 @@ function rivals(k: Keeper, e: Election): readonly Voter[] {
  * True if the voter points at a candidate that no cluster state lists any more. That candidate may have
  * received its own removal and been promoted all the same.
  */
-function followsUnknown(k: Keeper, { obs }: Link): boolean {
-  if (obs === null || obs.primaryConninfo.trim() === '') return false;
+function followsUnknown(k: Keeper, { observation }: Link): boolean {
+  if (observation === null || observation.primaryConninfo.trim() === '') return false;
   // A standby that has received the promotion leaves such a source by itself (leaving.ts). Nothing then shows
   // which node it followed.
-  if (followsNobody(obs)) return hasUnrecordedPromotion(obs) && obs.inRecovery;
-  return ![...votersOf(k), ...everybody(obs.registry).values()].some((node) => isPointedAt(obs, node));
+  if (followsNobody(observation)) return hasUnrecordedPromotion(observation) && observation.inRecovery;
+  return ![...votersOf(k), ...everybody(observation.registry).values()].some((node) =>
+    isPointedAt(observation, node),
+  );
 }
 
 function rivalsEndAt(k: Keeper, e: Election): number {

@@ -44,7 +44,7 @@ export function noteNotStopped(k: Keeper, link: Link): void {
 /** For a node that was told to stop and shows no stream: true once that has lasted for `restMs`. */
 export function hasComeToRest(k: Keeper, turn: Turn, link: Link): boolean {
   const restsFrom = link.notStoppedAt + restMs;
-  if (link.obsAt >= restsFrom) return true;
+  if (link.observedAt >= restsFrom) return true;
   if (due(k, turn, restsFrom)) observe(k, turn, link, 0);
   return false;
 }
@@ -57,30 +57,35 @@ export function hasComeToRest(k: Keeper, turn: Turn, link: Link): boolean {
  * So the node first replays all WAL on its disk, while it follows nobody. It must be seen waiting for
  * `restMs`, because it also waits briefly for a receiver that fails.
  */
-export function mayShowTooLittle(link: Link, obs: Observation, epoch: number): boolean {
-  if (!hasOpenBallot(obs, epoch)) return false;
-  if (!obs.waitsForWal) return true;
+export function mayShowTooLittle(link: Link, observation: Observation, epoch: number): boolean {
+  if (!hasOpenBallot(observation, epoch)) return false;
+  if (!observation.waitsForWal) return true;
   const before = link.walWait;
-  if (before?.replayed === obs.replayed) return link.obsAt < before.since + restMs;
-  link.walWait = { replayed: obs.replayed, since: link.obsDoneAt };
+  if (before?.replayed === observation.replayed) return link.observedAt < before.since + restMs;
+  link.walWait = { replayed: observation.replayed, since: link.observationDoneAt };
   return true;
 }
 
 /** Explains why no majority follows. It names nodes whose replay is stuck, which an operator can fix. */
 export function whyNoMajority(k: Keeper, e: Election): string {
   const replaying = heldVoters(k).filter(({ kind, name }) => {
-    const obs = linkOf(k, name)?.obs;
+    const observation = linkOf(k, name)?.observation;
     return (
       kind === 'node' &&
-      obs?.inRecovery &&
-      (hasOpenBallot(obs, e.epoch) || obs.replayHeldUp) &&
-      !isSettled(obs)
+      observation?.inRecovery &&
+      (hasOpenBallot(observation, e.epoch) || observation.replayHeldUp) &&
+      !isSettled(observation)
     );
   });
   const why = 'less than a majority can follow or be compared';
   const readers = heldVoters(k).filter(({ name }) => {
-    const obs = linkOf(k, name)?.obs;
-    return obs?.inRecovery && obs.readsArchive && !obs.waitsForWal && !obs.replayHeldUp;
+    const observation = linkOf(k, name)?.observation;
+    return (
+      observation?.inRecovery &&
+      observation.readsArchive &&
+      !observation.waitsForWal &&
+      !observation.replayHeldUp
+    );
   });
   if (readers.length > 0)
     return `${why}: replay on ${readers.map(({ name }) => name).join(', ')} may wait in restore_command (pgkeeper explain has the fix)`;
@@ -94,9 +99,10 @@ export function whyNoMajority(k: Keeper, e: Election): string {
  */
 export function followsUnfinished(k: Keeper, turn: Turn, e: Election, self: Voter): boolean {
   const own = ownLink(k);
-  if (own.obs === null || !own.obs.inRecovery || !mustStopFirst(own.obs, 0)) return false;
-  if (!followsNobody(own.obs)) {
-    const conninfo = stoppedConninfo(self, own.obs.primaryConninfo);
+  if (own.observation === null || !own.observation.inRecovery || !mustStopFirst(own.observation, 0))
+    return false;
+  if (!followsNobody(own.observation)) {
+    const conninfo = stoppedConninfo(self, own.observation.primaryConninfo);
     if (!e.sent.has('stopped') && send(k, turn, own, { kind: 'follow', conninfo })) e.sent.add('stopped');
   } else if (due(k, turn, e.phaseAt + resumeAfterMs) && !e.sent.has('own receiver ended')) {
     // Local replay is stuck, which keeps the old stream alive.
@@ -121,14 +127,15 @@ export function followsUnfinished(k: Keeper, turn: Turn, e: Election, self: Vote
  */
 export function mayPoint(k: Keeper, turn: Turn, e: Election, others: readonly Voter[]): boolean {
   if (wouldAcknowledge(k, e)) return false;
-  const seen = others.map(({ name }) => linkOf(k, name)?.obs);
-  if (seen.some((obs) => obs && isUnfinishedAhead(k, obs))) return false;
-  const ours = ownLink(k).obs;
-  if (seen.some((obs) => obs && ours && hasOwnWal(ours, obs))) return false;
-  if (!e.lossAccepted && seen.some((obs) => obs && ours && forksBefore(ours, obs))) return false;
+  const seen = others.map(({ name }) => linkOf(k, name)?.observation);
+  if (seen.some((observation) => observation && isUnfinishedAhead(k, observation))) return false;
+  const ours = ownLink(k).observation;
+  if (seen.some((observation) => observation && ours && hasOwnWal(ours, observation))) return false;
+  if (!e.lossAccepted && seen.some((observation) => observation && ours && forksBefore(ours, observation)))
+    return false;
   const allStopped = others.every(({ name }) => {
-    const obs = linkOf(k, name)?.obs;
-    return !obs?.inRecovery || e.sentTo.pointed.has(name) || !mustStopFirst(obs, e.epoch);
+    const observation = linkOf(k, name)?.observation;
+    return !observation?.inRecovery || e.sentTo.pointed.has(name) || !mustStopFirst(observation, e.epoch);
   });
   return allStopped || due(k, turn, e.phaseAt + othersTimeoutMs);
 }
@@ -144,7 +151,7 @@ export function mayPoint(k: Keeper, turn: Turn, e: Election, others: readonly Vo
  */
 export function wouldAcknowledge(k: Keeper, e: Election): boolean {
   if (e.cause !== 'claim' || !meetsSync(k)) return false;
-  if (isUnderHold(k, e) || ownLink(k).obs?.names === '') return false;
+  if (isUnderHold(k, e) || ownLink(k).observation?.names === '') return false;
   return e.epoch > e.baseEpoch + 1 || heldVoters(k).some(({ name }) => mayConfirmFalsely(k, name));
 }
 
@@ -156,11 +163,11 @@ export function followersStopped(k: Keeper, turn: Turn, e: Election): boolean {
   let stopped = true;
   for (const voter of heldVoters(k)) {
     const link = linkOf(k, voter.name);
-    if (voter.kind !== 'node' || voter.name === k.settings.name || !link?.obs?.inRecovery) continue;
+    if (voter.kind !== 'node' || voter.name === k.settings.name || !link?.observation?.inRecovery) continue;
     // An earlier observation may predate the command that pointed the node here.
     const isNew = seenSince(link, e.phaseAt);
     if (!isNew) observe(k, turn, link, 0);
-    else if (!isStopped(link.obs)) stopFirst(k, turn, e, link, link.obs, voter);
+    else if (!isStopped(link.observation)) stopFirst(k, turn, e, link, link.observation, voter);
     else if (hasComeToRest(k, turn, link)) continue;
     stopped = false;
   }
@@ -172,14 +179,16 @@ export function followersStopped(k: Keeper, turn: Turn, e: Election): boolean {
  * copied from here. Its own worker cannot take it off that source, because this worker holds its vote.
  */
 export function stopLostBranches(k: Keeper, turn: Turn, e: Election): void {
-  const ours = ownLink(k).obs;
+  const ours = ownLink(k).observation;
   for (const voter of heldVoters(k)) {
     const link = linkOf(k, voter.name);
     if (voter.kind !== 'node' || link === undefined || ours === null) continue;
-    const { obs } = link;
+    const { observation } = link;
     if (isNewlyHeld(link)) observe(k, turn, link, 0);
-    else if (!obs?.inRecovery || obs.ballot >= e.epoch || followsNobody(obs)) continue;
-    else if (isSettled(obs) && isOtherHistory(obs, ours)) stopFirst(k, turn, e, link, obs, voter);
+    else if (!observation?.inRecovery || observation.ballot >= e.epoch || followsNobody(observation))
+      continue;
+    else if (isSettled(observation) && isOtherHistory(observation, ours))
+      stopFirst(k, turn, e, link, observation, voter);
   }
 }
 
@@ -188,12 +197,12 @@ export function stopFirst(
   turn: Turn,
   e: Election,
   link: Link,
-  obs: Observation,
+  observation: Observation,
   voter: Voter,
 ): void {
   noteNotStopped(k, link);
-  if (!followsNobody(obs) && !e.sentTo.stopped.has(voter.name)) {
-    const conninfo = stoppedConninfo(voter, obs.primaryConninfo);
+  if (!followsNobody(observation) && !e.sentTo.stopped.has(voter.name)) {
+    const conninfo = stoppedConninfo(voter, observation.primaryConninfo);
     if (send(k, turn, link, { kind: 'follow', conninfo })) e.sentTo.stopped.add(voter.name);
   } else if (!helpReplay(k, turn, e, link)) observe(k, turn, link, 3);
 }
@@ -203,7 +212,8 @@ export function stopFirst(
  * from its new source.
  */
 export function helpReplay(k: Keeper, turn: Turn, e: Election, link: Link): boolean {
-  if (link.obs !== null && isSettled(link.obs) && !link.obs.replayPaused) return false;
+  if (link.observation !== null && isSettled(link.observation) && !link.observation.replayPaused)
+    return false;
   if (k.now - e.phaseAt <= resumeAfterMs || e.sentTo.resumed.has(link.voter)) return false;
   if (send(k, turn, link, { kind: 'resume-replay' })) e.sentTo.resumed.add(link.voter);
   return true;

@@ -195,20 +195,20 @@ function awaitProof(k: Keeper, turn: Turn, e: Election, oldMaster: string): bool
  * server. It rejoins only when this server has stood for an epoch above its ballot.
  */
 function isLeftToItsWorker(k: Keeper, { name }: Voter): boolean {
-  const obs = linkOf(k, name)?.obs;
-  const ours = ownLink(k).obs;
-  if (name === k.settings.name || !obs || ours === null) return false;
+  const observation = linkOf(k, name)?.observation;
+  const ours = ownLink(k).observation;
+  if (name === k.settings.name || !observation || ours === null) return false;
   // A fenced node that has this promotion needs no rewind, and waits for the holder of its vote to unfence it.
   const self = votersOf(k).find((voter) => voter.name === k.settings.name);
-  const hasPromotion = obs.registry?.promotionId === ours.registry?.promotionId;
-  if (hasPromotion && self !== undefined && streamsFrom(obs, self)) return false;
-  return mustBeRemade(obs, ours) && obs.ballot <= (ours.registry?.epoch ?? 0);
+  const hasPromotion = observation.registry?.promotionId === ours.registry?.promotionId;
+  if (hasPromotion && self !== undefined && streamsFrom(observation, self)) return false;
+  return mustBeRemade(observation, ours) && observation.ballot <= (ours.registry?.epoch ?? 0);
 }
 
 /** True if the former master has resigned, or was seen as a standby that nobody has asked to promote. */
 export function hasLetGo(k: Keeper, e: Election, oldMaster: string): boolean {
   // Use only an observation from this round, because the server may have been promoted since an older one.
   const link = masterLink(k);
-  const obs = link !== undefined && seenSince(link, e.startedAt) ? link.obs : null;
-  return (obs?.inRecovery === true && !isAskedToPromote(obs)) || hasResigned(k, oldMaster);
+  const observation = link !== undefined && seenSince(link, e.startedAt) ? link.observation : null;
+  return (observation?.inRecovery === true && !isAskedToPromote(observation)) || hasResigned(k, oldMaster);
 }

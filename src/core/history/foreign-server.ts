@@ -8,21 +8,21 @@ import type { Observation, Registry, Voter } from '../model/types.js';
  * True for a server of another cluster, another node, or a server in the place of a witness. Neither its
  * answers nor its vote count.
  */
-export function isForeign(registry: Registry, voter: Voter, obs: Observation): boolean {
-  if (voter.kind === 'witness') return !isSameWitness(voter, obs);
-  const isOtherNode = obs.nodeName !== null && obs.nodeName !== voter.name;
-  return isOtherNode || obs.systemIdentifier !== registry.systemIdentifier;
+export function isForeign(registry: Registry, voter: Voter, observation: Observation): boolean {
+  if (voter.kind === 'witness') return !isSameWitness(voter, observation);
+  const isOtherNode = observation.nodeName !== null && observation.nodeName !== voter.name;
+  return isOtherNode || observation.systemIdentifier !== registry.systemIdentifier;
 }
 
 /**
  * Like `isForeign`, for a worker that has seen the server before. A node name that the operator changes by a
  * reload counts only after the server restarts.
  */
-export function isForeignOn(link: Link, registry: Registry, voter: Voter, obs: Observation): boolean {
-  const isSameRun = voter.kind === 'node' && link.recognised === obs.startedAt;
-  if (isSameRun) return obs.systemIdentifier !== registry.systemIdentifier;
-  if (isForeign(registry, voter, obs)) return true;
-  link.recognised = obs.startedAt;
+export function isForeignOn(link: Link, registry: Registry, voter: Voter, observation: Observation): boolean {
+  const isSameRun = voter.kind === 'node' && link.recognised === observation.startedAt;
+  if (isSameRun) return observation.systemIdentifier !== registry.systemIdentifier;
+  if (isForeign(registry, voter, observation)) return true;
+  link.recognised = observation.startedAt;
   return false;
 }
 
@@ -30,14 +30,14 @@ export function isForeignOn(link: Link, registry: Registry, voter: Voter, obs: O
  * True only for the server that was added. A promoted copy or a restored snapshot has its data, but neither
  * its locks nor its last cluster state.
  */
-function isSameWitness(voter: Voter, obs: Observation): boolean {
+function isSameWitness(voter: Voter, observation: Observation): boolean {
   const { identity } = voter;
   return (
     identity !== undefined &&
-    !obs.inRecovery &&
-    obs.systemIdentifier === identity.systemIdentifier &&
-    obs.timeline === identity.timeline &&
-    obs.address === identity.address
+    !observation.inRecovery &&
+    observation.systemIdentifier === identity.systemIdentifier &&
+    observation.timeline === identity.timeline &&
+    observation.address === identity.address
   );
 }
 

@@ -6,14 +6,14 @@
 import { compareRegistry, type Observation } from '../model/types.js';
 
 /**
- * True if `obs` has replayed all its WAL, beyond the end of `other`, and still lacks the cluster state that
+ * True if `observation` has replayed all its WAL, beyond the end of `other`, and still lacks the cluster state that
  * `other` has. That is impossible within one history.
  */
-export function hasOwnWal(obs: Observation, other: Observation): boolean {
-  const { registry, replayed } = obs;
-  if (!obs.inRecovery || replayed <= other.received || replayed < obs.received) return false;
-  if (registry === null || other.registry === null || obs.timeline !== other.timeline) return false;
+export function hasOwnWal(observation: Observation, other: Observation): boolean {
+  const { registry, replayed } = observation;
+  if (!observation.inRecovery || replayed <= other.received || replayed < observation.received) return false;
+  if (registry === null || other.registry === null || observation.timeline !== other.timeline) return false;
   // Unrecorded promotions are told apart by their elections instead.
-  if (obs.timeline > (registry.promotions.at(-1)?.timeline ?? obs.timeline)) return false;
+  if (observation.timeline > (registry.promotions.at(-1)?.timeline ?? observation.timeline)) return false;
   return registry.promotionId === other.registry.promotionId && compareRegistry(registry, other.registry) < 0;
 }

@@ -43,22 +43,26 @@ export const divergedObjection =
   'was restored from an older state and needs a fresh copy (pg_keeper.diverged in postgresql.auto.conf)';
 
 /** Why the voter may not become master, as a phrase that follows its name. Null if it may. */
-export function objectionTo(voter: Voter, obs: Observation, registry: Registry): string | null {
+export function objectionTo(voter: Voter, observation: Observation, registry: Registry): string | null {
   if (voter.kind !== 'node') return 'is a witness';
-  if (!obs.inRecovery) return 'is writable, though it is not the master of the newest epoch';
-  if (obs.diverged === true) return divergedObjection;
+  if (!observation.inRecovery) return 'is writable, though it is not the master of the newest epoch';
+  if (observation.diverged === true) return divergedObjection;
   if (isInMaintenance(registry, voter.name)) return 'is in maintenance';
-  if (priorityOf(registry, voter.name, obs.priority) === 0) return 'has priority 0: never master';
+  if (priorityOf(registry, voter.name, observation.priority) === 0) return 'has priority 0: never master';
   // A fenced node may lead only if it may have WAL that no other node has.
-  if (obs.fenced && registry.master !== voter.name && !isCutOff(obs, registry))
+  if (observation.fenced && registry.master !== voter.name && !isCutOff(observation, registry))
     return 'is fenced until it has rejoined the master';
   // A node that is being removed still votes and serves its WAL, but may not lead.
   if (!registry.nodes.some((node) => node.name === voter.name)) return 'is to be removed';
   return null;
 }
 
-function isCutOff(obs: Observation, registry: Registry): boolean {
-  return hasUnrecordedPromotion(obs) && obs.registry?.epoch === registry.epoch && !isTooLate(obs);
+function isCutOff(observation: Observation, registry: Registry): boolean {
+  return (
+    hasUnrecordedPromotion(observation) &&
+    observation.registry?.epoch === registry.epoch &&
+    !isTooLate(observation)
+  );
 }
 
 /**
@@ -66,26 +70,26 @@ function isCutOff(obs: Observation, registry: Registry): boolean {
  * election proved nothing about what that master has written since. If the ballot does not identify the
  * election, any origin older than that cluster state is enough, because nothing records the later ones.
  */
-function isTooLate(obs: Observation): boolean {
-  const unfinished = unfinishedOf(obs);
-  if (unfinished === null || obs.registry === null) return false;
-  const { epoch } = obs.registry;
+function isTooLate(observation: Observation): boolean {
+  const unfinished = unfinishedOf(observation);
+  if (unfinished === null || observation.registry === null) return false;
+  const { epoch } = observation.registry;
   if (unfinished.epoch > 0) return unfinished.epoch < epoch;
-  return toldOrigins(obs.primaryConninfo).some((told) => told.epoch < epoch);
+  return toldOrigins(observation.primaryConninfo).some((told) => told.epoch < epoch);
 }
 
 /**
  * On a timeline that no election accounts for: `pg_ctl promote` or `pg_promote()` created it, on that node or
  * on its source.
  */
-export function isManualPromotion(obs: Observation): boolean {
-  const unfinished = unfinishedOf(obs);
-  return unfinished !== null && unfinished.epoch <= (obs.registry?.epoch ?? 0);
+export function isManualPromotion(observation: Observation): boolean {
+  const unfinished = unfinishedOf(observation);
+  return unfinished !== null && unfinished.epoch <= (observation.registry?.epoch ?? 0);
 }
 
 /** True for a manual promotion that forked before the end of the WAL of `other`, and so lacks some of it. */
-export function forksBefore(obs: Observation, other: Observation): boolean {
-  const fork = forkOf(obs);
+export function forksBefore(observation: Observation, other: Observation): boolean {
+  const fork = forkOf(observation);
   if (fork === null || other.diverged === true) return false;
   return isSameTimelineSpan(fork, logEndOf(other)) && fork.received < other.received;
 }
@@ -94,20 +98,24 @@ export function forksBefore(obs: Observation, other: Observation): boolean {
  * The fork point of a manual promotion, which is where its WAL ends for the cluster. Null if there is no
  * manual promotion or its fork point is unknown.
  */
-function forkOf(obs: Observation): LogEnd | null {
-  const timeline = obs.registry?.promotions.at(-1)?.timeline;
-  if (obs.forkedAt === undefined || timeline === undefined || !isManualPromotion(obs)) return null;
-  return { ...logEndOf(obs), timeline, received: obs.forkedAt, unrecorded: false };
+function forkOf(observation: Observation): LogEnd | null {
+  const timeline = observation.registry?.promotions.at(-1)?.timeline;
+  if (observation.forkedAt === undefined || timeline === undefined || !isManualPromotion(observation))
+    return null;
+  return { ...logEndOf(observation), timeline, received: observation.forkedAt, unrecorded: false };
 }
 
 /**
  * On a timeline that nobody has to wait for: its promotion came too late, or it was made by hand and lacks
  * WAL or cluster state that `ours` has.
  */
-export function isLostPromotion(obs: Observation, ours: Observation): boolean {
-  if (!hasUnrecordedPromotion(obs) || obs.timeline <= ours.timeline) return false;
-  if (isTooLate(obs) || forksBefore(obs, ours)) return true;
-  return (obs.received < ours.received || hasNewerQuorums(ours, obs.registry)) && isManualPromotion(obs);
+export function isLostPromotion(observation: Observation, ours: Observation): boolean {
+  if (!hasUnrecordedPromotion(observation) || observation.timeline <= ours.timeline) return false;
+  if (isTooLate(observation) || forksBefore(observation, ours)) return true;
+  return (
+    (observation.received < ours.received || hasNewerQuorums(ours, observation.registry)) &&
+    isManualPromotion(observation)
+  );
 }
 
 /**
@@ -125,21 +133,21 @@ function hasOtherVoters({ voters }: Registry, before: Registry): boolean {
 }
 
 /** The node as a candidate, or null if it may not lead. */
-export function candidateOf(voter: Voter, obs: Observation, registry: Registry): Candidate | null {
-  if (objectionTo(voter, obs, registry) !== null) return null;
+export function candidateOf(voter: Voter, observation: Observation, registry: Registry): Candidate | null {
+  if (objectionTo(voter, observation, registry) !== null) return null;
   const isLastMaster = registry.master === voter.name;
-  const fork = forkOf(obs);
+  const fork = forkOf(observation);
   return {
     name: voter.name,
     seqno: voter.seqno,
-    cutOff: fork === null && isCutOff(obs, registry),
+    cutOff: fork === null && isCutOff(observation, registry),
     handedOver: isHandedTo(registry, voter.name),
-    formerMaster: isLastMaster && obs.registry?.epoch === registry.epoch,
+    formerMaster: isLastMaster && observation.registry?.epoch === registry.epoch,
     inSyncSet: registry.syncWished === 0 || registry.syncMembers.includes(voter.name),
-    heldUp: obs.replayHeldUp && !obs.replayPaused,
+    heldUp: observation.replayHeldUp && !observation.replayPaused,
     isInHomeZone: isInHomeZone(registry, voter.name),
-    ...(fork ?? logEndOf(obs)),
-    priority: priorityOf(registry, voter.name, obs.priority),
+    ...(fork ?? logEndOf(observation)),
+    priority: priorityOf(registry, voter.name, observation.priority),
   };
 }
 
@@ -156,14 +164,14 @@ export interface LogEnd {
   readonly unrecorded: boolean;
 }
 
-export function logEndOf(obs: Observation): LogEnd {
-  const { registry, timeline, received } = obs;
+export function logEndOf(observation: Observation): LogEnd {
+  const { registry, timeline, received } = observation;
   return {
     epoch: registry?.epoch ?? 0,
     promotionId: registry?.promotionId ?? null,
     timeline,
     received,
-    unrecorded: hasUnrecordedPromotion(obs),
+    unrecorded: hasUnrecordedPromotion(observation),
   };
 }
 
@@ -186,8 +194,8 @@ export function compareWal(a: LogEnd, b: LogEnd): number {
 }
 
 /** True if the server has read and replayed all WAL on its disk, so that it shows its last cluster state. */
-export function isSettled(obs: Observation): boolean {
-  return !obs.inRecovery || (obs.readToEnd && obs.replayed >= obs.received);
+export function isSettled(observation: Observation): boolean {
+  return !observation.inRecovery || (observation.readToEnd && observation.replayed >= observation.received);
 }
 
 /**
@@ -204,9 +212,9 @@ export function isComparable(theirs: Observation, ours: Observation): boolean {
  * True if the node's cluster state does not list its timeline. The promotion has not written its epoch yet,
  * or the candidate died first. While sync was desired, nothing was acknowledged on that timeline.
  */
-export function hasUnrecordedPromotion(obs: Observation): boolean {
-  const last = obs.registry?.promotions.at(-1);
-  return last !== undefined && obs.timeline > last.timeline;
+export function hasUnrecordedPromotion(observation: Observation): boolean {
+  const last = observation.registry?.promotions.at(-1);
+  return last !== undefined && observation.timeline > last.timeline;
 }
 
 /**
@@ -214,20 +222,20 @@ export function hasUnrecordedPromotion(obs: Observation): boolean {
  * number belongs to another promotion in the history of `target`. PostgreSQL compares only the numbers, and
  * would stream one history into the other.
  */
-export function isOtherHistory(obs: Observation, target: Observation): boolean {
-  if (obs.diverged === true) return true;
-  if (obs.timeline > target.timeline || hasOwnWal(obs, target)) return true;
-  if (obs.registry === null || target.registry === null) return false;
+export function isOtherHistory(observation: Observation, target: Observation): boolean {
+  if (observation.diverged === true) return true;
+  if (observation.timeline > target.timeline || hasOwnWal(observation, target)) return true;
+  if (observation.registry === null || target.registry === null) return false;
   const { promotions, promotionId } = target.registry;
-  const told = promotions.find((promotion) => promotion.timeline === obs.timeline);
-  const isLast = obs.timeline === target.timeline;
-  if (hasUnrecordedPromotion(obs) || (isLast && hasUnrecordedPromotion(target)))
-    return !isSameElection(obs, told ?? unfinishedOf(target));
+  const told = promotions.find((promotion) => promotion.timeline === observation.timeline);
+  const isLast = observation.timeline === target.timeline;
+  if (hasUnrecordedPromotion(observation) || (isLast && hasUnrecordedPromotion(target)))
+    return !isSameElection(observation, told ?? unfinishedOf(target));
   const expected = told?.id ?? (isLast ? promotionId : undefined);
   // After two unrecorded promotions, `target` has skipped a number later than all its cluster state lists.
   if (expected === undefined)
-    return isPassedOver(obs, isSettled(target) ? [...promotions, target] : promotions);
-  return obs.registry.promotionId !== expected;
+    return isPassedOver(observation, isSettled(target) ? [...promotions, target] : promotions);
+  return observation.registry.promotionId !== expected;
 }
 
 /**
@@ -248,31 +256,37 @@ function isPassedOver(
  * Like `isOtherHistory`, but judged by the newest known cluster state, whose master may be unreachable. Not
  * for a node on an unrecorded promotion.
  */
-export function isLostBranch(obs: Observation, newest: Registry): boolean {
-  if (obs.registry === null || obs.registry.epoch >= newest.epoch) return false;
-  const told = newest.promotions.find(({ timeline }) => timeline === obs.timeline);
+export function isLostBranch(observation: Observation, newest: Registry): boolean {
+  if (observation.registry === null || observation.registry.epoch >= newest.epoch) return false;
+  const told = newest.promotions.find(({ timeline }) => timeline === observation.timeline);
   if (told === undefined)
     return (
-      obs.timeline > (newest.promotions.at(-1)?.timeline ?? obs.timeline) ||
-      isPassedOver(obs, newest.promotions)
+      observation.timeline > (newest.promotions.at(-1)?.timeline ?? observation.timeline) ||
+      isPassedOver(observation, newest.promotions)
     );
-  return told.id !== obs.registry.promotionId;
+  return told.id !== observation.registry.promotionId;
 }
 
 /**
  * An unrecorded promotion is the same as `made` if both come from the same election, because epochs are
  * unique.
  */
-function isSameElection(obs: Observation, made: { timeline: number; epoch?: number } | null): boolean {
-  const ours = unfinishedOf(obs);
+function isSameElection(
+  observation: Observation,
+  made: { timeline: number; epoch?: number } | null,
+): boolean {
+  const ours = unfinishedOf(observation);
   if (ours === null || ours.epoch === 0 || made === null) return false;
   return made.timeline === ours.timeline && made.epoch === ours.epoch;
 }
 
 /** The timeline and election of the node's unrecorded promotion, or null if it has none. */
-export function unfinishedOf(obs: Observation): Origin | null {
-  if (!hasUnrecordedPromotion(obs)) return null;
-  return { timeline: obs.timeline, epoch: originOf(obs.primaryConninfo, obs.timeline) };
+export function unfinishedOf(observation: Observation): Origin | null {
+  if (!hasUnrecordedPromotion(observation)) return null;
+  return {
+    timeline: observation.timeline,
+    epoch: originOf(observation.primaryConninfo, observation.timeline),
+  };
 }
 
 /**
@@ -292,24 +306,24 @@ export function promised({ primaryConninfo, registry, startedAt }: Observation):
  * True if this standby was asked to promote. It may then leave recovery at any time, whatever happens to the
  * worker that asked and wherever it points by then.
  */
-export function isAskedToPromote(obs: Observation): boolean {
-  return obs.inRecovery && promised(obs).length > 0;
+export function isAskedToPromote(observation: Observation): boolean {
+  return observation.inRecovery && promised(observation).length > 0;
 }
 
 /** True if the standby was asked to promote, but another master has been elected since. */
-export function isPromisedInVain(obs: Observation, newest: Registry): boolean {
+export function isPromisedInVain(observation: Observation, newest: Registry): boolean {
   return (
-    obs.inRecovery &&
-    promised(obs).some(
+    observation.inRecovery &&
+    promised(observation).some(
       (told) => told.epoch < newest.epoch && !newest.promotions.some(({ epoch }) => epoch === told.epoch),
     )
   );
 }
 
 /** The origins that a new ballot on this server must keep. */
-export function originsToKeep(obs: Observation): readonly Origin[] {
-  const toCome = obs.inRecovery ? promised(obs) : [];
-  const unfinished = unfinishedOf(obs);
+export function originsToKeep(observation: Observation): readonly Origin[] {
+  const toCome = observation.inRecovery ? promised(observation) : [];
+  const unfinished = unfinishedOf(observation);
   // The timeline number that shows may come from the first file of a promotion that is still pending.
   if (unfinished === null || toCome.some(({ timeline }) => timeline === unfinished.timeline)) return toCome;
   return [unfinished, ...toCome];
@@ -319,13 +333,16 @@ export function originsToKeep(obs: Observation): readonly Origin[] {
  * The origins for a server that is about to stream from `source`: those of `source`, and its own pending
  * promotions.
  */
-export function originsFrom(source: Observation, obs: Observation): readonly Origin[] {
-  return [...made(originsToKeep(source)), ...(obs.inRecovery ? promised(obs) : [])];
+export function originsFrom(source: Observation, observation: Observation): readonly Origin[] {
+  return [...made(originsToKeep(source)), ...(observation.inRecovery ? promised(observation) : [])];
 }
 
 /** True if only the node's own worker can bring it back, by a rewind or a copy of `target`. */
-export function mustBeRemade(obs: Observation, target: Observation): boolean {
-  return obs.inRecovery && (obs.fenced || (isSettled(obs) && isOtherHistory(obs, target)));
+export function mustBeRemade(observation: Observation, target: Observation): boolean {
+  return (
+    observation.inRecovery &&
+    (observation.fenced || (isSettled(observation) && isOtherHistory(observation, target)))
+  );
 }
 
 /** The catch-up fetches this much WAL in a moment. */

@@ -68,7 +68,8 @@ export function heldLinks(k: Keeper): readonly Link[] {
  * of a master. An election has its own rule for it, which an operator can overrule (freeze.ts).
  */
 export function isEmptyWitness(k: Keeper, link: Link): boolean {
-  if (link.witness === null || link.obs?.registry !== null || k.role.kind === 'electing') return false;
+  if (link.witness === null || link.observation?.registry !== null || k.role.kind === 'electing')
+    return false;
   return votersOf(k).some(({ name }) => name === link.voter);
 }
 
@@ -126,7 +127,7 @@ export function tryVotes(k: Keeper, turn: Turn, voters: readonly Voter[], everyM
     const link = linkOf(k, voter.name);
     if (link === undefined || link.session !== 'open' || link.vote !== null) continue;
     // Only a poll on this very session shows that the server is the registered witness.
-    if (voter.kind === 'witness' && !Number.isFinite(link.obsAt)) {
+    if (voter.kind === 'witness' && !Number.isFinite(link.observedAt)) {
       observe(k, turn, link, 0);
       continue;
     }
@@ -153,8 +154,8 @@ function isTooYoung(k: Keeper, link: Link, shownAgeMs: number): boolean {
 /** How much longer the local server is too young to vote, in ms; 0 = old enough, or not known. */
 export function ownYouthMs(k: Keeper): number {
   const link = linkOf(k, k.settings.name);
-  if (link?.obs === undefined || link.obs === null || link.session !== 'open') return 0;
-  const ageMs = Math.max(link.obs.birthAgeMs + (k.now - link.obsAt), k.now - link.openedAt);
+  if (link?.observation === undefined || link.observation === null || link.session !== 'open') return 0;
+  const ageMs = Math.max(link.observation.birthAgeMs + (k.now - link.observedAt), k.now - link.openedAt);
   return isTooYoung(k, link, ageMs) ? k.settings.leaseTtlMs - ageMs : 0;
 }
 
@@ -288,6 +289,6 @@ export function sendRelease(k: Keeper, turn: Turn, link: Link): boolean {
  * may not be on a majority. The old synchronous set then still applies, and may have elected another node.
  */
 export function meetsSync(k: Keeper): boolean {
-  const rows = heldVoters(k).map(({ name }) => linkOf(k, name)?.obs?.registry);
+  const rows = heldVoters(k).map(({ name }) => linkOf(k, name)?.observation?.registry);
   return [k.registry, ...rows].some((row) => (row?.syncWished ?? 0) > 0);
 }

@@ -21,7 +21,7 @@ const overdue = 0.45;
 
 /** The master's lease_ttl may be longer than the local one, for example while operators change it. */
 function leaseTtlOfMasterMs(k: Keeper): number {
-  return Math.max(k.settings.leaseTtlMs, masterLink(k)?.obs?.leaseTtlMs ?? 0);
+  return Math.max(k.settings.leaseTtlMs, masterLink(k)?.observation?.leaseTtlMs ?? 0);
 }
 
 /**
@@ -53,9 +53,9 @@ export function noticeWanted(k: Keeper, link: Link): string | null {
 
 /** When to poll that voter in order to give a notice in time, or to withdraw it. Null = no poll is needed. */
 export function noticePollAt(k: Keeper, link: Link): number | null {
-  if (link.notice !== null) return link.vote === null ? link.obsAt + noticePollMs(k.settings) : null;
+  if (link.notice !== null) return link.vote === null ? link.observedAt + noticePollMs(k.settings) : null;
   const at = overdueAt(k, link);
-  return at !== null && link.obsAt < at ? at : null;
+  return at !== null && link.observedAt < at ? at : null;
 }
 
 /**

@@ -9,8 +9,8 @@ import { heldLinks, isNewlyHeld, isVoteGood, neededVotes } from './lease.js';
  * Whether the voter has a ballot above the current epoch. Lower ballots are harmless: their elections overlap
  * the majority that elected this master, in votes and cluster state, and can no longer succeed.
  */
-export function isOutvoted(k: Keeper, obs: Observation): boolean {
-  return obs.ballot > (k.registry?.epoch ?? 0);
+export function isOutvoted(k: Keeper, observation: Observation): boolean {
+  return observation.ballot > (k.registry?.epoch ?? 0);
 }
 
 /**
@@ -24,13 +24,13 @@ export function outvotedBy(k: Keeper): Link | undefined {
   for (const { name } of votersOf(k)) {
     const link = linkOf(k, name);
     if (link === undefined || !showsHigherBallot(k, link) || !isVoteGood(k, link)) continue;
-    if (last === undefined || link.obsDoneAt > last.obsDoneAt) last = link;
+    if (last === undefined || link.observationDoneAt > last.observationDoneAt) last = link;
   }
   return last;
 }
 
 function showsHigherBallot(k: Keeper, link: Link): boolean {
-  return link.obs !== null && isOutvoted(k, link.obs) && !isNewlyHeld(link);
+  return link.observation !== null && isOutvoted(k, link.observation) && !isNewlyHeld(link);
 }
 
 /**
@@ -39,11 +39,11 @@ function showsHigherBallot(k: Keeper, link: Link): boolean {
  * votes. Null = not known yet.
  */
 export function isLeftOver(k: Keeper, turn: Turn, fought: Link): boolean | null {
-  const since = fought.obsDoneAt;
+  const since = fought.observationDoneAt;
   const others = heldLinks(k).filter((link) => !showsHigherBallot(k, link));
   const awaited = others.filter((link) => !seenSince(link, since));
   const without = others.filter(
-    (link) => seenSince(link, since) && link.obs !== null && !isOutvoted(k, link.obs),
+    (link) => seenSince(link, since) && link.observation !== null && !isOutvoted(k, link.observation),
   );
   if (without.length >= neededVotes(k)) return true;
   for (const link of awaited) observe(k, turn, link, 0);

@@ -37,13 +37,13 @@ export function trackPause(k: Keeper, turn: Turn): void {
     k.saidPaused = true;
     note(k, turn, 'cluster-paused');
   }
-  const { obs } = ownLink(k);
-  if (obs?.overruled === true && k.overruledIn !== epoch) {
+  const { observation } = ownLink(k);
+  if (observation?.overruled === true && k.overruledIn !== epoch) {
     k.overruledIn = epoch;
     note(k, turn, 'pause-overruled');
   }
   // The operator's override had no effect. If this node becomes master later, the pause still applies.
-  if (k.role.kind === 'standby' && obs?.overruled === false && livingMaster(k) !== undefined)
+  if (k.role.kind === 'standby' && observation?.overruled === false && livingMaster(k) !== undefined)
     k.overruledIn = null;
 }
 
@@ -120,5 +120,5 @@ function inDoubt({ now }: Keeper, epoch: number): SeenPause {
  * a commit that outlives its client keeps it (P30).
  */
 function isDoubtOver(k: Keeper, doubtedAt: number | undefined): boolean {
-  return doubtedAt !== undefined && ownLink(k).obsAt > doubtedAt && trustsLocalClusterState(k);
+  return doubtedAt !== undefined && ownLink(k).observedAt > doubtedAt && trustsLocalClusterState(k);
 }

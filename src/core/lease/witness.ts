@@ -15,14 +15,14 @@ import { heldLinks, isEmptyWitness, isNewlyHeld, isVoteGood, neededVotes } from 
 function heldWitnesses(k: Keeper): readonly Link[] {
   const held: Link[] = [];
   for (const link of k.links.values())
-    if (link.obs !== null && isVoteGood(k, link) && voterNamed(k, link.voter)?.kind === 'witness')
+    if (link.observation !== null && isVoteGood(k, link) && voterNamed(k, link.voter)?.kind === 'witness')
       held.push(link);
   return held;
 }
 
 /** Whether that witness stores this cluster state, or a later one of the same epoch. */
 export function keepsRow(k: Keeper, voter: Voter, row: Registry): boolean {
-  const kept = linkOf(k, voter.name)?.obs?.registry ?? null;
+  const kept = linkOf(k, voter.name)?.observation?.registry ?? null;
   return voter.kind === 'witness' && kept?.epoch === row.epoch && compareRegistry(kept, row) >= 0;
 }
 
@@ -31,7 +31,7 @@ export function keepsRow(k: Keeper, voter: Voter, row: Registry): boolean {
  * they replace the witness, and a node that was away has no other way to learn of the replacement.
  */
 export function remembers(k: Keeper, { name }: Voter): boolean {
-  return (linkOf(k, name)?.obs?.registry ?? null) !== null;
+  return (linkOf(k, name)?.observation?.registry ?? null) !== null;
 }
 
 /** The voting witnesses that store this cluster state. */
@@ -47,11 +47,11 @@ export function keepersOf(k: Keeper, row: Registry): readonly Voter[] {
  */
 export function writeToWitnesses(k: Keeper, turn: Turn, row: Registry): void {
   for (const link of heldWitnesses(k)) {
-    const kept = link.obs?.registry ?? null;
+    const kept = link.observation?.registry ?? null;
     if (!isIdle(link) || (kept !== null && compareRegistry(kept, row) >= 0)) continue;
     if (isEmptyWitness(k, link) && !hasMajorityWithout(k, link)) continue;
     if (isNewlyHeld(link)) observe(k, turn, link, 0);
-    else if ((link.obs?.ballot ?? 0) <= row.epoch)
+    else if ((link.observation?.ballot ?? 0) <= row.epoch)
       send(k, turn, link, { kind: 'write-witness', registry: row, ballot: 0 });
   }
 }
@@ -59,14 +59,14 @@ export function writeToWitnesses(k: Keeper, turn: Turn, row: Registry): void {
 /** True if a majority of other votes has answered since this witness was polled. No other master exists then. */
 function hasMajorityWithout(k: Keeper, witness: Link): boolean {
   const others = heldLinks(k).filter((link) => !isEmptyWitness(k, link) && !isNewlyHeld(link));
-  return others.filter((link) => wasHeldAt(link, witness.obsAt)).length >= neededVotes(k);
+  return others.filter((link) => wasHeldAt(link, witness.observedAt)).length >= neededVotes(k);
 }
 
 /** Writes this election's ballot to every held witness. Returns the names of those that already show it. */
 export function ballotWitnesses(k: Keeper, turn: Turn, epoch: number): readonly string[] {
   const shown: string[] = [];
   for (const link of heldWitnesses(k)) {
-    if (link.obs?.ballot === epoch) shown.push(link.voter);
+    if (link.observation?.ballot === epoch) shown.push(link.voter);
     else if (isIdle(link)) send(k, turn, link, { kind: 'write-witness', registry: null, ballot: epoch });
   }
   return shown;
@@ -79,7 +79,7 @@ export function witnessAhead(
 ): { readonly voter: string; readonly row: Registry } | null {
   let ahead: { readonly voter: string; readonly row: Registry } | null = null;
   for (const link of heldWitnesses(k)) {
-    const row = link.obs?.registry ?? null;
+    const row = link.observation?.registry ?? null;
     if (row !== null && compareRegistry(row, ahead?.row ?? ours) > 0) ahead = { voter: link.voter, row };
   }
   return ahead;
@@ -102,7 +102,7 @@ export function rowInForce(k: Keeper, ours: Registry): Registry {
 export function isPromiseSeen(k: Keeper): boolean {
   const { registry } = k;
   if (registry === null) return true;
-  const showsEpoch = (name: string) => linkOf(k, name)?.obs?.registry?.epoch === registry.epoch;
+  const showsEpoch = (name: string) => linkOf(k, name)?.observation?.registry?.epoch === registry.epoch;
   if (registry.syncMembers.filter(showsEpoch).length >= registry.syncNeeded) return true;
   return votersOf(k).some(({ kind, name }) => kind === 'witness' && showsEpoch(name));
 }

@@ -42,10 +42,16 @@ export function masterLink(k: Keeper): Link | undefined {
 /** The master to rejoin: another node that was seen writable in the newest epoch. */
 export function livingMaster(k: Keeper): Link | undefined {
   const link = masterLink(k);
-  if (link === undefined || link.voter === k.settings.name || link.session !== 'open' || link.obs === null)
+  if (
+    link === undefined ||
+    link.voter === k.settings.name ||
+    link.session !== 'open' ||
+    link.observation === null
+  )
     return undefined;
-  const { inRecovery, registry } = link.obs;
-  const usable = !inRecovery && registry?.epoch === k.registry?.epoch && !hasUnrecordedPromotion(link.obs);
+  const { inRecovery, registry } = link.observation;
+  const usable =
+    !inRecovery && registry?.epoch === k.registry?.epoch && !hasUnrecordedPromotion(link.observation);
   return usable ? link : undefined;
 }
 
@@ -109,7 +115,7 @@ export function matchLinks(k: Keeper, turn: Turn): void {
       const wasKnown = link.database !== null;
       link.database = voter.database;
       link.witness = witness;
-      if (isOther) link.obs = null;
+      if (isOther) link.observation = null;
       if (!own) link.conninfo = voter.conninfo;
       if (wasKnown || own) endSession(k, turn, link);
     }
@@ -208,7 +214,7 @@ export function isConnected(link: Link | undefined): boolean {
 
 /** Polls a server when the last poll is `everyMs` old. */
 export function observe(k: Keeper, turn: Turn, link: Link, everyMs: number, wait?: Awaited): void {
-  if (link.session !== 'open' || !due(k, turn, link.obsAt + everyMs)) return;
+  if (link.session !== 'open' || !due(k, turn, link.observedAt + everyMs)) return;
   if (isIdle(link)) send(k, turn, link, wait === undefined ? { kind: 'observe' } : { kind: 'observe', wait });
 }
 
@@ -220,7 +226,7 @@ export function isAwaited(k: Keeper, turn: Turn, link: Link | undefined): boolea
 
 /** Whether the session is open and its observation comes from a poll sent at or after `since`. */
 export function seenSince(link: Link, since: number): boolean {
-  return link.session === 'open' && link.obs !== null && link.obsAt >= since;
+  return link.session === 'open' && link.observation !== null && link.observedAt >= since;
 }
 
 /**
@@ -291,14 +297,14 @@ function noteFailure(k: Keeper, turn: Turn, link: Link, failure: LinkFailure): v
   note(k, turn, 'cannot-connect', { voter: link.voter, detail: link.detail });
 }
 
-function leaveForeign(k: Keeper, turn: Turn, link: Link, obs: Observation): void {
-  const { code, details } = foreignReason(link.voter, link.witness !== null, obs);
+function leaveForeign(k: Keeper, turn: Turn, link: Link, observation: Observation): void {
+  const { code, details } = foreignReason(link.voter, link.witness !== null, observation);
   const said = JSON.stringify(details);
   if (link.saidForeign !== said) note(k, turn, code, details);
   link.saidForeign = said;
   endSession(k, turn, link);
   link.failure = 'foreign';
-  link.obs = null;
+  link.observation = null;
   link.retryAt = k.now + retryPauseMs(k, link);
 }
 
@@ -310,7 +316,7 @@ export function ingestLink(k: Keeper, turn: Turn, event: KeeperEvent): Arrived |
   if (link === undefined) return null;
   if (event.kind === 'session-opened') {
     if (event.attempt !== link.attempt) return null;
-    const wasLost = link.failure !== null && link.obs !== null;
+    const wasLost = link.failure !== null && link.observation !== null;
     // The first attempt after the cut succeeded, so the server was not down. Another worker may have held its
     // vote in between.
     if (link.failedAt === link.cutAt) link.lastHeldAt = Number.NEGATIVE_INFINITY;
@@ -323,7 +329,7 @@ export function ingestLink(k: Keeper, turn: Turn, event: KeeperEvent): Arrived |
     link.failure = null;
     link.saidFailure = null;
     link.startingSince = null;
-    link.obsAt = Number.NEGATIVE_INFINITY;
+    link.observedAt = Number.NEGATIVE_INFINITY;
     signOfLife(link, link.openingSince);
     if (wasLost && link.voter !== k.settings.name) note(k, turn, 'node-back', { voter: link.voter });
     return null;
@@ -346,13 +352,13 @@ export function ingestLink(k: Keeper, turn: Turn, event: KeeperEvent): Arrived |
       return null;
     }
     link.saidForeign = null;
-    link.obs = observation;
+    link.observation = observation;
     // Forget this worker's ballot if it is gone, or may have been gone during a gap in the polls. If that
     // epoch shows up again, it belongs to another candidate.
-    const isAfterGap = k.now - link.obsDoneAt > 0.6 * k.settings.leaseTtlMs;
+    const isAfterGap = k.now - link.observationDoneAt > 0.6 * k.settings.leaseTtlMs;
     if (observation.ballot !== link.foughtFor || isAfterGap) link.foughtFor = 0;
-    link.obsAt = sentAt;
-    link.obsDoneAt = k.now;
+    link.observedAt = sentAt;
+    link.observationDoneAt = k.now;
     // A replica joins a drill only by replaying it.
     const isApart = isDrill(observation.registry) && !isDrill(k.registry) && link !== k.own;
     if (observation.registry !== null && !isApart) adopt(k, observation.registry);
@@ -362,7 +368,7 @@ export function ingestLink(k: Keeper, turn: Turn, event: KeeperEvent): Arrived |
   // set-names is answered only once the session shows the new value. Update the older observation, or the
   // value would be set again and again.
   const names = command.kind === 'set-names' && event.answer.kind !== 'busy' ? command.names : null;
-  if (names !== null && link.obs !== null) link.obs = { ...link.obs, names };
+  if (names !== null && link.observation !== null) link.observation = { ...link.observation, names };
   if (event.answer.kind === 'written') adopt(k, event.answer.registry);
   return { voter: event.voter, command, sentAt, answer: event.answer };
 }

@@ -20,5 +20,5 @@ export function ingestOwnRow(k: Keeper, { voter, command, answer }: Arrived): vo
 
 export function trustsLocalClusterState({ own, rowInDoubt }: Keeper): boolean {
   if (own.vote === null || !seenSince(own, own.vote.grantedAt)) return false;
-  return !(rowInDoubt && own.obs?.isRemembered === true);
+  return !(rowInDoubt && own.observation?.isRemembered === true);
 }

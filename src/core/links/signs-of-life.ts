@@ -8,21 +8,22 @@ import type { Keeper, Link } from '../model/state.js';
 import { compareRegistry, type Observation, type Registry } from '../model/types.js';
 
 /** Records an observation that shows the master writable in the newest epoch. */
-export function noteMaster(k: Keeper, { voter, obsAt }: Link, obs: Observation): void {
+export function noteMaster(k: Keeper, { voter, observedAt }: Link, observation: Observation): void {
   const { registry } = k;
-  if (registry?.master !== voter || obs.inRecovery || obs.registry?.epoch !== registry.epoch) return;
+  if (registry?.master !== voter || observation.inRecovery || observation.registry?.epoch !== registry.epoch)
+    return;
   k.seenMasterEpoch = registry.epoch;
-  k.seenMasterAt = obsAt;
+  k.seenMasterAt = observedAt;
   k.brokenElections = 0;
 }
 
 /** Records the last contact of the master's worker with this voter, if it has a session there. */
-export function followTrace(k: Keeper, link: Link, obs: Observation): void {
+export function followTrace(k: Keeper, link: Link, observation: Observation): void {
   const master = k.registry?.master ?? null;
   link.trace = null;
   if (master === null || master === link.voter || master === k.settings.name) return;
-  const saidAt = link.obsAt - silenceMs(obs, master);
-  link.trace = { master, saidAt, seenAt: link.obsAt };
+  const saidAt = link.observedAt - silenceMs(observation, master);
+  link.trace = { master, saidAt, seenAt: link.observedAt };
   k.seenByPeerAt = Math.max(k.seenByPeerAt, saidAt);
 }
 
@@ -30,10 +31,14 @@ export function followTrace(k: Keeper, link: Link, obs: Observation): void {
  * What the last poll of a lost session showed, for pgkeeper.history. The old master may never report why it
  * was lost. A working master renews its own vote after a third of lease_ttl.
  */
-export function lastSeenOf(k: Keeper, { voter, obs, obsAt }: Link): Readonly<Record<string, boolean>> {
+export function lastSeenOf(
+  k: Keeper,
+  { voter, observation, observedAt }: Link,
+): Readonly<Record<string, boolean>> {
   if (voter !== k.registry?.master) return {};
-  if (obs === null || obs.inRecovery || !Number.isFinite(obsAt)) return { writable: false };
-  return { writable: true, workerSilent: silenceMs(obs, voter) > 0.45 * k.settings.leaseTtlMs };
+  if (observation === null || observation.inRecovery || !Number.isFinite(observedAt))
+    return { writable: false };
+  return { writable: true, workerSilent: silenceMs(observation, voter) > 0.45 * k.settings.leaseTtlMs };
 }
 
 /** The shortest silence among that worker's sessions, by the voter's wall clock. Infinity = it has none. */

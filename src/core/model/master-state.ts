@@ -25,7 +25,7 @@ export interface Master {
    * The inputs of the last turn that found nothing to change in the synchronous set. While they stay the same,
    * the set is not planned again.
    */
-  atRest: { readonly obs: Observation; readonly registry: Registry; readonly wish: Wish } | null;
+  atRest: { readonly observation: Observation; readonly registry: Registry; readonly wish: Wish } | null;
   /** The version of the cluster state that is known to be on a majority. */
   establishedVersion: number;
   /** A standby that has flushed up to here has that version. */

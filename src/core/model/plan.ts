@@ -54,7 +54,7 @@ export function isHandedTo(registry: Registry | null, name: string): boolean {
 export function comesBackFenced({ registry, settings, own }: Keeper): boolean | null {
   const node = plannedFor(registry, settings.name);
   if (node === undefined || node.maintenance === true) return false;
-  const priority = node.priority ?? own.obs?.priority;
+  const priority = node.priority ?? own.observation?.priority;
   return priority === undefined ? null : priority > 0;
 }
 
@@ -84,7 +84,7 @@ export function isPauseEstablished(k: Keeper, needed: number): boolean {
   // It is enough that this master saw it flushed: an election considers all WAL flushed on its voters.
   if (role.kind === 'master' && role.establishedVersion >= pausedAt.version) return true;
   const shown = k.registry.voters.filter(({ name }) => {
-    const row = k.links.get(name)?.obs?.registry;
+    const row = k.links.get(name)?.observation?.registry;
     return (
       row !== null && row !== undefined && row.epoch === pausedAt.epoch && row.version >= pausedAt.version
     );

@@ -96,10 +96,10 @@ export interface Link {
   foughtFor: number;
   /** When try-vote was last refused. */
   refusedAt: number;
-  obs: Observation | null;
-  /** When the observation in `obs` was asked for, and when it arrived. */
-  obsAt: number;
-  obsDoneAt: number;
+  observation: Observation | null;
+  /** When the observation in `observation` was asked for, and when it arrived. */
+  observedAt: number;
+  observationDoneAt: number;
   /**
    * The last contact of the master's worker with that voter (`saidAt`; -Infinity = it has no session), and
    * when the poll that showed it was sent (`seenAt`).

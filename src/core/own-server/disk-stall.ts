@@ -56,6 +56,8 @@ function whyNotReplaced(k: Keeper): string | null {
  */
 function isRunningMaster(k: Keeper, registry: Registry): boolean {
   return (
-    k.role.kind !== 'rejoining' && registry.master === k.settings.name && ownLink(k).obs?.inRecovery === false
+    k.role.kind !== 'rejoining' &&
+    registry.master === k.settings.name &&
+    ownLink(k).observation?.inRecovery === false
   );
 }

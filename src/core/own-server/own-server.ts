@@ -244,8 +244,12 @@ function decideStopped(k: Keeper, turn: Turn, role: Down): void {
  * (I21).
  */
 function mayHaveLed(k: Keeper): boolean {
-  const { obs } = ownLink(k);
-  return k.registry?.master === k.settings.name && obs !== null && (!obs.inRecovery || isAskedToPromote(obs));
+  const { observation } = ownLink(k);
+  return (
+    k.registry?.master === k.settings.name &&
+    observation !== null &&
+    (!observation.inRecovery || isAskedToPromote(observation))
+  );
 }
 
 export function ingestDown(k: Keeper, turn: Turn, role: Down, event: KeeperEvent): void {
@@ -267,7 +271,7 @@ export function ingestDown(k: Keeper, turn: Turn, role: Down, event: KeeperEvent
       releaseVotes(k, turn);
       // The server is certainly dead, even if the socket has not reported that yet.
       endSession(k, turn, ownLink(k));
-      ownLink(k).obs = null;
+      ownLink(k).observation = null;
       role.server = 'retired';
       role.retryAt = k.now + (role.restartPauseMs ?? restartPauseMs);
       return;

@@ -25,7 +25,7 @@ export function growingPauseMs(tries: number): number {
 export function restartPolling(k: Keeper): void {
   const link = ownLink(k);
   link.failure = null;
-  link.obs = null;
+  link.observation = null;
   if (link.session === 'none') link.retryAt = k.now;
   k.role = { kind: 'starting', asStandby: true };
 }
@@ -34,7 +34,7 @@ export function restartPolling(k: Keeper): void {
 export function enterRejoin(k: Keeper, turn: Turn, source: Link, mode: RejoinMode, why: string): void {
   const master = voterNamed(k, source.voter);
   const self = serverNamed(k, k.settings.name);
-  const ours = ownLink(k).obs;
+  const ours = ownLink(k).observation;
   if (master === undefined || self === undefined) return;
   // Keep a ballot above the master's epoch: it records an election in which this node took part.
   const ballot = Math.max(k.registry?.epoch ?? 0, ours === null ? 0 : ours.ballot);
@@ -43,7 +43,7 @@ export function enterRejoin(k: Keeper, turn: Turn, source: Link, mode: RejoinMod
     ours?.primaryConninfo ?? '',
     master,
     ballotText(ballot),
-    source.obs?.primaryConninfo ?? '',
+    source.observation?.primaryConninfo ?? '',
   );
   // A standby that only lacks WAL has intact data, and the master may die before the copy is complete. So
   // those data may be deleted first only if another standby streams.
@@ -99,8 +99,8 @@ export function ingestRebuild(k: Keeper, turn: Turn, rebuild: Rebuild): void {
   if (mayRebuild(k, rebuild)) beginRejoin(k, turn, rebuild, 'an operator has requested a fresh copy');
 }
 
-function hasOtherStandby(k: Keeper, { obs }: Link): boolean {
-  return (obs?.replication ?? []).some(
+function hasOtherStandby(k: Keeper, { observation }: Link): boolean {
+  return (observation?.replication ?? []).some(
     (row) => isOnThisHistory(row) && row.name !== k.settings.name && voterNamed(k, row.name)?.kind === 'node',
   );
 }

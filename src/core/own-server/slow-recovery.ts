@@ -31,9 +31,10 @@ function whyNotReplaced(k: Keeper): string | null {
   if (isLeftAlone(k)) return 'the cluster is paused';
   if (registry === null || registry.syncNeeded === 0)
     return 'commits did not wait for a standby, so a failover could lose some';
-  const ready = otherVoters(k).filter(({ obs }) => isSettled(obs) || obs.waitsForWal);
-  const canStand = ({ voter, obs }: PolledVoter): boolean =>
-    objectionTo(voter, obs, registry) === null && obs.workers.some(({ name }) => mayBeOf(name, voter.name));
+  const ready = otherVoters(k).filter(({ observation }) => isSettled(observation) || observation.waitsForWal);
+  const canStand = ({ voter, observation }: PolledVoter): boolean =>
+    objectionTo(voter, observation, registry) === null &&
+    observation.workers.some(({ name }) => mayBeOf(name, voter.name));
   return hasSuccessor(k, registry, ready) && ready.some(canStand)
     ? null
     : 'no standby could take over safely';

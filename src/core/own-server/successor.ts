@@ -8,15 +8,15 @@ import type { Observation, Registry, Voter } from '../model/types.js';
 
 export interface PolledVoter {
   readonly voter: Voter;
-  readonly obs: Observation;
+  readonly observation: Observation;
 }
 
 /** The other voters that answer, each with its last poll. */
 export function otherVoters(k: Keeper): readonly PolledVoter[] {
   return votersOf(k).flatMap((voter) => {
     const link = linkOf(k, voter.name);
-    const obs = link?.session === 'open' && link !== ownLink(k) ? link.obs : null;
-    return obs === null ? [] : [{ voter, obs }];
+    const observation = link?.session === 'open' && link !== ownLink(k) ? link.observation : null;
+    return observation === null ? [] : [{ voter, observation }];
   });
 }
 
@@ -25,6 +25,6 @@ export function hasSuccessor(k: Keeper, registry: Registry, others = otherVoters
   return (
     others.length >= neededVotes(k) &&
     restriction(registry, new Set(others.map(({ voter }) => voter.name)), false).satisfied &&
-    others.some(({ voter, obs }) => objectionTo(voter, obs, registry) === null)
+    others.some(({ voter, observation }) => objectionTo(voter, observation, registry) === null)
   );
 }

@@ -102,9 +102,9 @@ function whyNotReplaced(k: Keeper, { hasWorked, passesSince }: Usability, fault:
   const better = [...passesSince].filter(([, since]) => fault.seenAt >= since + repairMs);
   if (better.length === 0) return 'no standby is better off';
   const { registry } = k;
-  const { obs } = ownLink(k);
-  if (registry === null || obs === null || !hasSuccessor(k, registry))
+  const { observation } = ownLink(k);
+  if (registry === null || observation === null || !hasSuccessor(k, registry))
     return 'no standby could take over safely';
-  const problems = better.map(([name]) => problemOf(k, registry, obs, name));
+  const problems = better.map(([name]) => problemOf(k, registry, observation, name));
   return problems.includes(null) ? null : problems.join('; ');
 }

@@ -35,21 +35,27 @@ export function takeAsWish(k: Keeper, turn: Turn, m: Master, { names }: Observat
  * worker normally sets the value once that state is established, which may never happen. But a candidate that
  * has read the state already relies on its promise, and waits for no lease. True until the hold is back.
  */
-export function holdAgain(k: Keeper, turn: Turn, m: Master, obs: Observation, registry: Registry): boolean {
+export function holdAgain(
+  k: Keeper,
+  turn: Turn,
+  m: Master,
+  observation: Observation,
+  registry: Registry,
+): boolean {
   // A running change knows first that its cluster state is established. The value that it sets may show later
   // than the command's answer, and must not be taken for an operator's.
   const isEstablished = m.establishedVersion === registry.version || m.change?.phase === 'apply';
-  if (isEstablished && obs.names === k.safeNames) return false;
-  const isEnough = asksEnough(obs, registry.syncNeeded, registry.syncMembers);
-  if (isEnough && (isEstablished || !asksLess(k, obs))) {
-    if (isEstablished || k.safeNames === null) k.safeNames = obs.names;
+  if (isEstablished && observation.names === k.safeNames) return false;
+  const isEnough = asksEnough(observation, registry.syncNeeded, registry.syncMembers);
+  if (isEnough && (isEstablished || !asksLess(k, observation))) {
+    if (isEstablished || k.safeNames === null) k.safeNames = observation.names;
     return false;
   }
   if (isEstablished || !m.filesWork) return false;
   const isMereDoubt = k.safeNames === null && !meetsSync(k);
   // A non-empty value that no cluster state records would be lost if the commit hold replaced it.
-  if (isMereDoubt && (obs.names !== '' || !due(k, turn, m.since + benefitOfDoubtMs))) return false;
-  takeAsWish(k, turn, m, obs);
+  if (isMereDoubt && (observation.names !== '' || !due(k, turn, m.since + benefitOfDoubtMs))) return false;
+  takeAsWish(k, turn, m, observation);
   send(k, turn, ownLink(k), { kind: 'set-names', names: holdNames });
   return true;
 }
@@ -58,12 +64,12 @@ export function holdAgain(k: Keeper, turn: Turn, m: Master, obs: Observation, re
  * True if the setting asks for less than the last safe value, which satisfied all earlier cluster states. The
  * pending cluster state may promise less than those, and a majority still goes by them.
  */
-function asksLess(k: Keeper, obs: Observation): boolean {
-  if (k.safeNames === null) return breaksRowOfVoter(k, obs);
-  if (obs.names === k.safeNames) return false;
+function asksLess(k: Keeper, observation: Observation): boolean {
+  if (k.safeNames === null) return breaksRowOfVoter(k, observation);
+  if (observation.names === k.safeNames) return false;
   const before = parseStandbyNames(k.safeNames);
   if (before.kind !== 'parsed' || !mayKeepPromise(k, before.value.names)) return false;
-  return !asksEnough(obs, before.value.needed, before.value.names);
+  return !asksEnough(observation, before.value.needed, before.value.names);
 }
 
 /** Judged by the value alone, because the cluster state behind it may not show on any held voter. */
@@ -74,8 +80,8 @@ function mayKeepPromise(k: Keeper, names: readonly string[]): boolean {
 /**
  * Checks a value that this worker found. An operator may have set it while the worker or the server was down.
  */
-function breaksRowOfVoter(k: Keeper, obs: Observation): boolean {
-  const polls = heldVoters(k).flatMap(({ name }) => linkOf(k, name)?.obs ?? []);
+function breaksRowOfVoter(k: Keeper, observation: Observation): boolean {
+  const polls = heldVoters(k).flatMap(({ name }) => linkOf(k, name)?.observation ?? []);
   const ofEpoch = polls
     .flatMap(({ registry }) => registry ?? [])
     .filter((row) => row.epoch === k.registry?.epoch);
@@ -85,8 +91,8 @@ function breaksRowOfVoter(k: Keeper, obs: Observation): boolean {
   // commit hold keeps the promise of an earlier epoch (I8).
   const isUnknown =
     polls.length < votersOf(k).length || polls.some((poll) => !isLast(poll.registry) && !isSettled(poll));
-  if (isUnknown || (ofEpoch.length < neededVotes(k) && meetsSync(k))) return obs.names !== holdNames;
-  return ofEpoch.some((row) => !asksEnough(obs, row.syncNeeded, row.syncMembers));
+  if (isUnknown || (ofEpoch.length < neededVotes(k) && meetsSync(k))) return observation.names !== holdNames;
+  return ofEpoch.some((row) => !asksEnough(observation, row.syncNeeded, row.syncMembers));
 }
 
 /** I10: C is a subset of R, and k_r <= k_c. */

@@ -16,14 +16,14 @@ import type { Observation } from '../model/types.js';
  * configured like this server.
  */
 export function mayHaveMissedBranch(k: Keeper, name: string): boolean {
-  const theirs = linkOf(k, name)?.obs;
-  if ((theirs ?? ownLink(k).obs)?.readsArchive !== true) return false;
+  const theirs = linkOf(k, name)?.observation;
+  if ((theirs ?? ownLink(k).observation)?.readsArchive !== true) return false;
   return theirs?.registry?.promotionId !== k.registry?.promotionId;
 }
 
 /** Polls the archive readers that stream from here until they show this master's promotion. */
 export function watchArchiveReaders(k: Keeper, turn: Turn, everyMs: number): void {
-  for (const { name } of ownLink(k).obs?.replication ?? []) {
+  for (const { name } of ownLink(k).observation?.replication ?? []) {
     const link = linkOf(k, name);
     if (link !== undefined && mayHaveMissedBranch(k, name)) observe(k, turn, link, everyMs);
   }
@@ -33,6 +33,11 @@ export function watchArchiveReaders(k: Keeper, turn: Turn, everyMs: number): voi
  * True if the standby has WAL of a timeline whose cluster state it has not replayed, and nothing holds up its
  * replay. If that lasts, the standby has missed the fork.
  */
-export function mayNeverSettle(obs: Observation): boolean {
-  return obs.readsArchive && obs.readToEnd && !obs.replayHeldUp && hasUnrecordedPromotion(obs);
+export function mayNeverSettle(observation: Observation): boolean {
+  return (
+    observation.readsArchive &&
+    observation.readToEnd &&
+    !observation.replayHeldUp &&
+    hasUnrecordedPromotion(observation)
+  );
 }

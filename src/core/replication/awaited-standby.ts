@@ -29,7 +29,7 @@ export function trackAwaitedStandby(k: Keeper, turn: Turn): void {
   if (k.awaitedStandby === null) return;
   const { name, until } = k.awaitedStandby;
   const staysDown =
-    isInMaintenance(k.registry, name) || k.own.obs?.stopping?.some((one) => mayBeOf(one, name));
+    isInMaintenance(k.registry, name) || k.own.observation?.stopping?.some((one) => mayBeOf(one, name));
   if (staysDown === true || due(k, turn, until)) k.awaitedStandby = null;
 }
 

@@ -22,11 +22,11 @@ export function isConfirmed(k: Keeper, turn: Turn, row: Confirmation): boolean {
   for (const link of heldLinks(k)) {
     // A vote that was lost and regained may have served an election in between. The voter's ballot shows
     // that.
-    if (link.vote === null || link.obsDoneAt <= link.vote.grantedAt) observe(k, turn, link, 0);
+    if (link.vote === null || link.observationDoneAt <= link.vote.grantedAt) observe(k, turn, link, 0);
     else if (!wasHeldAt(link, row.flushedAt)) send(k, turn, link, { kind: 'renew' });
     // Without an observation, the master has just changed that voter. It never does so while a ballot is in
     // doubt.
-    else if (link.obs === null || !isOutvoted(k, link.obs)) answered += 1;
+    else if (link.observation === null || !isOutvoted(k, link.observation)) answered += 1;
   }
   return answered >= neededVotes(k);
 }

@@ -14,7 +14,7 @@ import { hasFlushed } from '../model/types.js';
 
 /** Judged by the node's last observation. True for a node that was never polled. */
 export function isOnEarlierTimeline(k: Keeper, name: string): boolean {
-  return (linkOf(k, name)?.obs?.timeline ?? 0) < (ownLink(k).obs?.timeline ?? 0);
+  return (linkOf(k, name)?.observation?.timeline ?? 0) < (ownLink(k).observation?.timeline ?? 0);
 }
 
 /**
@@ -23,8 +23,8 @@ export function isOnEarlierTimeline(k: Keeper, name: string): boolean {
  * positions.
  */
 export function isKnownToFollow(k: Keeper, name: string): boolean {
-  const received = linkOf(k, name)?.obs?.received;
-  const rows = ownLink(k).obs?.replication ?? [];
+  const received = linkOf(k, name)?.observation?.received;
+  const rows = ownLink(k).observation?.replication ?? [];
   return received !== undefined && rows.some((row) => row.name === name && hasFlushed(row, received));
 }
 
@@ -36,6 +36,6 @@ export function mayConfirmFalsely(k: Keeper, name: string): boolean {
   const { registry } = k;
   if (registry === null || registry.syncWished === 0 || !isOnEarlierTimeline(k, name)) return false;
   if (registry.syncNeeded > 0 && registry.syncMembers.includes(name)) return true;
-  const inForce = parseStandbyNames(ownLink(k).obs?.names ?? '');
+  const inForce = parseStandbyNames(ownLink(k).observation?.names ?? '');
   return inForce.kind === 'parsed' && inForce.value.names.some((one) => isSameName(one, name));
 }

@@ -37,7 +37,7 @@ export function unableTimeoutMs({ registry }: Keeper): number {
 
 /** Names of the nodes that have flushed `lsn`, this master included. */
 export function flushedBy(k: Keeper, lsn: Lsn): ReadonlySet<string> {
-  const rows = (ownLink(k).obs?.replication ?? []).filter((row) => hasFlushed(row, lsn));
+  const rows = (ownLink(k).observation?.replication ?? []).filter((row) => hasFlushed(row, lsn));
   const names = rows.map(({ name }) => name).filter((name) => !mayHaveMissedBranch(k, name));
   return new Set([k.settings.name, ...names]);
 }
@@ -54,7 +54,7 @@ export function isServed({ replication }: Observation, name: string): boolean {
  */
 export function hadItsTime(k: Keeper, lsn: Lsn, since: number, timeoutMs: number): boolean {
   const nodes = new Set(votersOf(k).map(({ name }) => name));
-  const rows = (ownLink(k).obs?.replication ?? []).filter(({ name }) => nodes.has(name));
+  const rows = (ownLink(k).observation?.replication ?? []).filter(({ name }) => nodes.has(name));
   return rows.every((row) => row.state !== 'streaming' || hasFlushed(row, lsn)) || k.now - since >= timeoutMs;
 }
 
@@ -77,7 +77,7 @@ export function namesStreaming(k: Keeper): Set<string> {
       link !== undefined && link.session !== 'open' && k.now - link.lastAlive >= failoverTimeMs(k.settings)
     );
   };
-  const follow = (ownLink(k).obs?.replication ?? []).filter(isOnThisHistory);
+  const follow = (ownLink(k).observation?.replication ?? []).filter(isOnThisHistory);
   return new Set(follow.map(({ name }) => name).filter((name) => !isSilent(name)));
 }
 
@@ -98,11 +98,15 @@ export function canEstablish(k: Keeper): boolean {
  */
 export function waitsOnDeadStreams(k: Keeper): boolean {
   const self = voterNamed(k, k.settings.name);
-  const local = ownLink(k).obs;
+  const local = ownLink(k).observation;
   if (self === undefined || local === null || canEstablish(k)) return false;
   return heldVoters(k).some(({ name }) => {
-    const obs = linkOf(k, name)?.obs;
-    return !!obs && streamsFrom(obs, self) && !local.replication.some((sender) => sender.name === name);
+    const observation = linkOf(k, name)?.observation;
+    return (
+      !!observation &&
+      streamsFrom(observation, self) &&
+      !local.replication.some((sender) => sender.name === name)
+    );
   });
 }
 
@@ -111,16 +115,16 @@ export function waitsOnDeadStreams(k: Keeper): boolean {
  * vote for the rejoin, so waiting with the votes gains nothing. `following`: the nodes that were seen to stream.
  */
 export function needsRejoinFirst(k: Keeper, following: ReadonlySet<string>): boolean {
-  const local = ownLink(k).obs;
+  const local = ownLink(k).observation;
   const needsRejoin = ({ name }: Voter): boolean => {
-    const obs = linkOf(k, name)?.obs;
-    return !!obs && local !== null && !following.has(name) && mustBeRemade(obs, local);
+    const observation = linkOf(k, name)?.observation;
+    return !!observation && local !== null && !following.has(name) && mustBeRemade(observation, local);
   };
   const answering = votersOf(k).filter(({ name }) => linkOf(k, name)?.session === 'open');
   const able = answering.filter((voter) => !needsRejoin(voter));
   const willRejoin = ({ name }: Voter): boolean =>
     !isInMaintenance(k.registry, name) &&
-    (linkOf(k, name)?.obs?.workers ?? []).some((worker) => mayBeOf(worker.name, name));
+    (linkOf(k, name)?.observation?.workers ?? []).some((worker) => mayBeOf(worker.name, name));
   return able.length < neededVotes(k) && heldVoters(k).filter(needsRejoin).some(willRejoin);
 }
 
@@ -129,25 +133,28 @@ export function needsRejoinFirst(k: Keeper, following: ReadonlySet<string>): boo
  */
 export function isEstablished(k: Keeper, lsn: Lsn, since: number, row: Registry): boolean {
   const link = ownLink(k);
-  if (link.obs === null || link.obsAt < since) return false;
+  if (link.observation === null || link.observedAt < since) return false;
   const flushed = flushedBy(k, lsn);
   const nodes = votersOf(k).filter((voter) => voter.kind === 'node' && flushed.has(voter.name));
   return nodes.length + keepersOf(k, row).length >= neededVotes(k);
 }
 
 /** Tracks each version of the local cluster state from pending to established. */
-export function trackEstablished(k: Keeper, turn: Turn, m: Master, obs: Observation): void {
+export function trackEstablished(k: Keeper, turn: Turn, m: Master, observation: Observation): void {
   const own = ownLink(k);
-  const version = obs.registry?.version ?? -1;
+  const version = observation.registry?.version ?? -1;
   if (version !== m.establishedVersion && m.pending?.version !== version) {
-    m.pending = { version, lsn: obs.received, since: own.obsDoneAt, flushedAt: null };
+    m.pending = { version, lsn: observation.received, since: own.observationDoneAt, flushedAt: null };
   }
   if (m.pending === null) return;
-  if (obs.registry !== null && isEstablished(k, m.pending.lsn, m.pending.since, obs.registry)) {
+  if (
+    observation.registry !== null &&
+    isEstablished(k, m.pending.lsn, m.pending.since, observation.registry)
+  ) {
     if (!isConfirmed(k, turn, m.pending)) return;
     m.establishedVersion = m.pending.version;
     m.establishedLsn = m.pending.lsn;
-    m.establishedVoters = JSON.stringify(obs.registry.voters);
+    m.establishedVoters = JSON.stringify(observation.registry.voters);
     m.pending = null;
     return;
   }

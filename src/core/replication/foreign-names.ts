@@ -12,24 +12,30 @@ import { replicaNamed } from '../model/replicas.js';
 import type { Keeper } from '../model/state.js';
 import { failoverTimeMs, isStrict, type Observation } from '../model/types.js';
 
-export function reconcileForeignNames(k: Keeper, turn: Turn, m: Master, obs: Observation): void {
+export function reconcileForeignNames(k: Keeper, turn: Turn, m: Master, observation: Observation): void {
   const own = ownLink(k);
   const { wishText, filesWork } = m;
   // An empty value was set by this worker if the desired standbys do not stream.
-  m.appliedNames = obs.names === '' && m.unservedSince !== null ? '' : null;
+  m.appliedNames = observation.names === '' && m.unservedSince !== null ? '' : null;
   // Any other value was just set by an operator, and is read next.
-  if (wishText === null || !filesWork || !isIdle(own) || (obs.names !== '' && obs.names !== wishText)) return;
+  if (
+    wishText === null ||
+    !filesWork ||
+    !isIdle(own) ||
+    (observation.names !== '' && observation.names !== wishText)
+  )
+    return;
   const parsed = parseStandbyNames(wishText);
   if (parsed.kind !== 'parsed' || parsed.value.names.length === 0) return;
-  const isServed = isStrict(k.settings) || streamsEnough(k, parsed.value, obs);
+  const isServed = isStrict(k.settings) || streamsEnough(k, parsed.value, observation);
   m.unservedSince = isServed ? null : (m.unservedSince ?? k.now);
-  if (isServed !== (obs.names === '')) return;
+  if (isServed !== (observation.names === '')) return;
   if (m.unservedSince !== null && !due(k, turn, m.unservedSince + failoverTimeMs(k.settings))) return;
   // The value may be the worker's, naming a node that was removed. Until the cluster state that ends sync is
   // established, a candidate may be elected by the previous one (I16).
   if (!isServed && m.establishedVersion !== k.registry?.version) return;
   if (send(k, turn, own, { kind: 'set-names', names: isServed ? alteredNames(m) : '' }))
-    own.obsAt = Number.NEGATIVE_INFINITY;
+    own.observedAt = Number.NEGATIVE_INFINITY;
 }
 
 /** A replica does not count, even if `*` matches it: commits never wait for one. */

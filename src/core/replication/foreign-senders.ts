@@ -34,7 +34,7 @@ export function ingestSenders(k: Keeper, turn: Turn, m: Master, { voter, sentAt,
   for (const name of m.disputed) endDispute(k, turn, m, name);
   findSecondSenders(k, turn, m);
   if (m.disputed.size > 0 || [...m.senders.values()].some(({ isForeign }) => isForeign))
-    link.obs = { ...answer.observation, replication: trustedEntries(k, m, answer.observation) };
+    link.observation = { ...answer.observation, replication: trustedEntries(k, m, answer.observation) };
 }
 
 /** A node that is being replaced is not judged, because its successor streams under the same name. */
@@ -50,9 +50,9 @@ function nodeOf(k: Keeper, { name, slot }: ReplicationRow): string | undefined {
 }
 
 /** A sender that reports no position is left out, because it confirms nothing. */
-function listSenders(k: Keeper, m: Master, obs: Observation, sentAt: number): void {
+function listSenders(k: Keeper, m: Master, observation: Observation, sentAt: number): void {
   const listed = new Map<number, Sender>();
-  for (const entry of obs.replication) {
+  for (const entry of observation.replication) {
     const { pid, flushLsn } = entry;
     if (pid === undefined || flushLsn === null) continue;
     const known = m.senders.get(pid);
@@ -83,8 +83,15 @@ function listSenders(k: Keeper, m: Master, obs: Observation, sentAt: number): vo
 }
 
 /** Compares the senders with a poll of their node. Only a poll that began after they were listed is evidence. */
-function checkSenders(k: Keeper, turn: Turn, m: Master, link: Link, obs: Observation, sentAt: number): void {
-  const receives = obs.walReceiver !== null;
+function checkSenders(
+  k: Keeper,
+  turn: Turn,
+  m: Master,
+  link: Link,
+  observation: Observation,
+  sentAt: number,
+): void {
+  const receives = observation.walReceiver !== null;
   for (const sender of m.senders.values()) {
     if (sender.node !== link.voter || sentAt < sender.listedAt) continue;
     // Another server may answer in a new session, and the sender may be its own.
@@ -97,10 +104,10 @@ function checkSenders(k: Keeper, turn: Turn, m: Master, link: Link, obs: Observa
     const { unchecked } = sender;
     if (unchecked !== null && sentAt < unchecked.before) continue;
     sender.unchecked = null;
-    const lacksWal = unchecked !== null && obs.received < unchecked.lsn;
+    const lacksWal = unchecked !== null && observation.received < unchecked.lsn;
     sender.isVerified = receives && !lacksWal;
     // A server shows less WAL after a restart, and while it switches to a new timeline.
-    const isComparable = !receives || obs.timeline === ownLink(k).obs?.timeline;
+    const isComparable = !receives || observation.timeline === ownLink(k).observation?.timeline;
     if (!lacksWal || !isComparable || unchecked.after < link.openedAt) continue;
     sender.isForeign = true;
     if (hasNodesName(sender)) dispute(k, turn, m, sender.node);
@@ -143,14 +150,16 @@ function endDispute(k: Keeper, turn: Turn, m: Master, node: string): void {
 }
 
 /** Leaves out foreign senders. A disputed node has flushed only what its own server shows. */
-function trustedEntries(k: Keeper, m: Master, obs: Observation): readonly ReplicationRow[] {
-  return obs.replication.flatMap((entry) => {
+function trustedEntries(k: Keeper, m: Master, observation: Observation): readonly ReplicationRow[] {
+  return observation.replication.flatMap((entry) => {
     const sender = entry.pid === undefined ? undefined : m.senders.get(entry.pid);
     if (sender?.isForeign === true) return [];
     if (sender === undefined || entry.flushLsn === null || !m.disputed.has(sender.node)) return [entry];
     const link = linkOf(k, sender.node);
-    if (link?.session !== 'open' || !link.obs?.walReceiver) return [];
-    return [link.obs.received < entry.flushLsn ? { ...entry, flushLsn: link.obs.received } : entry];
+    if (link?.session !== 'open' || !link.observation?.walReceiver) return [];
+    return [
+      link.observation.received < entry.flushLsn ? { ...entry, flushLsn: link.observation.received } : entry,
+    ];
   });
 }
 
@@ -160,7 +169,8 @@ export function decideSenders(k: Keeper, turn: Turn, m: Master): void {
     const link = linkOf(k, sender.node);
     if (link === undefined) continue;
     if (sender.isForeign && keepsNodeOut(k, sender, link)) endSender(k, turn, pid, sender, link);
-    else if (link.obsAt < sender.listedAt && link.obs?.walReceiver === null) observe(k, turn, link, 0);
+    else if (link.observedAt < sender.listedAt && link.observation?.walReceiver === null)
+      observe(k, turn, link, 0);
     const isStalled = k.now - (m.streamingAt.get(sender.node) ?? k.now) >= failoverTimeMs(k.settings);
     if (isStalled || m.disputed.has(sender.node)) observe(k, turn, link, doubtfulPollMs);
   }
@@ -169,21 +179,22 @@ export function decideSenders(k: Keeper, turn: Turn, m: Master): void {
 /** False during a switchover, and while this server or the master is being stopped. Both need the last WAL sent. */
 export function mayEndStreams({ registry, settings, links }: Keeper): boolean {
   const ends = [settings.name, registry?.master ?? ''];
-  const stopping = ends.flatMap((name) => links.get(name)?.obs?.stopping ?? []);
+  const stopping = ends.flatMap((name) => links.get(name)?.observation?.stopping ?? []);
   const isStopping = stopping.some((shown) => ends.some((name) => mayBeOf(shown, name)));
   return openRequest(registry) === null && !isStopping;
 }
 
 /** True if the sender holds the slot through which the node tries to stream, and the node may stream from here. */
 function keepsNodeOut(k: Keeper, { entry }: Sender, link: Link): boolean {
-  const { obs } = link;
-  const local = ownLink(k).obs;
+  const { observation } = link;
+  const local = ownLink(k).observation;
   const self = voterNamed(k, k.settings.name);
-  if (!entry.slot || link.session !== 'open' || obs === null || local === null || self === undefined)
+  if (!entry.slot || link.session !== 'open' || observation === null || local === null || self === undefined)
     return false;
-  if (obs.slotName !== entry.slot || !obs.inRecovery || !isPointedAt(obs, self)) return false;
-  if (obs.received > local.received || walVerdict(link, local) === 'asking') return false;
-  return !isOtherHistory(obs, local) && !hasOtherWal(link, local);
+  if (observation.slotName !== entry.slot || !observation.inRecovery || !isPointedAt(observation, self))
+    return false;
+  if (observation.received > local.received || walVerdict(link, local) === 'asking') return false;
+  return !isOtherHistory(observation, local) && !hasOtherWal(link, local);
 }
 
 /**

@@ -15,25 +15,26 @@ import { failoverTimeMs, isOnThisHistory, type Observation, type Registry } from
 const nearBytes = 16n * 1024n * 1024n;
 
 /** True if the standby streams and lags so little that waiting for it under the commit hold is short. */
-export function keepsUp(obs: Observation, name: string): boolean {
-  return obs.replication.some(
+export function keepsUp(observation: Observation, name: string): boolean {
+  return observation.replication.some(
     (row) =>
       row.name === name &&
       isOnThisHistory(row) &&
       row.flushLsn !== null &&
-      obs.received - row.flushLsn < nearBytes,
+      observation.received - row.flushLsn < nearBytes,
   );
 }
 
 /** Call with each poll of the local server. A member that does not stream at all is left to the rule for lost ones. */
-export function trackLagging(k: Keeper, turn: Turn, m: Master, obs: Observation): void {
+export function trackLagging(k: Keeper, turn: Turn, m: Master, observation: Observation): void {
   const isFar = (name: string) =>
-    !keepsUp(obs, name) && obs.replication.some((row) => row.name === name && isOnThisHistory(row));
+    !keepsUp(observation, name) &&
+    observation.replication.some((row) => row.name === name && isOnThisHistory(row));
   for (const name of k.registry?.syncMembers ?? [])
     if (!m.lagging.has(name) && isFar(name))
       m.lagging.set(name, { isBehind: false, contradictedSince: null });
   for (const [voter, lagging] of m.lagging) {
-    const isContradicted = lagging.isBehind ? keepsUp(obs, voter) : isFar(voter);
+    const isContradicted = lagging.isBehind ? keepsUp(observation, voter) : isFar(voter);
     lagging.contradictedSince = isContradicted ? (lagging.contradictedSince ?? k.now) : null;
     const forMs = Math.round(k.now - (lagging.contradictedSince ?? k.now));
     if (forMs >= failoverTimeMs(k.settings)) {
@@ -46,12 +47,18 @@ export function trackLagging(k: Keeper, turn: Turn, m: Master, obs: Observation)
 }
 
 /** The desired set without the lagging standbys that it does not need. */
-export function withoutLagging(m: Master, obs: Observation, registry: Registry, desired: SyncRow): SyncRow {
+export function withoutLagging(
+  m: Master,
+  observation: Observation,
+  registry: Registry,
+  desired: SyncRow,
+): SyncRow {
   if (m.lagging.size === 0 || desired.needed === 0) return desired;
   const others = desired.members.filter((name) => m.lagging.get(name)?.isBehind !== true);
   if (others.length < desired.needed) return desired;
   // Commits are held until the remaining members have all WAL, so those must be near now.
-  const canTakeOver = others.filter((name) => keepsUp(obs, name)).length >= desired.needed;
-  const stays = (name: string) => !canTakeOver || (registry.syncMembers.includes(name) && keepsUp(obs, name));
+  const canTakeOver = others.filter((name) => keepsUp(observation, name)).length >= desired.needed;
+  const stays = (name: string) =>
+    !canTakeOver || (registry.syncMembers.includes(name) && keepsUp(observation, name));
   return { ...desired, members: desired.members.filter((name) => others.includes(name) || stays(name)) };
 }

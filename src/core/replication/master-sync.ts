@@ -39,19 +39,20 @@ import { noteZones } from './zone-mode.js';
 /** How often the configuration files are read for a new desired configuration. A hint reads them at once. */
 const wishEveryMs = 5000;
 
-export function decideSync(k: Keeper, turn: Turn, m: Master, obs: Observation): void {
+export function decideSync(k: Keeper, turn: Turn, m: Master, observation: Observation): void {
   const local = ownLink(k);
   const { registry } = k;
-  if (registry === null || holdAgain(k, turn, m, obs, registry)) return;
-  if (dropDisputedNames(k, turn, m, obs)) return;
+  if (registry === null || holdAgain(k, turn, m, observation, registry)) return;
+  if (dropDisputedNames(k, turn, m, observation)) return;
   // With the former k, a node that joins R in the master's zone could confirm commits in place of another zone.
   const isWishStale = m.neededByZones !== neededForTwoZones(registry, k.settings.name);
   if (m.wishText === null || isWishStale || due(k, turn, m.wishAt + wishEveryMs)) {
     if (m.change === null && send(k, turn, local, { kind: 'read-wish' })) m.wishAt = k.now;
   }
   // First finish a change that is under way, and lift a commit hold that it left.
-  const wish = wishOf(k, turn, m, registry) ?? (m.change === null && obs.names !== holdNames ? null : noWish);
-  if (wish === null) return reconcileForeignNames(k, turn, m, obs);
+  const wish =
+    wishOf(k, turn, m, registry) ?? (m.change === null && observation.names !== holdNames ? null : noWish);
+  if (wish === null) return reconcileForeignNames(k, turn, m, observation);
   m.wishedMembers = wish.members;
   if (m.change !== null) return walkSyncChange(k, turn, m, wish);
   noteAsync(k, turn, m, registry);
@@ -59,30 +60,31 @@ export function decideSync(k: Keeper, turn: Turn, m: Master, obs: Observation): 
     return;
   const managed = isManaged(registry) || m.appliedNames !== null;
   // An abandoned first change left its commit hold. Nothing is managed yet, so restore the operator's value.
-  const isLeftOver = !managed && obs.names === holdNames;
+  const isLeftOver = !managed && observation.names === holdNames;
   if (isLeftOver && send(k, turn, local, { kind: 'set-names', names: alteredNames(m) })) {
-    local.obsAt = Number.NEGATIVE_INFINITY;
+    local.observedAt = Number.NEGATIVE_INFINITY;
     return;
   }
-  if (managed && restoreNames(k, turn, m, obs, registry, wish)) return;
+  if (managed && restoreNames(k, turn, m, observation, registry, wish)) return;
   const lost = (name: string) =>
     k.now - (m.streamingAt.get(name) ?? m.since) >= failoverTimeMs(k.settings) ||
     m.disputed.has(name) ||
-    isTakenDown(k, registry, obs, name) ||
-    (isReplaced(registry, name) && (canLeave(k, m, name) || !isStillHere(k, obs, name)));
+    isTakenDown(k, registry, observation, name) ||
+    (isReplaced(registry, name) && (canLeave(k, m, name) || !isStillHere(k, observation, name)));
   noteStrictMode(k, turn, m, lost);
   // After a change of the zones, k is about to follow.
   if (registry.syncWished === wish.needed || m.zoneProblem !== null || isZoneStrict(k.settings, registry))
     noteZones(k, turn, m, registry, lost);
   const anyLost = registry.syncMembers.some(lost);
-  if (!anyLost) watchShutdowns(k, turn, registry, obs);
+  if (!anyLost) watchShutdowns(k, turn, registry, observation);
   const before = m.atRest;
-  if (!anyLost && before?.obs === obs && before.registry === registry && before.wish === wish) return;
+  if (!anyLost && before?.observation === observation && before.registry === registry && before.wish === wish)
+    return;
   const available = desiredSync(syncRowOf(registry), wish, {
     streams: (name) =>
       mayJoin(k, m, registry, name) &&
       namesStreaming(k).has(name) &&
-      keepsUp(obs, name) &&
+      keepsUp(observation, name) &&
       !lost(name) &&
       !mayHaveMissedBranch(k, name) &&
       (!isOnEarlierTimeline(k, name) || flushedBy(k, m.establishedLsn).has(name)) &&
@@ -90,12 +92,18 @@ export function decideSync(k: Keeper, turn: Turn, m: Master, obs: Observation): 
     lost,
     registered: (name) => registry.nodes.some((node) => node.name === name),
   });
-  const desired = keepAbsentMembers(k, m, registry, wish, withoutLagging(m, obs, registry, available));
-  if (!managed && desired.needed < desired.wished && isSettingUp(k, turn, m, obs, wish)) return;
+  const desired = keepAbsentMembers(
+    k,
+    m,
+    registry,
+    wish,
+    withoutLagging(m, observation, registry, available),
+  );
+  if (!managed && desired.needed < desired.wished && isSettingUp(k, turn, m, observation, wish)) return;
   if (!managed && desired.wished === 0 && registry.syncWished === 0 && registry.syncWish === desired.wish)
     return;
   const step = nextSyncStep(syncRowOf(registry), desired, spansZones(registry));
-  if (step === null && !anyLost) m.atRest = { obs, registry, wish };
+  if (step === null && !anyLost) m.atRest = { observation, registry, wish };
   if (step === null || !m.filesWork || !due(k, turn, m.changeAfter)) return;
   startSyncChange(k, turn, m, step);
   walkSyncChange(k, turn, m, wish);
@@ -105,12 +113,12 @@ export function decideSync(k: Keeper, turn: Turn, m: Master, obs: Observation): 
  * Stops counting a disputed name at once, because the cluster state may take long to follow. A change in any
  * phase but `establish` is under the commit hold, or about to set the names itself. True while that is pending.
  */
-function dropDisputedNames(k: Keeper, turn: Turn, m: Master, obs: Observation): boolean {
+function dropDisputedNames(k: Keeper, turn: Turn, m: Master, observation: Observation): boolean {
   if (m.disputed.size === 0 || !isManaged(k.registry) || !m.filesWork) return false;
   if (m.change !== null && m.change.phase !== 'establish') return false;
-  const names = withoutDisputed(k, obs.names);
-  if (names === obs.names) return false;
-  takeAsWish(k, turn, m, obs);
+  const names = withoutDisputed(k, observation.names);
+  if (names === observation.names) return false;
+  takeAsWish(k, turn, m, observation);
   send(k, turn, ownLink(k), { kind: 'set-names', names });
   return true;
 }
@@ -120,11 +128,11 @@ function dropDisputedNames(k: Keeper, turn: Turn, m: Master, obs: Observation): 
  * desired standby streams that is registered but not yet a voter. After that a missing standby counts as
  * lost, because commits must not wait for ever.
  */
-function isSettingUp(k: Keeper, turn: Turn, m: Master, obs: Observation, wish: Wish): boolean {
+function isSettingUp(k: Keeper, turn: Turn, m: Master, observation: Observation, wish: Wish): boolean {
   if (!due(k, turn, m.since + failoverTimeMs(k.settings))) return true;
   const parsed = parseStandbyNames(wish.text);
   const names = parsed.kind === 'parsed' ? parsed.value.names : [];
-  return obs.replication.some(
+  return observation.replication.some(
     (row) =>
       names.some((name) => isSameName(name, row.name)) &&
       !isVoter(k, row.name) &&
@@ -153,11 +161,14 @@ function mayJoin(k: Keeper, m: Master, registry: Registry, name: string): boolea
  * True if the server that is to be replaced still streams, and no other server does under its name. It stays
  * in R until it can leave the voters, or commits would not wait for a standby that is available.
  */
-function isStillHere(k: Keeper, obs: Observation, name: string): boolean {
+function isStillHere(k: Keeper, observation: Observation, name: string): boolean {
   const link = linkOf(k, name);
   const self = voterNamed(k, k.settings.name);
-  if (link?.session !== 'open' || link.obs === null || self === undefined) return false;
-  return streamsFrom(link.obs, self) && obs.replication.filter((row) => row.name === name).length === 1;
+  if (link?.session !== 'open' || link.observation === null || self === undefined) return false;
+  return (
+    streamsFrom(link.observation, self) &&
+    observation.replication.filter((row) => row.name === name).length === 1
+  );
 }
 
 /**
@@ -167,7 +178,8 @@ function isStillHere(k: Keeper, obs: Observation, name: string): boolean {
 function deniesStream(k: Keeper, turn: Turn, name: string): boolean {
   const link = linkOf(k, name);
   if (link?.session !== 'open') return false;
-  if (seenSince(link, link.openedAt) && (link.obs === null || hasStream(link.obs))) return false;
+  if (seenSince(link, link.openedAt) && (link.observation === null || hasStream(link.observation)))
+    return false;
   observe(k, turn, link, 250);
   return true;
 }
@@ -180,20 +192,20 @@ function restoreNames(
   k: Keeper,
   turn: Turn,
   m: Master,
-  obs: Observation,
+  observation: Observation,
   registry: Registry,
   wish: Wish,
 ): boolean {
   const expected = namesForRow(registry, wish.method, k);
-  if (obs.names === expected && (!k.namesInDoubt || expected === holdNames)) {
+  if (observation.names === expected && (!k.namesInDoubt || expected === holdNames)) {
     // With sync off, the setting belongs to the operator again, as if sync had never been on.
     m.appliedNames = isManaged(registry) ? expected : null;
     return false;
   }
-  takeAsWish(k, turn, m, obs);
+  takeAsWish(k, turn, m, observation);
   m.appliedNames = expected;
   const sent = send(k, turn, ownLink(k), { kind: 'set-names', names: expected });
-  if (sent) ownLink(k).obsAt = Number.NEGATIVE_INFINITY;
+  if (sent) ownLink(k).observedAt = Number.NEGATIVE_INFINITY;
   return sent;
 }
 

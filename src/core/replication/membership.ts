@@ -184,12 +184,13 @@ function removeVoter(k: Keeper, turn: Turn, m: Master, registry: Registry, remov
   // A writable server keeps the commit hold, or its waiting commits would succeed. So does a server that was
   // asked to promote, because it may still leave recovery.
   if (
-    link?.obs?.inRecovery &&
+    link?.observation?.inRecovery &&
     isVoteGood(k, link) &&
-    link.obs.names === holdNames &&
-    !isAskedToPromote(link.obs)
+    link.observation.names === holdNames &&
+    !isAskedToPromote(link.observation)
   ) {
-    if (send(k, turn, link, { kind: 'set-names', names: null })) link.obs = { ...link.obs, names: '' };
+    if (send(k, turn, link, { kind: 'set-names', names: null }))
+      link.observation = { ...link.observation, names: '' };
     return true;
   }
   const next = votersOf(k).filter((voter) => voter.name !== removed.name);

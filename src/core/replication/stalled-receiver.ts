@@ -19,7 +19,7 @@ import { mayEndStreams } from './foreign-senders.js';
 
 export function endStalledReceiver(k: Keeper, turn: Turn, master: Link): void {
   const local = ownLink(k);
-  const [ours, theirs] = [local.obs, master.obs];
+  const [ours, theirs] = [local.observation, master.observation];
   if (ours === null || theirs === null) return;
   if (ours.received >= theirs.received) k.endedReceivers = 0;
   const position = waitingPosition(k, master.voter, ours, theirs);
@@ -70,6 +70,6 @@ function mayReconnect(local: Link, ours: Observation, master: Link, theirs: Obse
   const isElecting = ours.ballot > (theirs.registry?.epoch ?? 0);
   if (isElecting || ours.fenced || !isSameSpan(ours, theirs)) return false;
   // A master that has started since the last message may have been restored from a backup (I31).
-  const heardAt = local.obsAt - (ours.walReceiver?.lastMessageAgeMs ?? Number.POSITIVE_INFINITY);
-  return heardAt > master.obsDoneAt - theirs.birthAgeMs;
+  const heardAt = local.observedAt - (ours.walReceiver?.lastMessageAgeMs ?? Number.POSITIVE_INFINITY);
+  return heardAt > master.observationDoneAt - theirs.birthAgeMs;
 }

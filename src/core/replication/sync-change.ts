@@ -37,7 +37,7 @@ export function startSyncChange(k: Keeper, turn: Turn, master: Master, step: Syn
     to: describeSync(step.target),
     path: step.path,
   });
-  if (step.path === 'under-hold' && ownLink(k).obs?.names !== holdNames) master.changeHeldAt = k.now;
+  if (step.path === 'under-hold' && ownLink(k).observation?.names !== holdNames) master.changeHeldAt = k.now;
   master.change = {
     target: step.target,
     path: step.path,
@@ -118,7 +118,7 @@ export function walkSyncChange(k: Keeper, turn: Turn, master: Master, wish: Wish
  * majority. The remaining nodes need a fresh copy before they can follow, but this master needs their votes.
  */
 export function isStuck(k: Keeper, turn: Turn, { change, pending }: Master): boolean {
-  const names = ownLink(k).obs?.names;
+  const names = ownLink(k).observation?.names;
   // Sync was already degraded, so commits go on.
   if (names === '') return false;
   // A master can be stuck without a change. After a gap in the lease, nothing changes until the cluster state
@@ -158,9 +158,9 @@ function mayBeKept(k: Keeper, { target, since }: SyncChange, lsn: Lsn): boolean 
 function flushPhase(k: Keeper, turn: Turn, change: SyncChange): void {
   const link = ownLink(k);
   observe(k, turn, link, 5);
-  if (link.obs === null || link.obsAt < change.since) return;
+  if (link.observation === null || link.observedAt < change.since) return;
   if (change.lsn === null) {
-    change.lsn = link.obs.received;
+    change.lsn = link.observation.received;
   }
   const flushed = flushedBy(k, change.lsn);
   if (change.target.members.filter((name) => flushed.has(name)).length >= change.target.needed)

@@ -16,19 +16,19 @@ const pollMs = 10;
  * True if a node is down, and is in maintenance or was shut down cleanly. A clean shutdown counts only across
  * zones, where a commit may need every standby. An election then need not wait for that node either.
  */
-export function isTakenDown(k: Keeper, registry: Registry, obs: Observation, name: string): boolean {
+export function isTakenDown(k: Keeper, registry: Registry, observation: Observation, name: string): boolean {
   const link = linkOf(k, name);
   if (link?.session === 'open') return false;
   if (!isInMaintenance(registry, name) && !isShutDown(k, registry, link)) return false;
-  return !obs.replication.some((sender) => isSameName(sender.name, name));
+  return !observation.replication.some((sender) => isSameName(sender.name, name));
 }
 
 /** Polls the local server until it shows that the stream of such a member has ended, because commits wait. */
-export function watchShutdowns(k: Keeper, turn: Turn, registry: Registry, obs: Observation): void {
+export function watchShutdowns(k: Keeper, turn: Turn, registry: Registry, observation: Observation): void {
   const isEnding = (name: string): boolean => {
     const link = linkOf(k, name);
     if (link === undefined || link.session === 'open' || k.now - link.cutAt > streamEndsMs) return false;
-    return isShutDown(k, registry, link) && !isTakenDown(k, registry, obs, name);
+    return isShutDown(k, registry, link) && !isTakenDown(k, registry, observation, name);
   };
   if (registry.syncMembers.some(isEnding)) observe(k, turn, ownLink(k), pollMs);
 }

@@ -31,7 +31,7 @@ const deadEndMs = 300;
 export function followsDeadEnd(k: Keeper, turn: Turn, role: Standby, ours: Observation): boolean {
   const source = votersOf(k).find((voter) => voter.name !== k.settings.name && isPointedAt(ours, voter));
   const link = source === undefined ? undefined : linkOf(k, source.name);
-  const isUnfinished = hasUnrecordedPromotion(ours) && link?.obs?.inRecovery !== false;
+  const isUnfinished = hasUnrecordedPromotion(ours) && link?.observation?.inRecovery !== false;
   const isOvertaken = k.registry !== null && isLostBranch(ours, k.registry);
   // An address that no longer belongs to a voter may still lead to the server that had it.
   const isKnown = link !== undefined || hasSource(ours);
@@ -43,7 +43,7 @@ export function followsDeadEnd(k: Keeper, turn: Turn, role: Standby, ours: Obser
   const links = link === undefined ? [ownLink(k)] : [ownLink(k), link];
   for (const each of links) observe(k, turn, each, deadEndMs / 3);
   const until = role.deadEndSince + deadEndMs;
-  return due(k, turn, until) && links.every((each) => each.session !== 'open' || each.obsAt >= until);
+  return due(k, turn, until) && links.every((each) => each.session !== 'open' || each.observedAt >= until);
 }
 
 /** `mark`: a port to leave in the conninfo (`aheadMark`). */
@@ -61,7 +61,7 @@ export function leaveDeadEnd(
   const conninfo = mark === undefined ? nowhere : withKeywords(nowhere, { port: String(mark) });
   if (!due(k, turn, role.leftAt + leaveAgainMs) || !send(k, turn, own, { kind: 'follow', conninfo })) return;
   role.leftAt = k.now;
-  own.obsAt = Number.NEGATIVE_INFINITY;
+  own.observedAt = Number.NEGATIVE_INFINITY;
 }
 
 /**
@@ -79,8 +79,8 @@ export function hasLeftSource(k: Keeper, turn: Turn, role: Standby, ours: Observ
   return false;
 }
 
-export function hasSource(obs: Observation): boolean {
-  return !followsNobody(obs) && obs.primaryConninfo.trim() !== '';
+export function hasSource(observation: Observation): boolean {
+  return !followsNobody(observation) && observation.primaryConninfo.trim() !== '';
 }
 
 /**

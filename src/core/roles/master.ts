@@ -77,7 +77,7 @@ export function decideMaster(k: Keeper, turn: Turn, m: Master): void {
     m.leaseUntil = until;
     wake(k, turn, until);
   }
-  if (own.obs !== null && seenSince(own, m.since) && own.obs.inRecovery) {
+  if (own.observation !== null && seenSince(own, m.since) && own.observation.inRecovery) {
     // Somebody has turned this server into a standby. It is not master, whatever the cluster state says.
     releaseVotes(k, turn);
     k.role = { kind: 'starting' };
@@ -90,7 +90,7 @@ export function decideMaster(k: Keeper, turn: Turn, m: Master): void {
     return retire(k, turn);
   }
   // Check this before reconciling standbys: against another master's cluster state, no ballot seems too high.
-  if (isOverruled(k, own.obs)) {
+  if (isOverruled(k, own.observation)) {
     note(k, turn, 'newer-master', { master: k.registry?.master ?? 'nobody', epoch: k.registry?.epoch ?? 0 });
     return retire(k, turn);
   }
@@ -106,27 +106,28 @@ export function decideMaster(k: Keeper, turn: Turn, m: Master): void {
   for (const link of k.links.values()) {
     const isNew = isNewlyHeld(link);
     // Skip every voter with a higher ballot, because re-pointing it would overwrite that ballot.
-    const isInDoubt = leftOver === null && link.obs !== null && isOutvoted(k, link.obs);
-    observe(k, turn, link, isNew ? 0 : alignedMs(link.obsAt, link === own ? ownPollMs(k, m) : everyMs));
+    const isInDoubt = leftOver === null && link.observation !== null && isOutvoted(k, link.observation);
+    observe(k, turn, link, isNew ? 0 : alignedMs(link.observedAt, link === own ? ownPollMs(k, m) : everyMs));
     if (link !== own && m.lapsedAt === null && !isNew && !isInDoubt) reconcileStandby(k, turn, link);
   }
   // Change nothing while a ballot is in doubt. That election may have produced a cluster state that lacks
   // what this master would write on its voters.
   if (m.lapsedAt !== null || leftOver === null) return;
-  if (own.obs === null || !seenSince(own, m.since)) return;
+  if (own.observation === null || !seenSince(own, m.since)) return;
   // A commit of this worker can outlive its session, and keeps that session's vote until it ends. So the
   // cluster state read here may be stale until the worker holds the local vote again.
   if (votersOf(k).length > 1 && !trustsLocalClusterState(k)) return;
-  if (own.obs.fenced && !m.fenceCleared) m.fenceCleared = send(k, turn, own, { kind: 'clear-fence' });
+  if (own.observation.fenced && !m.fenceCleared) m.fenceCleared = send(k, turn, own, { kind: 'clear-fence' });
   endPause(k, turn);
   watchArchiveReaders(k, turn, 250);
-  trackEstablished(k, turn, m, own.obs);
-  if (own.obs.registry !== null && mayWitnessesHave(k, m)) writeToWitnesses(k, turn, own.obs.registry);
-  if (decideHandover(k, turn, m, own.obs)) return;
+  trackEstablished(k, turn, m, own.observation);
+  if (own.observation.registry !== null && mayWitnessesHave(k, m))
+    writeToWitnesses(k, turn, own.observation.registry);
+  if (decideHandover(k, turn, m, own.observation)) return;
   decideSenders(k, turn, m);
-  if (isStuck(k, turn, m)) return giveWay(k, turn, m, own.obs);
+  if (isStuck(k, turn, m)) return giveWay(k, turn, m, own.observation);
   m.holdProven = false;
-  decideSync(k, turn, m, own.obs);
+  decideSync(k, turn, m, own.observation);
   decideMembership(k, turn, m);
 }
 
@@ -146,8 +147,8 @@ function giveWay(k: Keeper, turn: Turn, m: Master, { names }: Observation): void
  * had a majority meanwhile, and been promoted. Only an epoch above that ballot is certain to be newer than
  * the cluster state that node may have written.
  */
-function noteOutvoted(k: Keeper, turn: Turn, m: Master, { voter, obs }: Link): void {
-  note(k, turn, 'outvoted', { voter, ballot: obs?.ballot ?? 0 });
+function noteOutvoted(k: Keeper, turn: Turn, m: Master, { voter, observation }: Link): void {
+  note(k, turn, 'outvoted', { voter, ballot: observation?.ballot ?? 0 });
   reclaimOrRetire(k, turn, m);
 }
 
@@ -155,10 +156,10 @@ function noteOutvoted(k: Keeper, turn: Turn, m: Master, { voter, obs }: Link): v
  * True if another node is master of a newer epoch, which wins. It was elected while this worker still trusted
  * its votes or, in a cluster of two nodes, could not see it.
  */
-function isOverruled(k: Keeper, obs: Observation | null): boolean {
+function isOverruled(k: Keeper, observation: Observation | null): boolean {
   const { registry } = k;
-  if (registry === null || !obs?.registry || registry.master === k.settings.name) return false;
-  return registry.epoch > obs.registry.epoch;
+  if (registry === null || !observation?.registry || registry.master === k.settings.name) return false;
+  return registry.epoch > observation.registry.epoch;
 }
 
 /**
@@ -201,18 +202,24 @@ function mayLeaveNow(k: Keeper, turn: Turn, m: Master, voter: Voter): boolean {
 /** True if the node waits to be rewound or copied, and the master has a majority without its vote. */
 function leaves(k: Keeper, m: Master, voter: Voter): boolean {
   if (voter.kind !== 'node' || voter.name === k.settings.name) return false;
-  const obs = linkOf(k, voter.name)?.obs;
-  if (!obs?.inRecovery || isInMaintenance(k.registry, voter.name)) return false;
+  const observation = linkOf(k, voter.name)?.observation;
+  if (!observation?.inRecovery || isInMaintenance(k.registry, voter.name)) return false;
   // A standby first replays the WAL that it has, however long that takes. If that WAL ends within a record,
   // only its own worker sees it as settled, so a wait for more WAL counts too.
-  if (!obs.fenced && !isSettled(obs) && !obs.waitsForWal && !mayNeverSettle(obs)) return false;
-  if (!obs.fenced && k.now - (m.streamingAt.get(voter.name) ?? m.since) < strayMs) return false;
-  const ours = ownLink(k).obs;
+  if (
+    !observation.fenced &&
+    !isSettled(observation) &&
+    !observation.waitsForWal &&
+    !mayNeverSettle(observation)
+  )
+    return false;
+  if (!observation.fenced && k.now - (m.streamingAt.get(voter.name) ?? m.since) < strayMs) return false;
+  const ours = ownLink(k).observation;
   const self = voterNamed(k, k.settings.name);
-  if (ours === null || self === undefined || isOutvoted(k, obs)) return false;
-  if (obs.fenced) return !streamsFrom(obs, self) && canSpare(k, voter);
+  if (ours === null || self === undefined || isOutvoted(k, observation)) return false;
+  if (observation.fenced) return !streamsFrom(observation, self) && canSpare(k, voter);
   // A standby that points elsewhere must first be re-pointed here, by the holder of its vote.
-  return (isPointedAt(obs, self) || isOtherHistory(obs, ours)) && canSpare(k, voter);
+  return (isPointedAt(observation, self) || isOtherHistory(observation, ours)) && canSpare(k, voter);
 }
 
 function lapse(k: Keeper, turn: Turn, m: Master): void {
@@ -251,10 +258,10 @@ export function ingestMaster(
   if (arrived === null) return;
   if (arrived.answer.kind === 'proven') m.holdProven = arrived.answer.proven;
   ingestSenders(k, turn, m, arrived);
-  const { obs } = ownLink(k);
-  if (arrived.voter === k.settings.name && arrived.answer.kind === 'observed' && obs !== null) {
-    noteStreaming(k, m, obs);
-    trackLagging(k, turn, m, obs);
+  const { observation } = ownLink(k);
+  if (arrived.voter === k.settings.name && arrived.answer.kind === 'observed' && observation !== null) {
+    noteStreaming(k, m, observation);
+    trackLagging(k, turn, m, observation);
   }
   ingestSync(k, turn, m, arrived);
   ingestMembership(m, arrived);
@@ -265,10 +272,10 @@ export function ingestMaster(
  * pg_stat_replication alone proves nothing: it lists a host that vanished, or whose disk hangs, until
  * wal_sender_timeout.
  */
-function noteStreaming(k: Keeper, m: Master, obs: Observation): void {
-  for (const { name, flushLsn } of obs.replication.filter(isOnThisHistory)) {
+function noteStreaming(k: Keeper, m: Master, observation: Observation): void {
+  for (const { name, flushLsn } of observation.replication.filter(isOnThisHistory)) {
     if (flushLsn === null) continue;
-    const moves = flushLsn >= obs.received || m.flushedTo.get(name) !== flushLsn;
+    const moves = flushLsn >= observation.received || m.flushedTo.get(name) !== flushLsn;
     m.flushedTo.set(name, flushLsn);
     if (moves || linkOf(k, name) === undefined) {
       m.streamingAt.set(name, k.now);
@@ -282,8 +289,9 @@ export function masterState(k: Keeper, _m: Master): string {
   const { registry } = k;
   const isDegraded = registry !== null && registry.syncWished > 0 && registry.syncNeeded === 0;
   // Under the commit hold, commits wait even when sync is degraded.
-  if (isDegraded && registry.voters.length > 1 && ownLink(k).obs?.names !== holdNames) return 'master:async';
-  for (const row of ownLink(k).obs?.replication ?? []) {
+  if (isDegraded && registry.voters.length > 1 && ownLink(k).observation?.names !== holdNames)
+    return 'master:async';
+  for (const row of ownLink(k).observation?.replication ?? []) {
     if (row.state !== 'streaming' || linkOf(k, row.name) === undefined) continue;
     if (votersOf(k).some((voter) => voter.name === row.name)) return 'master:connected';
   }

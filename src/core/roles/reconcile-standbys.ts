@@ -30,56 +30,57 @@ import { mayConfirmFalsely } from '../replication/earlier-timeline.js';
 
 /** Reconciles one node whose vote this master holds. Sends at most one command in each turn. */
 export function reconcileStandby(k: Keeper, turn: Turn, link: Link): void {
-  const { obs } = link;
+  const { observation } = link;
   const { registry } = k;
-  if (obs === null || registry === null || !isIdle(link) || !isVoteGood(k, link)) return;
+  if (observation === null || registry === null || !isIdle(link) || !isVoteGood(k, link)) return;
   const voter = voterNamed(k, link.voter);
   // Clear a witness's leftover ballot. Otherwise it would be taken for a rival's as long as this epoch lasts.
-  if (voter?.kind === 'witness' && isOutvoted(k, obs))
+  if (voter?.kind === 'witness' && isOutvoted(k, observation))
     send(k, turn, link, {
       kind: 'write-witness',
       registry: null,
       ballot: registry.epoch,
-      leftOver: obs.ballot,
+      leftOver: observation.ballot,
     });
   if (voter?.kind !== 'node') return;
-  if (!obs.inRecovery) return reconcileLeftover(k, turn, link, obs);
+  if (!observation.inRecovery) return reconcileLeftover(k, turn, link, observation);
   const self = voterNamed(k, k.settings.name);
-  const ours = ownLink(k).obs;
+  const ours = ownLink(k).observation;
   if (self === undefined || ours === null) return;
   // A node that is being removed never becomes master, and leaves without the commit hold (membership.ts).
   const leaves = !registry.nodes.some(({ name }) => name === link.voter);
   // A standby keeps the commit hold while its own cluster state desires sync, because it would be elected by
   // that state. A standby that was asked to promote gets the hold too: nothing else stops it from
   // acknowledging.
-  const isHeld = registry.syncWished > 0 || isAskedToPromote(obs);
-  const resting = leaves ? obs.names : isHeld ? holdNames : '';
-  if (resting === holdNames && obs.names !== holdNames) {
+  const isHeld = registry.syncWished > 0 || isAskedToPromote(observation);
+  const resting = leaves ? observation.names : isHeld ? holdNames : '';
+  if (resting === holdNames && observation.names !== holdNames) {
     change(k, turn, link, { kind: 'set-names', names: holdNames });
   } else if (
     resting === '' &&
-    obs.names === holdNames &&
-    obs.registry?.syncWished === 0 &&
+    observation.names === holdNames &&
+    observation.registry?.syncWished === 0 &&
     isRowEstablished(k)
   ) {
     change(k, turn, link, { kind: 'set-names', names: null });
-  } else if (obs.fenced) {
+  } else if (observation.fenced) {
     // A fenced standby follows nobody until its own worker has checked its history. The ballot of a failed
     // election is replaced, or that worker would wait for the outcome.
-    if (streamsFrom(obs, self) && isSettled(obs) && !isOtherHistory(obs, ours))
+    if (streamsFrom(observation, self) && isSettled(observation) && !isOtherHistory(observation, ours))
       change(k, turn, link, { kind: 'clear-fence' });
-    else if (isOutvoted(k, obs)) pointNowhere(k, turn, link, obs, voter, registry.epoch);
+    else if (isOutvoted(k, observation)) pointNowhere(k, turn, link, observation, voter, registry.epoch);
   } else if (hasOtherWal(link, ours)) {
-    if (!followsNobody(obs) || isOutvoted(k, obs)) pointNowhere(k, turn, link, obs, voter, registry.epoch);
+    if (!followsNobody(observation) || isOutvoted(k, observation))
+      pointNowhere(k, turn, link, observation, voter, registry.epoch);
   } else if (
-    !isPointedAt(obs, self) ||
-    !usesReplicationHost(obs, self) ||
-    withRegisteredTls(k, obs.primaryConninfo, self) !== obs.primaryConninfo ||
-    isPointedInVain(k, obs, self) ||
-    goesByAnotherName(k, link, obs, self)
+    !isPointedAt(observation, self) ||
+    !usesReplicationHost(observation, self) ||
+    withRegisteredTls(k, observation.primaryConninfo, self) !== observation.primaryConninfo ||
+    isPointedInVain(k, observation, self) ||
+    goesByAnotherName(k, link, observation, self)
   ) {
-    pointHere(k, turn, link, obs, voter, self, ours);
-  } else if (obs.retryOverride && streamsFrom(obs, self)) {
+    pointHere(k, turn, link, observation, voter, self, ours);
+  } else if (observation.retryOverride && streamsFrom(observation, self)) {
     change(k, turn, link, { kind: 'reset-retry' });
   }
 }
@@ -105,8 +106,10 @@ function withRegisteredTls(k: Keeper, conninfo: string, self: Voter): string {
  * True if the standby does not stream and has an outdated password or the ballot of a failed election. With
  * such a ballot its worker would wait for the outcome instead of rejoining.
  */
-function isPointedInVain(k: Keeper, obs: Observation, self: Voter): boolean {
-  return obs.walReceiver === null && (hasOldPassword(obs, self) || isOutvoted(k, obs));
+function isPointedInVain(k: Keeper, observation: Observation, self: Voter): boolean {
+  return (
+    observation.walReceiver === null && (hasOldPassword(observation, self) || isOutvoted(k, observation))
+  );
 }
 
 /**
@@ -114,14 +117,15 @@ function isPointedInVain(k: Keeper, obs: Observation, self: Voter): boolean {
  * application_name out, or pasted that of another node. Commits would wait for this standby in vain, or count
  * it as the other node.
  */
-function goesByAnotherName(k: Keeper, link: Link, obs: Observation, self: Voter): boolean {
-  const told = keywordOf(obs.primaryConninfo, 'application_name');
-  if (told === link.voter || !streamsFrom(obs, self)) return false;
+function goesByAnotherName(k: Keeper, link: Link, observation: Observation, self: Voter): boolean {
+  const told = keywordOf(observation.primaryConninfo, 'application_name');
+  if (told === link.voter || !streamsFrom(observation, self)) return false;
   if (told !== undefined) return true;
   // Without application_name, the standby appears under its cluster_name or as "walreceiver".
   const own = ownLink(k);
   return (
-    seenSince(own, link.obsDoneAt) && own.obs?.replication.some(({ name }) => name === link.voter) === false
+    seenSince(own, link.observationDoneAt) &&
+    own.observation?.replication.some(({ name }) => name === link.voter) === false
   );
 }
 
@@ -143,35 +147,47 @@ function change(k: Keeper, turn: Turn, link: Link, command: Command): boolean {
   }
   if (!send(k, turn, link, command)) return false;
   link.lastChange = { text: textOf(command), at: k.now };
-  link.obs = null;
-  link.obsAt = Number.NEGATIVE_INFINITY;
+  link.observation = null;
+  link.observedAt = Number.NEGATIVE_INFINITY;
   return true;
 }
 
 /**
  * A diverged standby must stream from nobody until it is copied: PostgreSQL cannot tell the histories apart.
  */
-function keepAway(k: Keeper, turn: Turn, link: Link, obs: Observation, voter: Voter, epoch: number): void {
-  if (obs.primaryConninfo.trim() === '' || !isSettled(obs)) return;
-  if (!followsNobody(obs) || isOutvoted(k, obs)) pointNowhere(k, turn, link, obs, voter, epoch);
+function keepAway(
+  k: Keeper,
+  turn: Turn,
+  link: Link,
+  observation: Observation,
+  voter: Voter,
+  epoch: number,
+): void {
+  if (observation.primaryConninfo.trim() === '' || !isSettled(observation)) return;
+  if (!followsNobody(observation) || isOutvoted(k, observation))
+    pointNowhere(k, turn, link, observation, voter, epoch);
 }
 
-function stopFirst(k: Keeper, turn: Turn, link: Link, obs: Observation, voter: Voter): void {
+function stopFirst(k: Keeper, turn: Turn, link: Link, observation: Observation, voter: Voter): void {
   noteNotStopped(k, link);
-  if (followsNobody(obs)) return observe(k, turn, link, stoppedPollMs);
-  change(k, turn, link, { kind: 'follow', conninfo: stoppedConninfo(voter, obs.primaryConninfo) });
+  if (followsNobody(observation)) return observe(k, turn, link, stoppedPollMs);
+  change(k, turn, link, { kind: 'follow', conninfo: stoppedConninfo(voter, observation.primaryConninfo) });
 }
 
 function pointNowhere(
   k: Keeper,
   turn: Turn,
   link: Link,
-  obs: Observation,
+  observation: Observation,
   voter: Voter,
   epoch: number,
 ): void {
-  if (mustStopFirst(obs, epoch)) return stopFirst(k, turn, link, obs, voter);
-  const conninfo = nowhereConninfo(voter, obs.primaryConninfo, ballotText(epoch, originsToKeep(obs)));
+  if (mustStopFirst(observation, epoch)) return stopFirst(k, turn, link, observation, voter);
+  const conninfo = nowhereConninfo(
+    voter,
+    observation.primaryConninfo,
+    ballotText(epoch, originsToKeep(observation)),
+  );
   change(k, turn, link, { kind: 'follow', conninfo });
 }
 
@@ -183,22 +199,22 @@ function pointHere(
   k: Keeper,
   turn: Turn,
   link: Link,
-  obs: Observation,
+  observation: Observation,
   voter: Voter,
   self: Voter,
   ours: Observation,
 ): void {
   const { registry } = k;
   if (registry === null || walVerdict(link, ours) === 'asking') return;
-  if (mustStopFirst(obs, registry.epoch)) return stopFirst(k, turn, link, obs, voter);
+  if (mustStopFirst(observation, registry.epoch)) return stopFirst(k, turn, link, observation, voter);
   if (!hasComeToRest(k, turn, link)) return;
-  if (isOtherHistory(obs, ours)) return keepAway(k, turn, link, obs, voter, registry.epoch);
+  if (isOtherHistory(observation, ours)) return keepAway(k, turn, link, observation, voter, registry.epoch);
   // Wait until the standby has left R, as any member does that has not streamed for T.
-  if (!isPointedAt(obs, self) && mayConfirmFalsely(k, voter.name)) return;
-  const ballot = ballotText(registry.epoch, originsToKeep(obs));
+  if (!isPointedAt(observation, self) && mayConfirmFalsely(k, voter.name)) return;
+  const ballot = ballotText(registry.epoch, originsToKeep(observation));
   const conninfo = withRegisteredTls(
     k,
-    followConninfo(voter, obs.primaryConninfo, self, ballot, ours.primaryConninfo),
+    followConninfo(voter, observation.primaryConninfo, self, ballot, ours.primaryConninfo),
     self,
   );
   const command: Command = { kind: 'follow', conninfo, slots: ours.slots ?? [] };
@@ -210,12 +226,12 @@ function pointHere(
 /**
  * Handles a writable server of an older epoch: holds its commits and ends its sessions until it is fenced.
  */
-function reconcileLeftover(k: Keeper, turn: Turn, link: Link, obs: Observation): void {
-  if ((obs.registry?.epoch ?? 0) > (k.registry?.epoch ?? 0)) return;
-  if (obs.names !== holdNames) {
-    note(k, turn, 'leftover-held', { voter: link.voter, epoch: obs.registry?.epoch ?? 0 });
+function reconcileLeftover(k: Keeper, turn: Turn, link: Link, observation: Observation): void {
+  if ((observation.registry?.epoch ?? 0) > (k.registry?.epoch ?? 0)) return;
+  if (observation.names !== holdNames) {
+    note(k, turn, 'leftover-held', { voter: link.voter, epoch: observation.registry?.epoch ?? 0 });
     change(k, turn, link, { kind: 'set-names', names: holdNames });
-  } else if (due(k, turn, link.obsAt + 1000)) {
+  } else if (due(k, turn, link.observedAt + 1000)) {
     // change() forces a new poll. Without it, this command would repeat without a pause until the next poll.
     change(k, turn, link, { kind: 'end-sessions' });
   }

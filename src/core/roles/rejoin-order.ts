@@ -83,15 +83,15 @@ function answers(k: Keeper, link: Link): boolean {
  * the lowest seqno leaves first. A node without a worker never leaves, and the sessions of a lost host linger.
  */
 function rejoinsFirst(k: Keeper, link: Link, source: Voter, theirs: Observation): boolean {
-  const sessions = [...theirs.workers, ...(ownLink(k).obs?.workers ?? [])].filter(
+  const sessions = [...theirs.workers, ...(ownLink(k).observation?.workers ?? [])].filter(
     ({ name, silentMs }) => mayBeOf(name, link.voter) && silentMs < failoverTimeMs(k.settings),
   );
   if (link.voter === source.name || sessions.length === 0) return false;
   if (sessions.some(({ rejoining }) => rejoining)) return true;
-  const { obs } = link;
+  const { observation } = link;
   const seqnoOf = (name: string): number => votersOf(k).find((voter) => voter.name === name)?.seqno ?? 0;
-  if (link.session !== 'open' || !obs?.inRecovery || seqnoOf(link.voter) > seqnoOf(k.settings.name))
+  if (link.session !== 'open' || !observation?.inRecovery || seqnoOf(link.voter) > seqnoOf(k.settings.name))
     return false;
-  const lacksPromotion = obs.registry?.promotionId !== theirs.registry?.promotionId;
-  return mustBeRemade(obs, theirs) || (lacksPromotion && !streamsFrom(obs, source));
+  const lacksPromotion = observation.registry?.promotionId !== theirs.registry?.promotionId;
+  return mustBeRemade(observation, theirs) || (lacksPromotion && !streamsFrom(observation, source));
 }

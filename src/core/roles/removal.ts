@@ -21,8 +21,8 @@ import { isGone, isRegistered } from './starting.js';
  */
 function mayOthersElect(k: Keeper): boolean {
   const without = votersOf(k).filter(({ kind, name }) => {
-    const obs = kind === 'node' ? linkOf(k, name)?.obs : undefined;
-    return obs !== undefined && obs !== null && obs.registry === null;
+    const observation = kind === 'node' ? linkOf(k, name)?.observation : undefined;
+    return observation !== undefined && observation !== null && observation.registry === null;
   });
   return without.length < neededVotes(k);
 }
@@ -44,15 +44,18 @@ export function forgetDroppedSchema(k: Keeper, turn: Turn, arrived: Arrived): vo
  * worker ignores the cluster.
  */
 export function livesAlone(k: Keeper): boolean {
-  const { obs } = ownLink(k);
-  return obs?.inRecovery === false && !everybody(obs.registry).has(k.settings.name);
+  const { observation } = ownLink(k);
+  return observation?.inRecovery === false && !everybody(observation.registry).has(k.settings.name);
 }
 
 /** True if the server is writable in a past epoch and unaware of its removal. It must not be left running. */
 export function isLeftover(k: Keeper): boolean {
-  const { obs } = ownLink(k);
-  if (obs === null || obs.inRecovery || obs.registry === null || k.registry === null) return false;
-  return k.registry.epoch > obs.registry.epoch && k.registry.master !== k.settings.name && !livesAlone(k);
+  const { observation } = ownLink(k);
+  if (observation === null || observation.inRecovery || observation.registry === null || k.registry === null)
+    return false;
+  return (
+    k.registry.epoch > observation.registry.epoch && k.registry.master !== k.settings.name && !livesAlone(k)
+  );
 }
 
 /**
@@ -65,22 +68,26 @@ function isBeingPromoted(k: Keeper): boolean {
   // Assume that the server is writable: the last observation may predate the promotion request.
   if (role.kind === 'down' && role.wasMaster) return true;
   if (role.kind === 'electing' && role.cause === 'failover' && mayHaveLeftRecovery(role)) return true;
-  const { obs } = ownLink(k);
-  if (obs !== null && hasBootedAsPromoted(obs)) return true;
+  const { observation } = ownLink(k);
+  if (observation !== null && hasBootedAsPromoted(observation)) return true;
   // This also covers a server that has left recovery. Until it has written its cluster state, only the lease
   // of that election entitles it to write.
-  return obs !== null && promised(obs).length > 0 && (obs.inRecovery || hasUnrecordedPromotion(obs));
+  return (
+    observation !== null &&
+    promised(observation).length > 0 &&
+    (observation.inRecovery || hasUnrecordedPromotion(observation))
+  );
 }
 
 /**
  * A restart cancels a promotion request, but not the timeline that it created. A server that was fenced since
  * is writable only because an operator made it so.
  */
-function hasBootedAsPromoted(obs: Observation): boolean {
-  if (obs.inRecovery || obs.fenced || !hasUnrecordedPromotion(obs)) return false;
-  return toldOrigins(obs.primaryConninfo).some(
+function hasBootedAsPromoted(observation: Observation): boolean {
+  if (observation.inRecovery || observation.fenced || !hasUnrecordedPromotion(observation)) return false;
+  return toldOrigins(observation.primaryConninfo).some(
     ({ timeline, promisedBy }) =>
-      promisedBy !== undefined && promisedBy !== obs.startedAt && timeline === obs.timeline,
+      promisedBy !== undefined && promisedBy !== observation.startedAt && timeline === observation.timeline,
   );
 }
 
@@ -94,7 +101,7 @@ function mayBeMissed(k: Keeper): boolean {
 
 function isRemovalOnMajority(k: Keeper): boolean {
   const without = votersOf(k).filter(({ name }) => {
-    const row = linkOf(k, name)?.obs?.registry;
+    const row = linkOf(k, name)?.observation?.registry;
     return row != null && !everybody(row).has(k.settings.name);
   });
   return without.length >= neededVotes(k);
@@ -103,8 +110,12 @@ function isRemovalOnMajority(k: Keeper): boolean {
 /** The same case for a standby that goes down after its worker went idle, before it replayed its removal. */
 function isLostTooSoon(k: Keeper): boolean {
   if (k.role.kind !== 'idle' || !isGone(ownLink(k))) return false;
-  const { obs } = ownLink(k);
-  return obs?.inRecovery === true && everybody(obs.registry).has(k.settings.name) && !isRemovalOnMajority(k);
+  const { observation } = ownLink(k);
+  return (
+    observation?.inRecovery === true &&
+    everybody(observation.registry).has(k.settings.name) &&
+    !isRemovalOnMajority(k)
+  );
 }
 
 /**

@@ -23,7 +23,7 @@ export function chooseSource(
   const name = replicaNamed(k.registry, k.settings.name)?.upstream ?? master.voter;
   const [link, server] = [linkOf(k, name), serverNamed(k, name)];
   if (link === undefined || server === undefined || link === master) return master;
-  const theirs = link.session === 'open' && followsMaster(link.obs, master) ? link.obs : null;
+  const theirs = link.session === 'open' && followsMaster(link.observation, master) ? link.observation : null;
   role.unfitSince = theirs === null ? (role.unfitSince ?? k.now) : null;
   if (!due(k, turn, role.avoidUpstreamUntil)) return master;
   if (!isPointedAt(ours, server))
@@ -37,6 +37,7 @@ export function chooseSource(
 function followsMaster(theirs: Observation | null, master: Link): boolean {
   if (theirs?.walReceiver?.status !== 'streaming' || theirs.fenced) return false;
   return (
-    theirs.registry?.promotionId === master.obs?.registry?.promotionId && !hasUnrecordedPromotion(theirs)
+    theirs.registry?.promotionId === master.observation?.registry?.promotionId &&
+    !hasUnrecordedPromotion(theirs)
   );
 }

@@ -46,19 +46,20 @@ export function decideReplica(k: Keeper, turn: Turn, role: ReplicaRole): void {
     releaseVotes(k, turn);
     // Poll the local server again, because the new cluster state may have come from another server. A master
     // whose last poll does not show it as a voter would be fenced.
-    local.obsAt = Number.NEGATIVE_INFINITY;
+    local.observedAt = Number.NEGATIVE_INFINITY;
     k.role = { kind: 'starting' };
     return;
   }
   watchVoters(k, turn);
-  const ours = local.obs;
+  const ours = local.observation;
   // An operator promotes a replica to rescue data from it. Fencing or rewinding it would destroy them.
   if (ours?.inRecovery === false) return show(k, turn, role, 'promoted');
   if (isGone(local)) return enterDown(k, turn, false);
   if (ours === null || !seenSince(local, local.openedAt)) return;
   if (role.shown === 'promoted') role.shown = 'waiting';
   const master = livingMaster(k);
-  const isChanging = master?.obs != null && follow(k, turn, { role, master, theirs: master.obs, ours });
+  const isChanging =
+    master?.observation != null && follow(k, turn, { role, master, theirs: master.observation, ours });
   if (master === undefined) {
     role.stuckSince = null;
     role.unfitSince = null;
@@ -68,7 +69,7 @@ export function decideReplica(k: Keeper, turn: Turn, role: ReplicaRole): void {
   if (local.vote !== null) releaseVotes(k, turn);
   // With the short retry interval, a replica would ask a dead source a hundred times a second.
   if (ours.retryOverride && due(k, turn, role.leftAt + pointAgainMs)) {
-    if (send(k, turn, local, { kind: 'reset-retry' })) local.obsAt = Number.NEGATIVE_INFINITY;
+    if (send(k, turn, local, { kind: 'reset-retry' })) local.observedAt = Number.NEGATIVE_INFINITY;
   }
 }
 
@@ -121,11 +122,17 @@ function point(k: Keeper, turn: Turn, { role, ours }: Seen, source: Link): true 
   if (self === undefined || target === undefined) return true;
   if (!due(k, turn, role.leftAt + pointAgainMs) || !mayLeave(k, turn)) return true;
   const ballot = ballotText(Math.max(k.registry?.epoch ?? 0, ours.ballot));
-  const conninfo = followConninfo(self, ours.primaryConninfo, target, ballot, source.obs?.primaryConninfo);
-  if (!send(k, turn, own, { kind: 'follow', conninfo, slots: source.obs?.slots ?? [] })) return true;
+  const conninfo = followConninfo(
+    self,
+    ours.primaryConninfo,
+    target,
+    ballot,
+    source.observation?.primaryConninfo,
+  );
+  if (!send(k, turn, own, { kind: 'follow', conninfo, slots: source.observation?.slots ?? [] })) return true;
   if (role.pointedTo !== source.voter) note(k, turn, 'replica-follows', { source: source.voter });
   Object.assign(role, { pointedTo: source.voter, leftAt: k.now, stuckSince: null });
-  own.obsAt = Number.NEGATIVE_INFINITY;
+  own.observedAt = Number.NEGATIVE_INFINITY;
   return true;
 }
 

@@ -22,22 +22,27 @@ import { hasSource, leaveDeadEnd } from './leaving.js';
 export function fenceIfRestored(k: Keeper, turn: Turn): void {
   const { role } = k;
   const own = ownLink(k);
-  const ours = own.obs;
+  const ours = own.observation;
   if (role.kind !== 'master' && !(role.kind === 'electing' && role.cause === 'claim')) return;
   if (ours === null || ours.inRecovery || !isCurrent(own)) return;
   const nodes = [...k.links.values()].filter((link) => link !== own && link.witness === null);
   for (const link of nodes) if (isCurrent(link)) compareContent(k, turn, own, link);
   const peer =
     nodes.find((link) => isAheadOfMaster(k, turn, link, ours)) ?? passedStandby(k, turn, nodes, ours);
-  if (!peer?.obs) return;
-  note(k, turn, 'master-behind', { peer: peer.voter, theirs: positionOf(peer.obs), ours: positionOf(ours) });
+  if (!peer?.observation) return;
+  note(k, turn, 'master-behind', {
+    peer: peer.voter,
+    theirs: positionOf(peer.observation),
+    ours: positionOf(ours),
+  });
   retire(k, turn, true);
 }
 
 function isAheadOfMaster(k: Keeper, turn: Turn, link: Link, ours: Observation): boolean {
-  if (link.comparedWithStart === ours.startedAt || link.obs === null || !isCurrent(link)) return false;
+  if (link.comparedWithStart === ours.startedAt || link.observation === null || !isCurrent(link))
+    return false;
   return (
-    knowsLaterPromotion(link.obs, ours, k.settings.name) ||
+    knowsLaterPromotion(link.observation, ours, k.settings.name) ||
     (compare(k, turn, k.own, link, link) === 'behind' && isBelieved(k, link, ours))
   );
 }
@@ -55,10 +60,13 @@ function passedStandby(k: Keeper, turn: Turn, nodes: readonly Link[], ours: Obse
   if (!votes.includes(true)) return undefined;
   if (votes.includes(false)) own.comparedWithStart = ours.startedAt;
   if (!votes.every((vote) => vote === true)) return undefined;
-  return answering.find(({ voter: name, obs }) => {
+  return answering.find(({ voter: name, observation }) => {
     const voter = voterNamed(k, name);
-    if (voter === undefined || !obs?.registry || obs.received > ours.received) return false;
-    return objectionTo(voter, obs, registry) === null && compareRegistry(obs.registry, registry) >= 0;
+    if (voter === undefined || !observation?.registry || observation.received > ours.received) return false;
+    return (
+      objectionTo(voter, observation, registry) === null &&
+      compareRegistry(observation.registry, registry) >= 0
+    );
   });
 }
 
@@ -70,14 +78,15 @@ function mayAnswerSoon(k: Keeper, turn: Turn, { session, failure, openingSince }
 
 /** Whether the node still has WAL that the master should have. Null while that is not known. */
 function speaksAgainst(link: Link, ours: Observation, isOneOfSeveral: boolean): boolean | null {
-  const { obs } = link;
-  if (obs === null || !isCurrent(link) || !obs.readToEnd) return null;
-  if (isAheadOnSameTimeline(obs, ours)) return true;
-  if (!isSameSpan(obs, ours) || obs.fenced || obs.walReceiver?.status === 'streaming') return false;
+  const { observation } = link;
+  if (observation === null || !isCurrent(link) || !observation.readToEnd) return null;
+  if (isAheadOnSameTimeline(observation, ours)) return true;
+  if (!isSameSpan(observation, ours) || observation.fenced || observation.walReceiver?.status === 'streaming')
+    return false;
   const verdict = walVerdict(link, ours);
   if (verdict === null || verdict === 'asking') return null;
   if (verdict === 'restored' || (verdict === 'cold-copy' && isOneOfSeveral)) return true;
-  if (verdict !== 'overwritten' && wasAheadOf(obs, ours)) return true;
+  if (verdict !== 'overwritten' && wasAheadOf(observation, ours)) return true;
   return verdict === 'failed' ? null : false;
 }
 
@@ -97,7 +106,8 @@ function isBelieved(k: Keeper, ahead: Link, ours: Observation): boolean {
     return false;
   }
   return others.every(
-    (link) => link.session === 'none' || (link.obs !== null && isAheadOnSameTimeline(link.obs, ours)),
+    (link) =>
+      link.session === 'none' || (link.observation !== null && isAheadOnSameTimeline(link.observation, ours)),
   );
 }
 
@@ -107,19 +117,29 @@ function isBelieved(k: Keeper, ahead: Link, ours: Observation): boolean {
  */
 export function avoidRestoredMaster(k: Keeper, turn: Turn, role: Standby, master: Link): boolean {
   const own = ownLink(k);
-  if (own.obs === null || master.obs === null || !isCurrent(master) || !hasSource(own.obs)) return false;
+  if (
+    own.observation === null ||
+    master.observation === null ||
+    !isCurrent(master) ||
+    !hasSource(own.observation)
+  )
+    return false;
   compareContent(k, turn, master, own);
-  if (hasOtherWal(own, master.obs)) {
-    const isRestored = walVerdict(own, master.obs) === 'restored';
-    leaveDeadEnd(k, turn, role, own.obs, isRestored ? aheadMark(master.obs) : undefined);
+  if (hasOtherWal(own, master.observation)) {
+    const isRestored = walVerdict(own, master.observation) === 'restored';
+    leaveDeadEnd(k, turn, role, own.observation, isRestored ? aheadMark(master.observation) : undefined);
     return true;
   }
-  if (master.comparedWithStart === master.obs.startedAt) return false;
+  if (master.comparedWithStart === master.observation.startedAt) return false;
   const verdict = compare(k, turn, master, own, master);
   if (verdict !== 'behind') return verdict === 'asking';
   const leftAt = role.leftAt;
-  const details = { master: master.voter, theirs: positionOf(master.obs), ours: positionOf(own.obs) };
-  leaveDeadEnd(k, turn, role, own.obs, aheadMark(master.obs));
+  const details = {
+    master: master.voter,
+    theirs: positionOf(master.observation),
+    ours: positionOf(own.observation),
+  };
+  leaveDeadEnd(k, turn, role, own.observation, aheadMark(master.observation));
   if (role.leftAt !== leftAt) note(k, turn, 'master-behind-seen', details);
   return true;
 }
@@ -135,13 +155,13 @@ function compare(
   standby: Link,
   peer: Link,
 ): 'fine' | 'asking' | 'behind' {
-  if (master.obs === null || standby.obs === null) return 'fine';
-  if (!isAheadOnSameTimeline(standby.obs, master.obs)) {
+  if (master.observation === null || standby.observation === null) return 'fine';
+  if (!isAheadOnSameTimeline(standby.observation, master.observation)) {
     // A standby that is still reading its WAL after a start may turn out to have more.
-    if (standby.obs.readToEnd) peer.comparedWithStart = master.obs.startedAt;
+    if (standby.observation.readToEnd) peer.comparedWithStart = master.observation.startedAt;
     return 'fine';
   }
-  if (master.obsAt >= standby.obsDoneAt) return 'behind';
+  if (master.observedAt >= standby.observationDoneAt) return 'behind';
   observe(k, turn, master, 0);
   return 'asking';
 }
@@ -157,7 +177,7 @@ function knowsLaterPromotion({ registry }: Observation, ours: Observation, name:
 
 /** The last observation was made in the present session, so it is of the server that runs now. */
 function isCurrent(link: Link): boolean {
-  return link.session === 'open' && link.obsAt >= link.openedAt;
+  return link.session === 'open' && link.observedAt >= link.openedAt;
 }
 
 function positionOf({ timeline, received }: Observation): string {

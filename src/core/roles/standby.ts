@@ -44,32 +44,32 @@ export function decideStandby(k: Keeper, turn: Turn, role: Standby): void {
     return;
   }
   watchVoters(k, turn);
-  const { obs } = own;
-  if (obs === null || !seenSince(own, Number.NEGATIVE_INFINITY)) return;
-  if (!obs.inRecovery) return startElection(k, turn, 'claim', k.now, k.now);
+  const { observation } = own;
+  if (observation === null || !seenSince(own, Number.NEGATIVE_INFINITY)) return;
+  if (!observation.inRecovery) return startElection(k, turn, 'claim', k.now, k.now);
   if (k.registry === null || voterNamed(k, k.settings.name) === undefined) return;
   // A copy of a node lacks what that node has confirmed. It neither rejoins nor stands for election (I33).
-  if (isMarkedAsCopy(obs.primaryConninfo)) return;
+  if (isMarkedAsCopy(observation.primaryConninfo)) return;
   // After a start the standby reads its local WAL. Poll often, to learn where that WAL ends before the server
   // that it points at can be copied from another history.
-  if (!obs.readToEnd) observe(k, turn, own, readingPollMs);
-  restUnderHold(k, turn, role, obs);
-  lengthenRetry(k, turn, obs);
-  if (followsNobody(obs)) endWrongReceiver(k, turn, role, obs);
+  if (!observation.readToEnd) observe(k, turn, own, readingPollMs);
+  restUnderHold(k, turn, role, observation);
+  lengthenRetry(k, turn, observation);
+  if (followsNobody(observation)) endWrongReceiver(k, turn, role, observation);
   // A registered node that is not a voter (its address changed while it was away) must rejoin before it
   // votes. It never stands for election.
   const votes = isVoter(k, k.settings.name);
   const master = livingMaster(k);
-  if (master?.obs) {
+  if (master?.observation) {
     role.blocked = null;
     outdateLoss(k, turn);
     const leftAlone = isInMaintenance(k.registry, k.settings.name);
     if (!leftAlone && avoidRestoredMaster(k, turn, role, master)) return;
-    if (!leftAlone && comeBack(k, turn, role, master, master.obs, obs)) return;
+    if (!leftAlone && comeBack(k, turn, role, master, master.observation, observation)) return;
     if (!leftAlone) endStalledReceiver(k, turn, master);
     if (own.vote !== null) releaseVotes(k, turn);
-  } else if (followsDeadEnd(k, turn, role, obs)) {
-    leaveDeadEnd(k, turn, role, obs);
+  } else if (followsDeadEnd(k, turn, role, observation)) {
+    leaveDeadEnd(k, turn, role, observation);
   } else if (own.vote !== null) {
     // The local vote was taken for a rejoin. The master is gone, so free the vote for a candidate.
     releaseVotes(k, turn);
@@ -81,14 +81,14 @@ export function decideStandby(k: Keeper, turn: Turn, role: Standby): void {
     // This may be the new master's only standby, so poll for the new cluster state instead of waiting for it.
     const successor = Number.isFinite(yieldsTo) ? linkOf(k, handoverIn(k.registry)?.target ?? '') : undefined;
     if (successor !== undefined) observe(k, turn, successor, successorPollMs);
-    const since = Math.max(role.suspectAfter, own.obsAt, yieldsTo);
-    if (ownPriority(k) > 0 && !isOutOfTurn(k, obs) && due(k, turn, since))
+    const since = Math.max(role.suspectAfter, own.observedAt, yieldsTo);
+    if (ownPriority(k) > 0 && !isOutOfTurn(k, observation) && due(k, turn, since))
       startElection(k, turn, 'failover', null, k.now);
     return;
   }
   if (!votes) return;
   if (master === undefined && heedOperator(k, turn, role.suspectAfter)) return;
-  if (isOutOfTurn(k, obs)) {
+  if (isOutOfTurn(k, observation)) {
     role.suspicion = null;
     return;
   }
@@ -124,10 +124,10 @@ const holdEveryMs = 10_000;
  * A standby that the previous worker asked to promote also gets the hold, because it may leave recovery
  * beside another master.
  */
-function restUnderHold(k: Keeper, turn: Turn, role: Standby, obs: Observation): void {
-  const { names, registry } = obs;
+function restUnderHold(k: Keeper, turn: Turn, role: Standby, observation: Observation): void {
+  const { names, registry } = observation;
   if (registry === null || names === holdNames) return;
-  if (registry.syncWished === 0 && !isAskedToPromote(obs)) return;
+  if (registry.syncWished === 0 && !isAskedToPromote(observation)) return;
   const { name } = k.settings;
   // A node that is being removed leaves without the commit hold.
   if (!k.registry?.nodes.some((node) => node.name === name) || isInMaintenance(k.registry, name)) return;
@@ -161,7 +161,7 @@ function ownPriority(k: Keeper): number {
 export function standbyState(k: Keeper, role: Standby): string {
   const own = ownLink(k);
   if (isInMaintenance(k.registry, k.settings.name)) return 'maintenance';
-  if (own.obs?.fenced === true) return 'fenced';
+  if (own.observation?.fenced === true) return 'fenced';
   if (role.blocked !== null) return 'standby:blocked';
   const isMasterThere = isConnected(masterLink(k));
   // Report "alone" even during a suspicion. Without a majority, suspicions repeat and lead nowhere.

@@ -27,7 +27,7 @@ export function decideStarting(k: Keeper, turn: Turn): void {
   if (isGone(own)) return enterDown(k, turn, k.role.kind === 'starting' && k.role.wasMaster === true);
   if (own.session !== 'open') return awaitOwnSession(k, turn, own);
   observe(k, turn, own, Math.min(1000, heartbeatMs(k)));
-  if (own.obs === null || !Number.isFinite(own.obsAt)) return;
+  if (own.observation === null || !Number.isFinite(own.observedAt)) return;
   k.awaitsReplicasUntil ??= k.now + failoverTimeMs(k.settings);
   if (isReplica(k)) return enterReplica(k, turn);
   if (!isRegistered(k)) {
@@ -35,7 +35,7 @@ export function decideStarting(k: Keeper, turn: Turn): void {
     k.role = { kind: 'idle' };
     return;
   }
-  if (own.obs.inRecovery) {
+  if (own.observation.inRecovery) {
     const master = k.registry?.master ?? '-';
     const counts = { epoch: k.registry?.epoch ?? 0, voters: votersOf(k).length };
     if (master === k.settings.name) note(k, turn, 'former-master', counts);
@@ -57,7 +57,7 @@ export function decideStarting(k: Keeper, turn: Turn): void {
     // running, but acknowledges no commit until it has its votes again.
     return isLeftAlone(k) ? claimUnderHold(k, turn, k.now) : lapseWhileDown(k, turn);
   }
-  startElection(k, turn, 'claim', k.now, own.obsAt);
+  startElection(k, turn, 'claim', k.now, own.observedAt);
 }
 
 function enterReplica(k: Keeper, turn: Turn): void {

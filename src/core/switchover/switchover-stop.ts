@@ -50,7 +50,7 @@ export function decideHandoverStop(k: Keeper, turn: Turn, role: Down): HandoverS
   const { end } = handover;
   if (link === undefined || end === null)
     return breakOff(k, turn, role, `${handover.target} is no longer in the cluster`);
-  const shown = seenSince(link, handover.phaseAt) ? link.obs : null;
+  const shown = seenSince(link, handover.phaseAt) ? link.observation : null;
   if (shown !== null && !shown.inRecovery) return 'retire';
   if (shown !== null && shown.received > end) {
     note(k, turn, 'handed-over', { target: handover.target, end: formatLsn(end) });
@@ -82,7 +82,7 @@ export function decideHandoverStop(k: Keeper, turn: Turn, role: Down): HandoverS
 function untilWritable(k: Keeper, turn: Turn, since: number): HandoverStep {
   const own = ownLink(k);
   if (own.session !== 'open' || own.openedAt < since) return 'wait';
-  if (seenSince(own, since) && own.obs?.inRecovery === false) return 'back';
+  if (seenSince(own, since) && own.observation?.inRecovery === false) return 'back';
   observe(k, turn, own, 3);
   wake(k, turn, k.now + 3);
   return 'wait';

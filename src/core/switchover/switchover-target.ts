@@ -37,7 +37,7 @@ export function judgeRequest(
   m: Master,
   request: OpenRequest,
   registry: Registry,
-  obs: Observation,
+  observation: Observation,
   since: number,
   late: boolean,
 ): Verdict {
@@ -51,15 +51,26 @@ export function judgeRequest(
   const asked = request.target === null ? nodes : nodes.filter(({ name }) => name === request.target);
   const names = asked.map(({ name }) => name);
   if (!arePolled(k, turn, since, names) && !late) return { kind: 'wait' };
-  const judged = names.map((name) => ({ name, problem: problemOf(k, registry, obs, name) }));
+  const judged = names.map((name) => ({ name, problem: problemOf(k, registry, observation, name) }));
   const able = judged.filter(({ problem }) => problem === null).map(({ name }) => name);
-  const target = bestTarget(registry, able, (name) => linkOf(k, name)?.obs?.priority ?? 0, k.avoidedTargets);
+  const target = bestTarget(
+    registry,
+    able,
+    (name) => linkOf(k, name)?.observation?.priority ?? 0,
+    k.avoidedTargets,
+  );
   if (target === null && !late && isVoteOnItsWay(k, turn)) return { kind: 'wait' };
   // Degraded sync ends within seconds once a standby streams again.
   const isDegraded = registry.syncWished > 0 && registry.syncNeeded === 0;
-  if (target === null && !late && isDegraded && names.some((name) => streamOf(obs, name) !== undefined))
+  if (
+    target === null &&
+    !late &&
+    isDegraded &&
+    names.some((name) => streamOf(observation, name) !== undefined)
+  )
     return { kind: 'wait' };
-  if (target === null && !late && isStreamOnItsWay(k, turn, obs, names, since)) return { kind: 'wait' };
+  if (target === null && !late && isStreamOnItsWay(k, turn, observation, names, since))
+    return { kind: 'wait' };
   if (!settled) return refused('another change of the cluster state has not finished');
   if (pauseOf(registry) !== null && request.target === null)
     return refused('the cluster is paused, so the target must be named');
@@ -81,8 +92,8 @@ export function isAtRest(m: Master, registry: Registry): boolean {
 function isVoteOnItsWay(k: Keeper, turn: Turn): boolean {
   const young = votersOf(k).some(({ name }) => {
     const link = linkOf(k, name);
-    if (link?.session !== 'open' || link.vote !== null || !link.obs) return false;
-    return link.obs.birthAgeMs + (k.now - link.obsAt) < k.settings.leaseTtlMs + voteSlackMs;
+    if (link?.session !== 'open' || link.vote !== null || !link.observation) return false;
+    return link.observation.birthAgeMs + (k.now - link.observedAt) < k.settings.leaseTtlMs + voteSlackMs;
   });
   if (young) wake(k, turn, k.now + pollAgainMs);
   return young;
@@ -94,15 +105,18 @@ function isVoteOnItsWay(k: Keeper, turn: Turn): boolean {
 function isStreamOnItsWay(
   k: Keeper,
   turn: Turn,
-  obs: Observation,
+  observation: Observation,
   names: readonly string[],
   since: number,
 ): boolean {
   const standbys = names.filter((name) => {
     const link = linkOf(k, name);
-    return link?.session === 'open' && link.obs?.inRecovery === true && !link.obs.fenced;
+    return link?.session === 'open' && link.observation?.inRecovery === true && !link.observation.fenced;
   });
-  if (standbys.every((name) => streamOf(obs, name) !== undefined) || due(k, turn, since + streamTimeoutMs))
+  if (
+    standbys.every((name) => streamOf(observation, name) !== undefined) ||
+    due(k, turn, since + streamTimeoutMs)
+  )
     return false;
   for (const link of [ownLink(k), ...standbys.map((name) => linkOf(k, name))])
     if (link !== undefined) observe(k, turn, link, pollAgainMs);
@@ -121,18 +135,23 @@ export function arePolled(k: Keeper, turn: Turn, since: number, names: readonly 
   return all;
 }
 
-export function problemOf(k: Keeper, registry: Registry, obs: Observation, target: string): string | null {
-  return switchoverProblem(factsOf(k, registry, obs, target));
+export function problemOf(
+  k: Keeper,
+  registry: Registry,
+  observation: Observation,
+  target: string,
+): string | null {
+  return switchoverProblem(factsOf(k, registry, observation, target));
 }
 
-function factsOf(k: Keeper, registry: Registry, obs: Observation, target: string): SwitchoverFacts {
+function factsOf(k: Keeper, registry: Registry, observation: Observation, target: string): SwitchoverFacts {
   const link = linkOf(k, target);
   return {
     registry,
     target,
-    master: obs,
-    standby: link?.session === 'open' ? link.obs : null,
-    workerSeen: obs.workers.some(({ name }) => mayBeOf(name, target)),
+    master: observation,
+    standby: link?.session === 'open' ? link.observation : null,
+    workerSeen: observation.workers.some(({ name }) => mayBeOf(name, target)),
     held: new Set(heldVoters(k).map(({ name }) => name)),
     quorum: k.settings.quorum,
   };
@@ -145,8 +164,8 @@ function factsOf(k: Keeper, registry: Registry, obs: Observation, target: string
 export function whoIsLate(k: Keeper, since: number, registry: Registry, target: string): readonly string[] {
   const shows = (name: string) => {
     const link = linkOf(k, name);
-    if (link === undefined || !seenSince(link, since) || !link.obs?.registry) return false;
-    return compareRegistry(link.obs.registry, registry) >= 0;
+    if (link === undefined || !seenSince(link, since) || !link.observation?.registry) return false;
+    return compareRegistry(link.observation.registry, registry) >= 0;
   };
   const without = registry.syncMembers.filter((name) => name !== target && !shows(name));
   const mayLack = Math.max(0, registry.syncNeeded - 1);

@@ -43,7 +43,7 @@ const reachTimeoutMs = 5000;
 const partingMs = 100;
 
 /** True while nothing else may be changed: the server is about to stop. */
-export function decideHandover(k: Keeper, turn: Turn, m: Master, obs: Observation): boolean {
+export function decideHandover(k: Keeper, turn: Turn, m: Master, observation: Observation): boolean {
   // k.registry includes this worker's latest write, which the last observation may not show yet.
   const { registry } = k;
   const request = openRequest(registry);
@@ -72,7 +72,7 @@ export function decideHandover(k: Keeper, turn: Turn, m: Master, obs: Observatio
   if (h.phase === 'warm') decideWarm(k, turn, h);
   switch (h.phase) {
     case 'check':
-      decideCheck(k, turn, m, h, request, registry, obs);
+      decideCheck(k, turn, m, h, request, registry, observation);
       return false;
     case 'accept':
       if (!h.sent) h.sent = write(k, turn, h, 'running', `accepted by ${k.settings.name}`);
@@ -92,9 +92,9 @@ export function decideHandover(k: Keeper, turn: Turn, m: Master, obs: Observatio
       decidePause(k, turn, m, h, registry);
       return false;
     case 'mark':
-      return decideMark(k, turn, m, h, registry, obs);
+      return decideMark(k, turn, m, h, registry, observation);
     case 'reach':
-      return decideReach(k, turn, h, registry, obs);
+      return decideReach(k, turn, h, registry, observation);
     case 'resume':
       decideResume(k, turn, m, h);
       return false;
@@ -165,11 +165,11 @@ function decideCheck(
   h: Handover,
   request: OpenRequest,
   registry: Registry,
-  obs: Observation,
+  observation: Observation,
 ): void {
   // A server that has just started grants its vote only after lease_ttl.
   const late = due(k, turn, h.since + Math.max(checkTimeoutMs, k.settings.leaseTtlMs + voteSlackMs));
-  const verdict = judgeRequest(k, turn, m, request, registry, obs, h.since, late);
+  const verdict = judgeRequest(k, turn, m, request, registry, observation, h.since, late);
   if (verdict.kind === 'wait') return;
   if (verdict.kind === 'refused') {
     note(k, turn, 'switchover-refused', { request: h.request, why: verdict.why });
@@ -233,7 +233,7 @@ function decideMark(
   m: Master,
   h: Handover,
   registry: Registry,
-  obs: Observation,
+  observation: Observation,
 ): boolean {
   const { target } = h;
   if (target === null) return false;
@@ -247,7 +247,7 @@ function decideMark(
     observe(k, turn, ownLink(k), 0);
     return false;
   }
-  const problem = problemOf(k, registry, obs, target);
+  const problem = problemOf(k, registry, observation, target);
   if (problem !== null) {
     fail(k, turn, h, problem);
     return false;
@@ -258,16 +258,25 @@ function decideMark(
 }
 
 /** Stops the server once the target and a majority have "handing-over", so any election knows the target. */
-function decideReach(k: Keeper, turn: Turn, h: Handover, registry: Registry, obs: Observation): boolean {
+function decideReach(
+  k: Keeper,
+  turn: Turn,
+  h: Handover,
+  registry: Registry,
+  observation: Observation,
+): boolean {
   const { lsn, target } = h;
   if (lsn === null || target === null) return false;
-  const row = streamOf(obs, target);
+  const row = streamOf(observation, target);
   const reached = row?.flushLsn != null && row.flushLsn >= lsn && isEstablished(k, lsn, h.since, registry);
   const late = whoIsLate(k, h.since, registry, target);
   hurry(k, turn, h, late);
   if (reached && late.length === 0) {
     if (k.poolsPaused === null && !due(k, turn, h.since + partingMs)) return true;
-    note(k, turn, 'handing-over', { target, lag: Number(obs.received - (row?.flushLsn ?? obs.received)) });
+    note(k, turn, 'handing-over', {
+      target,
+      lag: Number(observation.received - (row?.flushLsn ?? observation.received)),
+    });
     enterHandover(k, turn, target);
     return true;
   }

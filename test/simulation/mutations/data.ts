@@ -10,7 +10,7 @@ export const mutationsOfData: readonly Mutation[] = [
     schedule: 'A5',
     replacements: one(
       'core/election/freeze.js',
-      'const here = new Set([...e.frozen, ...forkedOff(k, e, obs), k.settings.name].filter(counts));',
+      'const here = new Set([...e.frozen, ...forkedOff(k, e, observation), k.settings.name].filter(counts));',
       'const here = heldNames;',
     ),
     scenario: 'A3 after a power cut',
@@ -21,8 +21,8 @@ export const mutationsOfData: readonly Mutation[] = [
     schedule: 'A7',
     replacements: one(
       'core/election/election-round.js',
-      'obs.ballot === epoch && streamsFrom(obs, self)',
-      'obs.ballot === epoch',
+      'observation.ballot === epoch && streamsFrom(observation, self)',
+      'observation.ballot === epoch',
     ),
     scenario: 'A7 blocked replay',
     caughtBy: ['S2', 'S1', 'S3'],
@@ -109,7 +109,7 @@ export const mutationsOfData: readonly Mutation[] = [
       },
       { file: 'core/election/promotion.js', find: 'willSync(k, e) ? holdNames : null', replace: 'null' },
       { file: 'core/roles/reconcile-standbys.js', find: "isHeld ? holdNames : ''", replace: "''" },
-      { file: 'core/roles/standby.js', find: 'restUnderHold(k, turn, role, obs);', replace: '' },
+      { file: 'core/roles/standby.js', find: 'restUnderHold(k, turn, role, observation);', replace: '' },
       {
         file: 'core/own-server/own-server.js',
         find: 'k.registry === null || k.registry.syncWished > 0 ? holdNames : null',
@@ -150,8 +150,8 @@ export const mutationsOfData: readonly Mutation[] = [
     replacements: [
       {
         file: 'core/election/freeze.js',
-        find: 'if (own.obs === null || !isSettled(own.obs))',
-        replace: 'if (own.obs === null)',
+        find: 'if (own.observation === null || !isSettled(own.observation))',
+        replace: 'if (own.observation === null)',
       },
       { file: 'core/history/ranking.js', find: 'isSettled(theirs) ||', replace: 'true ||' },
     ],
@@ -163,7 +163,7 @@ export const mutationsOfData: readonly Mutation[] = [
     schedule: 'A8',
     replacements: one(
       'core/history/ranking.js',
-      'return obs.registry.promotionId !== expected;',
+      'return observation.registry.promotionId !== expected;',
       'return false;',
     ),
     scenario: 'A8 two servers',
@@ -221,7 +221,7 @@ export const mutationsOfData: readonly Mutation[] = [
     name: 'a node keeps following a promotion that was never recorded',
     replacements: one(
       'core/roles/standby.js',
-      'else if (followsDeadEnd(k, turn, role, obs)) {',
+      'else if (followsDeadEnd(k, turn, role, observation)) {',
       'else if (false) {',
     ),
     scenario: 'I17 a node followed a promotion',

@@ -56,7 +56,11 @@ export const noGuard = one('worker/worker.js', 'this.#ports.guard?.tell(guardOrd
 export const unconfirmed = one('core/replication/confirmation.js', 'answered >= neededVotes(k)', 'true');
 
 /** A witness gets a cluster state regardless of its ballot. */
-export const rowBelowBallot = one('core/lease/witness.js', '(link.obs?.ballot ?? 0) <= row.epoch', 'true');
+export const rowBelowBallot = one(
+  'core/lease/witness.js',
+  '(link.observation?.ballot ?? 0) <= row.epoch',
+  'true',
+);
 
 export const cuts: readonly FaultKind[] = [
   'isolate',

@@ -202,7 +202,7 @@ export const mutationsOfVotes: readonly Mutation[] = [
         'if (until <= k.now && !goesOnPaused(k, turn, m))',
         'if (until <= k.now && (k.registry?.syncWished ?? 0) === 0 && !goesOnPaused(k, turn, m))',
       ),
-      ...one('core/roles/master.js', 'if (isOverruled(k, own.obs)) {', 'if (false) {'),
+      ...one('core/roles/master.js', 'if (isOverruled(k, own.observation)) {', 'if (false) {'),
       ...one('core/roles/master.js', 'if (isStuck(k, turn, m))', 'if (false)'),
     ],
     hiddenBy:
@@ -230,7 +230,7 @@ export const mutationsOfVotes: readonly Mutation[] = [
   },
   {
     name: 'neither of two masters that see each other steps down',
-    replacements: one('core/roles/master.js', 'if (isOverruled(k, own.obs)) {', 'if (false) {'),
+    replacements: one('core/roles/master.js', 'if (isOverruled(k, own.observation)) {', 'if (false) {'),
     scenario: 'I25 two nodes alone',
     caughtBy: ['L1'],
   },

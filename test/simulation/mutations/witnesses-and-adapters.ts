@@ -40,7 +40,7 @@ export const mutationsOfWitnessesAndAdapters: readonly Mutation[] = [
     schedule: 'A2',
     replacements: [
       ...one('core/roles/reconcile-standbys.js', "isHeld ? holdNames : ''", "''"),
-      ...one('core/roles/standby.js', 'restUnderHold(k, turn, role, obs);', ''),
+      ...one('core/roles/standby.js', 'restUnderHold(k, turn, role, observation);', ''),
     ],
     hiddenBy:
       'A standby sets its own commit hold when its cluster state has sync on. The master also sets it as soon as it has written that cluster state.',
@@ -106,7 +106,7 @@ export const mutationsOfWitnessesAndAdapters: readonly Mutation[] = [
     schedule: 'A13',
     replacements: one(
       'core/history/foreign-server.js',
-      'return !isSameWitness(voter, obs);',
+      'return !isSameWitness(voter, observation);',
       'return false;',
     ),
     scenario: 'A13 a witness fails over without',
@@ -116,7 +116,7 @@ export const mutationsOfWitnessesAndAdapters: readonly Mutation[] = [
     name: 'with sync off, a node that the master had left behind is promoted',
     replacements: one(
       'core/election/freeze.js',
-      'if (!formerHere && !e.lossAccepted && wasLeftBehind(k, turn, e, registry, obs))',
+      'if (!formerHere && !e.lossAccepted && wasLeftBehind(k, turn, e, registry, observation))',
       'if (false)',
     ),
     scenario: 'I14 with sync off',

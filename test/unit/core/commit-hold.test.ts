@@ -23,7 +23,7 @@ function namesSet(names: string, syncWish: string, since: number | null = 0): re
   assert.ok(own);
   own.session = 'open';
   own.busy = null;
-  own.obs = poll({ inRecovery: false, received: noLsn, registry: k.registry, names });
+  own.observation = poll({ inRecovery: false, received: noLsn, registry: k.registry, names });
   const turn = newTurn();
   startElection(k, turn, 'claim', since, 0);
   assert.ok(k.role.kind === 'electing');

@@ -31,11 +31,11 @@ function stall({
   const registry = { ...rowOf(1, 'n1'), voters, nodes: voters, ...sync, ...row };
   const keeper = newKeeper(settingsOfN1, now);
   keeper.registry = registry;
-  keeper.own.obs = poll({ inRecovery: registry.master !== 'n1', received, registry });
+  keeper.own.observation = poll({ inRecovery: registry.master !== 'n1', received, registry });
   keeper.walProgress = { position: received, at: now - walMovedMsAgo };
   for (const name of reachable) {
-    const obs = poll({ inRecovery: true, received, registry, priority });
-    keeper.links.set(name, { ...newLink(name, now), session: 'open', obs });
+    const observation = poll({ inRecovery: true, received, registry, priority });
+    keeper.links.set(name, { ...newLink(name, now), session: 'open', observation });
   }
   const turn = newTurn();
   // The probe repeats the event while the write waits.

@@ -17,8 +17,8 @@ for (const name of ['promote', 'stopped', 'rivals']) {
     const link = newLink(name, 1000);
     keeper.registry = registry;
     keeper.links.set(name, link);
-    keeper.own.obs = poll({ inRecovery: true, received: parseLsn('0/100'), registry });
-    Object.assign(link, { session: 'open', obs: keeper.own.obs, obsAt: 1000 });
+    keeper.own.observation = poll({ inRecovery: true, received: parseLsn('0/100'), registry });
+    Object.assign(link, { session: 'open', observation: keeper.own.observation, observedAt: 1000 });
     const turn = newTurn();
     startElection(keeper, turn, 'failover', null, 1000);
     assert.ok(keeper.role.kind === 'electing');

@@ -41,7 +41,7 @@ function cluster() {
   const log: string[] = [];
   const answer = (link: Link, observation: Observation, sentAt = keeper.now) => {
     keeper.now += 1000;
-    Object.assign(link, { obs: observation, obsAt: sentAt, busy: null });
+    Object.assign(link, { observation, observedAt: sentAt, busy: null });
     const turn = newTurn();
     const arrived = { command: { kind: 'observe' }, answer: { kind: 'observed', observation } } as const;
     ingestSenders(keeper, turn, master, { voter: link.voter, sentAt, ...arrived });
@@ -124,7 +124,7 @@ test('a name counts no longer once it has confirmed WAL that the node lacks, unt
   assert.equal(withoutDisputed(keeper, 'ANY 1 (n2, n3)'), 'ANY 1 (n3)');
   assert.equal(withoutDisputed(keeper, 'ANY 2 (n2, n3)'), 'pgkeeper_hold');
   lists(sender(2, 300));
-  assert.equal(keeper.own.obs?.replication[0]?.flushLsn, lsn(100));
+  assert.equal(keeper.own.observation?.replication[0]?.flushLsn, lsn(100));
   has(300);
   lists(sender(2, 300));
   assert.equal(log.at(-1), 'name-restored');

@@ -29,7 +29,7 @@ function master(nodeCount = 2): Keeper {
     k.links.set(name, link);
   }
   const gate = { state: 'closed', run: '7' } as const;
-  k.own.obs = poll({ inRecovery: false, received: 0n as Lsn, registry: k.registry, gate });
+  k.own.observation = poll({ inRecovery: false, received: 0n as Lsn, registry: k.registry, gate });
   k.role = newMaster(k, null, undefined);
   k.leads = true;
   return k;
@@ -45,7 +45,7 @@ function down(server: Extract<Role, { kind: 'down' }>['server']): Role {
 
 test('a server without the module gets no order', () => {
   const k = master();
-  k.own.obs = poll({ inRecovery: false, received: 0n as Lsn, registry: k.registry });
+  k.own.observation = poll({ inRecovery: false, received: 0n as Lsn, registry: k.registry });
   assert.equal(gateOrder(k), null);
 });
 

@@ -26,7 +26,7 @@ function masterOf({ role }: Keeper): Master {
 /** Starts a change of the synchronous set, and shows its commit hold on the local server. */
 function changeUnderHold(k: Keeper): void {
   startSyncChange(k, newTurn(), masterOf(k), { path: 'under-hold', target: syncRowOf(registry) });
-  k.own.obs = k.own.obs && { ...k.own.obs, names: holdNames };
+  k.own.observation = k.own.observation && { ...k.own.observation, names: holdNames };
 }
 
 test('a master is primary until its lease ends, also if it takes no further step', () => {
@@ -37,9 +37,9 @@ test('a master is primary until its lease ends, also if it takes no further step
 
 test('a master whose commit gate stays closed is not primary', () => {
   const k = keeperOf('n1', { n1: { observation: { gate: { state: 'closed', run: '1' } } } });
-  Object.assign(masterOf(k), { since: k.own.obsAt });
+  Object.assign(masterOf(k), { since: k.own.observedAt });
   assert.equal(isPrimary(k), true);
-  Object.assign(masterOf(k), { since: k.own.obsAt - 1000 });
+  Object.assign(masterOf(k), { since: k.own.observedAt - 1000 });
   assert.equal(isPrimary(k), false);
 });
 
@@ -74,7 +74,7 @@ test('any other commit hold ends the primary role, and a sync change does not br
 test('with sync off, a hold that was polled before the election ended does not count', () => {
   const k = keeperOf('n1', held, { syncWished: 0, syncNeeded: 0 });
   assert.equal(isPrimary(k), false);
-  k.own.obsAt = masterOf(k).since - 1;
+  k.own.observedAt = masterOf(k).since - 1;
   assert.equal(isPrimary(k), true);
 });
 

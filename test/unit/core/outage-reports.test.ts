@@ -12,8 +12,13 @@ test('a lost session tells whether the master was writable, and whether its work
   const k = newKeeper(settingsOfN1, 0);
   k.registry = rowOf(3, 'n2');
   const seen = (of: Partial<Observation>) => {
-    const obs = poll({ inRecovery: false, received: parseLsn('0/5000000'), registry: k.registry, ...of });
-    return lastSeenOf(k, { ...newLink('n2', 0), obs, obsAt: 0 });
+    const observation = poll({
+      inRecovery: false,
+      received: parseLsn('0/5000000'),
+      registry: k.registry,
+      ...of,
+    });
+    return lastSeenOf(k, { ...newLink('n2', 0), observation, observedAt: 0 });
   };
   const silentFor = (silentMs: number) => ({ workers: [{ name: 'n2', silentMs, fenced: false }] });
   assert.deepEqual(seen(silentFor(3400)), { writable: true, workerSilent: false });

@@ -17,7 +17,7 @@ function catchingUp(held: readonly string[]): readonly Effect[] {
   step(k, { kind: 'wake' }, 1);
   for (const link of k.links.values()) {
     link.session = 'open';
-    link.obs = poll({ inRecovery: true, received: parseLsn('0/5000000'), registry: k.registry });
+    link.observation = poll({ inRecovery: true, received: parseLsn('0/5000000'), registry: k.registry });
     if (held.includes(link.voter)) link.vote = { renewedAt: 1, grantedAt: 1, ttlMs: 10_000, resigned: [] };
   }
   const turn = newTurn();

@@ -17,7 +17,7 @@ function askedBy(own: Partial<Observation>): readonly string[] {
   k.role = { kind: 'idle', removed: true };
   for (const link of k.links.values()) {
     link.session = 'open';
-    link.obs = poll({ inRecovery: true, received: parseLsn('0/5000000'), registry: row, ...own });
+    link.observation = poll({ inRecovery: true, received: parseLsn('0/5000000'), registry: row, ...own });
   }
   const { effects } = step(k, { kind: 'wake' }, 60_000);
   return effects.flatMap((effect) => (effect.kind === 'command' ? [effect.voter] : [])).sort();

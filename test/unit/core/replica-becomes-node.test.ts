@@ -16,8 +16,8 @@ test('a replica that became a node polls its server again before it chooses a ro
   const before = { ...nodesOnly, nodes: nodesOnly.nodes.map((node) => ({ ...node, replicas })) };
   const k = newKeeper({ ...defaultSettings, name: 'r1', seed: 1 }, 0);
   k.registry = before;
-  const obs = poll({ inRecovery: false, received: parseLsn('0/5000000'), registry: before });
-  Object.assign(ownLink(k), { session: 'open', obs, obsAt: 0 });
+  const observation = poll({ inRecovery: false, received: parseLsn('0/5000000'), registry: before });
+  Object.assign(ownLink(k), { session: 'open', observation, observedAt: 0 });
   decideStarting(k, newTurn());
   assert.ok(k.role.kind === 'replica');
 

@@ -19,21 +19,21 @@ const voters = ['n1', 'n2', 'n3'].map((name, seqno) => ({
   seqno,
 }));
 const registry = { ...rowOf(1, 'n1'), voters, nodes: voters, syncMembers: ['n2', 'n3'], syncNeeded: 1 };
-const open = { session: 'open', openedAt: 0, obsAt: 0, obsDoneAt: 0 } as const;
+const open = { session: 'open', openedAt: 0, observedAt: 0, observationDoneAt: 0 } as const;
 const streaming = { walReceiver: { status: 'streaming', host: 'n1', port: 5432, lastMessageAgeMs: 0 } };
 
 function standby(name: string, changes: Partial<Observation> = {}): Link {
   const received = parseLsn('0/100');
   const position = { received, replayed: received, readToEnd: true, walReceiver: null };
-  const obs = poll({ inRecovery: true, registry, ...position, ...changes });
-  return { ...newLink(name, 0), ...open, obs };
+  const observation = poll({ inRecovery: true, registry, ...position, ...changes });
+  return { ...newLink(name, 0), ...open, observation };
 }
 
 function masterOf(...standbys: readonly Link[]): Keeper {
   const keeper = newKeeper(settingsOfN1, 0);
   keeper.registry = registry;
   Object.assign(keeper.own, open, {
-    obs: poll({ inRecovery: false, received: parseLsn('0/900'), registry }),
+    observation: poll({ inRecovery: false, received: parseLsn('0/900'), registry }),
   });
   for (const link of standbys) keeper.links.set(link.voter, link);
   keeper.role = newMaster(keeper, null, undefined);

@@ -36,7 +36,8 @@ function endings(differenceAt: (second: number) => Difference, seconds = 40): re
     } = differenceAt(second);
     const now = second * 1000;
     Object.assign(keeper, { now, registry });
-    const answer = (link: Link, obs: Observation) => Object.assign(link, { obs, obsAt: now, obsDoneAt: now });
+    const answer = (link: Link, observation: Observation) =>
+      Object.assign(link, { observation, observedAt: now, observationDoneAt: now });
     const walReceiver = {
       status: 'streaming',
       host: 'n2',

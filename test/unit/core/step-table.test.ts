@@ -67,8 +67,8 @@ function keeperIn(put: (k: Keeper) => void, master = 'n2', inRecovery = true): K
   // The first poll names the registry's database, and the local session is opened again there.
   Object.assign(ownLink(k), {
     session: 'open',
-    obs: observation(inRecovery, registry(master)),
-    obsAt: k.now,
+    observation: observation(inRecovery, registry(master)),
+    observedAt: k.now,
   });
   put(k);
   return k;

@@ -86,7 +86,12 @@ test('a master is stuck if no standby can follow and its commits wait, but not i
   const stuckUnder = (names: string, afterMs: number) => {
     const { k, master, turn } = changing('establish');
     k.registry = rowOf(5, 'n1');
-    ownLink(k).obs = poll({ inRecovery: false, received: parseLsn('0/9'), registry: k.registry, names });
+    ownLink(k).observation = poll({
+      inRecovery: false,
+      received: parseLsn('0/9'),
+      registry: k.registry,
+      names,
+    });
     master.change = null;
     master.pending = { version: 9, lsn: parseLsn('0/9'), since: k.now, flushedAt: null };
     k.now += afterMs;

@@ -32,10 +32,10 @@ function decideBeside(newest: Registry): readonly string[] {
     assert.ok(link);
     link.session = 'open';
     link.lastAlive = k.now;
-    link.obsAt = k.now;
-    link.obsDoneAt = k.now;
+    link.observedAt = k.now;
+    link.observationDoneAt = k.now;
     link.vote = name === 'n1' ? { renewedAt: k.now, ttlMs: 10_000, grantedAt: k.now, resigned: [] } : null;
-    link.obs = poll({
+    link.observation = poll({
       nodeName: name,
       inRecovery: false,
       received: position,

@@ -26,17 +26,17 @@ function logOf({ refuses = (s: number) => s > 0, passes = (_: number) => true, p
   const keeper = newKeeper({ ...settingsOfN1, leaseTtlMs: 1e6 }, 0);
   keeper.registry = registry;
   const positions = { sentLsn: received, flushLsn: received, replayLsn: received };
-  keeper.own.obs = poll({
+  keeper.own.observation = poll({
     ...{ inRecovery: false, received, registry },
     replication: ['n2', 'n3'].map((name) => ({ name, state: 'streaming', ...positions, priority: 0 })),
     workers: [{ name: 'n2', silentMs: 0, fenced: false }],
   });
   for (const name of ['n2', 'n3']) {
-    const obs = poll({ inRecovery: true, received, registry, priority });
+    const observation = poll({ inRecovery: true, received, registry, priority });
     keeper.links.set(name, {
       ...newLink(name, 0),
       session: 'open',
-      obs,
+      observation,
       vote: { renewedAt: 0, ttlMs: 1e6, grantedAt: 0, resigned: [] },
     });
   }

@@ -16,7 +16,7 @@ test('a node comes back fenced, unless it is in maintenance, has priority 0, was
   const row = rowOf(3, 'n1');
   k.registry = row;
   assert.equal(comesBackFenced(k), null, 'the server’s priority is not known yet');
-  k.own.obs = poll({ inRecovery: false, received: parseLsn('0/5000000'), registry: row });
+  k.own.observation = poll({ inRecovery: false, received: parseLsn('0/5000000'), registry: row });
   assert.equal(comesBackFenced(k), true);
   const planned = (plan: object) =>
     row.nodes.map((node) => (node.name === 'n1' ? { ...node, ...plan } : node));

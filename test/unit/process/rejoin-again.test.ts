@@ -26,7 +26,7 @@ function besideMaster(streaming: readonly string[] = []): { readonly k: Keeper; 
   assert.ok(master);
   const position = parseLsn('0/5000000');
   master.session = 'open';
-  master.obs = poll({
+  master.observation = poll({
     inRecovery: false,
     received: position,
     registry: k.registry,
@@ -83,18 +83,18 @@ function secondsUntilReport(failedTries: number): number {
   k.rejoinTries = failedTries;
   enterStandby(k, 0);
   const { role } = k;
-  assert.ok(role.kind === 'standby' && master.obs !== null);
+  assert.ok(role.kind === 'standby' && master.observation !== null);
   const primaryConninfo = 'host=n2';
   const ours = poll({
     inRecovery: true,
-    received: master.obs.received,
+    received: master.observation.received,
     registry: k.registry,
     primaryConninfo,
   });
   for (let s = 0; s < 3600; s++) {
     const turn = newTurn();
     k.now = s * 1000;
-    comeBack(k, turn, role, master, master.obs, ours);
+    comeBack(k, turn, role, master, master.observation, ours);
     if (turn.reasons.some(({ code }) => code === 'not-streaming')) return s;
   }
   return Number.POSITIVE_INFINITY;

@@ -177,8 +177,8 @@ export const divergingClusterStates: readonly Scenario[] = [
       rule: 'a node that is registered in the cluster state beside a ballot may be a rival',
       replacements: one(
         'core/election/rivals.js',
-        '[...everybody(obs?.registry ?? null).values()]',
-        'obs?.registry?.voters ?? []',
+        '[...everybody(observation?.registry ?? null).values()]',
+        'observation?.registry?.voters ?? []',
       ),
       shows: /S1/,
     },

@@ -108,14 +108,14 @@ const mustShow: Omit<Without, 'shows'> = {
 const promisesOf = (isAhead: string) => [
   ...one(
     'core/history/ranking.js',
-    'promised(obs).length > 0',
-    `promised(obs).some(({ timeline }) => ${isAhead})`,
+    'promised(observation).length > 0',
+    `promised(observation).some(({ timeline }) => ${isAhead})`,
   ),
   ...trustsAtOnce,
 ];
 
 /** Keeps the next worker from holding the commits of such a server, so that only the guard protects it. */
-const withoutHold = one('core/roles/standby.js', ' && !isAskedToPromote(obs)', '');
+const withoutHold = one('core/roles/standby.js', ' && !isAskedToPromote(observation)', '');
 
 export const latePromotions: readonly Scenario[] = [
   {
@@ -128,7 +128,7 @@ export const latePromotions: readonly Scenario[] = [
     },
     without: {
       rule: 'a standby that was asked to promote is a rival',
-      replacements: one('core/election/rivals.js', ' || isAskedToPromote(link.obs)', ''),
+      replacements: one('core/election/rivals.js', ' || isAskedToPromote(link.observation)', ''),
       shows: /^S1: /,
     },
   },
@@ -158,7 +158,7 @@ export const latePromotions: readonly Scenario[] = [
     without: {
       rule: 'the guard of a standby that was asked to promote stays armed',
       replacements: [
-        ...one('core/guard-deadline.js', 'obs !== null && isAskedToPromote(obs)', 'false'),
+        ...one('core/guard-deadline.js', 'observation !== null && isAskedToPromote(observation)', 'false'),
         ...trustsAtOnce,
         ...withoutHold,
       ],
@@ -174,7 +174,7 @@ export const latePromotions: readonly Scenario[] = [
     },
     without: {
       rule: 'a server that is leaving recovery may already show its next timeline',
-      replacements: promisesOf('timeline > obs.timeline'),
+      replacements: promisesOf('timeline > observation.timeline'),
       shows: /^S[13]: /,
     },
   },
@@ -187,7 +187,7 @@ export const latePromotions: readonly Scenario[] = [
     },
     without: {
       rule: 'a requested promotion may create a later timeline than was announced',
-      replacements: promisesOf('timeline >= obs.timeline'),
+      replacements: promisesOf('timeline >= observation.timeline'),
       shows: /^S[13]: /,
     },
   },
@@ -226,7 +226,7 @@ export const latePromotions: readonly Scenario[] = [
     },
     without: {
       rule: 'a node that was asked to promote keeps the commit hold when it is removed',
-      replacements: one('core/replication/membership.js', '!isAskedToPromote(link.obs)', 'true'),
+      replacements: one('core/replication/membership.js', '!isAskedToPromote(link.observation)', 'true'),
       shows: /^S[123]: /,
     },
   },

@@ -56,7 +56,7 @@ export const notices: readonly Scenario[] = [
     },
     without: {
       rule: 'a node that has given notice polls often, and withdraws the notice',
-      replacements: one('core/lease/notice.js', 'link.obsAt + noticePollMs(k.settings)', 'null'),
+      replacements: one('core/lease/notice.js', 'link.observedAt + noticePollMs(k.settings)', 'null'),
       shows: /server-lost/,
     },
   },
@@ -152,7 +152,10 @@ export const notices: readonly Scenario[] = [
     },
     without: {
       rule: 'a notice lasts for the lease_ttl of the master, by the clock of its giver',
-      replacements: [...one('core/lease/notice.js', 'masterLink(k)?.obs?.leaseTtlMs ?? 0', '0'), ...noTrace],
+      replacements: [
+        ...one('core/lease/notice.js', 'masterLink(k)?.observation?.leaseTtlMs ?? 0', '0'),
+        ...noTrace,
+      ],
       shows: /^S1: /,
     },
   },

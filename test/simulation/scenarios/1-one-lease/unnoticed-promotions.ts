@@ -140,7 +140,7 @@ export const unnoticedPromotions: readonly Scenario[] = [
       rule: 'while in doubt, the master re-points no node that shows such a ballot',
       replacements: one(
         'core/roles/master.js',
-        'leftOver === null && link.obs !== null && isOutvoted(k, link.obs)',
+        'leftOver === null && link.observation !== null && isOutvoted(k, link.observation)',
         'link === fought && leftOver === null',
       ),
       shows: /S[23]/,
@@ -196,7 +196,7 @@ export const unnoticedPromotions: readonly Scenario[] = [
       rule: 'the master takes such a ballot away from a witness, too',
       replacements: one(
         'core/roles/reconcile-standbys.js',
-        "voter?.kind === 'witness' && isOutvoted(k, obs)",
+        "voter?.kind === 'witness' && isOutvoted(k, observation)",
         'false',
       ),
       shows: /n1 decided server-retired/,

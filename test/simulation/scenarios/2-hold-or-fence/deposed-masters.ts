@@ -125,7 +125,11 @@ export const deposedMasters: readonly Scenario[] = [
     },
     without: {
       rule: 'only a standby leaves without the hold',
-      replacements: one('core/replication/membership.js', 'link?.obs?.inRecovery', 'link?.obs'),
+      replacements: one(
+        'core/replication/membership.js',
+        'link?.observation?.inRecovery',
+        'link?.observation',
+      ),
       shows: /S1|S2/,
     },
   },
@@ -155,7 +159,7 @@ export const deposedMasters: readonly Scenario[] = [
       rule: 'no candidate catches up from an old master that is still writable',
       replacements: one(
         'core/election/freeze.js',
-        '!link.obs.inRecovery && !hasUnrecordedPromotion(link.obs)',
+        '!link.observation.inRecovery && !hasUnrecordedPromotion(link.observation)',
         'false',
       ),
       shows: /S2/,
@@ -183,7 +187,7 @@ export const deposedMasters: readonly Scenario[] = [
     without: {
       rule: 'a master that knows of a newer master re-points no standby',
       replacements: [
-        ...one('core/roles/master.js', 'if (isOverruled(k, own.obs))', 'if (false)'),
+        ...one('core/roles/master.js', 'if (isOverruled(k, own.observation))', 'if (false)'),
         ...withoutHoldAgain,
       ],
       shows: /S1|S2/,
@@ -248,7 +252,7 @@ export const deposedMasters: readonly Scenario[] = [
     },
     without: {
       rule: 'a bypassed voter with a newer cluster state does not count towards the majority',
-      replacements: one('core/election/freeze.js', 'hidesNewerRow(k, link.obs)', 'false'),
+      replacements: one('core/election/freeze.js', 'hidesNewerRow(k, link.observation)', 'false'),
       shows: /S2|S3/,
     },
   },

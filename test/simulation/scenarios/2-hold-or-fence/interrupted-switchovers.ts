@@ -97,7 +97,7 @@ export const interruptedSwitchovers: readonly Scenario[] = [
       rule: 'a target that is about to stream again is waited for',
       replacements: one(
         'core/switchover/switchover-target.js',
-        '!late && isStreamOnItsWay(k, turn, obs, names, since)',
+        '!late && isStreamOnItsWay(k, turn, observation, names, since)',
         'false',
       ),
       shows: /n1 decides switchover-started/,

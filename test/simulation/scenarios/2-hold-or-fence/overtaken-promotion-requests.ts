@@ -90,7 +90,11 @@ export const overtakenPromotionRequests: readonly Scenario[] = [
     without: {
       rule: 'a new ballot still records every pending promotion',
       replacements: [
-        ...one('core/history/ranking.js', 'toCome = obs.inRecovery ? promised(obs) : []', 'toCome = []'),
+        ...one(
+          'core/history/ranking.js',
+          'toCome = observation.inRecovery ? promised(observation) : []',
+          'toCome = []',
+        ),
         ...trustsAtOnce,
       ],
       shows: /^S[12]: /,
@@ -109,7 +113,7 @@ export const overtakenPromotionRequests: readonly Scenario[] = [
     },
     without: {
       rule: 'a standby that was asked to promote keeps the commit hold even with sync off',
-      replacements: one('core/roles/reconcile-standbys.js', ' || isAskedToPromote(obs)', ''),
+      replacements: one('core/roles/reconcile-standbys.js', ' || isAskedToPromote(observation)', ''),
       shows: /n2 acknowledges nothing/,
     },
   },

@@ -33,7 +33,7 @@ export const removalAfterPromotion: readonly Scenario[] = [
     },
     without: {
       rule: 'an unrecorded promotion still counts after the server restarts',
-      replacements: one('core/roles/removal.js', '&& hasBootedAsPromoted(obs)', '&& false'),
+      replacements: one('core/roles/removal.js', '&& hasBootedAsPromoted(observation)', '&& false'),
       shows: /^S[13]: /,
     },
   },
@@ -69,8 +69,8 @@ export const removalAfterPromotion: readonly Scenario[] = [
       rule: 'a ballot that points at nobody is waited for on a fenced node, too',
       replacements: one(
         'core/election/rivals.js',
-        'hasUnrecordedPromotion(obs) && obs.inRecovery',
-        'hasUnrecordedPromotion(obs) && obs.inRecovery && !obs.fenced',
+        'hasUnrecordedPromotion(observation) && observation.inRecovery',
+        'hasUnrecordedPromotion(observation) && observation.inRecovery && !observation.fenced',
       ),
       shows: /^S1: /,
     },
@@ -99,7 +99,11 @@ export const removalAfterPromotion: readonly Scenario[] = [
     },
     without: {
       rule: 'a promise counts only while the server is in recovery, or on a timeline that its cluster state does not reach',
-      replacements: one('core/roles/removal.js', '(obs.inRecovery || hasUnrecordedPromotion(obs))', 'true'),
+      replacements: one(
+        'core/roles/removal.js',
+        '(observation.inRecovery || hasUnrecordedPromotion(observation))',
+        'true',
+      ),
       shows: /the master is ended/,
     },
   },

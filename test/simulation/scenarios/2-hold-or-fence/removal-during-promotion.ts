@@ -93,8 +93,8 @@ const staysDown = one('core/roles/removal.js', 'if (!mayWrite && mayBeMissed(k))
 
 const onlyInRecovery = one(
   'core/roles/removal.js',
-  'promised(obs).length',
-  'obs.inRecovery && promised(obs).length',
+  'promised(observation).length',
+  'observation.inRecovery && promised(observation).length',
 );
 
 export const removalDuringPromotion: readonly Scenario[] = [
@@ -294,7 +294,11 @@ export const removalDuringPromotion: readonly Scenario[] = [
     },
     without: {
       rule: 'a ballot that points at nobody, beside a promotion that was received, is waited for',
-      replacements: one('core/election/rivals.js', 'hasUnrecordedPromotion(obs) && obs.inRecovery', 'false'),
+      replacements: one(
+        'core/election/rivals.js',
+        'hasUnrecordedPromotion(observation) && observation.inRecovery',
+        'false',
+      ),
       shows: /^S1: /,
     },
   },

@@ -51,7 +51,11 @@ export const revokedRegistry: readonly Scenario[] = [
       rule: 'a log with an unknown registry does not count as shorter, nor its server as re-pointed',
       replacements: [
         ...one('core/history/ranking.js', 'if (theirs.registry === null ||', 'if (false ||'),
-        ...one('core/election/election-round.js', 'if (obs?.registry == null)', 'if (obs === null)'),
+        ...one(
+          'core/election/election-round.js',
+          'if (observation?.registry == null)',
+          'if (observation === null)',
+        ),
       ],
       shows: /S2/,
     },
@@ -93,7 +97,11 @@ export const revokedRegistry: readonly Scenario[] = [
       rule: 'a server with an unknown registry does not count as re-pointed',
       replacements: [
         ...one('core/history/ranking.js', 'if (theirs.registry === null ||', 'if (false ||'),
-        ...one('core/election/election-round.js', 'if (obs?.registry == null)', 'if (obs === null)'),
+        ...one(
+          'core/election/election-round.js',
+          'if (observation?.registry == null)',
+          'if (observation === null)',
+        ),
       ],
       shows: /S1/,
     },

@@ -10,15 +10,15 @@ import { killWorkerAndGuard } from '../steps/guards.js';
 const readToEndIgnored: readonly Replacement[] = [
   {
     file: 'core/history/ranking.js',
-    find: 'return !obs.inRecovery || (obs.readToEnd && obs.replayed >= obs.received);',
-    replace: 'return !obs.inRecovery || obs.replayed >= obs.received;',
+    find: 'return !observation.inRecovery || (observation.readToEnd && observation.replayed >= observation.received);',
+    replace: 'return !observation.inRecovery || observation.replayed >= observation.received;',
   },
 ];
 
 const frozenWhenPointed: readonly Replacement[] = one(
   'core/election/election-round.js',
-  'obs.ballot === epoch && streamsFrom(obs, self)',
-  'obs.ballot === epoch',
+  'observation.ballot === epoch && streamsFrom(observation, self)',
+  'observation.ballot === epoch',
 );
 
 /** The standby accepts connections long before it has read its own WAL, and reports less than it has. */
@@ -156,8 +156,8 @@ export const rePointing: readonly Scenario[] = [
       replacements: [
         {
           file: 'core/election/freeze.js',
-          find: 'if (own.obs === null || !isSettled(own.obs))',
-          replace: 'if (own.obs === null)',
+          find: 'if (own.observation === null || !isSettled(own.observation))',
+          replace: 'if (own.observation === null)',
         },
         { file: 'core/history/ranking.js', find: 'isSettled(theirs) ||', replace: 'true ||' },
       ],
@@ -213,12 +213,12 @@ export const rePointing: readonly Scenario[] = [
       replacements: [
         ...one(
           'core/election/freeze.js',
-          'const here = new Set([...e.frozen, ...forkedOff(k, e, obs), k.settings.name].filter(counts));',
+          'const here = new Set([...e.frozen, ...forkedOff(k, e, observation), k.settings.name].filter(counts));',
           'const here = heldNames;',
         ),
         ...one(
           'core/election/freeze.js',
-          'if (e.balloted.has(voter.name) && isComparable(link.obs, ours))',
+          'if (e.balloted.has(voter.name) && isComparable(link.observation, ours))',
           'if (true)',
         ),
       ],

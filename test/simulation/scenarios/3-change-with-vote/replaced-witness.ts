@@ -79,7 +79,7 @@ export const replacedWitness: readonly Scenario[] = [
     },
     without: {
       rule: 'a witness without a cluster state counts for no lease, and only a majority of the others refills it',
-      replacements: one('core/lease/lease.js', 'link.obs?.registry !== null', 'true'),
+      replacements: one('core/lease/lease.js', 'link.observation?.registry !== null', 'true'),
       shows: /n1 acknowledges a commit/,
     },
   },

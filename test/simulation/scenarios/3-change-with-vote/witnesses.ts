@@ -40,7 +40,7 @@ function goesOnAlone(stage: Stage): Commit {
 
 const anyServer: readonly Replacement[] = one(
   'core/history/foreign-server.js',
-  'return !isSameWitness(voter, obs);',
+  'return !isSameWitness(voter, observation);',
   'return false;',
 );
 
@@ -325,7 +325,7 @@ export const witnesses: readonly Scenario[] = [
       replacements: one(
         'core/replication/membership.js',
         'return flushedBy(k, m.pending?.lsn ?? m.establishedLsn).has(voter.name);',
-        "return voter.name === k.settings.name || k.own.obs.replication.some((row) => row.name === voter.name && row.state === 'streaming');",
+        "return voter.name === k.settings.name || k.own.observation.replication.some((row) => row.name === voter.name && row.state === 'streaming');",
       ),
       shows: /n1 decided voter-removed/,
     },

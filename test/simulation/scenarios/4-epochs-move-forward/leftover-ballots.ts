@@ -44,7 +44,7 @@ export const leftoverBallots: readonly Scenario[] = [
     },
     without: {
       rule: 'the master assesses the ballot that it saw last',
-      replacements: one('core/lease/outvoted.js', 'link.obsDoneAt > last.obsDoneAt', 'false'),
+      replacements: one('core/lease/outvoted.js', 'link.observationDoneAt > last.observationDoneAt', 'false'),
       shows: /S2/,
     },
   },

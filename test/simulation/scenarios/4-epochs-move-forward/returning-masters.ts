@@ -129,7 +129,7 @@ export const returningMasters: readonly Scenario[] = [
       rule: 'a timeline with another promotion behind it is another history',
       replacements: one(
         'core/history/ranking.js',
-        'return obs.registry.promotionId !== expected;',
+        'return observation.registry.promotionId !== expected;',
         'return false;',
       ),
       shows: /^S5: |pg_rewind is not asked/,
@@ -180,8 +180,8 @@ export const returningMasters: readonly Scenario[] = [
       rule: 'only a writable server with the newest epoch stops an election',
       replacements: one(
         'core/election/candidacy.js',
-        'if (link.obs.inRecovery || link.obs.registry?.epoch !== registry.epoch)\n            continue;\n        if (registry.master === link.voter)',
-        'if (link.obs.inRecovery)\n            continue;\n        if (registry.master !== null)',
+        'if (link.observation.inRecovery || link.observation.registry?.epoch !== registry.epoch)\n            continue;\n        if (registry.master === link.voter)',
+        'if (link.observation.inRecovery)\n            continue;\n        if (registry.master !== null)',
       ),
       shows: /^not in 90000 ms: one of n3, n4, n5 is master/,
     },
@@ -233,7 +233,7 @@ export const returningMasters: readonly Scenario[] = [
       rule: 'a voter is compared with what this server had after the voter was read',
       replacements: one(
         'core/election/freeze.js',
-        "if (e.cause === 'claim' && ownLink(k).obsAt < link.obsDoneAt)",
+        "if (e.cause === 'claim' && ownLink(k).observedAt < link.observationDoneAt)",
         'if (false)',
       ),
       shows: /decided peer-ahead|n1 decides master-ready/,

@@ -28,7 +28,7 @@ function restartsBesideLaggards(stage: Stage, standbys: readonly string[], resta
 
 const forgetsNames = {
   rule: "an operator's standby names are not replaced by the commit hold unless a cluster state shows sync",
-  replacements: one('core/replication/altered-names.js', "obs.names !== '' || ", ''),
+  replacements: one('core/replication/altered-names.js', "observation.names !== '' || ", ''),
   shows: /are in force|sync is on/,
 };
 
@@ -129,7 +129,11 @@ export const editedSettings: readonly Scenario[] = [
     },
     without: {
       rule: 'a server keeps its node name until it restarts',
-      replacements: one('core/history/foreign-server.js', 'link.recognised === obs.startedAt', 'false'),
+      replacements: one(
+        'core/history/foreign-server.js',
+        'link.recognised === observation.startedAt',
+        'false',
+      ),
       shows: /lease-lapsed|^L1: /,
     },
   },

@@ -86,7 +86,7 @@ function endsUnreplayedSync(stage: Stage, again?: () => void): void {
 
 const byNewestStateAlone = {
   rule: 'while a cluster state is not established, the standby names may not require less than before',
-  replacements: one('core/replication/altered-names.js', '!asksLess(k, obs)', 'true'),
+  replacements: one('core/replication/altered-names.js', '!asksLess(k, observation)', 'true'),
   shows: /^S[124]: /,
 };
 
@@ -103,7 +103,7 @@ const byVisibleStates = {
 /** A core that does not restore the commit hold while a cluster state is not established. */
 export const withoutHoldAgain = one(
   'core/replication/master-sync.js',
-  '|| holdAgain(k, turn, m, obs, registry)',
+  '|| holdAgain(k, turn, m, observation, registry)',
   '',
 );
 
@@ -182,7 +182,7 @@ export const emptiedStandbyNames: readonly Scenario[] = [
       rule: 'a new worker checks the standby names against the cluster states of its voters',
       replacements: one(
         'core/replication/altered-names.js',
-        'return breaksRowOfVoter(k, obs)',
+        'return breaksRowOfVoter(k, observation)',
         'return false',
       ),
       shows: /^S[24]: /,

@@ -61,7 +61,7 @@ export const masterWorkerRestarts: readonly Scenario[] = [
       replacements: one(
         'core/election/new-epoch.js',
         '? heldLsn(k, turn, e) : null',
-        '? (own.obs?.received ?? null) : null',
+        '? (own.observation?.received ?? null) : null',
       ),
       shows: /^L1: /,
     },

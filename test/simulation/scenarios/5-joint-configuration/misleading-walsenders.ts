@@ -147,7 +147,7 @@ export const misleadingWalsenders: readonly Scenario[] = [
         ...one(
           'core/election/new-epoch.js',
           '|| e.frozen.has(name)',
-          '|| ownLink(k).obs.replication.some((row) => row.name === name)',
+          '|| ownLink(k).observation.replication.some((row) => row.name === name)',
         ),
         ...pointedAtOnce,
       ],

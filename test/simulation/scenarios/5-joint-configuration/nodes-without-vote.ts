@@ -242,7 +242,7 @@ export const nodesWithoutVote: readonly Scenario[] = [
     },
     without: {
       rule: 'a server knows whether it was replaced only when it has replayed all its WAL',
-      replacements: one('core/election/candidacy.js', ' || !isSettled(obs)', ''),
+      replacements: one('core/election/candidacy.js', ' || !isSettled(observation)', ''),
       shows: /n2 is master/,
     },
   },
@@ -337,8 +337,8 @@ export const nodesWithoutVote: readonly Scenario[] = [
       rule: 'a registered node leaves a dead-end timeline even without a vote',
       replacements: one(
         'core/roles/standby.js',
-        'else if (followsDeadEnd(k, turn, role, obs))',
-        'else if (votes && followsDeadEnd(k, turn, role, obs))',
+        'else if (followsDeadEnd(k, turn, role, observation))',
+        'else if (votes && followsDeadEnd(k, turn, role, observation))',
       ),
       shows: /S5/,
     },

@@ -18,7 +18,7 @@ const registryFirst: Without = {
   shows: /^S4: commit \d+ on n1 is on 0 of/,
 };
 
-const noRest = one('core/roles/standby.js', 'restUnderHold(k, turn, role, obs);', '');
+const noRest = one('core/roles/standby.js', 'restUnderHold(k, turn, role, observation);', '');
 
 /**
  * Waits until the master starts a sync change and abandons it. Meanwhile it acknowledges nothing by the new
@@ -104,7 +104,7 @@ export const syncSetChanges: readonly Scenario[] = [
       rule: 'an election is judged by the cluster states in its own WAL and on the witnesses it holds',
       replacements: one(
         'core/election/freeze.js',
-        'const registry = rowInForce(k, obs.registry);',
+        'const registry = rowInForce(k, observation.registry);',
         'const registry = k.registry;',
       ),
       shows: /^S2: |becomes master/,
@@ -274,7 +274,11 @@ export const syncSetChanges: readonly Scenario[] = [
     },
     without: {
       rule: 'the hold of an abandoned change is taken back also where nothing was managed before',
-      replacements: one('core/replication/master-sync.js', '!managed && obs.names === holdNames', 'false'),
+      replacements: one(
+        'core/replication/master-sync.js',
+        '!managed && observation.names === holdNames',
+        'false',
+      ),
       shows: /n1 acknowledges a write/,
     },
   },

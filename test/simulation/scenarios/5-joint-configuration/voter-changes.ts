@@ -213,7 +213,7 @@ export const voterChanges: readonly Scenario[] = [
       rule: 'a node that is to be replaced stays in R while it streams and cannot leave the voters',
       replacements: one(
         'core/replication/master-sync.js',
-        '(canLeave(k, m, name) || !isStillHere(k, obs, name))',
+        '(canLeave(k, m, name) || !isStillHere(k, observation, name))',
         'true',
       ),
       shows: /one of n2, n3 is master|L1/,

@@ -7,7 +7,7 @@ import type { Stage } from '../stage.js';
 import type { Commit } from '../steps/streams.js';
 
 /** As if the timeline history file could not be read. Other rules must then keep such a node from leading. */
-export const forkUnknown = one('core/history/ranking.js', 'obs.forkedAt === undefined', 'true');
+export const forkUnknown = one('core/history/ranking.js', 'observation.forkedAt === undefined', 'true');
 
 /** The master is lost before it has taken n3 out of the synchronous set. Returns a commit that n3 lacks. */
 function promoteCutOffStandby(stage: Stage): Commit {
@@ -41,7 +41,7 @@ export const manualPromotions: readonly Scenario[] = [
     script: expectSuccessor,
     without: {
       rule: 'a member that forked off before the end of the candidate counts',
-      replacements: one('core/election/freeze.js', '...forkedOff(k, e, obs), ', ''),
+      replacements: one('core/election/freeze.js', '...forkedOff(k, e, observation), ', ''),
       shows: /n2 is master/,
     },
   },

@@ -50,11 +50,15 @@ function lagsByFiles(stage: Stage, name: string, forMs: number): void {
 /** A core that re-points a standby with an open ballot, however much it has left to replay. */
 export const pointsBeforeReplay = one(
   'core/election/freeze-node.js',
-  'mayShowTooLittle(link, link.obs, e.epoch)',
+  'mayShowTooLittle(link, link.observation, e.epoch)',
   'false',
 );
 
-const pointsWhoHasMore = one('core/election/freeze-node.js', 'hasMoreUnreplayed(link.obs, own)', 'false');
+const pointsWhoHasMore = one(
+  'core/election/freeze-node.js',
+  'hasMoreUnreplayed(link.observation, own)',
+  'false',
+);
 
 /**
  * n4 is cut off with a commit left to replay. When it stands, it re-points the others during that replay and
@@ -188,7 +192,7 @@ export const slowReplay: readonly Scenario[] = [
     },
     without: {
       rule: 'a node replays all its WAL before it is pointed at a later, unrecorded timeline',
-      replacements: one('core/election/freeze-node.js', 'mayTurnAtFork(link.obs, own)', 'false'),
+      replacements: one('core/election/freeze-node.js', 'mayTurnAtFork(link.observation, own)', 'false'),
       shows: /n5 is not pointed at n2/,
     },
   },

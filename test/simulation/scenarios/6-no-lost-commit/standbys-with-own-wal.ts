@@ -39,7 +39,7 @@ export const standbysWithOwnWal: readonly Scenario[] = [
     },
     without: {
       rule: 'a longer log that lacks a cluster state is of another history',
-      replacements: one('core/history/ranking.js', ' || hasOwnWal(obs, target)', ''),
+      replacements: one('core/history/ranking.js', ' || hasOwnWal(observation, target)', ''),
       shows: /^(L1|S5): /,
     },
   },
@@ -54,7 +54,7 @@ export const standbysWithOwnWal: readonly Scenario[] = [
     },
     without: {
       rule: 'nobody catches up with a log that is longer and lacks a cluster state',
-      replacements: one('core/history/own-wal.js', 'if (!obs.inRecovery ||', 'if (true ||'),
+      replacements: one('core/history/own-wal.js', 'if (!observation.inRecovery ||', 'if (true ||'),
       shows: /^S[25]: /,
     },
   },
@@ -71,7 +71,7 @@ export const standbysWithOwnWal: readonly Scenario[] = [
     },
     without: {
       rule: 'a candidate with a longer log that lacks a cluster state re-points no node',
-      replacements: one('core/election/stopping.js', 'hasOwnWal(ours, obs)', 'false'),
+      replacements: one('core/election/stopping.js', 'hasOwnWal(ours, observation)', 'false'),
       shows: /^S[25]: /,
     },
   },

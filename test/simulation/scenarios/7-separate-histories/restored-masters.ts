@@ -90,7 +90,7 @@ export const restoredMasters: readonly Scenario[] = [
     },
     without: {
       rule: 'a standby that was ahead of its master leaves a mark',
-      replacements: one('core/roles/restored-master.js', 'wasAheadOf(obs, ours)', 'false'),
+      replacements: one('core/roles/restored-master.js', 'wasAheadOf(observation, ours)', 'false'),
       shows: /the master has the commit|is master|^S\d/,
     },
   },
@@ -131,7 +131,7 @@ export const restoredMasters: readonly Scenario[] = [
     },
     without: {
       rule: 'a standby leaves a master that lacks its WAL',
-      replacements: one('core/roles/restored-master.js', 'hasOtherWal(own, master.obs)', 'false'),
+      replacements: one('core/roles/restored-master.js', 'hasOtherWal(own, master.observation)', 'false'),
       shows: /^S\d/,
     },
   },

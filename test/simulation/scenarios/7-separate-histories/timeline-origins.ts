@@ -118,10 +118,10 @@ export const timelineOrigins: readonly Scenario[] = [
     without: {
       rule: 'a stream under another ballot ends before a new one is written',
       replacements: [
-        ...one('core/election/freeze-node.js', 'if (mustStopFirst(link.obs, e.epoch))', 'if (false)'),
-        ...one('core/election/freeze-node.js', 'mayShowTooLittle(link, link.obs, e.epoch)', 'false'),
+        ...one('core/election/freeze-node.js', 'if (mustStopFirst(link.observation, e.epoch))', 'if (false)'),
+        ...one('core/election/freeze-node.js', 'mayShowTooLittle(link, link.observation, e.epoch)', 'false'),
         ...one('core/election/stopping.js', 'return allStopped || ', 'return true || '),
-        ...one('core/election/stopping.js', 'obs && isUnfinishedAhead(k, obs)', 'false'),
+        ...one('core/election/stopping.js', 'observation && isUnfinishedAhead(k, observation)', 'false'),
         ...one('core/election/catch-up.js', '!followersStopped(k, turn, e)', 'false'),
         ...one('core/election/freeze.js', 'if (followsUnfinished(k, turn, e, self))', 'if (false)'),
       ],
@@ -240,7 +240,7 @@ export const timelineOrigins: readonly Scenario[] = [
     without: {
       rule: "a candidate catches up from a node only after a new poll shows that the node's stream has ended",
       replacements: [
-        ...one('core/election/catch-up.js', ' || mustStopFirst(sourceObs, e.epoch)', ''),
+        ...one('core/election/catch-up.js', ' || mustStopFirst(sourceObservation, e.epoch)', ''),
         ...one(
           'core/election/stopping.js',
           'const isNew = seenSince(link, e.phaseAt);',

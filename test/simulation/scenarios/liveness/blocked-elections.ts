@@ -54,7 +54,7 @@ export const blockedElections: readonly Scenario[] = [
     },
     without: {
       rule: "after T without a stream, the user's retry interval applies again",
-      replacements: one('core/roles/standby.js', 'lengthenRetry(k, turn, obs);', ''),
+      replacements: one('core/roles/standby.js', 'lengthenRetry(k, turn, observation);', ''),
       shows: /as ever again/,
     },
   },
@@ -174,7 +174,7 @@ export const blockedElections: readonly Scenario[] = [
       rule: 'only a receiver whose sender is the master counts',
       replacements: one(
         'core/detection/suspicion.js',
-        'if (k.now < until && streamsFrom(link.obs, master))',
+        'if (k.now < until && streamsFrom(link.observation, master))',
         'if (k.now < until)',
       ),
       shows: /decided master-seen-by-peer|n2 is master/,
@@ -195,8 +195,8 @@ export const blockedElections: readonly Scenario[] = [
       rule: "the receiver's last message must be younger than T",
       replacements: one(
         'core/detection/suspicion.js',
-        'if (k.now < until && streamsFrom(link.obs, master))',
-        'if (streamsFrom(link.obs, master))',
+        'if (k.now < until && streamsFrom(link.observation, master))',
+        'if (streamsFrom(link.observation, master))',
       ),
       shows: /one of n2, n3 is master/,
     },
@@ -269,7 +269,7 @@ export const blockedElections: readonly Scenario[] = [
     },
     without: {
       rule: 'a node that is to be removed follows the master without the commit hold',
-      replacements: one('core/roles/reconcile-standbys.js', 'leaves ? obs.names :', ''),
+      replacements: one('core/roles/reconcile-standbys.js', 'leaves ? observation.names :', ''),
       shows: /its names are set once/,
     },
   },

@@ -84,7 +84,7 @@ export const expiredPromotionRequests: readonly Scenario[] = [
     },
     without: {
       rule: 'a promotion that came after the cluster state of a later master does not go first',
-      replacements: [...one('core/history/ranking.js', ' && !isTooLate(obs)', ''), ...forkUnknown],
+      replacements: [...one('core/history/ranking.js', ' && !isTooLate(observation)', ''), ...forkUnknown],
       shows: /the new master has|^L1/,
     },
   },
@@ -103,7 +103,7 @@ export const expiredPromotionRequests: readonly Scenario[] = [
     without: {
       rule: 'a promotion that came after the cluster state of a later master leads nowhere, however long its log is',
       replacements: [
-        ...one('core/history/ranking.js', 'if (isTooLate(obs) ||', 'if (false ||'),
+        ...one('core/history/ranking.js', 'if (isTooLate(observation) ||', 'if (false ||'),
         ...forkUnknown,
       ],
       shows: /^L1: /,
@@ -136,7 +136,7 @@ export const expiredPromotionRequests: readonly Scenario[] = [
     },
     without: {
       rule: 'a worker holds the commits of a server that the previous worker asked to promote',
-      replacements: one('core/roles/standby.js', ' && !isAskedToPromote(obs)', ''),
+      replacements: one('core/roles/standby.js', ' && !isAskedToPromote(observation)', ''),
       shows: /^S1: /,
     },
   },

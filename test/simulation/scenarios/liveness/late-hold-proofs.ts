@@ -68,7 +68,7 @@ export const lateHoldProofs: readonly Scenario[] = [
     },
     without: {
       rule: 'a hold that is found is written again',
-      replacements: one('core/election/election-round.js', ' && own.obs.names !== holdNames', ''),
+      replacements: one('core/election/election-round.js', ' && own.observation.names !== holdNames', ''),
       shows: /decided server-retired/,
     },
   },

@@ -69,7 +69,7 @@ export const removedNodes: readonly Scenario[] = [
     },
     without: {
       rule: 'the server of a node that is added again is started if it is down',
-      replacements: one('core/step.js', 'obs !== null || failure !== null', 'obs !== null'),
+      replacements: one('core/step.js', 'observation !== null || failure !== null', 'observation !== null'),
       shows: /n1 is up/,
     },
   },

@@ -58,7 +58,7 @@ export const stoppedServers: readonly Scenario[] = [
       rule: 'a standby that is stopped for maintenance leaves R at once',
       replacements: one(
         'core/replication/master-sync.js',
-        'isTakenDown(k, registry, obs, name) ||',
+        'isTakenDown(k, registry, observation, name) ||',
         'false ||',
       ),
       shows: /^L1: /,
