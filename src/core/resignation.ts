@@ -17,7 +17,7 @@ import { failoverTimeMs } from './model/types.js';
 /** Call this before a role sends any command, because `release` carries the resignation with it. */
 export function trackResignation(k: Keeper): void {
   k.isHarmless = isHarmless(k) ?? k.isHarmless;
-  k.lastOwnRow = ownLink(k).observation?.registry ?? k.lastOwnRow;
+  k.lastLocalClusterState = ownLink(k).observation?.registry ?? k.lastLocalClusterState;
   k.resigns = k.isHarmless && mayBeWaitedFor(k) && !votesAnotherByItsName(k) && !isCopy(k);
 }
 

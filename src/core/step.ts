@@ -29,7 +29,7 @@ import {
   ownLink,
   seenSince,
 } from './links/links.js';
-import { ingestOwnRow } from './links/local-cluster-state.js';
+import { ingestLocalClusterState } from './links/local-cluster-state.js';
 import { postponesLogin, trackDelays } from './links/starvation.js';
 import { due, isIdle, newTurn, note, send, type Turn } from './links/turn.js';
 import type { KeeperEvent } from './model/events.js';
@@ -117,7 +117,7 @@ function ingest(k: Keeper, turn: Turn, event: KeeperEvent): void {
   if (arrived !== null) {
     ingestNotice(k, turn, arrived);
     ingestVote(k, turn, arrived);
-    ingestOwnRow(k, arrived);
+    ingestLocalClusterState(k, arrived);
     ingestWalProgress(k, arrived);
     trackLostWal(k);
     ingestReport(k, arrived);

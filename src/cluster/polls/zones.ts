@@ -1,6 +1,6 @@
 /** What the zones mean for the commits of the cluster now. Pure. */
 
-import type { SyncRow } from '../../core/model/effects.js';
+import type { SyncState } from '../../core/model/effects.js';
 import { priorityOf } from '../../core/model/plan.js';
 import type { Registry } from '../../core/model/types.js';
 import { hasZones, isInTwoZones, zoneOf } from '../../core/model/zones.js';
@@ -66,7 +66,7 @@ export function syncSetUnder(
   master: string,
   available: readonly string[],
   change: NewWish = {},
-): Pick<SyncRow, 'members' | 'needed'> {
+): Pick<SyncState, 'members' | 'needed'> {
   const { registry } = cluster;
   const ownList =
     (master !== registry.master && answerOf(cluster, master)?.configuredNames) || registry.syncWish;

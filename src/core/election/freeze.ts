@@ -20,7 +20,13 @@ import {
   restriction,
 } from '../history/ranking.js';
 import { heldVoters, isForced, meetsSync, neededVotes } from '../lease/lease.js';
-import { ballotWitnesses, isPromiseSeen, remembers, rowInForce, witnessAhead } from '../lease/witness.js';
+import {
+  ballotWitnesses,
+  clusterStateInForce,
+  hasStoredState,
+  isPromiseSeen,
+  witnessAhead,
+} from '../lease/witness.js';
 import { linkOf, observe, ownLink, seenSince, voterNamed, votersOf } from '../links/links.js';
 import { due, note, randomBetween, send, type Turn } from '../links/turn.js';
 import type { Election } from '../model/election-state.js';
@@ -45,7 +51,7 @@ import { lagsTooFar } from './failover-lag.js';
 import { freezeOne } from './freeze-node.js';
 import { bypassHeldSlots } from './held-slots.js';
 import { won } from './new-master.js';
-import { hidesNewerRow, leadsNowhere, tellsOfEpochs } from './overtaken.js';
+import { hidesNewerClusterState, leadsNowhere, tellsOfEpochs } from './overtaken.js';
 import { firstOfPromotion } from './promotion.js';
 import { awaitLateRivals, awaitRivals, meetsLateBallot } from './rivals.js';
 import { followsUnfinished, mayPoint, resumeAfterMs, whyNoMajority, wouldAcknowledge } from './stopping.js';
@@ -152,7 +158,7 @@ function settle(k: Keeper, turn: Turn, e: Election, frozen: number): void {
   observe(k, turn, own, 3);
   const { observation } = own;
   if (observation === null || observation.registry === null || !seenSince(own, e.phaseAt)) return;
-  const registry = rowInForce(k, observation.registry);
+  const registry = clusterStateInForce(k, observation.registry);
   if (standsAside(k, turn, e)) return;
   // Check both cluster states: after a manual promotion, this node is ahead of one that has the pause.
   const rows = [registry, k.registry ?? registry];
@@ -246,7 +252,7 @@ function wasLeftBehind(
   const ahead = witnessAhead(k, observation.registry);
   if (ahead === null) return false;
   const awaited = registry.master ?? 'the master';
-  const rowOf = (row: Registry) => `${row.epoch}.${row.version}`;
+  const rowOf = (clusterState: Registry) => `${clusterState.epoch}.${clusterState.version}`;
   const details = {
     witness: ahead.voter,
     theirs: rowOf(ahead.row),
@@ -266,9 +272,9 @@ function standsBehind(k: Keeper, turn: Turn, e: Election, ours: Observation): bo
   const behind = heldVoters(k).filter((voter) => {
     if (voter.name === k.settings.name) return true;
     if (voter.kind === 'witness')
-      return e.balloted.has(voter.name) && (e.lossAccepted || remembers(k, voter));
+      return e.balloted.has(voter.name) && (e.lossAccepted || hasStoredState(k, voter));
     const link = linkOf(k, voter.name);
-    if (!link?.observation || hidesNewerRow(k, link.observation)) return false;
+    if (!link?.observation || hidesNewerClusterState(k, link.observation)) return false;
     if (e.balloted.has(voter.name) && isComparable(link.observation, ours)) return true;
     if (e.balloted.has(voter.name) && e.lossAccepted && link.observation.diverged === true) return true;
     observe(k, turn, link, 10);

@@ -9,10 +9,10 @@ import type { Lsn } from '../formats/lsn.js';
 import { mustBeRemade } from '../history/ranking.js';
 import { canSpare, heldVoters, letLeave, tryVotes } from '../lease/lease.js';
 import { outvotedBy } from '../lease/outvoted.js';
-import { rowInForce, writeToWitnesses } from '../lease/witness.js';
+import { clusterStateInForce, writeToWitnesses } from '../lease/witness.js';
 import { linkOf, observe, ownLink, seenSince, voterNamed, votersOf } from '../links/links.js';
 import { due, note, send, type Turn } from '../links/turn.js';
-import type { Command, SyncRow } from '../model/effects.js';
+import type { Command, SyncState } from '../model/effects.js';
 import type { Election } from '../model/election-state.js';
 import type { Wish } from '../model/master-state.js';
 import type { Keeper } from '../model/state.js';
@@ -29,7 +29,7 @@ import {
   needsRejoinFirst,
   unableTimeoutMs,
 } from '../replication/established.js';
-import { namesFor, namesNobody, noWish, resolveWish, syncRowOf } from '../replication/sync-plan.js';
+import { namesFor, namesNobody, noWish, resolveWish, syncStateOf } from '../replication/sync-plan.js';
 import { enterPhase, isUnderHold, waitUnderHold } from './election-round.js';
 import { bypassHeldSlots } from './held-slots.js';
 import { won } from './new-master.js';
@@ -93,11 +93,11 @@ function maxWaitMs(k: Keeper, e: Election): number {
  * R and k of the new epoch. A claim keeps those in force. A promotion takes the desired standbys that are
  * re-pointed to it.
  */
-function syncOfNewEpoch(k: Keeper, e: Election, registry: Registry): SyncRow {
-  if (e.cause === 'claim') return withoutStrays(k, e, syncRowOf(registry));
+function syncOfNewEpoch(k: Keeper, e: Election, registry: Registry): SyncState {
+  if (e.cause === 'claim') return withoutStrays(k, e, syncStateOf(registry));
   const wish = wishFor(k, registry, e.file, e.oldMaster);
   // The setting names only standbys that are not nodes, which cannot be polled (foreign-names.ts).
-  if (registry.syncWished === 0 && namesNobody(wish)) return syncRowOf(registry);
+  if (registry.syncWished === 0 && namesNobody(wish)) return syncStateOf(registry);
   const members = wish.members.filter((name) => e.frozen.has(name));
   return { wish: wish.text, members, needed: Math.min(wish.needed, members.length), wished: wish.needed };
 }
@@ -106,7 +106,7 @@ function syncOfNewEpoch(k: Keeper, e: Election, registry: Registry): SyncRow {
  * Leaves out the members that are on an earlier timeline and were not seen to follow in the `freeze` phase.
  * They must not be in synchronous_standby_names (earlier-timeline.ts).
  */
-function withoutStrays(k: Keeper, e: Election, row: SyncRow): SyncRow {
+function withoutStrays(k: Keeper, e: Election, row: SyncState): SyncState {
   // When degraded, R lists the nodes that may have acknowledged commits, and no commit waits for them.
   if (row.needed === 0) return row;
   const members = row.members.filter((name) => {
@@ -123,7 +123,7 @@ function withoutStrays(k: Keeper, e: Election, row: SyncRow): SyncRow {
  * A worker that has just started sees the members one after the other. Waits for the unseen ones if too few
  * would be left without them.
  */
-function awaitUnseen(k: Keeper, turn: Turn, e: Election, row: SyncRow): boolean {
+function awaitUnseen(k: Keeper, turn: Turn, e: Election, row: SyncState): boolean {
   const unseen = row.members
     .flatMap((name) => linkOf(k, name) ?? [])
     .filter(({ observation }) => observation === null);
@@ -157,7 +157,7 @@ function heldLsn(k: Keeper, turn: Turn, e: Election): Lsn | null {
  * the proof, a walsender with the previous synchronous_standby_names could still release commits for that
  * member.
  */
-function mayLeaveOut(k: Keeper, turn: Turn, e: Election, sync: SyncRow): boolean {
+function mayLeaveOut(k: Keeper, turn: Turn, e: Election, sync: SyncState): boolean {
   const own = ownLink(k);
   const lsn = isHoldProven(k, turn, e) ? heldLsn(k, turn, e) : null;
   if (lsn === null) return false;
@@ -196,21 +196,21 @@ function lagsWithSync(k: Keeper, e: Election): boolean {
  * judged: a vote that came later keeps the lease alive, but that voter's WAL was never compared.
  */
 function basisOf(k: Keeper, { judgedBy }: Election, ours: Registry): Registry {
-  return rowInForce(k, judgedBy !== null && compareRegistry(judgedBy, ours) > 0 ? judgedBy : ours);
+  return clusterStateInForce(k, judgedBy !== null && compareRegistry(judgedBy, ours) > 0 ? judgedBy : ours);
 }
 
 export function walkEpoch(k: Keeper, turn: Turn, e: Election): void {
   const ours = ownLink(k).observation?.registry ?? null;
   if (ours === null || e.sent.has('epoch')) return;
   const basis = k.forced?.forced ?? basisOf(k, e, ours);
-  if (e.cause === 'claim' && e.sync === null && awaitUnseen(k, turn, e, syncRowOf(basis))) return;
+  if (e.cause === 'claim' && e.sync === null && awaitUnseen(k, turn, e, syncStateOf(basis))) return;
   e.sync ??= syncOfNewEpoch(k, e, basis);
   const isLess = e.sync.members.length < basis.syncMembers.length;
   if (e.cause === 'claim' && isLess && !mayLeaveOut(k, turn, e, e.sync)) {
     if (!due(k, turn, e.phaseAt + maxWaitMs(k, e) + newSetTimeoutMs)) return;
     // If the commit hold does not even show (an error in the files), no other value would take effect.
     e.sync =
-      ownLink(k).observation?.names === holdNames ? { ...syncRowOf(basis), needed: 0 } : syncRowOf(basis);
+      ownLink(k).observation?.names === holdNames ? { ...syncStateOf(basis), needed: 0 } : syncStateOf(basis);
   }
   const command: Command = {
     kind: 'write-epoch',
@@ -227,8 +227,8 @@ export function walkEpoch(k: Keeper, turn: Turn, e: Election): void {
  * true.
  */
 export function walkEstablish(k: Keeper, turn: Turn, e: Election): void {
-  const row = k.registry;
-  if (e.writtenLsn === null || e.sync === null || row === null) return;
+  const clusterState = k.registry;
+  if (e.writtenLsn === null || e.sync === null || clusterState === null) return;
   // Free the vote of a node that must be copied as soon as other votes can replace it.
   tryVotes(
     k,
@@ -241,8 +241,8 @@ export function walkEstablish(k: Keeper, turn: Turn, e: Election): void {
   watchArchiveReaders(k, turn, 3 + Math.min(250, (k.now - e.phaseAt) / 10));
   const isKept = keepsPromise(k, e.sync, e.writtenLsn);
   // A witness has no WAL, so it gets the cluster state only when k members have all WAL up to it.
-  if (isKept) writeToWitnesses(k, turn, row);
-  const isFlushed = isEstablished(k, e.writtenLsn, e.phaseAt, row) && isKept;
+  if (isKept) writeToWitnesses(k, turn, clusterState);
+  const isFlushed = isEstablished(k, e.writtenLsn, e.phaseAt, clusterState) && isKept;
   if (isFlushed && isConfirmed(k, turn, e)) {
     note(k, turn, 'epoch-established', { epoch: e.epoch, tookMs: Math.round(k.now - e.phaseAt) });
     enterPhase(k, e, 'names');
@@ -262,7 +262,7 @@ export function walkEstablish(k: Keeper, turn: Turn, e: Election): void {
 }
 
 /** The time for which a missing member was silent before this phase counts towards the wait for it. */
-function membersAwaitedUntil(k: Keeper, e: Election, { members }: SyncRow, lsn: Lsn): number {
+function membersAwaitedUntil(k: Keeper, e: Election, { members }: SyncState, lsn: Lsn): number {
   const flushed = flushedBy(k, lsn);
   const missing = members.filter((name) => !flushed.has(name));
   const lastAlive = missing.map((name) => linkOf(k, name)?.lastAlive ?? k.now);
@@ -271,7 +271,7 @@ function membersAwaitedUntil(k: Keeper, e: Election, { members }: SyncRow, lsn: 
 }
 
 /** True if k members have flushed `lsn`, and every member's confirmations can be trusted. */
-function keepsPromise(k: Keeper, { members, needed }: SyncRow, lsn: Lsn): boolean {
+function keepsPromise(k: Keeper, { members, needed }: SyncState, lsn: Lsn): boolean {
   if (needed > 0 && members.some((name) => mayHaveMissedBranch(k, name))) return false;
   const flushed = flushedBy(k, lsn);
   return members.filter((name) => flushed.has(name)).length >= needed;
@@ -281,7 +281,7 @@ function keepsPromise(k: Keeper, { members, needed }: SyncRow, lsn: Lsn): boolea
  * Begins the epoch with k = 0. That cluster state must itself be on a majority before
  * synchronous_standby_names follows it.
  */
-function degrade(k: Keeper, turn: Turn, e: Election, present: SyncRow): boolean {
+function degrade(k: Keeper, turn: Turn, e: Election, present: SyncState): boolean {
   return rewrite(k, turn, e, { ...present, needed: 0 });
 }
 
@@ -289,13 +289,13 @@ function degrade(k: Keeper, turn: Turn, e: Election, present: SyncRow): boolean 
  * Takes members that are slow to show the promotion out of R, if the rest is enough. A claim does not do
  * this, because its commit hold is not proven.
  */
-function leaveOutUnproven(k: Keeper, turn: Turn, e: Election, present: SyncRow, lsn: Lsn): boolean {
+function leaveOutUnproven(k: Keeper, turn: Turn, e: Election, present: SyncState, lsn: Lsn): boolean {
   const sync = { ...present, members: present.members.filter((member) => !mayHaveMissedBranch(k, member)) };
   if (e.cause === 'claim' || !keepsPromise(k, sync, lsn)) return false;
   return due(k, turn, e.phaseAt + unprovenTimeoutMs) && rewrite(k, turn, e, sync);
 }
 
-function rewrite(k: Keeper, turn: Turn, e: Election, sync: SyncRow): boolean {
+function rewrite(k: Keeper, turn: Turn, e: Election, sync: SyncState): boolean {
   if (!send(k, turn, ownLink(k), { kind: 'write-sync', sync, canWait: false })) return false;
   e.sync = sync;
   e.writtenLsn = null;

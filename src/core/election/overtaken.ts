@@ -7,7 +7,7 @@ import { isPointedAt } from '../detection/following.js';
 import { hasOwnWal } from '../history/own-wal.js';
 import { hasNewerQuorums, hasUnrecordedPromotion, isLostPromotion, isSettled } from '../history/ranking.js';
 import { heldVoters, neededVotes } from '../lease/lease.js';
-import { remembers, rowInForce } from '../lease/witness.js';
+import { clusterStateInForce, hasStoredState } from '../lease/witness.js';
 import { linkOf, ownLink, seenSince, voterNamed, votersOf } from '../links/links.js';
 import type { Keeper } from '../model/state.js';
 import { compareRegistry, type Observation, type Registry, type Voter } from '../model/types.js';
@@ -43,11 +43,11 @@ function isOvertaken(k: Keeper, theirs: Observation): boolean {
  * True if a majority lacks that cluster state. A voter counts only if it has replayed all its WAL, and was
  * polled while this worker held its vote.
  */
-function isOnNoMajority(k: Keeper, row: Registry): boolean {
+function isOnNoMajority(k: Keeper, clusterState: Registry): boolean {
   const without = heldVoters(k).filter(({ name }) => {
     const link = linkOf(k, name);
     if (!link?.vote || !link.observation?.registry || !seenSince(link, link.vote.grantedAt)) return false;
-    return isSettled(link.observation) && compareRegistry(link.observation.registry, row) < 0;
+    return isSettled(link.observation) && compareRegistry(link.observation.registry, clusterState) < 0;
   });
   return without.length >= neededVotes(k);
 }
@@ -67,13 +67,13 @@ export function leadsNowhere(k: Keeper, theirs: Observation): boolean {
  * The election may pass over a node's branch, but not a newer cluster state from before that branch. That
  * state may be established, and the node may be the only one of this majority that has it.
  */
-export function hidesNewerRow(k: Keeper, theirs: Observation): boolean {
+export function hidesNewerClusterState(k: Keeper, theirs: Observation): boolean {
   const ours = ownLink(k).observation;
   if (!ours?.registry || theirs.registry === null) return false;
-  const row = rowInForce(k, ours.registry);
+  const clusterState = clusterStateInForce(k, ours.registry);
   // A later timeline puts this node ahead, but it may be a manual promotion while the master went on.
-  if (hasUnrecordedPromotion(ours) && hasNewerQuorums(theirs, row)) return true;
-  return compareRegistry(theirs.registry, row) > 0 && leadsNowhere(k, theirs);
+  if (hasUnrecordedPromotion(ours) && hasNewerQuorums(theirs, clusterState)) return true;
+  return compareRegistry(theirs.registry, clusterState) > 0 && leadsNowhere(k, theirs);
 }
 
 /** True if the other node is on a timeline that this node lacks and cannot pass over. */
@@ -108,7 +108,7 @@ export function tellsOfEpochs(k: Keeper, voter: Voter): boolean {
   const observation = linkOf(k, voter.name)?.observation;
   const self = voterNamed(k, k.settings.name);
   return (
-    remembers(k, voter) ||
+    hasStoredState(k, voter) ||
     (observation?.inRecovery === true && self !== undefined && isPointedAt(observation, self))
   );
 }

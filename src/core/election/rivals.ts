@@ -46,8 +46,8 @@ export function awaitRivals(k: Keeper, turn: Turn, e: Election): boolean {
  * Waits for the rivals after all, if the cluster state in force has sync off. `awaitRivals` may have skipped
  * the wait because of an older one.
  */
-export function awaitLateRivals(k: Keeper, turn: Turn, e: Election, row: Registry): boolean {
-  if (row.syncWished > 0 || k.now >= e.rivalsUntil) return false;
+export function awaitLateRivals(k: Keeper, turn: Turn, e: Election, clusterState: Registry): boolean {
+  if (clusterState.syncWished > 0 || k.now >= e.rivalsUntil) return false;
   return isWaiting(k, turn, e, e.rivalsUntil);
 }
 

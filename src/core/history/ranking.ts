@@ -122,9 +122,10 @@ export function isLostPromotion(observation: Observation, ours: Observation): bo
  * True if the observed node has a newer cluster state than `row`, under which other standbys may have
  * confirmed commits or other voters may have elected a master.
  */
-export function hasNewerQuorums({ registry }: Observation, row: Registry | null): boolean {
-  if (registry === null || row === null || compareRegistry(registry, row) <= 0) return false;
-  return registry.syncWished > 0 || hasOtherVoters(registry, row);
+export function hasNewerQuorums({ registry }: Observation, clusterState: Registry | null): boolean {
+  if (registry === null || clusterState === null || compareRegistry(registry, clusterState) <= 0)
+    return false;
+  return registry.syncWished > 0 || hasOtherVoters(registry, clusterState);
 }
 
 function hasOtherVoters({ voters }: Registry, before: Registry): boolean {

@@ -28,10 +28,12 @@ export function isReplaced({ voters, nodes, master }: Registry, name: string): b
 }
 
 /** True if this host was given up: its name votes at an address that the local server does not know. */
-export function votesAnotherByItsName({ registry, settings, lastOwnRow }: Keeper): boolean {
+export function votesAnotherByItsName({ registry, settings, lastLocalClusterState }: Keeper): boolean {
   const voter = registry?.voters.find(({ name }) => name === settings.name);
-  if (voter === undefined || lastOwnRow === null) return false;
-  return ![...lastOwnRow.nodes, ...lastOwnRow.voters].some((known) => isSameVoter(known, voter));
+  if (voter === undefined || lastLocalClusterState === null) return false;
+  return ![...lastLocalClusterState.nodes, ...lastLocalClusterState.voters].some((known) =>
+    isSameVoter(known, voter),
+  );
 }
 
 /** True if this host was given up, and the server that took its name is the master. */

@@ -21,22 +21,24 @@ function heldWitnesses(k: Keeper): readonly Link[] {
 }
 
 /** Whether that witness stores this cluster state, or a later one of the same epoch. */
-export function keepsRow(k: Keeper, voter: Voter, row: Registry): boolean {
+export function storesClusterState(k: Keeper, voter: Voter, clusterState: Registry): boolean {
   const kept = linkOf(k, voter.name)?.observation?.registry ?? null;
-  return voter.kind === 'witness' && kept?.epoch === row.epoch && compareRegistry(kept, row) >= 0;
+  return (
+    voter.kind === 'witness' && kept?.epoch === clusterState.epoch && compareRegistry(kept, clusterState) >= 0
+  );
 }
 
 /**
  * Whether the witness still has its row. It had one when it became a voter. Operators delete the row when
  * they replace the witness, and a node that was away has no other way to learn of the replacement.
  */
-export function remembers(k: Keeper, { name }: Voter): boolean {
+export function hasStoredState(k: Keeper, { name }: Voter): boolean {
   return (linkOf(k, name)?.observation?.registry ?? null) !== null;
 }
 
 /** The voting witnesses that store this cluster state. */
-export function keepersOf(k: Keeper, row: Registry): readonly Voter[] {
-  return votersOf(k).filter((voter) => keepsRow(k, voter, row));
+export function witnessesStoring(k: Keeper, clusterState: Registry): readonly Voter[] {
+  return votersOf(k).filter((voter) => storesClusterState(k, voter, clusterState));
 }
 
 /**
@@ -45,14 +47,14 @@ export function keepersOf(k: Keeper, row: Registry): readonly Voter[] {
  * else, and a later candidate will believe it. A witness with a higher ballot is skipped, because that
  * election was decided without this cluster state.
  */
-export function writeToWitnesses(k: Keeper, turn: Turn, row: Registry): void {
+export function writeToWitnesses(k: Keeper, turn: Turn, clusterState: Registry): void {
   for (const link of heldWitnesses(k)) {
     const kept = link.observation?.registry ?? null;
-    if (!isIdle(link) || (kept !== null && compareRegistry(kept, row) >= 0)) continue;
+    if (!isIdle(link) || (kept !== null && compareRegistry(kept, clusterState) >= 0)) continue;
     if (isEmptyWitness(k, link) && !hasMajorityWithout(k, link)) continue;
     if (isNewlyHeld(link)) observe(k, turn, link, 0);
-    else if ((link.observation?.ballot ?? 0) <= row.epoch)
-      send(k, turn, link, { kind: 'write-witness', registry: row, ballot: 0 });
+    else if ((link.observation?.ballot ?? 0) <= clusterState.epoch)
+      send(k, turn, link, { kind: 'write-witness', registry: clusterState, ballot: 0 });
   }
 }
 
@@ -79,8 +81,9 @@ export function witnessAhead(
 ): { readonly voter: string; readonly row: Registry } | null {
   let ahead: { readonly voter: string; readonly row: Registry } | null = null;
   for (const link of heldWitnesses(k)) {
-    const row = link.observation?.registry ?? null;
-    if (row !== null && compareRegistry(row, ahead?.row ?? ours) > 0) ahead = { voter: link.voter, row };
+    const clusterState = link.observation?.registry ?? null;
+    if (clusterState !== null && compareRegistry(clusterState, ahead?.row ?? ours) > 0)
+      ahead = { voter: link.voter, row: clusterState };
   }
   return ahead;
 }
@@ -90,7 +93,7 @@ export function witnessAhead(
  * everything that is on a majority. This worker may have read a newer one on a server that has since been
  * lost, but no remaining node has what that one promises.
  */
-export function rowInForce(k: Keeper, ours: Registry): Registry {
+export function clusterStateInForce(k: Keeper, ours: Registry): Registry {
   return witnessAhead(k, ours)?.row ?? ours;
 }
 

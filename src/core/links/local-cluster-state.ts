@@ -7,18 +7,18 @@
 
 import type { Arrived, Keeper } from '../model/state.js';
 import { seenSince } from './links.js';
-import { writesRow } from './turn.js';
+import { writesClusterState } from './turn.js';
 
 /** If a master's local vote expires while the other votes keep its lease, it reconnects and carries on. */
 export const unanswered = 'a write on the local server did not finish before its vote expired';
 
-export function ingestOwnRow(k: Keeper, { voter, command, answer }: Arrived): void {
+export function ingestLocalClusterState(k: Keeper, { voter, command, answer }: Arrived): void {
   if (voter !== k.settings.name) return;
   const isRead = answer.kind === 'observed' && answer.observation.isRemembered !== true;
-  if (writesRow(command) || (isRead && k.own.vote !== null)) k.rowInDoubt = false;
+  if (writesClusterState(command) || (isRead && k.own.vote !== null)) k.clusterStateInDoubt = false;
 }
 
-export function trustsLocalClusterState({ own, rowInDoubt }: Keeper): boolean {
+export function trustsLocalClusterState({ own, clusterStateInDoubt }: Keeper): boolean {
   if (own.vote === null || !seenSince(own, own.vote.grantedAt)) return false;
-  return !(rowInDoubt && own.observation?.isRemembered === true);
+  return !(clusterStateInDoubt && own.observation?.isRemembered === true);
 }

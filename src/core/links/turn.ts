@@ -196,7 +196,7 @@ export function send(k: Keeper, turn: Turn, link: Link, command: Command): boole
   if (lateAt !== undefined) wake(k, turn, lateAt);
   const keepsSession = lateAt !== undefined || outlastsVote(k, link);
   if (command.kind === 'set-names' && link === k.own) k.namesInDoubt = command.names === holdNames;
-  if (writesRow(command)) k.rowInDoubt = true;
+  if (writesClusterState(command)) k.clusterStateInDoubt = true;
   turn.effects.push({
     kind: 'command',
     voter: link.voter,
@@ -209,7 +209,7 @@ export function send(k: Keeper, turn: Turn, link: Link, command: Command): boole
 }
 
 /** Whether the command writes the cluster state on the local server. */
-export function writesRow({ kind }: Command): boolean {
+export function writesClusterState({ kind }: Command): boolean {
   return kind === 'end-pause' || (kind.startsWith('write-') && kind !== 'write-witness');
 }
 

@@ -50,7 +50,7 @@ export type Command =
   | {
       readonly kind: 'write-epoch';
       readonly epoch: number;
-      readonly sync: SyncRow;
+      readonly sync: SyncState;
       readonly promoted: boolean;
       /** The newest cluster state that the election used. If only a witness has it, this server adopts it. */
       readonly basis: Registry;
@@ -67,7 +67,7 @@ export type Command =
       readonly leftOver?: number;
     }
   /** `canWait`: the write may be skipped without harm if another session has locked the cluster state. */
-  | { readonly kind: 'write-sync'; readonly sync: SyncRow; readonly canWait: boolean }
+  | { readonly kind: 'write-sync'; readonly sync: SyncState; readonly canWait: boolean }
   | { readonly kind: 'write-voters'; readonly voters: readonly Voter[] }
   | {
       readonly kind: 'write-flags';
@@ -102,7 +102,7 @@ export type Heed = 'no' | 'ask' | 'end';
 export type RequestState = 'running' | 'handing-over' | 'done' | 'failed' | 'refused' | 'timed-out';
 
 /** The part of the cluster state that describes synchronous replication. */
-export interface SyncRow {
+export interface SyncState {
   readonly wish: string;
   readonly members: readonly string[];
   readonly needed: number;

@@ -1,7 +1,7 @@
 /** What a worker knows while it stands for election, or claims to stay master. */
 
 import type { Lsn } from '../formats/lsn.js';
-import type { SyncRow } from './effects.js';
+import type { SyncState } from './effects.js';
 import type { Confirmation } from './master-state.js';
 import type { Registry } from './types.js';
 
@@ -118,7 +118,7 @@ export interface Election extends Confirmation {
    */
   readonly sentTo: Readonly<Record<'pointed' | 'stopped' | 'resumed' | 'slotless', Set<string>>>;
   writtenLsn: Lsn | null;
-  sync: SyncRow | null;
+  sync: SyncState | null;
   /**
    * The cluster state in force when re-pointing ended. It is kept because the vote of the witness that stored
    * it may be lost before the new epoch is written.

@@ -1,7 +1,7 @@
 /** The master's state, including work in progress: a change of the synchronous set, or a switchover. */
 
 import type { Lsn } from '../formats/lsn.js';
-import type { RequestState, SyncRow } from './effects.js';
+import type { RequestState, SyncState } from './effects.js';
 import type { Observation, Registry, ReplicationRow, Voter } from './types.js';
 
 export interface Master {
@@ -142,7 +142,7 @@ interface PendingRow extends Confirmation {
 
 /** A change of the synchronous set under way. */
 export interface SyncChange extends Confirmation {
-  readonly target: SyncRow;
+  readonly target: SyncState;
   readonly path: 'registry-first' | 'under-hold';
   phase: 'hold' | 'prove' | 'flush' | 'write' | 'establish' | 'apply';
   since: number;

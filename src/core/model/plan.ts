@@ -84,9 +84,12 @@ export function isPauseEstablished(k: Keeper, needed: number): boolean {
   // It is enough that this master saw it flushed: an election considers all WAL flushed on its voters.
   if (role.kind === 'master' && role.establishedVersion >= pausedAt.version) return true;
   const shown = k.registry.voters.filter(({ name }) => {
-    const row = k.links.get(name)?.observation?.registry;
+    const clusterState = k.links.get(name)?.observation?.registry;
     return (
-      row !== null && row !== undefined && row.epoch === pausedAt.epoch && row.version >= pausedAt.version
+      clusterState !== null &&
+      clusterState !== undefined &&
+      clusterState.epoch === pausedAt.epoch &&
+      clusterState.version >= pausedAt.version
     );
   });
   return shown.length >= needed;

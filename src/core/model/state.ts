@@ -296,7 +296,7 @@ export interface Keeper {
   /** `isHarmless` is true, and the worker tells the voters so (resignation.ts). */
   resigns: boolean;
   /** The cluster state last read from the local server. It is kept while the server is down. */
-  lastOwnRow: Registry | null;
+  lastLocalClusterState: Registry | null;
   /**
    * The local server's files may contain a commit hold, from this worker or its predecessor, whose reload was
    * lost. A single walsender may have read it all the same.
@@ -313,7 +313,7 @@ export interface Keeper {
    * A write of the cluster state, by this worker or its predecessor, may have committed without an answer
    * (links/local-cluster-state.ts).
    */
-  rowInDoubt: boolean;
+  clusterStateInDoubt: boolean;
   /** Epoch whose master this worker has itself seen writable. */
   seenMasterEpoch: number;
   seenMasterAt: number;

@@ -4,7 +4,7 @@
  * Zones are read from the registered nodes only. A worker of 0.4.0 copies them into the voters, where they go
  * stale. A node without a zone counts as in the master's zone, so it never stands for a second one.
  */
-import type { SyncRow } from './effects.js';
+import type { SyncState } from './effects.js';
 import type { CoreSettings, Registry } from './types.js';
 
 type Nodes = Pick<Registry, 'nodes'>;
@@ -40,7 +40,7 @@ export function isInHomeZone(registry: Registry, name: string): boolean {
 export function isInTwoZones(
   registry: Nodes,
   master: string | null,
-  { members, needed }: Pick<SyncRow, 'members' | 'needed'>,
+  { members, needed }: Pick<SyncState, 'members' | 'needed'>,
 ): boolean {
   return needed > members.filter((name) => !isInOtherZone(registry, master, name)).length;
 }

@@ -85,7 +85,7 @@ function breaksRowOfVoter(k: Keeper, observation: Observation): boolean {
   const ofEpoch = polls
     .flatMap(({ registry }) => registry ?? [])
     .filter((row) => row.epoch === k.registry?.epoch);
-  const isLast = (row: Registry | null) => row?.version === k.registry?.version;
+  const isLast = (clusterState: Registry | null) => clusterState?.version === k.registry?.version;
   if (ofEpoch.filter(isLast).length >= neededVotes(k)) return false;
   // The promise of a cluster state that is unreachable or not yet replayed is unknown. And no value but the
   // commit hold keeps the promise of an earlier epoch (I8).

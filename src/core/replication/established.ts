@@ -8,10 +8,10 @@ import type { Lsn } from '../formats/lsn.js';
 import { mayBeOf } from '../formats/worker-names.js';
 import { mustBeRemade } from '../history/ranking.js';
 import { heldVoters, neededVotes } from '../lease/lease.js';
-import { keepersOf } from '../lease/witness.js';
+import { witnessesStoring } from '../lease/witness.js';
 import { linkOf, observe, ownLink, voterNamed, votersOf } from '../links/links.js';
 import type { Turn } from '../links/turn.js';
-import type { Awaited, SyncRow } from '../model/effects.js';
+import type { Awaited, SyncState } from '../model/effects.js';
 import type { Master } from '../model/master-state.js';
 import { isInMaintenance } from '../model/plan.js';
 import type { Keeper } from '../model/state.js';
@@ -59,7 +59,7 @@ export function hadItsTime(k: Keeper, lsn: Lsn, since: number, timeoutMs: number
 }
 
 /** The condition for a poll that waits until `lsn` is on a majority and on enough members of R. */
-export function awaitFlush(k: Keeper, lsn: Lsn, sync: SyncRow): Awaited {
+export function awaitFlush(k: Keeper, lsn: Lsn, sync: SyncState): Awaited {
   // Held witnesses are sent the cluster state meanwhile.
   const witnesses = heldVoters(k).filter(({ kind }) => kind === 'witness').length;
   const standbys = neededVotes(k) - 1 - witnesses;
@@ -131,12 +131,12 @@ export function needsRejoinFirst(k: Keeper, following: ReadonlySet<string>): boo
 /**
  * Judged only by a poll sent at or after `since`, so that an old observation cannot establish a new write.
  */
-export function isEstablished(k: Keeper, lsn: Lsn, since: number, row: Registry): boolean {
+export function isEstablished(k: Keeper, lsn: Lsn, since: number, clusterState: Registry): boolean {
   const link = ownLink(k);
   if (link.observation === null || link.observedAt < since) return false;
   const flushed = flushedBy(k, lsn);
   const nodes = votersOf(k).filter((voter) => voter.kind === 'node' && flushed.has(voter.name));
-  return nodes.length + keepersOf(k, row).length >= neededVotes(k);
+  return nodes.length + witnessesStoring(k, clusterState).length >= neededVotes(k);
 }
 
 /** Tracks each version of the local cluster state from pending to established. */

@@ -7,7 +7,7 @@
  */
 
 import { note, type Turn } from '../links/turn.js';
-import type { SyncRow } from '../model/effects.js';
+import type { SyncState } from '../model/effects.js';
 import type { Master } from '../model/master-state.js';
 import type { Keeper } from '../model/state.js';
 import { failoverTimeMs, isOnThisHistory, type Observation, type Registry } from '../model/types.js';
@@ -51,8 +51,8 @@ export function withoutLagging(
   m: Master,
   observation: Observation,
   registry: Registry,
-  desired: SyncRow,
-): SyncRow {
+  desired: SyncState,
+): SyncState {
   if (m.lagging.size === 0 || desired.needed === 0) return desired;
   const others = desired.members.filter((name) => m.lagging.get(name)?.isBehind !== true);
   if (others.length < desired.needed) return desired;

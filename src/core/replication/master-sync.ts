@@ -23,14 +23,14 @@ import { ingestSyncChange, startSyncChange, walkSyncChange } from './sync-change
 import {
   configuredNames,
   describeSync,
-  desiredSync,
   isSameWish,
-  namesForRow,
+  namesForSyncState,
   namesNobody,
   nextSyncStep,
   noWish,
   resolveWish,
-  syncRowOf,
+  syncStateOf,
+  targetSyncState,
   withoutDisputed,
 } from './sync-plan.js';
 import { isTakenDown, watchShutdowns } from './taken-down.js';
@@ -80,7 +80,7 @@ export function decideSync(k: Keeper, turn: Turn, m: Master, observation: Observ
   const before = m.atRest;
   if (!anyLost && before?.observation === observation && before.registry === registry && before.wish === wish)
     return;
-  const available = desiredSync(syncRowOf(registry), wish, {
+  const available = targetSyncState(syncStateOf(registry), wish, {
     streams: (name) =>
       mayJoin(k, m, registry, name) &&
       namesStreaming(k).has(name) &&
@@ -102,7 +102,7 @@ export function decideSync(k: Keeper, turn: Turn, m: Master, observation: Observ
   if (!managed && desired.needed < desired.wished && isSettingUp(k, turn, m, observation, wish)) return;
   if (!managed && desired.wished === 0 && registry.syncWished === 0 && registry.syncWish === desired.wish)
     return;
-  const step = nextSyncStep(syncRowOf(registry), desired, spansZones(registry));
+  const step = nextSyncStep(syncStateOf(registry), desired, spansZones(registry));
   if (step === null && !anyLost) m.atRest = { observation, registry, wish };
   if (step === null || !m.filesWork || !due(k, turn, m.changeAfter)) return;
   startSyncChange(k, turn, m, step);
@@ -196,7 +196,7 @@ function restoreNames(
   registry: Registry,
   wish: Wish,
 ): boolean {
-  const expected = namesForRow(registry, wish.method, k);
+  const expected = namesForSyncState(registry, wish.method, k);
   if (observation.names === expected && (!k.namesInDoubt || expected === holdNames)) {
     // With sync off, the setting belongs to the operator again, as if sync had never been on.
     m.appliedNames = isManaged(registry) ? expected : null;
@@ -256,7 +256,7 @@ function noteAsync(k: Keeper, turn: Turn, m: Master, registry: Registry): void {
   m.async = isAsync;
   if (registry.syncWished === 0) return;
   if (isAsync) note(k, turn, 'went-async', { wished: registry.syncWished, alive: 0 });
-  else note(k, turn, 'back-to-sync', { to: describeSync(syncRowOf(registry)) });
+  else note(k, turn, 'back-to-sync', { to: describeSync(syncStateOf(registry)) });
   const { name } = k.settings;
   const event = isAsync ? 'async' : 'sync';
   turn.effects.push({

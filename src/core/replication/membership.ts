@@ -5,7 +5,7 @@
 import { isAskedToPromote } from '../history/ranking.js';
 import { isSameVoter } from '../history/same-voter.js';
 import { canSpare, isVoteGood, majorityOf, neededOf, neededVotes } from '../lease/lease.js';
-import { keepsRow } from '../lease/witness.js';
+import { storesClusterState } from '../lease/witness.js';
 import { linkOf, ownLink, votersOf } from '../links/links.js';
 import { due, isIdle, note, send, type Turn } from '../links/turn.js';
 import type { KeeperEvent } from '../model/events.js';
@@ -138,7 +138,7 @@ function removeVoters(k: Keeper, turn: Turn, m: Master, registry: Registry): boo
  * be elected by a witness that has left since.
  */
 function has(k: Keeper, m: Master, voter: Voter, registry: Registry): boolean {
-  if (voter.kind === 'witness') return keepsRow(k, voter, registry);
+  if (voter.kind === 'witness') return storesClusterState(k, voter, registry);
   return flushedBy(k, m.pending?.lsn ?? m.establishedLsn).has(voter.name);
 }
 

@@ -10,7 +10,7 @@
 import { isReplaced } from '../history/same-voter.js';
 import { linkOf } from '../links/links.js';
 import { note, type Turn } from '../links/turn.js';
-import type { SyncRow } from '../model/effects.js';
+import type { SyncState } from '../model/effects.js';
 import type { Master, Wish } from '../model/master-state.js';
 import type { Keeper } from '../model/state.js';
 import { failoverTimeMs, isStrict, type Registry } from '../model/types.js';
@@ -21,7 +21,7 @@ export function neverCommitsAlone({ settings, registry }: Keeper): boolean {
 }
 
 /** True if zone_mode = strict holds commits under this synchronous set. */
-export function waitsForOtherZone({ settings, registry }: Keeper, sync: SyncRow): boolean {
+export function waitsForOtherZone({ settings, registry }: Keeper, sync: SyncState): boolean {
   return (
     registry !== null && isZoneStrict(settings, registry) && !isInTwoZones(registry, settings.name, sync)
   );
@@ -39,8 +39,8 @@ export function keepAbsentMembers(
   m: Master,
   registry: Registry,
   wish: Wish,
-  desired: SyncRow,
-): SyncRow {
+  desired: SyncState,
+): SyncState {
   const { syncMembers: members, syncNeeded: needed } = registry;
   if (!neverCommitsAlone(k) || needed === 0 || needed > wish.needed) return desired;
   const kept = { ...desired, members, needed };

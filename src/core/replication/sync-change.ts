@@ -21,7 +21,7 @@ import {
   namesStreaming,
   unableTimeoutMs,
 } from './established.js';
-import { describeSync, namesFor, type SyncStep, syncRowOf } from './sync-plan.js';
+import { describeSync, namesFor, type SyncStep, syncStateOf } from './sync-plan.js';
 
 /**
  * Commits wait under the commit hold, so a change is abandoned after this time and the old setting restored.
@@ -31,7 +31,7 @@ const holdTimeoutMs = 3000;
 const abandonPauseMs = 5000;
 
 export function startSyncChange(k: Keeper, turn: Turn, master: Master, step: SyncStep): void {
-  const current = syncRowOf(registryOf(k));
+  const current = syncStateOf(registryOf(k));
   note(k, turn, 'sync-change', {
     from: describeSync(current),
     to: describeSync(step.target),
@@ -96,9 +96,9 @@ export function walkSyncChange(k: Keeper, turn: Turn, master: Master, wish: Wish
       canWait: true,
     });
   } else if (change.phase === 'establish' && change.lsn !== null) {
-    const row = registryOf(k);
-    if (mayBeKept(k, change, change.lsn)) writeToWitnesses(k, turn, row);
-    if (!isEstablished(k, change.lsn, change.since, row)) {
+    const clusterState = registryOf(k);
+    if (mayBeKept(k, change, change.lsn)) writeToWitnesses(k, turn, clusterState);
+    if (!isEstablished(k, change.lsn, change.since, clusterState)) {
       observe(k, turn, link, 5, awaitFlush(k, change.lsn, change.target));
       return;
     }

@@ -12,7 +12,7 @@
  */
 
 import { formatStandbyNames, isSameName, parseStandbyNames } from '../formats/standby-names.js';
-import type { SyncRow } from '../model/effects.js';
+import type { SyncState } from '../model/effects.js';
 import type { Wish, WishProblem } from '../model/master-state.js';
 import type { Keeper } from '../model/state.js';
 import { holdNames, type Registry, type Voter } from '../model/types.js';
@@ -106,7 +106,7 @@ export function isSameWish(file: string, inForce: string, self: string): boolean
   return a.names.every((name, i) => isSameName(name, b.names[i] ?? '') || isSameName(name, self));
 }
 
-export function syncRowOf(registry: Registry): SyncRow {
+export function syncStateOf(registry: Registry): SyncState {
   return {
     wish: registry.syncWish,
     members: registry.syncMembers,
@@ -120,7 +120,7 @@ export function syncRowOf(registry: Registry): SyncRow {
  * that a degraded cluster holds its commits in strict mode, and right after a switchover. With zone_mode = strict
  * it is the commit hold for any set that leaves commits in one zone.
  */
-export function namesFor(row: SyncRow, method: Wish['method'], k: Keeper): string {
+export function namesFor(row: SyncState, method: Wish['method'], k: Keeper): string {
   if (row.needed === 0) return row.wished > 0 && holdsWhenAlone(k) ? holdNames : '';
   if (waitsForOtherZone(k, row)) return holdNames;
   return withoutDisputed(k, formatStandbyNames({ method, needed: row.needed, names: row.members }));
@@ -140,26 +140,26 @@ export function withoutDisputed({ role }: Keeper, names: string): string {
   return kept.length < parsed.value.needed ? holdNames : formatStandbyNames({ ...parsed.value, names: kept });
 }
 
-/** A cache for namesForRow, which a master calls in every step. */
+/** A cache for namesForSyncState, which a master calls in every step. */
 const namesOfRow = new WeakMap<Registry, { readonly method: Wish['method']; readonly names: string }>();
 
-export function namesForRow(registry: Registry, method: Wish['method'], k: Keeper): string {
+export function namesForSyncState(registry: Registry, method: Wish['method'], k: Keeper): string {
   const isDisputed = k.role.kind === 'master' && k.role.disputed.size > 0;
   if (registry.syncNeeded === 0 || isDisputed || isZoneStrict(k.settings, registry))
-    return namesFor(syncRowOf(registry), method, k);
+    return namesFor(syncStateOf(registry), method, k);
   const known = namesOfRow.get(registry);
   if (known?.method === method) return known.names;
-  const names = namesFor(syncRowOf(registry), method, k);
+  const names = namesFor(syncStateOf(registry), method, k);
   namesOfRow.set(registry, { method, names });
   return names;
 }
 
 /** The set to aim for: desired nodes that stream, and present members that have not been lost for T. */
-export function desiredSync(
-  current: SyncRow,
+export function targetSyncState(
+  current: SyncState,
   wish: Wish,
   seen: { streams(name: string): boolean; lost(name: string): boolean; registered(name: string): boolean },
-): SyncRow {
+): SyncState {
   const { streams, lost, registered } = seen;
   if (wish.needed === 0) return { wish: wish.text, members: [], needed: 0, wished: 0 };
   const usable = wish.members.filter((name) =>
@@ -172,7 +172,7 @@ export function desiredSync(
   return { wish: wish.text, members, needed, wished: wish.needed };
 }
 
-export function isSameSync(a: SyncRow, b: SyncRow): boolean {
+export function isSameSync(a: SyncState, b: SyncState): boolean {
   return (
     a.wish === b.wish &&
     a.needed === b.needed &&
@@ -184,14 +184,14 @@ export function isSameSync(a: SyncRow, b: SyncRow): boolean {
 
 export interface SyncStep {
   readonly path: 'registry-first' | 'under-hold';
-  readonly target: SyncRow;
+  readonly target: SyncState;
 }
 
 /**
  * The next step from `current` towards `desired`. Null if they are equal. Across zones, k is lowered together with
  * the removal of a member: 1 of {a2, b1} on the way from 2 of them to 1 of {b1} would promise only one zone.
  */
-export function nextSyncStep(current: SyncRow, desired: SyncRow, isAcrossZones = false): SyncStep | null {
+export function nextSyncStep(current: SyncState, desired: SyncState, isAcrossZones = false): SyncStep | null {
   if (isSameSync(current, desired)) return null;
   if (desired.wished === 0) return { path: 'registry-first', target: desired };
   const keepsAll = current.members.every((name) => desired.members.includes(name));
@@ -207,7 +207,7 @@ export function nextSyncStep(current: SyncRow, desired: SyncRow, isAcrossZones =
   return { path: 'under-hold', target: desired };
 }
 
-export function describeSync(row: SyncRow): string {
+export function describeSync(row: SyncState): string {
   if (row.wished === 0) return 'off';
   const members = row.members.join(', ');
   if (row.needed > 0) return `${row.needed} of {${members}}`;

@@ -5,7 +5,7 @@ import type { Master } from '../model/master-state.js';
 import type { Keeper } from '../model/state.js';
 import type { Registry } from '../model/types.js';
 import { isInOtherZone, isInTwoZones, isZoneStrict, spansZones } from '../model/zones.js';
-import { syncRowOf } from './sync-plan.js';
+import { syncStateOf } from './sync-plan.js';
 
 type IsLost = (name: string) => boolean;
 
@@ -14,7 +14,7 @@ export function noteZones(k: Keeper, turn: Turn, m: Master, registry: Registry, 
   const problem = problemOf(k, m, registry, isLost);
   if (problem === m.zoneProblem) return;
   if (problem !== null) note(k, turn, problem);
-  else if (isInTwoZones(registry, k.settings.name, syncRowOf(registry))) note(k, turn, 'two-zones');
+  else if (isInTwoZones(registry, k.settings.name, syncStateOf(registry))) note(k, turn, 'two-zones');
   else if (m.zoneProblem === 'zone-wait')
     note(k, turn, 'commits-resumed', { why: 'the settings have changed' });
   m.zoneProblem = problem;
@@ -29,7 +29,7 @@ function problemOf(k: Keeper, m: Master, registry: Registry, isLost: IsLost): Ma
   // A removed node has no zone any more, and is about to leave R.
   if (syncNeeded > 0 && syncMembers.some((member) => !nodes.some(({ name }) => name === member)))
     return m.zoneProblem;
-  const isPromised = isInTwoZones(registry, master, syncRowOf(registry));
+  const isPromised = isInTwoZones(registry, master, syncStateOf(registry));
   if (!isStrict) return isPromised ? null : 'one-zone';
   const isServed = syncMembers.some((name) => isInOtherZone(registry, master, name) && !isLost(name));
   return isPromised && isServed ? null : 'zone-wait';

@@ -60,7 +60,7 @@ export function reconcileStandby(k: Keeper, turn: Turn, link: Link): void {
     resting === '' &&
     observation.names === holdNames &&
     observation.registry?.syncWished === 0 &&
-    isRowEstablished(k)
+    isClusterStateEstablished(k)
   ) {
     change(k, turn, link, { kind: 'set-names', names: null });
   } else if (observation.fenced) {
@@ -89,7 +89,7 @@ export function reconcileStandby(k: Keeper, turn: Turn, link: Link): void {
  * Until the cluster state that ends sync is established, a candidate may be elected by the previous one. That
  * candidate assumes that every rival is under the commit hold (rivals.ts).
  */
-function isRowEstablished({ role, registry }: Keeper): boolean {
+function isClusterStateEstablished({ role, registry }: Keeper): boolean {
   return role.kind === 'master' && role.establishedVersion === registry?.version;
 }
 

@@ -101,8 +101,8 @@ function mayBeMissed(k: Keeper): boolean {
 
 function isRemovalOnMajority(k: Keeper): boolean {
   const without = votersOf(k).filter(({ name }) => {
-    const row = linkOf(k, name)?.observation?.registry;
-    return row != null && !everybody(row).has(k.settings.name);
+    const clusterState = linkOf(k, name)?.observation?.registry;
+    return clusterState != null && !everybody(clusterState).has(k.settings.name);
   });
   return without.length >= neededVotes(k);
 }

@@ -12,7 +12,7 @@ import {
   type Transaction,
 } from 'kysely';
 import { parseLsn } from '../../core/formats/lsn.js';
-import type { SyncRow } from '../../core/model/effects.js';
+import type { SyncState } from '../../core/model/effects.js';
 import type { Answer } from '../../core/model/events.js';
 import { isWarning, type ReasonCode, type ReasonRecord, sentence } from '../../core/model/reasons.js';
 import type { Voter } from '../../core/model/types.js';
@@ -135,7 +135,7 @@ export function jsonOf(row: Selectable<Database['cluster_state']>): RegistryJson
   };
 }
 
-export function syncColumns(sync: SyncRow) {
+export function syncColumns(sync: SyncState) {
   return {
     sync_wish: sync.wish,
     sync_members: [...sync.members],
@@ -150,7 +150,7 @@ export const nextVersion = sql<string>`version + 1`;
  * `canWait` means that the current synchronous set is good enough. A lock timeout or a full lock table then
  * answers `busy` instead of ending the session.
  */
-export async function writeSync(session: SessionContext, sync: SyncRow, canWait: boolean): Promise<Answer> {
+export async function writeSync(session: SessionContext, sync: SyncState, canWait: boolean): Promise<Answer> {
   try {
     return await written(session, async (trx) => {
       await trx

@@ -3,7 +3,7 @@
  * ends a statement, and the next one arrives over the network. `yield ms` waits inside a statement.
  */
 import { changeTimeoutMs } from '../../../src/core/links/turn.js';
-import type { Awaited, Command, SyncRow } from '../../../src/core/model/effects.js';
+import type { Awaited, Command, SyncState } from '../../../src/core/model/effects.js';
 import type { Answer } from '../../../src/core/model/events.js';
 import { openRequest } from '../../../src/core/model/plan.js';
 import { compareRegistry, holdNames, type Registry } from '../../../src/core/model/types.js';
@@ -227,7 +227,7 @@ function* write(
   return { kind: 'written', lsn: toLsn(server.end), registry: row };
 }
 
-function syncColumns(sync: SyncRow) {
+function syncColumns(sync: SyncState) {
   return { syncWish: sync.wish, syncMembers: sync.members, syncNeeded: sync.needed, syncWished: sync.wished };
 }
 

@@ -8,7 +8,7 @@ import type { Keeper } from '../../../src/core/model/state.js';
 import { holdNames } from '../../../src/core/model/types.js';
 import { nodeView } from '../../../src/core/node-view.js';
 import { startSyncChange } from '../../../src/core/replication/sync-change.js';
-import { syncRowOf } from '../../../src/core/replication/sync-plan.js';
+import { syncStateOf } from '../../../src/core/replication/sync-plan.js';
 import { gone, registry } from '../../support/cluster-polls.js';
 import { keeperOf, stepAt } from '../../support/node-views.js';
 
@@ -25,7 +25,7 @@ function masterOf({ role }: Keeper): Master {
 
 /** Starts a change of the synchronous set, and shows its commit hold on the local server. */
 function changeUnderHold(k: Keeper): void {
-  startSyncChange(k, newTurn(), masterOf(k), { path: 'under-hold', target: syncRowOf(registry) });
+  startSyncChange(k, newTurn(), masterOf(k), { path: 'under-hold', target: syncStateOf(registry) });
   k.own.observation = k.own.observation && { ...k.own.observation, names: holdNames };
 }
 

@@ -6,13 +6,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import type { SyncRow } from '../../../src/core/model/effects.js';
+import type { SyncState } from '../../../src/core/model/effects.js';
 import type { Wish } from '../../../src/core/model/master-state.js';
 import {
-  desiredSync,
   isSameSync,
   nextSyncStep,
   resolveWish,
+  targetSyncState,
 } from '../../../src/core/replication/sync-plan.js';
 
 const nodes = ['n1', 'n2', 'n3', 'n4', 'n5'];
@@ -30,12 +30,12 @@ interface InEffect {
 }
 
 /** What the server's setting requires under this cluster state. It requires nothing when degraded or off. */
-function settingOf(row: SyncRow): InEffect {
+function settingOf(row: SyncState): InEffect {
   return { c: row.needed === 0 ? [] : row.members, asked: row.needed };
 }
 
 /** The commit hold is always safe, because no commit is acknowledged under it. */
-function assertSafe(registry: SyncRow, setting: InEffect | 'hold'): void {
+function assertSafe(registry: SyncState, setting: InEffect | 'hold'): void {
   if (setting === 'hold' || registry.needed === 0) return;
   assert.ok(
     setting.c.every((name) => registry.members.includes(name)),
@@ -44,7 +44,7 @@ function assertSafe(registry: SyncRow, setting: InEffect | 'hold'): void {
   assert.ok(registry.needed <= setting.asked, `${registry.needed} <= ${setting.asked}`);
 }
 
-const rows: fc.Arbitrary<SyncRow> = fc
+const rows: fc.Arbitrary<SyncState> = fc
   .record({
     members: fc.subarray(nodes.slice(1)),
     wished: fc.integer({ min: 0, max: 3 }),
@@ -94,16 +94,16 @@ test('lost members leave R and returning ones rejoin it; with none left, R stays
     needed: 1,
     members: ['n2', 'n3'],
   };
-  const current: SyncRow = { wish: wish.text, members: ['n2', 'n3'], needed: 1, wished: 1 };
+  const current: SyncState = { wish: wish.text, members: ['n2', 'n3'], needed: 1, wished: 1 };
   const seen = (streaming: readonly string[], lost: readonly string[]) => ({
     streams: (name: string) => streaming.includes(name),
     lost: (name: string) => lost.includes(name),
     registered: () => true,
   });
-  assert.deepEqual(desiredSync(current, wish, seen(['n3'], ['n2'])).members, ['n3']);
-  const degraded = desiredSync(current, wish, seen([], ['n2', 'n3']));
+  assert.deepEqual(targetSyncState(current, wish, seen(['n3'], ['n2'])).members, ['n3']);
+  const degraded = targetSyncState(current, wish, seen([], ['n2', 'n3']));
   assert.deepEqual(degraded, { ...current, needed: 0 });
-  assert.deepEqual(desiredSync(degraded, wish, seen(['n2'], ['n3'])), {
+  assert.deepEqual(targetSyncState(degraded, wish, seen(['n2'], ['n3'])), {
     ...current,
     members: ['n2'],
     needed: 1,

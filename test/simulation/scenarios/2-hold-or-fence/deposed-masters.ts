@@ -252,7 +252,7 @@ export const deposedMasters: readonly Scenario[] = [
     },
     without: {
       rule: 'a bypassed voter with a newer cluster state does not count towards the majority',
-      replacements: one('core/election/freeze.js', 'hidesNewerRow(k, link.observation)', 'false'),
+      replacements: one('core/election/freeze.js', 'hidesNewerClusterState(k, link.observation)', 'false'),
       shows: /S2|S3/,
     },
   },

@@ -98,7 +98,7 @@ export const syncSwitchedOff: readonly Scenario[] = [
     },
     without: {
       rule: 'standbys keep the hold until the cluster state that ends sync is established',
-      replacements: one('core/roles/reconcile-standbys.js', 'isRowEstablished(k)', 'true'),
+      replacements: one('core/roles/reconcile-standbys.js', 'isClusterStateEstablished(k)', 'true'),
       shows: /S1|S4/,
     },
   },

@@ -30,7 +30,7 @@ function diesUnderLock(stage: Stage, others: readonly string[]): void {
 const isBelieved: Without = {
   rule: 'after an unanswered write, a remembered cluster state is not trusted',
   replacements: [
-    ...one('core/links/local-cluster-state.js', '!(rowInDoubt &&', '!(false &&'),
+    ...one('core/links/local-cluster-state.js', '!(clusterStateInDoubt &&', '!(false &&'),
     // The commit hold would return once a standby shows that cluster state. Commits acknowledged until then
     // are on the master alone.
     ...withoutHoldAgain,
@@ -106,7 +106,7 @@ export const lockedRegistry: readonly Scenario[] = [
     },
     without: {
       rule: 'a remembered cluster state is trusted if every write was answered',
-      replacements: one('core/links/local-cluster-state.js', 'writesRow(command) || ', ''),
+      replacements: one('core/links/local-cluster-state.js', 'writesClusterState(command) || ', ''),
       shows: /^L1: /,
     },
   },

@@ -121,8 +121,8 @@ export const misleadingWalsenders: readonly Scenario[] = [
       rule: 'a claim leaves nodes out of R that cannot follow',
       replacements: one(
         'core/election/new-epoch.js',
-        'withoutStrays(k, e, syncRowOf(registry))',
-        'syncRowOf(registry)',
+        'withoutStrays(k, e, syncStateOf(registry))',
+        'syncStateOf(registry)',
       ),
       shows: /S4/,
     },
@@ -183,8 +183,8 @@ export const misleadingWalsenders: readonly Scenario[] = [
       rule: 'a node that cannot follow is never let back into R: the epoch begins degraded',
       replacements: one(
         'core/election/new-epoch.js',
-        '{ ...syncRowOf(basis), needed: 0 }',
-        'syncRowOf(basis)',
+        '{ ...syncStateOf(basis), needed: 0 }',
+        'syncStateOf(basis)',
       ),
       shows: /S4/,
     },

@@ -104,7 +104,7 @@ export const syncSetChanges: readonly Scenario[] = [
       rule: 'an election is judged by the cluster states in its own WAL and on the witnesses it holds',
       replacements: one(
         'core/election/freeze.js',
-        'const registry = rowInForce(k, observation.registry);',
+        'const registry = clusterStateInForce(k, observation.registry);',
         'const registry = k.registry;',
       ),
       shows: /^S2: |becomes master/,
