@@ -161,7 +161,7 @@ function hintLink(k: Keeper, voter: string): void {
   if (voter !== k.settings.name && voter !== k.registry?.master) return;
   const link = k.links.get(voter);
   if (link !== undefined) link.observedAt = Math.min(link.observedAt, k.now - k.settings.keepaliveTimeMs);
-  if (k.role.kind === 'master') k.role.wishAt = Number.NEGATIVE_INFINITY;
+  if (k.role.kind === 'master') k.role.desiredSyncReadAt = Number.NEGATIVE_INFINITY;
 }
 
 /** A refused connection counts as an answer too, because a server that is down has to be started. */

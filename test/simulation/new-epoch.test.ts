@@ -10,7 +10,7 @@ test('a master that restarts with only one of its two synchronous standbys lower
   const topology = {
     nodes: 3,
     witnesses: 0,
-    wish: 'ANY 2 (n1, n2, n3)',
+    desiredSync: 'ANY 2 (n1, n2, n3)',
     settings: defaultSettings,
     latencyMs: 0.5,
     clockError: 0,

@@ -6,11 +6,11 @@ import { defaultSettings } from '../support/core-state.js';
 import { Cluster } from './model/cluster.js';
 
 test('after a promotion with newly configured sync, no node outside R releases a commit', () => {
-  const wish = 'ANY 1 (n1, n2, n3)';
+  const desiredSync = 'ANY 1 (n1, n2, n3)';
   const topology = {
     nodes: 3,
     witnesses: 0,
-    wish: '',
+    desiredSync: '',
     settings: defaultSettings,
     latencyMs: 0.5,
     clockError: 0,
@@ -23,7 +23,7 @@ test('after a promotion with newly configured sync, no node outside R releases a
   assert.ok(first !== undefined);
   first.killWorker();
   for (const { server } of hosts) {
-    server.alterSystem({ userNames: wish });
+    server.alterSystem({ userNames: desiredSync });
     server.reload();
   }
   let names: string | null = null;

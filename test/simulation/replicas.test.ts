@@ -35,7 +35,7 @@ function settledCluster(replicas: NonNullable<Topology['replicas']>, workerClass
     nodes: 5,
     witnesses: 0,
     replicas,
-    wish: 'ANY 1 (*)',
+    desiredSync: 'ANY 1 (*)',
     settings,
     latencyMs: 1,
     clockError: 0,

@@ -19,7 +19,7 @@ function assertNoViolation(seeds: Iterable<number>): void {
     const { violations, topology } = run({ seed, workerClass: Worker });
     const [first] = violations;
     if (first === undefined) continue;
-    const settings = `${topology.nodes} nodes, synchronous_standby_names '${topology.wish}'`;
+    const settings = `${topology.nodes} nodes, synchronous_standby_names '${topology.desiredSync}'`;
     failures.push(`seed ${seed} (${settings}): ${first.rule} at ${Math.round(first.at)} ms: ${first.what}`);
   }
   assert.deepEqual(failures, [], 'repeat one with: npm run soak -- --seed SEED');

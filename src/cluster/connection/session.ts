@@ -160,8 +160,8 @@ function attemptsOf(conninfo: string): readonly Attempt[] {
   const hosts = hostsOf(conninfo)
     .map((one) => ({ one, rank: isRandom ? Math.random() : 0 }))
     .toSorted((a, b) => a.rank - b.rank);
-  const wish = keywords.get('target_session_attrs') ?? 'any';
-  const passes = wish === 'prefer-standby' ? ['standby', 'any'] : [wish];
+  const desiredSync = keywords.get('target_session_attrs') ?? 'any';
+  const passes = desiredSync === 'prefer-standby' ? ['standby', 'any'] : [desiredSync];
   return passes.flatMap((attrs) => hosts.map(({ one }): Attempt => [one, attrs]));
 }
 

@@ -184,7 +184,7 @@ select current_setting('server_version') as version, current_setting('server_ver
     - (select count(*)::int from pg_stat_activity where backend_type = 'client backend') as free_connections
 from pg_roles r where r.rolname = current_user`;
 
-const wishSql = configuredStandbyNamesSql('pg_file_settings');
+const desiredSyncSql = configuredStandbyNamesSql('pg_file_settings');
 
 const retainingSql = `select quote_ident(subname) as name from pg_subscription where subretaindeadtuples and not subenabled`;
 
@@ -255,7 +255,7 @@ export async function factsOf(client: pg.Client, name: string): Promise<ServerFa
     row.superuser || majorOfNumber(row.version_num) < since.parameterPrivileges
       ? { missing: [], throughPublic: [] }
       : await rightsOf(ask, row.role, isComplete);
-  const wish = await ask(wishSql).catch(() => []);
+  const desiredSync = await ask(desiredSyncSql).catch(() => []);
   const mistake = await ask(fileMistakeSql).catch(() => []);
   const [archiving] = await ask(`select ${archiveFiguresSql} as figures`).catch(() => []);
   const clientRules = await ask(clientRulesSql).catch(() => null);
@@ -296,7 +296,7 @@ export async function factsOf(client: pg.Client, name: string): Promise<ServerFa
     retainingSubscriptions: retaining.map(({ name }) => String(name)),
     archive: (archiving?.['figures'] ?? null) as ArchiveFigures | null,
     replayPaused: row.replay_paused,
-    syncWish: (wish[0]?.['setting'] as string | null | undefined) ?? null,
+    syncWish: (desiredSync[0]?.['setting'] as string | null | undefined) ?? null,
     fileMistake: (mistake[0]?.['mistake'] as string | undefined) ?? null,
     freeConnections: row.free_connections,
     clientRules:

@@ -4,7 +4,7 @@ import type { SyncState } from '../../core/model/effects.js';
 import { priorityOf } from '../../core/model/plan.js';
 import type { Registry } from '../../core/model/types.js';
 import { hasZones, isInTwoZones, zoneOf } from '../../core/model/zones.js';
-import { autoNeeded, resolveWish } from '../../core/replication/sync-plan.js';
+import { autoNeeded, resolveDesiredSync } from '../../core/replication/sync-plan.js';
 import type { ZoneMode } from '../../postgres/reports/zone-notice.js';
 import { answeringNodes, answerOf, type ClusterPoll, settingsOfNode, workerStateOf } from './cluster-poll.js';
 
@@ -45,13 +45,13 @@ export function nodeNamesOf({ nodes }: Registry): readonly string[] {
 }
 
 /** Settings that `pgkeeper set` is about to give every node. */
-export interface NewWish {
+export interface NewDesiredSync {
   readonly names?: string | undefined;
   readonly autoSync?: boolean | undefined;
 }
 
 /** True if that node, as master, takes its desired configuration from auto_sync, which follows the zones. */
-export function usesAutoSync(cluster: ClusterPoll, name: string, { autoSync }: NewWish = {}): boolean {
+export function usesAutoSync(cluster: ClusterPoll, name: string, { autoSync }: NewDesiredSync = {}): boolean {
   const poll = answerOf(cluster, name) ?? answeringNodes(cluster)[0]?.poll;
   if (poll === undefined || (autoSync ?? settingsOfNode(poll, name).settings?.autoSync) !== true)
     return false;
@@ -65,7 +65,7 @@ export function syncSetUnder(
   cluster: ClusterPoll,
   master: string,
   available: readonly string[],
-  change: NewWish = {},
+  change: NewDesiredSync = {},
 ): Pick<SyncState, 'members' | 'needed'> {
   const { registry } = cluster;
   const ownList =
@@ -73,14 +73,19 @@ export function syncSetUnder(
   const text =
     change.names ??
     (usesAutoSync(cluster, master, change) ? `ANY ${autoNeeded(registry, master)} (*)` : ownList);
-  const wish = resolveWish(text, master, master === registry.master ? null : registry.master, registry.nodes);
-  if (wish.kind === 'refused') return { members: [], needed: 0 };
-  const members = wish.members.filter((name) => available.includes(name));
-  return { members, needed: Math.min(wish.needed, members.length) };
+  const desiredSync = resolveDesiredSync(
+    text,
+    master,
+    master === registry.master ? null : registry.master,
+    registry.nodes,
+  );
+  if (desiredSync.kind === 'refused') return { members: [], needed: 0 };
+  const members = desiredSync.members.filter((name) => available.includes(name));
+  return { members, needed: Math.min(desiredSync.needed, members.length) };
 }
 
 /** The nodes under which commits would stay in one zone, although every standby streams. */
-export function mastersOfOneZone(cluster: ClusterPoll, change: NewWish = {}): readonly string[] {
+export function mastersOfOneZone(cluster: ClusterPoll, change: NewDesiredSync = {}): readonly string[] {
   const { registry } = cluster;
   const all = nodeNamesOf(registry);
   const mayLead = (name: string): boolean =>

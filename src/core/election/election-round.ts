@@ -48,7 +48,7 @@ export function startElection(
     waitsFor: null,
     roundTripMs: 0,
     file: null,
-    wishRead: false,
+    desiredSyncRead: false,
     hookAsked: false,
     mustHold: false,
     holdAskedAt: Number.NEGATIVE_INFINITY,

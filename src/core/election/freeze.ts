@@ -85,7 +85,7 @@ export function walkFreeze(k: Keeper, turn: Turn, e: Election): void {
   for (const voter of others) freezeOne(k, turn, e, voter, self, pointing);
   for (const witness of ballotWitnesses(k, turn, e.epoch)) e.balloted.add(witness);
   // While the other nodes switch over, read the desired configuration, which the promotion needs.
-  if (e.cause === 'failover' && !e.wishRead) send(k, turn, own, { kind: 'read-wish' });
+  if (e.cause === 'failover' && !e.desiredSyncRead) send(k, turn, own, { kind: 'read-wish' });
   // Until local replay has finished, a newer cluster state may still be in the WAL.
   if (own.observation === null || !isSettled(own.observation)) return waitForReplay(k, turn, e);
   const ahead = nodeAhead(k, e);

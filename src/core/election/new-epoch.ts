@@ -14,7 +14,7 @@ import { linkOf, observe, ownLink, seenSince, voterNamed, votersOf } from '../li
 import { due, note, send, type Turn } from '../links/turn.js';
 import type { Command, SyncState } from '../model/effects.js';
 import type { Election } from '../model/election-state.js';
-import type { Wish } from '../model/master-state.js';
+import type { DesiredSync } from '../model/master-state.js';
 import type { Keeper } from '../model/state.js';
 import { compareRegistry, failoverTimeMs, holdNames, type Registry, type Voter } from '../model/types.js';
 import { mayHaveMissedBranch, watchArchiveReaders } from '../replication/archive-readers.js';
@@ -29,7 +29,13 @@ import {
   needsRejoinFirst,
   unableTimeoutMs,
 } from '../replication/established.js';
-import { namesFor, namesNobody, noWish, resolveWish, syncStateOf } from '../replication/sync-plan.js';
+import {
+  namesFor,
+  namesNobody,
+  noDesiredSync,
+  resolveDesiredSync,
+  syncStateOf,
+} from '../replication/sync-plan.js';
 import { enterPhase, isUnderHold, waitUnderHold } from './election-round.js';
 import { bypassHeldSlots } from './held-slots.js';
 import { won } from './new-master.js';
@@ -69,19 +75,19 @@ export function keepWaiting(k: Keeper, turn: Turn, why: string, pauseMs = 0): vo
 }
 
 /** The desired configuration: from this node's files, or else the last master's, from the cluster state. */
-export function wishFor(
+export function desiredSyncFor(
   k: Keeper,
   registry: Registry,
   file: string | null,
   formerMaster: string | null,
-): Wish {
+): DesiredSync {
   const former = formerMaster === k.settings.name ? null : formerMaster;
   const text = file === null || file === '' ? registry.syncWish : file;
-  const wish = resolveWish(text, k.settings.name, former, registry.nodes);
-  if (wish.kind !== 'refused' && !namesNobody(wish)) return wish;
-  const kept = resolveWish(registry.syncWish, k.settings.name, former, registry.nodes);
-  if (kept.kind !== 'refused' && (wish.kind === 'refused' || kept.members.length > 0)) return kept;
-  return wish.kind === 'refused' ? noWish : wish;
+  const desiredSync = resolveDesiredSync(text, k.settings.name, former, registry.nodes);
+  if (desiredSync.kind !== 'refused' && !namesNobody(desiredSync)) return desiredSync;
+  const kept = resolveDesiredSync(registry.syncWish, k.settings.name, former, registry.nodes);
+  if (kept.kind !== 'refused' && (desiredSync.kind === 'refused' || kept.members.length > 0)) return kept;
+  return desiredSync.kind === 'refused' ? noDesiredSync : desiredSync;
 }
 
 /** How long to wait for standbys. A claim keeps its R, so an absent member gets T, as under any master. */
@@ -95,11 +101,16 @@ function maxWaitMs(k: Keeper, e: Election): number {
  */
 function syncOfNewEpoch(k: Keeper, e: Election, registry: Registry): SyncState {
   if (e.cause === 'claim') return withoutStrays(k, e, syncStateOf(registry));
-  const wish = wishFor(k, registry, e.file, e.oldMaster);
+  const desiredSync = desiredSyncFor(k, registry, e.file, e.oldMaster);
   // The setting names only standbys that are not nodes, which cannot be polled (foreign-names.ts).
-  if (registry.syncWished === 0 && namesNobody(wish)) return syncStateOf(registry);
-  const members = wish.members.filter((name) => e.frozen.has(name));
-  return { wish: wish.text, members, needed: Math.min(wish.needed, members.length), wished: wish.needed };
+  if (registry.syncWished === 0 && namesNobody(desiredSync)) return syncStateOf(registry);
+  const members = desiredSync.members.filter((name) => e.frozen.has(name));
+  return {
+    desiredSync: desiredSync.text,
+    members,
+    needed: Math.min(desiredSync.needed, members.length),
+    wished: desiredSync.needed,
+  };
 }
 
 /**
@@ -175,8 +186,8 @@ export function willSync(k: Keeper, e: Election): boolean {
   const { registry } = k;
   if (registry === null) return false;
   const basis = basisOf(k, e, ownLink(k).observation?.registry ?? registry);
-  const isWished = [registry, basis].some((row) => syncOfNewEpoch(k, e, row).wished > 0);
-  return registry.syncWished > 0 || isWished || lagsWithSync(k, e);
+  const isDesired = [registry, basis].some((row) => syncOfNewEpoch(k, e, row).wished > 0);
+  return registry.syncWished > 0 || isDesired || lagsWithSync(k, e);
 }
 
 /**
@@ -331,7 +342,7 @@ export function walkNames(k: Keeper, turn: Turn, e: Election): void {
   if (registry === null || e.sync === null || e.sent.has('names')) return;
   // With sync off, the value in the operator's files applies. It may be a desired configuration that the
   // cluster state does not record yet.
-  const { method, members } = wishFor(k, registry, e.file, e.oldMaster);
+  const { method, members } = desiredSyncFor(k, registry, e.file, e.oldMaster);
   const streaming = members.find((name) => e.writtenLsn !== null && flushedBy(k, e.writtenLsn).has(name));
   if (e.sync.needed === 0 && streaming !== undefined) awaitStreamingStandby(k, streaming);
   const names = e.sync.wished === 0 ? null : namesFor(e.sync, method, k);

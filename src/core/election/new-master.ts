@@ -8,7 +8,11 @@ import { isPaused } from '../model/plan.js';
 import type { Keeper } from '../model/state.js';
 import { describeSync } from '../replication/sync-plan.js';
 
-export function newMaster(k: Keeper, oldMaster: string | null, fileWish: string | null | undefined): Master {
+export function newMaster(
+  k: Keeper,
+  oldMaster: string | null,
+  desiredSyncInFile: string | null | undefined,
+): Master {
   const streamingAt = new Map<string, number>();
   for (const name of k.registry?.syncMembers ?? []) streamingAt.set(name, k.now);
   return {
@@ -26,15 +30,15 @@ export function newMaster(k: Keeper, oldMaster: string | null, fileWish: string 
     establishedLsn: noLsn,
     establishedVoters: '',
     pending: null,
-    fileWish,
+    desiredSyncInFile,
     neededByZones: 0,
-    wishText: fileWish === undefined ? null : (k.registry?.syncWish ?? null),
+    desiredSyncText: desiredSyncInFile === undefined ? null : (k.registry?.syncWish ?? null),
     appliedNames: null,
     holdProven: false,
     filesWork: true,
-    refusedWish: null,
+    refusedDesiredSync: null,
     unservedSince: null,
-    wishedMembers: [],
+    desiredMembers: [],
     streamingAt,
     lastStreamedVersion: null,
     flushedTo: new Map(),
@@ -43,7 +47,7 @@ export function newMaster(k: Keeper, oldMaster: string | null, fileWish: string 
     disputed: new Set(),
     lagging: new Map(),
     leavingSince: new Map(),
-    wishAt: Number.NEGATIVE_INFINITY,
+    desiredSyncReadAt: Number.NEGATIVE_INFINITY,
     flagsSent: '',
     nextMaster: undefined,
     probedAt: k.now,

@@ -224,7 +224,7 @@ function originsOfPromotion(e: Election, observation: Observation | null): reado
 function prepareOwnServer(k: Keeper, turn: Turn, e: Election): void {
   const own = ownLink(k);
   const mustHold = willSync(k, e) && own.observation?.names !== holdNames && !e.sent.has('hold');
-  if (!e.wishRead) send(k, turn, own, { kind: 'read-wish' });
+  if (!e.desiredSyncRead) send(k, turn, own, { kind: 'read-wish' });
   else if (mustHold) {
     if (send(k, turn, own, { kind: 'set-names', names: holdNames })) e.sent.add('hold');
   } else if (
@@ -280,7 +280,7 @@ export function ingestPromotion(
   const { answer, command } = arrived;
   if (answer.kind === 'wish') {
     e.file = configuredNames(k, answer.file);
-    e.wishRead = true;
+    e.desiredSyncRead = true;
     // With an error in the files, the commit hold could never be lifted, and nobody could see that this
     // server was asked to promote. Let a node with working files go first.
     if (!answer.readable && e.cause === 'failover' && !e.sent.has('promote')) {

@@ -103,7 +103,7 @@ export type RequestState = 'running' | 'handing-over' | 'done' | 'failed' | 'ref
 
 /** The part of the cluster state that describes synchronous replication. */
 export interface SyncState {
-  readonly wish: string;
+  readonly desiredSync: string;
   readonly members: readonly string[];
   readonly needed: number;
   readonly wished: number;

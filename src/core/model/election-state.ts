@@ -90,7 +90,7 @@ export interface Election extends Confirmation {
   roundTripMs: number;
   /** synchronous_standby_names in the local server's configuration files. */
   file: string | null;
-  wishRead: boolean;
+  desiredSyncRead: boolean;
   hookAsked: boolean;
   /** The claim sets the commit hold at once, whatever synchronous_standby_names it finds. */
   mustHold: boolean;

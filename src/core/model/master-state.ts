@@ -25,7 +25,11 @@ export interface Master {
    * The inputs of the last turn that found nothing to change in the synchronous set. While they stay the same,
    * the set is not planned again.
    */
-  atRest: { readonly observation: Observation; readonly registry: Registry; readonly wish: Wish } | null;
+  atRest: {
+    readonly observation: Observation;
+    readonly registry: Registry;
+    readonly desiredSync: DesiredSync;
+  } | null;
   /** The version of the cluster state that is known to be on a majority. */
   establishedVersion: number;
   /** A standby that has flushed up to here has that version. */
@@ -35,11 +39,11 @@ export interface Master {
   /** A newer version on the local server that has not reached a majority yet. */
   pending: PendingRow | null;
   /** synchronous_standby_names in the configuration files when last read; undefined = not read yet. */
-  fileWish: string | null | undefined;
+  desiredSyncInFile: string | null | undefined;
   /** The k that the zones asked for at that time. auto_sync derives its value from it. */
   neededByZones: number;
   /** The desired configuration in force, as text; null = not known yet. */
-  wishText: string | null;
+  desiredSyncText: string | null;
   /**
    * The synchronous_standby_names that this worker last set, or saw replace it; null = the user's setting has
    * not been overridden so far.
@@ -49,11 +53,11 @@ export interface Master {
    * The configuration files have no error. With one, no setting takes effect and the server cannot restart.
    */
   filesWork: boolean;
-  refusedWish: string | null;
+  refusedDesiredSync: string | null;
   /** Since when the desired configuration lists only unregistered standbys, and too few of them stream. */
   unservedSince: number | null;
   /** The registered nodes in the desired configuration, in its order. */
-  wishedMembers: readonly string[];
+  desiredMembers: readonly string[];
   /** Last time each node was seen streaming from us, and how far it had flushed then. */
   readonly streamingAt: Map<string, number>;
   readonly flushedTo: Map<string, Lsn>;
@@ -70,7 +74,7 @@ export interface Master {
    * Since when each non-streaming node has been waiting for a rewind or copy, as far as this master knows.
    */
   readonly leavingSince: Map<string, number>;
-  wishAt: number;
+  desiredSyncReadAt: number;
   flagsSent: string;
   /** The node that would be promoted now. Undefined until the first diagnosis. */
   nextMaster: string | null | undefined;
@@ -96,7 +100,7 @@ export interface Master {
   resolved: {
     readonly text: string;
     readonly nodes: readonly Voter[];
-    readonly wish: Wish | WishProblem;
+    readonly desiredSync: DesiredSync | DesiredSyncProblem;
   } | null;
 }
 
@@ -171,7 +175,7 @@ export interface Handover {
 }
 
 /** The user's desired synchronous configuration, resolved for one master. */
-export interface Wish {
+export interface DesiredSync {
   readonly kind: 'wish';
   readonly text: string;
   readonly method: 'priority' | 'quorum';
@@ -181,7 +185,7 @@ export interface Wish {
   readonly members: readonly string[];
 }
 
-export type WishProblem = { readonly kind: 'refused'; readonly why: string };
+export type DesiredSyncProblem = { readonly kind: 'refused'; readonly why: string };
 
 /** The cluster state in which this worker first saw the current pause. */
 export interface SeenPause {

@@ -22,12 +22,12 @@ const benefitOfDoubtMs = 5000;
  * Adopts the current setting as the desired configuration. Does nothing until this worker has set a value
  * itself, because the setting may come from the previous worker.
  */
-export function takeAsWish(k: Keeper, turn: Turn, m: Master, { names }: Observation): void {
+export function takeAsDesiredSync(k: Keeper, turn: Turn, m: Master, { names }: Observation): void {
   if (m.appliedNames === null && m.change === null) return;
-  if (names === m.appliedNames || names === holdNames || names === m.wishText) return;
-  m.wishText = names;
+  if (names === m.appliedNames || names === holdNames || names === m.desiredSyncText) return;
+  m.desiredSyncText = names;
   m.oldMaster = null;
-  note(k, turn, 'sync-wish', { wish: names });
+  note(k, turn, 'sync-wish', { desiredSync: names });
 }
 
 /**
@@ -55,7 +55,7 @@ export function holdAgain(
   const isMereDoubt = k.safeNames === null && !meetsSync(k);
   // A non-empty value that no cluster state records would be lost if the commit hold replaced it.
   if (isMereDoubt && (observation.names !== '' || !due(k, turn, m.since + benefitOfDoubtMs))) return false;
-  takeAsWish(k, turn, m, observation);
+  takeAsDesiredSync(k, turn, m, observation);
   send(k, turn, ownLink(k), { kind: 'set-names', names: holdNames });
   return true;
 }

@@ -14,18 +14,18 @@ import { failoverTimeMs, isStrict, type Observation } from '../model/types.js';
 
 export function reconcileForeignNames(k: Keeper, turn: Turn, m: Master, observation: Observation): void {
   const own = ownLink(k);
-  const { wishText, filesWork } = m;
+  const { desiredSyncText, filesWork } = m;
   // An empty value was set by this worker if the desired standbys do not stream.
   m.appliedNames = observation.names === '' && m.unservedSince !== null ? '' : null;
   // Any other value was just set by an operator, and is read next.
   if (
-    wishText === null ||
+    desiredSyncText === null ||
     !filesWork ||
     !isIdle(own) ||
-    (observation.names !== '' && observation.names !== wishText)
+    (observation.names !== '' && observation.names !== desiredSyncText)
   )
     return;
-  const parsed = parseStandbyNames(wishText);
+  const parsed = parseStandbyNames(desiredSyncText);
   if (parsed.kind !== 'parsed' || parsed.value.names.length === 0) return;
   const isServed = isStrict(k.settings) || streamsEnough(k, parsed.value, observation);
   m.unservedSince = isServed ? null : (m.unservedSince ?? k.now);
@@ -49,6 +49,8 @@ function streamsEnough(k: Keeper, { names, needed }: StandbyNames, { replication
  * The value that an operator set with ALTER SYSTEM and the worker replaced. Null = use the configuration
  * files.
  */
-export function alteredNames({ wishText, fileWish }: Master): string | null {
-  return wishText === null || wishText === '' || wishText === fileWish ? null : wishText;
+export function alteredNames({ desiredSyncText, desiredSyncInFile }: Master): string | null {
+  return desiredSyncText === null || desiredSyncText === '' || desiredSyncText === desiredSyncInFile
+    ? null
+    : desiredSyncText;
 }

@@ -7,11 +7,11 @@ import { heldVoters, majorityOf } from '../lease/lease.js';
 import { linkOf, observe, ownLink, seenSince, voterNamed, votersOf } from '../links/links.js';
 import { due, isIdle, note, send, type Turn } from '../links/turn.js';
 import type { Answer } from '../model/events.js';
-import type { Master, Wish } from '../model/master-state.js';
+import type { DesiredSync, Master } from '../model/master-state.js';
 import type { Arrived, Keeper } from '../model/state.js';
 import { failoverTimeMs, hasStream, holdNames, type Observation, type Registry } from '../model/types.js';
 import { isZoneStrict, neededForTwoZones, spansZones } from '../model/zones.js';
-import { holdAgain, takeAsWish } from './altered-names.js';
+import { holdAgain, takeAsDesiredSync } from './altered-names.js';
 import { mayHaveMissedBranch } from './archive-readers.js';
 import { isOnEarlierTimeline } from './earlier-timeline.js';
 import { flushedBy, namesStreaming } from './established.js';
@@ -23,12 +23,12 @@ import { ingestSyncChange, startSyncChange, walkSyncChange } from './sync-change
 import {
   configuredNames,
   describeSync,
-  isSameWish,
+  isSameDesiredSync,
   namesForSyncState,
   namesNobody,
   nextSyncStep,
-  noWish,
-  resolveWish,
+  noDesiredSync,
+  resolveDesiredSync,
   syncStateOf,
   targetSyncState,
   withoutDisputed,
@@ -37,7 +37,7 @@ import { isTakenDown, watchShutdowns } from './taken-down.js';
 import { noteZones } from './zone-mode.js';
 
 /** How often the configuration files are read for a new desired configuration. A hint reads them at once. */
-const wishEveryMs = 5000;
+const desiredSyncEveryMs = 5000;
 
 export function decideSync(k: Keeper, turn: Turn, m: Master, observation: Observation): void {
   const local = ownLink(k);
@@ -45,18 +45,23 @@ export function decideSync(k: Keeper, turn: Turn, m: Master, observation: Observ
   if (registry === null || holdAgain(k, turn, m, observation, registry)) return;
   if (dropDisputedNames(k, turn, m, observation)) return;
   // With the former k, a node that joins R in the master's zone could confirm commits in place of another zone.
-  const isWishStale = m.neededByZones !== neededForTwoZones(registry, k.settings.name);
-  if (m.wishText === null || isWishStale || due(k, turn, m.wishAt + wishEveryMs)) {
-    if (m.change === null && send(k, turn, local, { kind: 'read-wish' })) m.wishAt = k.now;
+  const isDesiredSyncStale = m.neededByZones !== neededForTwoZones(registry, k.settings.name);
+  if (
+    m.desiredSyncText === null ||
+    isDesiredSyncStale ||
+    due(k, turn, m.desiredSyncReadAt + desiredSyncEveryMs)
+  ) {
+    if (m.change === null && send(k, turn, local, { kind: 'read-wish' })) m.desiredSyncReadAt = k.now;
   }
   // First finish a change that is under way, and lift a commit hold that it left.
-  const wish =
-    wishOf(k, turn, m, registry) ?? (m.change === null && observation.names !== holdNames ? null : noWish);
-  if (wish === null) return reconcileForeignNames(k, turn, m, observation);
-  m.wishedMembers = wish.members;
-  if (m.change !== null) return walkSyncChange(k, turn, m, wish);
+  const desiredSync =
+    desiredSyncOf(k, turn, m, registry) ??
+    (m.change === null && observation.names !== holdNames ? null : noDesiredSync);
+  if (desiredSync === null) return reconcileForeignNames(k, turn, m, observation);
+  m.desiredMembers = desiredSync.members;
+  if (m.change !== null) return walkSyncChange(k, turn, m, desiredSync);
   noteAsync(k, turn, m, registry);
-  if (m.pending !== null || m.establishedVersion !== registry.version || !isIdle(local) || isWishStale)
+  if (m.pending !== null || m.establishedVersion !== registry.version || !isIdle(local) || isDesiredSyncStale)
     return;
   const managed = isManaged(registry) || m.appliedNames !== null;
   // An abandoned first change left its commit hold. Nothing is managed yet, so restore the operator's value.
@@ -65,7 +70,7 @@ export function decideSync(k: Keeper, turn: Turn, m: Master, observation: Observ
     local.observedAt = Number.NEGATIVE_INFINITY;
     return;
   }
-  if (managed && restoreNames(k, turn, m, observation, registry, wish)) return;
+  if (managed && restoreNames(k, turn, m, observation, registry, desiredSync)) return;
   const lost = (name: string) =>
     k.now - (m.streamingAt.get(name) ?? m.since) >= failoverTimeMs(k.settings) ||
     m.disputed.has(name) ||
@@ -73,14 +78,23 @@ export function decideSync(k: Keeper, turn: Turn, m: Master, observation: Observ
     (isReplaced(registry, name) && (canLeave(k, m, name) || !isStillHere(k, observation, name)));
   noteStrictMode(k, turn, m, lost);
   // After a change of the zones, k is about to follow.
-  if (registry.syncWished === wish.needed || m.zoneProblem !== null || isZoneStrict(k.settings, registry))
+  if (
+    registry.syncWished === desiredSync.needed ||
+    m.zoneProblem !== null ||
+    isZoneStrict(k.settings, registry)
+  )
     noteZones(k, turn, m, registry, lost);
   const anyLost = registry.syncMembers.some(lost);
   if (!anyLost) watchShutdowns(k, turn, registry, observation);
   const before = m.atRest;
-  if (!anyLost && before?.observation === observation && before.registry === registry && before.wish === wish)
+  if (
+    !anyLost &&
+    before?.observation === observation &&
+    before.registry === registry &&
+    before.desiredSync === desiredSync
+  )
     return;
-  const available = targetSyncState(syncStateOf(registry), wish, {
+  const available = targetSyncState(syncStateOf(registry), desiredSync, {
     streams: (name) =>
       mayJoin(k, m, registry, name) &&
       namesStreaming(k).has(name) &&
@@ -96,17 +110,23 @@ export function decideSync(k: Keeper, turn: Turn, m: Master, observation: Observ
     k,
     m,
     registry,
-    wish,
+    desiredSync,
     withoutLagging(m, observation, registry, available),
   );
-  if (!managed && desired.needed < desired.wished && isSettingUp(k, turn, m, observation, wish)) return;
-  if (!managed && desired.wished === 0 && registry.syncWished === 0 && registry.syncWish === desired.wish)
+  if (!managed && desired.needed < desired.wished && isSettingUp(k, turn, m, observation, desiredSync))
+    return;
+  if (
+    !managed &&
+    desired.wished === 0 &&
+    registry.syncWished === 0 &&
+    registry.syncWish === desired.desiredSync
+  )
     return;
   const step = nextSyncStep(syncStateOf(registry), desired, spansZones(registry));
-  if (step === null && !anyLost) m.atRest = { observation, registry, wish };
+  if (step === null && !anyLost) m.atRest = { observation, registry, desiredSync };
   if (step === null || !m.filesWork || !due(k, turn, m.changeAfter)) return;
   startSyncChange(k, turn, m, step);
-  walkSyncChange(k, turn, m, wish);
+  walkSyncChange(k, turn, m, desiredSync);
 }
 
 /**
@@ -118,7 +138,7 @@ function dropDisputedNames(k: Keeper, turn: Turn, m: Master, observation: Observ
   if (m.change !== null && m.change.phase !== 'establish') return false;
   const names = withoutDisputed(k, observation.names);
   if (names === observation.names) return false;
-  takeAsWish(k, turn, m, observation);
+  takeAsDesiredSync(k, turn, m, observation);
   send(k, turn, ownLink(k), { kind: 'set-names', names });
   return true;
 }
@@ -128,9 +148,15 @@ function dropDisputedNames(k: Keeper, turn: Turn, m: Master, observation: Observ
  * desired standby streams that is registered but not yet a voter. After that a missing standby counts as
  * lost, because commits must not wait for ever.
  */
-function isSettingUp(k: Keeper, turn: Turn, m: Master, observation: Observation, wish: Wish): boolean {
+function isSettingUp(
+  k: Keeper,
+  turn: Turn,
+  m: Master,
+  observation: Observation,
+  desiredSync: DesiredSync,
+): boolean {
   if (!due(k, turn, m.since + failoverTimeMs(k.settings))) return true;
-  const parsed = parseStandbyNames(wish.text);
+  const parsed = parseStandbyNames(desiredSync.text);
   const names = parsed.kind === 'parsed' ? parsed.value.names : [];
   return observation.replication.some(
     (row) =>
@@ -194,15 +220,15 @@ function restoreNames(
   m: Master,
   observation: Observation,
   registry: Registry,
-  wish: Wish,
+  desiredSync: DesiredSync,
 ): boolean {
-  const expected = namesForSyncState(registry, wish.method, k);
+  const expected = namesForSyncState(registry, desiredSync.method, k);
   if (observation.names === expected && (!k.namesInDoubt || expected === holdNames)) {
     // With sync off, the setting belongs to the operator again, as if sync had never been on.
     m.appliedNames = isManaged(registry) ? expected : null;
     return false;
   }
-  takeAsWish(k, turn, m, observation);
+  takeAsDesiredSync(k, turn, m, observation);
   m.appliedNames = expected;
   const sent = send(k, turn, ownLink(k), { kind: 'set-names', names: expected });
   if (sent) ownLink(k).observedAt = Number.NEGATIVE_INFINITY;
@@ -215,33 +241,38 @@ function isManaged(registry: Registry | null): boolean {
 }
 
 /** Cached, because every step needs the result and it rarely changes. */
-function resolved(k: Keeper, m: Master, text: string, registry: Registry): ReturnType<typeof resolveWish> {
+function resolved(
+  k: Keeper,
+  m: Master,
+  text: string,
+  registry: Registry,
+): ReturnType<typeof resolveDesiredSync> {
   const { nodes } = registry;
   if (m.resolved?.text !== text || m.resolved.nodes !== nodes)
-    m.resolved = { text, nodes, wish: resolveWish(text, k.settings.name, m.oldMaster, nodes) };
-  return m.resolved.wish;
+    m.resolved = { text, nodes, desiredSync: resolveDesiredSync(text, k.settings.name, m.oldMaster, nodes) };
+  return m.resolved.desiredSync;
 }
 
 /**
  * The desired configuration, resolved for this master. Null while it is unknown, and if it names no node and
  * none was in force before (foreign-names.ts).
  */
-function wishOf(k: Keeper, turn: Turn, m: Master, registry: Registry): Wish | null {
-  if (m.wishText === null) return null;
-  const wish = resolved(k, m, m.wishText, registry);
-  if (wish.kind === 'wish' && !namesNobody(wish)) return wish;
-  const kept = resolveWish(registry.syncWish, k.settings.name, m.oldMaster, registry.nodes);
+function desiredSyncOf(k: Keeper, turn: Turn, m: Master, registry: Registry): DesiredSync | null {
+  if (m.desiredSyncText === null) return null;
+  const desiredSync = resolved(k, m, m.desiredSyncText, registry);
+  if (desiredSync.kind === 'wish' && !namesNobody(desiredSync)) return desiredSync;
+  const kept = resolveDesiredSync(registry.syncWish, k.settings.name, m.oldMaster, registry.nodes);
   const isKept = kept.kind === 'wish' && kept.members.length > 0;
   // Every node that the setting named was removed. Sync is then off, and any node may become master. In strict
   // mode commits wait for a new standby instead.
-  if (wish.kind === 'wish' && isManaged(registry) && !isKept)
-    return neverCommitsAlone(k) ? wish : { ...noWish, text: wish.text };
-  if (m.refusedWish !== m.wishText) {
-    m.refusedWish = m.wishText;
-    const why = wish.kind === 'refused' ? wish.why : 'it names no registered node';
-    if (isKept || wish.kind === 'refused')
-      note(k, turn, 'sync-wish-refused', { wish: m.wishText, why, kept: registry.syncWish });
-    else note(k, turn, 'sync-wish-unknown', { wish: m.wishText });
+  if (desiredSync.kind === 'wish' && isManaged(registry) && !isKept)
+    return neverCommitsAlone(k) ? desiredSync : { ...noDesiredSync, text: desiredSync.text };
+  if (m.refusedDesiredSync !== m.desiredSyncText) {
+    m.refusedDesiredSync = m.desiredSyncText;
+    const why = desiredSync.kind === 'refused' ? desiredSync.why : 'it names no registered node';
+    if (isKept || desiredSync.kind === 'refused')
+      note(k, turn, 'sync-wish-refused', { desiredSync: m.desiredSyncText, why, kept: registry.syncWish });
+    else note(k, turn, 'sync-wish-unknown', { desiredSync: m.desiredSyncText });
   }
   return isKept ? kept : null;
 }
@@ -275,7 +306,8 @@ export function ingestSync(k: Keeper, turn: Turn, m: Master, arrived: Arrived): 
   if (answer.kind === 'wish') m.filesWork = answer.readable;
   if (answer.kind === 'wish' && k.registry !== null)
     m.neededByZones = neededForTwoZones(k.registry, k.settings.name);
-  if (answer.kind === 'wish' && (answer.readable || m.wishText === null)) ingestWish(k, turn, m, answer);
+  if (answer.kind === 'wish' && (answer.readable || m.desiredSyncText === null))
+    ingestDesiredSync(k, turn, m, answer);
   if (arrived.command.kind === 'set-names' && answer.kind !== 'busy' && isManaged(k.registry)) {
     const { names } = arrived.command;
     if (names !== null && names !== holdNames) m.appliedNames = names;
@@ -297,7 +329,7 @@ function isAltered({ registry }: Keeper, m: Master, file: string | null, effecti
   // The files' value is in effect after an operator's RESET or a promotion. It replaces the desired
   // configuration, unless it is empty and the cluster state remembers one.
   if (effective === (file ?? ''))
-    return (effective !== '' || registry.syncWish === '') && m.wishText !== effective;
+    return (effective !== '' || registry.syncWish === '') && m.desiredSyncText !== effective;
   return effective !== '' && !effective.includes(holdNames);
 }
 
@@ -305,24 +337,29 @@ function isAltered({ registry }: Keeper, m: Master, file: string | null, effecti
  * Chooses the desired configuration: the local configuration files first, then what the cluster state
  * remembers, then the value in effect.
  */
-function ingestWish(k: Keeper, turn: Turn, m: Master, answer: Extract<Answer, { kind: 'wish' }>): void {
+function ingestDesiredSync(
+  k: Keeper,
+  turn: Turn,
+  m: Master,
+  answer: Extract<Answer, { kind: 'wish' }>,
+): void {
   const { effective } = answer;
   const file = configuredNames(k, answer.file);
   const known = k.registry?.syncWish ?? '';
-  const first = m.fileWish === undefined;
-  const changed = !first && m.fileWish !== file;
+  const first = m.desiredSyncInFile === undefined;
+  const changed = !first && m.desiredSyncInFile !== file;
   // Files with an error are ignored. Once they are fixed, they count as read for the first time.
-  m.fileWish = answer.readable ? file : undefined;
+  m.desiredSyncInFile = answer.readable ? file : undefined;
   const altered = !first && !changed && isAltered(k, m, file, effective);
   if (!first && !changed && !altered) return;
   const adopted = effective.includes(holdNames) ? '' : effective;
   const fromFile = file !== null && file.trim() !== '' ? file : null;
-  const isKnown = fromFile !== null && isSameWish(fromFile, known, k.settings.name);
+  const isKnown = fromFile !== null && isSameDesiredSync(fromFile, known, k.settings.name);
   const remembered = fromFile !== null && !isKnown ? fromFile : known !== '' ? known : adopted;
   const text = changed ? (file ?? '') : altered ? effective : remembered;
-  if (text === m.wishText) return;
-  m.wishText = text;
+  if (text === m.desiredSyncText) return;
+  m.desiredSyncText = text;
   // The value was written while this node was master, so no name in it stands for the former master.
   if (changed) m.oldMaster = null;
-  if (text !== known) note(k, turn, 'sync-wish', { wish: text });
+  if (text !== known) note(k, turn, 'sync-wish', { desiredSync: text });
 }

@@ -74,16 +74,17 @@ function isSettledMembership(registry: Registry): boolean {
   const known = settled.get(registry);
   if (known !== undefined) return known;
   const { voters, nodes } = registry;
-  const wished = (voter: Voter) => nodes.find((node) => isSameVoter(node, voter));
-  const answer = voters.length === nodes.length && voters.every((voter) => isAsWished(voter, wished(voter)));
+  const registered = (voter: Voter) => nodes.find((node) => isSameVoter(node, voter));
+  const answer =
+    voters.length === nodes.length && voters.every((voter) => isAsRegistered(voter, registered(voter)));
   settled.set(registry, answer);
   return answer;
 }
 
 /** True if the voter also has the registered conninfo, seqno and database. */
-function isAsWished(voter: Voter, wished: Voter | undefined): boolean {
-  if (wished === undefined) return false;
-  const { conninfo, seqno, database } = wished;
+function isAsRegistered(voter: Voter, registered: Voter | undefined): boolean {
+  if (registered === undefined) return false;
+  const { conninfo, seqno, database } = registered;
   return voter.conninfo === conninfo && voter.seqno === seqno && voter.database === database;
 }
 
@@ -94,7 +95,7 @@ function changeVoters(k: Keeper, turn: Turn, m: Master, registry: Registry): boo
   if (removed !== null) return removed;
   const changed = registry.nodes.find((node) => {
     const voter = voters.find((candidate) => candidate.name === node.name);
-    return voter !== undefined && !isAsWished(voter, node);
+    return voter !== undefined && !isAsRegistered(voter, node);
   });
   if (changed !== undefined) {
     // The voter's session is reopened, which may fail. So wait until its vote can be spared: neither a wrong
@@ -126,7 +127,8 @@ function changeVoters(k: Keeper, turn: Turn, m: Master, registry: Registry): boo
 /** Null = no voter is to be removed. Otherwise, whether a step towards a removal was taken. */
 function removeVoters(k: Keeper, turn: Turn, m: Master, registry: Registry): boolean | null {
   const removed = votersOf(k).filter(
-    (voter) => voter.name !== k.settings.name && !registry.nodes.some((wished) => isSameVoter(wished, voter)),
+    (voter) =>
+      voter.name !== k.settings.name && !registry.nodes.some((registered) => isSameVoter(registered, voter)),
   );
   // Try each of them. Removing a live voter may leave no majority, while removing a dead one does leave one.
   return removed.length === 0 ? null : removed.some((voter) => removeVoter(k, turn, m, registry, voter));
@@ -217,7 +219,7 @@ function withoutPlan(voter: Voter): Voter {
 
 /** Writes is_nextmaster (from the worker's diagnosis) and is_sync (the nodes of the desired configuration). */
 function writeFlags(k: Keeper, turn: Turn, m: Master, registry: Registry): void {
-  const { wishedMembers: syncNames } = m;
+  const { desiredMembers: syncNames } = m;
   // A busy worker makes no new diagnosis.
   const streamedAt = m.streamingAt.get(m.nextMaster ?? '') ?? k.now;
   const isGone =

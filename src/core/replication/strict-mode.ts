@@ -11,7 +11,7 @@ import { isReplaced } from '../history/same-voter.js';
 import { linkOf } from '../links/links.js';
 import { note, type Turn } from '../links/turn.js';
 import type { SyncState } from '../model/effects.js';
-import type { Master, Wish } from '../model/master-state.js';
+import type { DesiredSync, Master } from '../model/master-state.js';
 import type { Keeper } from '../model/state.js';
 import { failoverTimeMs, isStrict, type Registry } from '../model/types.js';
 import { isInTwoZones, isZoneStrict } from '../model/zones.js';
@@ -38,16 +38,16 @@ export function keepAbsentMembers(
   k: Keeper,
   m: Master,
   registry: Registry,
-  wish: Wish,
+  desiredSync: DesiredSync,
   desired: SyncState,
 ): SyncState {
   const { syncMembers: members, syncNeeded: needed } = registry;
-  if (!neverCommitsAlone(k) || needed === 0 || needed > wish.needed) return desired;
+  if (!neverCommitsAlone(k) || needed === 0 || needed > desiredSync.needed) return desired;
   const kept = { ...desired, members, needed };
   if (desired.needed > 0 && (!waitsForOtherZone(k, desired) || waitsForOtherZone(k, kept))) return desired;
   const isAway = (name: string) => {
     const link = linkOf(k, name);
-    if (link === undefined || !wish.members.includes(name) || isReplaced(registry, name)) return false;
+    if (link === undefined || !desiredSync.members.includes(name) || isReplaced(registry, name)) return false;
     if (m.disputed.has(name)) return false;
     return link.session !== 'open' || k.now - link.openedAt < failoverTimeMs(k.settings);
   };
@@ -73,6 +73,6 @@ function problemOf(
   lost: (name: string) => boolean,
 ): Master['strictProblem'] {
   if (registry === null) return null;
-  if (registry.syncWished === 0) return m.wishText === '' ? 'strict-without-sync' : null;
+  if (registry.syncWished === 0) return m.desiredSyncText === '' ? 'strict-without-sync' : null;
   return registry.syncNeeded === 0 || registry.syncMembers.every(lost) ? 'commits-wait' : null;
 }

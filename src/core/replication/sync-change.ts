@@ -8,7 +8,7 @@ import { writeToWitnesses } from '../lease/witness.js';
 import { observe, ownLink } from '../links/links.js';
 import { unanswered } from '../links/local-cluster-state.js';
 import { due, isIdle, note, send, type Turn, wake } from '../links/turn.js';
-import type { Master, SyncChange, Wish } from '../model/master-state.js';
+import type { DesiredSync, Master, SyncChange } from '../model/master-state.js';
 import type { Arrived, Keeper } from '../model/state.js';
 import { holdNames } from '../model/types.js';
 import { isConfirmed } from './confirmation.js';
@@ -69,7 +69,7 @@ function abandon(k: Keeper, turn: Turn, master: Master, why: string): void {
 }
 
 /** Runs the present phase. Every phase either sends one command or waits for a poll of the local server. */
-export function walkSyncChange(k: Keeper, turn: Turn, master: Master, wish: Wish): void {
+export function walkSyncChange(k: Keeper, turn: Turn, master: Master, desiredSync: DesiredSync): void {
   const { change } = master;
   if (change === null) return;
   const link = ownLink(k);
@@ -104,11 +104,11 @@ export function walkSyncChange(k: Keeper, turn: Turn, master: Master, wish: Wish
     }
     if (!isConfirmed(k, turn, change)) return;
     enter(change, 'apply');
-    walkSyncChange(k, turn, master, wish);
+    walkSyncChange(k, turn, master, desiredSync);
   } else if (change.phase === 'apply' && !change.sent) {
     change.sent = send(k, turn, link, {
       kind: 'set-names',
-      names: namesFor(change.target, wish.method, k),
+      names: namesFor(change.target, desiredSync.method, k),
     });
   }
 }

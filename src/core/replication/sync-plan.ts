@@ -13,14 +13,20 @@
 
 import { formatStandbyNames, isSameName, parseStandbyNames } from '../formats/standby-names.js';
 import type { SyncState } from '../model/effects.js';
-import type { Wish, WishProblem } from '../model/master-state.js';
+import type { DesiredSync, DesiredSyncProblem } from '../model/master-state.js';
 import type { Keeper } from '../model/state.js';
 import { holdNames, type Registry, type Voter } from '../model/types.js';
 import { isZoneStrict, neededForTwoZones } from '../model/zones.js';
 import { holdsWhenAlone } from './awaited-standby.js';
 import { neverCommitsAlone, waitsForOtherZone } from './strict-mode.js';
 
-export const noWish: Wish = { kind: 'wish', text: '', method: 'priority', needed: 0, members: [] };
+export const noDesiredSync: DesiredSync = {
+  kind: 'wish',
+  text: '',
+  method: 'priority',
+  needed: 0,
+  members: [],
+};
 
 /**
  * An election needs one of the k standbys that acknowledged the last commit. It therefore survives the loss
@@ -55,16 +61,16 @@ export function configuredNames(k: Keeper, file: string | null): string | null {
  * Resolves a desired configuration to nodes. If the list names the present master but not the former one,
  * that name now stands for the former master.
  */
-export function resolveWish(
+export function resolveDesiredSync(
   text: string,
   self: string,
   formerMaster: string | null,
   nodes: readonly Voter[],
-): Wish | WishProblem {
+): DesiredSync | DesiredSyncProblem {
   const parsed = parseStandbyNames(text);
   if (parsed.kind === 'problem') return { kind: 'refused', why: parsed.message };
   const names = parsed.value.names.filter((name) => name !== holdNames);
-  if (names.length === 0) return noWish;
+  if (names.length === 0) return noDesiredSync;
   const namesFormer = formerMaster !== null && names.some((name) => isSameName(name, formerMaster));
   const swapped = names.map((name) =>
     isSameName(name, self) && formerMaster !== null && !namesFormer ? formerMaster : name,
@@ -90,7 +96,7 @@ export function resolveWish(
 /**
  * True if no listed name is a registered node: a pg_receivewal, or a mistake. No failover can rely on those.
  */
-export function namesNobody({ needed, members }: Wish): boolean {
+export function namesNobody({ needed, members }: DesiredSync): boolean {
   return needed > 0 && members.length === 0;
 }
 
@@ -98,7 +104,7 @@ export function namesNobody({ needed, members }: Wish): boolean {
  * Does the list in this server's files equal the desired configuration in force, except that it has this
  * node's name in place of a former master's? A restarted worker no longer knows who that master was.
  */
-export function isSameWish(file: string, inForce: string, self: string): boolean {
+export function isSameDesiredSync(file: string, inForce: string, self: string): boolean {
   const [ours, theirs] = [parseStandbyNames(file), parseStandbyNames(inForce)];
   if (ours.kind !== 'parsed' || theirs.kind !== 'parsed') return false;
   const [a, b] = [ours.value, theirs.value];
@@ -108,7 +114,7 @@ export function isSameWish(file: string, inForce: string, self: string): boolean
 
 export function syncStateOf(registry: Registry): SyncState {
   return {
-    wish: registry.syncWish,
+    desiredSync: registry.syncWish,
     members: registry.syncMembers,
     needed: registry.syncNeeded,
     wished: registry.syncWished,
@@ -120,7 +126,7 @@ export function syncStateOf(registry: Registry): SyncState {
  * that a degraded cluster holds its commits in strict mode, and right after a switchover. With zone_mode = strict
  * it is the commit hold for any set that leaves commits in one zone.
  */
-export function namesFor(row: SyncState, method: Wish['method'], k: Keeper): string {
+export function namesFor(row: SyncState, method: DesiredSync['method'], k: Keeper): string {
   if (row.needed === 0) return row.wished > 0 && holdsWhenAlone(k) ? holdNames : '';
   if (waitsForOtherZone(k, row)) return holdNames;
   return withoutDisputed(k, formatStandbyNames({ method, needed: row.needed, names: row.members }));
@@ -141,9 +147,12 @@ export function withoutDisputed({ role }: Keeper, names: string): string {
 }
 
 /** A cache for namesForSyncState, which a master calls in every step. */
-const namesOfRow = new WeakMap<Registry, { readonly method: Wish['method']; readonly names: string }>();
+const namesOfRow = new WeakMap<
+  Registry,
+  { readonly method: DesiredSync['method']; readonly names: string }
+>();
 
-export function namesForSyncState(registry: Registry, method: Wish['method'], k: Keeper): string {
+export function namesForSyncState(registry: Registry, method: DesiredSync['method'], k: Keeper): string {
   const isDisputed = k.role.kind === 'master' && k.role.disputed.size > 0;
   if (registry.syncNeeded === 0 || isDisputed || isZoneStrict(k.settings, registry))
     return namesFor(syncStateOf(registry), method, k);
@@ -157,24 +166,24 @@ export function namesForSyncState(registry: Registry, method: Wish['method'], k:
 /** The set to aim for: desired nodes that stream, and present members that have not been lost for T. */
 export function targetSyncState(
   current: SyncState,
-  wish: Wish,
+  desiredSync: DesiredSync,
   seen: { streams(name: string): boolean; lost(name: string): boolean; registered(name: string): boolean },
 ): SyncState {
   const { streams, lost, registered } = seen;
-  if (wish.needed === 0) return { wish: wish.text, members: [], needed: 0, wished: 0 };
-  const usable = wish.members.filter((name) =>
+  if (desiredSync.needed === 0) return { desiredSync: desiredSync.text, members: [], needed: 0, wished: 0 };
+  const usable = desiredSync.members.filter((name) =>
     current.members.includes(name) && current.needed > 0 ? !lost(name) : streams(name),
   );
-  const needed = Math.min(wish.needed, usable.length);
+  const needed = Math.min(desiredSync.needed, usable.length);
   // With no member left, sync is degraded and R is kept: it names the nodes that may have acknowledged
   // commits.
   const members = needed === 0 ? current.members.filter(registered) : usable;
-  return { wish: wish.text, members, needed, wished: wish.needed };
+  return { desiredSync: desiredSync.text, members, needed, wished: desiredSync.needed };
 }
 
 export function isSameSync(a: SyncState, b: SyncState): boolean {
   return (
-    a.wish === b.wish &&
+    a.desiredSync === b.desiredSync &&
     a.needed === b.needed &&
     a.wished === b.wished &&
     a.members.length === b.members.length &&

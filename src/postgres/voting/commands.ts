@@ -16,7 +16,7 @@ import { shortRetryInterval } from './observation.js';
 import { together } from './pipeline.js';
 import { endPause, writeRequest } from './planned-work.js';
 import { observe, observeWitness } from './poll.js';
-import { findWal, readFailoverRequest, readWish } from './questions.js';
+import { findWal, readDesiredSync, readFailoverRequest } from './questions.js';
 import { report, writeFlags, writeSync, writeVoters } from './registry-writes.js';
 import { CommandError, noRight, recoveryEnded, type SessionContext } from './session-context.js';
 import { release, renew, tryVote } from './votes.js';
@@ -79,7 +79,7 @@ export async function runCommand(
     case 'find-wal':
       return findWal(session, command.from);
     case 'read-wish':
-      return unlessLockTableIsFull(session, () => readWish(session));
+      return unlessLockTableIsFull(session, () => readDesiredSync(session));
     case 'read-failover-request':
       return readFailoverRequest(session);
     case 'report':

@@ -45,7 +45,7 @@ export async function findWal(session: SessionContext, from: Lsn): Promise<Answe
  * the worker's override. If no line of the files is applied, they have an error: an unknown parameter, or a
  * syntax error, at which the view ends. The server then keeps the values that it read before.
  */
-export async function readWish(session: SessionContext): Promise<Answer> {
+export async function readDesiredSync(session: SessionContext): Promise<Answer> {
   const { rows } = await session.client.query<{ file: string | null; readable: boolean; effective: string }>(`
     with f as materialized (select * from pg_file_settings)
     select (${configuredStandbyNamesSql('f')}) as file,

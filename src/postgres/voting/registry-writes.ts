@@ -137,7 +137,7 @@ export function jsonOf(row: Selectable<Database['cluster_state']>): RegistryJson
 
 export function syncColumns(sync: SyncState) {
   return {
-    sync_wish: sync.wish,
+    sync_wish: sync.desiredSync,
     sync_members: [...sync.members],
     sync_needed: sync.needed,
     sync_wished: sync.wished,

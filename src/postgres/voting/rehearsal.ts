@@ -65,6 +65,6 @@ const answer = {
 export async function rehearseEpoch(): Promise<void> {
   const query = async () => ({ command: 'SELECT', rowCount: 1, rows: [answer] });
   const session = { client: { query }, ownName: 'n1' } as unknown as SessionContext;
-  const sync = { wish: '', members: [], needed: 0, wished: 0 };
+  const sync = { desiredSync: '', members: [], needed: 0, wished: 0 };
   await writeEpoch(session, { kind: 'write-epoch', epoch: 2, sync, promoted: true, basis });
 }

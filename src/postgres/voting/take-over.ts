@@ -62,7 +62,7 @@ export async function writeTakeOver(
     if (before === null) throw new Error('no node is registered');
     await sql`select set_config('pg_keeper.edit_promoted', 'on', true)`.execute(trx);
     const lost = before.nodes.map((node) => node.name);
-    const sync = { wish: '', members: [], needed: 0, wished: 0 };
+    const sync = { desiredSync: '', members: [], needed: 0, wished: 0 };
     const basis = takenOver(before, name, epoch, drill);
     const after = await beginEpoch(trx, row, name, {
       kind: 'write-epoch',

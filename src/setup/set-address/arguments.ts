@@ -18,7 +18,7 @@ interface Place {
 }
 
 /** Both by name. A replication host is null for `default`. */
-export interface Wishes {
+export interface RequestedAddresses {
   readonly places: ReadonlyMap<string, Place>;
   readonly replicationHosts: ReadonlyMap<string, string | null>;
 }
@@ -26,7 +26,10 @@ export interface Wishes {
 const example =
   'Give NAME=HOST or NAME=HOST:PORT, as in n1=10.1.0.1. An IPv6 address with a port goes in brackets.';
 
-export function wishesOf(addresses: readonly string[], replicationHosts: readonly string[]): Wishes {
+export function parseRequestedAddresses(
+  addresses: readonly string[],
+  replicationHosts: readonly string[],
+): RequestedAddresses {
   if (addresses.length + replicationHosts.length === 0) throw wrongUsage('no address was given', [example]);
   const hosts = [...placesIn(replicationHosts)].map(([name, { host, port }]) => {
     if (port !== null)
@@ -52,20 +55,20 @@ function placesIn(words: readonly string[]): ReadonlyMap<string, Place> {
   return places;
 }
 
-export function namesIn({ places, replicationHosts }: Wishes): readonly string[] {
+export function namesIn({ places, replicationHosts }: RequestedAddresses): readonly string[] {
   return [...new Set([...places.keys(), ...replicationHosts.keys()])];
 }
 
 /** Leaves out the servers that are registered as wished. */
-export function changesFor(wishes: Wishes, registry: Registry): readonly AddressChange[] {
+export function changesFor(requested: RequestedAddresses, registry: Registry): readonly AddressChange[] {
   const servers = serversOf(registry);
-  const changes = namesIn(wishes).flatMap((name) => {
+  const changes = namesIn(requested).flatMap((name) => {
     const server = servers.find((one) => one.name === name);
     if (server === undefined)
       throw wrongUsage(`no server is called ${name}; there are ${servers.map((one) => one.name).join(', ')}`);
-    if (wishes.replicationHosts.has(name) && (server.kind === 'witness' || replicaNamed(registry, name)))
+    if (requested.replicationHosts.has(name) && (server.kind === 'witness' || replicaNamed(registry, name)))
       throw wrongUsage(`${name} is not a node, so it has no replication host`);
-    const change = changeFor(wishes, server);
+    const change = changeFor(requested, server);
     return isSameAddress(change.from, change.to) ? [] : [change];
   });
   const taken = new Map<string, string>();
@@ -81,7 +84,7 @@ export function changesFor(wishes: Wishes, registry: Registry): readonly Address
   return changes;
 }
 
-function changeFor({ places, replicationHosts }: Wishes, server: Voter): AddressChange {
+function changeFor({ places, replicationHosts }: RequestedAddresses, server: Voter): AddressChange {
   const { name } = server;
   const from = addressIn(server);
   const place = places.get(name);

@@ -41,7 +41,7 @@ import { messageOf } from '../../text/error-text.js';
 import { howTo } from '../../text/platform-advice.js';
 import { staleProxyAdvice } from '../../text/proxy-advice.js';
 import { checkedNetwork } from '../host/address.js';
-import { changesFor, namesIn, type Wishes, wishesOf } from './arguments.js';
+import { changesFor, namesIn, parseRequestedAddresses, type RequestedAddresses } from './arguments.js';
 import { addressesOf, type Edit, hbaEdits, listenEdits, oldMentions } from './local-files.js';
 
 export interface SetAddressOptions extends ConnectionOptions {
@@ -83,7 +83,7 @@ export async function runSetAddress(
   addresses: readonly string[],
   options: SetAddressOptions,
 ): Promise<ExitCode> {
-  const wishes = wishesOf(addresses, options.replicationHost ?? []);
+  const requested = parseRequestedAddresses(addresses, options.replicationHost ?? []);
   const networks = (options.network ?? []).map(checkedNetwork);
   const local = localOf(options);
   const { path } = local.directory;
@@ -91,22 +91,22 @@ export async function runSetAddress(
     throw refused(`no worker runs for the server in ${path}`, [
       `Start it (${howTo('start-worker', localPlatform(path))}), then run this again.`,
     ]);
-  const corrected = !hasServerProcess(path) ? await startServer(local, wishes) : [];
+  const corrected = !hasServerProcess(path) ? await startServer(local, requested) : [];
   const sight = await firstSight(local, corrected.length > 0);
   const { registry } = sight;
-  const changes = changesFor(wishes, registry);
+  const changes = changesFor(requested, registry);
   await refuseWrongServers(local, sight, changes);
   const edits = await editsFor(
     { ...local, directory: directoryIn(path) },
     registry,
     changes,
-    namesIn(wishes),
+    namesIn(requested),
     networks,
   );
   corrected.push(...make(edits));
   await reloadBySignal(path);
   const others = (await readGivenChanges(path).catch(() => [])).filter(
-    ({ name }) => !namesIn(wishes).includes(name),
+    ({ name }) => !namesIn(requested).includes(name),
   );
   await writeGivenChanges(path, [...others, ...changes.map((one) => ({ ...one, givenAt: Date.now() }))]);
   const servers = serversOf(registry).map((server) => moved(server, changes));
@@ -156,7 +156,7 @@ function make(edits: readonly Edit[]): string[] {
 /** A server does not start if it can listen at none of its addresses. Returns the corrections. */
 async function startServer(
   { directory, name }: Local,
-  { places, replicationHosts }: Wishes,
+  { places, replicationHosts }: RequestedAddresses,
 ): Promise<string[]> {
   const host = places.get(name ?? '')?.host;
   const wanted = [host ?? [], replicationHosts.get(name ?? '') ?? []].flat();

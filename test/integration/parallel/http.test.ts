@@ -161,15 +161,15 @@ step('lag= and maintenance take a standby out', async () => {
 step('/primary stays 200 through changes of the synchronous set', async () => {
   const master = three.node('n1');
   const since = Date.now();
-  for (const [wish, member] of [
+  for (const [desiredSync, member] of [
     ['FIRST 1 (n2)', 'n2'],
     ['FIRST 1 (n3)', 'n3'],
     ['ANY 1 (n1, n2, n3)', 'n2,n3'],
   ]) {
-    await master.server.changeSettings({ synchronous_standby_names: wish ?? '' });
+    await master.server.changeSettings({ synchronous_standby_names: desiredSync ?? '' });
     const statuses = new Set<number>();
     await until(
-      `${wish} is in force`,
+      `${desiredSync} is in force`,
       async () => {
         for (let i = 0; i < 10; i++) statuses.add((await ask('n1', '/primary')).status);
         return (await registryOf(master)).syncMembers.toSorted().join() === member;

@@ -25,7 +25,7 @@ test('the epoch is written beyond all WAL ever received, which a disconnected st
     const poll = await runCommand(session, { kind: 'observe' }, 5000);
     assert.ok(poll.kind === 'observed' && poll.observation.registry !== null);
     const basis = poll.observation.registry;
-    const sync = { wish: '', members: [], needed: 0, wished: 0 };
+    const sync = { desiredSync: '', members: [], needed: 0, wished: 0 };
     const epoch = basis.epoch + 1;
     const answer = await runCommand(
       session,

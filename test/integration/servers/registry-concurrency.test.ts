@@ -165,7 +165,7 @@ describe('many sessions at once', { concurrency: false }, () => {
     const session = contextOf(client);
     for (let turn = 0; !isOver(); turn += 1) {
       const [next, other] = turn % 2 === 0 ? ['n2', 'n3'] : ['n3', 'n2'];
-      const sync = { wish: '', members: [next, other], needed: 1, wished: 1 };
+      const sync = { desiredSync: '', members: [next, other], needed: 1, wished: 1 };
       try {
         await writeFlags(session, turn % 5 === 0 ? null : next, [other]);
         await writeSync(session, sync, true);

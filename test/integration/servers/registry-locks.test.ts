@@ -88,7 +88,7 @@ describe('a transaction that has locked cluster_state', { concurrency: false }, 
     const worker = await client(keeperRole);
     await worker.query(`set application_name = 'pgk master:ready n1'; set lock_timeout = '100ms'`);
     const write = (canWait: boolean) =>
-      writeSync(contextOf(worker), { wish: '', members: [], needed: 0, wished: 0 }, canWait);
+      writeSync(contextOf(worker), { desiredSync: '', members: [], needed: 0, wished: 0 }, canWait);
     const whom = new RegExp(
       `; the registry is locked by process ${rows[0]?.pid} \\(postgres, psql, idle in transaction\\)$`,
     );
@@ -124,7 +124,7 @@ describe('a transaction that has locked cluster_state', { concurrency: false }, 
       await worker.query(`set application_name = 'pgk master:ready n1'; set lock_timeout = '1s'`);
       const answer = await writeSync(
         contextOf(worker),
-        { wish: '', members: [], needed: 0, wished: 0 },
+        { desiredSync: '', members: [], needed: 0, wished: 0 },
         true,
       );
       assert.equal(answer.kind, 'written');

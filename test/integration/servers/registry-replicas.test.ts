@@ -245,7 +245,7 @@ describe('replicas in the registry', { concurrency: false }, () => {
       { name: 'r2', kind: 'node', conninfo: 'host=r2', database: 'postgres', seqno: 60, zone: 'b' } as const,
     ];
     const basis = { ...ours, epoch: 1, version: ours.version + 5, nodes };
-    const sync = { wish: '', members: [], needed: 0, wished: 0 };
+    const sync = { desiredSync: '', members: [], needed: 0, wished: 0 };
     const client = await servers.master.connect();
     try {
       await writeEpoch(contextOf(client), { kind: 'write-epoch', epoch: 2, sync, promoted: false, basis });

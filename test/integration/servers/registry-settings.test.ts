@@ -9,7 +9,7 @@ import type pg from 'pg';
 import type { Finding } from '../../../src/cluster/diagnosis/finding.js';
 import { factsOf } from '../../../src/cluster/polls/server-facts.js';
 import { parseStandbyNames } from '../../../src/core/formats/standby-names.js';
-import { readWish } from '../../../src/postgres/voting/questions.js';
+import { readDesiredSync } from '../../../src/postgres/voting/questions.js';
 import { readConfigurationFile } from '../../../src/process/configuration-file.js';
 import { bytesOfText, shellCommandOf } from '../../../src/process/raw-text.js';
 import { readServerSettings } from '../../../src/settings/server-source.js';
@@ -178,8 +178,8 @@ test('the last synchronous_standby_names in the files counts, in any letter case
     'extra.conf',
     "synchronous_standby_names = 'ANY 1 (a, b)'\nSynchronous_Standby_Names = 'ANY 2 (a, b)'\n",
   );
-  const wish = await readWish(contextOf(client));
-  assert.equal(wish.kind === 'wish' && wish.file, 'ANY 2 (a, b)');
+  const desiredSync = await readDesiredSync(contextOf(client));
+  assert.equal(desiredSync.kind === 'wish' && desiredSync.file, 'ANY 2 (a, b)');
   assert.equal((await factsOf(client, 'n1')).syncWish, 'ANY 2 (a, b)');
 });
 

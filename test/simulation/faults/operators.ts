@@ -36,7 +36,7 @@ export interface OperatorPlan {
     | 'make-replica'
     | 'set-upstream';
   readonly node: number;
-  readonly wish: string;
+  readonly desiredSync: string;
 }
 
 export function planOperators(
@@ -79,7 +79,7 @@ export function planOperators(
       ),
       kind: random.pick(kinds ?? usual),
       node: random.integer(0, topology.nodes - 1),
-      wish: random.pick(syncSettings),
+      desiredSync: random.pick(syncSettings),
     });
   }
   return plans;
@@ -101,7 +101,7 @@ export function planFailoverRequests(
       at: Math.round(at + random.between(0, 20_000)),
       kind: 'failover',
       node: random.integer(0, nodes - 1),
-      wish: '',
+      desiredSync: '',
     }));
 }
 
@@ -132,7 +132,7 @@ function perform(cluster: Cluster, plan: OperatorPlan): void {
   if (master === undefined) return;
   cluster.hurry(20_000);
   cluster.watchClosely(5000);
-  cluster.world.say('operator', `${plan.kind} ${host.name} '${plan.wish}' (master ${master.name})`);
+  cluster.world.say('operator', `${plan.kind} ${host.name} '${plan.desiredSync}' (master ${master.name})`);
   switch (plan.kind) {
     case 'del-node':
       changeNodes(master.server, (row) => (host === master ? null : withoutNode(cluster, row, host.name)));
@@ -166,7 +166,7 @@ function perform(cluster: Cluster, plan: OperatorPlan): void {
     case 'change-wish':
       // Edit the file on every server and reload, as an operator would.
       for (const each of cluster.hosts) {
-        each.server.alterSystem({ userNames: plan.wish });
+        each.server.alterSystem({ userNames: plan.desiredSync });
         if (each.server.life === 'up') each.server.reload();
       }
       return;
@@ -191,10 +191,10 @@ function perform(cluster: Cluster, plan: OperatorPlan): void {
       );
       return;
     case 'priority':
-      changeNodes(master.server, (row) => withPriority(row, host.name, plan.wish === '' ? null : 50));
+      changeNodes(master.server, (row) => withPriority(row, host.name, plan.desiredSync === '' ? null : 50));
       return;
     case 'alter-names':
-      master.server.alterSystem({ autoNames: plan.wish });
+      master.server.alterSystem({ autoNames: plan.desiredSync });
       master.server.reload();
       return;
   }

@@ -26,7 +26,7 @@ export function underStorms(seed: number): Omit<RunOptions, 'workerClass'> {
   const random = new Random(seed, 8);
   const [nodes, witnesses] = random.pick(sizes);
   const names = Array.from({ length: Math.min(nodes, random.pick([3, 5])) }, (_, i) => `n${i + 1}`);
-  const wish = `${random.pick(['ANY 1', 'ANY 1', 'ANY 2', 'FIRST 1'])} (${names.join(', ')})`;
+  const desiredSync = `${random.pick(['ANY 1', 'ANY 1', 'ANY 2', 'FIRST 1'])} (${names.join(', ')})`;
   // Workers restart all the time. With the default grace period, they would hardly ever stand for election.
   const settings = { ...defaultSettings, quorum: 'strict', startupGraceMs: 3000 } as const;
   const faults = Array.from(
@@ -44,7 +44,7 @@ export function underStorms(seed: number): Omit<RunOptions, 'workerClass'> {
   );
   return {
     seed,
-    topology: { ...topologyOf(seed), nodes, witnesses, wish, settings },
+    topology: { ...topologyOf(seed), nodes, witnesses, desiredSync, settings },
     faults,
     operators: random.chance(0.3),
     operationKinds: [

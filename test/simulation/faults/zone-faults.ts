@@ -13,7 +13,12 @@ export function withZones(topology: Topology, random: Random): Topology {
   const zones = Array.from({ length: topology.nodes }, (_, i) => names[i] ?? random.pick(names));
   if (random.chance(0.2)) return { ...topology, zones };
   const zoneMode = random.chance(1 / 3) ? 'strict' : 'auto';
-  return { ...topology, zones, wish: '', settings: { ...topology.settings, autoSync: true, zoneMode } };
+  return {
+    ...topology,
+    zones,
+    desiredSync: '',
+    settings: { ...topology.settings, autoSync: true, zoneMode },
+  };
 }
 
 /** Turns one fault of five into a fault of the target's zone. */

@@ -228,7 +228,12 @@ function* write(
 }
 
 function syncColumns(sync: SyncState) {
-  return { syncWish: sync.wish, syncMembers: sync.members, syncNeeded: sync.needed, syncWished: sync.wished };
+  return {
+    syncWish: sync.desiredSync,
+    syncMembers: sync.members,
+    syncNeeded: sync.needed,
+    syncWished: sync.wished,
+  };
 }
 
 function withEpoch(

@@ -29,7 +29,7 @@ export interface Topology {
   /** The zone of each host. The witnesses are in none of them. */
   readonly zones?: readonly string[] | undefined;
   /** The synchronous_standby_names in every server's postgresql.conf. */
-  readonly wish: string;
+  readonly desiredSync: string;
   readonly settings: Omit<CoreSettings, 'name' | 'seed'>;
   readonly latencyMs: number;
   /** The largest error of a clock's rate, as a fraction. */
@@ -159,7 +159,7 @@ export class Cluster implements Surroundings {
     primaryConninfo: string,
   ): Server {
     const configuration: Configuration = {
-      userNames: kind === 'node' ? this.topology.wish : '',
+      userNames: kind === 'node' ? this.topology.desiredSync : '',
       autoNames: null,
       primaryConninfo,
       shortRetry: false,

@@ -125,8 +125,8 @@ export const mutationsOfData: readonly Mutation[] = [
     replacements: [
       {
         file: 'core/election/new-epoch.js',
-        find: 'wish.members.filter((name) => e.frozen.has(name))',
-        replace: 'wish.members',
+        find: 'desiredSync.members.filter((name) => e.frozen.has(name))',
+        replace: 'desiredSync.members',
       },
       {
         file: 'core/election/new-epoch.js',

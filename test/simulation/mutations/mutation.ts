@@ -18,7 +18,7 @@ export interface Mutation {
   readonly caughtBy: readonly string[];
   /** This and the following fields describe the runs in which the mutation shows soonest. */
   readonly nodes?: number;
-  readonly wish?: 'off' | 'one' | 'two';
+  readonly desiredSync?: 'off' | 'one' | 'two';
   readonly kinds?: readonly FaultKind[];
   /** The decisions at which faults strike. */
   readonly ambushCodes?: readonly ReasonCode[];

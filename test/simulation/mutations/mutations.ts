@@ -35,11 +35,18 @@ export function optionsFor(mutation: Mutation, seed: number): Omit<RunOptions, '
   const nodes = mutation.nodes ?? drawn.nodes;
   const names = Array.from({ length: nodes }, (_, i) => `n${i + 1}`).join(', ');
   const syncSettings = { off: '', one: `ANY 1 (${names})`, two: `ANY 2 (${names})` };
-  const wish = mutation.wish === undefined ? `ANY 1 (${names})` : syncSettings[mutation.wish];
+  const desiredSync =
+    mutation.desiredSync === undefined ? `ANY 1 (${names})` : syncSettings[mutation.desiredSync];
   const latencyMs = mutation.latencyMs ?? drawn.latencyMs;
   return {
     seed,
-    topology: { ...drawn, nodes, wish, latencyMs, settings: { ...drawn.settings, ...mutation.settings } },
+    topology: {
+      ...drawn,
+      nodes,
+      desiredSync,
+      latencyMs,
+      settings: { ...drawn.settings, ...mutation.settings },
+    },
     plan: {
       bursts: 5,
       ambushes: 10,

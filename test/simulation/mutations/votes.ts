@@ -33,7 +33,7 @@ export const mutationsOfVotes: readonly Mutation[] = [
     unguarded: true,
     seeds: [3, 11],
     caughtBy: ['S1', 'S2', 'S3'],
-    wish: 'off',
+    desiredSync: 'off',
     kinds: cuts,
   },
   {

@@ -43,7 +43,7 @@ function print(result: RunResult, { only, onlyOperations }: RunOptions): void {
   const { topology, faults, operations, violations, cluster } = result;
   const { keepaliveTimeMs, keepaliveCount, leaseTtlMs, quorum } = topology.settings;
   console.log(
-    `seed ${result.seed}: ${topology.nodes} nodes, synchronous_standby_names '${topology.wish}', keepalive ${keepaliveTimeMs} ms x ` +
+    `seed ${result.seed}: ${topology.nodes} nodes, synchronous_standby_names '${topology.desiredSync}', keepalive ${keepaliveTimeMs} ms x ` +
       `${keepaliveCount}, lease_ttl ${leaseTtlMs} ms, quorum ${quorum}, latency ${topology.latencyMs} ms`,
   );
   for (const line of cluster.world.transcript ?? []) console.log(line);
@@ -52,9 +52,9 @@ function print(result: RunResult, { only, onlyOperations }: RunOptions): void {
     if (only === undefined || only.includes(i))
       console.log(`fault ${i}: from ${(fault.at / 1000).toFixed(3)}: ${describeFault(fault)}`);
   }
-  for (const [i, { at, kind, node, wish }] of operations.entries()) {
+  for (const [i, { at, kind, node, desiredSync }] of operations.entries()) {
     if (onlyOperations === undefined || onlyOperations.includes(i))
-      console.log(`operation ${i}: at ${(at / 1000).toFixed(3)}: ${kind} n${node + 1} '${wish}'`);
+      console.log(`operation ${i}: at ${(at / 1000).toFixed(3)}: ${kind} n${node + 1} '${desiredSync}'`);
   }
   for (const { rule, at, what } of violations)
     console.log(`!! ${rule} at ${(at / 1000).toFixed(3)}: ${what}`);

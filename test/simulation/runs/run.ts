@@ -95,7 +95,7 @@ export function topologyOf(seed: number): Topology {
   return {
     nodes,
     witnesses,
-    wish: random.pick(syncSettings),
+    desiredSync: random.pick(syncSettings),
     // With two nodes, `auto` would give no guarantees while the only witness is being replaced.
     settings: {
       ...defaultSettings,
@@ -120,7 +120,7 @@ function withSyncMode(topology: Topology, random: Random): Topology {
 /** One cluster of four is what `init` and `join` install: auto_sync, and the commit gate on every node. */
 function asInstalled(topology: Topology, random: Random): Topology {
   return random.chance(0.25)
-    ? { ...topology, wish: '', settings: { ...topology.settings, autoSync: true } }
+    ? { ...topology, desiredSync: '', settings: { ...topology.settings, autoSync: true } }
     : topology;
 }
 

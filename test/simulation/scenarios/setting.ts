@@ -31,7 +31,7 @@ export function clusterOf(
     nodes,
     witnesses,
     zones: setting.zones,
-    wish: names,
+    desiredSync: names,
     settings: { ...defaultSettings, ...settings },
     latencyMs: 0.5,
     clockError: 0.001,

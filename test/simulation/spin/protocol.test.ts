@@ -63,7 +63,12 @@ describe('the model of the protocol', { skip }, () => {
   test('it counts the members and chooses the path of a change as the core does', () => {
     const cases = [...run('spin', ['-DTABLE', 'protocol.pml']).matchAll(/case ([\d ]+)/g)];
     const namesIn = (set: number) => ['a', 'b', 'c'].filter((_, i) => set & (1 << i));
-    const syncOf = (set: number, needed: number) => ({ wish: '', wished: 3, members: namesIn(set), needed });
+    const syncOf = (set: number, needed: number) => ({
+      desiredSync: '',
+      wished: 3,
+      members: namesIn(set),
+      needed,
+    });
     assert.equal(cases.length, 400);
     for (const [line, numbers = ''] of cases) {
       const [r = 0, k = 0, r2 = 0, k2 = 0, isEnough, isStateFirst, target = 0] = numbers

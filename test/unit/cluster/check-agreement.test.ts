@@ -25,8 +25,8 @@ const usual: ShownSettings = {
 };
 
 /** The arguments are the values in the configuration files of n1 (the master), n2 and n3. */
-function findingsFor(...wishes: readonly (string | null)[]): readonly Finding[] {
-  const facts = wishes.map((syncWish, i) => factsOfServer(`n${i + 1}`, { syncWish }));
+function findingsFor(...requested: readonly (string | null)[]): readonly Finding[] {
+  const facts = requested.map((syncWish, i) => factsOfServer(`n${i + 1}`, { syncWish }));
   return findingsOfAgreement(clusterOf(), facts).filter(({ level }) => level !== 'ok');
 }
 

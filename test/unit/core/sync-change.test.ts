@@ -9,15 +9,21 @@ import { parseLsn } from '../../../src/core/formats/lsn.js';
 import { ownLink } from '../../../src/core/links/links.js';
 import { newTurn, send } from '../../../src/core/links/turn.js';
 import type { Answer } from '../../../src/core/model/events.js';
-import type { SyncChange, Wish } from '../../../src/core/model/master-state.js';
+import type { DesiredSync, SyncChange } from '../../../src/core/model/master-state.js';
 import { newKeeper } from '../../../src/core/model/new-keeper.js';
 import { holdNames } from '../../../src/core/model/types.js';
 import { ingestSyncChange, isStuck, walkSyncChange } from '../../../src/core/replication/sync-change.js';
 import { lockTimeoutMs } from '../../../src/postgres/voting/voter-sessions.js';
 import { poll, rowOf, settingsOfN1 } from '../../support/core-state.js';
 
-const sync = { wish: 'ANY 1 (n2, n3)', members: ['n2'], needed: 1, wished: 1 };
-const wish: Wish = { kind: 'wish', text: sync.wish, method: 'quorum', needed: 1, members: ['n2', 'n3'] };
+const sync = { desiredSync: 'ANY 1 (n2, n3)', members: ['n2'], needed: 1, wished: 1 };
+const desiredSync: DesiredSync = {
+  kind: 'wish',
+  text: sync.desiredSync,
+  method: 'quorum',
+  needed: 1,
+  members: ['n2', 'n3'],
+};
 
 function changing(phase: SyncChange['phase'], path: SyncChange['path'] = 'under-hold') {
   const k = newKeeper({ ...settingsOfN1, quorum: 'strict' }, 0);
@@ -62,7 +68,7 @@ test('a commit hold that cannot be proven is reported with the reason', () => {
   hears({ kind: 'proven', proven: false, detail: 'no new session: too many clients already' });
   assert.ok(master.change !== null, 'the proof is retried');
   k.now += 60_000;
-  walkSyncChange(k, turn, master, wish);
+  walkSyncChange(k, turn, master, desiredSync);
   assert.equal(master.change, null);
   assert.match(String(turn.reasons[0]?.details['why']), /\(no new session: too many clients already\)$/);
 });

@@ -7,11 +7,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import type { SyncState } from '../../../src/core/model/effects.js';
-import type { Wish } from '../../../src/core/model/master-state.js';
+import type { DesiredSync } from '../../../src/core/model/master-state.js';
 import {
   isSameSync,
   nextSyncStep,
-  resolveWish,
+  resolveDesiredSync,
   targetSyncState,
 } from '../../../src/core/replication/sync-plan.js';
 
@@ -51,7 +51,7 @@ const rows: fc.Arbitrary<SyncState> = fc
     needed: fc.integer({ min: 0, max: 3 }),
   })
   .map(({ members, wished, needed }) => ({
-    wish: 'w',
+    desiredSync: 'w',
     members: wished === 0 ? [] : members,
     wished,
     needed: wished === 0 ? 0 : Math.min(needed, wished, members.length),
@@ -87,23 +87,23 @@ test('a change to the current state has no steps', () => {
 });
 
 test('lost members leave R and returning ones rejoin it; with none left, R stays recorded', () => {
-  const wish: Wish = {
+  const desiredSync: DesiredSync = {
     kind: 'wish',
     text: 'ANY 1 (n2, n3)',
     method: 'quorum',
     needed: 1,
     members: ['n2', 'n3'],
   };
-  const current: SyncState = { wish: wish.text, members: ['n2', 'n3'], needed: 1, wished: 1 };
+  const current: SyncState = { desiredSync: desiredSync.text, members: ['n2', 'n3'], needed: 1, wished: 1 };
   const seen = (streaming: readonly string[], lost: readonly string[]) => ({
     streams: (name: string) => streaming.includes(name),
     lost: (name: string) => lost.includes(name),
     registered: () => true,
   });
-  assert.deepEqual(targetSyncState(current, wish, seen(['n3'], ['n2'])).members, ['n3']);
-  const degraded = targetSyncState(current, wish, seen([], ['n2', 'n3']));
+  assert.deepEqual(targetSyncState(current, desiredSync, seen(['n3'], ['n2'])).members, ['n3']);
+  const degraded = targetSyncState(current, desiredSync, seen([], ['n2', 'n3']));
   assert.deepEqual(degraded, { ...current, needed: 0 });
-  assert.deepEqual(targetSyncState(degraded, wish, seen(['n2'], ['n3'])), {
+  assert.deepEqual(targetSyncState(degraded, desiredSync, seen(['n2'], ['n3'])), {
     ...current,
     members: ['n2'],
     needed: 1,
@@ -111,10 +111,10 @@ test('lost members leave R and returning ones rejoin it; with none left, R stays
 });
 
 test('in the desired configuration, the master’s name stands for the former master, and `*` for all others', () => {
-  const wish = resolveWish('FIRST 1 (n2, n3)', 'n2', 'n1', voters);
-  assert.equal(wish.kind, 'wish');
-  assert.deepEqual(wish.kind === 'wish' ? wish.members : [], ['n1', 'n3']);
-  const everybody = resolveWish('ANY 1 (*)', 'n1', null, voters);
+  const desiredSync = resolveDesiredSync('FIRST 1 (n2, n3)', 'n2', 'n1', voters);
+  assert.equal(desiredSync.kind, 'wish');
+  assert.deepEqual(desiredSync.kind === 'wish' ? desiredSync.members : [], ['n1', 'n3']);
+  const everybody = resolveDesiredSync('ANY 1 (*)', 'n1', null, voters);
   assert.deepEqual(everybody.kind === 'wish' ? everybody.members : [], nodes.slice(1));
-  assert.equal(resolveWish('ANY 1 (n2', 'n1', null, voters).kind, 'refused');
+  assert.equal(resolveDesiredSync('ANY 1 (n2', 'n1', null, voters).kind, 'refused');
 });

@@ -1,9 +1,9 @@
 /** Checks the settings that must agree on all nodes, because any node may become master. Pure. */
 
 import { placeOf } from '../../../core/formats/conninfo.js';
-import type { Wish } from '../../../core/model/master-state.js';
+import type { DesiredSync } from '../../../core/model/master-state.js';
 import type { Registry } from '../../../core/model/types.js';
-import { resolveWish } from '../../../core/replication/sync-plan.js';
+import { resolveDesiredSync } from '../../../core/replication/sync-plan.js';
 import type { ShownSettings } from '../../../postgres/voting/worker-settings.js';
 import { mask, maskRules } from '../../../settings/hba/secrets.js';
 import type { LoadedSettings } from '../../../settings/load.js';
@@ -18,7 +18,7 @@ import { about, type Finding } from '../finding.js';
 export function findingsOfAgreement(cluster: ClusterPoll, facts: readonly ServerFacts[]): readonly Finding[] {
   return [
     ...timeFindings(cluster),
-    ...wishFindings(cluster, facts),
+    ...desiredSyncFindings(cluster, facts),
     ...consoleFindings(cluster),
     ...nameFindings(cluster),
     ...clientFindings(cluster, facts),
@@ -139,16 +139,16 @@ export function ownWorkerFindings(
  * Checks that a failover would not change the desired synchronous_standby_names. A new master uses the value
  * in its own files, and inherits the last master's value only if it has none.
  */
-function wishFindings({ registry }: ClusterPoll, facts: readonly ServerFacts[]): readonly Finding[] {
+function desiredSyncFindings({ registry }: ClusterPoll, facts: readonly ServerFacts[]): readonly Finding[] {
   const master = facts.find(({ name }) => name === registry.master);
   if (master === undefined) return [];
   const inFiles = (master.syncWish ?? '').trim() !== '';
-  const wish = (inFiles ? master.syncWish : registry.syncWish) ?? '';
+  const desiredSync = (inFiles ? master.syncWish : registry.syncWish) ?? '';
   const there = inFiles ? `in that of ${master.name}` : `in force on ${master.name}`;
   return facts.flatMap(({ name, syncWish }) => {
     if (name === master.name || syncWish === null || syncWish.trim() === '') return [];
-    const own = wishAfter(registry, master.name, name, syncWish);
-    const theirs = wishAfter(registry, master.name, name, wish);
+    const own = desiredSyncAfter(registry, master.name, name, syncWish);
+    const theirs = desiredSyncAfter(registry, master.name, name, desiredSync);
     // An invalid value is reported elsewhere.
     if (own === null || theirs === null || own === theirs) return [];
     return [
@@ -156,21 +156,26 @@ function wishFindings({ registry }: ClusterPoll, facts: readonly ServerFacts[]):
         'problem',
         name,
         'synchronous_standby_names',
-        `synchronous_standby_names is '${syncWish}' in its configuration and '${wish}' ${there}: a failover to ${name} would change which standbys must confirm each commit`,
-        `in postgresql.conf of ${name}: synchronous_standby_names = '${wish.replaceAll("'", "''")}'; then SELECT pg_reload_conf();`,
+        `synchronous_standby_names is '${syncWish}' in its configuration and '${desiredSync}' ${there}: a failover to ${name} would change which standbys must confirm each commit`,
+        `in postgresql.conf of ${name}: synchronous_standby_names = '${desiredSync.replaceAll("'", "''")}'; then SELECT pg_reload_conf();`,
       ),
     ];
   });
 }
 
 /** The canonical form of `text` after `next` has taken over from `last`. Null if `text` is invalid. */
-function wishAfter(registry: Registry, last: string, next: string, text: string | null): string | null {
-  const wish = resolveWish(text ?? '', next, last, registry.nodes);
-  return wish.kind === 'refused' ? null : spellingOf(wish);
+function desiredSyncAfter(
+  registry: Registry,
+  last: string,
+  next: string,
+  text: string | null,
+): string | null {
+  const desiredSync = resolveDesiredSync(text ?? '', next, last, registry.nodes);
+  return desiredSync.kind === 'refused' ? null : spellingOf(desiredSync);
 }
 
 /** The order of the members matters only with FIRST. */
-function spellingOf({ method, needed, members }: Wish): string {
+function spellingOf({ method, needed, members }: DesiredSync): string {
   return JSON.stringify([method, needed, method === 'quorum' ? [...members].sort() : members]);
 }
 

@@ -8,8 +8,8 @@ import { type ServerFacts, settingOf } from '../../polls/server-facts.js';
 import { type Finding, finding } from '../finding.js';
 
 export function commitFindings(facts: ServerFacts): readonly Finding[] {
-  const isWished = (facts.syncWish ?? settingOf(facts, 'synchronous_standby_names')) !== '';
-  return isWished ? waitFindings(facts) : holdFindings(facts);
+  const isDesired = (facts.syncWish ?? settingOf(facts, 'synchronous_standby_names')) !== '';
+  return isDesired ? waitFindings(facts) : holdFindings(facts);
 }
 
 const topic = 'synchronous_commit';

@@ -142,8 +142,8 @@ function fileFindings(facts: ServerFacts): readonly Finding[] {
   ];
 }
 
-function unknownNames(facts: ServerFacts, wish: string, context: ServerContext): readonly Finding[] {
-  const parsed = parseStandbyNames(wish);
+function unknownNames(facts: ServerFacts, desiredSync: string, context: ServerContext): readonly Finding[] {
+  const parsed = parseStandbyNames(desiredSync);
   if (parsed.kind === 'problem' || !context.registered) return [];
   const known = [...context.others, facts.name, '*'];
   const unknown = parsed.value.names.filter((name) => !known.some((one) => isSameName(one, name)));

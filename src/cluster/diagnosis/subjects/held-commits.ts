@@ -3,7 +3,7 @@
 import { mustBeRemade } from '../../../core/history/ranking.js';
 import { holdNames, isOnThisHistory, type Observation } from '../../../core/model/types.js';
 import { areCommitsInTwoZones, isInOtherZone, zoneOf } from '../../../core/model/zones.js';
-import { resolveWish } from '../../../core/replication/sync-plan.js';
+import { resolveDesiredSync } from '../../../core/replication/sync-plan.js';
 import { failureText } from '../../connection/failure-text.js';
 import {
   answeringNodes,
@@ -156,8 +156,8 @@ function standbyWaitOf(cluster: ClusterPoll): Advice | null {
   // The list may name only clients that are not nodes.
   if (syncWished === 0 && observation.replication.some(({ priority }) => priority > 0)) return null;
   if (syncNeeded === 0 ? observation.names === '' : syncMembers.some(confirms)) return null;
-  const wish = resolveWish(syncWish, master ?? '', null, nodes);
-  const listed = wish.kind === 'wish' ? wish.members : [];
+  const desiredSync = resolveDesiredSync(syncWish, master ?? '', null, nodes);
+  const listed = desiredSync.kind === 'wish' ? desiredSync.members : [];
   const remedy =
     listed.length === 0
       ? 'add a standby that synchronous_standby_names lists'

@@ -2,7 +2,7 @@
 
 import { formatStandbyNames } from '../../../core/formats/standby-names.js';
 import type { Registry } from '../../../core/model/types.js';
-import { neededForMinority, resolveWish } from '../../../core/replication/sync-plan.js';
+import { neededForMinority, resolveDesiredSync } from '../../../core/replication/sync-plan.js';
 import { counted } from '../../../terminal/output.js';
 import { answerOf, type ClusterPoll, syncOf } from '../../polls/cluster-poll.js';
 import { syncSetOf } from '../../polls/sync-set.js';
@@ -87,8 +87,8 @@ function isLeftOff(cluster: ClusterPoll): boolean {
 function tooFewSync(registry: Registry): Advice | null {
   const { needed, wished, members } = syncSetOf(registry);
   if (needed === 0 || needed >= wished) return null;
-  const wish = resolveWish(registry.syncWish, registry.master ?? '', null, registry.nodes);
-  const named = wish.kind === 'wish' ? wish.members : [];
+  const desiredSync = resolveDesiredSync(registry.syncWish, registry.master ?? '', null, registry.nodes);
+  const named = desiredSync.kind === 'wish' ? desiredSync.members : [];
   const missing = named.filter((name) => !members.includes(name));
   const text = `commits wait for ${counted(needed, 'standby', 'standbys')}, but synchronous_standby_names asks for ${wished}`;
   return {

@@ -1,6 +1,6 @@
 /** Makes one change of settings: has every worker check it, stores it, and waits until they have applied it. */
 
-import { isSameWish, namesNobody, resolveWish } from '../../../core/replication/sync-plan.js';
+import { isSameDesiredSync, namesNobody, resolveDesiredSync } from '../../../core/replication/sync-plan.js';
 import {
   type Changes,
   readStoredSettings,
@@ -156,15 +156,15 @@ async function followStandbyNames({ answers, changes, timeoutMs }: Change): Prom
   const isStored = ({ cluster: { registry } }: Answers) =>
     value.trim() === ''
       ? registry.syncWish === ''
-      : isSameWish(value, registry.syncWish, registry.master ?? '');
+      : isSameDesiredSync(value, registry.syncWish, registry.master ?? '');
   const found = await answers.until(timeoutMs, isStored);
   const { master, nodes } = found.cluster.registry;
   if (!isStored(found))
     return [`the worker of ${master} has not put ${standbyNames} in force yet; see pgkeeper events`];
   if (value.trim() === '')
     return ['synchronous replication is off: a failover can lose acknowledged commits'];
-  const wish = resolveWish(value, master ?? '', null, nodes);
-  return wish.kind === 'wish' && namesNobody(wish)
+  const desiredSync = resolveDesiredSync(value, master ?? '', null, nodes);
+  return desiredSync.kind === 'wish' && namesNobody(desiredSync)
     ? [`${standbyNames} names no standby of this cluster: a failover can lose acknowledged commits`]
     : [];
 }

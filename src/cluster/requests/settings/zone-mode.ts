@@ -7,7 +7,7 @@ import { parseBoolean } from '../../../text/setting-values.js';
 import { answerOf, type ClusterPoll, masterOf } from '../../polls/cluster-poll.js';
 import {
   mastersOfOneZone,
-  type NewWish,
+  type NewDesiredSync,
   nodeNamesOf,
   nodesWithoutZone,
   syncSetUnder,
@@ -32,7 +32,7 @@ export function endsStrictMode(cluster: ClusterPoll, changes: Changes): boolean 
 export function zoneModeProblems(cluster: ClusterPoll, changes: Changes): readonly string[] {
   if (!isStrictAfter(cluster, changes)) return [];
   const isNew = zoneModeOf(cluster) !== 'strict';
-  const wish: NewWish = {
+  const desiredSync: NewDesiredSync = {
     names: changes[standbyNames] ?? undefined,
     autoSync: parseBoolean(changes['pg_keeper.auto_sync'] ?? '') ?? undefined,
   };
@@ -40,8 +40,8 @@ export function zoneModeProblems(cluster: ClusterPoll, changes: Changes): readon
     return [
       `${standbyNames} would then come from each server's files; set ${zoneMode}=auto first, and strict afterwards`,
     ];
-  if (!isNew && wish.names === undefined && wish.autoSync !== true) return [];
-  const problem = (isNew ? memberProblem(cluster) : null) ?? waitProblem(cluster, wish);
+  if (!isNew && desiredSync.names === undefined && desiredSync.autoSync !== true) return [];
+  const problem = (isNew ? memberProblem(cluster) : null) ?? waitProblem(cluster, desiredSync);
   return problem === null ? [] : [problem];
 }
 
@@ -55,14 +55,14 @@ function memberProblem(cluster: ClusterPoll): string | null {
     : `${zoneMode} = strict needs a running server and a worker of 0.5.0 or later on ${unknown.join(', ')}`;
 }
 
-function waitProblem(cluster: ClusterPoll, wish: NewWish): string | null {
+function waitProblem(cluster: ClusterPoll, desiredSync: NewDesiredSync): string | null {
   const { registry } = cluster;
   const master = registry.master ?? '';
   const all = nodeNamesOf(registry);
   // Strict mode has no effect while sync stays off.
   if (
-    syncSetUnder(cluster, master, all, wish).needed === 0 &&
-    (wish.names !== undefined || registry.syncWished === 0)
+    syncSetUnder(cluster, master, all, desiredSync).needed === 0 &&
+    (desiredSync.names !== undefined || registry.syncWished === 0)
   )
     return null;
   const source = masterOf(cluster)?.observation;
@@ -70,9 +70,9 @@ function waitProblem(cluster: ClusterPoll, wish: NewWish): string | null {
     (name) =>
       source !== undefined && streamOf(source, name) !== undefined && answerOf(cluster, name) !== null,
   );
-  if (!isInTwoZones(registry, master, syncSetUnder(cluster, master, streaming, wish)))
+  if (!isInTwoZones(registry, master, syncSetUnder(cluster, master, streaming, desiredSync)))
     return `${waits}: no standby outside the zone of ${master} would have to confirm it; pgkeeper check names the fix`;
-  const unfit = mastersOfOneZone(cluster, wish);
+  const unfit = mastersOfOneZone(cluster, desiredSync);
   return unfit.length === 0
     ? null
     : `${waits} as soon as ${unfit.join(' or ')} is master; raise the count in ${standbyNames}, or use auto_sync`;

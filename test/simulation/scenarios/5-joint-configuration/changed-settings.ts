@@ -110,8 +110,8 @@ export const changedSettings: readonly Scenario[] = [
       rule: 'the worker leaves standby names alone that include no node',
       replacements: one(
         'core/replication/master-sync.js',
-        "wish.kind === 'wish' && !namesNobody(wish)",
-        "wish.kind === 'wish'",
+        "desiredSync.kind === 'desiredSync' && !namesNobody(desiredSync)",
+        "desiredSync.kind === 'desiredSync'",
       ),
       shows: /is master/,
     },
@@ -284,7 +284,11 @@ export const changedSettings: readonly Scenario[] = [
     },
     without: {
       rule: 'sync is off when the standby names include no node any more',
-      replacements: one('core/replication/master-sync.js', '{ ...noWish, text: wish.text }', 'wish'),
+      replacements: one(
+        'core/replication/master-sync.js',
+        '{ ...noDesiredSync, text: desiredSync.text }',
+        'wish',
+      ),
       shows: /^L1: /,
     },
   },
@@ -309,7 +313,11 @@ export const changedSettings: readonly Scenario[] = [
     },
     without: {
       rule: 'a desired configuration that no node can fulfil now is remembered',
-      replacements: one('core/replication/master-sync.js', '...noWish, text: wish.text', '...noWish'),
+      replacements: one(
+        'core/replication/master-sync.js',
+        '...noDesiredSync, text: desiredSync.text',
+        '...noDesiredSync',
+      ),
       shows: /sync is on/,
     },
   },

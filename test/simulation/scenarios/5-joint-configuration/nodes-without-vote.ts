@@ -41,11 +41,11 @@ function withoutN4(stage: Stage): Voter[] {
 const isVoter = (stage: Stage, name: string) => stage.row('n1').voters.some((voter) => voter.name === name);
 
 /** The stream of n3 is faulty. n2 gets a new address, sync is switched on, and n1 is lost. */
-function losesMasterAfterMove(stage: Stage, wish = 'ANY 1 (n1, n2, n3)'): void {
+function losesMasterAfterMove(stage: Stage, desiredSync = 'ANY 1 (n1, n2, n3)'): void {
   stage.run(20_000);
   move(stage, 'n2', 'n1');
   stage.run(20_000);
-  stage.configureStandbyNames(wish);
+  stage.configureStandbyNames(desiredSync);
   stage.run(60_000);
   stage.writeThrough('n1');
   stage.run(1000);

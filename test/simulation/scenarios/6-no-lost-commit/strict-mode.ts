@@ -100,7 +100,11 @@ export const strictMode: readonly Scenario[] = [
     },
     without: {
       rule: 'strict mode keeps sync desired when every listed node was removed',
-      replacements: one('core/replication/master-sync.js', 'neverCommitsAlone(k) ? wish :', 'false ? wish :'),
+      replacements: one(
+        'core/replication/master-sync.js',
+        'neverCommitsAlone(k) ? desiredSync :',
+        'false ? wish :',
+      ),
       shows: /the commit is acknowledged/,
     },
   },

@@ -75,8 +75,8 @@ export const zones: readonly Scenario[] = [
       rule: 'a change of the zones makes the master read its desired configuration at once',
       replacements: one(
         'core/replication/master-sync.js',
-        'isWishStale = m.neededByZones !==',
-        'isWishStale = -1 ===',
+        'isDesiredSyncStale = m.neededByZones !==',
+        'isDesiredSyncStale = -1 ===',
       ),
       shows: /^S7: /,
     },
