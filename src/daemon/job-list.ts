@@ -38,7 +38,7 @@ export class JobList {
 
   onSituation(before: Situation, now: Situation): void {
     const { scheduler } = this.#options;
-    const { sessionOnMaster, slots, archive, logical, room, streaming } = this.parts;
+    const { sessionOnMaster, slots, archive, logical, room: space, streaming } = this.parts;
     const { masterLeaves, nodes } = now.view;
     slots.show(before, now);
     if (masterLeaves && !before.view.masterLeaves) {
@@ -46,7 +46,7 @@ export class JobList {
       this.parts.diagnosis.stop();
       if (now.isMaster) scheduler.endSession();
     }
-    if (!now.isCalm) for (const part of [archive, logical, room]) part.interrupt();
+    if (!now.isCalm) for (const part of [archive, logical, space]) part.interrupt();
     this.parts.keepWarm.review();
     if (now.isMaster) streaming.stop();
     if (!mayBePromoted(now)) this.parts.promotion.reset();
@@ -92,7 +92,7 @@ export class JobList {
 
 function jobsOf(options: JobOptions, parts: Parts): readonly Job<JobName>[] {
   const { scheduler, host, worker, settings, situation, onCopy } = options;
-  const { takeOver, room, housekeeping, slots, logical, archive, restarts, clusterSettings } = parts;
+  const { takeOver, room: space, housekeeping, slots, logical, archive, restarts, clusterSettings } = parts;
   const { durability, hostWatch, addresses, streaming, logins, clusterStart, upgrades } = parts;
   const isCalmNode = (): boolean => situation().isCalm && situation().view.nodes > 0;
   const isCalmMaster = (): boolean => isCalmNode() && situation().isMaster;
@@ -122,9 +122,9 @@ function jobsOf(options: JobOptions, parts: Parts): readonly Job<JobName>[] {
       everyMs: 1000,
       busyMs: 250,
       isFixed: true,
-      run: (withSession) => room.run((work, mayRun) => slots.alone(() => withSession(work, mayRun))),
+      run: (withSession) => space.run((work, mayRun) => slots.alone(() => withSession(work, mayRun))),
       stop: () => {
-        room.stop();
+        space.stop();
         parts.sessionOnMaster.end();
       },
     },

@@ -32,12 +32,12 @@ import { ProxyWatch } from './jobs/proxy-watch.js';
 import { RebuildService } from './jobs/rebuild-service.js';
 import { RemovedNode } from './jobs/removed-node.js';
 import { RestartService } from './jobs/restart-service.js';
-import { RoomWatch } from './jobs/room-watch.js';
 import type { Scheduler } from './jobs/scheduler.js';
 import { SettingsUpkeep } from './jobs/settings-upkeep.js';
 import { SharedSession } from './jobs/shared-session.js';
 import type { Situation } from './jobs/situation.js';
 import { SlotUpkeep } from './jobs/slot-upkeep.js';
+import { SpaceWatch } from './jobs/space-watch.js';
 import { StartWatch } from './jobs/start-watch.js';
 import { StreamingWatch } from './jobs/streaming-watch.js';
 import { TakeOverWatch } from './jobs/take-over-watch.js';
@@ -108,7 +108,7 @@ export interface Parts {
   readonly sessionOnMaster: SharedSession;
   readonly takeOver: TakeOverWatch;
   readonly removal: RemovedNode;
-  readonly room: RoomWatch;
+  readonly room: SpaceWatch;
   readonly housekeeping: Housekeeping;
   readonly slots: SlotUpkeep;
   readonly logical: LogicalUpkeep;
@@ -172,7 +172,7 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
       delayElection: (forMs) => queueMicrotask(() => worker.awaitReplicas(forMs)),
     }),
     removal: new RemovedNode({ ...common, control, wake: () => scheduler.resume('removal') }),
-    room: new RoomWatch({
+    room: new SpaceWatch({
       ...common,
       logical,
       mayRun: () => parts.slots.keepsSlots(),

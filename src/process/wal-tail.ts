@@ -117,10 +117,10 @@ function extentOf(begin: bigint, length: bigint, received: bigint, fileBytes: bi
   let left = length;
   let last: Pick<Extent, 'page' | 'left'> = { page: null, left };
   for (;;) {
-    const room = pageSize - (at % pageSize);
-    if (left <= room) return { end: at + left, ...last };
-    left -= room;
-    at += room;
+    const space = pageSize - (at % pageSize);
+    if (left <= space) return { end: at + left, ...last };
+    left -= space;
+    at += space;
     if (at + shortHeaderBytes <= received) last = { page: at, left };
     at += headerBytes(at, fileBytes);
   }

@@ -2,7 +2,7 @@
 
 import { shortRetryInterval } from '../../src/postgres/voting/observation.js';
 import type { PostgresInstallation } from '../../src/process/find-postgres.js';
-import { replicationRoom } from '../../src/setup/host/server-settings.js';
+import { replicationLimits } from '../../src/setup/host/server-settings.js';
 import { type ClusterOptions, makeServers, TestCluster } from '../../src/testbed/cluster.js';
 import { until } from '../../src/testbed/until.js';
 import { createWritesTable, Writer } from '../../src/testbed/writer.js';
@@ -58,7 +58,7 @@ export class Site {
       keepaliveTime: `${keepaliveMsOf(layout)}ms`,
       settings: {
         'pg_keeper.auto_sync': 'on',
-        ...(layout.replicas === undefined ? {} : replicationRoom),
+        ...(layout.replicas === undefined ? {} : replicationLimits),
         ...layout.settings,
       },
       ...(layout.replicas === undefined ? {} : { makeServers }),

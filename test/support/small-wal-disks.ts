@@ -50,14 +50,14 @@ export class SmallWalDisks {
   /** Writes one segment of WAL. Then waits until each of `spared` has room for some more. */
   async writeSegment(master: TestNode, spared: readonly TestNode[]): Promise<void> {
     await master.server.query(`select pg_logical_emit_message(false, 'test', 'x'), pg_switch_wal()`);
-    await this.untilRoomFor(6, master, spared);
+    await this.untilSpaceFor(6, master, spared);
   }
 
   /**
    * Waits until each of `nodes` has the master's WAL, and room for `segments` more. A standby that lags would fill
    * its disk while it catches up. If the workers free no WAL, the wait fails.
    */
-  async untilRoomFor(segments: number, master: TestNode, nodes: readonly TestNode[]): Promise<void> {
+  async untilSpaceFor(segments: number, master: TestNode, nodes: readonly TestNode[]): Promise<void> {
     const [row] = await master.server.query<{ lsn: string; file: string }>(
       'select lsn::text, pg_walfile_name(lsn) as file from pg_current_wal_flush_lsn() as lsn',
     );
@@ -66,12 +66,12 @@ export class SmallWalDisks {
       const replayed = 'select where pg_last_wal_replay_lsn() >= $1 or not pg_is_in_recovery()';
       const hasWal = async () => (await node.server.poll(replayed, [lsn])).length > 0;
       await until(`${node.name} has replayed the WAL`, hasWal, 60_000, 20);
-      const hasRoom = () => {
+      const hasSpace = () => {
         const names = readdirSync(join(node.server.dataDirectory, 'pg_wal'));
         const used = names.filter((name) => /^[0-9A-F]{24}$/.test(name) && name.slice(8) <= file.slice(8));
         return used.length <= diskSegments - segments;
       };
-      await until(`${node.name} has room for WAL`, hasRoom, 60_000, 20);
+      await until(`${node.name} has room for WAL`, hasSpace, 60_000, 20);
     }
   }
 

@@ -41,7 +41,7 @@ import { streamingFindings } from './subjects/streaming.js';
 import { syncFindings } from './subjects/sync.js';
 import { unappliedFindings } from './subjects/unapplied.js';
 import { versionFindings } from './subjects/versions.js';
-import { walRoomFindings } from './subjects/wal-room.js';
+import { walSpaceFindings } from './subjects/wal-space.js';
 import { witnessFindings } from './subjects/witnesses.js';
 import { workerFindings } from './subjects/workers.js';
 import { zoneFindings } from './subjects/zones.js';
@@ -83,7 +83,7 @@ export function diagnose({
     ...loginFindings(cluster, endDates, Date.now()),
     ...workerFindings(cluster),
     ...diskFindings(cluster),
-    ...walRoomFindings(cluster),
+    ...walSpaceFindings(cluster),
     ...archiveFindings(cluster),
     ...archiveReaderFindings(cluster),
     ...proxyFindings(cluster),

@@ -38,7 +38,7 @@ export async function pollLogical(cluster: ClusterPoll): Promise<LogicalCluster 
       const poll = await pollLogicalSlots(client, serverPollTimeoutMs);
       const awaited =
         poll.major < since.failoverSlots ? null : await readAwaitedSlots(client, serverPollTimeoutMs);
-      return { name, poll, managesSlots, givenUp: seen?.walRoom?.givenUp ?? [], awaited };
+      return { name, poll, managesSlots, givenUp: seen?.walSpace?.givenUp ?? [], awaited };
     };
     return withReusedClient(conninfo, pollSession, read).catch(() => null);
   };

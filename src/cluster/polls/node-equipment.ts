@@ -75,7 +75,7 @@ export function readEquipment({ name, conninfo }: Voter, poll: Answered): Promis
       managesSlots,
       userSlots,
       isBounded,
-      givenUp: poll.walRoom?.givenUp ?? [],
+      givenUp: poll.walSpace?.givenUp ?? [],
       extensions,
       collations: collations ?? {},
     };

@@ -14,13 +14,13 @@ import {
   durabilityNoticeSql,
 } from '../../postgres/reports/durability-notice.js';
 import { type LoginReport, loginReportIn, loginReportSql } from '../../postgres/reports/login-report.js';
-import { roomIn, roomNoticeSql, type WalRoom } from '../../postgres/reports/room-notice.js';
 import {
   type Unapplied,
   type UnappliedComments,
   unappliedIn,
   unappliedSql,
 } from '../../postgres/reports/run-report.js';
+import { parseSpaceNotice, spaceNoticeSql, type WalSpace } from '../../postgres/reports/space-notice.js';
 import {
   parseStartFailure,
   type StartFailure,
@@ -113,7 +113,7 @@ export interface Answered {
   /** What `pgkeeper run` was given on this node, and has not applied. */
   readonly unapplied?: readonly Unapplied[];
   /** Null while the worker has nothing to report on the room for WAL, and with one of an older release. */
-  readonly walRoom?: WalRoom | null;
+  readonly walSpace?: WalSpace | null;
   /** The settings whose new values need a restart of the server. */
   readonly pendingRestart?: readonly string[];
   /** The loaded commit gate is of a release before 0.5.0. */
@@ -139,7 +139,7 @@ select current_setting('server_version_num')::int as server_version,
   ${shownNameSql} as worker_shows, ${durabilityNoticeSql} as durability_notice, ${zoneModeSql} as zone_mode,
   has_table_privilege('pg_file_settings', 'select') and has_function_privilege('pg_show_all_file_settings()', 'execute') as may_read_files,
   ${streamingErrorSql} as streaming_error, ${loginReportSql} as login_report, ${startFailuresSql} as start_failures,
-  ${roomNoticeSql} as room_notice, ${unappliedSql} as unapplied, ${overloadedSql} as overloaded,
+  ${spaceNoticeSql} as room_notice, ${unappliedSql} as unapplied, ${overloadedSql} as overloaded,
   array(select name from pg_settings where pending_restart order by name) as pending_restart,
   exists (select from pg_replication_slots where slot_type = 'logical') as has_logical_slots,
   current_setting('pg_keeper.gate_run', true) is not null and current_setting('pg_keeper.gate_version', true) is null as has_older_gate,
@@ -286,7 +286,7 @@ async function readDetails(
     startFailures: details.start_failures.map(parseStartFailure),
     logins: loginReportIn(details.login_report),
     unapplied: unappliedIn(details.unapplied),
-    walRoom: roomIn(details.room_notice),
+    walSpace: parseSpaceNotice(details.room_notice),
     pendingRestart: details.pending_restart,
     hasOlderGate: details.has_older_gate,
     hasLogicalSlots: details.has_logical_slots,

@@ -50,7 +50,7 @@ export interface SlotMemory {
   readonly copied: readonly string[];
   /** The slots that this server had as master. */
   readonly asMaster: readonly string[];
-  /** The slots whose copies were given up for room (wal-room.ts). */
+  /** The slots whose copies were given up for room (wal-space.ts). */
   readonly givenUp?: readonly string[];
 }
 

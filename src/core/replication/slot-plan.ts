@@ -9,7 +9,7 @@
  * Each replica has a slot on each node too. It never streams through it, because its source changes. The
  * master's worker advances it, or the replica's worker if it cascades (postgres/upkeep/replica-slot.ts).
  *
- * A slot that was given up for room (wal-room.ts) is empty: it exists, and holds no WAL until its node is back.
+ * A slot that was given up for room (wal-space.ts) is empty: it exists, and holds no WAL until its node is back.
  */
 import type { Lsn } from '../formats/lsn.js';
 import { isManagedSlot, slotNameOf } from '../formats/slot-names.js';

@@ -13,7 +13,7 @@ export interface UserSlotMemory {
   readonly foreign: readonly string[];
   /** The slots from this server's time as master. They are never foreign, even if their consumer comes back. */
   readonly asMaster: readonly string[];
-  /** The copies that were given up for room (wal-room.ts). */
+  /** The copies that were given up for room (wal-space.ts). */
   readonly givenUp?: readonly GivenUpCopy[];
 }
 

@@ -1,8 +1,8 @@
-/** Says which slots of a server the worker may give up for room (wal-room.ts), and which it must leave. */
+/** Says which slots of a server the worker may give up for room (wal-space.ts), and which it must leave. */
 import type { Lsn } from '../formats/lsn.js';
 import { draftNameOf, slotNameOf } from '../formats/slot-names.js';
 import { isPresent, type OwnSlotPoll, type SlotPoll } from './slot-plan.js';
-import type { WalHolder } from './wal-room.js';
+import type { WalHolder } from './wal-space.js';
 
 /** A slot of any type that holds WAL. */
 export interface HoldingSlot {

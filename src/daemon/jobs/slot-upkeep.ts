@@ -77,13 +77,13 @@ export class SlotUpkeep {
   }
 
   async run(withSession: WithSession): Promise<void> {
-    const { room, onPostponed } = this.#options;
+    const { room: space, onPostponed } = this.#options;
     // The jobs that were left out at this tick are postponed with this one.
     if (!this.#isReplica() && !this.keepsSlots()) return onPostponed();
     await this.alone(() =>
       withSession(async (client) => {
         if (this.#isReplica()) await this.#tendReplica(client);
-        else if (this.keepsSlots()) room().report(await this.reconcile(client));
+        else if (this.keepsSlots()) space().report(await this.reconcile(client));
         else onPostponed();
       }),
     );
@@ -98,7 +98,15 @@ export class SlotUpkeep {
 
   /** Call it inside `alone`. Returns null if the slots could not be polled. */
   async reconcile(client: pg.Client): Promise<SeenSlots | null> {
-    const { settings, situation, slotIsEverywhere, standbysInDoubt, room, memory, note } = this.#options;
+    const {
+      settings,
+      situation,
+      slotIsEverywhere,
+      standbysInDoubt,
+      room: space,
+      memory,
+      note,
+    } = this.#options;
     const report = await this.#attempt((onMaster) => {
       const { nodeName: name, manageSlots: manages } = settings();
       const isLeftAlone = situation().state.name === 'maintenance';
@@ -107,7 +115,7 @@ export class SlotUpkeep {
         manages,
         isEverywhere: slotIsEverywhere(),
         isLeftAlone,
-        isShort: room().isShort,
+        isShort: space().isShort,
         inDoubt: standbysInDoubt(),
       };
       return reconcileSlots(client, onMaster, node, memory, timeoutMs);
@@ -122,10 +130,10 @@ export class SlotUpkeep {
 
   /** A replica keeps no slots for others, so this drops those that it had as a node. */
   async #tendReplica(client: pg.Client): Promise<void> {
-    const { settings, situation, masterConninfo, room, memory, onLogicalSlots } = this.#options;
+    const { settings, situation, masterConninfo, room: space, memory, onLogicalSlots } = this.#options;
     const { nodeName: name } = settings();
     const node = { name, manages: false, isEverywhere: false, isLeftAlone: false };
-    room().withdraw();
+    space().withdraw();
     await this.#attempt(async (session) => {
       const report = await reconcileSlots(client, session, node, memory, timeoutMs);
       // The next step fails while the master is down.

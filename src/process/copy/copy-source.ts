@@ -24,7 +24,7 @@ const connectTimeoutMs = 10_000;
  * Falls back to a replication connection, like the copy's, if the source has no free connection. Clients
  * whose commits wait for a standby may have taken them all, and only the copy can unblock those clients.
  */
-async function withRoom<T>(source: string, ask: (client: pg.Client) => Promise<T>): Promise<T> {
+async function withSpace<T>(source: string, ask: (client: pg.Client) => Promise<T>): Promise<T> {
   const options = { applicationName: 'pgkeeper copy', connectTimeoutMs };
   try {
     return await withClient(source, options, ask);
@@ -36,7 +36,7 @@ async function withRoom<T>(source: string, ask: (client: pg.Client) => Promise<T
 
 /** Throws if the source does not answer, or cannot be copied with this role and the installed programs. */
 export async function askSource({ source, binDirectory }: FillOptions): Promise<CopySource> {
-  return withRoom(source, async (client) => {
+  return withSpace(source, async (client) => {
     const { rows } = await client.query<{ may: boolean; major: number }>(
       `select rolreplication or rolsuper as may, ${serverMajorSql} as major
        from pg_roles where rolname = current_user`,

@@ -97,7 +97,7 @@ async function keep(
     const known = foldersIn(all).find((folder) => isSame(folder, dataDirectory, facts));
     if (known !== undefined) return { folder: known, why: 'saved by an earlier attempt' };
     const total = segments.reduce((sum, { bytes }) => sum + bytes, 0);
-    await makeRoom(all, limitBytes - Math.min(total, limitBytes));
+    await freeUpSpace(all, limitBytes - Math.min(total, limitBytes));
     const folder = join(all, new Date().toISOString().replaceAll(':', '-'));
     makeFolder(folder);
     // The rewind and the server need room too.
@@ -157,7 +157,7 @@ function isSame(
   }
 }
 
-async function makeRoom(all: string, mayStayBytes: number): Promise<void> {
+async function freeUpSpace(all: string, mayStayBytes: number): Promise<void> {
   const sizes = foldersIn(all).map((folder) => ({ folder, bytes: sizeOf(folder) }));
   let sum = sizes.reduce((total, { bytes }) => total + bytes, 0);
   for (const { folder, bytes } of sizes) {

@@ -10,6 +10,7 @@ import { describeFailure, runProgram } from '../run-command.js';
 import { askSource, type CopySource, tryStreaming } from './copy-source.js';
 import { hasBaseBackup } from './fill-copy.js';
 import type { FillOptions } from './fill-options.js';
+import { freeSpaceProblem, freeSpaceProblemAfterRemoval, hasSpaceInside } from './needed-space.js';
 import { oddFiles } from './odd-files.js';
 import {
   isLink,
@@ -22,7 +23,6 @@ import {
   tablespacesOf,
   walPlaceOf,
 } from './outside-places.js';
-import { hasRoomInside, lackOfRoom, lackOfRoomAfterRemoval } from './room.js';
 import { refuseUnreadableSource } from './source-files.js';
 import { mayLieBeside, readUnfinished } from './unfinished-data.js';
 
@@ -30,7 +30,7 @@ import { mayLieBeside, readUnfinished } from './unfinished-data.js';
 export type DamagedData = 'keep' | 'remove';
 
 /** The copy does not fit beside the old data. */
-export class NoRoomBeside extends Error {}
+export class NoSpaceBeside extends Error {}
 
 export interface Replacement extends FillOptions {
   /** Replaced by the copy. May be missing or empty. */
@@ -60,9 +60,9 @@ export async function planReplacement(request: Replacement): Promise<Replacement
   // Half rewound or half copied data are useless, and may be removed to make room.
   const isWorthless = readUnfinished(dataDirectory) !== null;
   if (canReplace(dataDirectory)) {
-    const lack = lackOfRoom(dataDirectory, source.bytes);
+    const lack = freeSpaceProblem(dataDirectory, source.bytes);
     if (lack === null) return { where: 'beside', tablespaces: given };
-    if (!isWorthless && request.isOutdated !== true) throw new NoRoomBeside(lack);
+    if (!isWorthless && request.isOutdated !== true) throw new NoSpaceBeside(lack);
   }
   const tablespaces = mappingsFor(dataDirectory, source.tablespaces, given);
   refuseShared(dataDirectory, source.tablespaces, tablespaces, request.isTrial);
@@ -71,7 +71,7 @@ export async function planReplacement(request: Replacement): Promise<Replacement
   await refuseLockedFolders(dataDirectory);
   const places = tablespacePlaces(source.tablespaces, tablespaces);
   const isAllInside = places.size === 0 && !hasOutsideParts(dataDirectory);
-  if (isAllInside && (await hasRoomInside(dataDirectory, source.bytes)))
+  if (isAllInside && (await hasSpaceInside(dataDirectory, source.bytes)))
     return { where: 'inside', tablespaces };
   if (request.mayEmpty === false)
     throw new Error(
@@ -146,7 +146,7 @@ async function refuseUnfitPlaces(
   }
   const needs = [...places].map(([oid, place]) => [place, source.tablespaceBytes.get(oid) ?? 0] as const);
   const removed = [dataDirectory, ...ownParts(dataDirectory)];
-  const lack = await lackOfRoomAfterRemoval([[dataDirectory, source.bytes ?? 0], ...needs], removed);
+  const lack = await freeSpaceProblemAfterRemoval([[dataDirectory, source.bytes ?? 0], ...needs], removed);
   if (lack !== null) throw new Error(lack);
 }
 

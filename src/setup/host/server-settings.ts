@@ -36,13 +36,13 @@ export function betterDefaults(dataDirectory: string): SettingValues {
 }
 
 /** A quarter of the room, at most 10 GB. A node that is down must not fill the disks of the others. */
-export function slotLimitFor(roomBytes: number): string {
-  const megabytes = Math.max(64, Math.floor(roomBytes / 4 / 2 ** 20));
+export function slotLimitFor(freeBytes: number): string {
+  const megabytes = Math.max(64, Math.floor(freeBytes / 4 / 2 ** 20));
   return megabytes >= 10_240 ? '10GB' : `${megabytes}MB`;
 }
 
 /** For a new server: five nodes, eight replicas, a copy, a backup and a few subscribers. */
-export const replicationRoom: SettingValues = { max_wal_senders: '20', max_replication_slots: '20' };
+export const replicationLimits: SettingValues = { max_wal_senders: '20', max_replication_slots: '20' };
 
 /** T = 5 s for a new cluster, unless one of the `named` settings shows that the operator has chosen. */
 export function failoverTimeUnless(named: readonly string[]): SettingValues {

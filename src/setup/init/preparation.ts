@@ -45,7 +45,7 @@ import {
   failoverTimeUnless,
   handoverSettings,
   refuseBadSettings,
-  replicationRoom,
+  replicationLimits,
   settingsInBlock,
   socketFolder,
   weeklyLog,
@@ -347,7 +347,7 @@ async function newServerPart(
   await refuseUsedPort(listen, port);
   const settings = {
     ...betterDefaults(dataPlaceOf(resolve(options.dataDirectory))),
-    ...replicationRoom,
+    ...replicationLimits,
     ...weeklyLog,
     ...earlier,
     listen_addresses: listen,

@@ -8,8 +8,8 @@ import { dirname, join, resolve } from 'node:path';
 import { userNameOf } from '../../cluster/connection/server-owner.js';
 import { type FileEntry, lastValue, readConfigurationFile } from '../../process/configuration-file.js';
 import { type Identity, identityOf } from '../../process/control-file.js';
+import { freeSpaceProblem } from '../../process/copy/needed-space.js';
 import { canReplace, contentsOf } from '../../process/copy/replacement.js';
-import { lackOfRoom } from '../../process/copy/room.js';
 import { copyFolderOf, finishSwap, readUnfinished } from '../../process/copy/unfinished-data.js';
 import { dataDirectoryNamedIn, findDataDirectory } from '../../process/data-directory.js';
 import { whyUnsafeForRoot } from '../../process/files/foreign-links.js';
@@ -188,6 +188,6 @@ export function programsFor(target: CloneTarget, given: string | undefined, majo
 export function refuseFullDisk({ dataDirectory }: CloneTarget, neededBytes: number | null): void {
   // The copy removes what an interrupted one has left, and then checks the room itself.
   const isKnown = canReplace(dataDirectory) && !existsSync(copyFolderOf(dataDirectory));
-  const lack = isKnown ? lackOfRoom(dataDirectory, neededBytes) : null;
+  const lack = isKnown ? freeSpaceProblem(dataDirectory, neededBytes) : null;
   if (lack !== null) throw refused(lack, ['Make room first; the copy is made beside what is there.']);
 }

@@ -41,17 +41,17 @@ export interface DumpLimit {
 
 /** Null if all relations fit. */
 export function limitOf({ relations, sessions, perSession, leaves }: Locks): DumpLimit | null {
-  const room = sessions * perSession;
-  if (relations <= room) return null;
+  const space = sessions * perSession;
+  if (relations <= space) return null;
   const leftOut = leaves.reduce((sum, { names }) => sum + names.length, 0);
   const options = leaves.map(
     ({ schema, names }) =>
       `--exclude-table=${pg.escapeIdentifier(schema)}.(${names.map(pg.escapeIdentifier).join('|')})`,
   );
-  const fits = relations - leftOut <= room && Buffer.byteLength(options.join()) < mostBytes;
+  const fits = relations - leftOut <= space && Buffer.byteLength(options.join()) < mostBytes;
   return {
     options: fits ? options : null,
     leftOut,
-    reason: `pg_dump would lock ${relations} relations, and the lock table is made for ${room} locks; run pgkeeper set max_locks_per_transaction=${Math.ceil((2 * relations) / sessions)} and pgkeeper restart`,
+    reason: `pg_dump would lock ${relations} relations, and the lock table is made for ${space} locks; run pgkeeper set max_locks_per_transaction=${Math.ceil((2 * relations) / sessions)} and pgkeeper restart`,
   };
 }

@@ -156,7 +156,7 @@ describe('three nodes with 384 MB for WAL', { concurrency: false, skip: whyNoSma
     // The master commits a standby's event without waiting for the standbys, so its crash could lose the event.
     for (const node of [n2, n3]) await untilEventsNameSlot(node);
     // The master has room for 9 segments at most, and the standbys receive those faster than they can free any.
-    await disks.untilRoomFor(11, n1, [n2, n3]);
+    await disks.untilSpaceFor(11, n1, [n2, n3]);
     // The WAL on the full disk then ends within a record.
     const fill = async () => {
       for (let i = 0; i < 200; i++)

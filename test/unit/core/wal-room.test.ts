@@ -7,18 +7,18 @@ import { type OwnSlotPoll, planSlots, type SlotPoll } from '../../../src/core/re
 import { slotHolders } from '../../../src/core/replication/wal-holders.js';
 import {
   fillRate,
-  isShortOfRoom,
-  planRoom,
+  isShortOfSpace,
+  planWalRelease,
   type WalDisk,
   type WalHolder,
-} from '../../../src/core/replication/wal-room.js';
+} from '../../../src/core/replication/wal-space.js';
 
 const megabyte = 2 ** 20;
 const at = (megabytes: number) => BigInt(megabytes * megabyte) as Lsn;
 
 function disk(room: number, wal = 8000, perSecond = 0): WalDisk {
   const sizes = {
-    roomBytes: room * megabyte,
+    freeBytes: room * megabyte,
     segmentBytes: 16 * megabyte,
     bytesPerSecond: perSecond * megabyte,
   };
@@ -31,18 +31,18 @@ function plan(on: WalDisk, holders: Holders) {
   const all = Object.entries(holders).map(
     ([kind, from]) => ({ kind, name: '', from: at(from) }) as WalHolder,
   );
-  const { giveUp, canFree, obstacle } = planRoom(on, all);
+  const { giveUp, canFree, obstacle } = planWalRelease(on, all);
   return [giveUp.map(({ kind }) => kind), canFree ? 'frees' : (obstacle?.kind ?? null)];
 }
 
 test('the reserve is 1 GB, more for a fast writer, and at most half of a small disk', () => {
   const disks = [disk(1100), disk(1000), disk(5000, 8000, 100), disk(210, 200, 100), disk(190, 200)];
-  assert.deepEqual(disks.map(isShortOfRoom), [false, true, true, false, true]);
+  assert.deepEqual(disks.map(isShortOfSpace), [false, true, true, false, true]);
   assert.deepEqual(plan(disk(1100), { 'user-copy': 0 }), [[], null]);
 });
 
 test('one large file does not make a disk short that has room, and a steady writer does', () => {
-  const isShortAfter = (...free: number[]) => isShortOfRoom(disk(free.at(-1) ?? 0, 9000, fillRate(free)));
+  const isShortAfter = (...free: number[]) => isShortOfSpace(disk(free.at(-1) ?? 0, 9000, fillRate(free)));
   assert.equal(isShortAfter(8000, 7500), false);
   assert.equal(isShortAfter(8000, 7500, 7000, 6500), true);
 });

@@ -21,6 +21,7 @@ import {
   restoreConfiguration,
   saveConfiguration,
 } from '../../../src/process/copy/kept-files.js';
+import { freeSpaceProblem } from '../../../src/process/copy/needed-space.js';
 import {
   isMountPoint,
   refuseMountsInside,
@@ -28,7 +29,6 @@ import {
   removeOwnParts,
 } from '../../../src/process/copy/outside-places.js';
 import { canReplace } from '../../../src/process/copy/replacement.js';
-import { lackOfRoom } from '../../../src/process/copy/room.js';
 import {
   copyFolderOf,
   finishSwap,
@@ -152,9 +152,9 @@ test('a shared folder is refused before anything is removed, unless the copy is 
 });
 
 test('lack of space for a second copy is reported with both sizes', () => {
-  assert.equal(lackOfRoom(data, 1), null);
-  assert.equal(lackOfRoom(data, null), null);
-  const lack = lackOfRoom(`${data}/`, 2 ** 60);
+  assert.equal(freeSpaceProblem(data, 1), null);
+  assert.equal(freeSpaceProblem(data, null), null);
+  const lack = freeSpaceProblem(`${data}/`, 2 ** 60);
   assert.match(lack ?? '', /^the source has 1048576\.0 TB, and only [\d.]+ \w?B are free at /);
   assert.ok(lack?.endsWith(folder));
 });

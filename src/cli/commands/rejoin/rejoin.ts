@@ -21,7 +21,7 @@ import { targetOf } from '../../../postgres/client/connect.js';
 import { typedConninfo } from '../../../postgres/client/connection-parameters.js';
 import { tell } from '../../../postgres/voting/registry-writes.js';
 import { identityOf } from '../../../process/control-file.js';
-import { type DamagedData, NoRoomBeside } from '../../../process/copy/replacement.js';
+import { type DamagedData, NoSpaceBeside } from '../../../process/copy/replacement.js';
 import { readUnfinished } from '../../../process/copy/unfinished-data.js';
 import { conninfoOfServer, findDataDirectory } from '../../../process/data-directory.js';
 import { whyUnsafeForRoot } from '../../../process/files/foreign-links.js';
@@ -307,7 +307,7 @@ async function bringBack(
     const exitCode = error instanceof CommandFailure ? error.exitCode : exitCodes.failed;
     throw new CommandFailure(exitCode, `not brought back: ${messageOf(error)}`, [
       ...(error instanceof CommandFailure ? error.hints : []),
-      ...(damaged === 'keep' && error instanceof NoRoomBeside
+      ...(damaged === 'keep' && error instanceof NoSpaceBeside
         ? [discardHint(settings.dataDirectory ?? '')]
         : []),
       'The server can only start as a standby. Fix the cause and run the same command again, or start its worker.',

@@ -5,7 +5,7 @@
 
 import { isManagedSlot, slotNameOf } from '../../../core/formats/slot-names.js';
 import { replicasOf } from '../../../core/model/replicas.js';
-import type { WalRoom } from '../../../postgres/reports/room-notice.js';
+import type { WalSpace } from '../../../postgres/reports/space-notice.js';
 import { counted } from '../../../terminal/output.js';
 import { formatBytes } from '../../../text/bytes.js';
 import { whyInvalidated } from '../../../text/slot-invalidation.js';
@@ -20,13 +20,13 @@ export function slotFindings(cluster: ClusterPoll, facts: readonly ServerFacts[]
     const poll = answered(node);
     const server = facts.find((one) => one.name === node.voter.name);
     if (poll === null || server === undefined || names.length < 2) return [];
-    const room = poll.walRoom ?? null;
+    const space = poll.walSpace ?? null;
     const stranded = [
       ...strandedFindings(
         server,
         facts.find(({ inRecovery }) => !inRecovery),
       ),
-      ...unusedFindings(server, room, names),
+      ...unusedFindings(server, space, names),
     ];
     // Invalid settings are reported elsewhere.
     if (settingsOfNode(poll, server.name).settings?.manageSlots === false)
@@ -34,8 +34,8 @@ export function slotFindings(cluster: ClusterPoll, facts: readonly ServerFacts[]
     const others = names.filter((name) => name !== server.name);
     const found = [
       ...stranded,
-      ...boundFindings(server, room),
-      ...roomFindings(server, others),
+      ...boundFindings(server, space),
+      ...spaceFindings(server, others),
       ...lostFindings(server, others),
     ];
     return found.length > 0 ? found : [about('ok', server.name, 'slots', 'replication slots are bounded')];
@@ -93,10 +93,10 @@ function limitOf(server: ServerFacts): number {
 /** An unused slot is named once it holds 1 GB, or a quarter of what the limit or the disk allows. */
 function unusedFindings(
   server: ServerFacts,
-  room: WalRoom | null,
+  space: WalSpace | null,
   names: readonly string[],
 ): readonly Finding[] {
-  const most = Math.min(limitOf(server), room?.capacityBytes ?? Number.POSITIVE_INFINITY);
+  const most = Math.min(limitOf(server), space?.capacityBytes ?? Number.POSITIVE_INFINITY);
   const much = Math.max(32 * megabyte, Math.min(1024 * megabyte, most / 4));
   return server.slots.flatMap(({ name, lost, unusedBytes }) => {
     const node = names.find((one) => slotNameOf(one) === name);
@@ -119,16 +119,16 @@ function unusedFindings(
   });
 }
 
-function boundFindings(server: ServerFacts, room: WalRoom | null): readonly Finding[] {
+function boundFindings(server: ServerFacts, space: WalSpace | null): readonly Finding[] {
   const limit = settingOf(server, 'max_slot_wal_keep_size');
-  if (room !== null && limitOf(server) > room.capacityBytes) {
-    const fitting = Math.max(64, Math.min(10_240, Math.floor(room.capacityBytes / 2 / megabyte)));
+  if (space !== null && limitOf(server) > space.capacityBytes) {
+    const fitting = Math.max(64, Math.min(10_240, Math.floor(space.capacityBytes / 2 / megabyte)));
     return [
       about(
         'warning',
         server.name,
         'max_slot_wal_keep_size',
-        `max_slot_wal_keep_size is ${limit}, but the disk of pg_wal has room for ${formatBytes(room.capacityBytes)} of WAL, of which ${formatBytes(room.roomBytes)} are free: a slot of yours, or any slot while the worker is stopped, can fill it`,
+        `max_slot_wal_keep_size is ${limit}, but the disk of pg_wal has room for ${formatBytes(space.capacityBytes)} of WAL, of which ${formatBytes(space.freeBytes)} are free: a slot of yours, or any slot while the worker is stopped, can fill it`,
         `enlarge the disk, or set a limit, which invalidates every slot that is further behind: pgkeeper set max_slot_wal_keep_size=${fitting}MB`,
       ),
     ];
@@ -148,7 +148,7 @@ function boundFindings(server: ServerFacts, room: WalRoom | null): readonly Find
 /** A fresh copy of a node needs one slot while it runs, and `clone --register` needs another. */
 const spareSlots = 2;
 
-function roomFindings(server: ServerFacts, others: readonly string[]): readonly Finding[] {
+function spaceFindings(server: ServerFacts, others: readonly string[]): readonly Finding[] {
   const most = Number(settingOf(server, 'max_replication_slots'));
   const foreign = server.slots.filter(({ name }) => !isManagedSlot(name)).length;
   const wanted = others.length + foreign + spareSlots;

@@ -23,10 +23,10 @@ export const fenceReports: readonly Scenario[] = [
     why: 'it answers and streams, so it looks like a master that is busy',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)', settings: { fastFailover: false } },
     script(stage) {
-      const makeRoom = crashOnFullDisk(stage);
+      const freeUpSpace = crashOnFullDisk(stage);
       stage.untilDecision('n1', 'server-refuses');
       stage.untilAnyMaster(['n2', 'n3'], 20_000);
-      makeRoom();
+      freeUpSpace();
     },
     without: {
       rule: 'the report of its own worker counts when a server accepts no sessions',
@@ -44,12 +44,12 @@ export const fenceReports: readonly Scenario[] = [
       settings: { fastFailover: false },
     },
     script(stage) {
-      const makeRoom = crashOnFullDisk(stage);
+      const freeUpSpace = crashOnFullDisk(stage);
       const isShown = () =>
         [...stage.server('n3').sessions].some(({ owner, fenced }) => owner === 'n1' && fenced);
       stage.until('n3 sees it fenced', isShown);
       stage.cut('n1', 'n3');
-      makeRoom();
+      freeUpSpace();
       stage.untilMaster('n1', 60_000);
       stage.writeThrough('n1');
       stage.run(20_000);

@@ -6,7 +6,7 @@ import { formatBytes } from '../../text/bytes.js';
 import { nearestExisting } from '../disk/free-space.js';
 
 /** Describes the lack of space, with both sizes. Null if there is enough, or if that is unknown. */
-export function lackOfRoom(dataDirectory: string, neededBytes: number | null): string | null {
+export function freeSpaceProblem(dataDirectory: string, neededBytes: number | null): string | null {
   const place = dirname(resolve(dataDirectory));
   if (neededBytes === null || !existsSync(place)) return null;
   const freeBytes = freeAt(place);
@@ -23,12 +23,12 @@ function freeAt(place: string): number {
 const withWal = (bytes: number): number => 1.5 * bytes + 64 * 2 ** 20;
 
 /** Does a copy fit into the data directory while the old data are there? They stand in for an unknown size. */
-export async function hasRoomInside(dataDirectory: string, neededBytes: number | null): Promise<boolean> {
+export async function hasSpaceInside(dataDirectory: string, neededBytes: number | null): Promise<boolean> {
   return freeAt(dataDirectory) >= withWal(neededBytes ?? (await bytesIn(await realpath(dataDirectory))));
 }
 
-/** Like lackOfRoom, for the bytes that each folder needs, when the paths in `removed` are gone. */
-export async function lackOfRoomAfterRemoval(
+/** Like freeSpaceProblem, for the bytes that each folder needs, when the paths in `removed` are gone. */
+export async function freeSpaceProblemAfterRemoval(
   needs: readonly (readonly [string, number])[],
   removed: readonly string[],
 ): Promise<string | null> {
@@ -36,11 +36,11 @@ export async function lackOfRoomAfterRemoval(
   for (const [place] of needs) {
     const isThere = (path: string): boolean => deviceOf(path) === deviceOf(place);
     const needed = needs.reduce((sum, [path, bytes]) => sum + (isThere(path) ? bytes : 0), 0);
-    let room = freeAt(nearestExisting(place));
+    let space = freeAt(nearestExisting(place));
     for (const path of removed.filter(isThere))
-      if (room < needed) room += await bytesIn(await realpath(path));
-    if (room < needed)
-      return `the copy needs ${formatBytes(needed)} at ${place}, and even without the old data only ${formatBytes(room)} would be free`;
+      if (space < needed) space += await bytesIn(await realpath(path));
+    if (space < needed)
+      return `the copy needs ${formatBytes(needed)} at ${place}, and even without the old data only ${formatBytes(space)} would be free`;
   }
   return null;
 }

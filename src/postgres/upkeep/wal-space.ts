@@ -1,8 +1,8 @@
-/** Reads what keeps the WAL of the local server, and gives up the slots that core/replication/wal-room.ts names. */
+/** Reads what keeps the WAL of the local server, and gives up the slots that core/replication/wal-space.ts names. */
 import type pg from 'pg';
 import { type Lsn, parseLsn } from '../../core/formats/lsn.js';
 import type { HoldingSlot } from '../../core/replication/wal-holders.js';
-import type { ExpendableHolder, WalHolder } from '../../core/replication/wal-room.js';
+import type { ExpendableHolder, WalHolder } from '../../core/replication/wal-space.js';
 import { queryWithTimeout } from '../client/connect.js';
 import { lostSlot } from '../voting/observation.js';
 import { dropOnStandby } from './logical-slots.js';

@@ -23,7 +23,7 @@ export interface ExpendableHolder extends WalHolder {
 
 export interface WalDisk {
   /** The free space, and the recycled segments that wait to be written. */
-  readonly roomBytes: number;
+  readonly freeBytes: number;
   /** The start of the oldest segment. */
   readonly oldest: Lsn;
   /** The end of the WAL. */
@@ -33,7 +33,7 @@ export interface WalDisk {
   readonly bytesPerSecond: number;
 }
 
-export interface RoomPlan {
+export interface SpacePlan {
   readonly giveUp: readonly ExpendableHolder[];
   /** A checkpoint would remove a worthwhile amount of WAL, once `giveUp` is gone. */
   readonly canFree: boolean;
@@ -62,8 +62,8 @@ export function ampleBytes(bytesPerSecond: number): number {
 }
 
 /** The most WAL that the disk could hold. */
-export function capacityOf({ roomBytes, position, oldest }: WalDisk): number {
-  return roomBytes + Number(position - oldest);
+export function capacityOf({ freeBytes, position, oldest }: WalDisk): number {
+  return freeBytes + Number(position - oldest);
 }
 
 /** The room that the worker keeps free. On a small disk, the WAL may still use half of its capacity. */
@@ -71,8 +71,8 @@ function reserveOf(disk: WalDisk): number {
   return Math.min(ampleBytes(disk.bytesPerSecond), capacityOf(disk) / 2);
 }
 
-export function isShortOfRoom(disk: WalDisk): boolean {
-  return disk.roomBytes < reserveOf(disk);
+export function isShortOfSpace(disk: WalDisk): boolean {
+  return disk.freeBytes < reserveOf(disk);
 }
 
 /** Less WAL than this is worth neither a slot nor a checkpoint. */
@@ -80,8 +80,8 @@ export function worthwhileBytes(disk: WalDisk): number {
   return Math.max(2 * disk.segmentBytes, Math.min(reserveOf(disk), leastReserveBytes) / 4);
 }
 
-export function planRoom(disk: WalDisk, holders: readonly WalHolder[]): RoomPlan {
-  if (!isShortOfRoom(disk)) return { giveUp: [], canFree: false, obstacle: null };
+export function planWalRelease(disk: WalDisk, holders: readonly WalHolder[]): SpacePlan {
+  if (!isShortOfSpace(disk)) return { giveUp: [], canFree: false, obstacle: null };
   const worthwhile = worthwhileBytes(disk);
   const offsetOf = (lsn: Lsn): number => Math.max(0, Number(lsn - disk.oldest));
   const sorted = [...holders].sort(
@@ -89,7 +89,7 @@ export function planRoom(disk: WalDisk, holders: readonly WalHolder[]): RoomPlan
       offsetOf(a.from) - offsetOf(b.from) || expendables.indexOf(a.kind) - expendables.indexOf(b.kind),
   );
   const floor = offsetOf(sorted.find((one) => !isExpendable(one))?.from ?? disk.position);
-  const wanted = reserveOf(disk) - disk.roomBytes + worthwhile;
+  const wanted = reserveOf(disk) - disk.freeBytes + worthwhile;
   const giveUp = sorted
     .filter(isExpendable)
     .filter(({ from }) => offsetOf(from) < wanted && floor - offsetOf(from) >= worthwhile);

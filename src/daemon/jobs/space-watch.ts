@@ -1,6 +1,6 @@
 /**
  * Keeps the worker's slots from filling the disk of pg_wal. While the room is short, it advances the slots at
- * once, gives up those that core/replication/wal-room.ts names, and runs the checkpoints that remove their WAL.
+ * once, gives up those that core/replication/wal-space.ts names, and runs the checkpoints that remove their WAL.
  */
 import { join } from 'node:path';
 import type pg from 'pg';
@@ -13,17 +13,17 @@ import {
   capacityOf,
   type ExpendableHolder,
   fillRate,
-  isShortOfRoom,
-  planRoom,
+  isShortOfSpace,
+  planWalRelease,
   rateWindowMs,
   type WalDisk,
   worthwhileBytes,
-} from '../../core/replication/wal-room.js';
+} from '../../core/replication/wal-space.js';
 import { queryWithTimeout } from '../../postgres/client/connect.js';
 import { KeptSession } from '../../postgres/client/kept-session.js';
-import { roomSession, showRoom, type WalRoom } from '../../postgres/reports/room-notice.js';
+import { publishFreeSpace, spaceSession, type WalSpace } from '../../postgres/reports/space-notice.js';
 import type { SeenSlots, SlotMemoryStore } from '../../postgres/upkeep/slots.js';
-import { giveUpSlot, pollWal, type WalPoll } from '../../postgres/upkeep/wal-room.js';
+import { giveUpSlot, pollWal, type WalPoll } from '../../postgres/upkeep/wal-space.js';
 import { freeBytes } from '../../process/disk/free-space.js';
 import type { Settings } from '../../settings/settings.js';
 import { formatBytes } from '../../text/bytes.js';
@@ -38,7 +38,7 @@ const checkpointTimeoutMs = 600_000;
 /** A lack of room that the worker cannot cure is reported again after this time. */
 const remindMs = 3_600_000;
 
-export interface RoomWatchOptions {
+export interface SpaceWatchOptions {
   readonly settings: () => Settings;
   readonly warnings: Warnings;
   readonly note: (note: Note) => void;
@@ -51,9 +51,9 @@ export interface RoomWatchOptions {
   readonly masterConninfo: () => string | null;
 }
 
-export class RoomWatch {
-  readonly #options: RoomWatchOptions;
-  readonly #notice = new KeptSession(roomSession);
+export class SpaceWatch {
+  readonly #options: SpaceWatchOptions;
+  readonly #notice = new KeptSession(spaceSession);
   readonly #local = new Checkpoints();
   readonly #onMaster = new Checkpoints();
   #samples: readonly { readonly at: number; readonly free: number }[] = [];
@@ -63,7 +63,7 @@ export class RoomWatch {
   #hasObstacle = false;
   #remindAt = 0;
 
-  constructor(options: RoomWatchOptions) {
+  constructor(options: SpaceWatchOptions) {
     this.#options = options;
   }
 
@@ -115,9 +115,9 @@ export class RoomWatch {
 
   async #tend(client: pg.Client, free: number, bytesPerSecond: number): Promise<void> {
     const wal = await pollWal(client, timeoutMs);
-    const disk: WalDisk = { ...wal, roomBytes: free + wal.recycledBytes, bytesPerSecond };
+    const disk: WalDisk = { ...wal, freeBytes: free + wal.recycledBytes, bytesPerSecond };
     const wasShort = this.#isShort;
-    this.#isShort = isShortOfRoom(disk);
+    this.#isShort = isShortOfSpace(disk);
     const needsPoll = this.#isShort || wasShort;
     const seen = needsPoll ? await this.#options.reconcile(client) : this.#unreported;
     this.#unreported = null;
@@ -128,12 +128,12 @@ export class RoomWatch {
   }
 
   /** Returns what holds the WAL, if none can be freed. */
-  async #relieve(client: pg.Client, disk: WalDisk, seen: SeenSlots): Promise<WalRoom['obstacle']> {
+  async #relieve(client: pg.Client, disk: WalDisk, seen: SeenSlots): Promise<WalSpace['obstacle']> {
     const { memory, logical, mayRun, note, settings } = this.#options;
     // The slots have advanced since the first poll.
     const { slots, holders } = await pollWal(client, timeoutMs);
     const owners = { ...seen, copies: (await memory.read()).copies, logicalCopies: logical.copied };
-    const plan = planRoom(disk, [...holders, ...slotHolders(slots, owners)]);
+    const plan = planWalRelease(disk, [...holders, ...slotHolders(slots, owners)]);
     for (const holder of plan.giveUp)
       if (mayRun()) await this.#giveUp(client, holder, disk, seen).catch((error) => this.#fail(error));
     if (!mayRun()) return null;
@@ -150,7 +150,7 @@ export class RoomWatch {
     const obstacle = plan.obstacle ?? { kind: 'none', name: '' };
     if (performance.now() >= this.#remindAt) {
       this.#remindAt = performance.now() + remindMs;
-      const details = { free: formatBytes(disk.roomBytes), why: obstacleText(obstacle).why };
+      const details = { free: formatBytes(disk.freeBytes), why: obstacleText(obstacle).why };
       note({ code: 'wal-room-short', details });
     }
     return obstacle;
@@ -177,7 +177,7 @@ export class RoomWatch {
       'running-copy': 'the copy that is being made from this server may fail',
     }[kind];
     const held = formatBytes(Math.min(Number(disk.position - from), Number(disk.position - disk.oldest)));
-    note({ code: 'slot-given-up', details: { slot: name, held, free: formatBytes(disk.roomBytes), effect } });
+    note({ code: 'slot-given-up', details: { slot: name, held, free: formatBytes(disk.freeBytes), effect } });
     for (const checkpoints of [this.#local, this.#onMaster]) checkpoints.hurry();
   }
 
@@ -187,16 +187,23 @@ export class RoomWatch {
   }
 
   /** A node with enough room for its max_slot_wal_keep_size needs no session for this. */
-  async #show(wal: WalPoll, disk: WalDisk, { own }: SeenSlots, obstacle: WalRoom['obstacle']): Promise<void> {
+  async #show(
+    wal: WalPoll,
+    disk: WalDisk,
+    { own }: SeenSlots,
+    obstacle: WalSpace['obstacle'],
+  ): Promise<void> {
     const { memory, settings } = this.#options;
     const givenUp = [
       ...((await memory.read()).givenUp ?? []),
       ...own.slots.filter(({ restart, lost, active }) => restart === null && !lost && !active),
     ].map(({ name }) => name);
-    const room = { roomBytes: disk.roomBytes, capacityBytes: capacityOf(disk), obstacle, givenUp };
-    const fits = wal.limitBytes !== null && wal.limitBytes <= room.capacityBytes;
+    const space = { freeBytes: disk.freeBytes, capacityBytes: capacityOf(disk), obstacle, givenUp };
+    const fits = wal.limitBytes !== null && wal.limitBytes <= space.capacityBytes;
     if (fits && obstacle === null && givenUp.length === 0) return this.#notice.end();
-    await this.#notice.run(settings().ownConninfo, timeoutMs, (there) => showRoom(there, room, timeoutMs));
+    await this.#notice.run(settings().ownConninfo, timeoutMs, (there) =>
+      publishFreeSpace(there, space, timeoutMs),
+    );
   }
 
   #fail(error: unknown): void {

@@ -9,14 +9,14 @@ import { condition, type Finding, nodeFinding } from '../finding.js';
 const short = condition('wal-room-short', 'warning', 'disk');
 const givenUp = condition('slot-given-up', 'warning', 'slots');
 
-export function walRoomFindings(cluster: ClusterPoll): readonly Finding[] {
+export function walSpaceFindings(cluster: ClusterPoll): readonly Finding[] {
   const servers = [...cluster.registry.nodes, ...replicasOf(cluster.registry)].map(({ name }) => name);
-  return answeringNodes(cluster).flatMap(({ voter: { name }, poll: { walRoom } }) => {
-    if (walRoom == null) return [];
-    const slots = walRoom.givenUp.flatMap((slot) => givenUpFinding(name, slot, servers) ?? []);
-    if (walRoom.obstacle === null) return slots;
-    const { why, advice } = obstacleText(walRoom.obstacle);
-    const text = `has ${formatBytes(walRoom.roomBytes)} left for WAL, and its worker can free none: ${why}`;
+  return answeringNodes(cluster).flatMap(({ voter: { name }, poll: { walSpace } }) => {
+    if (walSpace == null) return [];
+    const slots = walSpace.givenUp.flatMap((slot) => givenUpFinding(name, slot, servers) ?? []);
+    if (walSpace.obstacle === null) return slots;
+    const { why, advice } = obstacleText(walSpace.obstacle);
+    const text = `has ${formatBytes(walSpace.freeBytes)} left for WAL, and its worker can free none: ${why}`;
     return [nodeFinding(short, name, text, advice), ...slots];
   });
 }
