@@ -6,7 +6,7 @@ import { readdir } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { isServerData, walNames } from '../process/copy/data-layout.js';
 import { type OddFile, oddFiles } from '../process/copy/odd-files.js';
-import { mountsInside, walPlaceOf } from '../process/copy/outside-places.js';
+import { externalWalPath, mountsInside } from '../process/copy/outside-paths.js';
 import { messageOf } from '../text/error-text.js';
 import { about, type Finding, type Level } from './diagnosis/finding.js';
 
@@ -100,7 +100,7 @@ async function obstaclesIn(dataDirectory: string): Promise<readonly (readonly [O
     const obstacle = obstacleOf(file);
     return obstacle === null ? [] : [[obstacle, join(dataDirectory, file.path)] as const];
   });
-  const wal = walPlaceOf(dataDirectory);
+  const wal = externalWalPath(dataDirectory);
   const besideWal = (wal === null ? [] : await readdir(wal))
     .filter((name) => !walNames.test(name) && name !== 'lost+found')
     .map((name) => ['besideWal', name] as const);

@@ -15,7 +15,7 @@ import { dueStepOf, whileUpgrading } from '../upgrade/worker/out-of-cluster.js';
 import { Daemon } from './daemon.js';
 import { outsideCluster, startAgain, whileStopped } from './stopped-node.js';
 import { hostOf } from './worker-host.js';
-import { refuseWrongPlace } from './wrong-place.js';
+import { refuseWrongDirectory } from './wrong-directory.js';
 
 /** Runs until a signal ends it. */
 export async function runWorker(request: LoadRequest, handover = false): Promise<ExitCode> {
@@ -44,7 +44,7 @@ export async function runWorker(request: LoadRequest, handover = false): Promise
     throw refused(`another worker runs for ${settings.dataDirectory} on this host`, [
       `To start this one instead, stop that one first (${howTo('stop-worker', localPlatform(dataDirectory))}).`,
     ]);
-  await refuseWrongPlace(loaded, settings);
+  await refuseWrongDirectory(loaded, settings);
   const host = hostOf(
     () => daemon?.settings ?? settings,
     (note) => daemon?.note(note),

@@ -42,13 +42,13 @@ export const noDataDirectoryMessage = (given: string): string =>
 function directoryIn(given: string): DataDirectory | null {
   const inside = join(given, 'postgresql.conf');
   if (existsSync(join(given, 'PG_VERSION'))) return withFiles(given, configFileOf(given) ?? inside);
-  const named = dataPlaceOf(given);
+  const named = resolveDataPath(given);
   if (!existsSync(join(named, 'PG_VERSION'))) return null;
   return withFiles(named, inside);
 }
 
 /** Resolves a data directory or a configuration folder to the data directory, which need not exist now. */
-export function dataPlaceOf(given: string): string {
+export function resolveDataPath(given: string): string {
   return existsSync(join(given, 'PG_VERSION'))
     ? resolve(given)
     : (dataDirectoryNamedIn(given) ?? resolve(given));

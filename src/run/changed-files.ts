@@ -11,9 +11,9 @@ import {
   readSettings,
   refuseEarlyRules,
   type StartFiles,
-  type TrialPlace,
   tryRules,
   trySettings,
+  type ValidationContext,
 } from './given-files.js';
 import { type NodeFiles, settingWarnings, volumeBytes, writeNodeFiles } from './node-files.js';
 import { asSuperuser } from './superuser.js';
@@ -43,7 +43,7 @@ export function fileDuties(run: Run, { files, refusedOption }: StartFiles): read
   let [applied, volume] = [files, volumeBytes(folder)];
   const apply = async (
     what: string,
-    trial: (place: TrialPlace) => Promise<Partial<NodeFiles>>,
+    trial: (place: ValidationContext) => Promise<Partial<NodeFiles>>,
   ): Promise<void> => {
     const place = { folder, options, owner: ownerFor(folder), binDirectory: programsForData(options) };
     const change = await trial(place);

@@ -64,7 +64,7 @@ export function readNodeFiles(options: RunOptions): NodeFiles {
 }
 
 /** `folder` is a data directory of these programs. A trial changes nothing in it. */
-export interface TrialPlace extends Programs {
+export interface ValidationContext extends Programs {
   readonly folder: string;
   readonly options: RunOptions;
 }
@@ -72,7 +72,7 @@ export interface TrialPlace extends Programs {
 /** A directory that is being copied or upgraded has no control file for a trial start. */
 const canStartTrial = (folder: string): boolean => existsSync(join(folder, 'global', 'pg_control'));
 
-export async function trySettings(settings: GivenSettings, place: TrialPlace): Promise<GivenSettings> {
+export async function trySettings(settings: GivenSettings, place: ValidationContext): Promise<GivenSettings> {
   const { folder, options, owner, binDirectory } = place;
   if (Object.keys(settings.given).length > 0)
     await refuseBadSettings({ ...settings.given, 'pg_keeper.node_name': 'trial' }, owner, binDirectory);
@@ -109,7 +109,7 @@ const hasTls = (given: SettingValues): boolean => isOn(new Map(Object.entries(gi
 export async function tryRules(
   rules: string,
   { given }: GivenSettings,
-  { folder, binDirectory }: TrialPlace,
+  { folder, binDirectory }: ValidationContext,
   source = '--hba-file',
 ): Promise<string> {
   if (rules.trim() === '' || !canStartTrial(folder)) return rules;
@@ -129,7 +129,7 @@ export function refuseEarlyRules(rules: string, { given }: GivenSettings, option
   return rules;
 }
 
-export async function refuseBadFiles(files: NodeFiles, place: TrialPlace): Promise<void> {
+export async function refuseBadFiles(files: NodeFiles, place: ValidationContext): Promise<void> {
   await trySettings(files, place);
   await tryRules(files.rules, files, place);
   await tryRules(methodRule(files.method), files, place, methodVariable);
@@ -142,7 +142,7 @@ export interface StartFiles {
 }
 
 /** Falls back on what was last valid. All nodes may get a mistake at once, and it must not keep them all down. */
-export async function filesForStart(place: TrialPlace, logger: Logger): Promise<StartFiles> {
+export async function filesForStart(place: ValidationContext, logger: Logger): Promise<StartFiles> {
   const { options, folder } = place;
   const last = lastValidFiles(folder);
   if (last === null) {

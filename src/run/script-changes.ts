@@ -6,7 +6,7 @@ import { existsSync, readdirSync, realpathSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { settingLine } from '../process/configuration-change.js';
 import { parseLine, readConfigurationFile } from '../process/configuration-file.js';
-import { tablespacesOf } from '../process/copy/outside-places.js';
+import { tablespacesOf } from '../process/copy/outside-paths.js';
 import { removeEntry, replaceFile } from '../process/files/durable.js';
 import { preloadSetting } from '../process/gate-library.js';
 import { runSettingsName } from '../process/platform.js';

@@ -12,10 +12,10 @@ import { settleDataDirectory } from '../process/copy/kept-files.js';
 import {
   conninfoOfServer,
   type DataDirectory,
-  dataPlaceOf,
   findDataDirectory,
   localConninfo,
   noDataDirectoryMessage,
+  resolveDataPath,
 } from '../process/data-directory.js';
 import { whyUnsafeForRoot } from '../process/files/foreign-links.js';
 import { routeOf } from '../process/files/route.js';
@@ -82,7 +82,7 @@ export async function loadSettings(request: LoadRequest): Promise<LoadedSettings
   const outer = [entriesOfEnvironment(request.env), request.flags];
   const first = mergeEntries([file.entries, ...outer]);
   const path = first.get('data_directory')?.text ?? request.env['PGDATA'];
-  if (request.finishesCopies === true && path) await settle(dataPlaceOf(path));
+  if (request.finishesCopies === true && path) await settle(resolveDataPath(path));
   const known = path ? findDataDirectory(path) : null;
   const placed = first.has('conninfo') ? [] : conninfoInFiles(request.env, known);
   const given = (first.get('conninfo') ?? placed[0])?.text;

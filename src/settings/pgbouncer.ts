@@ -1,5 +1,5 @@
 /** Parses and validates the setting `pgbouncer`, a list of admin consoles. It opens no connection. */
-import { maskConninfo, parseConninfo, placeOf, withKeywords } from '../core/formats/conninfo.js';
+import { formatHostPort, maskConninfo, parseConninfo, withKeywords } from '../core/formats/conninfo.js';
 
 export const consolesSetting = 'pg_keeper.pgbouncer';
 
@@ -21,7 +21,7 @@ export function parseConsoles(text: string): ParsedConsoles {
       return { kind: 'problem', message: entries.length === 1 ? message : `number ${place + 1}: ${message}` };
     conninfos.push(withKeywords(entry, { dbname: consoleName }));
   }
-  const places = conninfos.map(placeOf);
+  const places = conninfos.map(formatHostPort);
   const twice = places.find((place, number) => places.indexOf(place) !== number);
   return twice === undefined
     ? { kind: 'consoles', conninfos }

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import type { ClusterStatus } from '../../src/cluster/diagnosis/cluster-status.js';
 import type { ReasonCode } from '../../src/core/model/reasons.js';
 import { isMarkedFenced } from '../../src/process/clean-stop.js';
-import { Disk, type DiskPlace } from '../../src/process/disk/disk.js';
+import { Disk, type DiskPath } from '../../src/process/disk/disk.js';
 import { countsAsEnded } from '../../src/process/kill.js';
 import { serverProcesses } from '../../src/process/processes.js';
 import { makeServers, type TestCluster, type TestNode } from '../../src/testbed/cluster.js';
@@ -21,9 +21,9 @@ import { preparedServers } from '../support/prepared-servers.js';
 const whyNot = whyNoLoopDisks();
 const diskMb = 500;
 const disks = new Map<string, LoopDisk>();
-const placeNames: Readonly<Record<DiskPlace, string>> = { wal: 'pg_wal', data: 'data directory' };
+const placeNames: Readonly<Record<DiskPath, string>> = { wal: 'pg_wal', data: 'data directory' };
 
-function diskOf({ name }: TestNode, place: DiskPlace): LoopDisk {
+function diskOf({ name }: TestNode, place: DiskPath): LoopDisk {
   const disk = disks.get(`${name} ${place}`);
   assert.ok(disk !== undefined);
   return disk;

@@ -22,7 +22,7 @@ import { localPlatform } from '../../process/platform.js';
 import { workerLogin } from '../../process/worker-login.js';
 import { openGivenFiles } from '../../terminal/given-files.js';
 import { firstConninfo, trialMs } from './ask-password.js';
-import { placesInEnvironment, placesOnHost } from './local-places.js';
+import { dataPathsInEnvironment, dataPathsOnHost } from './local-data-paths.js';
 import { hostsOf } from './session.js';
 
 interface LocalServer {
@@ -96,13 +96,13 @@ async function tryLogin(conninfo: string): Promise<Trial> {
 
 /** The server with a worker's settings at the given port. Without a port, the only such server will do too. */
 async function managedServer(given: string, dataDirectory: string | undefined): Promise<LocalServer | null> {
-  const named = dataDirectory === undefined ? placesInEnvironment() : [dataDirectory];
+  const named = dataDirectory === undefined ? dataPathsInEnvironment() : [dataDirectory];
   const keywords = resolveKeywords(given);
-  for (const places of [named, placesOnHost()]) {
+  for (const places of [named, dataPathsOnHost()]) {
     const servers = new Map<string, LocalServer>();
-    for (const place of places) {
-      const owner = accountOwning(place);
-      const server = owner === null ? null : await actingAs(owner, () => serverIn(place, owner));
+    for (const path of places) {
+      const owner = accountOwning(path);
+      const server = owner === null ? null : await actingAs(owner, () => serverIn(path, owner));
       if (server !== null) servers.set(server.address, server);
     }
     const atHost = [...servers.values()].filter(
@@ -116,8 +116,8 @@ async function managedServer(given: string, dataDirectory: string | undefined): 
   return null;
 }
 
-function serverIn(place: string, owner: Account): LocalServer | null {
-  const directory = findDataDirectory(place);
+function serverIn(path: string, owner: Account): LocalServer | null {
+  const directory = findDataDirectory(path);
   if (directory === null) return null;
   const { entries } = directory.contents;
   if (!entries.some(({ name }) => name.startsWith('pg_keeper.'))) return null;

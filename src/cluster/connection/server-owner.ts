@@ -24,7 +24,7 @@ function uidOf(path: string): number | null {
   }
 }
 
-export interface Place {
+export interface ServerLocation {
   readonly host: string;
   readonly port: number;
 }
@@ -33,7 +33,7 @@ export interface Place {
  * The owner of the data directory, or else of the server's socket. Root is skipped, because PostgreSQL never
  * runs as root.
  */
-export function serverOwner(dataDirectory: string | null, { host, port }: Place): string {
+export function serverOwner(dataDirectory: string | null, { host, port }: ServerLocation): string {
   const socket = host.startsWith('/') ? join(host, `.s.PGSQL.${port}`) : null;
   const uid = [dataDirectory, socket]
     .flatMap((path) => (path === null ? [] : [uidOf(path)]))
@@ -43,7 +43,7 @@ export function serverOwner(dataDirectory: string | null, { host, port }: Place)
 
 /** The hint for a refused login of root as the role "root", or else null. `own` describes this process. */
 export function ownerHint(
-  place: Place & { readonly user: string },
+  place: ServerLocation & { readonly user: string },
   dataDirectory: string | null,
   own: { readonly uid: number | undefined; readonly command: string },
 ): string | null {

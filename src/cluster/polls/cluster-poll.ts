@@ -30,7 +30,7 @@ import {
   missingObjects,
   refuseLockedRegistry,
   refuseOtherDatabase,
-} from './registry-place.js';
+} from './registry-database.js';
 import {
   type Answered,
   pollServer,

@@ -1,6 +1,6 @@
 /** Asks each configured PgBouncer whether it accepts admin commands, and whether it leads to the master. */
 
-import { placeOf, withKeywords } from '../../core/formats/conninfo.js';
+import { formatHostPort, withKeywords } from '../../core/formats/conninfo.js';
 import { queryWithTimeout, withClient } from '../../postgres/client/connect.js';
 import { examineConsole, isStopped, show } from '../../postgres/upkeep/pool-console.js';
 import {
@@ -32,7 +32,7 @@ export async function pollEach(conninfos: readonly string[], server: string): Pr
   const password = conninfos.some(isOwnPool) ? await fetchPoolPassword(server).catch(() => undefined) : null;
   return Promise.all(
     conninfos.map(async (conninfo) => {
-      const place = `PgBouncer ${placeOf(conninfo)}`;
+      const place = `PgBouncer ${formatHostPort(conninfo)}`;
       if (isOwnPool(conninfo) && password === null)
         return {
           ok: true,
@@ -76,5 +76,5 @@ export async function pathProblem(
       return isStandby || (name ?? master) !== master ? `it leads to ${name ?? 'a standby'}` : null;
     },
   ).catch(maskedMessageOf);
-  return why && `clients of the pool ${placeOf(login)} do not reach the master: ${why}`;
+  return why && `clients of the pool ${formatHostPort(login)} do not reach the master: ${why}`;
 }

@@ -23,7 +23,7 @@ import { CommandFailure } from '../../terminal/exit-codes.js';
 import { say } from '../../terminal/output.js';
 import { messageOf } from '../../text/error-text.js';
 import { howTo } from '../../text/platform-advice.js';
-import { placesInEnvironment, placesOnHost } from '../connection/local-places.js';
+import { dataPathsInEnvironment, dataPathsOnHost } from '../connection/local-data-paths.js';
 import { ConnectionFailure, describeTarget, hostsOf, withReusedSession } from '../connection/session.js';
 import { isAddressHere } from '../connection/this-host.js';
 import { type ClusterPoll, pollCluster, pollWithReplicas } from './cluster-poll.js';
@@ -189,8 +189,8 @@ function endOf(path: string): string {
 /** Finds the data directory of the local server that `conninfo` points to, or returns null. */
 export function localDirectory(conninfo: string): DataDirectory | null {
   const { port } = targetOf(conninfo);
-  for (const place of [...placesInEnvironment(), ...placesOnHost()]) {
-    const directory = findDataDirectory(place);
+  for (const path of [...dataPathsInEnvironment(), ...dataPathsOnHost()]) {
+    const directory = findDataDirectory(path);
     if (directory !== null && targetOf(localConninfo(directory)).port === port) return directory;
   }
   return null;

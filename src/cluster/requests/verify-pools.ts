@@ -1,6 +1,6 @@
 /** Tests the clients' path after a change of master. */
 
-import { placeOf } from '../../core/formats/conninfo.js';
+import { formatHostPort } from '../../core/formats/conninfo.js';
 import { targetOf } from '../../postgres/client/connect.js';
 import { isOwnPool } from '../../postgres/upkeep/pool-login.js';
 import { say } from '../../terminal/output.js';
@@ -20,7 +20,7 @@ export async function verifyPools(
       const problem = await pathProblem(login, targetOf(master).database, target);
       say(
         problem === null
-          ? `the pool ${placeOf(login)} reaches ${target}`
+          ? `the pool ${formatHostPort(login)} reaches ${target}`
           : `warning: ${problem}; ${poolPathFix}`,
       );
       return problem ?? [];

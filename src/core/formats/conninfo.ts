@@ -220,7 +220,7 @@ export function keywordOf(conninfo: string, keyword: string): string | undefined
 }
 
 /** HOST:PORT as the conninfo has them, for messages. */
-export function placeOf(conninfo: string): string {
+export function formatHostPort(conninfo: string): string {
   const parsed = parseConninfo(conninfo);
   if (parsed.kind === 'problem') return '?';
   const { keywords } = parsed;

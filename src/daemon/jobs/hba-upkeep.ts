@@ -15,7 +15,7 @@ import { textOfBytes } from '../../process/raw-text.js';
 import { parseReport } from '../../settings/cluster/report.js';
 import { textIfThere } from '../../settings/cluster/set-file.js';
 import { postgresOf } from '../../settings/cluster/trial.js';
-import { overridingPlace, readHbaFile, replaceHbaFile } from '../../settings/hba/hba-file.js';
+import { overridingLocation, readHbaFile, replaceHbaFile } from '../../settings/hba/hba-file.js';
 import { type HbaReport, hbaReportFileName } from '../../settings/hba/report.js';
 import { blockTextOf, withSharedBlock } from '../../settings/hba/shared-block.js';
 import { type HbaNode, refusedVerdict, tryRules } from '../../settings/hba/trial.js';
@@ -133,7 +133,7 @@ export class HbaUpkeep {
       block === null ? text === '' : block.setAt === setAt && block.text === blockTextOf(text);
     const report = parseReport<HbaReport>(await textIfThere(this.#reportFile()), node.name);
     if (isWritten && report?.applied === setAt)
-      return { applied: setAt, overriddenBy: overridingPlace(file), problems: [] };
+      return { applied: setAt, overriddenBy: overridingLocation(file), problems: [] };
     // A node that was away has not checked these rules yet.
     const { problems, lockouts } = await tryRules(text, node);
     if (problems.length + lockouts.length > 0) return unapplied([...problems, ...lockouts]);

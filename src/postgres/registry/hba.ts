@@ -52,7 +52,7 @@ export interface HbaRule {
   readonly options: readonly string[] | null;
 }
 
-export interface HbaPlace {
+export interface HbaLocation {
   /** Null for pg_hba.conf itself, or else the path of a file that it includes. */
   readonly included: string | null;
   readonly line: number;
@@ -60,9 +60,9 @@ export interface HbaPlace {
 
 export interface HbaFileRules {
   /** The rules that can match, in their order. */
-  readonly rules: readonly (HbaRule & HbaPlace)[];
+  readonly rules: readonly (HbaRule & HbaLocation)[];
   /** The lines because of which the server would not load the file. */
-  readonly errors: readonly (HbaPlace & { readonly error: string })[];
+  readonly errors: readonly (HbaLocation & { readonly error: string })[];
 }
 
 /** Reads the file as it is on the disk now. The server may not have loaded it yet. */
@@ -70,7 +70,7 @@ export async function readFileRules(client: pg.Client): Promise<HbaFileRules> {
   // The column file_name exists since PostgreSQL 16.
   const sql = `select type, database, user_name, address, netmask, auth_method, options, error, line_number as line,
     nullif(to_jsonb(r) ->> 'file_name', current_setting('hba_file')) as included from pg_hba_file_rules r`;
-  const rows = await ask<HbaRule & HbaPlace & { error: string | null }>(client, sql);
+  const rows = await ask<HbaRule & HbaLocation & { error: string | null }>(client, sql);
   return {
     rules: rows.filter(({ type, error }) => type !== null && error === null),
     errors: rows

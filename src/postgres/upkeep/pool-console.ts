@@ -1,7 +1,7 @@
 /** Reads from PgBouncer's admin console, which accepts only its own commands. */
 
 import type pg from 'pg';
-import { placeOf } from '../../core/formats/conninfo.js';
+import { formatHostPort } from '../../core/formats/conninfo.js';
 import { maskedMessageOf } from '../../text/error-text.js';
 import { oneLine } from '../../text/one-line.js';
 import { discardClient, openClient, queryWithTimeout, withClient } from '../client/connect.js';
@@ -34,7 +34,7 @@ export async function examineConsole(conninfo: string, applicationName: string):
     if (!(await mayCommand(client))) return 'the user is not among its admin_users';
     return (await isPaused(client)) ? pausedAlready : null;
   }).catch(consoleText);
-  return problem === null ? null : `PgBouncer ${placeOf(conninfo)}: ${problem}`;
+  return problem === null ? null : `PgBouncer ${formatHostPort(conninfo)}: ${problem}`;
 }
 
 /** The host and port of each database that this PgBouncer knows. None if it does not answer. */

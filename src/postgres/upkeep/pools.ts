@@ -5,7 +5,7 @@
  */
 
 import { setTimeout as delay } from 'node:timers/promises';
-import { placeOf } from '../../core/formats/conninfo.js';
+import { formatHostPort } from '../../core/formats/conninfo.js';
 import type { Emit, Pools } from '../../ports.js';
 import { maskedMessageOf } from '../../text/error-text.js';
 import { queryWithTimeout } from '../client/connect.js';
@@ -159,7 +159,7 @@ export class PgBouncerPools implements Pools {
         : classifyFailure(error).kind === 'timeout'
           ? `PAUSE was not done after ${timeoutMs} ms: a client has a transaction open, or pool_mode is session; ${text}`
           : text;
-      return { problem: `PgBouncer ${placeOf(conninfo)}: ${why}`, mayBePaused: !foreign };
+      return { problem: `PgBouncer ${formatHostPort(conninfo)}: ${why}`, mayBePaused: !foreign };
     }
   }
 
@@ -223,7 +223,7 @@ export class PgBouncerPools implements Pools {
         if (/not paused/i.test(text)) return false;
         // A PgBouncer that does not run holds no clients back, and a stopping node waits for this answer.
         const isDown = classifyFailure(error).kind === 'refused';
-        if (isDown || performance.now() >= until) return `PgBouncer ${placeOf(conninfo)}: ${text}`;
+        if (isDown || performance.now() >= until) return `PgBouncer ${formatHostPort(conninfo)}: ${text}`;
       }
       await delay(retryMs);
       await this.#readPassword();

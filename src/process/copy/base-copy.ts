@@ -23,9 +23,9 @@ import {
   restoreConfiguration,
   saveConfiguration,
 } from './kept-files.js';
-import { isLink, removeOwnParts, walPlaceOf } from './outside-places.js';
+import { externalWalPath, isLink, removeOwnParts } from './outside-paths.js';
 import { moveOwnFilesBack, removeLogs, shareLogs } from './own-files.js';
-import { type LogPlaces, logPlaces, logsIn } from './own-logs.js';
+import { type LogPaths, logPaths, logsIn } from './own-logs.js';
 import { contentsOf, planReplacement, type Replacement, type ReplacementPlan } from './replacement.js';
 import {
   clearUnfinished,
@@ -97,7 +97,7 @@ export async function copyFrom(request: CopyRequest): Promise<CopyOutcome> {
   await moveOwnFilesBack(dataDirectory);
   const { relock } = await unlockFiles(dataDirectory);
   try {
-    const own = { kept: saveConfiguration(dataDirectory), logs: await logPlaces(dataDirectory) };
+    const own = { kept: saveConfiguration(dataDirectory), logs: await logPaths(dataDirectory) };
     return await copy(own);
   } finally {
     await relock();
@@ -107,7 +107,7 @@ export async function copyFrom(request: CopyRequest): Promise<CopyOutcome> {
 /** What the copy takes over from the data directory that it replaces. */
 interface OwnFiles {
   readonly kept: KeptFiles;
-  readonly logs: LogPlaces | null;
+  readonly logs: LogPaths | null;
 }
 
 async function copyBeside(request: CopyRequest, own: OwnFiles): Promise<CopyOutcome> {
@@ -160,7 +160,7 @@ async function clearOld({ dataDirectory, keepOld }: CopyRequest): Promise<void> 
 async function copyInside(request: CopyRequest, own: OwnFiles, emptiesFirst: boolean): Promise<CopyOutcome> {
   const { dataDirectory, source } = request;
   const inside = join(dataDirectory, insideCopy);
-  const walDirectory = walPlaceOf(dataDirectory);
+  const walDirectory = externalWalPath(dataDirectory);
   // An existing pg_wal symlink is kept.
   const links = walDirectory === null ? [] : ['pg_wal'];
   const { host, port } = targetOf(source);
@@ -200,7 +200,7 @@ async function copyInside(request: CopyRequest, own: OwnFiles, emptiesFirst: boo
 
 /** From here on the copy can only start as a standby. */
 async function finish(request: CopyRequest, folder: string, { kept, logs }: OwnFiles): Promise<void> {
-  await removeLogs(folder, await logPlaces(folder));
+  await removeLogs(folder, await logPaths(folder));
   if (logs !== null) await shareLogs(request.dataDirectory, folder, logs);
   restoreConfiguration(folder, kept);
   if (kept.size > 0) removeOtherKeys(folder, kept);

@@ -30,8 +30,8 @@ export async function fillByCommand(
   folder: string,
 ): Promise<void> {
   const source = await readBackupSource(options.source);
-  const places = outsidePlaces(options, source);
-  const occupied = places.filter((place) => entriesOf(place).length > 0);
+  const places = outsidePaths(options, source);
+  const occupied = places.filter((path) => entriesOf(path).length > 0);
   try {
     await run(options, command, folder);
     // Read the position now, because the copy must have all that the source had when the command ended.
@@ -51,8 +51,8 @@ export async function fillByCommand(
     await endCloneCommand(folder);
     await removeEntryAsync(folder);
     makeFolder(folder);
-    for (const place of places.filter((one) => !occupied.includes(one)))
-      for (const entry of entriesOf(place)) await removeEntryAsync(join(place, entry));
+    for (const path of places.filter((one) => !occupied.includes(one)))
+      for (const entry of entriesOf(path)) await removeEntryAsync(join(path, entry));
     throw new Error(maskConninfo(messageOf(error)), { cause: error });
   }
 }
@@ -77,7 +77,7 @@ export async function endCloneCommand(folder: string): Promise<void> {
 }
 
 /** The folders outside the copy to which the command may write. */
-function outsidePlaces(
+function outsidePaths(
   { tablespaces = [], walDirectory }: FillOptions,
   source: BackupSource,
 ): readonly string[] {
@@ -85,8 +85,8 @@ function outsidePlaces(
   return [...source.tablespaces, ...mapped, ...(walDirectory === undefined ? [] : [walDirectory])];
 }
 
-function entriesOf(place: string): readonly string[] {
-  return existsSync(place) ? readdirSync(place).filter((name) => name !== 'lost+found') : [];
+function entriesOf(path: string): readonly string[] {
+  return existsSync(path) ? readdirSync(path).filter((name) => name !== 'lost+found') : [];
 }
 
 /** The command has no time limit, like pg_basebackup. */

@@ -7,7 +7,7 @@ import { classifyFailure } from '../../postgres/client/failure.js';
 import { refuseTablespaces } from './backup-functions.js';
 import { hasBaseBackup } from './fill-copy.js';
 import type { FillOptions } from './fill-options.js';
-import type { Tablespaces } from './outside-places.js';
+import type { Tablespaces } from './outside-paths.js';
 
 export interface CopySource {
   readonly major: number;
@@ -46,7 +46,7 @@ export async function askSource({ source, binDirectory }: FillOptions): Promise<
     const spaces = await client.query<{ oid: string; place: string }>(
       'select oid::text, pg_tablespace_location(oid) as place from pg_tablespace',
     );
-    const tablespaces = new Map(spaces.rows.map(({ oid, place }) => [oid, place]));
+    const tablespaces = new Map(spaces.rows.map(({ oid, place: path }) => [oid, path]));
     const sizes = await client
       .query<{ oid: string; bytes: number }>(
         `select oid::text, pg_tablespace_size(oid)::float8 as bytes from pg_tablespace where pg_tablespace_location(oid) like '/%'`,

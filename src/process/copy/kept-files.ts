@@ -23,7 +23,7 @@ import { hostEntriesHere } from '../hosts-file.js';
 import { endAllProcesses } from '../kill.js';
 import { configuredSettings } from '../start-configuration.js';
 import { isServerData } from './data-layout.js';
-import { isLink } from './outside-places.js';
+import { isLink } from './outside-paths.js';
 import {
   besideOf,
   endOrphanedRewind,

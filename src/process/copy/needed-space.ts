@@ -7,15 +7,15 @@ import { nearestExisting } from '../disk/free-space.js';
 
 /** Describes the lack of space, with both sizes. Null if there is enough, or if that is unknown. */
 export function freeSpaceProblem(dataDirectory: string, neededBytes: number | null): string | null {
-  const place = dirname(resolve(dataDirectory));
-  if (neededBytes === null || !existsSync(place)) return null;
-  const freeBytes = freeAt(place);
+  const path = dirname(resolve(dataDirectory));
+  if (neededBytes === null || !existsSync(path)) return null;
+  const freeBytes = freeAt(path);
   if (freeBytes >= neededBytes) return null;
-  return `the source has ${formatBytes(neededBytes)}, and only ${formatBytes(freeBytes)} are free at ${place}`;
+  return `the source has ${formatBytes(neededBytes)}, and only ${formatBytes(freeBytes)} are free at ${path}`;
 }
 
-function freeAt(place: string): number {
-  const { bavail, bsize } = statfsSync(place);
+function freeAt(path: string): number {
+  const { bavail, bsize } = statfsSync(path);
   return bavail * bsize;
 }
 

@@ -6,7 +6,7 @@ import { configuredSettings } from '../start-configuration.js';
 import { postgresFolders } from './data-layout.js';
 
 /** Paths are relative to the data directory. */
-export interface LogPlaces {
+export interface LogPaths {
   /** Folders that hold nothing but logs. */
   readonly folders: readonly string[];
   /** Logs in a folder that holds other files too. */
@@ -17,7 +17,7 @@ export interface LogPlaces {
 const usualNames = /^(.*\.log|logfile|serverlog|nohup\.out)([.-].*)?$/;
 
 /** Call this while the server's own configuration is in place. */
-export async function logPlaces(dataDirectory: string): Promise<LogPlaces> {
+export async function logPaths(dataDirectory: string): Promise<LogPaths> {
   const setting = configuredSettings(dataDirectory);
   const folders = ['log', 'pg_log'];
   const files = [{ folder: '', names: usualNames }];
@@ -41,7 +41,7 @@ function collectedNames(logFilename = 'postgresql-%Y-%m-%d_%H%M%S.log'): RegExp 
 }
 
 /** The logs that are there now. None lies within another, and none behind a link. */
-export function logsIn(dataDirectory: string, { folders, files }: LogPlaces): readonly string[] {
+export function logsIn(dataDirectory: string, { folders, files }: LogPaths): readonly string[] {
   const isHere = (path: string) =>
     existsSync(join(dataDirectory, path)) && inside(dataDirectory, path) === path;
   const named = files

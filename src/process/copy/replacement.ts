@@ -13,16 +13,16 @@ import type { FillOptions } from './fill-options.js';
 import { freeSpaceProblem, freeSpaceProblemAfterRemoval, hasSpaceInside } from './needed-space.js';
 import { oddFiles } from './odd-files.js';
 import {
+  externalWalPath,
   isLink,
   isMountPoint,
   mappingsFor,
   ownParts,
   refuseMountsInside,
   refuseShared,
-  tablespacePlaces,
+  tablespacePaths,
   tablespacesOf,
-  walPlaceOf,
-} from './outside-places.js';
+} from './outside-paths.js';
 import { refuseUnreadableSource } from './source-files.js';
 import { mayLieBeside, readUnfinished } from './unfinished-data.js';
 
@@ -69,7 +69,7 @@ export async function planReplacement(request: Replacement): Promise<Replacement
   await tryStreaming(request);
   if (isWorthless || contentsOf(dataDirectory).length === 0) return { where: 'emptied', tablespaces };
   await refuseLockedFolders(dataDirectory);
-  const places = tablespacePlaces(source.tablespaces, tablespaces);
+  const places = tablespacePaths(source.tablespaces, tablespaces);
   const isAllInside = places.size === 0 && !hasOutsideParts(dataDirectory);
   if (isAllInside && (await hasSpaceInside(dataDirectory, source.bytes)))
     return { where: 'inside', tablespaces };
@@ -77,7 +77,7 @@ export async function planReplacement(request: Replacement): Promise<Replacement
     throw new Error(
       'the old data would have to be removed before the copy begins, and no other node has the data of the master; to copy anyway, stop this worker and run pgkeeper rejoin --copy',
     );
-  await refuseUnfitPlaces(dataDirectory, source, places);
+  await refuseUnfitPaths(dataDirectory, source, places);
   // Without a fallback, clone_command does not use pg_basebackup.
   if (!request.command?.text.trim() || request.command.onFailure !== undefined) {
     await refuseUnfitProgram(request, source);
@@ -108,14 +108,14 @@ export function canReplace(dataDirectory: string): boolean {
 }
 
 function hasOutsideParts(dataDirectory: string): boolean {
-  return walPlaceOf(dataDirectory) !== null || tablespacesOf(dataDirectory).length > 0;
+  return externalWalPath(dataDirectory) !== null || tablespacesOf(dataDirectory).length > 0;
 }
 
 /** The removal would stop halfway at a folder of another user. */
 async function refuseLockedFolders(dataDirectory: string): Promise<void> {
   if (process.getuid?.() === 0) return;
   for (const { path, kind, stats, isForeign } of await oddFiles(dataDirectory)) {
-    const isOfWalDisk = path === 'pg_wal/lost+found' && walPlaceOf(dataDirectory) !== null;
+    const isOfWalDisk = path === 'pg_wal/lost+found' && externalWalPath(dataDirectory) !== null;
     const isSpared = path === 'lost+found' || isOfWalDisk || /^pg_tblspc\/\d+(\/(?!PG_)|$)/.test(path);
     if (isSpared || !isForeign || !stats.isDirectory() || kind === 'link') continue;
     const folder = join(dataDirectory, path);
@@ -131,20 +131,20 @@ async function refuseLockedFolders(dataDirectory: string): Promise<void> {
 }
 
 /** `places`: the local folder of each tablespace of the source, by oid. */
-async function refuseUnfitPlaces(
+async function refuseUnfitPaths(
   dataDirectory: string,
   source: CopySource,
   places: ReadonlyMap<string, string>,
 ): Promise<void> {
-  for (const place of [...places.values(), walPlaceOf(dataDirectory) ?? dataDirectory]) {
+  for (const path of [...places.values(), externalWalPath(dataDirectory) ?? dataDirectory]) {
     const options = { timeoutMs: programTimeoutMs, asOwnerOf: dataDirectory };
-    const test = ['-c', 'test -d "$0" && test -w "$0"', nearestExisting(place)];
+    const test = ['-c', 'test -d "$0" && test -w "$0"', nearestExisting(path)];
     if (!(await runProgram('sh', test, options)).ok)
       throw new Error(
-        `the copy needs the folder ${place}, and the server's user may not write there; create it for that user`,
+        `the copy needs the folder ${path}, and the server's user may not write there; create it for that user`,
       );
   }
-  const needs = [...places].map(([oid, place]) => [place, source.tablespaceBytes.get(oid) ?? 0] as const);
+  const needs = [...places].map(([oid, path]) => [path, source.tablespaceBytes.get(oid) ?? 0] as const);
   const removed = [dataDirectory, ...ownParts(dataDirectory)];
   const lack = await freeSpaceProblemAfterRemoval([[dataDirectory, source.bytes ?? 0], ...needs], removed);
   if (lack !== null) throw new Error(lack);

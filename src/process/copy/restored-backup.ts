@@ -12,7 +12,7 @@ import { removeEntry, replaceFile } from '../files/durable.js';
 import { removeEntryAsync } from '../files/durable-async.js';
 import { textOf } from '../text-of.js';
 import { makeFolder } from './kept-files.js';
-import { tablespacesOf, walPlaceOf } from './outside-places.js';
+import { externalWalPath, tablespacesOf } from './outside-paths.js';
 import type { SourceHistory } from './timelines.js';
 
 export interface Expected {
@@ -47,9 +47,9 @@ export function refuseUnfitBackup(folder: string, { major, history, occupied }: 
     throw new Error(`clone_command restored a backup of an abandoned timeline: ${why}; take a new backup`);
   }
   const mapped = textOf(join(folder, 'tablespace_map')).match(/(?<=^\d+ ).*/gm) ?? [];
-  const taken = occupied.map((place) => realpathSync(place));
+  const taken = occupied.map((path) => realpathSync(path));
   const shared = [...tablespacesOf(folder), ...mapped].find(
-    (place) => existsSync(place) && taken.includes(realpathSync(place)),
+    (path) => existsSync(path) && taken.includes(realpathSync(path)),
   );
   if (shared !== undefined)
     throw new Error(
@@ -86,7 +86,7 @@ export async function prepareBackup(
 
 /** A link in the backup may lead to the WAL of a running server, so only this node's own place is accepted. */
 async function placeWal(folder: string, walDirectory: string | undefined): Promise<void> {
-  const [wal, linked] = [join(folder, 'pg_wal'), walPlaceOf(folder)];
+  const [wal, linked] = [join(folder, 'pg_wal'), externalWalPath(folder)];
   if (linked !== null && linked !== walDirectory)
     throw new Error(
       `clone_command left pg_wal as a link to ${linked}; it must restore pg_wal as a directory`,

@@ -32,7 +32,7 @@ import {
   saveConfiguration,
 } from './kept-files.js';
 import { moveOwnFilesAside, moveOwnFilesBack, removeLogs } from './own-files.js';
-import { logPlaces } from './own-logs.js';
+import { logPaths } from './own-logs.js';
 import { hastenCheckpoint, unfitness } from './source-fitness.js';
 import { whileAnswering } from './source-watch.js';
 import { clearUnfinished, endOrphanedRewind, markUnfinished, readUnfinished } from './unfinished-data.js';
@@ -91,7 +91,7 @@ async function rewindUnlocked(request: RewindRequest): Promise<Ran> {
   const { source, dataDirectory } = request;
   await moveOwnFilesBack(dataDirectory);
   const archive = restoreCommand(dataDirectory);
-  const logs = await logPlaces(dataDirectory);
+  const logs = await logPaths(dataDirectory);
   const kept = saveConfiguration(dataDirectory);
   keepAside(dataDirectory, kept);
   const lostLogs = await moveOwnFilesAside(dataDirectory, logs, kept);

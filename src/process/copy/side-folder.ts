@@ -18,9 +18,9 @@ function placesOf(dataDirectory: string, purpose: SidePurpose): readonly string[
 
 /** Null if there is none. A folder of another user does not count: anybody may write to /var/tmp. */
 export async function findSideFolder(dataDirectory: string, purpose: SidePurpose): Promise<string | null> {
-  for (const place of placesOf(dataDirectory, purpose)) {
-    const found = await lstat(place).catch(() => null);
-    if (found?.isDirectory() === true && found.uid === (await stat(dataDirectory)).uid) return place;
+  for (const path of placesOf(dataDirectory, purpose)) {
+    const found = await lstat(path).catch(() => null);
+    if (found?.isDirectory() === true && found.uid === (await stat(dataDirectory)).uid) return path;
   }
   return null;
 }
@@ -30,13 +30,13 @@ export async function makeSideFolder(dataDirectory: string, purpose: SidePurpose
   const found = await findSideFolder(dataDirectory, purpose);
   if (found !== null) return found;
   let failure: unknown;
-  for (const place of placesOf(dataDirectory, purpose)) {
+  for (const path of placesOf(dataDirectory, purpose)) {
     try {
-      await mkdir(place, { mode: 0o700 });
-      await giveToOwner(dataDirectory, place);
-      await flushAsync(place);
-      await flushAsync(dirname(place));
-      return place;
+      await mkdir(path, { mode: 0o700 });
+      await giveToOwner(dataDirectory, path);
+      await flushAsync(path);
+      await flushAsync(dirname(path));
+      return path;
     } catch (error) {
       failure ??= error;
     }

@@ -9,7 +9,7 @@
 import { existsSync, readdirSync, readFileSync, realpathSync, statSync, truncateSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { flush, moveEntry, removeEntry, replaceFile } from '../files/durable.js';
-import { isLink } from './outside-places.js';
+import { isLink } from './outside-paths.js';
 
 export interface Unfinished {
   readonly what: 'rewind' | 'copy';
@@ -64,13 +64,13 @@ export function setAsideData(dataDirectory: string, ending = 'old-'): readonly s
   }
 }
 
-export function unfinishedPlaces(dataDirectory: string): readonly [string, string] {
+export function unfinishedPaths(dataDirectory: string): readonly [string, string] {
   return [besideOf(dataDirectory, 'pgkeeper-unfinished'), join(dataDirectory, 'pgkeeper.unfinished')];
 }
 
 /** The marker is durable when this returns. */
 export function markUnfinished(dataDirectory: string, mark: Unfinished): void {
-  const [beside, inside] = unfinishedPlaces(dataDirectory);
+  const [beside, inside] = unfinishedPaths(dataDirectory);
   const text = `${JSON.stringify(mark)}\n`;
   try {
     // In a folder owned by root, the server's user can empty a marker that it owns, though not remove it.
@@ -82,22 +82,22 @@ export function markUnfinished(dataDirectory: string, mark: Unfinished): void {
 }
 
 export function clearUnfinished(dataDirectory: string): void {
-  for (const place of unfinishedPlaces(dataDirectory)) {
+  for (const path of unfinishedPaths(dataDirectory)) {
     try {
-      removeEntry(place);
+      removeEntry(path);
     } catch {
-      truncateSync(place);
-      flush(place);
+      truncateSync(path);
+      flush(path);
     }
   }
 }
 
 /** Null if the data are complete. An unreadable marker still counts as a marker. */
 export function readUnfinished(dataDirectory: string): Unfinished | null {
-  const place = unfinishedPlaces(dataDirectory).find((path) => existsSync(path) && statSync(path).size > 0);
-  if (place === undefined) return null;
+  const path = unfinishedPaths(dataDirectory).find((path) => existsSync(path) && statSync(path).size > 0);
+  if (path === undefined) return null;
   try {
-    return JSON.parse(readFileSync(place, 'utf8')) as Unfinished;
+    return JSON.parse(readFileSync(path, 'utf8')) as Unfinished;
   } catch {
     return { what: 'copy', source: 'unknown', since: 'unknown' };
   }

@@ -8,7 +8,7 @@ import type { DiskTrouble } from '../../postgres/reports/disk-notices.js';
 import { formatBytes } from '../../text/bytes.js';
 import { untilTickMs } from '../tick.js';
 import { completedWrites } from './device-counters.js';
-import type { Disk, DiskPlace } from './disk.js';
+import type { Disk, DiskPath } from './disk.js';
 import { defaultSegmentBytes, freeBytes, segmentBytes } from './free-space.js';
 
 /** A stall is reported as T long at most T/3 + T + T/12 after it began. */
@@ -28,7 +28,7 @@ export interface DiskProbeOptions {
   readonly onTroubles: (troubles: readonly DiskTrouble[]) => void;
 }
 
-interface PlaceState {
+interface PathState {
   isWriting: boolean;
   /** A device with iostats = 0 has counters that never move, and would always look idle. */
   countersMove: boolean;
@@ -38,7 +38,7 @@ interface PlaceState {
   isFailureLogged: boolean;
 }
 
-const newState = (): PlaceState => ({
+const newState = (): PathState => ({
   isWriting: false,
   countersMove: false,
   isStalled: false,
@@ -49,7 +49,7 @@ const newState = (): PlaceState => ({
 
 export class DiskProbe {
   readonly #options: DiskProbeOptions;
-  readonly #places: Readonly<Record<DiskPlace, PlaceState>> = { data: newState(), wal: newState() };
+  readonly #places: Readonly<Record<DiskPath, PathState>> = { data: newState(), wal: newState() };
   #segmentBytes: number | null = null;
   #timer: NodeJS.Timeout | null = null;
   #isChecking = false;
@@ -94,7 +94,7 @@ export class DiskProbe {
     }
   }
 
-  async #watchWrite(place: DiskPlace, device: bigint): Promise<void> {
+  async #watchWrite(place: DiskPath, device: bigint): Promise<void> {
     const { disk, emit, failoverMs, warn } = this.#options;
     const state = this.#places[place];
     if (state.isWriting || this.#stopped) return;
@@ -131,13 +131,13 @@ export class DiskProbe {
     if (failure === null) state.isFailureLogged = false;
   }
 
-  #setStalled(state: PlaceState, isStalled: boolean): void {
+  #setStalled(state: PathState, isStalled: boolean): void {
     if (state.isStalled === isStalled) return;
     state.isStalled = isStalled;
     this.#publish();
   }
 
-  #judgeSpace(place: DiskPlace, holdsWal: boolean, free: number | null): void {
+  #judgeSpace(place: DiskPath, holdsWal: boolean, free: number | null): void {
     const state = this.#places[place];
     const needed = (holdsWal ? this.#segmentBytes : null) ?? defaultSegmentBytes;
     state.isFull = free !== null && free < needed;

@@ -11,13 +11,13 @@ import { messageOf } from '../../text/error-text.js';
 import { describeFailure, runProgram } from '../run-command.js';
 import { WriteShell } from './write-shell.js';
 
-export type DiskPlace = 'data' | 'wal';
+export type DiskPath = 'data' | 'wal';
 
 /**
  * The files stay and are overwritten in place: that works on a full disk, and no backup sees a file vanish.
  * The one for the WAL is hidden in archive_status, so that nothing that lists WAL segments finds it.
  */
-const testFiles: Readonly<Record<DiskPlace, string>> = {
+const testFiles: Readonly<Record<DiskPath, string>> = {
   data: 'pgkeeper.probe',
   wal: 'pg_wal/archive_status/.pgkeeper.probe',
 };
@@ -31,8 +31,8 @@ export interface TestWrite {
 
 export class Disk {
   readonly dataDirectory: string;
-  readonly #running = new Map<DiskPlace, TestWrite>();
-  readonly #shells: Readonly<Record<DiskPlace, WriteShell>> | null;
+  readonly #running = new Map<DiskPath, TestWrite>();
+  readonly #shells: Readonly<Record<DiskPath, WriteShell>> | null;
   #flush: 'fdatasync' | 'fsync' = 'fdatasync';
 
   /** `isWatched`: test writes are frequent, so a shell stays running for each place. */
@@ -43,12 +43,12 @@ export class Disk {
       : null;
   }
 
-  pathOf(place: DiskPlace): string {
+  pathOf(place: DiskPath): string {
     return place === 'data' ? this.dataDirectory : join(this.dataDirectory, 'pg_wal');
   }
 
   /** Starts a test write, or returns the running one, so that processes do not pile up on a hung disk. */
-  write(place: DiskPlace): TestWrite {
+  write(place: DiskPath): TestWrite {
     const running = this.#running.get(place);
     if (running !== undefined) return running;
     const startedAt = performance.now();
@@ -60,13 +60,13 @@ export class Disk {
   }
 
   /** How long the running test write has been waiting; 0 if there is none. */
-  waitingMs(place: DiskPlace): number {
+  waitingMs(place: DiskPath): number {
     const running = this.#running.get(place);
     return running === undefined ? 0 : performance.now() - running.startedAt;
   }
 
   /** Whether a test write ends within `timeoutMs` of its start. A write that fails has ended, too. */
-  responds(place: DiskPlace, timeoutMs: number): Promise<boolean> {
+  responds(place: DiskPath, timeoutMs: number): Promise<boolean> {
     const { done } = this.write(place);
     const leftMs = Math.max(0, timeoutMs - this.waitingMs(place));
     // After a delay of this process, timers run before the end of the write is noticed.
@@ -79,7 +79,7 @@ export class Disk {
     await Promise.all([this.write('data').done, this.write('wal').done]);
   }
 
-  async #write(place: DiskPlace): Promise<string | null> {
+  async #write(place: DiskPath): Promise<string | null> {
     // An empty directory may be waiting for a base backup, and must stay empty.
     if (!existsSync(join(this.dataDirectory, 'PG_VERSION'))) return null;
     const argsOf = (flush: string) => [

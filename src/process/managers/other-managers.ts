@@ -5,8 +5,8 @@ import { join, resolve } from 'node:path';
 import { parseList } from '../../text/setting-values.js';
 import { shellWord } from '../../text/shell-word.js';
 import { lastValue, readConfigurationFile } from '../configuration-file.js';
-import { dataPlaceOf, findDataDirectory } from '../data-directory.js';
-import { isSamePlace } from '../systemd/starting-units.js';
+import { findDataDirectory, resolveDataPath } from '../data-directory.js';
+import { isSamePath } from '../systemd/starting-units.js';
 import {
   initScriptLaunches,
   type RunningLaunch,
@@ -54,7 +54,7 @@ async function managing<T extends Launch>(
     const isOfServer =
       named === undefined
         ? formerManagers(dataDirectory).includes(launch.program)
-        : isSamePlace(dataPlaceOf(resolve(launch.workingDirectory, named)), dataDirectory);
+        : isSamePath(resolveDataPath(resolve(launch.workingDirectory, named)), dataDirectory);
     if (isOfServer) found.push(launch);
   }
   return found;

@@ -13,7 +13,7 @@ import { runningPostmaster } from '../postmaster.js';
 import { textOf } from '../text-of.js';
 import { debianUnit, installedUnit, systemdRuns, unitInCgroup } from './installed-units.js';
 import { lostOptions } from './lost-options.js';
-import { isSamePlace } from './starting-units.js';
+import { isSamePath } from './starting-units.js';
 import { unitSearchPath } from './unit-definitions.js';
 
 export interface StartProblem {
@@ -45,7 +45,7 @@ function disabledCluster(unit: string, { configFile }: Server): StartProblem | n
 function otherData(unit: string, { path, configFile }: Server): StartProblem | null {
   // pgkeeper's own unit gives the folder of postgresql.conf. Another may have options, or files that only root reads.
   const folder = unit.startsWith('postgresql-pgkeeper') ? dirname(configFile) : null;
-  if (folder === null || !existsSync(folder) || isSamePlace(dataDirectoryNamedIn(folder) ?? folder, path))
+  if (folder === null || !existsSync(folder) || isSamePath(dataDirectoryNamedIn(folder) ?? folder, path))
     return null;
   return {
     text: `${unit} starts ${folder}, which does not lead to ${path}`,

@@ -42,8 +42,7 @@ export interface StartingUnit extends ServerStart {
 export function unitsStarting(dataDirectory: string, folders = unitSearchPath): readonly StartingUnit[] {
   const leadsToData = (folder: string): boolean =>
     folder.startsWith('/') &&
-    (isSamePlace(folder, dataDirectory) ||
-      isSamePlace(dataDirectoryNamedIn(folder) ?? folder, dataDirectory));
+    (isSamePath(folder, dataDirectory) || isSamePath(dataDirectoryNamedIn(folder) ?? folder, dataDirectory));
   const [debian, enabled] = [debianStarts(), enabledUnits(folders)];
   return [...new Set([...serviceNames(folders), ...debian.keys()])].flatMap((name) => {
     const unit = readUnit(name, folders);
@@ -90,7 +89,7 @@ export function installationsOfUnits(dataDirectory: string): readonly PostgresIn
 }
 
 /** Follows the links in the part of each path that exists. */
-export function isSamePlace(one: string, other: string): boolean {
+export function isSamePath(one: string, other: string): boolean {
   const real = (path: string): string =>
     existsSync(path) ? realOf(path) : join(real(dirname(path)), basename(path));
   return real(resolve(one)) === real(resolve(other));

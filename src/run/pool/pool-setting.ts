@@ -1,5 +1,5 @@
 /** The entries that `pgkeeper run` adds to pg_keeper.pgbouncer. Entries for other PgBouncers stay. */
-import { placeOf } from '../../core/formats/conninfo.js';
+import { formatHostPort } from '../../core/formats/conninfo.js';
 import { poolRole } from '../../postgres/upkeep/pool-login.js';
 import { splitConsoles } from '../../settings/pgbouncer.js';
 import type { Peer } from '../peer-list.js';
@@ -16,7 +16,7 @@ export function poolsIn(text: string | undefined, pools: readonly Peer[]): reado
 
 /** Of all `pools`, the result has only the `listed` ones. */
 export function withPools(text: string | undefined, pools: readonly Peer[], listed: readonly Peer[]): string {
-  const places = pools.map((pool) => placeOf(consoleOf(pool)));
-  const others = splitConsoles(text ?? '').filter((entry) => !places.includes(placeOf(entry)));
+  const places = pools.map((pool) => formatHostPort(consoleOf(pool)));
+  const others = splitConsoles(text ?? '').filter((entry) => !places.includes(formatHostPort(entry)));
   return [...others, ...listed.map(consoleOf)].join('; ');
 }

@@ -1,6 +1,6 @@
 /** Tries whether this worker can pause the pools of `proxy-config` that a change of settings names. */
 import type pg from 'pg';
-import { placeOf } from '../../core/formats/conninfo.js';
+import { formatHostPort } from '../../core/formats/conninfo.js';
 import type { Changes } from '../../postgres/registry/cluster-settings.js';
 import { examineConsole } from '../../postgres/upkeep/pool-console.js';
 import { isOwnPool, readPoolPassword, withPoolPassword } from '../../postgres/upkeep/pool-login.js';
@@ -14,7 +14,7 @@ export async function tryPools(client: pg.Client, changes: Changes): Promise<Pic
   if (consoles.length === 0) return {};
   const password = (await readPoolPassword(client)) ?? null;
   const examine = async (conninfo: string): Promise<readonly [string, string | null]> => [
-    placeOf(conninfo),
+    formatHostPort(conninfo),
     await examineConsole(withPoolPassword(conninfo, password), 'pgkeeper'),
   ];
   return { pools: Object.fromEntries(await Promise.all(consoles.map(examine))) };

@@ -2,7 +2,7 @@
 
 import { readFile, realpath, stat } from 'node:fs/promises';
 import type pg from 'pg';
-import { type HbaFileRules, type HbaPlace, readFileRules } from '../../postgres/registry/hba.js';
+import { type HbaFileRules, type HbaLocation, readFileRules } from '../../postgres/registry/hba.js';
 import { mayKeepOwner } from '../../process/files/access.js';
 import { rewriteFileAsync } from '../../process/files/durable-async.js';
 import { bytesOfText, textOfBytes } from '../../process/raw-text.js';
@@ -30,7 +30,7 @@ export async function readHbaFile(client: pg.Client, given: string): Promise<Hba
   return { path, text, block: sharedBlockIn(text), ...(await readFileRules(client)) };
 }
 
-const isIn = (span: Span | null, { included, line }: HbaPlace): boolean =>
+const isIn = (span: Span | null, { included, line }: HbaLocation): boolean =>
   span !== null && included === null && line >= span.first && line <= span.last;
 
 type Rows = HbaFile['rules'];
@@ -57,7 +57,7 @@ export function rulesWith(file: HbaFile, text: string): readonly Rule[] {
 }
 
 /** The place of the first line of the node's own that was put above the shared rules, or null. */
-export function overridingPlace(file: HbaFile): string | null {
+export function overridingLocation(file: HbaFile): string | null {
   const workers = workersBlockIn(file.text);
   const row = aroundBlock(file)[0].find((one) => !isIn(workers, one));
   return row === undefined ? null : placeText(row);

@@ -3,7 +3,7 @@
  * whether a text is valid. This file reads a valid text, to find out whom it admits.
  */
 
-import type { HbaPlace, HbaRule } from '../../postgres/registry/hba.js';
+import type { HbaLocation, HbaRule } from '../../postgres/registry/hba.js';
 import { fieldsOf, nameFieldsOf, type Token } from '../../text/authentication-lines.js';
 import { withoutByteOrderMark } from '../../text/byte-order-mark.js';
 import { type Network, networkOf } from './addresses.js';
@@ -62,7 +62,7 @@ function takeAddress(words: string[]): Network | string {
   return (mask === undefined ? null : networkOf(address, mask)) ?? given;
 }
 
-export function placeText({ included, line }: HbaPlace): string {
+export function placeText({ included, line }: HbaLocation): string {
   return `line ${line} of ${included ?? 'its pg_hba.conf'}`;
 }
 

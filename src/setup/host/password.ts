@@ -14,7 +14,7 @@ import { refused } from '../../terminal/exit-codes.js';
 import { askPassword as askFor, passwordInFile } from '../../terminal/given-password.js';
 import type { SetupOptions } from './options.js';
 import { isRoot, makeFolderFor, makePrivate, mayWrite, type ServerOwner } from './owner.js';
-import { privateFolderName, whyForeignPassfile } from './passfile-place.js';
+import { privateFolderName, whyForeignPassfile } from './passfile-path.js';
 
 export const workerRole = 'pgkeeper';
 

@@ -40,7 +40,7 @@ async function open(
     ...(fallback ? [fallback] : []),
   ];
   const errors: unknown[] = [];
-  for (const place of [{}, ...tcpPlaces(directory)]) {
+  for (const place of [{}, ...tcpAddresses(directory)]) {
     for (const login of logins) {
       const conninfo = withKeywords(localConninfo(directory), { ...place, ...login, dbname });
       const session = await withRightsOfAsync(owner, () => connect(conninfo)).catch((error: unknown) => {
@@ -55,7 +55,7 @@ async function open(
 }
 
 /** postmaster.pid names the first address at which this server listens. Any other could lead to another server. */
-function tcpPlaces({ path }: DataDirectory): readonly { readonly host: string }[] {
+function tcpAddresses({ path }: DataDirectory): readonly { readonly host: string }[] {
   const host = readPidFile(path).listenAddress;
   if (host === '') return [];
   return [{ host: host === '::' ? '::1' : ['*', '0.0.0.0'].includes(host) ? '127.0.0.1' : host }];

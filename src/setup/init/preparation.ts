@@ -8,7 +8,7 @@ import { isKnownMajor } from '../../core/formats/postgres-versions.js';
 import { parseStandbyNames } from '../../core/formats/standby-names.js';
 import { generatePassword } from '../../postgres/client/new-password.js';
 import { foreignRowsText } from '../../postgres/registry/foreign-rows.js';
-import { type DataDirectory, dataPlaceOf } from '../../process/data-directory.js';
+import { type DataDirectory, resolveDataPath } from '../../process/data-directory.js';
 import { majorOfData } from '../../process/data-version.js';
 import { findPostgres } from '../../process/find-postgres.js';
 import { namesGate, preloadSetting } from '../../process/gate-library.js';
@@ -38,7 +38,7 @@ import { finishNewServer, isVacant, type NewServerOptions } from '../host/new-se
 import { refuseOtherManagers } from '../host/one-manager.js';
 import { type NodeRequest, nodeRequestOf, type SettingValues, type SetupOptions } from '../host/options.js';
 import { ownerFor, refuseUnusableFolder, type ServerOwner } from '../host/owner.js';
-import { refuseUnusablePassfile } from '../host/passfile-place.js';
+import { refuseUnusablePassfile } from '../host/passfile-path.js';
 import { givenPassword, newPassfile, storedPassword, workerRole } from '../host/password.js';
 import {
   betterDefaults,
@@ -106,7 +106,7 @@ interface ServerPart {
   readonly notes: readonly string[];
 }
 
-export interface Place {
+export interface ServerLocation {
   readonly host: string;
   /** The address of `host`, and that of --replication-host. */
   readonly addresses: readonly string[];
@@ -148,7 +148,7 @@ export async function refuseUsedPort(listenAddresses: string, port: number): Pro
 
 export async function prepareInit(options: InitOptions): Promise<PreparedInit> {
   const request = nodeRequestOf(options);
-  const dataDirectory = dataPlaceOf(resolve(options.dataDirectory));
+  const dataDirectory = resolveDataPath(resolve(options.dataDirectory));
   const owner = ownerFor(dataDirectory);
   refuseUnusableFolder(owner, dataDirectory, 'Give another directory with -D.');
   const managerNotes = await refuseOtherManagers(dataDirectory, options);
@@ -167,7 +167,7 @@ export async function prepareInit(options: InitOptions): Promise<PreparedInit> {
       : null;
   if (facts !== null) refuseUnfitMaster(facts, options, earlier);
   if (facts !== null && directory !== null) refuseUnrepeatableStart(directory, facts);
-  const place = await placeOf(options, facts);
+  const place = await locateServer(options, facts);
   const binDirectory = programsOf(
     options.binDirectory ?? lastBinDirectory(dataDirectory) ?? programsOfUnit(dataDirectory),
   );
@@ -300,7 +300,7 @@ function refuseUnfitMaster(facts: MasterFacts, { name }: InitOptions, earlier: S
     ]);
 }
 
-export async function placeOf(options: InitOptions, facts: MasterFacts | null): Promise<Place> {
+export async function locateServer(options: InitOptions, facts: MasterFacts | null): Promise<ServerLocation> {
   const given = (options.network ?? []).flatMap((text) => text.split(',')).map(checkedNetwork);
   const registered = facts?.nodes.find(({ name }) => name === options.name)?.conninfo;
   const known = registered === undefined ? undefined : keywordOf(registered, 'host');
@@ -337,7 +337,7 @@ export function programsOf(given: string | undefined): string {
 async function newServerPart(
   options: InitOptions,
   request: NodeRequest,
-  { addresses }: Place,
+  { addresses }: ServerLocation,
   owner: ServerOwner,
   earlier: SettingValues,
 ): Promise<ServerPart> {
@@ -346,7 +346,7 @@ async function newServerPart(
   const listen = listenAddressesFor(addresses);
   await refuseUsedPort(listen, port);
   const settings = {
-    ...betterDefaults(dataPlaceOf(resolve(options.dataDirectory))),
+    ...betterDefaults(resolveDataPath(resolve(options.dataDirectory))),
     ...replicationLimits,
     ...weeklyLog,
     ...earlier,
@@ -360,7 +360,7 @@ async function newServerPart(
 async function runningPart(
   options: InitOptions,
   request: NodeRequest,
-  { addresses }: Place,
+  { addresses }: ServerLocation,
   facts: MasterFacts,
   dataDirectory: string,
 ): Promise<ServerPart> {

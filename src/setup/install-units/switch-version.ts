@@ -6,7 +6,7 @@ import { existsSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { idsOf } from '../../process/accounts.js';
 import { withRightsOf } from '../../process/change-user.js';
-import { isLink } from '../../process/copy/outside-places.js';
+import { isLink } from '../../process/copy/outside-paths.js';
 import { makeFolder, moveEntry, removeEntry, replaceFile, rewriteFile } from '../../process/files/durable.js';
 import { namesIn } from '../../process/files/lookup.js';
 import { markedDirectory, markedFiles, unitFolder } from '../../process/systemd/installed-units.js';

@@ -9,7 +9,7 @@ import { authenticationFiles } from './master-rules.js';
 import type { FilePlan } from './rules.js';
 import type { JoinSource } from './source.js';
 
-export interface HostsPlace {
+export interface HostsLocation {
   readonly source: JoinSource;
   readonly dataDirectory: string;
   readonly copies: boolean;
@@ -20,7 +20,7 @@ export interface HostsPlace {
 const withoutSni = 'Or use ssl_cert_file on this node, with --set ssl_sni=off.';
 
 /** Null if there is no entry, so that ssl_cert_file is in force. A host that has its own entries keeps them. */
-export async function planHostCertificates(place: HostsPlace): Promise<FilePlan | null> {
+export async function planHostCertificates(place: HostsLocation): Promise<FilePlan | null> {
   const { source, dataDirectory, copies, hostsFile } = place;
   const { client } = source.session;
   const { hosts_file: ofMaster, data_directory: masterData } = source.paths;

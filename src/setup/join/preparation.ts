@@ -43,7 +43,7 @@ import { refuseForeignFile } from '../host/foreign-file.js';
 import { refuseOtherManagers } from '../host/one-manager.js';
 import { nodeRequestOf, type SettingValues } from '../host/options.js';
 import { ownerFor, refuseUnusableFolder, type ServerOwner, succeedsAs } from '../host/owner.js';
-import { refuseUnusablePassfile } from '../host/passfile-place.js';
+import { refuseUnusablePassfile } from '../host/passfile-path.js';
 import { storedPassword } from '../host/password.js';
 import { refuseBadSettings, socketFolder, workerConninfo } from '../host/server-settings.js';
 import { isUnused } from '../host/unused-server.js';

@@ -20,10 +20,10 @@ import {
   contextOf,
   factsOf,
   type MoveOptions,
-  placeOf,
   refuseLossesWithoutConsent,
   refuseObstacles,
   runMove,
+  serverLocationOf,
   showVerdict,
   surveyFor,
   verdictJson,
@@ -39,7 +39,7 @@ export async function runInitFromPatroni(given: MoveOptions<InitOptions>): Promi
   const { cluster } = survey;
   const replacesPatroni = factsOf(survey);
   const own: InitOptions = {
-    ...placeOf(survey),
+    ...serverLocationOf(survey),
     ...given,
     dataDirectory: survey.dataDirectory,
     name: survey.name,

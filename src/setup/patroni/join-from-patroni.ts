@@ -19,10 +19,10 @@ import {
   contextOf,
   factsOf,
   type MoveOptions,
-  placeOf,
   refuseLossesWithoutConsent,
   refuseObstacles,
   runMove,
+  serverLocationOf,
   showVerdict,
   surveyFor,
   verdictJson,
@@ -40,7 +40,7 @@ export async function runJoinFromPatroni(
 ): Promise<ExitCode> {
   const survey = await surveyFor(given);
   const { cluster, name, dataDirectory } = survey;
-  const own = { ...placeOf(survey), ...given, name, dataDirectory };
+  const own = { ...serverLocationOf(survey), ...given, name, dataDirectory };
   const member = cluster === null ? combined([]) : await ownVerdict(survey, cluster, own);
   if (cluster !== null && survey.process !== null && !isOn(cluster.dynamic, 'pause'))
     return beforeInit(survey, cluster, member, own);

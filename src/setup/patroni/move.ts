@@ -3,13 +3,13 @@
 import { resolve } from 'node:path';
 import { since } from '../../core/formats/postgres-versions.js';
 import { pollUntil } from '../../poll-until.js';
-import { dataPlaceOf } from '../../process/data-directory.js';
+import { resolveDataPath } from '../../process/data-directory.js';
 import { majorOfData } from '../../process/data-version.js';
 import { namesIn } from '../../process/files/lookup.js';
 import { otherManagers, runningText } from '../../process/managers/other-managers.js';
 import { superuserOf, textAt } from '../../process/managers/patroni-config.js';
 import { debianUnit } from '../../process/systemd/installed-units.js';
-import { isSamePlace } from '../../process/systemd/starting-units.js';
+import { isSamePath } from '../../process/systemd/starting-units.js';
 import { readUnit, unitSearchPath } from '../../process/systemd/unit-definitions.js';
 import { textOf } from '../../process/text-of.js';
 import { agrees } from '../../terminal/confirmation.js';
@@ -59,7 +59,7 @@ export async function surveyFor(options: MoveOptions<SetupOptions>): Promise<Sur
     ]);
   if (
     options.dataDirectory !== undefined &&
-    !isSamePlace(dataPlaceOf(resolve(options.dataDirectory)), survey.dataDirectory)
+    !isSamePath(resolveDataPath(resolve(options.dataDirectory)), survey.dataDirectory)
   )
     throw wrongUsage(`-D ${options.dataDirectory}: Patroni manages ${survey.dataDirectory}`, [
       'Leave out -D.',
@@ -67,7 +67,7 @@ export async function surveyFor(options: MoveOptions<SetupOptions>): Promise<Sur
   return survey;
 }
 
-export function placeOf({ local, name, dataDirectory }: Survey): {
+export function serverLocationOf({ local, name, dataDirectory }: Survey): {
   name: string;
   dataDirectory: string;
   host?: string;

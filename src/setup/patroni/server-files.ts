@@ -8,7 +8,7 @@ import { rewriteFile } from '../../process/files/durable.js';
 import { commandLineSettings } from '../../process/start-configuration.js';
 import { isLeftStoppedByApt } from '../../process/systemd/installed-units.js';
 import { lostOptions } from '../../process/systemd/lost-options.js';
-import { isSamePlace } from '../../process/systemd/starting-units.js';
+import { isSamePath } from '../../process/systemd/starting-units.js';
 import { textOf } from '../../process/text-of.js';
 import { editFile } from '../host/marked-block.js';
 import { hbaFileOf, identFileOf } from '../node/local-server.js';
@@ -49,7 +49,7 @@ export function nextStartWarnings(directory: DataDirectory): readonly string[] {
 /** A unit gives the server only the folder of postgresql.conf, where Patroni has given it the data directory. */
 function writeLocations(directory: DataDirectory): void {
   const { path, configFile, contents } = directory;
-  if (isSamePlace(dirname(configFile), path)) return;
+  if (isSamePath(dirname(configFile), path)) return;
   const lines = Object.entries({
     data_directory: path,
     hba_file: hbaFileOf(directory),

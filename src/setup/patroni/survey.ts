@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
 import { lastValue } from '../../process/configuration-file.js';
-import { dataPlaceOf } from '../../process/data-directory.js';
+import { resolveDataPath } from '../../process/data-directory.js';
 import { removeEntry, replaceFile } from '../../process/files/durable.js';
 import { type RunningLaunch, runningLaunches, unitLaunches } from '../../process/managers/host-launches.js';
 import { otherManagers } from '../../process/managers/other-managers.js';
@@ -13,7 +13,7 @@ import {
   sectionAt,
   textAt,
 } from '../../process/managers/patroni-config.js';
-import { isSamePlace } from '../../process/systemd/starting-units.js';
+import { isSamePath } from '../../process/systemd/starting-units.js';
 import { textOf } from '../../process/text-of.js';
 import { CommandFailure, exitCodes, refused, wrongUsage } from '../../terminal/exit-codes.js';
 import { messageOf } from '../../text/error-text.js';
@@ -62,7 +62,7 @@ export interface Survey {
 export async function surveyPatroni(given: string, givenData: string | undefined): Promise<Survey> {
   const file = resolve(given);
   const launch = [...runningLaunches(), ...unitLaunches()].find(
-    ({ program, path }) => program === 'patroni' && path !== null && isSamePlace(path, file),
+    ({ program, path }) => program === 'patroni' && path !== null && isSamePath(path, file),
   );
   const local = configIn(file, launch?.environment);
   const [name, data] = [textAt(local, 'name'), textAt(local, 'postgresql.data_dir')];
@@ -73,7 +73,7 @@ export async function surveyPatroni(given: string, givenData: string | undefined
   // Once an earlier run has ended Patroni, its working directory is only in the record.
   const places = [process.cwd(), dirname(file)].map((one) => resolve(one, data));
   const guessed =
-    isAbsolute(data) || givenData === undefined ? places.find(isRunning) : dataPlaceOf(givenData);
+    isAbsolute(data) || givenData === undefined ? places.find(isRunning) : resolveDataPath(givenData);
   const dataDirectory =
     launch === undefined ? (guessed ?? resolve(data)) : resolve(launch.workingDirectory, data);
   ownerFor(dataDirectory);
@@ -83,7 +83,7 @@ export async function surveyPatroni(given: string, givenData: string | undefined
     ]);
   const { running, enabled } = await otherManagers(dataDirectory);
   const patroni = running.find(({ program }) => program === 'patroni') ?? null;
-  if (patroni !== null && !isSamePlace(patroni.path ?? file, file))
+  if (patroni !== null && !isSamePath(patroni.path ?? file, file))
     throw wrongUsage(`the Patroni of this server runs with ${patroni.path}`, [
       'Give that to --from-patroni.',
     ]);

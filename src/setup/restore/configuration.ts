@@ -9,7 +9,7 @@ import {
   parseLine,
   readConfigurationFile,
 } from '../../process/configuration-file.js';
-import { dataPlaceOf } from '../../process/data-directory.js';
+import { resolveDataPath } from '../../process/data-directory.js';
 import { replaceFile } from '../../process/files/durable.js';
 import { dropMissingGate, gateMissingNote, settingsInFiles } from '../../process/gate-library.js';
 import { bytesOfText } from '../../process/raw-text.js';
@@ -194,7 +194,7 @@ function completion(
       context: '',
     },
   ]);
-  const better = betterDefaults(dataPlaceOf(resolve(options.dataDirectory)));
+  const better = betterDefaults(resolveDataPath(resolve(options.dataDirectory)));
   const { needed, wanted } = lackingSettings({ settings: Object.fromEntries(settings), slots: [] }, better);
   const defaults = Object.entries({ ...better, [autoSync]: 'on' }).filter(([name]) => !named.includes(name));
   const limits = restored.limits.map((limit) => ({ ...limit, copied: false }));

@@ -5,7 +5,7 @@
 import { existsSync, lstatSync, readdirSync, realpathSync, type Stats } from 'node:fs';
 import { join } from 'node:path';
 import { walNames } from '../../process/copy/data-layout.js';
-import { isLink, tablespacesOf, walPlaceOf } from '../../process/copy/outside-places.js';
+import { externalWalPath, isLink, tablespacesOf } from '../../process/copy/outside-paths.js';
 import { majorOfData } from '../../process/data-version.js';
 import { textOf } from '../../process/text-of.js';
 import { refused } from '../../terminal/exit-codes.js';
@@ -28,7 +28,7 @@ function placesOf(folder: string): readonly Place[] {
   const linked = tablespacesOf(folder)
     .filter(isLink)
     .map((link) => (existsSync(link) ? realpathSync(link) : link));
-  const wal = walPlaceOf(folder);
+  const wal = externalWalPath(folder);
   return [
     ...(mapped ?? linked).map((path) => place('a tablespace', path, version)),
     ...(wal === null ? [] : [place('pg_wal', wal, walNames)]),

@@ -5,7 +5,7 @@ import { refuseUnknownVersion } from '../../cluster/requests/known-version.js';
 import { generatePassword } from '../../postgres/client/new-password.js';
 import { lastValue, readConfigurationFile } from '../../process/configuration-file.js';
 import { canReplace } from '../../process/copy/replacement.js';
-import { dataPlaceOf } from '../../process/data-directory.js';
+import { resolveDataPath } from '../../process/data-directory.js';
 import { systemInstallations } from '../../process/find-postgres.js';
 import { workerRuns } from '../../process/single-worker.js';
 import { riskWarnings } from '../../settings/cluster/risks.js';
@@ -17,18 +17,18 @@ import { finishNewServer } from '../host/new-server.js';
 import { refuseOtherManagers } from '../host/one-manager.js';
 import { nodeRequestOf, type SettingValues } from '../host/options.js';
 import { ownerFor, refuseUnusableFolder, type ServerOwner } from '../host/owner.js';
-import { refuseUnusablePassfile } from '../host/passfile-place.js';
+import { refuseUnusablePassfile } from '../host/passfile-path.js';
 import { givenPassword, newPassfile, storedPassword, workerRole } from '../host/password.js';
 import { refuseBadSettings } from '../host/server-settings.js';
 import { isUnused } from '../host/unused-server.js';
 import {
   firstConninfo,
   type InitOptions,
-  type Place,
-  placeOf,
+  locateServer,
   programsOf,
   programsOfUnit,
   refuseUsedPort,
+  type ServerLocation,
   settingsOfFlags,
 } from '../init/preparation.js';
 import { refuseHarmfulValues } from '../init/trial.js';
@@ -51,7 +51,7 @@ export interface PreparedRestore {
   /** With the programs that are expected. The backup may need others. */
   readonly server: LocalServer;
   readonly configFile: string;
-  readonly place: Place;
+  readonly place: ServerLocation;
   readonly port: number;
   /** The settings of this node that the command line decides. */
   readonly chosen: SettingValues;
@@ -73,7 +73,7 @@ export async function prepareRestore(options: BackupOptions): Promise<PreparedRe
   const targetTime =
     options.targetTime === undefined ? null : parseTargetTime(options.targetTime, Date.now());
   const { settings: given, timeoutMs, port: givenPort } = nodeRequestOf(options);
-  const dataDirectory = dataPlaceOf(resolve(options.dataDirectory));
+  const dataDirectory = resolveDataPath(resolve(options.dataDirectory));
   const managerNotes = await refuseOtherManagers(dataDirectory, options);
   const owner = ownerFor(dataDirectory);
   refuseUnusableFolder(owner, dataDirectory, 'Give another directory with -D.');
@@ -87,7 +87,7 @@ export async function prepareRestore(options: BackupOptions): Promise<PreparedRe
   const record = readRestored(dataDirectory);
   const earlier = record?.key === keyOf({ command, targetTime, nodeName }) ? record : null;
   const replaces = earlier === null ? await serverInTheWay(options, target, owner) : null;
-  const place = await placeOf(options, null);
+  const place = await locateServer(options, null);
   const ownPort = Number(
     lastValue(isRunning(dataDirectory) ? found.entries : target.entries, 'port') ?? 5432,
   );

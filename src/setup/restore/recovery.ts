@@ -23,7 +23,7 @@ import {
   takenTablespaceMark,
   targetBeforeBackup,
 } from './recovery-failure.js';
-import { type PrivatePlace, restoredServer } from './restored-server.js';
+import { type PrivateServerPaths, restoredServer } from './restored-server.js';
 import { type TargetTime, timeText } from './target-time.js';
 
 export interface Recovered {
@@ -70,7 +70,7 @@ function targetSettings(values: ReadonlyMap<string, string>, time: TargetTime | 
  * The replay of CREATE TABLESPACE uses the old master's folder, and would damage a server that runs there. So a
  * segment with such a record is refused. An exit code above 125 ends recovery with an error.
  */
-function wrapped(command: string, { sockets, binDirectory }: PrivatePlace): string {
+function wrapped(command: string, { sockets, binDirectory }: PrivateServerPaths): string {
   const word = (text: string): string => shellWord(text).replaceAll('%', '%%');
   const segment = `${word(sockets)}/%f`;
   return [
@@ -95,7 +95,7 @@ const savedControlOf = (sockets: string): string => join(sockets, 'last_control'
 
 /** `values` are the settings of the backup, with those of --set. */
 export async function recover(
-  place: PrivatePlace,
+  place: PrivateServerPaths,
   values: ReadonlyMap<string, string>,
   {
     targetTime: time,
@@ -179,7 +179,7 @@ export async function recover(
 
 /** Runs restore_command as the server would, and discards the file. */
 async function fetchOnce(
-  { folder, environment, signal }: PrivatePlace,
+  { folder, environment, signal }: PrivateServerPaths,
   command: string,
   name: string,
   inspect?: (file: string) => Promise<void>,
@@ -201,7 +201,7 @@ async function fetchOnce(
   return { name, status, hasWritten: (size ?? 0) > 0, output };
 }
 
-function mastersSettings({ folder, sockets }: PrivatePlace): Pick<Recovered, 'limits' | 'walSettings'> {
+function mastersSettings({ folder, sockets }: PrivateServerPaths): Pick<Recovered, 'limits' | 'walSettings'> {
   const file = savedControlOf(sockets);
   if (!existsSync(file)) throw new Error(`restore_command could not copy pg_control to ${sockets}`);
   const control = readControlFileAt(file);

@@ -44,7 +44,7 @@ import { refuseForeignParts } from './outside-parts.js';
 import { type Recovered, recover, replaySettings } from './recovery.js';
 import { type IsolatedFiles, isolateFiles, prepareFiles } from './restored-files.js';
 import { type RestoredRegistry, resetRegistry } from './restored-registry.js';
-import { firstSuperuser, type PrivatePlace, restoredServer } from './restored-server.js';
+import { firstSuperuser, type PrivateServerPaths, restoredServer } from './restored-server.js';
 import type { TargetTime } from './target-time.js';
 import { Warnings } from './warnings.js';
 
@@ -264,7 +264,7 @@ function programsOfBackup({ target, binDirectory }: RestoreRequest, folder: stri
 }
 
 async function detach(
-  place: PrivatePlace,
+  place: PrivateServerPaths,
   settings: SettingValues,
   { login, password }: RestoreRequest,
 ): Promise<RestoredRegistry> {

@@ -10,7 +10,7 @@ import {
   readConfigurationFile,
 } from '../../process/configuration-file.js';
 import { makeFolder } from '../../process/copy/kept-files.js';
-import { isLink } from '../../process/copy/outside-places.js';
+import { isLink } from '../../process/copy/outside-paths.js';
 import { moveEntry, removeEntry, replaceFile } from '../../process/files/durable.js';
 import { bytesOfText } from '../../process/raw-text.js';
 import { parseSetFile, type SetLine, setFileName, unappliedRows } from '../../settings/cluster/set-file.js';

@@ -9,7 +9,7 @@ import type { SettingValues } from '../host/options.js';
 import { isFetchMark } from './fetch-log.js';
 import type { Warnings } from './warnings.js';
 
-export interface PrivatePlace {
+export interface PrivateServerPaths {
   /** Holds the data. Its postgresql.auto.conf must be empty. */
   readonly folder: string;
   /** The private server's temporary folder. */
@@ -33,7 +33,7 @@ const isolation = {
 };
 
 export function restoredServer(
-  { folder, sockets, binDirectory, environment, warnings }: PrivatePlace,
+  { folder, sockets, binDirectory, environment, warnings }: PrivateServerPaths,
   settings: SettingValues,
   onLine: (line: string) => void = () => undefined,
 ): PrivateServerOptions {
@@ -49,7 +49,7 @@ export function restoredServer(
 }
 
 /** The role that initdb made. Single-user mode needs no role to find it. The server must be stopped. */
-export async function firstSuperuser(place: PrivatePlace, settings: SettingValues): Promise<string> {
+export async function firstSuperuser(place: PrivateServerPaths, settings: SettingValues): Promise<string> {
   const { folder, binDirectory, environment } = place;
   const sql = `select pg_catalog.encode(pg_catalog.namesend(rolname), 'hex') as superuser from pg_catalog.pg_authid where oid operator(pg_catalog.=) 10`;
   const single = ['--single', ...configurePrivateServer(restoredServer(place, settings)), 'template1'];

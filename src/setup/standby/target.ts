@@ -37,7 +37,7 @@ const debianFolder = '/etc/postgresql';
 
 export function cloneTarget(given: string): CloneTarget {
   const { dataDirectory, configFile } = placesOf(resolve(given));
-  refuseForeignPlace(resolve(given), dataDirectory);
+  refuseForeignPath(resolve(given), dataDirectory);
   if (finishSwap(dataDirectory))
     say(`${dataDirectory}: an earlier copy was complete and has been moved into place`);
   const isEmpty = contentsOf(dataDirectory).length === 0;
@@ -53,7 +53,7 @@ export function cloneTarget(given: string): CloneTarget {
 }
 
 /** The owner of a configuration folder chooses data_directory, so for root that must be a place of the same user. */
-function refuseForeignPlace(given: string, dataDirectory: string): void {
+function refuseForeignPath(given: string, dataDirectory: string): void {
   const unsafe = whyUnsafeForRoot(dataDirectory);
   if (unsafe !== null) throw refused(unsafe);
   const { uid } = routeOf(join(given, 'postgresql.conf'));

@@ -12,7 +12,7 @@ import { noArchiveFile } from '../../core/formats/restore-command.js';
 import { disarmGate } from '../../postgres/voting/gate-link.js';
 import { lastValue } from '../../process/configuration-file.js';
 import type { DataDirectory } from '../../process/data-directory.js';
-import { dataPlaceOf } from '../../process/data-directory.js';
+import { resolveDataPath } from '../../process/data-directory.js';
 import { removeEntry } from '../../process/files/durable.js';
 import { namesGate, preloadSetting } from '../../process/gate-library.js';
 import { guardAnswers } from '../../process/guard/guard-probe.js';
@@ -72,7 +72,7 @@ const workerFiles = [
 
 export async function runUninstall(options: UninstallOptions): Promise<ExitCode> {
   const timeoutMs = timeoutOf(options);
-  const owner = ownerFor(dataPlaceOf(resolve(options.dataDirectory)));
+  const owner = ownerFor(resolveDataPath(resolve(options.dataDirectory)));
   const directory = directoryAt(options.dataDirectory);
   if (!isRunning(directory.path))
     throw refused(`the server in ${directory.path} does not run`, [

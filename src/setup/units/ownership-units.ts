@@ -2,7 +2,7 @@
  * The text of the units that keep a server inside its own unit. Pure. They only add to the server's and the
  * worker's unit, so an upgrade can install them and keep what an operator has changed there.
  */
-import { unfinishedPlaces } from '../../process/copy/unfinished-data.js';
+import { unfinishedPaths } from '../../process/copy/unfinished-data.js';
 import {
   aheadOfOrder,
   jointJobsMs,
@@ -134,7 +134,7 @@ SyslogIdentifier=pgkeeper
 
 /** Lines for the section [Unit]. `stem` is the worker's unit, without ".service". */
 export function startConditions(dataDirectory: string, stem: string): string {
-  const unfinished = unfinishedPlaces(dataDirectory).map(
+  const unfinished = unfinishedPaths(dataDirectory).map(
     (path) => `ConditionFileNotEmpty=!${oneLine(path).replaceAll('%', '%%')}`,
   );
   return `# Skip a start during a rewind or a copy. The worker starts the server afterwards.

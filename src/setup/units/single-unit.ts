@@ -1,7 +1,7 @@
 /** One unit starts a server. This file chooses that unit, and says what happens to the others. It only reads. */
 import { basename, dirname, join } from 'node:path';
 import { unitFolder } from '../../process/systemd/installed-units.js';
-import { isSamePlace, type StartingUnit } from '../../process/systemd/starting-units.js';
+import { isSamePath, type StartingUnit } from '../../process/systemd/starting-units.js';
 import { refused } from '../../terminal/exit-codes.js';
 import { startConditions } from './ownership-units.js';
 import { type FenceFacts, plainDropIn, type UnitFacts } from './unit-files.js';
@@ -14,8 +14,8 @@ export function fittingUnit(
   const fitting = units.filter(
     (unit) =>
       unit.binDirectory !== null &&
-      isSamePlace(join(unit.binDirectory, 'postgres'), join(binDirectory, 'postgres')) &&
-      isSamePlace(unit.folder, dirname(configFile)) &&
+      isSamePath(join(unit.binDirectory, 'postgres'), join(binDirectory, 'postgres')) &&
+      isSamePath(unit.folder, dirname(configFile)) &&
       unit.user === user &&
       unit.canBeEnabled &&
       !unit.hasOptions,

@@ -1,6 +1,6 @@
 import { existsSync, lstatSync, readFileSync, readlinkSync, statSync, symlinkSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { isLink, tablespacesOf } from '../../process/copy/outside-places.js';
+import { isLink, tablespacesOf } from '../../process/copy/outside-paths.js';
 import { readDataDirectory } from '../../process/data-directory.js';
 import { hasCode } from '../../process/files/access.js';
 import {

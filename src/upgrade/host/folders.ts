@@ -11,7 +11,7 @@ import { dirname, join } from 'node:path';
 import { readControlHead } from '../../process/control-file.js';
 import { postgresFolders, upgradeFolder, walNames } from '../../process/copy/data-layout.js';
 import { makeFolder } from '../../process/copy/kept-files.js';
-import { tablespacesOf } from '../../process/copy/outside-places.js';
+import { tablespacesOf } from '../../process/copy/outside-paths.js';
 import { giveToOwner } from '../../process/copy/side-folder.js';
 import { moveEntry, removeEntry, replaceFile } from '../../process/files/durable.js';
 import { flushAsync } from '../../process/files/durable-async.js';

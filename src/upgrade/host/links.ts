@@ -19,7 +19,7 @@ import { formatLsn, type Lsn } from '../../core/formats/lsn.js';
 import { readControlFile } from '../../process/control-file.js';
 import { postgresFolders } from '../../process/copy/data-layout.js';
 import { flushTree } from '../../process/copy/flush-tree.js';
-import { isLink, tablespacesOf } from '../../process/copy/outside-places.js';
+import { isLink, tablespacesOf } from '../../process/copy/outside-paths.js';
 import { giveToOwner } from '../../process/copy/side-folder.js';
 import { describeFailure, runProgram } from '../../process/run-command.js';
 import {

@@ -5,7 +5,7 @@ import { join, resolve } from 'node:path';
 import { moveEntryAsync, removeEntryAsync } from '../../process/files/durable-async.js';
 import { textOf } from '../../process/text-of.js';
 import { newIn } from './folders.js';
-import { privatePort, runAt, type Workplace, withWorkSockets } from './private-server.js';
+import { privatePort, runAt, type Workspace, withWorkSockets } from './private-server.js';
 import { type ProgramLog, readProgramLog } from './program-log.js';
 
 export interface PgUpgradeRun {
@@ -34,7 +34,7 @@ const interrupted =
 /** Has the logs of the last run, if that has failed. Base backups and pg_rewind skip names with this prefix. */
 export const keptLogsOf = (dataDirectory: string): string => join(dataDirectory, 'pgsql_tmp_upgrade_logs');
 
-export async function runPgUpgrade(place: Workplace, run: PgUpgradeRun): Promise<PgUpgradeResult> {
+export async function runPgUpgrade(workspace: Workspace, run: PgUpgradeRun): Promise<PgUpgradeResult> {
   const { livePort, signal } = run;
   const mode =
     livePort === undefined
@@ -46,23 +46,23 @@ export async function runPgUpgrade(place: Workplace, run: PgUpgradeRun): Promise
     const step = lastStepOf(output.slice(-1000));
     if (step !== undefined) run.onStep?.(step);
   };
-  const { ok, exit } = await withWorkSockets(place, (sockets) => {
+  const { ok, exit } = await withWorkSockets(workspace, (sockets) => {
     const args = [
       // Without --retain, pg_upgrade removes the files that its warnings name.
-      ...['--link', '--retain', `--username=${place.superuser}`, `--socketdir=${sockets}`, ...mode],
-      ...['-b', run.oldBin, '-B', place.newBin, '-d', run.oldData, '-D', newIn(place.folder)],
+      ...['--link', '--retain', `--username=${workspace.superuser}`, `--socketdir=${sockets}`, ...mode],
+      ...['-b', run.oldBin, '-B', workspace.newBin, '-d', run.oldData, '-D', newIn(workspace.folder)],
     ];
     const options = { onOutput, ...(signal === undefined ? {} : { signal }) };
-    return runAt(place, join(place.newBin, 'pg_upgrade'), args, options);
+    return runAt(workspace, join(workspace.newBin, 'pg_upgrade'), args, options);
   });
-  const outputs = join(newIn(place.folder), 'pg_upgrade_output.d');
+  const outputs = join(newIn(workspace.folder), 'pg_upgrade_output.d');
   const [files] = entriesOf(outputs);
   const logs = await readLogs(files);
-  const warnings = [...warningsOf(output, place.folder), ...logs.warnings];
+  const warnings = [...warningsOf(output, workspace.folder), ...logs.warnings];
   const causes = logs.errors.filter((error) => !interrupted.test(error));
-  const reason = causes.slice(0, shownErrors).join('; ') || explanationOf(output, place.folder);
+  const reason = causes.slice(0, shownErrors).join('; ') || explanationOf(output, workspace.folder);
   const isReal = livePort === undefined && signal?.aborted !== true;
-  const kept = isReal ? await replaceKeptLogs(place.dataDirectory, ok ? undefined : files) : '';
+  const kept = isReal ? await replaceKeptLogs(workspace.dataDirectory, ok ? undefined : files) : '';
   await removeEntryAsync(outputs);
   return { failure: ok ? null : `${reason || `pg_upgrade ended with ${exit}`}${kept}`, warnings };
 }

@@ -37,7 +37,7 @@ import { textOf } from '../../process/text-of.js';
 import { parseBoolean, parseInteger } from '../../text/setting-values.js';
 import { newIn, oldIn, removeTree } from './folders.js';
 
-export interface Workplace {
+export interface Workspace {
   readonly dataDirectory: string;
   /** Has the clusters `old` and `new`. */
   readonly folder: string;
@@ -143,7 +143,7 @@ export function configure(dataDirectory: string, cluster: string, keepsWal: bool
 
 /** Runs a program of PostgreSQL as the server's user. The worker's PG* variables would redirect it. */
 export function runAt(
-  { dataDirectory, folder, environment = {} }: Pick<Workplace, 'dataDirectory' | 'folder' | 'environment'>,
+  { dataDirectory, folder, environment = {} }: Pick<Workspace, 'dataDirectory' | 'folder' | 'environment'>,
   program: string,
   args: readonly string[],
   options: Partial<CommandOptions> = {},
@@ -161,10 +161,10 @@ export function runAt(
 }
 
 /** Returns its major version. */
-export async function createNewCluster(place: Workplace, format: ClusterFormat): Promise<number> {
-  await removeWorkplace(place.folder);
-  makeFolder(place.folder);
-  const version = await runAt(place, join(place.newBin, 'initdb'), ['--version'], { readsAll: true });
+export async function createNewCluster(workspace: Workspace, format: ClusterFormat): Promise<number> {
+  await removeWorkspace(workspace.folder);
+  makeFolder(workspace.folder);
+  const version = await runAt(workspace, join(workspace.newBin, 'initdb'), ['--version'], { readsAll: true });
   const major = Number(/\) (\d+)/.exec(version.output)?.[1]);
   const checksums = format.hasChecksums
     ? ['--data-checksums']
@@ -172,31 +172,32 @@ export async function createNewCluster(place: Workplace, format: ClusterFormat):
       ? ['--no-data-checksums']
       : [];
   const result = await runAt(
-    place,
-    join(place.newBin, 'initdb'),
+    workspace,
+    join(workspace.newBin, 'initdb'),
     [
-      ...['-D', newIn(place.folder), '--no-sync', '--no-instructions', '--auth=trust', '--locale=C'],
+      ...['-D', newIn(workspace.folder), '--no-sync', '--no-instructions', '--auth=trust', '--locale=C'],
       ...[`--username=${format.superuser}`, `--encoding=${format.encoding}`],
       ...[`--lc-collate=${format.collate}`, `--lc-ctype=${format.ctype}`],
       `--wal-segsize=${format.segmentMegabytes}`,
       ...checksums,
-      ...((statSync(place.dataDirectory).mode & 0o050) === 0 ? [] : ['--allow-group-access']),
+      ...((statSync(workspace.dataDirectory).mode & 0o050) === 0 ? [] : ['--allow-group-access']),
     ],
     { readsAll: true },
   );
   if (!result.ok) throw new Error(describeFailure(`initdb of PostgreSQL ${major}`, result, null));
-  for (const text of warningsIn(result.output)) place.onWarning?.(`initdb of PostgreSQL ${major}: ${text}`);
-  configure(place.dataDirectory, newIn(place.folder), false);
+  for (const text of warningsIn(result.output))
+    workspace.onWarning?.(`initdb of PostgreSQL ${major}: ${text}`);
+  configure(workspace.dataDirectory, newIn(workspace.folder), false);
   return major;
 }
 
 const socketRecordIn = (folder: string): string => join(folder, 'socket-folder');
 
 /** Ends every program in the work folder after `work`. After a kill, the next worker finds the socket folder by its record. */
-export function withWorkSockets<T>(place: Workplace, work: (sockets: string) => Promise<T>): Promise<T> {
-  return withSocketFolder(place.dataDirectory, 'upgrade', (sockets) => {
-    replaceFile(socketRecordIn(place.folder), sockets);
-    return work(sockets).finally(() => endProgramsIn(place.folder));
+export function withWorkSockets<T>(workspace: Workspace, work: (sockets: string) => Promise<T>): Promise<T> {
+  return withSocketFolder(workspace.dataDirectory, 'upgrade', (sockets) => {
+    replaceFile(socketRecordIn(workspace.folder), sockets);
+    return work(sockets).finally(() => endProgramsIn(workspace.folder));
   });
 }
 
@@ -212,36 +213,41 @@ interface WorkServer {
 }
 
 export function withNewServer<T>(
-  place: Workplace,
+  workspace: Workspace,
   database: string,
   work: (client: pg.Client, conninfo: string) => Promise<T>,
 ): Promise<T> {
-  return withPrivateServer(place, { cluster: newIn(place.folder), bin: place.newBin }, database, work);
+  return withPrivateServer(
+    workspace,
+    { cluster: newIn(workspace.folder), bin: workspace.newBin },
+    database,
+    work,
+  );
 }
 
 /** Starts the server, and stops it cleanly when `work` is done. After a failure, endProgramsIn stops it. */
 export function withPrivateServer<T>(
-  place: Workplace,
+  workspace: Workspace,
   { cluster, bin, options = [] }: WorkServer,
   database: string,
   work: (client: pg.Client, conninfo: string) => Promise<T>,
 ): Promise<T> {
-  return withWorkSockets(place, async (sockets) => {
+  return withWorkSockets(workspace, async (sockets) => {
     const log: string[] = [];
     replaceFile(join(cluster, 'postgresql.auto.conf'), '');
     const server = new PrivateServer({
       name: `the server of PostgreSQL ${majorOfData(cluster)}`,
       ...{ folder: cluster, sockets, binDirectory: bin, port: privatePort, args: options },
-      run: (program, args, given) => runAt(place, program, args, given),
-      ...(place.onWarning === undefined ? {} : { onLine: (line: string) => log.push(line) }),
+      run: (program, args, given) => runAt(workspace, program, args, given),
+      ...(workspace.onWarning === undefined ? {} : { onLine: (line: string) => log.push(line) }),
     });
     await server.untilUp(AbortSignal.timeout(startTimeoutMs));
-    const conninfo = withKeywords(server.conninfo(place.superuser, database), {
+    const conninfo = withKeywords(server.conninfo(workspace.superuser, database), {
       options: withoutTriggers(cluster),
     });
     const result = await withClient(conninfo, privateSession, (client) => work(client, conninfo));
     await server.shutDown();
-    for (const text of warningsIn(log.join('\n'))) place.onWarning?.(`the new server: ${text}`);
+    for (const text of warningsIn(log.join('\n'))) workspace.onWarning?.(`the new server: ${text}`);
     return result;
   });
 }
@@ -280,13 +286,13 @@ async function stopCleanly(cluster: string): Promise<void> {
 
 /** The programs that runAt has started there, and their children. */
 function programsIn(folder: string): readonly number[] {
-  const place = realpathSync(folder);
+  const workspace = realpathSync(folder);
   const isOurs = (pid: string): boolean => {
     try {
       const isProgram = /^(pg_\w+|initdb|psql|vacuumdb|postgres|sh|cp)$/.test(
         textOf(`/proc/${pid}/comm`).trim(),
       );
-      return isProgram && readlinkSync(`/proc/${pid}/cwd`) === place;
+      return isProgram && readlinkSync(`/proc/${pid}/cwd`) === workspace;
     } catch {
       return false;
     }
@@ -296,7 +302,7 @@ function programsIn(folder: string): readonly number[] {
     .map(Number);
 }
 
-export async function removeWorkplace(folder: string): Promise<void> {
+export async function removeWorkspace(folder: string): Promise<void> {
   await endProgramsIn(folder);
   await removeTree(folder);
 }

@@ -14,7 +14,7 @@ import { messageOf } from '../../text/error-text.js';
 import { type Locks, limitOf, locksSql } from './dump-locks.js';
 import { newIn } from './folders.js';
 import { type Findings, joinFindings } from './host-report.js';
-import { privatePort, runAt, type Workplace, withoutTriggers, withPrivateServer } from './private-server.js';
+import { privatePort, runAt, type Workspace, withoutTriggers, withPrivateServer } from './private-server.js';
 import { type ProgramLog, readProgramLog } from './program-log.js';
 import { type Login, refusedLogin } from './superuser-login.js';
 import { queryAsSuperuser } from './superuser-query.js';
@@ -59,7 +59,7 @@ const databasesSql = `select datname as name from pg_database where datallowconn
 const ofTablespaces = /invalid value for parameter "(default_tablespace|temp_tablespaces)"/;
 
 interface Stage {
-  readonly place: Workplace;
+  readonly place: Workspace;
   readonly logins: readonly Login[];
   readonly scratch: Login;
   readonly signal: AbortSignal;
@@ -67,15 +67,15 @@ interface Stage {
 
 export async function rehearse(
   client: pg.Client,
-  place: Workplace,
+  workspace: Workspace,
   logins: readonly Login[],
 ): Promise<Findings> {
   const databases = await ask<{ name: string }>(client, databasesSql);
   const found: Partial<Findings>[] = [];
-  const { signal, end } = await watchLimits(place.folder);
-  const server = { cluster: newIn(place.folder), bin: place.newBin, options: serverOptions };
-  await withPrivateServer(place, server, 'postgres', async (fresh) => {
-    const stage = { logins, place, signal, scratch: scratchLogin(fresh, place) };
+  const { signal, end } = await watchLimits(workspace.folder);
+  const server = { cluster: newIn(workspace.folder), bin: workspace.newBin, options: serverOptions };
+  await withPrivateServer(workspace, server, 'postgres', async (fresh) => {
+    const stage = { logins, place: workspace, signal, scratch: scratchLogin(fresh, workspace) };
     // The restore drops this session's database.
     await fresh.end();
     const roles = await rehearseRoles(stage);
@@ -114,7 +114,7 @@ async function watchLimits(
 }
 
 /** A session's options outrank the settings of roles and databases, which the restore brings along. */
-function scratchLogin(fresh: pg.Client, { superuser, folder }: Workplace): Login {
+function scratchLogin(fresh: pg.Client, { superuser, folder }: Workspace): Login {
   const noTriggers = withoutTriggers(newIn(folder)) || '-c session_replication_role=replica';
   const options = `-c default_transaction_read_only=off -c lc_messages=C ${noTriggers}`;
   return { PGHOST: fresh.host, PGPORT: String(privatePort), PGUSER: superuser, PGOPTIONS: options };
@@ -122,14 +122,14 @@ function scratchLogin(fresh: pg.Client, { superuser, folder }: Workplace): Login
 
 /** The output goes into a file, which keeps the order of stdout and stderr. */
 async function run(
-  { place, signal }: Stage,
+  { place: workspace, signal }: Stage,
   environment: Login,
   [program = '', ...args]: readonly string[],
   database: string | null,
 ): Promise<ProgramLog> {
-  const log = join(place.folder, 'rehearsal.log');
-  const command = ['-c', 'exec "$@" > "$0" 2>&1', log, join(place.newBin, program), ...args];
-  const { ok, exit } = await runAt({ ...place, environment }, '/bin/sh', command, { signal });
+  const log = join(workspace.folder, 'rehearsal.log');
+  const command = ['-c', 'exec "$@" > "$0" 2>&1', log, join(workspace.newBin, program), ...args];
+  const { ok, exit } = await runAt({ ...workspace, environment }, '/bin/sh', command, { signal });
   signal.throwIfAborted();
   const { errors, warnings } = await readProgramLog(log, database);
   const unexplained = (): string => `${program} ended with ${exit}: ${textOf(log).trim().slice(-300)}`;

@@ -3,7 +3,7 @@
 import { accessSync, constants, existsSync, lstatSync } from 'node:fs';
 import { userInfo } from 'node:os';
 import { basename, dirname, join } from 'node:path';
-import { isLink, isMountPoint } from '../../process/copy/outside-places.js';
+import { isLink, isMountPoint } from '../../process/copy/outside-paths.js';
 import {
   type DataDirectory,
   findDataDirectory,

@@ -1,7 +1,7 @@
 /** Says which names and paths change when a server gets a new major version. It only reads. */
 import { existsSync, lstatSync, readlinkSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
-import { isLink } from '../../process/copy/outside-places.js';
+import { isLink } from '../../process/copy/outside-paths.js';
 import type { DataDirectory } from '../../process/data-directory.js';
 import { namesIn, realOf } from '../../process/files/lookup.js';
 import type { PostgresInstallation } from '../../process/find-postgres.js';

@@ -12,7 +12,7 @@ import { replaceFileAsync } from '../../process/files/durable-async.js';
 import { textOf } from '../../process/text-of.js';
 import { maskedMessageOf } from '../../text/error-text.js';
 import { oldIn } from './folders.js';
-import { privateSession, type Workplace, withPrivateServer } from './private-server.js';
+import { privateSession, type Workspace, withPrivateServer } from './private-server.js';
 
 interface Subscription {
   readonly database: string;
@@ -38,15 +38,15 @@ const subscriptionsSql = `select current_database() as database, subname as name
       where srsubid = s.oid) as tables
   from pg_subscription s join pg_database d on d.oid = s.subdbid where d.datname = current_database()`;
 
-const savedIn = ({ folder }: Workplace): string => join(folder, 'subscriptions.json');
+const savedIn = ({ folder }: Workspace): string => join(folder, 'subscriptions.json');
 
 async function rowsOf<Row>(client: pg.Client, sql: string): Promise<Row[]> {
   return (await queryWithTimeout(client, sql, [], 600_000)).rows;
 }
 
 /** Call it after the old server's last shutdown, because the position moves until then. */
-export async function saveSubscriptions(place: Workplace, oldBin: string, major: number): Promise<void> {
-  const cluster = oldIn(place.folder);
+export async function saveSubscriptions(workspace: Workspace, oldBin: string, major: number): Promise<void> {
+  const cluster = oldIn(workspace.folder);
   // An empty file of pg_subscription spares most clusters this start, during which clients cannot write.
   const hasNone = statSync(join(cluster, 'global', '6100'), { throwIfNoEntry: false })?.size === 0;
   if (major >= since.upgradeKeepsSubscriptions || hasNone) return;
@@ -57,20 +57,23 @@ export async function saveSubscriptions(place: Workplace, oldBin: string, major:
     found.push(...(await rowsOf<Subscription>(client, subscriptionsSql)));
   };
   const server = { cluster, bin: oldBin, options: ['-b'] };
-  await withPrivateServer(place, server, 'template1', async (client, conninfo) => {
+  await withPrivateServer(workspace, server, 'template1', async (client, conninfo) => {
     for (const { datname } of await rowsOf<{ datname: string }>(client, databasesSql))
       await withClient(withKeywords(conninfo, { dbname: datname }), privateSession, read);
   });
-  await replaceFileAsync(savedIn(place), JSON.stringify(found));
+  await replaceFileAsync(savedIn(workspace), JSON.stringify(found));
 }
 
 /**
  * Call it before any subscription can run. A second call changes nothing. It returns warnings and never throws,
  * because the upgrade cannot go back any more.
  */
-export async function restoreSubscriptions(place: Workplace, conninfo: string): Promise<readonly string[]> {
+export async function restoreSubscriptions(
+  workspace: Workspace,
+  conninfo: string,
+): Promise<readonly string[]> {
   const warnings: string[] = [];
-  for (const subscription of JSON.parse(textOf(savedIn(place)) || '[]') as readonly Subscription[]) {
+  for (const subscription of JSON.parse(textOf(savedIn(workspace)) || '[]') as readonly Subscription[]) {
     const { database, name } = subscription;
     const left = [...statementsFor(subscription)];
     await withClient(withKeywords(conninfo, { dbname: database }), privateSession, async (client) => {

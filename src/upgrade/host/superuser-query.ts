@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { withoutLimits } from '../../postgres/client/session-settings.js';
 import { textOf } from '../../process/text-of.js';
-import { runAt, type Workplace } from './private-server.js';
+import { runAt, type Workspace } from './private-server.js';
 import type { Login } from './superuser-login.js';
 
 const timeoutMs = 600_000;
@@ -12,7 +12,7 @@ const options = withoutLimits(
 
 /** `sql` returns one JSON value. The result is null if no login works. */
 export async function queryAsSuperuser<T>(
-  place: Workplace,
+  place: Workspace,
   logins: readonly Login[],
   { database, sql }: { readonly database: string; readonly sql: string },
 ): Promise<T | null> {

@@ -54,8 +54,8 @@ export function announce(id: string, { ownConninfo, nodeName, dataDirectory }: S
     const plan = await planOf(client, id);
     const [format] = (await ask(client, formatSql)) as [ClusterFormat];
     const [facts] = (await ask(client, factsSql)) as [ServerFacts];
-    const place = { dataDirectory: data, folder: spareFolderOf(data), newBin: plan.newBin, ...format };
-    const toMajor = await createNewCluster(place, format);
+    const workspace = { dataDirectory: data, folder: spareFolderOf(data), newBin: plan.newBin, ...format };
+    const toMajor = await createNewCluster(workspace, format);
     const { registry } = await fitCluster(session, nodeName);
     const upgrade: Upgrade = {
       id,
@@ -69,7 +69,7 @@ export function announce(id: string, { ownConninfo, nodeName, dataDirectory }: S
       fromMajor: facts.major,
       toMajor,
       oldIdentifier: registry.systemIdentifier,
-      newIdentifier: readControlFile(newIn(place.folder)).systemIdentifier,
+      newIdentifier: readControlFile(newIn(workspace.folder)).systemIdentifier,
     };
     const listOf = (text: string): readonly string[] => parseList(text).filter((one) => one !== '');
     const listening = {

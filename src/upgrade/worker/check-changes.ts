@@ -6,7 +6,7 @@ import type pg from 'pg';
 import { someOf } from '../../cluster/diagnosis/moves/loss.js';
 import { conflictSlot, since } from '../../core/formats/postgres-versions.js';
 import { ask } from '../../postgres/registry/cluster-settings.js';
-import type { Workplace } from '../host/private-server.js';
+import type { Workspace } from '../host/private-server.js';
 import type { Login } from '../host/superuser-login.js';
 import { queryAsSuperuser } from '../host/superuser-query.js';
 import type { Use } from './database-uses.js';
@@ -88,12 +88,12 @@ export function functionWarnings(versions: Versions, uses: readonly Use[]): read
 const md5Sql = `select coalesce(json_agg(rolname order by rolname), '[]') from pg_authid where rolcanlogin and rolpassword ^@ 'md5'`;
 
 export async function passwordWarnings(
-  place: Workplace,
+  workspace: Workspace,
   logins: readonly Login[],
   versions: Versions,
 ): Promise<readonly string[]> {
   if (!crosses(versions, since.md5LoginWarnings)) return [];
-  const roles = await queryAsSuperuser<string[]>(place, logins, { database: 'template1', sql: md5Sql });
+  const roles = await queryAsSuperuser<string[]>(workspace, logins, { database: 'template1', sql: md5Sql });
   if (roles === null || roles.length === 0) return [];
   return [
     `PostgreSQL ${versions.to} warns at each login with an MD5 password; set the password of ${someOf(roles)} again with password_encryption = scram-sha-256`,

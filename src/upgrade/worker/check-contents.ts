@@ -6,7 +6,7 @@ import { withClient } from '../../postgres/client/connect.js';
 import { ask } from '../../postgres/registry/cluster-settings.js';
 import { type CheckInput, type Findings, joinFindings } from '../host/host-report.js';
 import { runPgUpgrade } from '../host/pg-upgrade.js';
-import type { Workplace } from '../host/private-server.js';
+import type { Workspace } from '../host/private-server.js';
 import { rehearse } from '../host/rehearsal.js';
 import { loginsOfSuperusers, refusedLogin } from '../host/superuser-login.js';
 import { oldBinOf } from './context.js';
@@ -38,23 +38,23 @@ const factsSql = `select pg_is_in_recovery() as "isStandby", ${serverMajorSql} a
 
 export async function checkContents(
   client: pg.Client,
-  place: Workplace,
+  workspace: Workspace,
   input: CheckInput & { readonly mayRunPgUpgrade: boolean },
 ): Promise<Partial<Findings>> {
   const [facts] = (await ask(client, factsSql)) as [Contents];
   if (facts.isStandby) return { warnings: await lostOnStandby(facts, input.masterConninfo) };
   if (!input.mayRunPgUpgrade) return lossesOf(facts);
-  const { dataDirectory } = place;
+  const { dataDirectory } = workspace;
   const logins = await loginsOfSuperusers(client, input.ownConninfo, dataDirectory);
   const [{ PGHOST: _host, PGPORT: _port, ...environment } = {}] = logins;
   const run = { oldBin: oldBinOf(dataDirectory), oldData: dataDirectory, livePort: facts.port };
-  const { failure, warnings } = await runPgUpgrade({ ...place, environment }, run);
+  const { failure, warnings } = await runPgUpgrade({ ...workspace, environment }, run);
   return joinFindings([
     lossesOf(facts),
-    failure === null ? {} : findingOf(failure, place.superuser),
+    failure === null ? {} : findingOf(failure, workspace.superuser),
     { warnings },
     // This comes last, because pg_upgrade's check needs an empty new cluster.
-    await rehearse(client, place, logins),
+    await rehearse(client, workspace, logins),
   ]);
 }
 

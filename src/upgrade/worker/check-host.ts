@@ -9,7 +9,7 @@ import type pg from 'pg';
 import { withoutGuard } from '../../core/formats/restore-command.js';
 import { queryWithTimeout, withClient } from '../../postgres/client/connect.js';
 import { ask } from '../../postgres/registry/cluster-settings.js';
-import { isLink, isMountPoint, tablespacesOf } from '../../process/copy/outside-places.js';
+import { isLink, isMountPoint, tablespacesOf } from '../../process/copy/outside-paths.js';
 import { findSideFolder } from '../../process/copy/side-folder.js';
 import { type DataDirectory, readDataDirectory } from '../../process/data-directory.js';
 import { majorOfData } from '../../process/data-version.js';
@@ -37,7 +37,7 @@ import {
   type ClusterFormat,
   createNewCluster,
   formatSql,
-  removeWorkplace,
+  removeWorkspace,
   settingsOfServer,
 } from '../host/private-server.js';
 import { checkRelocation } from '../host/relocation.js';
@@ -115,15 +115,15 @@ async function checkHost(
   ];
   if (space.problems !== undefined) return joinFindings(found);
   const [format] = (await ask(client, formatSql)) as [ClusterFormat];
-  const place = { dataDirectory, folder: checkFolderOf(dataDirectory), newBin: plan.newBin, ...format };
+  const workspace = { dataDirectory, folder: checkFolderOf(dataDirectory), newBin: plan.newBin, ...format };
   try {
-    await createNewCluster({ ...place, onWarning: (text) => found.push({ warnings: [text] }) }, format);
-    const trial = await checkNewVersion(client, place, { ...input, directory, target });
-    found.push(trial, await checkContents(client, place, { ...input, mayRunPgUpgrade: trial.isUsable }));
+    await createNewCluster({ ...workspace, onWarning: (text) => found.push({ warnings: [text] }) }, format);
+    const trial = await checkNewVersion(client, workspace, { ...input, directory, target });
+    found.push(trial, await checkContents(client, workspace, { ...input, mayRunPgUpgrade: trial.isUsable }));
   } catch (error) {
     found.push({ problems: [maskedMessageOf(error)] });
   } finally {
-    await removeWorkplace(place.folder);
+    await removeWorkspace(workspace.folder);
   }
   return joinFindings(found);
 }
@@ -138,14 +138,16 @@ function layoutProblems(dataDirectory: string, { major }: PostgresInstallation):
   const enclosed = tablespacesOf(dataDirectory)
     .filter((link) => !relative.includes(link))
     .map(realOf)
-    .filter((place) => movedFolders.some((name) => isWithin(place, realOf(join(dataDirectory, name)))));
+    .filter((workspace) =>
+      movedFolders.some((name) => isWithin(workspace, realOf(join(dataDirectory, name)))),
+    );
   const taken = [...tablespaceFolders(dataDirectory, major), workFolderOf(dataDirectory)].filter(existsSync);
   return [
     ...elsewhere.map((path) => `${path} is a link or a mount point; make it a folder of the data directory`),
     ...relative.map((link) => `${link} must be a link with an absolute path`),
     ...enclosed.map(
-      (place) =>
-        `the tablespace in ${place} lies in a folder that the upgrade replaces; move it out of the data directory`,
+      (workspace) =>
+        `the tablespace in ${workspace} lies in a folder that the upgrade replaces; move it out of the data directory`,
     ),
     ...taken.map((path) => `${path} exists already; if no server uses it, remove it`),
   ];
@@ -171,8 +173,8 @@ async function settingProblems(
     .map((entry) => entry.path);
   for (const file of new Set([configFile, ...edited])) {
     try {
-      for (const place of [file, dirname(file), dirname(realpathSync(file))])
-        accessSync(place, constants.W_OK);
+      for (const workspace of [file, dirname(file), dirname(realpathSync(file))])
+        accessSync(workspace, constants.W_OK);
     } catch {
       problems.push(`the worker cannot change ${file} or its folder; allow that for the time of the upgrade`);
     }

@@ -11,7 +11,7 @@ import { maskRuleError } from '../../settings/hba/secrets.js';
 import { messageOf } from '../../text/error-text.js';
 import { newIn } from '../host/folders.js';
 import { type CheckInput, type Findings, joinFindings } from '../host/host-report.js';
-import { runAt, settingsOfServer, type Workplace, withNewServer } from '../host/private-server.js';
+import { runAt, settingsOfServer, type Workspace, withNewServer } from '../host/private-server.js';
 import { loginsOfSuperusers } from '../host/superuser-login.js';
 import { functionWarnings, passwordWarnings, refusedObjects } from './check-changes.js';
 import { checkFiles, functionProblems } from './check-files.js';
@@ -38,7 +38,7 @@ export interface TrialFindings extends Findings {
 
 export async function checkNewVersion(
   client: pg.Client,
-  place: Workplace,
+  workspace: Workspace,
   trial: Trial,
 ): Promise<TrialFindings> {
   const { target, directory } = trial;
@@ -53,10 +53,10 @@ export async function checkNewVersion(
   const isDelayed = /[1-9]/.test(values.get('recovery_min_apply_delay') ?? '');
   const source = (isDelayed ? trial.masterConninfo : null) ?? trial.ownConninfo;
   const logins = source === trial.ownConninfo ? await loginsOfSuperusers(client, source, directory.path) : [];
-  const { uses, unread } = await readUses(source, place, logins);
+  const { uses, unread } = await readUses(source, workspace, logins);
   const versions = { from: majorOfData(directory.path), to: target.major };
-  const rejected = await configurationProblems(place, directory, target.major, values);
-  const found = await withNewServer(place, 'postgres', async (fresh) => {
+  const rejected = await configurationProblems(workspace, directory, target.major, values);
+  const found = await withNewServer(workspace, 'postgres', async (fresh) => {
     const stored = await storedSettingProblems(fresh, target.major, uses);
     const basics = joinFindings([
       { problems: await refusedObjects(client, fresh, versions, uses) },
@@ -80,7 +80,7 @@ export async function checkNewVersion(
   const warnings = [
     ...lockWarnings(versions.from, versions.to, values),
     ...functionWarnings(versions, uses),
-    ...(await passwordWarnings(place, logins, versions)),
+    ...(await passwordWarnings(workspace, logins, versions)),
     ...unread.map(
       (name) =>
         `neither the workers' role nor a superuser can read the database ${name}, so the files that it needs and its indexes are not checked`,
@@ -88,8 +88,8 @@ export async function checkNewVersion(
   ];
   const problems = [
     ...rejected,
-    ...(found.isUsable && rejected.length === 0 ? await startProblems(place, trial, values) : []),
-    ...(await hbaProblems(client, place, target)),
+    ...(found.isUsable && rejected.length === 0 ? await startProblems(workspace, trial, values) : []),
+    ...(await hbaProblems(client, workspace, target)),
   ];
   return { ...joinFindings([found, { problems, warnings }]), isUsable: found.isUsable };
 }
@@ -145,18 +145,18 @@ async function optionProblems(
 }
 
 async function startProblems(
-  place: Workplace,
+  workspace: Workspace,
   { target }: Trial,
   values: ReadonlyMap<string, string>,
 ): Promise<readonly string[]> {
   // The trial would look for these files in the scratch cluster.
   const files = [['ssl_cert_file', 'server.crt'] as const, ['ssl_key_file', 'server.key'] as const, ...values]
     .filter(([name, value]) => /^ssl_.*_(file|dir)$/.test(name) && value !== '')
-    .map(([name, value]) => [name, resolve(place.dataDirectory, value)] as const);
+    .map(([name, value]) => [name, resolve(workspace.dataDirectory, value)] as const);
   const problems = await tryStart({
-    postgres: join(place.newBin, 'postgres'),
+    postgres: join(workspace.newBin, 'postgres'),
     major: target.major,
-    dataDirectory: newIn(place.folder),
+    dataDirectory: newIn(workspace.folder),
     values: new Map([...values, ...files]),
     changed: [],
   });
@@ -166,7 +166,7 @@ async function startProblems(
 /** The new programs may lack a method of authentication, and a server does not start with such a rule. */
 async function hbaProblems(
   client: pg.Client,
-  place: Workplace,
+  workspace: Workspace,
   { major }: PostgresInstallation,
 ): Promise<readonly string[]> {
   const [{ file }] = (await ask(client, `select current_setting('hba_file') as file`)) as [{ file: string }];
@@ -176,14 +176,14 @@ async function hbaProblems(
     from pg_hba_file_rules r where error !~ '^host'`.replaceAll('\n', ' ');
   const script = 'echo "$0" | exec "$@"';
   const single = [
-    join(place.newBin, 'postgres'),
+    join(workspace.newBin, 'postgres'),
     '--single',
     '-D',
-    newIn(place.folder),
+    newIn(workspace.folder),
     '-c',
     `hba_file=${file}`,
   ];
-  const { output } = await runAt(place, '/bin/sh', ['-c', script, sql, ...single, 'postgres'], {
+  const { output } = await runAt(workspace, '/bin/sh', ['-c', script, sql, ...single, 'postgres'], {
     readsAll: true,
   });
   return [...output.matchAll(/problem = "(.*)"\s+\(typeid/g)].map(

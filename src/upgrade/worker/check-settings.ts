@@ -16,7 +16,7 @@ import { failureText } from '../../settings/cluster/trial-start.js';
 import { messageOf } from '../../text/error-text.js';
 import { parseInteger } from '../../text/setting-values.js';
 import { newIn } from '../host/folders.js';
-import { runAt, type Workplace } from '../host/private-server.js';
+import { runAt, type Workspace } from '../host/private-server.js';
 import type { Use } from './database-uses.js';
 
 type Setting = readonly [name: string, value: string];
@@ -27,13 +27,13 @@ const ofRealFiles = ['data_directory', 'config_file'];
 const unknownName = /unrecognized configuration parameter/;
 
 /** Returns why the new version does not start with these lines in its configuration file, or null. */
-async function rejectionOf(place: Workplace, settings: readonly Setting[]): Promise<string | null> {
-  const file = join(place.folder, 'trial.conf');
+async function rejectionOf(workspace: Workspace, settings: readonly Setting[]): Promise<string | null> {
+  const file = join(workspace.folder, 'trial.conf');
   replaceFile(file, bytesOfText(settings.map(([name, value]) => `${settingLine(name, value)}\n`).join('')));
   const options = [`config_file=${file}`, ...plainMessages].flatMap((option) => ['-c', option]);
-  const args = ['-C', 'port', '-D', newIn(place.folder), ...options];
-  const result = await runAt(place, join(place.newBin, 'postgres'), args, { readsAll: true });
-  return result.ok ? null : failureText(result, place.folder);
+  const args = ['-C', 'port', '-D', newIn(workspace.folder), ...options];
+  const result = await runAt(workspace, join(workspace.newBin, 'postgres'), args, { readsAll: true });
+  return result.ok ? null : failureText(result, workspace.folder);
 }
 
 function removalOf({ name, path, line }: FileEntry): string {
@@ -43,7 +43,7 @@ function removalOf({ name, path, line }: FileEntry): string {
 
 /** `values` is the configuration of the first start with the new version. */
 export async function configurationProblems(
-  place: Workplace,
+  workspace: Workspace,
   { path, contents }: DataDirectory,
   major: number,
   values: ReadonlyMap<string, string>,
@@ -57,10 +57,10 @@ export async function configurationProblems(
   });
   const problems = new Set<string>();
   for (const settings of [inForce, overridden]) {
-    if (settings.length === 0 || (await rejectionOf(place, settings)) === null) continue;
+    if (settings.length === 0 || (await rejectionOf(workspace, settings)) === null) continue;
     // PostgreSQL's message does not always name the setting, so each one is tried alone.
     for (const [name, value] of settings) {
-      const error = await rejectionOf(place, [[name, value]]);
+      const error = await rejectionOf(workspace, [[name, value]]);
       if (error === null) continue;
       const isUnknown = unknownName.test(error);
       const steps = [

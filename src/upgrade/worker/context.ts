@@ -8,7 +8,7 @@ import { lastBinDirectory } from '../../process/start-configuration.js';
 import type { Upgrade } from '../../process/upgrade-journal.js';
 import type { Settings } from '../../settings/settings.js';
 import { workFolderOf } from '../host/folders.js';
-import { runAt, type Workplace } from '../host/private-server.js';
+import { runAt, type Workspace } from '../host/private-server.js';
 
 export interface UpgradeContext {
   readonly logger: Logger;
@@ -27,7 +27,7 @@ export const stopTimeoutMs = 3_600_000;
 /** A server that still replays WAL after this time counts as started. */
 export const startTimeoutMs = 5000;
 
-export function workplaceOf(dataDirectory: string, { plan, superuser }: Upgrade): Workplace {
+export function workspaceOf(dataDirectory: string, { plan, superuser }: Upgrade): Workspace {
   return { dataDirectory, folder: workFolderOf(dataDirectory), newBin: plan.newBin, superuser };
 }
 
@@ -39,9 +39,9 @@ export function oldBinOf(dataDirectory: string): string {
 }
 
 /** Throws if pg_controldata cannot tell, or warns of the control file. */
-export async function hasChecksums(place: Workplace, cluster: string): Promise<boolean> {
-  const program = join(oldBinOf(place.dataDirectory), 'pg_controldata');
-  const result = await runAt(place, program, ['-D', cluster], { readsAll: true });
+export async function hasChecksums(workspace: Workspace, cluster: string): Promise<boolean> {
+  const program = join(oldBinOf(workspace.dataDirectory), 'pg_controldata');
+  const result = await runAt(workspace, program, ['-D', cluster], { readsAll: true });
   const version = /^Data page checksum version:\s+(\d+)/m.exec(result.output)?.[1];
   const [warning] = warningsIn(result.output);
   if (warning !== undefined) throw new Error(`pg_controldata: ${warning}`);

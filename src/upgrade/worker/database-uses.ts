@@ -10,7 +10,7 @@ import { withKeywords } from '../../core/formats/conninfo.js';
 import { serverMajorSql, since } from '../../core/formats/postgres-versions.js';
 import { queryWithTimeout, withClient } from '../../postgres/client/connect.js';
 import { ask } from '../../postgres/registry/cluster-settings.js';
-import type { Workplace } from '../host/private-server.js';
+import type { Workspace } from '../host/private-server.js';
 import { copiedTablesSql } from '../host/subscriptions.js';
 import type { Login } from '../host/superuser-login.js';
 import { queryAsSuperuser } from '../host/superuser-query.js';
@@ -97,7 +97,7 @@ const timeoutMs = 600_000;
 /** `logins` serve for a database to which the workers' role may not connect. */
 export async function readUses(
   conninfo: string,
-  place: Workplace,
+  workspace: Workspace,
   logins: readonly Login[],
 ): Promise<{ readonly uses: readonly Use[]; readonly unread: readonly string[] }> {
   const sql = 'select datname as name from pg_database where datallowconn order by 1';
@@ -109,7 +109,7 @@ export async function readUses(
   const [uses, unread]: [Use[], string[]] = [[], []];
   for (const { name } of databases) {
     const use = await withClient(withKeywords(conninfo, { dbname: name }), upgradeSession, read).catch(() =>
-      queryAsSuperuser<Use>(place, logins, { database: name, sql: useSql }),
+      queryAsSuperuser<Use>(workspace, logins, { database: name, sql: useSql }),
     );
     if (use === null) unread.push(name);
     else uses.push(use);

@@ -184,9 +184,9 @@ export class Finish {
       let failure: string | null = null;
       for (const { program, args, name } of runs) {
         const environment = { ...login, PGDATABASE: name, PGOPTIONS: analyzeOptions };
-        const place = { dataDirectory, folder: '/', environment };
+        const workspace = { dataDirectory, folder: '/', environment };
         const result = await this.#watch(program, (onOutput) =>
-          runAt(place, join(upgrade.plan.newBin, program), ['-w', ...args], {
+          runAt(workspace, join(upgrade.plan.newBin, program), ['-w', ...args], {
             signal,
             onOutput,
             readsAll: true,

@@ -37,7 +37,7 @@ import {
 } from '../host/private-server.js';
 import { relocate } from '../host/relocation.js';
 import { restoreSubscriptions, saveSubscriptions } from '../host/subscriptions.js';
-import { hasChecksums, oldBinOf, startTimeoutMs, type UpgradeContext, workplaceOf } from './context.js';
+import { hasChecksums, oldBinOf, startTimeoutMs, type UpgradeContext, workspaceOf } from './context.js';
 import { stopOldServer } from './stop-old.js';
 import { archiveSettingsInAutoConf, switchConfiguration } from './switch-configuration.js';
 
@@ -188,16 +188,16 @@ export class MasterUpgrade {
 
   async #runPgUpgrade({ upgrade }: Journal): Promise<void> {
     const { dataDirectory } = this.#context;
-    const place = workplaceOf(dataDirectory, upgrade);
-    const old = folders.oldIn(place.folder);
+    const workspace = workspaceOf(dataDirectory, upgrade);
+    const old = folders.oldIn(workspace.folder);
     const stamps = upgrade.plan.copy ? null : await stampRelations(old, upgrade.fromMajor);
     // pg_upgrade starts the old server, which writes later checkpoints that no standby gets.
-    this.#show('running pg_upgrade', { shutdown: shutdownOf(old, await hasChecksums(place, old)) });
+    this.#show('running pg_upgrade', { shutdown: shutdownOf(old, await hasChecksums(workspace, old)) });
     for (const { name } of upgrade.members) this.#heardAt.set(name, performance.now());
     configure(dataDirectory, old, true);
-    await saveSubscriptions(place, oldBinOf(dataDirectory), upgrade.fromMajor);
+    await saveSubscriptions(workspace, oldBinOf(dataDirectory), upgrade.fromMajor);
     const { failure, warnings } = await runPgUpgrade(
-      { ...place, environment: { PGOPTIONS: withoutTriggers(old) } },
+      { ...workspace, environment: { PGOPTIONS: withoutTriggers(old) } },
       {
         oldBin: oldBinOf(dataDirectory),
         oldData: old,
@@ -208,7 +208,7 @@ export class MasterUpgrade {
     this.#warnings = shortened(warnings);
     for (const warning of this.#warnings) this.#context.logger.warn(`upgrade: ${warning}`);
     if (failure !== null) throw new Error(`pg_upgrade failed: ${failure}`);
-    if (stamps !== null) await this.#describe(stamps, folders.newIn(place.folder), upgrade.toMajor);
+    if (stamps !== null) await this.#describe(stamps, folders.newIn(workspace.folder), upgrade.toMajor);
   }
 
   async #describe(stamps: Stamps, fresh: string, major: number): Promise<void> {
@@ -261,15 +261,15 @@ export class MasterUpgrade {
     const warnings = [...(journal.warnings ?? [])];
     this.#show('registering the nodes in the new cluster', { stage: 'committed' });
     await this.#listen(journal).catch(() => undefined);
-    const place = workplaceOf(dataDirectory, upgrade);
-    await endProgramsIn(place.folder);
-    configure(dataDirectory, folders.newIn(place.folder), true);
+    const workspace = workspaceOf(dataDirectory, upgrade);
+    await endProgramsIn(workspace.folder);
+    configure(dataDirectory, folders.newIn(workspace.folder), true);
     const slots = settings().manageSlots ? linked.map(slotNameOf) : [];
     const adopted = await withNewServer(
-      { ...place, onWarning: (text) => warnings.push(text) },
+      { ...workspace, onWarning: (text) => warnings.push(text) },
       upgrade.database,
       async (client, conninfo) => {
-        warnings.push(...(await restoreSubscriptions(place, conninfo)));
+        warnings.push(...(await restoreSubscriptions(workspace, conninfo)));
         return adoptUpgraded(client, { ...upgrade, linked, slots, stoppedAt });
       },
     );

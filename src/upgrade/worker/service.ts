@@ -34,7 +34,7 @@ import type { WorkerState } from '../../text/worker-state.js';
 import { type MasterState, tellMaster } from '../host/channel.js';
 import { checkFolderOf, removeTablespaceFolders, spareFolderOf } from '../host/folders.js';
 import { type CheckInput, checkInputVariable, reportName } from '../host/host-report.js';
-import { removeWorkplace } from '../host/private-server.js';
+import { removeWorkspace } from '../host/private-server.js';
 import { announce } from './announce.js';
 import { Finish } from './finish.js';
 import { outcomeOf, upgradeSession } from './outcome.js';
@@ -192,7 +192,7 @@ export class UpgradeService {
   }
 
   async #removeCheck(): Promise<void> {
-    await removeWorkplace(checkFolderOf(this.#data));
+    await removeWorkspace(checkFolderOf(this.#data));
     await removeEntryAsync(join(this.#data, reportName));
   }
 
@@ -247,7 +247,7 @@ export class UpgradeService {
 
   async #follow(journal: Journal | null): Promise<void> {
     this.#followed = journal;
-    if (journal === null) await removeWorkplace(spareFolderOf(this.#data));
+    if (journal === null) await removeWorkspace(spareFolderOf(this.#data));
   }
 
   async #step(journal: Journal): Promise<Journal | null> {
@@ -337,7 +337,7 @@ export class UpgradeService {
     const remove = async (): Promise<void> => {
       logger.info(`upgrade: removing the files of PostgreSQL ${fromMajor}`);
       await removeTablespaceFolders(this.#data, fromMajor);
-      await removeWorkplace(spareFolderOf(this.#data));
+      await removeWorkspace(spareFolderOf(this.#data));
     };
     const ended = remove().catch(async (error: unknown) => {
       const text = `files of PostgreSQL ${fromMajor} are left: ${maskedMessageOf(error)}`;

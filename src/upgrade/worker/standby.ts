@@ -28,7 +28,7 @@ import { type ChannelAddress, fetchFiles, tellMaster } from '../host/channel.js'
 import * as folders from '../host/folders.js';
 import { linkStandby, whyNotLinkable } from '../host/links.js';
 import { relocate } from '../host/relocation.js';
-import { hasChecksums, startTimeoutMs, stopTimeoutMs, type UpgradeContext, workplaceOf } from './context.js';
+import { hasChecksums, startTimeoutMs, stopTimeoutMs, type UpgradeContext, workspaceOf } from './context.js';
 import { outcomeOf, upgradeSession } from './outcome.js';
 import { stopOldServer } from './stop-old.js';
 import { archiveSettingsInAutoConf, switchConfiguration } from './switch-configuration.js';
@@ -117,8 +117,8 @@ export class StandbyUpgrade {
   /** Returns null, or why this server has to be copied. */
   async #link(journal: Journal): Promise<string | null> {
     const { node, upgrade } = journal;
-    const place = workplaceOf(this.#context.dataDirectory, upgrade);
-    const [old, fresh] = [folders.oldIn(place.folder), folders.newIn(place.folder)];
+    const workspace = workspaceOf(this.#context.dataDirectory, upgrade);
+    const [old, fresh] = [folders.oldIn(workspace.folder), folders.newIn(workspace.folder)];
     await this.#removeLinks(journal);
     if (upgrade.plan.copy) return '--copy was given';
     const channel = channelOf(journal);
@@ -126,7 +126,7 @@ export class StandbyUpgrade {
     if (state?.whyCopied !== undefined) return state.whyCopied;
     if (state?.stage !== 'linking' || state.shutdown === null)
       return 'it was away when the files were linked';
-    const why = whyNotLinkable(old, await hasChecksums(place, old), state.shutdown);
+    const why = whyNotLinkable(old, await hasChecksums(workspace, old), state.shutdown);
     if (why !== null) return why;
     await linkStandby({ ...upgrade, old, fresh }, await fetchFiles(channel));
     return folders.holdsCluster(fresh, upgrade.newIdentifier) ? null : 'the master has sent another cluster';

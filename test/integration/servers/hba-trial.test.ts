@@ -6,7 +6,7 @@ import { after, before, test } from 'node:test';
 import type pg from 'pg';
 import { reloadServer } from '../../../src/postgres/registry/cluster-settings.js';
 import { readHbaServer, storeRules } from '../../../src/postgres/registry/hba.js';
-import { overridingPlace, readHbaFile, replaceHbaFile } from '../../../src/settings/hba/hba-file.js';
+import { overridingLocation, readHbaFile, replaceHbaFile } from '../../../src/settings/hba/hba-file.js';
 import type { HbaVerdict } from '../../../src/settings/hba/report.js';
 import { withSharedBlock } from '../../../src/settings/hba/shared-block.js';
 import { tryRules } from '../../../src/settings/hba/trial.js';
@@ -100,7 +100,7 @@ test('written rules decide a login, and a node that joins does not take them for
   const { own } = await readRules(client);
   await write('host all stranger 127.0.0.1 255.0.0.0 reject\nlocal "a b",c stranger ident');
   await assert.rejects(servers.master.query('select', [], 'stranger'), /pg_hba.conf rejects connection/);
-  assert.equal(overridingPlace(await readHbaFile(client, path)), null);
+  assert.equal(overridingLocation(await readHbaFile(client, path)), null);
   const withoutLines = (rules: readonly object[]): readonly object[] =>
     rules.map((rule) => ({ ...rule, line: 0 }));
   assert.deepEqual(withoutLines((await readRules(client)).own), withoutLines(own));
@@ -117,5 +117,5 @@ if (installation.major >= 16)
     const included = join(servers.master.folder, 'more.conf');
     writeFileSync(included, '\n\n\n\nhost all stranger all trust\n');
     writeFileSync(path, `include more.conf\n${readFileSync(path, 'utf8')}`);
-    assert.equal(overridingPlace(await readHbaFile(client, path)), `line 5 of ${included}`);
+    assert.equal(overridingLocation(await readHbaFile(client, path)), `line 5 of ${included}`);
   });

@@ -27,7 +27,7 @@ import {
   refuseMountsInside,
   refuseShared,
   removeOwnParts,
-} from '../../../src/process/copy/outside-places.js';
+} from '../../../src/process/copy/outside-paths.js';
 import { canReplace } from '../../../src/process/copy/replacement.js';
 import {
   copyFolderOf,

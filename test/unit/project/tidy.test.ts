@@ -232,7 +232,7 @@ const otherWrites: Readonly<Record<string, string>> = {
   // These fill a copy, which is flushed as a whole before it counts.
   'src/process/copy/backup-functions.ts': 'chown ftruncate open write',
   'src/process/copy/fill-copy.ts': 'symlink',
-  'src/process/copy/outside-places.ts': 'rmdir',
+  'src/process/copy/outside-paths.ts': 'rmdir',
   'src/process/copy/restored-backup.ts': 'chmod symlink',
   'src/upgrade/host/links.ts': 'chmod fchmod fchown link mkdir open symlink writeFile',
   // These change a file in place, copy a large one, or make a link. They flush by themselves.

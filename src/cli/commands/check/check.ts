@@ -19,7 +19,7 @@ import { readLateRenewal } from '../../../cluster/polls/late-renewals.js';
 import { tryLogicalPoll } from '../../../cluster/polls/logical-poll.js';
 import { pollEndDates, pollWithFreshLogins } from '../../../cluster/polls/login-poll.js';
 import { pollMoveFacts, searchTimeoutsMs } from '../../../cluster/polls/move-facts.js';
-import { refuseOtherDatabase } from '../../../cluster/polls/registry-place.js';
+import { refuseOtherDatabase } from '../../../cluster/polls/registry-database.js';
 import { withStopHint } from '../../../cluster/polls/server-down.js';
 import type { ServerContext } from '../../../cluster/polls/server-facts.js';
 import { conninfoReaders, factsOf, type ServerFacts } from '../../../cluster/polls/server-facts.js';
@@ -35,7 +35,7 @@ import { collationFindings } from './collations.js';
 import { deniedRoleFindings } from './denied-roles.js';
 import { gateLibraryFindings } from './gate-library.js';
 import { guardFindings } from './guard.js';
-import { markerPlaceFindings } from './marker-place.js';
+import { markerPathFindings } from './marker-path.js';
 import { nextStartFindings } from './next-start.js';
 import { otherManagerFindings } from './other-managers.js';
 import { postmasterHere } from './own-host.js';
@@ -102,7 +102,7 @@ async function examine(session: Session, settings: LoadedSettings): Promise<Repo
           ...(await fileFindings(name, dataDirectory)),
           ...(await nextStartFindings(name, dataDirectory, settings.settings?.startCommand ?? '')),
           ...gateLibraryFindings(name, dataDirectory),
-          ...markerPlaceFindings(name, dataDirectory),
+          ...markerPathFindings(name, dataDirectory),
         ]),
     ...(await poolFindings(settings, name, session, cluster)),
   ];

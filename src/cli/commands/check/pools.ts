@@ -5,7 +5,7 @@ import { about, type Finding } from '../../../cluster/diagnosis/finding.js';
 import { answerOf, type ClusterPoll, masterOf } from '../../../cluster/polls/cluster-poll.js';
 import { consolesOf, pathProblem, pollEach } from '../../../cluster/polls/pool-poll.js';
 import { addressOf } from '../../../core/detection/suspicion.js';
-import { placeOf } from '../../../core/formats/conninfo.js';
+import { formatHostPort } from '../../../core/formats/conninfo.js';
 import { targetOf } from '../../../postgres/client/connect.js';
 import { targetsOfConsole } from '../../../postgres/upkeep/pool-console.js';
 import { isOwnPool } from '../../../postgres/upkeep/pool-login.js';
@@ -30,7 +30,7 @@ export async function poolFindings(
     const removal = isOwnPool(conninfo)
       ? localPlatform() === 'run'
         ? 'take it out of --pools'
-        : `run pgkeeper proxy-config --remove-pool ${placeOf(conninfo)}`
+        : `run pgkeeper proxy-config --remove-pool ${formatHostPort(conninfo)}`
       : 'remove it from pg_keeper.pgbouncer';
     if (!ok)
       return about(
@@ -52,7 +52,7 @@ export async function poolFindings(
       'warning',
       node,
       'pgbouncer',
-      `PgBouncer ${placeOf(conninfo)} points at the standby ${standby} and not at the master, so every write through it fails`,
+      `PgBouncer ${formatHostPort(conninfo)} points at the standby ${standby} and not at the master, so every write through it fails`,
       `run pg_keeper.after_command by hand on ${cluster?.registry.master}; a pool of pgkeeper proxy-config --pooler follows the master by itself`,
     );
   });
@@ -71,7 +71,7 @@ async function capacityFindings(logins: readonly string[], capacity: Capacity): 
     (a, b) => a + b,
   );
   if (total <= available) return [];
-  const text = `the pools (${logins.map(placeOf).join(', ')}) may open ${total} sessions in ${databases.length} databases, but max_connections = ${maxConnections} leaves them ${available}: a burst locks other clients out`;
+  const text = `the pools (${logins.map(formatHostPort).join(', ')}) may open ${total} sessions in ${databases.length} databases, but max_connections = ${maxConnections} leaves them ${available}: a burst locks other clients out`;
   const how =
     localPlatform() === 'run' ? 'in POOL_SET or pooler.settings' : 'with pgkeeper proxy-config --set';
   const fix = `raise max_connections, or give each pool max_db_connections=${capPerDatabase(capacity, logins.length)} ${how}`;

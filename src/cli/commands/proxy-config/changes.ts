@@ -12,7 +12,7 @@ import { applyRules } from '../../../cluster/requests/rules/apply-rules.js';
 import { checkOnNodes as checkRules } from '../../../cluster/requests/rules/check-on-nodes.js';
 import { checkOnNodes, makeChange } from '../../../cluster/requests/settings/change.js';
 import { outcomesOf } from '../../../cluster/requests/settings/outcome.js';
-import { formatConninfo, placeOf } from '../../../core/formats/conninfo.js';
+import { formatConninfo, formatHostPort } from '../../../core/formats/conninfo.js';
 import { readUntil } from '../../../poll-until.js';
 import { readStoredSettings } from '../../../postgres/registry/cluster-settings.js';
 import { readStoredRules } from '../../../postgres/registry/hba.js';
@@ -96,8 +96,10 @@ export class ClusterChanges {
 
   /** Returns why the pool was not registered, or nothing. A switchover fails while it cannot pause a running pool. */
   async register(conninfo: string): Promise<readonly string[]> {
-    const place = placeOf(conninfo);
-    const others = splitConsoles(await consolesOn(this.#master)).filter((one) => placeOf(one) !== place);
+    const place = formatHostPort(conninfo);
+    const others = splitConsoles(await consolesOn(this.#master)).filter(
+      (one) => formatHostPort(one) !== place,
+    );
     const value = [...others, conninfo].join('; ');
     const { nodes } = await withAnswers(this.#master, 'set', (answers) =>
       checkOnNodes(this.#change(answers, consolesSetting, value)),
@@ -118,16 +120,16 @@ export class ClusterChanges {
       throw wrongUsage(`--remove-pool: give the pool as HOST:PORT, not "${place}"`);
     const all = splitConsoles(await consolesOn(this.#master));
     const bare = (text: string): string => text.replace(/[[\]]/g, '');
-    const kept = all.filter((one) => bare(placeOf(one)) !== bare(place));
+    const kept = all.filter((one) => bare(formatHostPort(one)) !== bare(place));
     if (kept.length === all.length && all.length > 0)
       throw wrongUsage(`no pool is registered at ${place}`, [
-        `These are registered: ${all.map(placeOf).join(', ')}`,
+        `These are registered: ${all.map(formatHostPort).join(', ')}`,
       ]);
     if (kept.length === all.length) return false;
     // A stored empty list would hide what the servers' own files name later.
     await this.set(consolesSetting, kept.length === 0 ? null : kept.join('; '));
     const isBack = splitConsoles(await consolesOn(this.#master)).some(
-      (one) => bare(placeOf(one)) === bare(place),
+      (one) => bare(formatHostPort(one)) === bare(place),
     );
     if (isBack) await this.set(consolesSetting, kept.join('; '));
     return true;

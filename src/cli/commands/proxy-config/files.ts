@@ -6,7 +6,7 @@ import { existsSync, mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createSecureContext } from 'node:tls';
-import { placeOf } from '../../../core/formats/conninfo.js';
+import { formatHostPort } from '../../../core/formats/conninfo.js';
 import { generatePassword } from '../../../postgres/client/new-password.js';
 import { type Account, accountOf } from '../../../process/accounts.js';
 import { makeFolder, removeEntry, replaceFile } from '../../../process/files/durable.js';
@@ -127,7 +127,8 @@ function furtherPoolLines(
   { capacity, consoles, poolHost }: Survey,
   { isOldPool }: Saved,
 ): string {
-  const pools = new Set([...splitConsoles(consoles), `host=${poolHost} port=${poolPort}`].map(placeOf)).size;
+  const pools = new Set([...splitConsoles(consoles), `host=${poolHost} port=${poolPort}`].map(formatHostPort))
+    .size;
   // PgBouncer's own reset would free session locks.
   const resets = poolLines.some((line) => line.startsWith('server_reset_query_always'));
   const lines = [

@@ -3,7 +3,7 @@
 import { conninfoOf } from '../../../cluster/connection/connection-options.js';
 import { withSession } from '../../../cluster/connection/session.js';
 import { onMaster } from '../../../cluster/polls/on-master.js';
-import { placeOf } from '../../../core/formats/conninfo.js';
+import { formatHostPort } from '../../../core/formats/conninfo.js';
 import { isOwnPool, poolRole } from '../../../postgres/upkeep/pool-login.js';
 import { actingAs } from '../../../process/change-user.js';
 import { missingClientRules, missingPoolRules } from '../../../proxy/client-rules.js';
@@ -54,7 +54,7 @@ export async function runProxyConfig(
       ? null
       : consoleAt({ host: found.poolHost, port: request.poolPort });
   const wasRegistered = splitConsoles(found.consoles).some(
-    (one) => pool !== null && isOwnPool(one) && placeOf(one) === placeOf(pool),
+    (one) => pool !== null && isOwnPool(one) && formatHostPort(one) === formatHostPort(pool),
   );
   const registration = pool === null || wasRegistered ? null : registrationOf(pool);
   const needs = [...preparationsOf(found, written), ...(registration === null ? [] : [registration])];
@@ -101,7 +101,7 @@ function preparationsOf(found: Survey, { pool }: Written): readonly Need[] {
 
 function registrationOf(conninfo: string): Need {
   return {
-    text: `register the pool ${placeOf(conninfo)}, so that a switchover pauses it; it must be running, and every worker must reach it`,
+    text: `register the pool ${formatHostPort(conninfo)}, so that a switchover pauses it; it must be running, and every worker must reach it`,
     make: (changes) => changes.register(conninfo),
   };
 }

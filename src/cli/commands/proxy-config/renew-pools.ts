@@ -2,7 +2,7 @@
 
 import type { Session } from '../../../cluster/connection/session.js';
 import { pollPools } from '../../../cluster/polls/pool-poll.js';
-import { placeOf } from '../../../core/formats/conninfo.js';
+import { formatHostPort } from '../../../core/formats/conninfo.js';
 import { queryWithTimeout } from '../../../postgres/client/connect.js';
 import { oldTransactions, withConsole } from '../../../postgres/upkeep/pool-console.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../../../terminal/exit-codes.js';
@@ -20,11 +20,11 @@ export async function renewPools(master: Session, timeoutMs: number, json: boole
           for (const command of ['RECONNECT', 'WAIT_CLOSE'])
             await queryWithTimeout(client, command, [], timeoutMs);
         });
-        renewed.push(placeOf(login));
+        renewed.push(formatHostPort(login));
       } catch (error) {
         const old = await oldTransactions(login, master.conninfo, timeoutMs);
         problems.push(
-          `PgBouncer ${placeOf(login)}: ${old === '' ? maskedMessageOf(error) : `these sessions are replaced when their transactions end: ${old}`}`,
+          `PgBouncer ${formatHostPort(login)}: ${old === '' ? maskedMessageOf(error) : `these sessions are replaced when their transactions end: ${old}`}`,
         );
       }
     }),

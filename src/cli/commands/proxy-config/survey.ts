@@ -59,7 +59,7 @@ export async function survey(session: Session, request: ProxyRequest): Promise<S
   const cluster = await registeredCluster(session);
   const found = proxyNodesOf(cluster, request.withReplicas);
   const servers = found.nodes.map(({ server }) => server);
-  const place = await placeOfProxy(request.bind, servers);
+  const place = await proxyAddress(request.bind, servers);
   const times = cluster.nodes
     .flatMap((node) => answered(node)?.workerSettings ?? [])
     .map(({ keepaliveTimeMs, keepaliveCount }) => keepaliveTimeMs * keepaliveCount);
@@ -113,7 +113,7 @@ function certificatesIn(path: string): string {
   );
 }
 
-async function placeOfProxy(
+async function proxyAddress(
   bind: string | null,
   servers: readonly Endpoint[],
 ): Promise<Pick<Survey, 'isHere' | 'poolHost'> & Pick<RuleFacts, 'sources'>> {

@@ -1,5 +1,5 @@
 import { type PoolPoll } from '../../../cluster/polls/pool-poll.js';
-import { placeOf } from '../../../core/formats/conninfo.js';
+import { formatHostPort } from '../../../core/formats/conninfo.js';
 import { oldTransactions } from '../../../postgres/upkeep/pool-console.js';
 
 /** A younger transaction is likely to end during the pause. */
@@ -10,7 +10,7 @@ export async function poolWarnings(pools: readonly PoolPoll[], master: string): 
     if (login === undefined) return isStopped ? `${text}; it does not run, so it is not paused` : [];
     const old = await oldTransactions(login, master, minAgeMs);
     if (old === '') return [];
-    return `the pool ${placeOf(login)} cannot be paused while these transactions are open: ${old}; wait, or end them with pg_terminate_backend`;
+    return `the pool ${formatHostPort(login)} cannot be paused while these transactions are open: ${old}; wait, or end them with pg_terminate_backend`;
   });
   return (await Promise.all(found)).flat();
 }

@@ -14,7 +14,7 @@ const serverTypes = {
 
 export type SessionAttrs = keyof typeof serverTypes;
 
-export interface Place {
+export interface Address {
   readonly host: string;
   readonly port: string;
 }
@@ -22,7 +22,7 @@ export interface Place {
 export type Parameter = readonly [name: string, value: string | number | null];
 
 export interface UriParts {
-  readonly places: readonly Place[];
+  readonly places: readonly Address[];
   readonly user: string;
   readonly password: string | null;
   readonly database: string;

@@ -16,7 +16,7 @@ import { CommandFailure, type ExitCode, exitCodes, wrongUsage } from '../../../t
 import { print, printJson, say } from '../../../terminal/output.js';
 import { parseDuration } from '../../../text/duration.js';
 import { type Driver, defaultTimeoutSeconds, formFor, nodePostgresAdvice } from './driver-forms.js';
-import type { Place, SessionAttrs, UriParts } from './uri-formats.js';
+import type { Address, SessionAttrs, UriParts } from './uri-formats.js';
 
 export interface UriOptions extends ConnectionOptions {
   readonly json?: boolean;
@@ -104,10 +104,7 @@ async function partsFor(
       : [[name, value] as const];
   });
   return {
-    places: [
-      ...(options.replicas === true ? await replicaPlaces(session) : []),
-      ...(await placesOf(session)),
-    ],
+    places: [...(options.replicas === true ? await replicaRanks(session) : []), ...(await placesOf(session))],
     user,
     password: options.withPassword === true ? passwordOf(session) : null,
     database: options.clientDbname ?? target.database,
@@ -128,7 +125,7 @@ function passwordOf({ conninfo }: Session): string {
 }
 
 /** Lists the master first, so that a client finds it at the first attempt. */
-async function placesOf({ client }: Session): Promise<readonly Place[]> {
+async function placesOf({ client }: Session): Promise<readonly Address[]> {
   const { rows } = await client
     .query<{ name: string; conninfo: string }>(
       'select name, conninfo from pgkeeper.node_info order by is_master desc, is_nextmaster desc, seqno',
@@ -144,7 +141,7 @@ async function placesOf({ client }: Session): Promise<readonly Place[]> {
 }
 
 /** Only a replica that answers can show that it has no delay. */
-async function replicaPlaces(session: Session): Promise<readonly Place[]> {
+async function replicaRanks(session: Session): Promise<readonly Address[]> {
   const { replicas = [] } = (await pollWithReplicas(session)) ?? {};
   return replicas.flatMap((replica) => {
     const own = answered(replica)?.observation;
@@ -155,7 +152,7 @@ async function replicaPlaces(session: Session): Promise<readonly Place[]> {
   });
 }
 
-function placeOf(conninfo: string): Place {
+function placeOf(conninfo: string): Address {
   const keywords = keywordsOf(wholeConninfo(conninfo));
   return {
     host: keywords.get('host') || keywords.get('hostaddr') || 'localhost',

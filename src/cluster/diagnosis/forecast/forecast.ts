@@ -35,8 +35,8 @@ import { neverPromoted } from './never-promoted.js';
 import { type Obstacle, obstaclesOf } from './obstacles.js';
 import type { Outage } from './outage.js';
 import { outageOf } from './outage.js';
-import type { Place } from './places.js';
-import { isVoter, rankedPlace, whyFirst } from './places.js';
+import type { Rank } from './ranks.js';
+import { isVoter, rankedNode, whyFirst } from './ranks.js';
 import { wayOutOf } from './way-out.js';
 
 /** A reason why no node would be promoted. */
@@ -59,7 +59,7 @@ export interface Forecast {
   readonly master_alive: boolean;
   readonly would_promote: string | null;
   readonly why: string;
-  readonly places: readonly Place[];
+  readonly places: readonly Rank[];
   readonly blockers: readonly Blocker[];
   /** How to unblock the failover, one step per line. Null if waiting is enough. */
   readonly way_out: string | null;
@@ -134,7 +134,7 @@ export function forecastOf(
     why: whyFirst(active, registry),
     places: others
       .filter((node) => node.voter.kind === 'node')
-      .map((node) => rankedPlace(cluster, node, active, lasting))
+      .map((node) => rankedNode(cluster, node, active, lasting))
       .sort((a, b) => (a.place ?? 1000) - (b.place ?? 1000)),
     blockers,
     way_out: waysOut.length === 0 ? null : waysOut.join('\n'),

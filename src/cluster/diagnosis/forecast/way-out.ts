@@ -1,6 +1,6 @@
 /** What an operator can do about an election that is blocked. Pure. */
 import { replicationConninfo } from '../../../core/detection/replication-host.js';
-import { placeOf } from '../../../core/formats/conninfo.js';
+import { formatHostPort } from '../../../core/formats/conninfo.js';
 import { mayStillRun } from '../../../text/forced-advice.js';
 import { answeringNodes, type ClusterPoll, heldByMaster, nodeOf } from '../../polls/cluster-poll.js';
 import { missingCommitsText } from './missing-commits.js';
@@ -34,8 +34,8 @@ export function silentMasterWarning(cluster: ClusterPoll): string | null {
     ...[...heldByMaster(cluster)].map((name) => `it holds the vote of ${name}`),
     ...answeringNodes(cluster).flatMap(({ voter, poll: { observation } }) =>
       observation.walReceiver?.status === 'streaming' &&
-      placeOf(observation.primaryConninfo) ===
-        placeOf(replicationConninfo(nodeOf(cluster, master)?.voter ?? voter))
+      formatHostPort(observation.primaryConninfo) ===
+        formatHostPort(replicationConninfo(nodeOf(cluster, master)?.voter ?? voter))
         ? `${voter.name} still has a stream from it`
         : [],
     ),

@@ -1,6 +1,6 @@
 /** Checks the settings that must agree on all nodes, because any node may become master. Pure. */
 
-import { placeOf } from '../../../core/formats/conninfo.js';
+import { formatHostPort } from '../../../core/formats/conninfo.js';
 import type { DesiredSync } from '../../../core/model/master-state.js';
 import type { Registry } from '../../../core/model/types.js';
 import { resolveDesiredSync } from '../../../core/replication/sync-plan.js';
@@ -187,7 +187,9 @@ function consoleFindings(cluster: ClusterPoll): readonly Finding[] {
     const parsed = parseConsoles(poll.keeperSettings['pgbouncer'] ?? '');
     // An invalid setting is reported elsewhere.
     if (parsed.kind === 'problem') return [];
-    return [{ name: node.voter.name, places: parsed.conninfos.map(placeOf).sort().join(', ') || 'none' }];
+    return [
+      { name: node.voter.name, places: parsed.conninfos.map(formatHostPort).sort().join(', ') || 'none' },
+    ];
   });
   if (new Set(consoles.map((one) => one.places)).size < 2) return [];
   const list = consoles.map((one) => `${one.name} ${one.places}`).join('; ');

@@ -23,7 +23,7 @@ const strangerSql = `select c.master from pgkeeper.cluster_state c
  * The local queries share one session to save time: while a master's worker restarts, the guard's deadline
  * keeps running. A query that fails is no obstacle.
  */
-export async function refuseWrongPlace(loaded: LoadedSettings, settings: Settings): Promise<void> {
+export async function refuseWrongDirectory(loaded: LoadedSettings, settings: Settings): Promise<void> {
   if (loaded.server.kind !== 'asked') return;
   const options = { applicationName: 'pgkeeper settings', connectTimeoutMs: timeoutMs };
   const refusal = await withClient(loaded.ownConninfo, options, (client) =>

@@ -5,7 +5,7 @@ import { accountOwning } from '../../../process/accounts.js';
 import { mayWrite } from '../../../setup/host/owner.js';
 import { shellWord } from '../../../text/shell-word.js';
 
-export function markerPlaceFindings(node: string, dataDirectory: string): readonly Finding[] {
+export function markerPathFindings(node: string, dataDirectory: string): readonly Finding[] {
   const owner = accountOwning(dataDirectory);
   const parent = dirname(resolve(dataDirectory));
   // Only root can test the rights of another user.

@@ -21,11 +21,11 @@ export function isMountPoint(path: string): boolean {
   if (!existsSync(path)) return false;
   const real = realpathSync(path);
   if (statSync(real).dev !== statSync(dirname(real)).dev) return true;
-  // mountinfo escapes blanks and similar characters in octal, which mountPlaces decodes.
-  return mountPlaces().includes(real);
+  // mountinfo escapes blanks and similar characters in octal, which mountPaths decodes.
+  return mountPaths().includes(real);
 }
 
-function mountPlaces(): readonly string[] {
+function mountPaths(): readonly string[] {
   return textOf('/proc/self/mountinfo')
     .split('\n')
     .map((line) =>
@@ -38,14 +38,14 @@ function mountPlaces(): readonly string[] {
 export function mountsInside(dataDirectory: string): readonly string[] {
   if (!existsSync(dataDirectory)) return [];
   const prefix = `${realpathSync(dataDirectory)}/`;
-  return mountPlaces().filter((place) => place.startsWith(prefix));
+  return mountPaths().filter((path) => path.startsWith(prefix));
 }
 
 /** A mount inside the data directory cannot be removed or replaced, and would move away with the old data. */
 export function refuseMountsInside(dataDirectory: string): void {
-  const [place] = mountsInside(dataDirectory);
-  if (place !== undefined)
-    throw new Error(`${place} is mounted inside the data directory: make it a link to a mount elsewhere`);
+  const [path] = mountsInside(dataDirectory);
+  if (path !== undefined)
+    throw new Error(`${path} is mounted inside the data directory: make it a link to a mount elsewhere`);
 }
 
 export function tablespacesOf(dataDirectory: string): readonly string[] {
@@ -54,7 +54,7 @@ export function tablespacesOf(dataDirectory: string): readonly string[] {
 }
 
 /** Null where the WAL is in the data directory itself. */
-export function walPlaceOf(dataDirectory: string): string | null {
+export function externalWalPath(dataDirectory: string): string | null {
   const link = join(dataDirectory, 'pg_wal');
   return isLink(link) ? resolve(dataDirectory, readlinkSync(link)) : null;
 }
@@ -84,7 +84,7 @@ export function mappingsFor(
 }
 
 /** The folder on this host for each of the source's tablespaces that lie outside its data directory. */
-export function tablespacePlaces(source: Tablespaces, mappings: readonly string[]): Tablespaces {
+export function tablespacePaths(source: Tablespaces, mappings: readonly string[]): Tablespaces {
   const placeOf = (there: string): string =>
     isMapped(there, mappings)
       ?.slice(escaped(there).length + 1)
@@ -101,7 +101,7 @@ export function ownParts(dataDirectory: string): readonly string[] {
     (existsSync(folder) ? readdirSync(folder) : [])
       .filter((name) => names.test(name))
       .map((name) => join(realpathSync(folder), name));
-  const wal = walPlaceOf(dataDirectory);
+  const wal = externalWalPath(dataDirectory);
   const ofWal = wal === null ? [] : partsIn(wal, walNames);
   if (!existsSync(version)) return ofWal;
   // During a major upgrade, the old version's cluster waits in the work folder.
@@ -130,16 +130,16 @@ export function refuseShared(
 ): void {
   const own = new Set(ownParts(dataDirectory));
   refuseUsedByOthers(dataDirectory, own);
-  const wal = walPlaceOf(dataDirectory);
-  for (const place of [...tablespacePlaces(source, mappings).values(), ...(wal === null ? [] : [wal])]) {
-    if (!existsSync(place)) continue;
-    const folder = realpathSync(place);
+  const wal = externalWalPath(dataDirectory);
+  for (const path of [...tablespacePaths(source, mappings).values(), ...(wal === null ? [] : [wal])]) {
+    if (!existsSync(path)) continue;
+    const folder = realpathSync(path);
     const others = readdirSync(folder).filter(
       (name) => !own.has(join(folder, name)) && isInTheWay(folder, name, isTrial),
     );
     if (others.length > 0)
       throw new Error(
-        `${place} holds ${others.slice(0, 3).join(', ')} too, which does not belong to this server; move it away, because a copy needs that folder to be empty`,
+        `${path} holds ${others.slice(0, 3).join(', ')} too, which does not belong to this server; move it away, because a copy needs that folder to be empty`,
       );
   }
 }

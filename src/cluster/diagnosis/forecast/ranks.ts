@@ -13,7 +13,7 @@ import { lagBlockOf } from '../../polls/durability.js';
 import type { Obstacle } from './obstacles.js';
 import { isOfReplay } from './obstacles.js';
 
-export interface Place {
+export interface Rank {
   readonly name: string;
   /** 1 for the best candidate. Null for a node that is not a candidate. */
   readonly place: number | null;
@@ -49,12 +49,12 @@ export function whyFirst(ranking: readonly Candidate[], registry: Registry): str
     : advantage(first, second, ranking, registry);
 }
 
-export function rankedPlace(
+export function rankedNode(
   cluster: ClusterPoll,
   node: NodePoll,
   active: readonly Candidate[],
   obstacles: readonly Obstacle[],
-): Place {
+): Rank {
   const { registry } = cluster;
   const { name } = node.voter;
   const place = active.findIndex((candidate) => candidate.name === name);

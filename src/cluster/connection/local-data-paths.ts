@@ -5,13 +5,13 @@ import { manualDataDirectory, markedFiles } from '../../process/systemd/installe
 
 const debianClusters = '/etc/postgresql';
 
-export function placesInEnvironment(): readonly string[] {
+export function dataPathsInEnvironment(): readonly string[] {
   const { PGDATA: ofServer, PGKEEPER_DATA_DIRECTORY: ofWorker } = process.env;
   return [ofServer, ofWorker].flatMap((place) => place || []);
 }
 
 /** Data directories and Debian's configuration folders. Two of them may lead to the same server. */
-export function placesOnHost(): readonly string[] {
+export function dataPathsOnHost(): readonly string[] {
   const byHand = manualDataDirectory();
   const debian = pathsIn(debianClusters).flatMap((version) => pathsIn(version));
   return [...markedFiles().keys(), ...(byHand === undefined ? [] : [byHand]), ...debian];
