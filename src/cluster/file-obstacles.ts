@@ -11,7 +11,7 @@ import { messageOf } from '../text/error-text.js';
 import { about, type Finding, type Level } from './diagnosis/finding.js';
 
 const topic = 'data directory';
-const mostNamed = 5;
+const maxNamed = 5;
 
 const obstacles = {
   unreadable: [
@@ -127,6 +127,6 @@ function obstacleOf({ path, kind, stats, isBehindLink }: OddFile): Obstacle | nu
 }
 
 function listOf(paths: readonly string[]): string {
-  const more = paths.length > mostNamed ? ` and ${paths.length - mostNamed} more` : '';
-  return `${paths.slice(0, mostNamed).join(', ')}${more}`;
+  const more = paths.length > maxNamed ? ` and ${paths.length - maxNamed} more` : '';
+  return `${paths.slice(0, maxNamed).join(', ')}${more}`;
 }

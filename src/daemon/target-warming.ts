@@ -18,7 +18,7 @@ const readers = 4;
 const watchMs = 100;
 const answerMs = 2000;
 /** Reading competes with the target's replay, and a target that lags by `nearBytes` fails the switchover. */
-const mostLagBytes = Number(nearBytes) / 2;
+const maxLagBytes = Number(nearBytes) / 2;
 /** A target that lags for this long without any reading does not lag because of the warming. */
 const lagTimeoutMs = 3000;
 
@@ -154,7 +154,7 @@ class WarmingRun {
       throw new Error("the command's --timeout leaves no more time for warming");
     if (lagBytes === null) throw new Error(`${target} does not stream`);
     const now = performance.now();
-    this.#lagsSince = lagBytes < mostLagBytes ? null : (this.#lagsSince ?? now);
+    this.#lagsSince = lagBytes < maxLagBytes ? null : (this.#lagsSince ?? now);
     if (now - (this.#lagsSince ?? now) > lagTimeoutMs)
       throw new Error(`${target} lags by ${formatBytes(lagBytes)}, and reading would slow its replay down`);
   }

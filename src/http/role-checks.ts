@@ -57,20 +57,20 @@ export function roleChecks(node: NodeSource): Routes {
 
 function judge(node: NodeSource, check: Check, query: URLSearchParams, isAuthorized: boolean): Answer {
   const lag = query.get('lag');
-  const mostLagBytes = lag === null ? null : parseSize(lag);
-  if (lag !== null && mostLagBytes === null)
+  const maxLagBytes = lag === null ? null : parseSize(lag);
+  if (lag !== null && maxLagBytes === null)
     return textAnswer(400, 'lag must be a number of bytes, or a size such as 16kB, 100MB or 1GB');
   const view = node.view();
-  const status = check(view, view.isReplica && meets(view, query, mostLagBytes), query) ? 200 : 503;
+  const status = check(view, view.isReplica && meets(view, query, maxLagBytes), query) ? 200 : 503;
   if (isAuthorized) return patroniAnswer(patroniNode(view, node.clusterName(), node.version), status);
   return textAnswer(status, status === 200 ? 'yes' : 'no');
 }
 
-function meets(view: NodeView, query: URLSearchParams, mostLagBytes: number | null): boolean {
+function meets(view: NodeView, query: URLSearchParams, maxLagBytes: number | null): boolean {
   const state = query.get('replication_state');
   if (state && !(state === 'streaming' && isStreaming(view))) return false;
-  if (mostLagBytes === null) return true;
+  if (maxLagBytes === null) return true;
   if (view.lagBytes === null || view.server === null) return false;
   const unreplayed = query.get('mode') === 'write' ? Number(view.server.received - view.server.replayed) : 0;
-  return view.lagBytes - unreplayed <= mostLagBytes;
+  return view.lagBytes - unreplayed <= maxLagBytes;
 }

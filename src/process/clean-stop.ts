@@ -200,7 +200,7 @@ function interrupt(dataDirectory: string): () => boolean {
 }
 
 /** More WAL files than this cannot be archived in the time allowed for a stop. */
-const mostUnarchived = 10;
+const maxUnarchived = 10;
 
 const consumersSql = `select active_pid as pid from pg_replication_slots where slot_type = 'logical' and active`;
 
@@ -220,7 +220,7 @@ export async function checkpointNow(conninfo: string, timeoutMs: number): Promis
       await client.query('set statement_timeout = 0');
       await queryWithTimeout(client, 'checkpoint', [], timeoutMs);
       const waiting = await unarchived(client);
-      if (waiting > mostUnarchived)
+      if (waiting > maxUnarchived)
         throw new Error(
           `${waiting} WAL files wait to be archived, which would delay the shutdown; check whether archive_command is slow or failing`,
         );

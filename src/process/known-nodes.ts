@@ -79,15 +79,15 @@ interface Answer extends FoundMaster {
 
 export class NoMasterFound extends Error {}
 
-/** Asks the other nodes for the master of `leastEpoch` or a later epoch. Throws NoMasterFound if there is none. */
+/** Asks the other nodes for the master of `minEpoch` or a later epoch. Throws NoMasterFound if there is none. */
 export async function findMaster(
   nodes: readonly KnownNode[],
   self: string,
-  leastEpoch = 0,
+  minEpoch = 0,
 ): Promise<FoundMaster> {
   const others = nodes.filter(({ name }) => name !== self);
   const answers = (await Promise.all(others.map(ask))).filter((answer) => answer !== null);
-  const master = chooseCopySource(nodes.length, answers, leastEpoch);
+  const master = chooseCopySource(nodes.length, answers, minEpoch);
   if (typeof master === 'string') throw new NoMasterFound(master);
   return master;
 }

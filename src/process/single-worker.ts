@@ -38,7 +38,7 @@ export async function tellOfUnitStop(dataDirectory: string): Promise<void> {
 
 const held = new Map<string, readonly Server[]>();
 const silentCallerMs = 5000;
-const mostCallers = 16;
+const maxCallers = 16;
 
 /** False if another worker on this host has the directory. `onUnitStop` must not reject. */
 export async function claimDataDirectory(
@@ -60,7 +60,7 @@ export async function claimDataDirectory(
   };
   return listenOnAll(markOf(dataDirectory), answer).then(
     (servers) => {
-      for (const server of servers) server.unref().maxConnections = mostCallers;
+      for (const server of servers) server.unref().maxConnections = maxCallers;
       held.set(dataDirectory, servers);
       return true;
     },

@@ -12,7 +12,7 @@ import { fallbackLogFile } from './log-file.js';
 import { pidFilePath, readPidFile } from './pid-file.js';
 import { textOf } from './text-of.js';
 
-const mostBytes = 100_000;
+const maxBytes = 100_000;
 
 /** Reads what the server logs from now on, in pg_ctl's file and the collector's. Other logs are not read. */
 export class ServerLog {
@@ -49,7 +49,7 @@ export class ServerLog {
   #newLines(path: string): readonly string[] {
     try {
       const size = sizeOf(path);
-      const from = Math.max(this.#sizes.get(path) ?? 0, size - mostBytes);
+      const from = Math.max(this.#sizes.get(path) ?? 0, size - maxBytes);
       return size <= from
         ? []
         : bytesAt(path, from, size - from)

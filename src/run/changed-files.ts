@@ -22,7 +22,7 @@ import { programsForData } from './volume.js';
 /** A trial starts programs, so a faulty file is tried again only this often. It may name a file that appears later. */
 const retryMs = 30_000;
 /** Some file systems report a size that varies a little with their use. */
-const leastGrowth = 1.05;
+const minGrowth = 1.05;
 
 /** Returns a function that runs `trial`, unless that has just failed on the same input. */
 function sparingly(): (input: unknown, trial: () => Promise<void>) => Promise<void> {
@@ -59,7 +59,7 @@ export function fileDuties(run: Run, { files, refusedOption }: StartFiles): read
     fix: 'correct the file (in the Helm chart, the value settings); the former settings stay in force',
     perform: async () => {
       const next = readSettings(options);
-      if (isDeepStrictEqual(next.inFile, applied.inFile) && volumeBytes(folder) <= volume * leastGrowth)
+      if (isDeepStrictEqual(next.inFile, applied.inFile) && volumeBytes(folder) <= volume * minGrowth)
         return resetRaisedLimits(run, applied);
       if (isRunning(folder))
         await onSettings(next, () => apply('settings', (place) => trySettings(next, place)));

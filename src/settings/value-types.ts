@@ -63,25 +63,25 @@ export function oneOf<const T extends string>(
   };
 }
 
-export function integer(least: number, most: number): ValueType<number> {
+export function integer(min: number, max: number): ValueType<number> {
   return {
     placeholder: 'NUMBER',
     parse: (text, refuse) => {
       const value = parseInteger(text);
-      if (value !== null && value >= least && value <= most) return value;
-      return refusedNumber(refuse, `must be a whole number from ${least} to ${most}`);
+      if (value !== null && value >= min && value <= max) return value;
+      return refusedNumber(refuse, `must be a whole number from ${min} to ${max}`);
     },
   };
 }
 
 /** In ms. */
-export function duration(leastMs: number, mostMs?: number): ValueType<number> {
+export function duration(minMs: number, maxMs?: number): ValueType<number> {
   return {
     placeholder: 'DURATION',
     parse: (text, refuse) => {
-      const parsed = parseDuration(text, mostMs);
+      const parsed = parseDuration(text, maxMs);
       if (parsed.kind === 'problem') return refusedNumber(refuse, parsed.message);
-      if (parsed.ms < leastMs) return refusedNumber(refuse, `must be at least ${formatDuration(leastMs)}`);
+      if (parsed.ms < minMs) return refusedNumber(refuse, `must be at least ${formatDuration(minMs)}`);
       return parsed.ms;
     },
   };

@@ -17,8 +17,8 @@ interface Entry {
 const maxRepeats = 3;
 const longestText = 240;
 
-/** Returns the last `most` lines, each with its time and source. */
-export function storyOf(logs: readonly Log[], most: number): string {
+/** Returns the last `max` lines, each with its time and source. */
+export function storyOf(logs: readonly Log[], max: number): string {
   const entries = logs.flatMap(entriesOf).sort((a, b) => a.at - b.at);
   const counts = new Map<string, number>();
   const shown = entries.filter(({ who, text }) => {
@@ -29,7 +29,7 @@ export function storyOf(logs: readonly Log[], most: number): string {
   });
   const width = Math.max(0, ...logs.map(({ who }) => who.length));
   const lines = shown
-    .slice(-most)
+    .slice(-max)
     .map(({ at, who, text }) => `${clockTime(at)} ${who.padEnd(width)} ${text.slice(0, longestText)}`);
   const left = entries.length - shown.length;
   if (left > 0) lines.push(`(repeated lines omitted: ${left})`);

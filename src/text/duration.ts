@@ -27,7 +27,7 @@ function problem(message: string): ParsedDuration {
 /**
  * Parses a duration. Units are case-sensitive, as in PostgreSQL. Spaces may surround the number and the unit.
  */
-export function parseDuration(text: string, mostMs: number = longestMs): ParsedDuration {
+export function parseDuration(text: string, maxMs: number = longestMs): ParsedDuration {
   const quantity = parseQuantity(text);
   if (quantity === null) return problem(`"${text}" is not a duration; write it as in 500ms, 5s or 1min`);
   const unit = quantity.unit || 's';
@@ -35,7 +35,7 @@ export function parseDuration(text: string, mostMs: number = longestMs): ParsedD
   if (ms === null)
     return problem(`"${text}" has the unknown unit "${unit}"; known units are us, ms, s, min, h and d`);
   if (quantity.amount < 0) return problem(`"${text}" is negative`);
-  if (ms > mostMs) return problem(`"${text}" is too long; at most ${formatDuration(mostMs)} is possible`);
+  if (ms > maxMs) return problem(`"${text}" is too long; at most ${formatDuration(maxMs)} is possible`);
   return { kind: 'duration', ms };
 }
 

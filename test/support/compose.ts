@@ -179,6 +179,6 @@ export class ComposeProject {
   /** The longest time between two acknowledgements, from the one with the index `first` on. */
   longestPauseMs(first: number): number {
     const times = this.acknowledged.slice(Math.max(0, first - 1)).map(({ at }) => at);
-    return Math.round(times.reduce((most, at, i) => Math.max(most, at - (times[i - 1] ?? at)), 0));
+    return Math.round(times.reduce((max, at, i) => Math.max(max, at - (times[i - 1] ?? at)), 0));
   }
 }

@@ -72,7 +72,7 @@ export async function errorsDuring(
       committed.filter((one) => one.lane === lane && one.ended >= since).map(({ ended }) => ended),
     )
     .flatMap((times) => times.map((time, i) => time - (times[i - 1] ?? since)))
-    .reduce((most, one) => Math.max(most, one), 0);
+    .reduce((max, one) => Math.max(max, one), 0);
   context.diagnostic(
     `${committed.length} commits, ${errors().length} errors; longest wait of a session: ${Math.round(longestMs)} ms`,
   );

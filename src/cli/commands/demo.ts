@@ -205,12 +205,12 @@ function planOf(options: DemoOptions): Plan {
   }
 }
 
-function numberOf(flag: string, text: string, least: number, most: number, why: string): number {
+function numberOf(flag: string, text: string, min: number, max: number, why: string): number {
   const value = Number(text);
   if (text.trim() === '' || Number.isNaN(value)) throw wrongUsage(`${flag} ${text}: not a number`);
-  if (Number.isInteger(value) && value >= least && value <= most) return value;
+  if (Number.isInteger(value) && value >= min && value <= max) return value;
   throw wrongUsage(
-    `${flag} must be a whole number from ${least} to ${most}, not "${text}"${why === '' ? '' : `: ${why}`}`,
+    `${flag} must be a whole number from ${min} to ${max}, not "${text}"${why === '' ? '' : `: ${why}`}`,
   );
 }
 

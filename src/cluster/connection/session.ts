@@ -49,22 +49,22 @@ export function hostsOf(conninfo: string): readonly string[] {
 /** The connection timeout of commands, unless connect_timeout is given. */
 const defaultConnectMs = 10_000;
 /** Node.js fires a longer timer immediately. */
-const mostTimerMs = 2 ** 31 - 1;
+const maxTimerMs = 2 ** 31 - 1;
 
 export function connectTimeoutMs(conninfo: string): number {
   const seconds = Number(keywordsOf(conninfo).get('connect_timeout') ?? '');
-  return Number.isFinite(seconds) && seconds > 0 ? Math.min(seconds * 1000, mostTimerMs) : defaultConnectMs;
+  return Number.isFinite(seconds) && seconds > 0 ? Math.min(seconds * 1000, maxTimerMs) : defaultConnectMs;
 }
 
 /** A working server answers a simple query within this time. */
-const leastAnswerMs = 1000;
+const minAnswerMs = 1000;
 
 /**
  * The timeout of one query during a wait that ends at `until`. Without one, a host that vanishes would block
  * the query until TCP gives up, minutes later.
  */
 export function answerTimeoutMs(until: number): number {
-  return Math.max(leastAnswerMs, until - performance.now());
+  return Math.max(minAnswerMs, until - performance.now());
 }
 
 const advice: Partial<Record<FailureKind, string>> = {

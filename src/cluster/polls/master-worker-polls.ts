@@ -9,7 +9,7 @@ import { queryWithTimeout } from '../../postgres/client/connect.js';
 import { isWorkerSql } from '../../postgres/client/worker-role.js';
 
 /** The worker polls at least once a second. Statements that are closer together count as one. */
-const leastGapMs = 800;
+const minGapMs = 800;
 /** One more than the two polls, because a statement may be something else. */
 const statementsNeeded = 3;
 const timeoutMs = 10_000;
@@ -38,7 +38,7 @@ export async function untilWorkerHasPolled(read: () => Promise<WorkerActivity>):
   for (; ; await delay(pollMs)) {
     const { now, sessions, lastStatement } = await read();
     if (lastStatement !== null && lastStatement >= countsFrom)
-      [seen, countsFrom] = [seen + 1, lastStatement + leastGapMs];
+      [seen, countsFrom] = [seen + 1, lastStatement + minGapMs];
     if (seen === statementsNeeded) return true;
     if (sessions === 0 || now - started > timeoutMs) return false;
   }

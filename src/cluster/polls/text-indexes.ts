@@ -58,11 +58,11 @@ export const textIndexesSql = `select * from (
   where c.oid >= 16384 and c.relkind = 'i' and c.relpersistence <> 't' and i.indisvalid) found
   where collations <> '{}' or "isForSearch" or normalizes order by name`;
 
-const mostIndexes = 200;
+const maxIndexes = 200;
 
 /** `database` is quoted for SQL. */
 export function reindexCommands(database: string, indexes: readonly TextIndex[]): readonly string[] {
-  return indexes.length > mostIndexes
+  return indexes.length > maxIndexes
     ? [`REINDEX DATABASE ${database};`]
     : indexes.map(({ name }) => `REINDEX INDEX ${name};`);
 }

@@ -193,7 +193,7 @@ export function watchMaster(k: Keeper, turn: Turn, role: Standby): void {
 }
 
 /** With more peers, N nodes would start N x N processes. The polls still show who streams from the master. */
-const mostPeersAsked = 2;
+const maxPeersAsked = 2;
 
 /** Asks some peers to poll the master. Each such poll opens a new session on the peer. */
 function askToPoll(k: Keeper, turn: Turn, suspicion: Suspicion): void {
@@ -204,7 +204,7 @@ function askToPoll(k: Keeper, turn: Turn, suspicion: Suspicion): void {
   // Each node starts at its own name, so that every peer is asked by somebody.
   const { name } = k.settings;
   const peers = [...open.filter((peer) => peer > name).sort(), ...open.filter((peer) => peer < name).sort()];
-  for (const via of peers.slice(0, mostPeersAsked))
+  for (const via of peers.slice(0, maxPeersAsked))
     turn.effects.push({ kind: 'indirect-poll', via, conninfo, round: suspicion.round, timeoutMs });
 }
 

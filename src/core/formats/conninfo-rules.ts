@@ -114,10 +114,10 @@ function contradiction(found: Keywords): KeywordsProblem | null {
       'sslmode',
       'sslnegotiation',
     );
-  const least = tlsVersionOf(found.get('ssl_min_protocol_version') ?? 'TLSv1.2') ?? 'TLSv1';
-  if ((tlsVersionOf(found.get('ssl_max_protocol_version')) ?? 'TLSv1.3') < least)
+  const min = tlsVersionOf(found.get('ssl_min_protocol_version') ?? 'TLSv1.2') ?? 'TLSv1';
+  if ((tlsVersionOf(found.get('ssl_max_protocol_version')) ?? 'TLSv1.3') < min)
     return problem(
-      `ssl_max_protocol_version is below ssl_min_protocol_version, which is ${least}`,
+      `ssl_max_protocol_version is below ssl_min_protocol_version, which is ${min}`,
       'ssl_max_protocol_version',
       'ssl_min_protocol_version',
     );

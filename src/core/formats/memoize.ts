@@ -3,14 +3,14 @@
  * and names many times in every step.
  */
 
-const most = 500;
+const max = 500;
 
 export function remembering<T>(compute: (text: string) => T): (text: string) => T {
   const known = new Map<string, { readonly value: T }>();
   return (text) => {
     let found = known.get(text);
     if (found === undefined) {
-      if (known.size >= most) known.clear();
+      if (known.size >= max) known.clear();
       found = { value: compute(text) };
       known.set(text, found);
     }

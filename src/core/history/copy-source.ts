@@ -12,13 +12,13 @@ export interface NodeAnswer {
  * Returns the master, or why there is none. The master must have the newest epoch on a majority of the nodes,
  * counting this one. Otherwise a deposed master that does not know it yet could be copied.
  *
- * `leastEpoch` is this node's part in that majority: its ballot, or the epoch of the interrupted rejoin's source. Its
+ * `minEpoch` is this node's part in that majority: its ballot, or the epoch of the interrupted rejoin's source. Its
  * WAL may have been counted for a master of that epoch, so an older history must not replace it.
  */
 export function chooseCopySource<Answer extends NodeAnswer>(
   nodeCount: number,
   answers: readonly Answer[],
-  leastEpoch: number,
+  minEpoch: number,
 ): Answer | string {
   if (nodeCount === 0) return 'this node has no stored list of the cluster nodes';
   const needed = Math.max(1, Math.floor(nodeCount / 2));
@@ -28,7 +28,7 @@ export function chooseCopySource<Answer extends NodeAnswer>(
   const master = answers.find(({ isMaster, epoch }) => isMaster && epoch === newest);
   if (master === undefined)
     return `none of ${answers.map(({ name }) => name).join(', ')} is the master of epoch ${newest}`;
-  if (newest < leastEpoch)
-    return `${master.name} is the master of epoch ${newest}, and this node has already followed a master of epoch ${leastEpoch}`;
+  if (newest < minEpoch)
+    return `${master.name} is the master of epoch ${newest}, and this node has already followed a master of epoch ${minEpoch}`;
   return master;
 }

@@ -43,9 +43,9 @@ export function lastSeenOf(
 
 /** The shortest silence among that worker's sessions, by the voter's wall clock. Infinity = it has none. */
 function silenceMs({ workers }: Observation, worker: string): number {
-  let leastMs = Number.POSITIVE_INFINITY;
-  for (const { name, silentMs } of workers) if (mayBeOf(name, worker)) leastMs = Math.min(leastMs, silentMs);
-  return Math.max(0, leastMs);
+  let minMs = Number.POSITIVE_INFINITY;
+  for (const { name, silentMs } of workers) if (mayBeOf(name, worker)) minMs = Math.min(minMs, silentMs);
+  return Math.max(0, minMs);
 }
 
 /**

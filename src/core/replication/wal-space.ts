@@ -44,7 +44,7 @@ export interface SpacePlan {
 /** Among slots at the same position, they go in this order. */
 const expendables: readonly string[] = ['user-copy', 'logical-copy', 'absent-node', 'running-copy'];
 
-const leastReserveBytes = 2 ** 30;
+const minReserveBytes = 2 ** 30;
 /** Only a checkpoint removes WAL, and on a large server it takes about this long. */
 const checkpointSeconds = 60;
 
@@ -58,7 +58,7 @@ export function fillRate(free: readonly number[]): number {
 
 /** With this much room, a disk of any size has enough. */
 export function ampleBytes(bytesPerSecond: number): number {
-  return Math.max(leastReserveBytes, checkpointSeconds * bytesPerSecond);
+  return Math.max(minReserveBytes, checkpointSeconds * bytesPerSecond);
 }
 
 /** The most WAL that the disk could hold. */
@@ -77,7 +77,7 @@ export function isShortOfSpace(disk: WalDisk): boolean {
 
 /** Less WAL than this is worth neither a slot nor a checkpoint. */
 export function worthwhileBytes(disk: WalDisk): number {
-  return Math.max(2 * disk.segmentBytes, Math.min(reserveOf(disk), leastReserveBytes) / 4);
+  return Math.max(2 * disk.segmentBytes, Math.min(reserveOf(disk), minReserveBytes) / 4);
 }
 
 export function planWalRelease(disk: WalDisk, holders: readonly WalHolder[]): SpacePlan {

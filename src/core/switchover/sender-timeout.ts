@@ -11,7 +11,7 @@ export const senderTimeoutSetting = 'wal_sender_shutdown_timeout';
 export const safeSenderTimeoutMs = 30_000;
 
 /** With less, even the shutdown of a quiet master may take too long, so a switchover does not try. */
-export const leastSenderTimeoutMs = 1000;
+export const minSenderTimeoutMs = 1000;
 
 const unitMs: Readonly<Record<string, number>> = {
   us: 0.001,

@@ -9,7 +9,7 @@ import { neededOf } from '../lease/lease.js';
 import { isInMaintenance, priorityOf } from '../model/plan.js';
 import type { Observation, Registry } from '../model/types.js';
 import {
-  leastSenderTimeoutMs,
+  minSenderTimeoutMs,
   senderTimeoutIn,
   senderTimeoutMs,
   senderTimeoutSetting,
@@ -109,7 +109,7 @@ export function switchoverChecks(facts: SwitchoverFacts): readonly SwitchoverChe
   );
   const requested = senderTimeoutIn(standby?.primaryConninfo ?? '');
   const senderTimeout = requested ?? master.senderTimeout ?? '';
-  if (senderTimeoutMs(senderTimeout) < leastSenderTimeoutMs) {
+  if (senderTimeoutMs(senderTimeout) < minSenderTimeoutMs) {
     const [place, fix] =
       requested === undefined
         ? [`on ${registry.master}`, `pgkeeper set ${senderTimeoutSetting}=-1`]

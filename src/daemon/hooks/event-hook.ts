@@ -41,7 +41,7 @@ const recoveries: ReadonlySet<ReasonCode> = new Set<ReasonCode>([
 
 /** A warning is a repeat until it has not occurred for this long. */
 const repeatMs = 5 * 60_000;
-export const mostQueuedEvents = 100;
+export const maxQueuedEvents = 100;
 
 export class EventHook {
   readonly #options: EventHookOptions;
@@ -72,9 +72,9 @@ export class EventHook {
         PGKEEPER_SUBJECT: subjectOf(record) ?? view.name,
       },
     });
-    if (this.#queue.length > mostQueuedEvents)
+    if (this.#queue.length > maxQueuedEvents)
       this.#options.warn(
-        `event_command is too slow: ${mostQueuedEvents} events are waiting; skipping ${this.#queue.shift()?.event}`,
+        `event_command is too slow: ${maxQueuedEvents} events are waiting; skipping ${this.#queue.shift()?.event}`,
       );
     this.#running ??= this.#runQueue();
   }

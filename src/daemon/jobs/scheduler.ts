@@ -61,7 +61,7 @@ export interface SchedulerOptions {
 
 interface Entry {
   readonly job: Job;
-  readonly mostMs: number;
+  readonly maxMs: number;
   next: Next;
   /** The end of the last run, from which `next` counts. */
   since: number;
@@ -93,9 +93,9 @@ export class Scheduler<Name extends string = string> {
     const since = performance.now();
     this.#entries = jobs.map((job) => {
       const shortMs = Number(periods.get(job.name));
-      const mostMs = shortMs > 0 && job.isFixed !== true ? shortMs : Infinity;
+      const maxMs = shortMs > 0 && job.isFixed !== true ? shortMs : Infinity;
       const next = job.first ?? 'idle';
-      return { job, mostMs, next, since, busyUntil: 0, wakeAt: Infinity, isRunning: false, isResumed: false };
+      return { job, maxMs, next, since, busyUntil: 0, wakeAt: Infinity, isRunning: false, isResumed: false };
     });
     this.#setTimer();
   }
@@ -201,10 +201,10 @@ export class Scheduler<Name extends string = string> {
   }
 }
 
-function dueAt({ job, mostMs, next, since, wakeAt, isRunning }: Entry): number {
+function dueAt({ job, maxMs, next, since, wakeAt, isRunning }: Entry): number {
   if (isRunning || next === 'asleep') return Infinity;
   if (typeof next === 'number') return Math.min(wakeAt, since + next);
-  const everyMs = Math.min(mostMs, typeof job.everyMs === 'number' ? job.everyMs : job.everyMs());
+  const everyMs = Math.min(maxMs, typeof job.everyMs === 'number' ? job.everyMs : job.everyMs());
   const periodMs = next === 'busy' ? Math.min(everyMs, job.busyMs ?? everyMs) : everyMs;
   return Math.min(wakeAt, Math.floor(since + untilTickMs(periodMs, since)));
 }

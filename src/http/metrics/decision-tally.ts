@@ -21,7 +21,7 @@ interface Outage {
 }
 
 /** Bounds the memory of a worker that is never scraped. */
-const mostUnreadTakeovers = 1000;
+const maxUnreadTakeovers = 1000;
 /** `silentMs` is rounded, so two records of one outage can differ by this much. */
 const roundingMs = 2;
 
@@ -84,7 +84,7 @@ export class DecisionTally {
     this.electionsWon[candidacy?.kind ?? 're-election'] += 1;
     if (candidacy === null) return;
     this.lastTakeover = { kind: candidacy.kind, durationMs: at - candidacy.since };
-    this.#unread = [...this.#unread, this.lastTakeover].slice(-mostUnreadTakeovers);
+    this.#unread = [...this.#unread, this.lastTakeover].slice(-maxUnreadTakeovers);
   }
 
   #forget(): void {

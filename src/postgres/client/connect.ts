@@ -60,7 +60,7 @@ export function targetOf(conninfo: string): Target {
  * The server chooses the number of iterations. Each attempt occupies a thread of Node's small pool until it
  * is done, even after a timeout, so there must be a limit. This many take about a second.
  */
-const mostScramIterations = 2_000_000;
+const maxScramIterations = 2_000_000;
 
 function configFor(keywords: Keywords, options: OpenOptions, encryption: Encryption): pg.ClientConfig {
   const target = targetIn(keywords);
@@ -92,7 +92,7 @@ function configFor(keywords: Keywords, options: OpenOptions, encryption: Encrypt
     ssl: false,
     sslnegotiation: 'postgres' as const,
     enableChannelBinding: keywords.get('channel_binding') === 'require',
-    scramMaxIterations: mostScramIterations,
+    scramMaxIterations: maxScramIterations,
     pipeline: options.pipeline === true,
     // `pg` takes PGOPTIONS in place of an empty value.
     options: keywords.get('options') || (process.env['PGOPTIONS'] ? ' ' : ''),

@@ -6,11 +6,11 @@ import { ConnectionError, protocolError } from './failure.js';
 
 export const headerBytes = 5;
 /** libpq has the same limit for an error during startup. */
-const mostStartupBytes = 30_000;
+const maxStartupBytes = 30_000;
 /** The largest real message is a piece of a file in a copy: 8 MB in hexadecimal. */
-const mostMessageBytes = 64 * 1024 * 1024;
+const maxMessageBytes = 64 * 1024 * 1024;
 /** `pg` keeps all rows of an answer in memory, and each row costs more than its bytes. */
-const mostAnswerBytes = 256 * 1024 * 1024;
+const maxAnswerBytes = 256 * 1024 * 1024;
 const rowOverheadBytes = 200;
 
 const startupTypes = 'REN';
@@ -42,7 +42,7 @@ export class MessageReader {
     const length = start.readUInt32BE(1) + 1;
     if (!(isAuthenticated ? this.#sessionTypes : startupTypes).includes(type))
       throw protocolError(`a message of type ${JSON.stringify(type)}`);
-    if (length < headerBytes || length > (isAuthenticated ? mostMessageBytes : mostStartupBytes))
+    if (length < headerBytes || length > (isAuthenticated ? maxMessageBytes : maxStartupBytes))
       throw (this.#isFirst ? forkFailure(start) : null) ?? protocolError(`a message of ${length} bytes`);
     if (this.#buffered < length) return null;
     const bytes = this.#joined(length);
@@ -69,7 +69,7 @@ export class MessageReader {
     if (type === 'Z') this.#answerBytes = 0;
     // Notifications, notices and parameter changes also come to an idle session, and are not kept.
     else if (!'ANS'.includes(type)) this.#answerBytes += message.length + rowOverheadBytes;
-    if (this.#answerBytes > mostAnswerBytes) throw protocolError('an answer of more than 256 MB');
+    if (this.#answerBytes > maxAnswerBytes) throw protocolError('an answer of more than 256 MB');
   }
 }
 

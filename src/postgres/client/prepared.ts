@@ -6,7 +6,7 @@ import type pg from 'pg';
 
 const shortest = 400;
 /** A query whose text varies must not fill the server's memory. */
-const mostStatements = 30;
+const maxStatements = 30;
 
 /** The statement names of each session, by text. */
 const sessions = new WeakMap<pg.Client, Map<string, string>>();
@@ -22,7 +22,7 @@ export function statementName(client: pg.Client, text: string): string | undefin
   const names = sessions.get(client);
   if (names === undefined || text.length < shortest) return undefined;
   const isOneQuery = (): boolean => /^\s*(select|with)\b/.test(text) && !text.includes(';');
-  if (!names.has(text) && names.size < mostStatements && isOneQuery())
+  if (!names.has(text) && names.size < maxStatements && isOneQuery())
     names.set(text, `repeated_${names.size}`);
   return names.get(text);
 }

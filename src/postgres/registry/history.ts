@@ -71,7 +71,7 @@ export type History =
   | Unavailable;
 
 /** A long outage repeats its election many times. Only its first step and the last ones are read. */
-const mostSteps = 40;
+const maxSteps = 40;
 
 const changesSql = `select ${isoTimeSql('at')} as at, epoch::float8 as epoch, old_master as "from", new_master as "to", reason,
     round(extract(epoch from downtime) * 1000)::float8 as "downtimeMs", timeline, lsn::text,
@@ -107,7 +107,7 @@ const stepsSql = `select c."lastEvent"::text, ${isoTimeSql('s.at')} as at, s.nod
     select f.id, f.at, f.node, f.code, f.sentence
     union all
     (select e.id, e.at, e.node, e.code, e.sentence from pgkeeper.events e
-     where e.id > f.id and e.id <= c."lastEvent" and e.node || '' = c."to" order by e.id desc limit ${mostSteps - 1})
+     where e.id > f.id and e.id <= c."lastEvent" and e.node || '' = c."to" order by e.id desc limit ${maxSteps - 1})
     union all
     (select distinct on (o.code) o.* from (${oldMasterSql(switchoverCodes)}) o order by o.code, o.id desc)
     union all

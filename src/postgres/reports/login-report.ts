@@ -54,8 +54,8 @@ export function grouped(
 
 const timeoutMs = 3000;
 /** pg_stat_activity shows 1023 bytes of a statement by default. */
-const mostCharacters = 1000;
-const mostErrorCharacters = 160;
+const maxCharacters = 1000;
+const maxErrorCharacters = 160;
 
 type Entry =
   | readonly ['failure', LoginFailure['login'], boolean, string, ...string[]]
@@ -71,16 +71,16 @@ export function reportComment({ failures, endDates, listenerError, proxyGaps = [
         'failure',
         login,
         isRejected,
-        error.slice(0, mostErrorCharacters),
+        error.slice(0, maxErrorCharacters),
         ...servers,
       ],
     ),
     ...endDates.map(({ kind, subject, at }): Entry => ['date', kind, subject, at]),
   ];
-  if (listenerError !== undefined) entries.push(['listener', listenerError.slice(0, mostErrorCharacters)]);
+  if (listenerError !== undefined) entries.push(['listener', listenerError.slice(0, maxErrorCharacters)]);
   for (const { proxy, nodes } of proxyGaps) entries.push(['proxy', proxy, ...nodes]);
   const kept: Entry[] = [];
-  for (const entry of entries) if (inAscii([...kept, entry]).length <= mostCharacters) kept.push(entry);
+  for (const entry of entries) if (inAscii([...kept, entry]).length <= maxCharacters) kept.push(entry);
   return inAscii(kept);
 }
 

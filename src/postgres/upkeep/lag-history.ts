@@ -76,7 +76,7 @@ export async function readLagHistory(client: pg.Client, options: LagHistoryOptio
 }
 
 /** The table keeps at most this many rows, whatever the retention is. */
-export const mostLagSamples = 500_000;
+export const maxLagSamples = 500_000;
 /** The most rows that one sample deletes for each of the two limits. */
 const deleteBatch = 1000;
 
@@ -89,7 +89,7 @@ const recordSql = `with lags as materialized (select * from pgkeeper.repl_status
 const deleteSql = `delete from pgkeeper.lag_samples where id = any (array(
   (select id from pgkeeper.lag_samples where at < now() - $1::float8 * interval '1 millisecond' order by at limit ${deleteBatch})
   union all
-  (select id from pgkeeper.lag_samples where id <= (select max(id) from pgkeeper.lag_samples) - ${mostLagSamples}
+  (select id from pgkeeper.lag_samples where id <= (select max(id) from pgkeeper.lag_samples) - ${maxLagSamples}
    order by id limit ${deleteBatch})))`;
 
 /** Returns no row if the table is missing. Asking first keeps an error per sample out of the server log. */

@@ -25,7 +25,7 @@ interface EndedSession {
 }
 
 /** A pool may have hundreds of such sessions. */
-const mostNamed = 3;
+const maxNamed = 3;
 
 /** Terminates the sessions on the lock that cannot be a worker's. Describes them, or returns null if there were none. */
 export async function endForeignLockers({ client, witness }: SessionContext): Promise<string | null> {
@@ -39,10 +39,10 @@ export async function endForeignLockers({ client, witness }: SessionContext): Pr
   if (rows.length === 0) return null;
   const quoted = JSON.stringify;
   const named = rows
-    .slice(0, mostNamed)
+    .slice(0, maxNamed)
     .map(
       ({ pid, role, application }) =>
         `session ${pid} (role ${quoted(role)}, application ${quoted(application)})`,
     );
-  return named.join(', ') + (rows.length > mostNamed ? ` and ${rows.length - mostNamed} more` : '');
+  return named.join(', ') + (rows.length > maxNamed ? ` and ${rows.length - maxNamed} more` : '');
 }

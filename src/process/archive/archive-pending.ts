@@ -195,11 +195,11 @@ async function reportGap(
   request.onNote({ code: 'archive-gap', details });
 }
 
-const mostListed = 5;
+const maxListed = 5;
 
 /** A few names are listed. More are shown as ranges: "A to F, H". */
 export function rangesOf(names: readonly string[], segmentBytes: number): string {
-  if (names.length <= mostListed) return names.join(', ');
+  if (names.length <= maxListed) return names.join(', ');
   const follows = (name = '', before = '') =>
     name.length === 24 &&
     before.length === 24 &&

@@ -101,11 +101,11 @@ async function keep(
     const folder = join(all, new Date().toISOString().replaceAll(':', '-'));
     makeFolder(folder);
     // The rewind and the server need room too.
-    const mostBytes = Math.min(limitBytes, ((await freeBytes(folder)) ?? Number.POSITIVE_INFINITY) / 2);
+    const maxBytes = Math.min(limitBytes, ((await freeBytes(folder)) ?? Number.POSITIVE_INFINITY) / 2);
     let bytes = 0;
     let left = 0;
     for (const { path, name, bytes: size } of segments) {
-      if (bytes + size > mostBytes) left += 1;
+      if (bytes + size > maxBytes) left += 1;
       else {
         await copyInto(folder, path, name);
         bytes += size;
@@ -115,7 +115,7 @@ async function keep(
     for (const path of historyFiles(dataDirectory, timelines)) await copyInto(folder, path, basename(path));
     const note = { dataDirectory, ...facts, segments: segments.length - left, segmentsOverTheLimit: left };
     replaceFile(join(folder, noteName), `${JSON.stringify(note, null, 2)}\n`);
-    const bound = mostBytes < limitBytes ? 'half of the free room' : 'lost_wal_limit';
+    const bound = maxBytes < limitBytes ? 'half of the free room' : 'lost_wal_limit';
     return { folder, why: left === 0 ? '' : `${left} of ${segments.length} segments were over ${bound}` };
   } catch (error) {
     return { folder: null, why: messageOf(error) };

@@ -53,7 +53,7 @@ export function writtenSegments(dataDirectory: string): readonly Segment[] {
 export function missingFrom(dataDirectory: string, from: Lsn): Lsn | null {
   const segments = writtenSegments(dataDirectory);
   const last = segments.reduce<Segment | null>(
-    (most, each) => (most === null || each.start > most.start ? each : most),
+    (max, each) => (max === null || each.start > max.start ? each : max),
     null,
   );
   if (last === null) return from;

@@ -12,7 +12,7 @@ export interface Access extends Ids {
 }
 
 /** As many as Linux follows. */
-const mostLinks = 40;
+const maxLinks = 40;
 
 /** True if this process can create a file with that owner and group. */
 export function mayKeepOwner({ uid, gid }: Ids): boolean {
@@ -27,7 +27,7 @@ export function mayKeepOwner({ uid, gid }: Ids): boolean {
 export function fileBehind(given: string): string {
   const choosers = new Set<number>();
   let path = given;
-  for (let links = 0; links <= mostLinks; links++) {
+  for (let links = 0; links <= maxLinks; links++) {
     const entry = lstatSync(path);
     if (entry.isSymbolicLink()) {
       choosers.add(entry.uid);

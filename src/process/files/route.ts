@@ -13,7 +13,7 @@ export interface Route {
 }
 
 /** As many as Linux follows. */
-const mostLinks = 40;
+const maxLinks = 40;
 
 function entryAt(path: string): Stats | undefined {
   try {
@@ -31,7 +31,7 @@ export function routeOf(path: string): Route {
   for (let name = names.shift(); name !== undefined; name = names.shift()) {
     const next = name === '..' ? dirname(folder) : join(folder, name);
     const entry = entryAt(next);
-    if (entry === undefined || links > mostLinks) return { uid, link, endUid, exists: false };
+    if (entry === undefined || links > maxLinks) return { uid, link, endUid, exists: false };
     if (entry.uid !== 0 && link === null) uid = entry.uid;
     if (!entry.isSymbolicLink()) {
       [folder, endUid] = [next, entry.uid];

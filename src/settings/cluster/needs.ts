@@ -61,12 +61,12 @@ export const neededOn: Readonly<Record<string, string>> = {
   full_page_writes: 'pg_rewind could not rejoin a former master',
 };
 
-function leastTimeout(name: string, leastMs: number, why: string): Need {
+function minTimeout(name: string, minMs: number, why: string): Need {
   const isShort = (values: Values): boolean => {
     const ms = timeOf(values, name, 'ms') ?? 0;
-    return ms > 0 && ms < leastMs;
+    return ms > 0 && ms < minMs;
   };
-  return need(name, isShort, `must be 0 or at least ${leastMs}ms: ${why}`);
+  return need(name, isShort, `must be 0 or at least ${minMs}ms: ${why}`);
 }
 
 const needs: readonly Need[] = [
@@ -119,10 +119,10 @@ const needs: readonly Need[] = [
     ),
   ),
   ...['statement_timeout', 'transaction_timeout', 'idle_session_timeout'].map((name) =>
-    leastTimeout(name, 100, "it could end a worker's session before that has lifted the limit"),
+    minTimeout(name, 100, "it could end a worker's session before that has lifted the limit"),
   ),
   ...['wal_sender_timeout', 'wal_receiver_timeout', 'tcp_user_timeout'].map((name) =>
-    leastTimeout(name, 1000, 'every short delay would break replication'),
+    minTimeout(name, 1000, 'every short delay would break replication'),
   ),
   need(
     senderTimeoutSetting,
@@ -179,10 +179,10 @@ export function useProblems({ changed, next }: Omit<Transition, 'now'>, use: Ser
       'the server has that many prepared transactions',
     ],
   ];
-  const problems = minimums.flatMap(([names, initial, least, why]) => {
+  const problems = minimums.flatMap(([names, initial, min, why]) => {
     const [name = ''] = names;
     const isChanged = names.some((one) => changed.includes(one));
-    return isChanged && numberOf(name, initial) < least ? [`${name} must be at least ${least}: ${why}`] : [];
+    return isChanged && numberOf(name, initial) < min ? [`${name} must be at least ${min}: ${why}`] : [];
   });
   if (changed.includes('wal_level') && wordOf(next, 'wal_level') !== 'logical' && use.logicalSlots > 0)
     problems.push('wal_level must stay logical: the server has a logical replication slot; drop that first');

@@ -85,9 +85,9 @@ export async function handshakeFailure(
   values: Values,
   dataDirectory: string,
 ): Promise<string | null> {
-  const least = tlsVersionOf(client.get('ssl_min_protocol_version') ?? 'TLSv1.2') ?? 'TLSv1';
-  const most = tlsVersionOf(values.get('ssl_max_protocol_version')) ?? 'TLSv1.3';
-  if (most < least) return `they need ${least} or newer`;
+  const min = tlsVersionOf(client.get('ssl_min_protocol_version') ?? 'TLSv1.2') ?? 'TLSv1';
+  const max = tlsVersionOf(values.get('ssl_max_protocol_version')) ?? 'TLSv1.3';
+  if (max < min) return `they need ${min} or newer`;
   try {
     const options = tlsOptions(client);
     const chosen = valuesForHost(values, dataDirectory, options.servername);

@@ -8,7 +8,7 @@ import type { Rule } from './rules.js';
 /** No role and no database has this name, so it stands for all that no rule names. */
 const anyOther = '';
 /** Bounds the time for a wide rule in a long file. */
-const mostSamples = 2000;
+const maxSamples = 2000;
 
 /**
  * Logins that `rule` may match. Where the rule is wide, they include the names and the networks of `narrower`,
@@ -44,7 +44,7 @@ function* samplesOf(rule: Rule, narrower: readonly Rule[], around: Surroundings)
     ))
       for (const place of places)
         for (const transport of transports) {
-          if (++count > mostSamples) return;
+          if (++count > maxSamples) return;
           yield { transport, user, database, from: place };
         }
 }

@@ -1,11 +1,11 @@
 /** Which texts cannot be shared rules, whatever a server would say. Pure. */
 import { ruleLinesOf } from './rules.js';
 
-export const mostRuleBytes = 256 * 1024;
-export const tooLarge = `the rules are larger than ${mostRuleBytes / 1024} kB; use networks and groups (+ROLE) to shorten them`;
+export const maxRuleBytes = 256 * 1024;
+export const tooLarge = `the rules are larger than ${maxRuleBytes / 1024} kB; use networks and groups (+ROLE) to shorten them`;
 
 export function textProblems(text: string): readonly string[] {
-  if (Buffer.byteLength(text) > mostRuleBytes) return [tooLarge];
+  if (Buffer.byteLength(text) > maxRuleBytes) return [tooLarge];
   const control = text.split(/\r?\n/).findIndex((line) => /(?!\t)\p{Cc}/u.test(line));
   if (control >= 0)
     return [`line ${control + 1} has a control character; save the file as plain UTF-8 text with LF or CRLF`];

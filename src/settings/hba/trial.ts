@@ -21,12 +21,12 @@ export interface HbaNode {
   readonly dataDirectory: string;
 }
 
-const mostMessages = 10;
+const maxMessages = 10;
 
 function shortened(messages: readonly string[]): readonly string[] {
   const all = [...new Set(messages)];
-  const rest = all.length - mostMessages;
-  return rest > 0 ? [...all.slice(0, mostMessages), `and ${rest} more`] : all;
+  const rest = all.length - maxMessages;
+  return rest > 0 ? [...all.slice(0, maxMessages), `and ${rest} more`] : all;
 }
 
 export function refusedVerdict(problems: readonly string[]): HbaVerdict {

@@ -55,7 +55,7 @@ export function shownServers(
   }));
 }
 
-const mostListed = 10;
+const maxListed = 10;
 
 export function foreignServerLines(servers: readonly ShownServer[]): readonly string[] {
   if (servers.length === 0) return [];
@@ -64,8 +64,8 @@ export function foreignServerLines(servers: readonly ShownServer[]): readonly st
     ...servers.flatMap(({ database, server, wrapper, address, tables, command }) => {
       const place = [wrapper, ...Object.entries(address).map((one) => one.join('='))].join(' ');
       const more =
-        tables.length > mostListed ? ` and ${tables.length - mostListed} more, which --json lists` : '';
-      const list = tables.length === 0 ? 'no foreign tables' : tables.slice(0, mostListed).join(', ') + more;
+        tables.length > maxListed ? ` and ${tables.length - maxListed} more, which --json lists` : '';
+      const list = tables.length === 0 ? 'no foreign tables' : tables.slice(0, maxListed).join(', ') + more;
       return [`- the server ${server} (${place}) in the database ${database}: ${list}`, `    ${command}`];
     }),
   ];

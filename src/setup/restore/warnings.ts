@@ -1,7 +1,7 @@
 /** Keeps the warnings and errors that the programs of a restore print although they succeed. Pure. */
 
 const complaint = /\b(warn|warning|error|fatal|failed|cannot|denied|corrupt\w*)\b/i;
-const mostKept = 20;
+const maxKept = 20;
 
 export class Warnings {
   readonly #found = new Set<string>();
@@ -29,7 +29,7 @@ export class Warnings {
   #add(text: string): void {
     if (this.#found.has(text)) return;
     this.#show(`warning: ${text}`);
-    if (this.#found.size < mostKept) this.#found.add(text);
+    if (this.#found.size < maxKept) this.#found.add(text);
     else this.#more += 1;
   }
 }

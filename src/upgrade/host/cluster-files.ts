@@ -67,7 +67,7 @@ export type Length = readonly [relation: string, bytes: number];
 const pageBytes = 8192;
 const pageHeaderBytes = 24;
 /** PostgreSQL extends a relation by at most 4 MB at a time. */
-const mostUnusedBytes = 64 * 2 ** 20;
+const maxUnusedBytes = 64 * 2 ** 20;
 
 /**
  * PostgreSQL writes no WAL when it extends a relation, so a sound server may have more pages than another. Those
@@ -84,7 +84,7 @@ export async function firstUsedBeyond(cluster: string, lengths: readonly Length[
 function isUsedBeyond(relation: string, bytes: number): boolean {
   for (let [segment, start, path] = [0, 0, relation]; existsSync(path); path = `${relation}.${++segment}`) {
     const { size } = statSync(path);
-    if (start + size > bytes + mostUnusedBytes) return true;
+    if (start + size > bytes + maxUnusedBytes) return true;
     const first = Math.floor(Math.max(0, bytes - start) / pageBytes) * pageBytes;
     for (let offset = first; offset < size; offset += pageBytes) {
       const header = bytesAt(path, offset, pageHeaderBytes);

@@ -30,7 +30,7 @@ export const locksSql = `select to_json(locks) from (select *, (select coalesce(
     from pg_settings where name in ('max_connections', 'max_prepared_transactions', 'max_worker_processes', 'max_wal_senders')) sizes) locks`;
 
 /** A command line has room for 2 MB. */
-const mostBytes = 2 ** 20;
+const maxBytes = 2 ** 20;
 
 export interface DumpLimit {
   /** The options of pg_dump that leave tables out. Null if the rest is still too much. */
@@ -48,7 +48,7 @@ export function limitOf({ relations, sessions, perSession, leaves }: Locks): Dum
     ({ schema, names }) =>
       `--exclude-table=${pg.escapeIdentifier(schema)}.(${names.map(pg.escapeIdentifier).join('|')})`,
   );
-  const fits = relations - leftOut <= space && Buffer.byteLength(options.join()) < mostBytes;
+  const fits = relations - leftOut <= space && Buffer.byteLength(options.join()) < maxBytes;
   return {
     options: fits ? options : null,
     leftOut,

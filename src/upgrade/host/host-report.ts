@@ -40,17 +40,17 @@ export interface HostReport extends Findings {
 }
 
 /** A report and a journal are read through a server, which returns the first megabyte. */
-const mostBytes = 200_000;
+const maxBytes = 200_000;
 
 /** Cuts the longest messages, if all of them together are too long. */
 export function shortened(messages: readonly string[]): readonly string[] {
   const ending = ' ... (cut short)';
   let result = messages;
-  for (let most = mostBytes; Buffer.byteLength(JSON.stringify(result)) > mostBytes; most >>= 1) {
+  for (let max = maxBytes; Buffer.byteLength(JSON.stringify(result)) > maxBytes; max >>= 1) {
     // A command that is cut in the middle could do something else.
-    const cut = (text: string): string => text.slice(0, most).replace(/\n.*$/, '\n --') + ending;
-    if (most < 500) return [...shortened(result.slice(0, result.length >> 1)), `more messages${ending}`];
-    result = messages.map((text) => (text.length > most ? cut(text) : text));
+    const cut = (text: string): string => text.slice(0, max).replace(/\n.*$/, '\n --') + ending;
+    if (max < 500) return [...shortened(result.slice(0, result.length >> 1)), `more messages${ending}`];
+    result = messages.map((text) => (text.length > max ? cut(text) : text));
   }
   return result;
 }

@@ -24,7 +24,7 @@ export interface PgUpgradeResult {
   readonly warnings: readonly string[];
 }
 
-const mostJobs = 8;
+const maxJobs = 8;
 const shownLines = 200;
 const shownErrors = 8;
 /** After one job has failed, pg_upgrade stops the server under the others. */
@@ -38,7 +38,7 @@ export async function runPgUpgrade(workspace: Workspace, run: PgUpgradeRun): Pro
   const { livePort, signal } = run;
   const mode =
     livePort === undefined
-      ? [`--jobs=${Math.min(mostJobs, availableParallelism())}`]
+      ? [`--jobs=${Math.min(maxJobs, availableParallelism())}`]
       : ['--check', `--old-port=${livePort}`, `--new-port=${privatePort + Number(livePort === privatePort)}`];
   let output = '';
   const onOutput = (text: string): void => {

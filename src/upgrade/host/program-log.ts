@@ -32,7 +32,7 @@ const needless =
 /** These fail whenever the object that they belong to has failed. */
 const attachment = /^(ACL|COMMENT|SECURITY LABEL) /;
 
-const mostObjects = 50;
+const maxObjects = 50;
 
 /** A log has several lines for each table, so it is never in memory as a whole. */
 export async function readProgramLog(file: string, known: string | null = null): Promise<ProgramLog> {
@@ -80,8 +80,8 @@ function sentencesOf(messages: readonly Message[]): readonly string[] {
     groups.set(message.text, group);
   }
   return [...groups.values()].map(({ first: { isError, program, database, text }, objects }) => {
-    const more = objects.size > mostObjects ? ` and ${objects.size - mostObjects} more` : '';
-    const at = objects.size === 0 ? '' : ` at ${[...objects].slice(0, mostObjects).join(', ')}${more}`;
+    const more = objects.size > maxObjects ? ` and ${objects.size - maxObjects} more` : '';
+    const at = objects.size === 0 ? '' : ` at ${[...objects].slice(0, maxObjects).join(', ')}${more}`;
     const where = database === null ? '' : ` in the database ${database}`;
     return `${program} ${isError ? 'fails' : 'warns'}${where}${at}: ${oneLine(text)}`;
   });

@@ -103,10 +103,10 @@ async function watchLimits(
 ): Promise<{ readonly signal: AbortSignal; readonly end: () => void }> {
   const controller = new AbortController();
   const until = performance.now() + timeoutMs;
-  const least = Math.min(spareBytes, ((await freeBytes(folder)) ?? 0) / 2);
+  const min = Math.min(spareBytes, ((await freeBytes(folder)) ?? 0) / 2);
   const timer = setInterval(async () => {
-    const free = (await freeBytes(folder)) ?? least;
-    if (free < least) controller.abort(new Error(`only ${formatBytes(free)} of the disk were left`));
+    const free = (await freeBytes(folder)) ?? min;
+    if (free < min) controller.abort(new Error(`only ${formatBytes(free)} of the disk were left`));
     if (performance.now() > until)
       controller.abort(new Error(`it took more than ${timeoutMs / 60_000} minutes`));
   }, 200);

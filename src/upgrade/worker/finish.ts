@@ -28,7 +28,7 @@ import { upgradeSession } from './outcome.js';
 
 const prepareTimeoutMs = 600_000;
 const retryMs = 60_000;
-const mostOutput = 2 ** 20;
+const maxOutput = 2 ** 20;
 /** The workers apply a changed setting within this time. */
 const applyMs = 8000;
 
@@ -88,7 +88,7 @@ export class Finish {
   ): Promise<CommandResult> {
     let output = '';
     const result = await run((text) => {
-      if (output.length < mostOutput) output += text;
+      if (output.length < maxOutput) output += text;
     });
     if (result.ok) for (const text of warningsIn(output)) this.#warnings.add(`${name}: ${text}`);
     return result;

@@ -7,7 +7,7 @@ import { Warnings } from '../../../src/daemon/jobs/warnings.js';
 import { type MasterChange, readHistory } from '../../../src/postgres/registry/history.js';
 import {
   maintainLagHistory,
-  mostLagSamples,
+  maxLagSamples,
   readLagHistory,
 } from '../../../src/postgres/upkeep/lag-history.js';
 import { byHand } from '../../support/by-hand.js';
@@ -307,7 +307,7 @@ describe('the lag history', { concurrency: false }, () => {
     assert.equal(await count(), 2);
     await client.query(
       `select setval('pgkeeper.lag_samples_id_seq', min(id) + $1 - 1) from pgkeeper.lag_samples`,
-      [mostLagSamples],
+      [maxLagSamples],
     );
     await maintainLagHistory(client, upkeep);
     assert.equal(await count(), 2, 'one was added, and the first one deleted');

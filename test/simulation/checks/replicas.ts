@@ -8,14 +8,14 @@ import { replicaNamed, replicasOf } from '../../../src/core/model/replicas.js';
 import type { Cluster } from '../model/cluster.js';
 import type { Host } from '../model/host.js';
 
-const mostSessions = 4;
+const maxSessions = 4;
 
 export function checkReplicaDecision({ watcher }: Cluster, host: Host, code: ReasonCode): void {
   if (code === 'promoting' && host.wasNeverNode) watcher.violate('R1', `replica ${host.name} is promoted`);
   if (code === 'rejoin-started' && host.server.recovery.isDelayed && !host.server.broken)
     watcher.violate('R2', `the worker rewinds or copies delayed replica ${host.name}`);
   if (!host.state.startsWith('replica:') || !code.startsWith('replica-')) return;
-  if (host.sessionCount > mostSessions)
+  if (host.sessionCount > maxSessions)
     watcher.violate('R3', `the worker of replica ${host.name} has ${host.sessionCount} sessions`);
 }
 

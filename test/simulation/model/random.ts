@@ -47,8 +47,8 @@ export class Random {
     return item;
   }
 
-  /** Usually below `usual`, and occasionally up to `most`, like the delays of disks and schedulers. */
-  tail(usual: number, most: number): number {
-    return this.unit() < 0.97 ? this.unit() * usual : usual + this.unit() ** 3 * (most - usual);
+  /** Usually below `usual`, and occasionally up to `max`, like the delays of disks and schedulers. */
+  tail(usual: number, max: number): number {
+    return this.unit() < 0.97 ? this.unit() * usual : usual + this.unit() ** 3 * (max - usual);
   }
 }

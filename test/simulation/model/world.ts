@@ -87,19 +87,19 @@ export class World {
     for (;;) {
       const first = arity * i + 1;
       if (first >= length) break;
-      let least = first;
-      let leastAt = times[first] as number;
+      let min = first;
+      let minAt = times[first] as number;
       const end = Math.min(first + arity, length);
       for (let child = first + 1; child < end; child++) {
         const at = times[child] as number;
-        if (at < leastAt || (at === leastAt && (orders[child] as number) < (orders[least] as number))) {
-          least = child;
-          leastAt = at;
+        if (at < minAt || (at === minAt && (orders[child] as number) < (orders[min] as number))) {
+          min = child;
+          minAt = at;
         }
       }
-      if (when < leastAt || (when === leastAt && order < (orders[least] as number))) break;
-      this.#move(least, i);
-      i = least;
+      if (when < minAt || (when === minAt && order < (orders[min] as number))) break;
+      this.#move(min, i);
+      i = min;
     }
     times[i] = when;
     orders[i] = order;

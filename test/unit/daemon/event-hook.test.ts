@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ReasonRecord } from '../../../src/core/model/reasons.js';
 import type { NodeView } from '../../../src/core/node-view.js';
-import { EventHook, mostQueuedEvents } from '../../../src/daemon/hooks/event-hook.js';
+import { EventHook, maxQueuedEvents } from '../../../src/daemon/hooks/event-hook.js';
 import { runHook } from '../../../src/process/hook.js';
 import { decision, HeldCommands, masterView, standbyView } from '../../support/hook-fixtures.js';
 
@@ -70,7 +70,7 @@ test('calls run one at a time, and a full queue drops its oldest', async () => {
   const { commands, warnings, hook } = fixture();
   hook.take(lost('first'));
   await commands.started();
-  const voters = Array.from({ length: mostQueuedEvents + 2 }, (_, i) => `v${i}`);
+  const voters = Array.from({ length: maxQueuedEvents + 2 }, (_, i) => `v${i}`);
   for (const voter of voters) hook.take(lost(voter));
   assert.equal((await commands.started()).length, 1);
   await commands.finishAll();

@@ -12,7 +12,7 @@ import {
   withoutSharedMarks,
   withSharedBlock,
 } from '../../../src/settings/hba/shared-block.js';
-import { mostRuleBytes, textProblems } from '../../../src/settings/hba/text-problems.js';
+import { maxRuleBytes, textProblems } from '../../../src/settings/hba/text-problems.js';
 
 const setAt = '2026-01-01T00:00:00.000000Z';
 const workers = '# heading\n# BEGIN pgkeeper\nhost all pgkeeper all md5\n# END pgkeeper\n';
@@ -64,7 +64,7 @@ test('lines are split as PostgreSQL splits them', () => {
 
 test('a text is refused if it is too large, is no plain text, or depends on another file', () => {
   assert.deepEqual(textProblems('\ufeff# include @x\r\nlocal\t"@a" all peer'), []);
-  assert.match(textProblems('#'.repeat(mostRuleBytes + 1)).join(), /larger than 256 kB/);
+  assert.match(textProblems('#'.repeat(maxRuleBytes + 1)).join(), /larger than 256 kB/);
   assert.match(textProblems('#\nl\0o\0').join(), /line 2 has a control character/);
   assert.match(textProblems('# old Mac\rlocal all all peer').join(), /line 1 has a control character/);
   assert.match(textProblems('include_dir more').join(), /line 1 includes a file/);

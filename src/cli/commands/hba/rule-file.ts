@@ -2,7 +2,7 @@
 
 import { createReadStream } from 'node:fs';
 import { textOfBytes } from '../../../process/raw-text.js';
-import { mostRuleBytes, textProblems, tooLarge } from '../../../settings/hba/text-problems.js';
+import { maxRuleBytes, textProblems, tooLarge } from '../../../settings/hba/text-problems.js';
 import { exitCodes, wrongUsage } from '../../../terminal/exit-codes.js';
 import { openGivenFile } from '../../../terminal/given-files.js';
 import { refusal } from '../../../terminal/refusals.js';
@@ -18,7 +18,7 @@ export async function readRuleFile(path: string): Promise<Buffer> {
       : createReadStream('', { fd: openGivenFile(path) })) {
       chunks.push(chunk as Buffer);
       size += (chunk as Buffer).length;
-      if (size > mostRuleBytes) break;
+      if (size > maxRuleBytes) break;
     }
   } catch (error) {
     throw wrongUsage(`cannot read --file ${path}: ${messageOf(error)}`, [
@@ -31,7 +31,7 @@ export async function readRuleFile(path: string): Promise<Buffer> {
       'To remove all shared rules, run: pgkeeper hba --file /dev/null',
     ]);
   const rules = Buffer.concat(chunks);
-  const problems = size > mostRuleBytes ? [tooLarge] : textProblems(textOfBytes(rules));
+  const problems = size > maxRuleBytes ? [tooLarge] : textProblems(textOfBytes(rules));
   if (problems.length > 0) throw refusal(exitCodes.usage, problems);
   return rules;
 }

@@ -49,9 +49,9 @@ function pipeState(node: NodeStatus): string {
   return lacksWorker(node) ? `${node.state} (no worker)` : node.state;
 }
 
-function zoneColumn({ nodes }: ClusterStatus, mostText: number): readonly Column[] {
+function zoneColumn({ nodes }: ClusterStatus, maxText: number): readonly Column[] {
   return nodes.some(({ zone }) => zone !== null)
-    ? [['ZONE', ({ zone }) => zone && shortened(zone, mostText)]]
+    ? [['ZONE', ({ zone }) => zone && shortened(zone, maxText)]]
     : [];
 }
 
@@ -93,25 +93,25 @@ const optionalHeadings = ['LSN', 'SINCE', 'VOTE FOR', 'TL', 'UPSTREAM'];
 /** Names and addresses are never shortened to less than this. */
 const shortestText = 8;
 
-function shortened(text: string, most: number): string {
-  if (text.length <= most) return text;
+function shortened(text: string, max: number): string {
+  if (text.length <= max) return text;
   // Keep both ends: hosts often differ only in the first label or the port, and names in the last digit.
-  const tail = Math.floor((most - 1) / 2);
-  return `${text.slice(0, most - 1 - tail)}…${text.slice(-tail)}`;
+  const tail = Math.floor((max - 1) / 2);
+  return `${text.slice(0, max - 1 - tail)}…${text.slice(-tail)}`;
 }
 
-function terminalColumns(status: ClusterStatus, mostText: number): readonly Column[] {
+function terminalColumns(status: ClusterStatus, maxText: number): readonly Column[] {
   const { asked } = status;
   return [
-    ['NODE', ({ name }) => `${shortened(name, mostText)}${name === asked ? '*' : ''}`],
-    ['ADDRESS', ({ address }) => address && shortened(address, mostText)],
-    ...zoneColumn(status, mostText),
+    ['NODE', ({ name }) => `${shortened(name, maxText)}${name === asked ? '*' : ''}`],
+    ['ADDRESS', ({ address }) => address && shortened(address, maxText)],
+    ...zoneColumn(status, maxText),
     ['STATE', terminalState],
     ['SYNC', (node) => node.sync_state],
     ['TL', (node) => node.timeline],
     ['LSN', (node) => node.lsn],
     ['LAG', (node) => formatBytes(node.lag_bytes)],
-    ['VOTE FOR', (node) => node.lease && shortened(node.lease, mostText)],
+    ['VOTE FOR', (node) => node.lease && shortened(node.lease, maxText)],
     ['SINCE', sinceText],
   ];
 }
@@ -121,13 +121,13 @@ function replicaState({ role, state, reachable, worker }: ReplicaStatus): string
   return reachable && !worker ? 'replica (no worker)' : state;
 }
 
-function replicaColumns(asked: string | null, mostText: number): readonly Column<ReplicaStatus>[] {
+function replicaColumns(asked: string | null, maxText: number): readonly Column<ReplicaStatus>[] {
   return [
-    ['REPLICA', ({ name }) => `${shortened(name, mostText)}${name === asked ? '*' : ''}`],
-    ['ADDRESS', ({ address }) => address && shortened(address, mostText)],
+    ['REPLICA', ({ name }) => `${shortened(name, maxText)}${name === asked ? '*' : ''}`],
+    ['ADDRESS', ({ address }) => address && shortened(address, maxText)],
     ['STATE', replicaState],
-    ['UPSTREAM', ({ upstream }) => (upstream === null ? '(master)' : shortened(upstream, mostText))],
-    ['FROM', ({ streams_from: sender }) => sender && shortened(sender, mostText)],
+    ['UPSTREAM', ({ upstream }) => (upstream === null ? '(master)' : shortened(upstream, maxText))],
+    ['FROM', ({ streams_from: sender }) => sender && shortened(sender, maxText)],
     ['TL', (replica) => replica.timeline],
     ['LSN', (replica) => replica.lsn],
     ['LAG', (replica) => formatBytes(replica.lag_bytes)],
@@ -139,23 +139,23 @@ function replicaColumns(asked: string | null, mostText: number): readonly Column
 function replicaTable({ replicas, asked }: ClusterStatus, width: number | null): readonly string[] {
   if (replicas.length === 0) return [];
   if (width === null) return ['', ...layOut(replicaColumns(null, Number.POSITIVE_INFINITY), replicas)];
-  return ['', ...fittedTable((most) => replicaColumns(asked, most), replicas, width)];
+  return ['', ...fittedTable((max) => replicaColumns(asked, max), replicas, width)];
 }
 
 /** Drops optional columns first, then shortens names and addresses. */
 function fittedTable<Row>(
-  columnsOf: (mostText: number) => readonly Column<Row>[],
+  columnsOf: (maxText: number) => readonly Column<Row>[],
   nodes: readonly Row[],
   width: number,
 ): readonly string[] {
   let dropped = 0;
-  for (let mostText = width; ; ) {
+  for (let maxText = width; ; ) {
     const hidden = optionalHeadings.slice(0, dropped);
-    const columns = columnsOf(mostText).filter(([heading]) => !hidden.includes(heading));
+    const columns = columnsOf(maxText).filter(([heading]) => !hidden.includes(heading));
     const lines = layOut(columns, nodes);
     if (lines.every((line) => line.length <= width)) return lines;
     if (dropped < optionalHeadings.length) dropped++;
-    else if (mostText > shortestText) mostText--;
+    else if (maxText > shortestText) maxText--;
     else return lines;
   }
 }
@@ -173,7 +173,7 @@ export function terminalLines(status: ClusterStatus, width: number): readonly st
       : []),
     ...(gate === null ? [] : [wrap(`commit gate: ${gate}`)]),
     '',
-    ...fittedTable((most) => terminalColumns(status, most), status.nodes, width),
+    ...fittedTable((max) => terminalColumns(status, max), status.nodes, width),
     ...replicaTable(status, width),
     ...(isAskedListed ? ['* the node that was asked'] : []),
     ...status.warnings.map((text) => wrap(`! ${text}`)),

@@ -26,10 +26,10 @@ export function lossOf(kind: LossKind, node: string | null, { text, mend }: Advi
   };
 }
 
-const mostShown = 5;
+const maxShown = 5;
 
 /** `count` is the number of all items, if `items` has only the first ones. */
 export function someOf(items: readonly string[], count = items.length): string {
-  const shown = items.slice(0, mostShown);
+  const shown = items.slice(0, maxShown);
   return shown.join(', ') + (count > shown.length ? ` and ${count - shown.length} more` : '');
 }

@@ -35,8 +35,8 @@ export function leaseTtlOf({ nodes }: ClusterPoll): number {
 
 /** A vote lock can show on a server that has just started, but it counts only after lease_ttl. */
 function countedVotes(cluster: ClusterPoll): ReadonlySet<string> {
-  const leastMs = leaseTtlOf(cluster);
-  const isOldEnough = (name: string) => (observationOf(cluster, name)?.birthAgeMs ?? 0) >= leastMs;
+  const minMs = leaseTtlOf(cluster);
+  const isOldEnough = (name: string) => (observationOf(cluster, name)?.birthAgeMs ?? 0) >= minMs;
   return new Set([...heldByMaster(cluster)].filter(isOldEnough));
 }
 

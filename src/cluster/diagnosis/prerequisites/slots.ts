@@ -96,8 +96,8 @@ function unusedFindings(
   space: WalSpace | null,
   names: readonly string[],
 ): readonly Finding[] {
-  const most = Math.min(limitOf(server), space?.capacityBytes ?? Number.POSITIVE_INFINITY);
-  const much = Math.max(32 * megabyte, Math.min(1024 * megabyte, most / 4));
+  const max = Math.min(limitOf(server), space?.capacityBytes ?? Number.POSITIVE_INFINITY);
+  const much = Math.max(32 * megabyte, Math.min(1024 * megabyte, max / 4));
   return server.slots.flatMap(({ name, lost, unusedBytes }) => {
     const node = names.find((one) => slotNameOf(one) === name);
     if (
@@ -149,10 +149,10 @@ function boundFindings(server: ServerFacts, space: WalSpace | null): readonly Fi
 const spareSlots = 2;
 
 function spaceFindings(server: ServerFacts, others: readonly string[]): readonly Finding[] {
-  const most = Number(settingOf(server, 'max_replication_slots'));
+  const max = Number(settingOf(server, 'max_replication_slots'));
   const foreign = server.slots.filter(({ name }) => !isManagedSlot(name)).length;
   const wanted = others.length + foreign + spareSlots;
-  if (most >= wanted) return [];
+  if (max >= wanted) return [];
   const besides =
     foreign === 0 ? '' : ` besides the ${counted(foreign, 'slot')} that pgkeeper does not manage`;
   return [
@@ -160,7 +160,7 @@ function spaceFindings(server: ServerFacts, others: readonly string[]): readonly
       'warning',
       server.name,
       'max_replication_slots',
-      `max_replication_slots is ${most}: too few for ${counted(others.length, 'other server')} and a fresh copy${besides}`,
+      `max_replication_slots is ${max}: too few for ${counted(others.length, 'other server')} and a fresh copy${besides}`,
       `ALTER SYSTEM SET max_replication_slots = ${Math.max(10, wanted)}; then restart the server`,
     ),
   ];

@@ -5,17 +5,17 @@ import { type MasterChange, readHistory, reasonText } from '../../../postgres/re
 import { readLagHistory } from '../../../postgres/upkeep/lag-history.js';
 import { type NodeAddress, readFromAny, readTimeoutMs } from '../any-node.js';
 
-const mostChanges = 10;
+const maxChanges = 10;
 
 export async function changesFrom(servers: readonly NodeAddress[]): Promise<Listing<Change>> {
-  const options = { timeoutMs: readTimeoutMs, limit: mostChanges, steps: true };
+  const options = { timeoutMs: readTimeoutMs, limit: maxChanges, steps: true };
   const read = await readFromAny(servers, ({ client }) => readHistory(client, options));
   if (read.kind === 'failed') return { items: [], note: `No history: ${read.reason}.` };
   if (read.value.kind === 'unavailable') return { items: [], note: `No history: ${read.value.message}.` };
   const { changes, hasOlder } = read.value;
   return {
     items: changes.map(changeOf).reverse(),
-    note: hasOlder ? `These are the latest ${mostChanges}. pgkeeper history lists the others.` : null,
+    note: hasOlder ? `These are the latest ${maxChanges}. pgkeeper history lists the others.` : null,
   };
 }
 

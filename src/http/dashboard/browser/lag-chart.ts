@@ -9,7 +9,7 @@ import type { Session } from './session.js';
 const height = 230;
 const margin = { left: 54, right: 6, top: 18, bottom: 22 };
 /** The axis never ends below this, so that a lag of a few bytes does not look like a peak. */
-const leastTopBytes = 64 * 1024;
+const minTopBytes = 64 * 1024;
 const shortestAxisMs = 60_000;
 const dashes = ['none', '7 4', '2 4', '10 4 2 4'];
 const colours = 5;
@@ -83,7 +83,7 @@ function plot(
   const width = document.querySelector('#lag .panel-head')?.clientWidth || 500;
   const right = width - margin.right;
   const bottom = height - margin.bottom;
-  const top = 2 ** Math.ceil(Math.log2(Math.max(leastTopBytes, ...series.map(({ peak }) => peak))));
+  const top = 2 ** Math.ceil(Math.log2(Math.max(minTopBytes, ...series.map(({ peak }) => peak))));
   const x = (at: number) => (margin.left + ((at - from) / (to - from)) * (right - margin.left)).toFixed(1);
   const y = (bytes: number) => (bottom - (bytes / top) * (bottom - margin.top)).toFixed(1);
   const timeText = (at: number) => (to - from > lagRanges['1 h'] ? dateText(at).slice(5, 16) : clockText(at));

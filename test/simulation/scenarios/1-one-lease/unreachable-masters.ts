@@ -118,8 +118,8 @@ export const unreachableMasters: readonly Scenario[] = [
       rule: 'of several sessions the one that was used last counts',
       replacements: one(
         'core/links/signs-of-life.js',
-        'Math.min(leastMs, silentMs)',
-        'Number.isFinite(leastMs) ? leastMs : silentMs',
+        'Math.min(minMs, silentMs)',
+        'Number.isFinite(minMs) ? minMs : silentMs',
       ),
       // The worker ends such a session when it takes the vote, but it need not get the vote of every voter.
       inModel: keepsLeftSessions,
