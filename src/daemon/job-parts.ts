@@ -10,7 +10,7 @@ import { logicalConsumers } from '../process/clean-stop.js';
 import type { KnownNode } from '../process/known-nodes.js';
 import type { LocalServer } from '../process/own-server.js';
 import { SlotMemoryFile } from '../process/slot-memory.js';
-import type { WorkerSources } from '../settings/cluster/trial.js';
+import type { WorkerSources } from '../settings/cluster/validate.js';
 import type { Settings } from '../settings/settings.js';
 import type { CommandFailure } from '../terminal/exit-codes.js';
 import { UpgradeService } from '../upgrade/worker/service.js';

@@ -7,9 +7,9 @@ import { majorOfData } from '../process/data-version.js';
 import { reloadBySignal } from '../process/reload.js';
 import { textOf } from '../process/text-of.js';
 import { isOn } from '../settings/cluster/needs.js';
+import { testStart } from '../settings/cluster/test-start.js';
 import { handshakeFailure } from '../settings/cluster/tls-handshake.js';
-import { tryStart } from '../settings/cluster/trial-start.js';
-import { valuesWith } from '../setup/init/trial.js';
+import { valuesWith } from '../setup/init/validate.js';
 import { isRunning } from '../setup/node/local-server.js';
 import type { Run } from './context.js';
 import type { Duty } from './duties.js';
@@ -42,7 +42,7 @@ export function certificateDuty({ options, logger }: Run): Duty {
       // Any other reload may load these files. So the former ones need a reload too, if they come back.
       loaded = '';
       const postgres = join(programsForData(options), 'postgres');
-      const problems = await tryStart({
+      const problems = await testStart({
         postgres,
         major: majorOfData(dataDirectory),
         dataDirectory,

@@ -11,9 +11,9 @@ import {
   readSettings,
   refuseEarlyRules,
   type StartFiles,
-  tryRules,
-  trySettings,
   type ValidationContext,
+  validateRules,
+  validateSettings,
 } from './given-files.js';
 import { type NodeFiles, settingWarnings, volumeBytes, writeNodeFiles } from './node-files.js';
 import { asSuperuser } from './superuser.js';
@@ -62,7 +62,7 @@ export function fileDuties(run: Run, { files, refusedOption }: StartFiles): read
       if (isDeepStrictEqual(next.inFile, applied.inFile) && volumeBytes(folder) <= volume * minGrowth)
         return resetRaisedLimits(run, applied);
       if (isRunning(folder))
-        await onSettings(next, () => apply('settings', (place) => trySettings(next, place)));
+        await onSettings(next, () => apply('settings', (place) => validateSettings(next, place)));
     },
   };
   const rules: Duty = {
@@ -73,7 +73,7 @@ export function fileDuties(run: Run, { files, refusedOption }: StartFiles): read
       if (next === applied.rules || !isRunning(folder)) return;
       refuseEarlyRules(next, applied, options);
       await onRules([next, applied.given], () =>
-        apply('client rules', async (place) => ({ rules: await tryRules(next, applied, place) })),
+        apply('client rules', async (place) => ({ rules: await validateRules(next, applied, place) })),
       );
     },
   };

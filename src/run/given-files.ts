@@ -5,12 +5,12 @@ import type { Logger } from '../logging.js';
 import { readConfigurationFile } from '../process/configuration-file.js';
 import { reservedNameProblem } from '../settings/cluster/names.js';
 import { isOn } from '../settings/cluster/needs.js';
-import { tryLoad } from '../settings/hba/trial-load.js';
+import { testLoad } from '../settings/hba/test-load.js';
 import { addressOfHost, isOwnAddress } from '../setup/host/address.js';
 import { fileText } from '../setup/host/marked-block.js';
 import type { SettingValues } from '../setup/host/options.js';
 import { refuseBadSettings } from '../setup/host/server-settings.js';
-import { refuseHarmfulValues, startProblems } from '../setup/init/trial.js';
+import { refuseHarmfulValues, startProblems } from '../setup/init/validate.js';
 import { exitCodes, wrongUsage } from '../terminal/exit-codes.js';
 import { refusal } from '../terminal/refusals.js';
 import { reasonOf } from './duties.js';
@@ -70,9 +70,12 @@ export interface ValidationContext extends Programs {
 }
 
 /** A directory that is being copied or upgraded has no control file for a trial start. */
-const canStartTrial = (folder: string): boolean => existsSync(join(folder, 'global', 'pg_control'));
+const canStartTestServer = (folder: string): boolean => existsSync(join(folder, 'global', 'pg_control'));
 
-export async function trySettings(settings: GivenSettings, place: ValidationContext): Promise<GivenSettings> {
+export async function validateSettings(
+  settings: GivenSettings,
+  place: ValidationContext,
+): Promise<GivenSettings> {
   const { folder, options, owner, binDirectory } = place;
   if (Object.keys(settings.given).length > 0)
     await refuseBadSettings({ ...settings.given, 'pg_keeper.node_name': 'trial' }, owner, binDirectory);
@@ -92,7 +95,7 @@ export async function trySettings(settings: GivenSettings, place: ValidationCont
   const written = writtenSettings(folder);
   const wanted = settingsOf(options, settings);
   const changed = Object.keys({ ...written, ...given }).filter((name) => written[name] !== wanted[name]);
-  if (changed.length === 0 || !canStartTrial(folder)) return settings;
+  if (changed.length === 0 || !canStartTestServer(folder)) return settings;
   makeSocketFolderOf(owner, given['unix_socket_directories']);
   const problems = await startProblems(
     { ...trial, given: Object.fromEntries(changed.map((name) => [name, trial.next.get(name) ?? ''])) },
@@ -106,14 +109,14 @@ export async function trySettings(settings: GivenSettings, place: ValidationCont
 
 const hasTls = (given: SettingValues): boolean => isOn(new Map(Object.entries(given)), 'ssl');
 
-export async function tryRules(
+export async function validateRules(
   rules: string,
   { given }: GivenSettings,
   { folder, binDirectory }: ValidationContext,
   source = '--hba-file',
 ): Promise<string> {
-  if (rules.trim() === '' || !canStartTrial(folder)) return rules;
-  const errors = await tryLoad(rules, join(binDirectory, 'postgres'), folder, {
+  if (rules.trim() === '' || !canStartTestServer(folder)) return rules;
+  const errors = await testLoad(rules, join(binDirectory, 'postgres'), folder, {
     hasTls: hasTls(given),
     oauthValidators: given['oauth_validator_libraries'] ?? '',
   });
@@ -130,9 +133,9 @@ export function refuseEarlyRules(rules: string, { given }: GivenSettings, option
 }
 
 export async function refuseBadFiles(files: NodeFiles, place: ValidationContext): Promise<void> {
-  await trySettings(files, place);
-  await tryRules(files.rules, files, place);
-  await tryRules(methodRule(files.method), files, place, methodVariable);
+  await validateSettings(files, place);
+  await validateRules(files.rules, files, place);
+  await validateRules(methodRule(files.method), files, place, methodVariable);
 }
 
 export interface StartFiles {
@@ -166,19 +169,19 @@ export async function filesForStart(place: ValidationContext, logger: Logger): P
     () =>
       ofFile(
         'settings file',
-        async () => trySettings(readSettings(options), place),
-        async () => trySettings(withFlags(last.inFile, options), place),
+        async () => validateSettings(readSettings(options), place),
+        async () => validateSettings(withFlags(last.inFile, options), place),
       ),
     { inFile: last.inFile, given: writtenSettings(folder) },
   );
   const rules = await ofFile(
     'client rules',
-    async () => tryRules(refuseEarlyRules(readRules(options), settings, options), settings, place),
+    async () => validateRules(refuseEarlyRules(readRules(options), settings, options), settings, place),
     async () => last.rules,
   );
   const method = await ofOption(async () => {
     const given = officialVariable(methodVariable);
-    await tryRules(methodRule(given), settings, place, methodVariable);
+    await validateRules(methodRule(given), settings, place, methodVariable);
     return given;
   }, last.method);
   return { files: { ...settings, rules, method }, refusedOption };

@@ -19,7 +19,7 @@ import type { RunOptions } from './options.js';
 import { peerText } from './peer-list.js';
 import { askPeers, type PeerAnswer, runningIn } from './peers.js';
 
-interface Trial {
+interface ValidationRequest {
   readonly password: string;
   readonly answers: readonly PeerAnswer[];
 }
@@ -76,7 +76,7 @@ export class NodePassword {
     const { self, peers } = this.#options;
     const trials = await Promise.all(
       distinct([given, this.#inUse, this.#local]).map(
-        async (password): Promise<Trial> => ({
+        async (password): Promise<ValidationRequest> => ({
           password,
           answers: await askPeers(peers, { ...this.#options, password }),
         }),

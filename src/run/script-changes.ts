@@ -11,7 +11,7 @@ import { removeEntry, replaceFile } from '../process/files/durable.js';
 import { preloadSetting } from '../process/gate-library.js';
 import { runSettingsName } from '../process/platform.js';
 import { configuredSettings } from '../process/start-configuration.js';
-import { tryLoad } from '../settings/hba/trial-load.js';
+import { testLoad } from '../settings/hba/test-load.js';
 import { blockIn, editFile, fileText, withBlock, withoutBlock } from '../setup/host/marked-block.js';
 import type { SettingValues } from '../setup/host/options.js';
 import {
@@ -20,7 +20,7 @@ import {
   settingsInBlock,
   writeSettings,
 } from '../setup/host/server-settings.js';
-import { refuseHarmfulValues } from '../setup/init/trial.js';
+import { refuseHarmfulValues } from '../setup/init/validate.js';
 import { planGate } from '../setup/node/gate-setting.js';
 import { wrongUsage } from '../terminal/exit-codes.js';
 import { messageOf } from '../text/error-text.js';
@@ -133,7 +133,7 @@ export class ScriptChanges {
     await refuseBadSettings(all, owner, binDirectory);
     const oauthValidators = configuredSettings(this.#folder)('oauth_validator_libraries') ?? '';
     const postgres = join(binDirectory, 'postgres');
-    const errors = await tryLoad(fileText(this.#hbaFile), postgres, this.#folder, {
+    const errors = await testLoad(fileText(this.#hbaFile), postgres, this.#folder, {
       hasTls: true,
       oauthValidators,
     });

@@ -13,7 +13,7 @@ import { hostsOf } from './session.js';
 import { loadRequestOf } from './settings-options.js';
 
 /** Short, because the command waits again for a server that does not answer. */
-export const trialMs = 2000;
+export const loginTestTimeoutMs = 2000;
 
 export async function askForPassword(command: Command, isForced: boolean): Promise<void> {
   const prompt = isForced ? 'Password: ' : await promptIfNeeded(command);
@@ -35,12 +35,13 @@ async function promptIfNeeded(command: Command): Promise<string | null> {
 export async function firstConninfo(command: Command): Promise<string> {
   const conninfo = conninfoOf(command.opts());
   if (conninfo !== '' || !command.options.some(({ long }) => long === '--config')) return conninfo;
-  return (await loadSettings({ ...loadRequestOf(command.opts()), timeoutMs: trialMs })).ownConninfo;
+  return (await loadSettings({ ...loadRequestOf(command.opts()), timeoutMs: loginTestTimeoutMs }))
+    .ownConninfo;
 }
 
 /** Any other failure is left for the command to report. */
 function lacksPassword(conninfo: string): Promise<boolean> {
-  const options = { applicationName: 'pgkeeper', connectTimeoutMs: trialMs };
+  const options = { applicationName: 'pgkeeper', connectTimeoutMs: loginTestTimeoutMs };
   return withClient(conninfo, options, async () => false).catch(
     (error: unknown) =>
       error instanceof Error && [error, error.cause].some((one) => one instanceof NoPasswordError),

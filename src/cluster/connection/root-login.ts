@@ -21,7 +21,7 @@ import { findDataDirectory, localConninfo } from '../../process/data-directory.j
 import { localPlatform } from '../../process/platform.js';
 import { workerLogin } from '../../process/worker-login.js';
 import { openGivenFiles } from '../../terminal/given-files.js';
-import { firstConninfo, trialMs } from './ask-password.js';
+import { firstConninfo, loginTestTimeoutMs } from './ask-password.js';
 import { dataPathsInEnvironment, dataPathsOnHost } from './local-data-paths.js';
 import { hostsOf } from './session.js';
 
@@ -33,7 +33,9 @@ interface LocalServer {
   readonly workerConninfo: string;
 }
 
-type Trial = { readonly kind: 'logged-in'; readonly hasRoleRoot: boolean } | { readonly kind: FailureKind };
+type ValidationRequest =
+  | { readonly kind: 'logged-in'; readonly hasRoleRoot: boolean }
+  | { readonly kind: FailureKind };
 
 /** Changes nothing unless the owner can do what root cannot. The command then reports root's failure. */
 export async function becomeOwnerIfNeeded(command: Command): Promise<void> {
@@ -80,13 +82,13 @@ function isLocalWithoutRole(conninfo: string): boolean {
   }
 }
 
-async function tryLogin(conninfo: string): Promise<Trial> {
+async function tryLogin(conninfo: string): Promise<ValidationRequest> {
   const sql = "select from pg_roles where rolname = 'root' and rolcanlogin";
   try {
     const { rows } = await withClient(
       conninfo,
-      { applicationName: 'pgkeeper', connectTimeoutMs: trialMs },
-      (client) => queryWithTimeout(client, sql, [], trialMs),
+      { applicationName: 'pgkeeper', connectTimeoutMs: loginTestTimeoutMs },
+      (client) => queryWithTimeout(client, sql, [], loginTestTimeoutMs),
     );
     return { kind: 'logged-in', hasRoleRoot: rows.length > 0 };
   } catch (error) {

@@ -1,6 +1,6 @@
 /** Asks why the standby on this host does not stream. That needs no worker. */
 import { withClient } from '../../postgres/client/connect.js';
-import { type Receiver, readReceiver, tryReceiver } from '../../postgres/client/receiver-trial.js';
+import { probeReceiver, type Receiver, readReceiver } from '../../postgres/client/receiver-probe.js';
 import { accountOwning } from '../../process/accounts.js';
 import { lastValue } from '../../process/configuration-file.js';
 import type { DataDirectory } from '../../process/data-directory.js';
@@ -20,7 +20,7 @@ export async function localStreamingError(
   // A standby accepts no connections until it is consistent, which may need the stream.
   const receiver = await withClient(conninfo, login, readReceiver).catch(() => configuredReceiver(directory));
   const error =
-    receiver === null ? null : await tryReceiver(receiver, { home: homeOfServer(directory.path) });
+    receiver === null ? null : await probeReceiver(receiver, { home: homeOfServer(directory.path) });
   return error === null ? null : oneLine(error);
 }
 

@@ -1,7 +1,7 @@
 /** The steps that `set` and `hba` share: every worker validates a change before it is stored. */
 
 import { randomUUID } from 'node:crypto';
-import { type Changes, storeTrial } from '../../postgres/registry/cluster-settings.js';
+import { type Changes, storeValidationRequest } from '../../postgres/registry/cluster-settings.js';
 import { type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
 import { refusal } from '../../terminal/refusals.js';
 import { formatDuration } from '../../text/duration.js';
@@ -40,11 +40,11 @@ export async function validateOnNodes(validation: Validation): Promise<Answers> 
   const { master, answers, changes, timeoutMs, subject, whySilent } = validation;
   const id = randomUUID();
   const isSilent = (node: NodeAnswer): boolean => node.away === null && !validation.hasAnswered(node, id);
-  await storeTrial(master.client, { id, changes });
+  await storeValidationRequest(master.client, { id, changes });
   const found = await answers
     .until(timeoutMs, ({ nodes }) => !nodes.some(isSilent))
     // A row that stays does no harm, and this error would hide that of the wait.
-    .finally(() => storeTrial(master.client, null).catch(() => undefined));
+    .finally(() => storeValidationRequest(master.client, null).catch(() => undefined));
   validation.refuseObjections(found, id);
   const silent = found.nodes.filter(isSilent);
   if (silent.length === 0) return found;

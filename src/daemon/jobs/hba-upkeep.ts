@@ -14,11 +14,11 @@ import { replaceFileAsync } from '../../process/files/durable-async.js';
 import { textOfBytes } from '../../process/raw-text.js';
 import { parseReport } from '../../settings/cluster/report.js';
 import { textIfThere } from '../../settings/cluster/set-file.js';
-import { postgresOf } from '../../settings/cluster/trial.js';
+import { postgresOf } from '../../settings/cluster/validate.js';
 import { overridingLocation, readHbaFile, replaceHbaFile } from '../../settings/hba/hba-file.js';
 import { type HbaReport, hbaReportFileName } from '../../settings/hba/report.js';
 import { blockTextOf, withSharedBlock } from '../../settings/hba/shared-block.js';
-import { type HbaNode, refusedVerdict, tryRules } from '../../settings/hba/trial.js';
+import { type HbaNode, refusedVerdict, validateRules } from '../../settings/hba/validate.js';
 import type { Settings } from '../../settings/settings.js';
 import { messageOf } from '../../text/error-text.js';
 import type { Warnings } from './warnings.js';
@@ -94,7 +94,7 @@ export class HbaUpkeep {
     this.#options.warnings.warn('hba', progress.problems.length > 0 ? warning : '');
     if (trial !== null && trial.setAt !== this.#trial?.setAt) {
       const verdict = await this.#node(client)
-        .then((node) => tryRules(textOfBytes(trial.rules), node))
+        .then((node) => validateRules(textOfBytes(trial.rules), node))
         .catch((error: unknown) =>
           refusedVerdict([`the worker could not check the rules: ${messageOf(error)}`]),
         );
@@ -135,7 +135,7 @@ export class HbaUpkeep {
     if (isWritten && report?.applied === setAt)
       return { applied: setAt, overriddenBy: overridingLocation(file), problems: [] };
     // A node that was away has not checked these rules yet.
-    const { problems, lockouts } = await tryRules(text, node);
+    const { problems, lockouts } = await validateRules(text, node);
     if (problems.length + lockouts.length > 0) return unapplied([...problems, ...lockouts]);
     // The report comes first. After a crash between the write and the reload, the rules are then still due.
     await this.#report(unapplied([]));

@@ -33,7 +33,7 @@ import {
 import { postmasterEnvironment } from '../../process/postmaster.js';
 import { oneLine } from '../../text/one-line.js';
 import { parseState } from '../../text/worker-state.js';
-import { type Attempt, type Login, LoginTrial, serversFor } from './login-trial.js';
+import { type Attempt, type Login, LoginProbe, serversFor } from './login-probe.js';
 import type { Next } from './scheduler.js';
 
 const everyMs = 60_000;
@@ -72,7 +72,7 @@ interface Known extends Login {
 
 export class LoginWatch {
   readonly #options: LoginWatchOptions;
-  readonly #trial = new LoginTrial();
+  readonly #trial = new LoginProbe();
   readonly #session = new KeptSession(loginReportSession);
   readonly #home: string | undefined;
   readonly #logins = new Map<string, Known>();

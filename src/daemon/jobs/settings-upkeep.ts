@@ -22,7 +22,6 @@ import { readArchiveSetting } from '../../process/archive/archive-access.js';
 import { type DataDirectory, readDataDirectory } from '../../process/data-directory.js';
 import { replaceFileAsync } from '../../process/files/durable-async.js';
 import { standbyNames } from '../../settings/cluster/names.js';
-import { tryPools } from '../../settings/cluster/pool-trial.js';
 import { rowsForReplica, rowsWithoutSlotSync } from '../../settings/cluster/replica-values.js';
 import { reportFileName, type SetReport, type Verdict } from '../../settings/cluster/report.js';
 import {
@@ -36,7 +35,8 @@ import {
   unappliedRows,
   writeSetFile,
 } from '../../settings/cluster/set-file.js';
-import { tryChanges, type WorkerSources } from '../../settings/cluster/trial.js';
+import { validateChanges, type WorkerSources } from '../../settings/cluster/validate.js';
+import { validatePools } from '../../settings/cluster/validate-pools.js';
 import type { Settings } from '../../settings/settings.js';
 import { messageOf } from '../../text/error-text.js';
 import { parseBoolean } from '../../text/setting-values.js';
@@ -172,7 +172,7 @@ export class SettingsUpkeep {
       this.#trial = {
         id: trial.id,
         ...(await this.#try(client, changes)),
-        ...(await tryPools(client, trial.changes)),
+        ...(await validatePools(client, trial.changes)),
       };
     }
     const lines = problems.length > 0 ? before : await readLines();
@@ -204,7 +204,14 @@ export class SettingsUpkeep {
     const [parameters, use] = [await readParameters(client), await readServerUse(client)];
     try {
       const directory = this.#directory();
-      return await tryChanges(changes, { client, directory, parameters, use, settings: settings(), sources });
+      return await validateChanges(changes, {
+        client,
+        directory,
+        parameters,
+        use,
+        settings: settings(),
+        sources,
+      });
     } catch (error) {
       return { problems: [`the worker could not check the change: ${messageOf(error)}`], timing: null };
     }

@@ -7,7 +7,7 @@ import { homeOfServer } from '../../cluster/connection/streaming-error.js';
 import type { NodeView } from '../../core/node-view.js';
 import { queryWithTimeout, withClient } from '../../postgres/client/connect.js';
 import { KeptSession } from '../../postgres/client/kept-session.js';
-import { readReceiver, tryReceiver } from '../../postgres/client/receiver-trial.js';
+import { probeReceiver, readReceiver } from '../../postgres/client/receiver-probe.js';
 import { showStreamingError, streamingErrorSession } from '../../postgres/reports/streaming-error.js';
 import { oneLine } from '../../text/one-line.js';
 import { parseState } from '../../text/worker-state.js';
@@ -16,7 +16,7 @@ import type { Warnings } from './warnings.js';
 
 const timeoutMs = 3000;
 /** A change of the upstream server or of the slot interrupts the stream for less than this. */
-const firstTrialTicks = 3;
+const firstProbeTicks = 3;
 /** Without contact to the master an election is likely, and the trial waits until it should be over. */
 const uncertainTicks = 30;
 const retryTicks = 10;
@@ -26,10 +26,10 @@ const recoveryTicks = 2;
 export type WatchedView = Pick<NodeView, 'state' | 'server'>;
 
 /** Decides, once a tick of one second, whether to make a trial or to withdraw the error. */
-export class TrialSchedule {
+export class ProbeSchedule {
   #failing = 0;
   #streaming = 0;
-  #nextTrial = 0;
+  #nextProbe = 0;
 
   next({ state, server }: WatchedView): 'try' | 'wait' | 'withdraw' {
     const { role, isChanging, isSettled } = parseState(state);
@@ -38,14 +38,14 @@ export class TrialSchedule {
     this.#streaming = server?.walReceiver?.status === 'streaming' ? this.#streaming + 1 : 0;
     if (!isStandby || isBusy || this.#streaming >= recoveryTicks) {
       this.#failing = 0;
-      this.#nextTrial = 0;
+      this.#nextProbe = 0;
       return 'withdraw';
     }
     if (this.#streaming > 0) return 'wait';
     this.#failing += 1;
-    if (this.#failing < Math.max(this.#nextTrial, isSettled ? firstTrialTicks : uncertainTicks))
+    if (this.#failing < Math.max(this.#nextProbe, isSettled ? firstProbeTicks : uncertainTicks))
       return 'wait';
-    this.#nextTrial = this.#failing + retryTicks;
+    this.#nextProbe = this.#failing + retryTicks;
     return 'try';
   }
 }
@@ -59,7 +59,7 @@ export interface StreamingWatchOptions {
 
 export class StreamingWatch {
   readonly #options: StreamingWatchOptions;
-  #schedule = new TrialSchedule();
+  #schedule = new ProbeSchedule();
   readonly #session = new KeptSession(streamingErrorSession);
   readonly #home: string | undefined;
   #trial: AbortController | null = null;
@@ -70,7 +70,7 @@ export class StreamingWatch {
   }
 
   stop(): void {
-    this.#schedule = new TrialSchedule();
+    this.#schedule = new ProbeSchedule();
     this.#withdraw();
   }
 
@@ -104,7 +104,7 @@ export class StreamingWatch {
     const login = { applicationName: 'pgkeeper trial', connectTimeoutMs: timeoutMs };
     const receiver = await withClient(ownConninfo, login, readReceiver);
     if (receiver === null || signal.aborted) return;
-    const found = await tryReceiver(receiver, { home: this.#home, signal });
+    const found = await probeReceiver(receiver, { home: this.#home, signal });
     if (signal.aborted) return;
     // The standby's own receiver may have taken its slot since the trial began.
     const hasReceiver = async (client: pg.Client): Promise<boolean> =>

@@ -18,7 +18,7 @@ export interface SettingRow {
   readonly setBy: string;
 }
 
-export interface Trial {
+export interface ValidationRequest {
   readonly id: string;
   readonly changes: Changes;
 }
@@ -27,7 +27,7 @@ export interface StoredSettings {
   readonly rows: readonly SettingRow[];
   /** The settings of other clusters. They are not among `rows`. */
   readonly foreignNames: readonly string[];
-  readonly trial: Trial | null;
+  readonly trial: ValidationRequest | null;
   /** Changes with every reload and every new session. */
   readonly loadedAt: string;
   /** On a standby, the commit time of the last replayed transaction, or '' if there is none. */
@@ -93,7 +93,10 @@ export async function beginSetting(client: pg.Client): Promise<boolean> {
 }
 
 /** Replaces the trial, or with null removes it. */
-export async function storeTrial(client: pg.Client, trial: Trial | null): Promise<void> {
+export async function storeValidationRequest(
+  client: pg.Client,
+  trial: ValidationRequest | null,
+): Promise<void> {
   await ask(client, 'delete from pgkeeper.settings_trial');
   if (trial === null) return;
   const sql = 'insert into pgkeeper.settings_trial (id, changes) values ($1, $2)';

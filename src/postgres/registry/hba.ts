@@ -37,7 +37,7 @@ export async function storeRules(client: pg.Client, stage: Stage, rules: Buffer)
   return ((await ask<{ at: string }>(client, sql, [stage, rules]))[0] as { at: string }).at;
 }
 
-export async function removeRulesTrial(client: pg.Client): Promise<void> {
+export async function removeProposedRules(client: pg.Client): Promise<void> {
   await ask(client, "delete from pgkeeper.hba where stage = 'trial'");
 }
 

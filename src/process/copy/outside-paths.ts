@@ -126,7 +126,7 @@ export function refuseShared(
   dataDirectory: string,
   source: Tablespaces,
   mappings: readonly string[],
-  isTrial = false,
+  isDryRun = false,
 ): void {
   const own = new Set(ownParts(dataDirectory));
   refuseUsedByOthers(dataDirectory, own);
@@ -135,7 +135,7 @@ export function refuseShared(
     if (!existsSync(path)) continue;
     const folder = realpathSync(path);
     const others = readdirSync(folder).filter(
-      (name) => !own.has(join(folder, name)) && isInTheWay(folder, name, isTrial),
+      (name) => !own.has(join(folder, name)) && isInTheWay(folder, name, isDryRun),
     );
     if (others.length > 0)
       throw new Error(
@@ -168,9 +168,9 @@ function partsInUse(dataDirectory: string): readonly string[] {
 }
 
 /** Removes an empty lost+found, as found on a mount point, because pg_basebackup needs an empty folder. */
-function isInTheWay(folder: string, name: string, isTrial: boolean): boolean {
+function isInTheWay(folder: string, name: string, isDryRun: boolean): boolean {
   if (name !== 'lost+found') return true;
-  if (isTrial) return false;
+  if (isDryRun) return false;
   try {
     rmdirSync(join(folder, name));
     return false;

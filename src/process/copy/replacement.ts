@@ -40,7 +40,7 @@ export interface Replacement extends FillOptions {
   /** The old data are damaged, or of an earlier major version, so they may go to make room. */
   readonly isOutdated?: boolean;
   /** No copy follows, so even an empty lost+found stays. */
-  readonly isTrial?: boolean;
+  readonly isDryRun?: boolean;
 }
 
 export interface ReplacementPlan {
@@ -65,7 +65,7 @@ export async function planReplacement(request: Replacement): Promise<Replacement
     if (!isWorthless && request.isOutdated !== true) throw new NoSpaceBeside(lack);
   }
   const tablespaces = mappingsFor(dataDirectory, source.tablespaces, given);
-  refuseShared(dataDirectory, source.tablespaces, tablespaces, request.isTrial);
+  refuseShared(dataDirectory, source.tablespaces, tablespaces, request.isDryRun);
   await tryStreaming(request);
   if (isWorthless || contentsOf(dataDirectory).length === 0) return { where: 'emptied', tablespaces };
   await refuseLockedFolders(dataDirectory);

@@ -1,4 +1,4 @@
-/** Folders and groups without which a server fails late in its start, after the point at which tryStart ends. */
+/** Folders and groups without which a server fails late in its start, after the point at which testStart ends. */
 import { dirname, resolve } from 'node:path';
 import { runProgram } from '../../process/run-command.js';
 import { parseList } from '../../text/setting-values.js';

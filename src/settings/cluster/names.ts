@@ -69,7 +69,7 @@ export function nameProblem(name: string): string | null {
   return name.startsWith(keeperPrefix) ? null : `there is no setting ${name}; write ${keeperPrefix}${own}`;
 }
 
-/** Why no cluster can run with this value, or null. Each host checks the rest (trial.ts). */
+/** Why no cluster can run with this value, or null. Each host checks the rest (validate.ts). */
 export function valueProblem(name: string, value: string): string | null {
   if (/(?!\t)\p{Cc}/u.test(value)) return `the value of ${name} must be one line without control characters`;
   if (name === 'wal_level' && value.trim().toLowerCase() === 'minimal')

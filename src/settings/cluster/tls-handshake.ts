@@ -78,7 +78,7 @@ function play(server: Server, options: ConnectionOptions): Promise<string | null
 
 /**
  * Why the handshake would fail, or null. Also null if this process cannot load the files, as with a key that
- * needs a passphrase. Whether the server can load them is the question of tryStart.
+ * needs a passphrase. Whether the server can load them is the question of testStart.
  */
 export async function handshakeFailure(
   client: Keywords,

@@ -6,7 +6,7 @@ import { type HbaFileRules, type HbaLocation, readFileRules } from '../../postgr
 import { mayKeepOwner } from '../../process/files/access.js';
 import { rewriteFileAsync } from '../../process/files/durable-async.js';
 import { bytesOfText, textOfBytes } from '../../process/raw-text.js';
-import { accessProblems } from '../cluster/trial.js';
+import { accessProblems } from '../cluster/validate.js';
 import { placeText, type Rule, ruleOfRow, sharedRulesOf } from './rules.js';
 import { maskRuleError } from './secrets.js';
 import {

@@ -31,7 +31,7 @@ import {
 } from '../node/node-steps.js';
 import { type JoinCommands, joinCommands } from './join-commands.js';
 import { type InitOptions, type PreparedInit, prepareInit } from './preparation.js';
-import { startProblems } from './trial.js';
+import { startProblems } from './validate.js';
 
 export async function runInit(options: InitOptions): Promise<ExitCode> {
   const ready = await prepareInit(options);

@@ -60,12 +60,12 @@ import { planServices } from '../units/services.js';
 import { lackingSettings, type MasterFacts, readMasterFacts, replacementNotes } from './facts.js';
 import {
   commandLineOf,
-  type InitTrial,
+  type InitValidation,
   refuseFailingStart,
   refuseHarmfulValues,
   refuseUnrepeatableStart,
   valuesWith,
-} from './trial.js';
+} from './validate.js';
 
 export interface InitOptions extends SetupOptions {
   readonly network?: readonly string[];
@@ -84,7 +84,7 @@ export interface PreparedInit extends ServerPart {
   readonly directory: DataDirectory | null;
   readonly hbaFile: string;
   readonly hasTls: boolean;
-  readonly trial: InitTrial;
+  readonly trial: InitValidation;
   readonly gateAdvice: readonly string[];
   readonly isGatePending: boolean;
   readonly networks: readonly string[];

@@ -3,7 +3,7 @@
 import { join } from 'node:path';
 import { formatLsn, parseLsn } from '../../core/formats/lsn.js';
 import { queryWithTimeout, withClient } from '../../postgres/client/connect.js';
-import { isWalRemoved, readReceiver } from '../../postgres/client/receiver-trial.js';
+import { isWalRemoved, readReceiver } from '../../postgres/client/receiver-probe.js';
 import { recoveryReadsArchive } from '../../process/archive/archive-access.js';
 import { lastValue } from '../../process/configuration-file.js';
 import { isAncestorOf } from '../../process/copy/ancestor.js';

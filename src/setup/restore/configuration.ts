@@ -43,7 +43,7 @@ import {
 } from '../host/server-settings.js';
 import { lackingSettings } from '../init/facts.js';
 import { autoSync, firstConninfo, serviceDefaults } from '../init/preparation.js';
-import { startProblems, valuesWith } from '../init/trial.js';
+import { startProblems, valuesWith } from '../init/validate.js';
 import { pathWithin, writeContents } from '../join/files.js';
 import { placeRules, withOwnLines } from '../join/rules.js';
 import { raisedLimits, sharedSettings } from '../join/settings.js';

@@ -31,7 +31,7 @@ import {
   type ServerLocation,
   settingsOfFlags,
 } from '../init/preparation.js';
-import { refuseHarmfulValues } from '../init/trial.js';
+import { refuseHarmfulValues } from '../init/validate.js';
 import { directoryAt, isRunning, type LocalServer } from '../node/local-server.js';
 import { type CloneTarget, cloneTarget, programsFor } from '../standby/target.js';
 import { planServices } from '../units/services.js';

@@ -29,7 +29,7 @@ export async function checkCopy(client: pg.Client, input: CheckInput): Promise<P
     return { problems: obstacles.map((text) => text + why) };
   const source = replicationConninfo({ conninfo, ...(replicationHost === null ? {} : { replicationHost }) });
   try {
-    const request = { source, dataDirectory, binDirectory: plan.newBin, isOutdated: true, isTrial: true };
+    const request = { source, dataDirectory, binDirectory: plan.newBin, isOutdated: true, isDryRun: true };
     const { where } = await planReplacement(request);
     if (where !== 'emptied' || !(plan.copy || isDelayed)) return {};
     return {

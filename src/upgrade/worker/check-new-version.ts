@@ -6,7 +6,7 @@ import type { DataDirectory } from '../../process/data-directory.js';
 import { majorOfData } from '../../process/data-version.js';
 import type { PostgresInstallation } from '../../process/find-postgres.js';
 import { lacksNamedGate, preloadSetting } from '../../process/gate-library.js';
-import { tryStart } from '../../settings/cluster/trial-start.js';
+import { testStart } from '../../settings/cluster/test-start.js';
 import { maskRuleError } from '../../settings/hba/secrets.js';
 import { messageOf } from '../../text/error-text.js';
 import { newIn } from '../host/folders.js';
@@ -26,12 +26,12 @@ import { oldBinOf } from './context.js';
 import { readUses, type Use } from './database-uses.js';
 import { droppedSetting } from './switch-configuration.js';
 
-interface Trial extends CheckInput {
+interface ValidationRequest extends CheckInput {
   readonly directory: DataDirectory;
   readonly target: PostgresInstallation;
 }
 
-export interface TrialFindings extends Findings {
+export interface NewVersionFindings extends Findings {
   /** The new server starts, has every extension, and refuses no object. Otherwise pg_upgrade would only repeat these problems. */
   readonly isUsable: boolean;
 }
@@ -39,8 +39,8 @@ export interface TrialFindings extends Findings {
 export async function checkNewVersion(
   client: pg.Client,
   workspace: Workspace,
-  trial: Trial,
-): Promise<TrialFindings> {
+  trial: ValidationRequest,
+): Promise<NewVersionFindings> {
   const { target, directory } = trial;
   const changes = Object.entries(trial.plan.changes).map(([name, value]) => [name, value ?? ''] as const);
   const values = new Map([...settingsOfServer(directory.path), ...changes]);
@@ -94,7 +94,7 @@ export async function checkNewVersion(
   return { ...joinFindings([found, { problems, warnings }]), isUsable: found.isUsable };
 }
 
-function unusable(problem: string): TrialFindings {
+function unusable(problem: string): NewVersionFindings {
   return { problems: [problem], warnings: [], isUsable: false };
 }
 
@@ -146,14 +146,14 @@ async function optionProblems(
 
 async function startProblems(
   workspace: Workspace,
-  { target }: Trial,
+  { target }: ValidationRequest,
   values: ReadonlyMap<string, string>,
 ): Promise<readonly string[]> {
   // The trial would look for these files in the scratch cluster.
   const files = [['ssl_cert_file', 'server.crt'] as const, ['ssl_key_file', 'server.key'] as const, ...values]
     .filter(([name, value]) => /^ssl_.*_(file|dir)$/.test(name) && value !== '')
     .map(([name, value]) => [name, resolve(workspace.dataDirectory, value)] as const);
-  const problems = await tryStart({
+  const problems = await testStart({
     postgres: join(workspace.newBin, 'postgres'),
     major: target.major,
     dataDirectory: newIn(workspace.folder),

@@ -12,7 +12,7 @@ import { plainMessages } from '../../process/private-server.js';
 import { bytesOfText } from '../../process/raw-text.js';
 import { commandLineSettings } from '../../process/start-configuration.js';
 import { setFileName } from '../../settings/cluster/set-file.js';
-import { failureText } from '../../settings/cluster/trial-start.js';
+import { failureText } from '../../settings/cluster/test-start.js';
 import { messageOf } from '../../text/error-text.js';
 import { parseInteger } from '../../text/setting-values.js';
 import { newIn } from '../host/folders.js';

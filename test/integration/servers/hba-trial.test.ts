@@ -9,7 +9,7 @@ import { readHbaServer, storeRules } from '../../../src/postgres/registry/hba.js
 import { overridingLocation, readHbaFile, replaceHbaFile } from '../../../src/settings/hba/hba-file.js';
 import type { HbaVerdict } from '../../../src/settings/hba/report.js';
 import { withSharedBlock } from '../../../src/settings/hba/shared-block.js';
-import { tryRules } from '../../../src/settings/hba/trial.js';
+import { validateRules } from '../../../src/settings/hba/validate.js';
 import { readRules } from '../../../src/setup/host/hba-rules.js';
 import { installation, RegistryServers } from '../../support/registry-servers.js';
 
@@ -37,7 +37,7 @@ async function verdictOn(text: string, hasTls = false): Promise<HbaVerdict> {
   const server = { ...(await readHbaServer(client)), hasTls };
   const file = await readHbaFile(client, server.hbaFile);
   const postgres = join(installation.binDirectory, 'postgres');
-  return tryRules(text, {
+  return validateRules(text, {
     name: 'n1',
     client,
     server,

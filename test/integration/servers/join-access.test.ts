@@ -20,7 +20,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import pg from 'pg';
 import { saveConfiguration } from '../../../src/process/copy/kept-files.js';
 import { runProgram } from '../../../src/process/run-command.js';
-import { tryStart } from '../../../src/settings/cluster/trial-start.js';
+import { testStart } from '../../../src/settings/cluster/test-start.js';
 import { freePort } from '../../../src/testbed/free-port.js';
 import { installation, SetupHost, setupFolder } from '../../support/setup-host.js';
 
@@ -298,9 +298,9 @@ host all nobody all ${ruleWithSecret}\n`,
       values: new Map(Object.entries({ ssl: 'on', ssl_sni: 'on' })),
       changed: ['ssl_sni'],
     };
-    assert.deepEqual(await tryStart(trial), []);
+    assert.deepEqual(await testStart(trial), []);
     rmSync(join(named.data, 'tls/by-name-key'));
-    assert.match((await tryStart(trial)).join(), /would not start.*by-name-key/);
+    assert.match((await testStart(trial)).join(), /would not start.*by-name-key/);
     await n1.query('alter system reset ssl_sni');
     for (const name of ['server.crt', 'server.key']) symlinkSync(join(site, name), join(n1.data, name));
   });

@@ -4,7 +4,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import type { Registry, Voter } from '../../../src/core/model/types.js';
-import { type Attempt, LoginTrial } from '../../../src/daemon/jobs/login-trial.js';
+import { type Attempt, LoginProbe } from '../../../src/daemon/jobs/login-probe.js';
 import { until } from '../../../src/testbed/until.js';
 import { makeCertificates } from '../../support/certificates.js';
 import { password, RegistryServers } from '../../support/registry-servers.js';
@@ -31,7 +31,7 @@ function trial(role = 'postgres', keywords = '', serverEnvironment = {}): Promis
   ];
   const registry = { nodes } as Partial<Registry> as Registry;
   const ownConninfo = servers.get('n2').conninfo();
-  return new LoginTrial().run({
+  return new LoginProbe().run({
     registry,
     nodeName: 'n2',
     ownConninfo,

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { answered } from '../../../src/cluster/polls/cluster-poll.js';
 import type { Observation } from '../../../src/core/model/types.js';
-import { TrialSchedule, type WatchedView } from '../../../src/daemon/jobs/streaming-watch.js';
-import { tryReceiver } from '../../../src/postgres/client/receiver-trial.js';
+import { ProbeSchedule, type WatchedView } from '../../../src/daemon/jobs/streaming-watch.js';
+import { probeReceiver } from '../../../src/postgres/client/receiver-probe.js';
 import { streamingErrorIn } from '../../../src/postgres/reports/streaming-error.js';
 import { freePort } from '../../../src/testbed/free-port.js';
 import { clusterOf } from '../../support/cluster-polls.js';
@@ -21,7 +21,7 @@ const stuck = (state = 'standby:connected'): WatchedView => viewOf(state, { walR
 
 /** The ticks, counted from 1, at which a trial is made. */
 function trialsOf(view: WatchedView, ticks: number): readonly number[] {
-  const schedule = new TrialSchedule();
+  const schedule = new ProbeSchedule();
   return Array.from({ length: ticks }, (_, i) => i + 1).filter(() => schedule.next(view) === 'try');
 }
 
@@ -45,7 +45,7 @@ test('trials begin late if an election is likely', () => {
 });
 
 test('one poll that shows a stream does not withdraw the error', () => {
-  const schedule = new TrialSchedule();
+  const schedule = new ProbeSchedule();
   assert.deepEqual(
     [stuck(), stuck(), streams, stuck(), streams, streams].map((view) => schedule.next(view)),
     ['wait', 'wait', 'wait', 'try', 'wait', 'withdraw'],
@@ -61,7 +61,7 @@ test('a reported error keeps its language, and loses passwords and control chara
 });
 
 test('a malformed primary_conninfo is never quoted', async () => {
-  const errorOf = (conninfo: string) => tryReceiver({ conninfo, slot: '', wanted: null });
+  const errorOf = (conninfo: string) => probeReceiver({ conninfo, slot: '', wanted: null });
   assert.equal(await errorOf(''), 'primary_conninfo is empty');
   for (const conninfo of [
     'host=127.0.0.1 password=top secret',
@@ -77,6 +77,6 @@ test('a malformed primary_conninfo is never quoted', async () => {
 
 test('an address at which nothing listens is named, with the error', async () => {
   const port = await freePort('127.0.0.1');
-  const error = await tryReceiver({ conninfo: `host=127.0.0.1 port=${port}`, slot: '', wanted: null });
+  const error = await probeReceiver({ conninfo: `host=127.0.0.1 port=${port}`, slot: '', wanted: null });
   assert.match(error ?? '', new RegExp(`^127.0.0.1:${port}: .*ECONNREFUSED`));
 });

@@ -1,7 +1,7 @@
 /** How the messages of a trial start are read. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { warningsAbout } from '../../../src/settings/cluster/trial-start.js';
+import { warningsAbout } from '../../../src/settings/cluster/test-start.js';
 
 test('a warning is reported whole, also if only its hint names the setting', () => {
   const output = [

@@ -6,7 +6,7 @@ import { onMaster } from '../../../cluster/polls/on-master.js';
 import { exitCodeOfChange } from '../../../cluster/requests/change-procedure.js';
 import { beginChange, type NodeAnswers, withAnswers } from '../../../cluster/requests/node-answers.js';
 import { applyRules } from '../../../cluster/requests/rules/apply-rules.js';
-import { checkOnNodes } from '../../../cluster/requests/rules/check-on-nodes.js';
+import { validateRulesOnNodes } from '../../../cluster/requests/rules/check-on-nodes.js';
 import {
   dryOutcomeOn,
   type HbaOutcome,
@@ -95,7 +95,7 @@ async function change(
   const { cluster } = await answers.read();
   await beginChange(master, cluster, 'hba');
   const rules = await withStoredPasswords(master, given);
-  const checked = await checkOnNodes(master, answers, rules, timeoutMs);
+  const checked = await validateRulesOnNodes(master, answers, rules, timeoutMs);
   const warnings = [...checked.warnings, ...secretWarnings(rules)];
   const replicas = replicasOf(cluster.registry).map(({ name }) => name);
   if (replicas.length > 0)

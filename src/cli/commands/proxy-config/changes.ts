@@ -9,8 +9,8 @@ import {
   withAnswers,
 } from '../../../cluster/requests/node-answers.js';
 import { applyRules } from '../../../cluster/requests/rules/apply-rules.js';
-import { checkOnNodes as checkRules } from '../../../cluster/requests/rules/check-on-nodes.js';
-import { checkOnNodes, makeChange } from '../../../cluster/requests/settings/change.js';
+import { validateRulesOnNodes as checkRules } from '../../../cluster/requests/rules/check-on-nodes.js';
+import { makeChange, validateRulesOnNodes } from '../../../cluster/requests/settings/change.js';
 import { outcomesOf } from '../../../cluster/requests/settings/outcome.js';
 import { formatConninfo, formatHostPort } from '../../../core/formats/conninfo.js';
 import { readUntil } from '../../../poll-until.js';
@@ -102,7 +102,7 @@ export class ClusterChanges {
     );
     const value = [...others, conninfo].join('; ');
     const { nodes } = await withAnswers(this.#master, 'set', (answers) =>
-      checkOnNodes(this.#change(answers, consolesSetting, value)),
+      validateRulesOnNodes(this.#change(answers, consolesSetting, value)),
     );
     const obstacles = byMessage(nodes, ({ away, report }) => {
       if (away !== null) return [`the node ${away}`];

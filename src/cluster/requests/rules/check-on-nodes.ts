@@ -1,6 +1,6 @@
 /** Has every worker check new shared rules, and refuses them if one objects. */
 
-import { removeRulesTrial, storeRules } from '../../../postgres/registry/hba.js';
+import { removeProposedRules, storeRules } from '../../../postgres/registry/hba.js';
 import type { HbaVerdict } from '../../../settings/hba/report.js';
 import { exitCodes, refused } from '../../../terminal/exit-codes.js';
 import { refusal } from '../../../terminal/refusals.js';
@@ -20,7 +20,7 @@ const subject = 'the rules';
 const isOld = ({ report }: NodeAnswer, id: string): boolean =>
   report?.trial?.id === id && report.knowsHba !== true;
 
-export async function checkOnNodes(
+export async function validateRulesOnNodes(
   master: Session,
   answers: NodeAnswers,
   rules: Buffer,
@@ -55,7 +55,7 @@ export async function checkOnNodes(
     whySilent,
     hasAnswered: (node, id) => verdictOf(node) !== null || isOld(node, id),
     refuseObjections,
-  }).finally(() => removeRulesTrial(master.client).catch(() => undefined));
+  }).finally(() => removeProposedRules(master.client).catch(() => undefined));
   refuseAbsentNodes(found, subject);
   return { nodes: found.nodes, warnings: messages(found.nodes, 'warnings') };
 }

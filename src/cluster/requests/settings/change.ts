@@ -38,7 +38,7 @@ export interface Change {
 
 /** Returns warnings. */
 export async function makeChange(change: Change): Promise<readonly string[]> {
-  const checked = await checkOnNodes(change);
+  const checked = await validateSettingsOnNodes(change);
   const warnings: string[] = [];
   if (changesTiming(change.changes)) warnings.push(...(await changeTiming(change, checked.nodes)));
   else await store(change, change.changes);
@@ -51,7 +51,7 @@ const timingRule =
   'T and lease_ttl change only with every node present, because one that returns with the old values is unsafe';
 
 /** Has every worker check the change, and refuses it if one objects. */
-export async function checkOnNodes(change: Change): Promise<Answers> {
+export async function validateSettingsOnNodes(change: Change): Promise<Answers> {
   const { answers, changes } = change;
   const whyAllNodes = changesTiming(changes) ? timingRule : null;
   const before = await answers.read();

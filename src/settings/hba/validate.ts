@@ -8,8 +8,8 @@ import { unrevokedRules } from './lost-clients.js';
 import type { HbaVerdict } from './report.js';
 import { ruleText } from './rules.js';
 import { blockTextOf } from './shared-block.js';
+import { testLoad } from './test-load.js';
 import { textProblems } from './text-problems.js';
-import { tryLoad } from './trial-load.js';
 
 export interface HbaNode {
   readonly name: string;
@@ -33,11 +33,11 @@ export function refusedVerdict(problems: readonly string[]): HbaVerdict {
   return { problems: shortened(problems), lockouts: [], warnings: [] };
 }
 
-export async function tryRules(text: string, node: HbaNode): Promise<HbaVerdict> {
+export async function validateRules(text: string, node: HbaNode): Promise<HbaVerdict> {
   const { server, file } = node;
   const general = [...textProblems(text), ...(await fileProblems(file))];
   const problems =
-    general.length > 0 ? general : await tryLoad(text, node.postgres, node.dataDirectory, server);
+    general.length > 0 ? general : await testLoad(text, node.postgres, node.dataDirectory, server);
   if (problems.length > 0) return refusedVerdict(problems);
   const [before, after] = [rulesNow(file), rulesWith(file, blockTextOf(text))];
   if (after.length === 0)

@@ -12,8 +12,8 @@ import { commandLineSettings, configuredSettings } from '../../process/start-con
 import { hostProblems } from '../../settings/cluster/host-problems.js';
 import { reservedNameProblem } from '../../settings/cluster/names.js';
 import { type Transition, unmetNeeds, useProblems, type Values } from '../../settings/cluster/needs.js';
-import { changesTls, tlsDemands, tlsLossOf } from '../../settings/cluster/tls-trial.js';
-import { tryStart } from '../../settings/cluster/trial-start.js';
+import { testStart } from '../../settings/cluster/test-start.js';
+import { changesTls, tlsDemands, tlsLossOf } from '../../settings/cluster/validate-tls.js';
 import { exitCodes, refused } from '../../terminal/exit-codes.js';
 import { refusal } from '../../terminal/refusals.js';
 import { parseList } from '../../text/setting-values.js';
@@ -21,7 +21,7 @@ import type { SettingValues } from '../host/options.js';
 import type { ServerOwner } from '../host/owner.js';
 import type { MasterFacts } from './facts.js';
 
-export interface InitTrial {
+export interface InitValidation {
   readonly owner: ServerOwner;
   readonly binDirectory: string;
   /** The values of --set. */
@@ -111,7 +111,7 @@ export interface GivenContext {
 
 /** Refuses the values of --set that `pgkeeper set` refuses, as far as that needs no data directory. */
 export async function refuseHarmfulValues(
-  { given, next, binDirectory }: InitTrial,
+  { given, next, binDirectory }: InitValidation,
   { facts, commandLine, addresses, starts }: GivenContext,
 ): Promise<void> {
   const changed = Object.keys(given);
@@ -146,7 +146,7 @@ export async function refuseHarmfulValues(
  * the values in force. `registered` is the node's conninfo from an earlier run.
  */
 export async function startProblems(
-  { owner, binDirectory, given, next, conninfo }: InitTrial,
+  { owner, binDirectory, given, next, conninfo }: InitValidation,
   dataDirectory: string,
   now: Values = new Map(),
   registered: string = conninfo,
@@ -157,7 +157,7 @@ export async function startProblems(
   const postgres = join(binDirectory, 'postgres');
   const problems = [
     ...(await hostProblems(transition, dataDirectory)),
-    ...(await tryStart({ postgres, major, dataDirectory, values: next, changed })),
+    ...(await testStart({ postgres, major, dataDirectory, values: next, changed })),
   ];
   if (problems.length > 0 || !changesTls(transition)) return problems;
   const loss = await withRightsOfAsync(owner, () => tlsLossOf(transition, [registered], dataDirectory));
@@ -169,7 +169,7 @@ export async function startProblems(
  * nothing is given or restarted. Then `init` makes nothing worse.
  */
 export async function refuseFailingStart(
-  trial: InitTrial,
+  trial: InitValidation,
   dataDirectory: string,
   { facts, starts }: GivenContext,
   registered: string | undefined,

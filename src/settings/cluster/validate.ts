@@ -19,12 +19,12 @@ import { changeProblems, keeperPrefix, standbyNames } from './names.js';
 import { gateProblems, unmetNeeds, useProblems, type Values } from './needs.js';
 import type { Verdict } from './report.js';
 import { setFileOf } from './set-file.js';
-import { tlsProblems } from './tls-trial.js';
-import { tryStart } from './trial-start.js';
+import { testStart } from './test-start.js';
+import { tlsProblems } from './validate-tls.js';
 
 export type WorkerSources = Pick<LoadRequest, 'configFile' | 'env' | 'flags'>;
 
-export interface TrialNode {
+export interface ValidatingNode {
   /** A session on the node's server. */
   readonly client: pg.Client;
   readonly directory: DataDirectory;
@@ -36,7 +36,7 @@ export interface TrialNode {
 
 const refused = (problems: readonly string[]): Verdict => ({ problems, timing: null });
 
-export async function tryChanges(changes: Changes, node: TrialNode): Promise<Verdict> {
+export async function validateChanges(changes: Changes, node: ValidatingNode): Promise<Verdict> {
   const { client, directory, parameters, settings, use } = node;
   const general = changeProblems(changes);
   if (general.length > 0) return refused(general);
@@ -72,7 +72,7 @@ export async function tryChanges(changes: Changes, node: TrialNode): Promise<Ver
   const changed = Object.keys(changes).filter((name) => !name.startsWith(keeperPrefix));
   if (changed.length === 0) return worker;
   const postgres = await postgresOf(node);
-  const atStart = await tryStart({
+  const atStart = await testStart({
     postgres,
     major: use.major,
     dataDirectory: directory.path,
@@ -91,7 +91,7 @@ export async function tryChanges(changes: Changes, node: TrialNode): Promise<Ver
 }
 
 /** pg_settings lacks the settings of pg_keeper, and postmaster.opts does not name that of an option such as -N. */
-function commandLineOf({ parameters, directory }: TrialNode, now: Values): Values {
+function commandLineOf({ parameters, directory }: ValidatingNode, now: Values): Values {
   const shown = [...now].filter(([name]) => parameters.get(name)?.source === 'command line');
   return new Map([...shown, ...commandLineSettings(directory.path)]);
 }
@@ -100,7 +100,7 @@ function commandLineOf({ parameters, directory }: TrialNode, now: Values): Value
 export async function postgresOf({
   settings,
   directory,
-}: Pick<TrialNode, 'settings' | 'directory'>): Promise<string> {
+}: Pick<ValidatingNode, 'settings' | 'directory'>): Promise<string> {
   if (settings.binDirectory !== null) return join(settings.binDirectory, 'postgres');
   const [program = ''] = (await readFile(join(directory.path, 'postmaster.opts'), 'utf8')).split(' "');
   return program.trim();
@@ -138,7 +138,7 @@ function parameterProblem(
   name: string,
   value: string | null,
   values: ReadonlyMap<string, string>,
-  { parameters }: TrialNode,
+  { parameters }: ValidatingNode,
 ): string | null {
   if (name.startsWith(keeperPrefix) || value === null) return null;
   if (name === standbyNames) {
@@ -163,7 +163,7 @@ function parameterProblem(
 function judgeWorker(
   changes: Changes,
   entries: readonly FileEntry[],
-  { settings, sources }: TrialNode,
+  { settings, sources }: ValidatingNode,
 ): Verdict {
   const outer = [...entriesOfEnvironment(sources.env), ...sources.flags];
   const overridden = outer

@@ -29,7 +29,7 @@ interface WantedWal {
   readonly from: Lsn;
 }
 
-export interface TrialOptions {
+export interface ReceiverProbeOptions {
   /** The home of the server's user, if this process runs as another user. */
   readonly home?: string | undefined;
   /** Ends the trial. Its result then means nothing. */
@@ -72,12 +72,15 @@ export async function readReceiver(client: pg.Client): Promise<Receiver | null> 
  * Returns the error without passwords, or null if the upstream server would send WAL. A stream that the
  * workers have stopped is no error. Never rejects.
  */
-export async function tryReceiver(receiver: Receiver, options: TrialOptions = {}): Promise<string | null> {
+export async function probeReceiver(
+  receiver: Receiver,
+  options: ReceiverProbeOptions = {},
+): Promise<string | null> {
   if (receiver.conninfo === '') return 'primary_conninfo is empty';
   if (leadsNowhere(receiver.conninfo)) return null;
   let place = '';
   try {
-    const conninfo = trialConninfo(receiver.conninfo, options.home);
+    const conninfo = probeConninfo(receiver.conninfo, options.home);
     const { host, port, database } = targetIn(resolveKeywords(conninfo));
     // In a URI, an unencoded @ or / moves parts of the password into these fields.
     if (isUri(receiver.conninfo) && /.@/.test(`${host} ${database}`)) return unfit;
@@ -108,7 +111,7 @@ const filesInHome: Readonly<Record<string, string>> = {
 };
 
 /** The conninfo with the files that the server's libpq would use. Throws ConninfoError. */
-export function trialConninfo(conninfo: string, home: string | undefined): string {
+export function probeConninfo(conninfo: string, home: string | undefined): string {
   const keywords = resolveKeywords(conninfo);
   const files = Object.entries(home === undefined ? {} : filesInHome)
     .map(([keyword, file]) => [keyword, join(home ?? '', file)] as const)

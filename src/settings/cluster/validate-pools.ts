@@ -8,7 +8,7 @@ import { consolesSetting, parseConsoles } from '../pgbouncer.js';
 import type { Verdict } from './report.js';
 
 /** The result refuses no change, because `set` may name a pool before it runs. */
-export async function tryPools(client: pg.Client, changes: Changes): Promise<Pick<Verdict, 'pools'>> {
+export async function validatePools(client: pg.Client, changes: Changes): Promise<Pick<Verdict, 'pools'>> {
   const parsed = parseConsoles(changes[consolesSetting] ?? '');
   const consoles = parsed.kind === 'consoles' ? parsed.conninfos.filter(isOwnPool) : [];
   if (consoles.length === 0) return {};

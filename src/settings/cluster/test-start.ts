@@ -17,7 +17,7 @@ import { isOn } from './needs.js';
 import { withScratch } from './scratch-directory.js';
 import { textIfThere } from './set-file.js';
 
-export interface TrialStart {
+export interface TestStart {
   readonly postgres: string;
   readonly major: number;
   readonly dataDirectory: string;
@@ -45,12 +45,12 @@ const fixedOptions = ['listen_addresses=', 'unix_socket_directories=', ...plainM
 const smallServer = ['shared_preload_libraries=', 'shared_buffers=1MB', 'huge_pages=off'];
 
 /** Returns the problems; none if the server would start. */
-export function tryStart(trial: TrialStart): Promise<readonly string[]> {
+export function testStart(trial: TestStart): Promise<readonly string[]> {
   const files = { 'postgresql.conf': configurationOf(trial), 'pg_hosts.conf': hostsOf(trial) };
   return withScratch(trial.dataDirectory, files, (folder) => problemsIn(folder, trial));
 }
 
-function configurationOf({ dataDirectory, values }: TrialStart): Buffer {
+function configurationOf({ dataDirectory, values }: TestStart): Buffer {
   const defaults = new Map([
     ['ssl_cert_file', 'server.crt'],
     ['ssl_key_file', 'server.key'],
@@ -65,12 +65,12 @@ function configurationOf({ dataDirectory, values }: TrialStart): Buffer {
 }
 
 /** The server's pg_hosts.conf, with paths that are also valid in the scratch directory. */
-function hostsOf({ dataDirectory, values }: TrialStart): Buffer {
+function hostsOf({ dataDirectory, values }: TestStart): Buffer {
   const entries = isOn(values, 'ssl_sni') ? hostEntriesHere(dataDirectory, values.get('hosts_file')) : [];
   return bytesOfText(hostsText(entries, (path) => resolve(dataDirectory, path)));
 }
 
-async function problemsIn(folder: string, trial: TrialStart): Promise<readonly string[]> {
+async function problemsIn(folder: string, trial: TestStart): Promise<readonly string[]> {
   const run = (...args: readonly string[]): Promise<CommandResult> =>
     runProgram(trial.postgres, [...args, '-D', folder, ...fixedOptions.flatMap((one) => ['-c', one])], {
       timeoutMs,
@@ -100,7 +100,7 @@ async function problemsIn(folder: string, trial: TrialStart): Promise<readonly s
 }
 
 /** Includes the libraries that sessions load: if one is missing, nobody can connect. */
-function librariesOf({ values, major, changed }: TrialStart): string {
+function librariesOf({ values, major, changed }: TestStart): string {
   const listOf = (name: string) => parseList(values.get(name) ?? '').filter((one) => one !== '');
   const local = listOf('local_preload_libraries').map((one) =>
     one.includes('/') ? one : `$libdir/plugins/${one}`,

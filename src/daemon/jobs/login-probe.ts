@@ -14,7 +14,7 @@ import {
   verificationEndDates,
 } from '../../postgres/client/end-dates.js';
 import { classifyFailure, type Failure } from '../../postgres/client/failure.js';
-import { trialConninfo } from '../../postgres/client/receiver-trial.js';
+import { probeConninfo } from '../../postgres/client/receiver-probe.js';
 import type { LoginFailure } from '../../postgres/reports/login-report.js';
 
 export type Login = Pick<LoginFailure, 'server' | 'login'>;
@@ -25,7 +25,7 @@ export interface Attempt extends Login {
   readonly endDates: readonly EndDate[];
 }
 
-export interface TrialPlan {
+export interface LoginProbePlan {
   readonly registry: Registry;
   readonly nodeName: string;
   readonly ownConninfo: string;
@@ -52,12 +52,12 @@ export function serversFor(registry: Registry, name: string): readonly Voter[] {
   return [...registry.nodes.filter(({ kind }) => kind === 'node'), ...replicas];
 }
 
-export class LoginTrial {
+export class LoginProbe {
   /** The primary_conninfo of each server. It is kept for the time in which the worker's login fails there. */
   readonly #upstreams = new Map<string, string>();
 
   /** Never rejects. */
-  async run(plan: TrialPlan): Promise<readonly Attempt[]> {
+  async run(plan: LoginProbePlan): Promise<readonly Attempt[]> {
     const { registry, nodeName, ownConninfo, only } = plan;
     const servers = serversFor(registry, nodeName);
     const self = servers.find(({ name }) => name === nodeName);
@@ -95,13 +95,13 @@ export class LoginTrial {
   async #replicate(
     self: Voter,
     target: Voter,
-    { home, serverEnvironment }: TrialPlan,
+    { home, serverEnvironment }: LoginProbePlan,
   ): Promise<readonly Attempt[]> {
     const [ours, theirs] = [self, target].map(({ name }) => this.#upstreams.get(name));
     if (ours === undefined || (ours === '' && theirs === undefined)) return [];
     try {
       const written = withCredentialsOf(serverEnvironment, followConninfo(self, ours, target, '', theirs));
-      const conninfo = trialConninfo(withKeywords(written, { fallback_application_name: null }), home);
+      const conninfo = probeConninfo(withKeywords(written, { fallback_application_name: null }), home);
       const found = await attempt({ server: target.name, login: 'replication' }, conninfo);
       // A full server has not rejected the login, and this node may have one of its WAL senders already.
       return found.failure?.message.includes('max_wal_senders') ? [] : [found];

@@ -26,7 +26,7 @@ const options = [
 ];
 
 /** Returns the errors; none if the server would load the rules. */
-export async function tryLoad(
+export async function testLoad(
   text: string,
   postgres: string,
   dataDirectory: string,
