@@ -5,7 +5,7 @@
 import type { ReasonRecord } from '../core/model/reasons.js';
 import { hasZones } from '../core/model/zones.js';
 import { zoneNoticeOf } from '../postgres/reports/zone-notice.js';
-import { rehearseEpoch } from '../postgres/voting/rehearsal.js';
+import { dryRunEpoch } from '../postgres/voting/dry-run.js';
 
 import { lookForOriginal } from './copied-node.js';
 import { type JobName, type JobOptions, type Parts, partsOf } from './job-parts.js';
@@ -175,7 +175,7 @@ function jobsOf(options: JobOptions, parts: Parts): readonly Job<JobName>[] {
       everyMs: upkeepMs,
       when: () => slots.keepsSlots() && !situation().isMaster,
       run: async (): Promise<Next> => {
-        await rehearseEpoch();
+        await dryRunEpoch();
         return 'asleep';
       },
     },

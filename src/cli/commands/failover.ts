@@ -12,8 +12,8 @@ import { answerTimeoutMs, connect, withSession } from '../../cluster/connection/
 import { warningText } from '../../cluster/diagnosis/finding.js';
 import { forecastOf } from '../../cluster/diagnosis/forecast/forecast.js';
 import { silentMasterWarning } from '../../cluster/diagnosis/forecast/way-out.js';
-import type { Outlook } from '../../cluster/diagnosis/moves/failover.js';
-import { outlookOf } from '../../cluster/diagnosis/moves/failover.js';
+import type { Prediction } from '../../cluster/diagnosis/moves/failover.js';
+import { predictFailover } from '../../cluster/diagnosis/moves/failover.js';
 import { failoverLosses } from '../../cluster/diagnosis/moves/losses.js';
 import {
   answered,
@@ -55,31 +55,31 @@ export async function runFailover(target: string, options: FailoverOptions): Pro
   const cluster = await withSession(conninfoOf(options), pollCluster);
   if (cluster === null) throw unknownNode(null, target);
   const node = standbyNamed(cluster, target);
-  const outlook = outlookOf(cluster, node);
-  if (options.json !== true) for (const line of linesOf(outlook)) say(line);
-  if (isInMaintenance(cluster.registry, target) && !isBlockedByMaintenance(outlook))
+  const prediction = predictFailover(cluster, node);
+  if (options.json !== true) for (const line of linesOf(prediction)) say(line);
+  if (isInMaintenance(cluster.registry, target) && !isBlockedByMaintenance(prediction))
     say(`warning: ${target} is in maintenance`);
   const warnings = failoverLosses(await pollMoveFacts(cluster, searchTimeoutsMs.urgent), target).map(
     warningText,
   );
-  const silent = outlook.needs_acceptance ? silentMasterWarning(cluster) : null;
+  const silent = prediction.needs_acceptance ? silentMasterWarning(cluster) : null;
   if (silent !== null) warnings.push(silent);
   for (const warning of warnings) say(`warning: ${warning}`);
-  const report = { ...failoverJson(outlook), ...(warnings.length === 0 ? {} : { warnings }) };
+  const report = { ...failoverJson(prediction), ...(warnings.length === 0 ? {} : { warnings }) };
   if (options.dryRun === true) {
     if (options.json === true) printJson(report);
     return exitCodes.done;
   }
-  refuseMaintenance(outlook, options);
-  refuseObstacles(outlook, options);
-  if (outlook.needs_acceptance && options.acceptDataLoss !== true)
+  refuseMaintenance(prediction, options);
+  refuseObstacles(prediction, options);
+  if (prediction.needs_acceptance && options.acceptDataLoss !== true)
     throw refused(`${target} is not promoted: it could lose acknowledged commits`, [
-      outlook.lacks_commits === null
+      prediction.lacks_commits === null
         ? 'Bring back the missing nodes, and the failover proceeds automatically.'
         : 'Choose another node: pgkeeper explain ranks them.',
-      `If ${outlook.lacks_commits === null ? 'they are permanently lost' : 'no other node is left'}: pgkeeper failover ${target} --accept-data-loss`,
+      `If ${prediction.lacks_commits === null ? 'they are permanently lost' : 'no other node is left'}: pgkeeper failover ${target} --accept-data-loss`,
     ]);
-  if (options.yes !== true) await confirmUnchanged(outlook, options);
+  if (options.yes !== true) await confirmUnchanged(prediction, options);
   const session = await connect(node.voter.conninfo);
   try {
     await requestFailover(session.client, {
@@ -99,22 +99,22 @@ export async function runFailover(target: string, options: FailoverOptions): Pro
 
 export function failoverJson({
   blockers,
-  ...outlook
-}: Outlook): Omit<Outlook, 'blockers'> & { blocked_by: string[] } {
-  return { ...outlook, blocked_by: blockers.map(({ text }) => text) };
+  ...prediction
+}: Prediction): Omit<Prediction, 'blockers'> & { blocked_by: string[] } {
+  return { ...prediction, blocked_by: blockers.map(({ text }) => text) };
 }
 
-function isBlockedByMaintenance({ blockers }: Outlook): boolean {
+function isBlockedByMaintenance({ blockers }: Prediction): boolean {
   return blockers.some(({ code }) => code === 'maintenance');
 }
 
 /** Only a master can end a maintenance, so the refusal needs a way out. Scripts have used --accept-data-loss for it. */
 export function refuseMaintenance(
-  outlook: Outlook,
+  prediction: Prediction,
   { despiteMaintenance, acceptDataLoss }: Partial<FailoverOptions>,
 ): void {
-  const { target } = outlook;
-  if (!isBlockedByMaintenance(outlook) || despiteMaintenance === true || acceptDataLoss === true) return;
+  const { target } = prediction;
+  if (!isBlockedByMaintenance(prediction) || despiteMaintenance === true || acceptDataLoss === true) return;
   throw refused(`${target} is not promoted: it is in maintenance`, [
     'pgkeeper explain shows why no other node can be promoted.',
     `If nobody works on its server: pgkeeper failover ${target} --despite-maintenance`,
@@ -122,7 +122,7 @@ export function refuseMaintenance(
 }
 
 /** --accept-data-loss lets the election proceed without other nodes. It removes no obstacle on the target. */
-function refuseObstacles({ target, obstacles }: Outlook, { acceptDataLoss }: FailoverOptions): void {
+function refuseObstacles({ target, obstacles }: Prediction, { acceptDataLoss }: FailoverOptions): void {
   const blocking = obstacles.filter(({ node }) => node === target || acceptDataLoss !== true);
   if (blocking.length > 0)
     throw refused(
@@ -135,10 +135,10 @@ function refuseObstacles({ target, obstacles }: Outlook, { acceptDataLoss }: Fai
  * Polls again after the confirmation. While the operator was deciding, another master may have acknowledged
  * commits.
  */
-async function confirmUnchanged(shown: Outlook, options: FailoverOptions): Promise<void> {
+async function confirmUnchanged(shown: Prediction, options: FailoverOptions): Promise<void> {
   await confirm(shown.target);
   const cluster = await withSession(conninfoOf(options), pollCluster);
-  const now = cluster === null ? null : outlookOf(cluster, standbyNamed(cluster, shown.target));
+  const now = cluster === null ? null : predictFailover(cluster, standbyNamed(cluster, shown.target));
   if (!isDeepStrictEqual(now, shown))
     throw refused('the cluster has changed meanwhile; nothing was done', [
       'Run the command again to see the current state.',
@@ -167,40 +167,40 @@ function standbyNamed(cluster: ClusterPoll, target: string): NodePoll {
   return node;
 }
 
-function linesOf(outlook: Outlook): readonly string[] {
-  const { target, gone, awaited, last_master: master } = outlook;
-  const [timeline, lsn] = outlook.received.split(':');
+function linesOf(prediction: Prediction): readonly string[] {
+  const { target, gone, awaited, last_master: master } = prediction;
+  const [timeline, lsn] = prediction.received.split(':');
   const lines = [
-    `${target} has received WAL up to timeline ${timeline}, LSN ${lsn}. Last master: ${master ?? 'unknown'}, epoch ${outlook.epoch}.`,
+    `${target} has received WAL up to timeline ${timeline}, LSN ${lsn}. Last master: ${master ?? 'unknown'}, epoch ${prediction.epoch}.`,
     gone.length === 0 ? 'All voters are reachable.' : `Unreachable: ${gone.join(', ')}.`,
-    ...outlook.blockers.map(({ code, text }) =>
+    ...prediction.blockers.map(({ code, text }) =>
       code === 'paused' ? 'The cluster is paused. This failover ends the pause.' : `Blocked: ${text}.`,
     ),
-    ...outlook.obstacles.map(({ mend }) => `Fix: ${mend}`),
+    ...prediction.obstacles.map(({ mend }) => `Fix: ${mend}`),
   ];
-  if (outlook.lacks_commits !== null)
-    lines.push(`Warning: ${outlook.lacks_commits}. Those commits would be lost.`);
-  if (outlook.unfenced !== null)
+  if (prediction.lacks_commits !== null)
+    lines.push(`Warning: ${prediction.lacks_commits}. Those commits would be lost.`);
+  if (prediction.unfenced !== null)
     lines.push(
-      `${outlook.unfenced} was not fenced, because the cluster is paused. Make sure that it is down. Otherwise it keeps accepting writes, which would be lost.`,
+      `${prediction.unfenced} was not fenced, because the cluster is paused. Make sure that it is down. Otherwise it keeps accepting writes, which would be lost.`,
     );
   if (awaited.length > 0)
     lines.push(
       `Acknowledged commits that are on ${awaited.join(' or ')} but not on ${target} would be lost. Their number is unknown.`,
     );
-  if (outlook.majority_lost)
+  if (prediction.majority_lost)
     lines.push(
       `No majority: ${gone.join(', ')} would be removed from the cluster. Never start them with their old data while they cannot reach ${target}: they could form a majority and elect a second master.`,
     );
-  if (outlook.strict_modes.includes('zone_mode'))
+  if (prediction.strict_modes.includes('zone_mode'))
     lines.push(
-      `No standby is left in another zone and zone_mode is strict: commits would wait until one is there, or until pgkeeper set ${outlook.strict_modes.map((mode) => `pg_keeper.${mode}=auto`).join(' ')}.`,
+      `No standby is left in another zone and zone_mode is strict: commits would wait until one is there, or until pgkeeper set ${prediction.strict_modes.map((mode) => `pg_keeper.${mode}=auto`).join(' ')}.`,
     );
-  else if (outlook.commits_wait)
+  else if (prediction.commits_wait)
     lines.push(
       `No standby is left and sync_mode is strict: commits would wait until a standby is added, or until pgkeeper set pg_keeper.sync_mode=auto.`,
     );
-  else if (outlook.loses_sync)
+  else if (prediction.loses_sync)
     lines.push(`No standby is left: new commits would be on ${target} alone, until a standby is added.`);
   return lines.map((line) => wrapped(line, '  '));
 }

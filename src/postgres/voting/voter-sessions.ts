@@ -14,12 +14,12 @@ import { ConnectionError, classifyFailure } from '../client/failure.js';
 import { onTimeout } from '../client/timeout.js';
 import { runCommand } from './commands.js';
 import { CutRecovery } from './cut-recovery.js';
+import { dryRunElection } from './dry-run.js';
 import { linkFailureOf } from './link-failure.js';
 import { LocalReports } from './local-reports.js';
 import { endNotices, hasNotice } from './notices.js';
 import { showOverload } from './overload-lock.js';
 import { together } from './pipeline.js';
-import { rehearseElection } from './rehearsal.js';
 import { CommandError, type SessionContext } from './session-context.js';
 import { type Backend, backendSql, type Connection } from './vote-transfer.js';
 import { witnessSessionPrefix } from './witness.js';
@@ -166,7 +166,7 @@ export class PostgresVoterSessions implements VoterSessions {
     };
     // On a slow server, the first poll and the vote must not wait for that.
     if (performance.now() - began < this.#options.connectTimeoutMs())
-      rehearseElection(session.context, conninfo === null);
+      dryRunElection(session.context, conninfo === null);
     this.#emit({ kind: 'session-opened', voter: session.voter, attempt: session.attempt });
   }
 

@@ -4,10 +4,10 @@ import { serverMajorSql, since } from '../../core/formats/postgres-versions.js';
 import { isManagedSlot } from '../../core/formats/slot-names.js';
 import { withClient } from '../../postgres/client/connect.js';
 import { ask } from '../../postgres/registry/cluster-settings.js';
+import { dryRunUpgrade } from '../host/dry-run.js';
 import { type CheckInput, type Findings, joinFindings } from '../host/host-report.js';
 import { runPgUpgrade } from '../host/pg-upgrade.js';
 import type { Workspace } from '../host/private-server.js';
-import { rehearse } from '../host/rehearsal.js';
 import { loginsOfSuperusers, refusedLogin } from '../host/superuser-login.js';
 import { oldBinOf } from './context.js';
 import { upgradeSession } from './outcome.js';
@@ -54,7 +54,7 @@ export async function checkContents(
     failure === null ? {} : findingOf(failure, workspace.superuser),
     { warnings },
     // This comes last, because pg_upgrade's check needs an empty new cluster.
-    await rehearse(client, workspace, logins),
+    await dryRunUpgrade(client, workspace, logins),
   ]);
 }
 

@@ -7,7 +7,7 @@ import type pg from 'pg';
 import { withKeywords } from '../../../src/core/formats/conninfo.js';
 import { parseLsn } from '../../../src/core/formats/lsn.js';
 import type { Command } from '../../../src/core/model/effects.js';
-import { loadTriggersBlock } from '../../../src/postgres/voting/rehearsal.js';
+import { loadTriggersBlock } from '../../../src/postgres/voting/dry-run.js';
 import { waitingQueryOf } from '../../../src/postgres/voting/waiting.js';
 import { until } from '../../../src/testbed/until.js';
 import { RegistryServers } from '../../support/registry-servers.js';

@@ -5,9 +5,9 @@ import { test } from 'node:test';
 import { refuseMaintenance } from '../../../src/cli/commands/failover.js';
 import { diagnose, findingsFor, troublesOf } from '../../../src/cluster/diagnosis/diagnose.js';
 import { warningText } from '../../../src/cluster/diagnosis/finding.js';
-import { outlookOf } from '../../../src/cluster/diagnosis/moves/failover.js';
+import { predictFailover } from '../../../src/cluster/diagnosis/moves/failover.js';
 import { handoverTarget } from '../../../src/cluster/diagnosis/moves/handover.js';
-import { rehearsalOf, switchoverLosses } from '../../../src/cluster/diagnosis/moves/switchover.js';
+import { predictSwitchover, switchoverLosses } from '../../../src/cluster/diagnosis/moves/switchover.js';
 import { verdictFindings } from '../../../src/cluster/diagnosis/subjects/failover.js';
 import type { ClusterPoll } from '../../../src/cluster/polls/cluster-poll.js';
 import { nodeOf } from '../../../src/cluster/polls/cluster-poll.js';
@@ -25,7 +25,7 @@ test('a failover to a node with priority 0 needs no consent to a loss, whatever 
     n2: { observation: { priority: 0 } },
     n3: { state: null },
   });
-  const outlook = outlookOf(cluster, n2Of(cluster));
+  const outlook = predictFailover(cluster, n2Of(cluster));
   assert.deepEqual(
     outlook.blockers.map(({ code }) => code),
     ['no-candidate'],
@@ -53,13 +53,13 @@ test('what a server without a free connection would show is unknown, and no prob
 test('a node in maintenance is the last resort of a failover only if the operator insists', () => {
   const nodes = registry.nodes.map((node) => ({ ...node, maintenance: node.name === 'n2' }));
   const cluster = clusterOf({ n1: lost, n3: { state: null } }, { nodes });
-  const outlook = outlookOf(cluster, n2Of(cluster));
+  const outlook = predictFailover(cluster, n2Of(cluster));
   assert.equal(outlook.needs_acceptance, false);
   assert.throws(() => refuseMaintenance(outlook, {}), /n2 is not promoted: it is in maintenance/);
   refuseMaintenance(outlook, { despiteMaintenance: true });
   refuseMaintenance(outlook, { acceptDataLoss: true });
   const withChoice = clusterOf({ n1: lost }, { nodes });
-  assert.deepEqual(outlookOf(withChoice, n2Of(withChoice)).blockers, [], 'as in release 0.3.0');
+  assert.deepEqual(predictFailover(withChoice, n2Of(withChoice)).blockers, [], 'as in release 0.3.0');
 });
 
 test("status, check, the dashboard and a dry run of switchover show PostgreSQL's error for a standby that does not stream", () => {
@@ -78,7 +78,7 @@ test("status, check, the dashboard and a dry run of switchover show PostgreSQL's
       found.find(({ code, node }) => code === 'not-streaming' && node === 'n2')?.sentence,
       `n2 does not stream from n1: ${error}`,
     );
-  assert.ok(rehearsalOf(cluster, 'n2').checks.some(({ ok, text }) => !ok && text.includes(error)));
+  assert.ok(predictSwitchover(cluster, 'n2').checks.some(({ ok, text }) => !ok && text.includes(error)));
 });
 
 test('the metrics have one sample for each node and topic in trouble, and none for a healthy cluster', async () => {

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { failoverJson } from '../../../src/cli/commands/failover.js';
 import { forecastOf } from '../../../src/cluster/diagnosis/forecast/forecast.js';
-import { outlookOf } from '../../../src/cluster/diagnosis/moves/failover.js';
+import { predictFailover } from '../../../src/cluster/diagnosis/moves/failover.js';
 import { statusOf } from '../../../src/cluster/diagnosis/status.js';
 import { durabilityFindings } from '../../../src/cluster/diagnosis/subjects/durability.js';
 import { holdNames } from '../../../src/core/model/types.js';
@@ -95,7 +95,7 @@ test('if it blocks every node, a failover needs no --accept-data-loss', () => {
   const blocked = { poll: { durability: limited({ bytes: 4096 }) } };
   const cluster = clusterOf({ n1: gone, n2: blocked, n3: blocked }, syncOff);
   assert.equal(forecastOf(cluster).would_promote, null);
-  const outlook = outlookOf(cluster, cluster.nodes[1] ?? assert.fail());
+  const outlook = predictFailover(cluster, cluster.nodes[1] ?? assert.fail());
   assert.deepEqual(failoverJson(outlook).blocked_by, [
     'n2 is 4.0 kB behind n1, more than max_failover_lag (1.0 kB)',
   ]);

@@ -6,7 +6,7 @@ import type { Explanation } from '../../../src/cli/commands/explain.js';
 import { linesOf } from '../../../src/cli/commands/explain.js';
 import { failoverJson } from '../../../src/cli/commands/failover.js';
 import { outageLines } from '../../../src/cluster/diagnosis/forecast/outage.js';
-import { outlookOf } from '../../../src/cluster/diagnosis/moves/failover.js';
+import { predictFailover } from '../../../src/cluster/diagnosis/moves/failover.js';
 import { parseLsn } from '../../../src/core/formats/lsn.js';
 import { clusterOf, gone, type NodeChanges, noObstacles, voterOf } from '../../support/cluster-polls.js';
 import { explained } from '../../support/diagnosis.js';
@@ -190,7 +190,7 @@ test('a failover to a node of priority 0 needs no --accept-data-loss; other bloc
   const accepted = (n3: NodeChanges) => {
     const cluster = clusterOf({ n1: { failure: gone }, n2: never, n3 });
     const node = cluster.nodes.find(({ voter }) => voter.name === 'n2') ?? assert.fail();
-    return outlookOf(cluster, node).needs_acceptance;
+    return predictFailover(cluster, node).needs_acceptance;
   };
   assert.equal(accepted(never), false);
   assert.equal(accepted({ failure: gone }), true, 'no majority, and n3 may have commits that n2 lacks');
@@ -206,7 +206,7 @@ test('a failover in a pause needs --accept-data-loss only if the old master may 
       blocked_by: blocked,
       unfenced,
       needs_acceptance: needed,
-    } = failoverJson(outlookOf(cluster, node));
+    } = failoverJson(predictFailover(cluster, node));
     assert.match(blocked.join(), /^the cluster is paused/);
     return [unfenced, needed];
   };
@@ -219,7 +219,7 @@ test('a failover in a pause needs --accept-data-loss only if the old master may 
 test('accepting data loss in a pause warns about the old master, even with sync on', () => {
   const cluster = clusterOf({ n1: { failure: gone }, n3: { failure: gone } }, { nodes: pausedNodes });
   const node = cluster.nodes.find(({ voter }) => voter.name === 'n2') ?? assert.fail();
-  assert.equal(outlookOf(cluster, node).unfenced, 'n1');
+  assert.equal(predictFailover(cluster, node).unfenced, 'n1');
 });
 
 test('priorities are not blamed if a node is above 0, the former master is back, or they are unknown', () => {
@@ -290,7 +290,7 @@ test('a node that was promoted by hand is not recommended, and failover to it wa
   const lacks = /n3 may lack acknowledged commits: .* at 0\/4000000, and the WAL after that is on n2/;
   assert.equal(explained(cluster).would_promote, 'n2');
   assert.match(textOf(explained(cluster)), lacks);
-  const [, whole, forked] = cluster.nodes.map((node) => outlookOf(cluster, node));
+  const [, whole, forked] = cluster.nodes.map((node) => predictFailover(cluster, node));
   assert.deepEqual([whole?.lacks_commits, whole?.needs_acceptance], [null, false]);
   assert.match(forked?.lacks_commits ?? '', lacks);
   assert.equal(forked?.needs_acceptance, true);

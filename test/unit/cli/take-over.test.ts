@@ -1,7 +1,7 @@
 /** When a replica may take over, and the cluster state that it then writes. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { outlookOf } from '../../../src/cli/commands/take-over/outlook.js';
+import { predictTakeOver } from '../../../src/cli/commands/take-over/prediction.js';
 import type { Survey } from '../../../src/cli/commands/take-over/survey.js';
 import { answered, type NodePoll } from '../../../src/cluster/polls/cluster-poll.js';
 import { parseLsn } from '../../../src/core/formats/lsn.js';
@@ -61,18 +61,18 @@ test('any sign of a living node, and an unfit replica, refuse the take-over', ()
     [survey(lost, [], { fenced: true }), /r1 is fenced/],
     [{ ...survey(lost), replicas: [up('r1', { startedAt: 5 })] }, /not a registered replica/],
   ];
-  for (const [seen, message] of cases) assert.throws(() => outlookOf(seen), { message, exitCode: 4 });
+  for (const [seen, message] of cases) assert.throws(() => predictTakeOver(seen), { message, exitCode: 4 });
 });
 
 test("a silent stream and another cluster at a node's address are no obstacle", () => {
   const foreign = up('n2', { systemIdentifier: '8', inRecovery: false });
-  assert.deepEqual(outlookOf(survey([...lost, foreign], [], stream(61_000))).removed, ['n1', 'n2']);
+  assert.deepEqual(predictTakeOver(survey([...lost, foreign], [], stream(61_000))).removed, ['n1', 'n2']);
 });
 
 test('replicas with more WAL are named, the best first', () => {
   const at = (lsn: string) => ({ received: parseLsn(lsn) });
   const others = [up('r2', at('0/6000000')), up('r3', at('0/7000000')), up('r4'), down('r5')];
-  const { ahead, unreachable } = outlookOf(survey(lost, others));
+  const { ahead, unreachable } = predictTakeOver(survey(lost, others));
   assert.deepEqual({ ahead, unreachable }, { ahead: ['r3', 'r2'], unreachable: ['r5'] });
 });
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { zoneLossesOf } from '../../../src/cluster/diagnosis/forecast/zone-loss.js';
-import { outlookOf } from '../../../src/cluster/diagnosis/moves/failover.js';
+import { predictFailover } from '../../../src/cluster/diagnosis/moves/failover.js';
 import { zoneFindings } from '../../../src/cluster/diagnosis/subjects/zones.js';
 import { zoneModeProblems } from '../../../src/cluster/requests/settings/zone-mode.js';
 import type { Registry } from '../../../src/core/model/types.js';
@@ -125,7 +125,7 @@ test('check and failover announce the wait of strict mode', () => {
   );
   const changes = { a1: { failure: gone }, a2: { failure: gone } };
   const cluster = layout('a1 a2 b1 b2', { zoneMode: 'strict', changes });
-  const outlook = outlookOf(cluster, cluster.nodes[2] ?? assert.fail());
+  const outlook = predictFailover(cluster, cluster.nodes[2] ?? assert.fail());
   assert.deepEqual([outlook.commits_wait, outlook.strict_modes], [true, ['zone_mode']]);
 });
 

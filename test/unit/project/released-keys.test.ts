@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { failoverJson } from '../../../src/cli/commands/failover.js';
-import { outlookOf } from '../../../src/cluster/diagnosis/moves/failover.js';
+import { predictFailover } from '../../../src/cluster/diagnosis/moves/failover.js';
 import { statusOf } from '../../../src/cluster/diagnosis/status.js';
 import { nodeOf } from '../../../src/cluster/polls/cluster-poll.js';
 import { reasons } from '../../../src/core/model/reasons.js';
@@ -37,7 +37,10 @@ test('the JSON of status, explain and failover keeps its keys', () => {
   const blocked = clusterOf({ n1: { failure: gone }, n2: { observation: { replayPaused: true } } });
   assertKept('status', keyPaths([clusterOf(), blocked].map((cluster) => statusOf(cluster))));
   assertKept('explain', keyPaths([clusterOf(), blocked].map(explained)));
-  assertKept('failover', keyPaths(failoverJson(outlookOf(blocked, nodeOf(blocked, 'n2') ?? assert.fail()))));
+  assertKept(
+    'failover',
+    keyPaths(failoverJson(predictFailover(blocked, nodeOf(blocked, 'n2') ?? assert.fail()))),
+  );
 });
 
 test('the sentence of each reason code uses the released keys of its details', () => {

@@ -11,9 +11,9 @@ import { postgresFolders } from '../../../src/process/copy/data-layout.js';
 import { freePort } from '../../../src/testbed/free-port.js';
 import { planArchive, releaseProblems } from '../../../src/upgrade/command/survey.js';
 import { openChannel, tellMaster } from '../../../src/upgrade/host/channel.js';
+import { isCausedByClients } from '../../../src/upgrade/host/dry-run.js';
 import { whyNotLinkable } from '../../../src/upgrade/host/links.js';
 import { explanationOf } from '../../../src/upgrade/host/pg-upgrade.js';
-import { isCausedByClients } from '../../../src/upgrade/host/rehearsal.js';
 import { lossesOf } from '../../../src/upgrade/worker/check-contents.js';
 
 function folderFor(context: TestContext): string {

@@ -13,7 +13,7 @@ import {
   restartProblem,
   standbyProblem,
 } from '../../../cluster/diagnosis/moves/readiness.js';
-import { rehearsalOf } from '../../../cluster/diagnosis/moves/switchover.js';
+import { predictSwitchover } from '../../../cluster/diagnosis/moves/switchover.js';
 import { isReplaced } from '../../../cluster/diagnosis/subjects/hosts.js';
 import { proxyFindings } from '../../../cluster/diagnosis/subjects/proxies.js';
 import { answered, type ClusterPoll, pollWithReplicas, syncOf } from '../../../cluster/polls/cluster-poll.js';
@@ -196,7 +196,7 @@ async function refuseUnfitSteps(cluster: ClusterPoll, steps: readonly Step[], no
   const refusals = new Refusals();
   const check = async (step: Step) => {
     if (step.action === 'switchover') {
-      for (const { ok, text } of rehearsalOf(cluster, step.target).checks)
+      for (const { ok, text } of predictSwitchover(cluster, step.target).checks)
         if (!ok) refusals.add(refused(`no switchover to ${step.target} is possible: ${text}`));
       return;
     }

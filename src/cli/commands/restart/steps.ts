@@ -9,7 +9,7 @@ import {
   observationOf,
   recoveryProblem,
 } from '../../../cluster/diagnosis/moves/readiness.js';
-import { rehearsalOf } from '../../../cluster/diagnosis/moves/switchover.js';
+import { predictSwitchover } from '../../../cluster/diagnosis/moves/switchover.js';
 import type { ClusterPoll } from '../../../cluster/polls/cluster-poll.js';
 import { type Nodes, newToken } from '../../../cluster/requests/node-sessions.js';
 import { readConfiguration } from '../../../cluster/requests/pending-configuration.js';
@@ -98,7 +98,7 @@ export class StepRun {
 
   #problem(cluster: ClusterPoll): string | null {
     const step = this.#step;
-    const checks = step.action === 'switchover' ? rehearsalOf(cluster, step.target).checks : [];
+    const checks = step.action === 'switchover' ? predictSwitchover(cluster, step.target).checks : [];
     return stepProblem(cluster, this.#master, step) ?? checks.find(({ ok }) => !ok)?.text ?? null;
   }
 

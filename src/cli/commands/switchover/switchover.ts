@@ -24,10 +24,10 @@ import { CommandFailure, type ExitCode, exitCodes, wrongUsage } from '../../../t
 import { printJson, say } from '../../../terminal/output.js';
 import { timeoutOf } from '../../../terminal/timeout-option.js';
 import { unknownNode } from '../../../terminal/unknown-node.js';
+import { dryRunSwitchover, type SwitchoverOptions } from './dry-run.js';
 import { backLine, type FormerMaster, untilBack } from './former-master.js';
 import { warnOfLosses } from './losses.js';
 import { poolWarnings } from './pools.js';
-import { rehearse, type SwitchoverOptions } from './rehearsal.js';
 
 interface NodeRow extends FormerMaster {
   readonly is_master: boolean;
@@ -46,7 +46,7 @@ export async function runSwitchover(
 ): Promise<ExitCode> {
   const target = requestedTarget(argument, options.candidate);
   const timeoutMs = timeoutOf(options);
-  if (options.dryRun === true) return rehearse(target, options);
+  if (options.dryRun === true) return dryRunSwitchover(target, options);
   const until = performance.now() + timeoutMs;
   const { id, nodes, master, warnings, pools } = await onMaster(conninfoOf(options), async (session) => {
     const { client, conninfo } = session;

@@ -6,7 +6,7 @@ import { installedSchema, judgeSchema } from '../../../postgres/registry/schema-
 import { shellWord } from '../../../terminal/command-advice.js';
 import { refused } from '../../../terminal/exit-codes.js';
 import { programVersion } from '../../../terminal/version.js';
-import type { Outlook } from './outlook.js';
+import type { Prediction } from './prediction.js';
 import type { Survey } from './survey.js';
 
 const timeoutMs = 10_000;
@@ -28,7 +28,7 @@ interface Outward {
 /** These settings need a restart, and must be right before the promotion. Any member may be promoted in the drill. */
 export async function refuseOutwardSettings(
   { replicas }: Survey,
-  { replica, followers = [] }: Outlook,
+  { replica, followers = [] }: Prediction,
 ): Promise<void> {
   const found: { readonly name: string; readonly rows: readonly Outward[] }[] = [];
   for (const name of [replica, ...followers]) {
@@ -52,7 +52,7 @@ export async function refuseOutwardSettings(
 
 export async function drillEndLines(
   { client }: Session,
-  { replica, followers = [] }: Outlook,
+  { replica, followers = [] }: Prediction,
 ): Promise<readonly string[]> {
   const schema = await installedSchema(
     async (sql) => (await client.query<Record<string, unknown>>(sql)).rows,
@@ -67,7 +67,7 @@ export async function drillEndLines(
   ];
 }
 
-export function drillLinesOf({ replica, promoted, received, followers = [] }: Outlook): readonly string[] {
+export function drillLinesOf({ replica, promoted, received, followers = [] }: Prediction): readonly string[] {
   return [
     'This is a drill: the first site stays as it is, and never takes it for a take-over.',
     promoted

@@ -19,7 +19,7 @@ import { printJson, say } from '../../../terminal/output.js';
 import { timeoutOf } from '../../../terminal/timeout-option.js';
 import { howTo } from '../../../text/platform-advice.js';
 import { drillEndLines, drillLinesOf, refuseOutwardSettings } from './drill.js';
-import { linesOf, masterAlready, type Outlook, outlookOf } from './outlook.js';
+import { linesOf, masterAlready, type Prediction, predictTakeOver } from './prediction.js';
 import { type Survey, surveyOf } from './survey.js';
 
 export interface TakeOverOptions extends ConnectionOptions {
@@ -46,18 +46,18 @@ export async function runTakeOver(options: TakeOverOptions): Promise<ExitCode> {
     say(`${master} is the master already; nothing was done`);
     return exitCodes.done;
   }
-  const outlook = outlookOf(survey, drill);
-  for (const line of (drill ? drillLinesOf : linesOf)(outlook)) say(line);
-  if (options.dryRun === true && options.json === true) printJson(outlook);
-  refuseLoss(outlook, options);
-  if (drill) await refuseOutwardSettings(survey, outlook);
+  const prediction = predictTakeOver(survey, drill);
+  for (const line of (drill ? drillLinesOf : linesOf)(prediction)) say(line);
+  if (options.dryRun === true && options.json === true) printJson(prediction);
+  refuseLoss(prediction, options);
+  if (drill) await refuseOutwardSettings(survey, prediction);
   if (options.dryRun === true) return exitCodes.done;
-  if (options.yes !== true) await confirm(outlook.replica);
+  if (options.yes !== true) await confirm(prediction.replica);
   return withSession(conninfo, async (session) => {
     // The answer may have taken long, and a list of hosts may lead to another server now.
     const latest = await surveyOf(session);
-    const now = outlookOf(latest, drill);
-    if (now.replica !== outlook.replica)
+    const now = predictTakeOver(latest, drill);
+    if (now.replica !== prediction.replica)
       throw refused(`the connection now leads to ${now.replica}; nothing was done`);
     refuseLoss(now, options);
     const endsAt = performance.now() + timeoutMs;
@@ -85,7 +85,7 @@ function refuseOtherKind({ registry }: Survey, master: string | null, drill: boo
     ]);
 }
 
-function refuseLoss({ replica, ahead: [best] }: Outlook, options: TakeOverOptions): void {
+function refuseLoss({ replica, ahead: [best] }: Prediction, options: TakeOverOptions): void {
   if (best === undefined || options.acceptDataLoss === true) return;
   throw refused(`${best} has more WAL than ${replica}`, [
     `Run pgkeeper take-over on ${best} instead. To give up that WAL, add --accept-data-loss.`,
@@ -123,11 +123,11 @@ async function promote(session: Session, endsAt: number, options: TakeOverOption
  */
 async function rewriteRegistry(
   session: Session,
-  drill: { readonly survey: Survey; readonly outlook: Outlook } | null,
+  drill: { readonly survey: Survey; readonly outlook: Prediction } | null,
 ): Promise<number> {
   try {
     const survey = drill?.survey ?? (await surveyOf(session));
-    const { replica, followers } = drill?.outlook ?? outlookOf(survey);
+    const { replica, followers } = drill?.outlook ?? predictTakeOver(survey);
     const epoch = highestEpochOf(survey) + epochsOfTheLost;
     await writeTakeOver(session.client, replica, epoch, followers);
     return epoch;

@@ -14,7 +14,7 @@ import type { Obstacle } from '../forecast/obstacles.js';
 import { obstaclesOf } from '../forecast/obstacles.js';
 
 /** What the operator must know before confirming. `failover --json` prints it, with `blockers` as sentences. */
-export interface Outlook {
+export interface Prediction {
   readonly target: string;
   readonly epoch: number;
   readonly last_master: string | null;
@@ -50,7 +50,7 @@ export interface Outlook {
  */
 const withoutLoss: ReadonlySet<Blocker['code']> = new Set(['no-candidate', 'paused', 'lagging']);
 
-export function outlookOf(cluster: ClusterPoll, node: NodePoll): Outlook {
+export function predictFailover(cluster: ClusterPoll, node: NodePoll): Prediction {
   // A poll may see a call of restore_command that ends a moment later, so that must not refuse the command.
   const forecast = forecastOf(
     cluster,

@@ -12,20 +12,20 @@ import { proxyFindings } from '../subjects/proxies.js';
 import type { Loss } from './loss.js';
 import { lossesOf } from './losses.js';
 
-export interface Rehearsal {
+export interface DryRun {
   readonly target: string | null;
   readonly would_be_done: boolean;
   readonly checks: readonly (SwitchoverCheck & { readonly node: string | null })[];
 }
 
-export function rehearsalOf(cluster: ClusterPoll, target: string | null): Rehearsal {
+export function predictSwitchover(cluster: ClusterPoll, target: string | null): DryRun {
   const { registry } = cluster;
   const masterNode = nodeOf(cluster, registry.master);
   const master = answered(masterNode)?.observation;
   const general = (ok: boolean, good: string, bad: string) => ({ node: null, ok, text: ok ? good : bad });
   const request = openRequest(registry);
   const writable = master !== undefined && !master.inRecovery;
-  const checks: Rehearsal['checks'][number][] = [
+  const checks: DryRun['checks'][number][] = [
     general(
       writable,
       `${registry.master} is master`,
@@ -91,5 +91,5 @@ export function bestOf(cluster: ClusterPoll, names: readonly string[]): string |
 
 /** Without a target, these are the losses at the node that the master's worker would choose. */
 export function switchoverLosses(facts: MoveFacts | null, target: string | null): readonly Loss[] {
-  return facts === null ? [] : lossesOf(facts, target ?? rehearsalOf(facts.cluster, null).target);
+  return facts === null ? [] : lossesOf(facts, target ?? predictSwitchover(facts.cluster, null).target);
 }

@@ -15,7 +15,7 @@ import { strictAfterNewStart } from '../../../text/zone-advice.js';
 import type { Survey } from './survey.js';
 
 /** What the operator must know before confirming. `--json` prints it. */
-export interface Outlook {
+export interface Prediction {
   readonly replica: string;
   readonly last_master: string | null;
   readonly received: string;
@@ -56,7 +56,7 @@ export function masterAlready(survey: Survey): string | null {
 }
 
 /** Throws if the connected server must not take over. */
-export function outlookOf(survey: Survey, drill = false): Outlook {
+export function predictTakeOver(survey: Survey, drill = false): Prediction {
   const { own, registry, voters, replicas } = survey;
   const ours = own.observation;
   const replica = ownName(survey);
@@ -193,24 +193,24 @@ function aheadOf(ours: Observation, others: readonly NodePoll[]): readonly strin
   return namesOf(ahead.sort((a, b) => compareWal(b.end, a.end)).map(({ server }) => server));
 }
 
-export function linesOf(outlook: Outlook): readonly string[] {
-  const { replica, ahead, unreachable } = outlook;
+export function linesOf(prediction: Prediction): readonly string[] {
+  const { replica, ahead, unreachable } = prediction;
   const commit =
-    outlook.last_commit === null ? '' : `; its last replayed commit is from ${outlook.last_commit}`;
+    prediction.last_commit === null ? '' : `; its last replayed commit is from ${prediction.last_commit}`;
   return [
-    `No node answers. The last master was ${outlook.last_master ?? 'unknown'}.`,
-    outlook.promoted
+    `No node answers. The last master was ${prediction.last_master ?? 'unknown'}.`,
+    prediction.promoted
       ? `${replica} is promoted already, and will become the only node.`
-      : `${replica} will be promoted, and become the only node. Its WAL ends at ${outlook.received}${commit}.`,
+      : `${replica} will be promoted, and become the only node. Its WAL ends at ${prediction.received}${commit}.`,
     `Commits that did not reach ${replica} are lost, even if they were acknowledged.`,
     "So are the master's replication slots, and the contents of unlogged tables and sequences.",
     ...(ahead.length > 0 ? [`These replicas have more WAL: ${ahead.join(', ')}.`] : []),
     ...(unreachable.length > 0
       ? [`These replicas do not answer, and may have more WAL: ${unreachable.join(', ')}.`]
       : []),
-    `These are removed from the registry: ${outlook.removed.join(', ')}.`,
+    `These are removed from the registry: ${prediction.removed.join(', ')}.`,
     `${mayStillRun}.`,
     'The nodes must not start again with their old data: they would form a second cluster.',
-    ...(outlook.zone_mode === 'strict' ? [strictAfterNewStart(replica)] : []),
+    ...(prediction.zone_mode === 'strict' ? [strictAfterNewStart(replica)] : []),
   ];
 }

@@ -19,7 +19,7 @@ end`;
 const loadTriggersSql = `do $$ begin ${loadTriggersBlock}; exception when others then null; end $$`;
 
 /** Makes a new session plan the statements of an election. A failure shows again when they are needed. */
-export function rehearseElection(session: SessionContext, isLocal: boolean): void {
+export function dryRunElection(session: SessionContext, isLocal: boolean): void {
   const statements: Promise<unknown>[] = [readChecks(session)];
   if (isLocal)
     statements.push(
@@ -62,7 +62,7 @@ const answer = {
 };
 
 /** V8 takes longer to compile writeEpoch than the write takes. Nothing reaches a server. */
-export async function rehearseEpoch(): Promise<void> {
+export async function dryRunEpoch(): Promise<void> {
   const query = async () => ({ command: 'SELECT', rowCount: 1, rows: [answer] });
   const session = { client: { query }, ownName: 'n1' } as unknown as SessionContext;
   const sync = { desiredSync: '', members: [], needed: 0, wished: 0 };

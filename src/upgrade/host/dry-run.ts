@@ -65,7 +65,7 @@ interface Stage {
   readonly signal: AbortSignal;
 }
 
-export async function rehearse(
+export async function dryRunUpgrade(
   client: pg.Client,
   workspace: Workspace,
   logins: readonly Login[],
@@ -78,10 +78,10 @@ export async function rehearse(
     const stage = { logins, place: workspace, signal, scratch: scratchLogin(fresh, workspace) };
     // The restore drops this session's database.
     await fresh.end();
-    const roles = await rehearseRoles(stage);
+    const roles = await dryRunRoles(stage);
     if (typeof roles === 'string') throw new Error(roles);
     found.push(roles);
-    for (const { name } of databases) found.push(await rehearseDatabase(stage, name));
+    for (const { name } of databases) found.push(await dryRunDatabase(stage, name));
   })
     .catch((error: unknown) =>
       found.push(untried(found.length === 0 ? 'the schema' : 'a part of the schema', messageOf(error))),
@@ -163,7 +163,7 @@ function findingsOf(...logs: readonly ProgramLog[]): Findings {
   return joinFindings(logs.map(({ errors, warnings }) => ({ problems: errors.map(problemOf), warnings })));
 }
 
-async function rehearseRoles(stage: Stage): Promise<Findings | string> {
+async function dryRunRoles(stage: Stage): Promise<Findings | string> {
   const file = join(stage.place.folder, 'roles.sql');
   const dumped = await dump(stage, ['pg_dumpall', '--globals-only', `--file=${file}`], null);
   if (typeof dumped === 'string') return dumped;
@@ -172,7 +172,7 @@ async function rehearseRoles(stage: Stage): Promise<Findings | string> {
   return findingsOf(dumped, await run(stage, stage.scratch, restore, null));
 }
 
-async function rehearseDatabase(stage: Stage, name: string): Promise<Partial<Findings>> {
+async function dryRunDatabase(stage: Stage, name: string): Promise<Partial<Findings>> {
   const what = `the database ${name}`;
   const locks = await queryAsSuperuser<Locks>(stage.place, stage.logins, { database: name, sql: locksSql });
   const limit = locks === null ? null : limitOf(locks);

@@ -8,8 +8,8 @@ import { conninfoOf } from '../../../cluster/connection/connection-options.js';
 import { type Session, withSession } from '../../../cluster/connection/session.js';
 import { warningText } from '../../../cluster/diagnosis/finding.js';
 import { lossesOf } from '../../../cluster/diagnosis/moves/losses.js';
-import type { Rehearsal } from '../../../cluster/diagnosis/moves/switchover.js';
-import { rehearsalOf } from '../../../cluster/diagnosis/moves/switchover.js';
+import type { DryRun } from '../../../cluster/diagnosis/moves/switchover.js';
+import { predictSwitchover } from '../../../cluster/diagnosis/moves/switchover.js';
 import { pollCluster } from '../../../cluster/polls/cluster-poll.js';
 import { pollMoveFacts } from '../../../cluster/polls/move-facts.js';
 import { isRefusal, onMaster } from '../../../cluster/polls/on-master.js';
@@ -29,7 +29,7 @@ export interface SwitchoverOptions extends ConnectionOptions {
   readonly timeout: string;
 }
 
-export async function rehearse(target: string | null, options: SwitchoverOptions): Promise<ExitCode> {
+export async function dryRunSwitchover(target: string | null, options: SwitchoverOptions): Promise<ExitCode> {
   const poll = async (session: Session) => ({
     cluster: await pollCluster(session),
     conninfo: session.conninfo,
@@ -47,12 +47,12 @@ export async function rehearse(target: string | null, options: SwitchoverOptions
     throw refused('no node is registered', ['On the master: pgkeeper add-node NAME CONNINFO']);
   if (target !== null) refuseTarget(cluster.registry, target);
   const pools = await pollPools(conninfo);
-  const judged = rehearsalOf(cluster, target);
+  const judged = predictSwitchover(cluster, target);
   const further = [
     ...pools.filter(({ isStopped }) => !isStopped),
     ...(unreadable === null ? [] : [{ ok: false, text: unreadable }]),
   ];
-  const result: Rehearsal = {
+  const result: DryRun = {
     ...judged,
     would_be_done: judged.would_be_done && further.every(({ ok }) => ok),
     checks: [...judged.checks, ...further.map(({ ok, text }) => ({ ok, text, node: null }))],
