@@ -1,9 +1,9 @@
 /** What the commands show of a poll, for unit tests. */
 
 import { explanationOf } from '../../src/cli/commands/explain.js';
-import { diagnose, findingsFor, type Survey } from '../../src/cluster/diagnosis/diagnose.js';
+import { diagnose, findingsFor, type Inspection } from '../../src/cluster/diagnosis/diagnose.js';
 import type { ClusterPoll } from '../../src/cluster/polls/cluster-poll.js';
 
 export const explained = (cluster: ClusterPoll) => explanationOf(diagnose({ cluster }));
 
-export const checked = (survey: Survey) => findingsFor('check', diagnose(survey));
+export const checked = (inspection: Inspection) => findingsFor('check', diagnose(inspection));

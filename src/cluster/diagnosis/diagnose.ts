@@ -47,7 +47,7 @@ import { workerFindings } from './subjects/workers.js';
 import { zoneFindings } from './subjects/zones.js';
 
 /** What was read of a cluster. Everything but the poll needs further queries, which only some commands make. */
-export interface Survey {
+export interface Inspection {
   readonly cluster: ClusterPoll;
   readonly servers?: readonly ServerFacts[];
   readonly reach?: readonly Reach[];
@@ -73,7 +73,7 @@ export function diagnose({
   endDates = new Map(),
   lateRenewal = null,
   foreignRows = null,
-}: Survey): Diagnosis {
+}: Inspection): Diagnosis {
   const forecast = forecastOf(cluster);
   const findings = [
     ...outageFindings(cluster, reach),

@@ -6,10 +6,10 @@ import { standbyNames } from '../../settings/cluster/names.js';
 import { formatBytes } from '../../text/bytes.js';
 import { parseBoolean, parseSize } from '../../text/setting-values.js';
 import type { SettingValues } from '../host/options.js';
+import type { ClusterFacts, Member } from './inspect.js';
 import { unknownDcsKeys } from './known-keys.js';
 import { lostCommands } from './member-verdict.js';
 import { memberSlotOf, permanentLogicalSlots, permanentSlots } from './slot-names.js';
-import type { ClusterFacts, Member } from './survey.js';
 import { isNeverSynchronous, lostTags, mayBeSynchronous, priorityOf } from './tags.js';
 import { carried, combined, type Part, type Verdict } from './verdict.js';
 

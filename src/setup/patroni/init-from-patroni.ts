@@ -14,38 +14,38 @@ import { joinCommands } from '../init/join-commands.js';
 import { type InitOptions, prepareInit } from '../init/preparation.js';
 import { directoryAt, isStandby } from '../node/local-server.js';
 import { clusterVerdict, isSynchronous, type LeaderFacts } from './cluster-verdict.js';
+import type { ClusterFacts, Inspection } from './inspect.js';
 import { memberVerdict } from './member-verdict.js';
 import {
   aroundPatroni,
   contextOf,
   factsOf,
+  inspectForMove,
   type MoveOptions,
   refuseLossesWithoutConsent,
   refuseObstacles,
   runMove,
   serverLocationOf,
   showVerdict,
-  surveyFor,
   verdictJson,
   wayBackOf,
   withSettings,
 } from './move.js';
 import { stopObstacles } from './stop-patroni.js';
-import type { ClusterFacts, Survey } from './survey.js';
 import { combined, type Verdict } from './verdict.js';
 
 export async function runInitFromPatroni(given: MoveOptions<InitOptions>): Promise<ExitCode> {
-  const survey = await surveyFor(given);
-  const { cluster } = survey;
-  const replacesPatroni = factsOf(survey);
+  const inspection = await inspectForMove(given);
+  const { cluster } = inspection;
+  const replacesPatroni = factsOf(inspection);
   const own: InitOptions = {
-    ...serverLocationOf(survey),
+    ...serverLocationOf(inspection),
     ...given,
-    dataDirectory: survey.dataDirectory,
-    name: survey.name,
+    dataDirectory: inspection.dataDirectory,
+    name: inspection.name,
     replacesPatroni,
   };
-  const verdict = cluster === null ? combined([]) : await verdictOf(survey, cluster, own);
+  const verdict = cluster === null ? combined([]) : await verdictOf(inspection, cluster, own);
   const network = given.network ?? (cluster === null ? undefined : await networksOf(own, cluster));
   const options = {
     ...own,
@@ -53,19 +53,19 @@ export async function runInitFromPatroni(given: MoveOptions<InitOptions>): Promi
     set: withSettings(verdict.settings, own),
   };
   const ready = await prepareInit(options);
-  const steps = aroundPatroni(survey, ready.server, initSteps(ready, options), true);
-  const wayBack = wayBackOf(survey, ready.server);
+  const steps = aroundPatroni(inspection, ready.server, initSteps(ready, options), true);
+  const wayBack = wayBackOf(inspection, ready.server);
   showVerdict(verdict);
   showPlan(
-    `Plan for ${survey.name}, Patroni's leader in ${survey.dataDirectory}:`,
+    `Plan for ${inspection.name}, Patroni's leader in ${inspection.dataDirectory}:`,
     options.dryRun ? steps : [],
     [...ready.notes, ...ready.gateAdvice],
   );
   if (options.dryRun !== true) {
     await refuseLossesWithoutConsent(verdict, given);
-    await runMove(survey, steps, wayBack);
+    await runMove(inspection, steps, wayBack);
   }
-  const commands = joinCommands(ready, options, survey.file);
+  const commands = joinCommands(ready, options, inspection.file);
   if (options.json === true)
     printJson({ ...initJson(ready, options, steps, commands), ...verdictJson(verdict, wayBack) });
   if (options.dryRun === true) say(dryRunEnd);
@@ -76,24 +76,28 @@ export async function runInitFromPatroni(given: MoveOptions<InitOptions>): Promi
   return exitCodes.done;
 }
 
-async function verdictOf(survey: Survey, cluster: ClusterFacts, options: InitOptions): Promise<Verdict> {
+async function verdictOf(
+  inspection: Inspection,
+  cluster: ClusterFacts,
+  options: InitOptions,
+): Promise<Verdict> {
   // The flags count like --set.
   const given = {
     ...(options.cluster === undefined ? {} : { 'pg_keeper.cluster_name': options.cluster }),
     ...nodeRequestOf(options).settings,
   };
-  const member = memberVerdict(survey, cluster, { ...contextOf(survey, options, false), given });
+  const member = memberVerdict(inspection, cluster, { ...contextOf(inspection, options, false), given });
   refuseObstacles(member);
   const leader = cluster.members.find(({ role }) => role === 'leader')?.name;
-  if (leader !== survey.name || isStandby(survey.dataDirectory))
-    throw refused(`${survey.name} is not Patroni's leader`, [
+  if (leader !== inspection.name || isStandby(inspection.dataDirectory))
+    throw refused(`${inspection.name} is not Patroni's leader`, [
       leader === undefined
         ? 'If the leader has moved already, run pgkeeper join --from-patroni here. Otherwise wait for a leader.'
         : `Run this on ${leader}, and then pgkeeper join --from-patroni here.`,
     ]);
-  const shared = clusterVerdict(cluster, await leaderFacts(survey, options), given);
+  const shared = clusterVerdict(cluster, await leaderFacts(inspection, options), given);
   const obstacles = [
-    ...(await stopObstacles(survey)),
+    ...(await stopObstacles(inspection)),
     ...(options.async === true && isSynchronous(cluster.dynamic)
       ? ["--async: Patroni's synchronous_mode is on; switch it off there first"]
       : []),
@@ -110,7 +114,7 @@ const factsSql = `select current_setting('max_slot_wal_keep_size') <> '-1' as "h
       'heldBytes', coalesce(pg_current_wal_lsn() - restart_lsn, 0)) order by slot_name), '[]')
     from pg_replication_slots s where not temporary and slot_name !~ '^pgkeeper_') as slots`;
 
-async function leaderFacts({ dataDirectory }: Survey, options: InitOptions): Promise<LeaderFacts> {
+async function leaderFacts({ dataDirectory }: Inspection, options: InitOptions): Promise<LeaderFacts> {
   const { username, dbname, replacesPatroni } = options;
   const login = { owner: ownerFor(dataDirectory), username, dbname, fallback: replacesPatroni?.superuser };
   const { rows } = await withSuperuser(directoryAt(dataDirectory), login, ({ client }) =>

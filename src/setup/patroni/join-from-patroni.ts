@@ -13,42 +13,42 @@ import type { JoinOptions } from '../join/source.js';
 import { directoryAt, isStandby } from '../node/local-server.js';
 import { refuseMaskedUnit } from '../units/services.js';
 import { isOn, isSynchronous } from './cluster-verdict.js';
+import type { ClusterFacts, Inspection } from './inspect.js';
 import { memberVerdict } from './member-verdict.js';
 import {
   aroundPatroni,
   contextOf,
   factsOf,
+  inspectForMove,
   type MoveOptions,
   refuseLossesWithoutConsent,
   refuseObstacles,
   runMove,
   serverLocationOf,
   showVerdict,
-  surveyFor,
   verdictJson,
   wayBackOf,
   withSettings,
 } from './move.js';
 import { compareRules, lostRuleText } from './own-rules.js';
 import { stopObstacles } from './stop-patroni.js';
-import type { ClusterFacts, Survey } from './survey.js';
 import { combined, type Verdict } from './verdict.js';
 import { pausedForGood, planVoters } from './voters.js';
 
 export async function runJoinFromPatroni(
   given: MoveOptions<JoinOptions> & { readonly witness?: string },
 ): Promise<ExitCode> {
-  const survey = await surveyFor(given);
-  const { cluster, name, dataDirectory } = survey;
-  const own = { ...serverLocationOf(survey), ...given, name, dataDirectory };
-  const member = cluster === null ? combined([]) : await ownVerdict(survey, cluster, own);
-  if (cluster !== null && survey.process !== null && !isOn(cluster.dynamic, 'pause'))
-    return beforeInit(survey, cluster, member, own);
+  const inspection = await inspectForMove(given);
+  const { cluster, name, dataDirectory } = inspection;
+  const own = { ...serverLocationOf(inspection), ...given, name, dataDirectory };
+  const member = cluster === null ? combined([]) : await ownVerdict(inspection, cluster, own);
+  if (cluster !== null && inspection.process !== null && !isOn(cluster.dynamic, 'pause'))
+    return beforeInit(inspection, cluster, member, own);
   const options: JoinOptions = {
     ...own,
-    from: given.from ?? upstreamOf(survey),
+    from: given.from ?? upstreamOf(inspection),
     set: withSettings(member.settings, own),
-    replacesPatroni: factsOf(survey),
+    replacesPatroni: factsOf(inspection),
   };
   const ready = await prepareJoin(options);
   if (ready.copies)
@@ -68,8 +68,8 @@ export async function runJoinFromPatroni(
   const steps =
     cluster === null
       ? ordinary
-      : [...aroundPatroni(survey, ready.server, [...voters.before, ...ordinary], false), ...voters.after];
-  const wayBack = wayBackOf(survey, ready.server);
+      : [...aroundPatroni(inspection, ready.server, [...voters.before, ...ordinary], false), ...voters.after];
+  const wayBack = wayBackOf(inspection, ready.server);
   showVerdict(verdict);
   showPlan(
     `Plan for ${name}, Patroni's standby in ${dataDirectory}:`,
@@ -78,7 +78,7 @@ export async function runJoinFromPatroni(
   );
   if (options.dryRun !== true) {
     await refuseLossesWithoutConsent(verdict, given);
-    await runMove(survey, steps, wayBack);
+    await runMove(inspection, steps, wayBack);
   }
   if (options.json === true)
     printJson({
@@ -96,23 +96,23 @@ export async function runJoinFromPatroni(
 }
 
 async function ownVerdict(
-  survey: Survey,
+  inspection: Inspection,
   cluster: ClusterFacts,
   options: Omit<JoinOptions, 'from'>,
 ): Promise<Verdict> {
   const verdict = combined([
-    memberVerdict(survey, cluster, contextOf(survey, options, options.replica === true)),
-    { obstacles: await stopObstacles(survey) },
+    memberVerdict(inspection, cluster, contextOf(inspection, options, options.replica === true)),
+    { obstacles: await stopObstacles(inspection) },
   ]);
   refuseObstacles(verdict);
-  if (survey.process !== null && !isStandby(survey.dataDirectory))
-    throw refused(`${survey.name} is no standby`, ['On the leader, run pgkeeper init --from-patroni.']);
+  if (inspection.process !== null && !isStandby(inspection.dataDirectory))
+    throw refused(`${inspection.name} is no standby`, ['On the leader, run pgkeeper init --from-patroni.']);
   return verdict;
 }
 
 /** `init` pauses Patroni. Before that, a dry run can still show what this member would lose. */
 async function beforeInit(
-  survey: Survey,
+  inspection: Inspection,
   { members }: ClusterFacts,
   own: Verdict,
   options: Omit<JoinOptions, 'from'>,
@@ -123,11 +123,11 @@ async function beforeInit(
       `Run pgkeeper init --from-patroni on ${leader} first. If that is done, somebody has resumed Patroni: pause it at once.`,
     ]);
   if (options.passwordFile !== undefined) passwordInFile(options.passwordFile);
-  if (options.service) refuseMaskedUnit(debianUnit(directoryAt(survey.dataDirectory).configFile));
+  if (options.service) refuseMaskedUnit(debianUnit(directoryAt(inspection.dataDirectory).configFile));
   const leavesTwo = options.replica === true && members.length === 3;
   const verdict = combined([
     own,
-    await compareRules(survey, () => upstreamOf(survey)),
+    await compareRules(inspection, () => upstreamOf(inspection)),
     { lost: leavesTwo ? [`${pausedForGood}. To keep failover, give one join --witness CONNINFO`] : [] },
   ]);
   showVerdict(verdict);
@@ -146,7 +146,7 @@ async function beforeInit(
 }
 
 /** The server from which this standby streams. */
-function upstreamOf({ dataDirectory }: Survey): string {
+function upstreamOf({ dataDirectory }: Inspection): string {
   const conninfo = lastValue(directoryAt(dataDirectory).contents.entries, 'primary_conninfo') ?? '';
   const [host, port = '5432'] = [keywordOf(conninfo, 'host'), keywordOf(conninfo, 'port')];
   if (host === undefined)

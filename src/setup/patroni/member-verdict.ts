@@ -5,10 +5,10 @@ import { since } from '../../core/formats/postgres-versions.js';
 import { merged, type Section, sectionAt, textAt, valueAt } from '../../process/managers/patroni-config.js';
 import { parseBoolean, parseQuantity } from '../../text/setting-values.js';
 import type { SettingValues } from '../host/options.js';
+import type { ClusterFacts, Inspection } from './inspect.js';
 import { changedKeys, copyMethodsOf, unknownFileKeys } from './known-keys.js';
 import { addressIn } from './rest-api.js';
 import { permanentLogicalSlots } from './slot-names.js';
-import type { ClusterFacts, Survey } from './survey.js';
 import { lostTags, priorityOf } from './tags.js';
 import { carried, combined, type Part, type Verdict } from './verdict.js';
 
@@ -29,7 +29,7 @@ export interface MemberContext {
 }
 
 export function memberVerdict(
-  { local, folder, name }: Pick<Survey, 'local' | 'folder' | 'name'>,
+  { local, folder, name }: Pick<Inspection, 'local' | 'folder' | 'name'>,
   { dynamic, members }: ClusterFacts,
   context: MemberContext,
 ): Verdict {

@@ -22,12 +22,12 @@ import { ownerFor, succeedsAs } from '../host/owner.js';
 import { runSteps, type Step } from '../host/plan.js';
 import { directoryAt, type LocalServer } from '../node/local-server.js';
 import { isOn } from './cluster-verdict.js';
+import { type Inspection, inspectPatroni, removeRecord, writeRecord } from './inspect.js';
 import type { MemberContext } from './member-verdict.js';
 import { addressIn, isEveryAddress } from './rest-api.js';
 import { nextStartWarnings, releaseFiles, startAtBoot, startConfOf } from './server-files.js';
 import { memberSlotOf, permanentLogicalSlots } from './slot-names.js';
 import { disableUnits, killPatroni, pausePatroni, removeDropIns } from './stop-patroni.js';
-import { removeRecord, type Survey, surveyPatroni, writeRecord } from './survey.js';
 import { type Verdict, verdictLines } from './verdict.js';
 
 /** The options of `init` or `join`, without those that Patroni's configuration supplies. */
@@ -42,7 +42,7 @@ export type MoveOptions<T extends SetupOptions> = Omit<T, 'dataDirectory' | 'nam
 /** These would restart or replace the server. */
 const otherFlags = ['restart', 'force', 'fromBackup', 'targetTime', 'acceptDataLoss', 'cloneCommand'];
 
-export async function surveyFor(options: MoveOptions<SetupOptions>): Promise<Survey> {
+export async function inspectForMove(options: MoveOptions<SetupOptions>): Promise<Inspection> {
   if (options.fromPatroni === undefined)
     throw wrongUsage(`${'witness' in options ? '--witness' : '--accept-losses'} needs --from-patroni`);
   if (options.fromPatroni === '')
@@ -52,22 +52,22 @@ export async function surveyFor(options: MoveOptions<SetupOptions>): Promise<Sur
     ?.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
   if (other !== undefined)
     throw wrongUsage(`--${other} cannot be used with --from-patroni, which keeps the server running`);
-  const survey = await surveyPatroni(options.fromPatroni, options.dataDirectory);
-  if (options.name !== undefined && options.name !== survey.name)
-    throw wrongUsage(`--name ${options.name}: commits know this member as ${survey.name}`, [
+  const inspection = await inspectPatroni(options.fromPatroni, options.dataDirectory);
+  if (options.name !== undefined && options.name !== inspection.name)
+    throw wrongUsage(`--name ${options.name}: commits know this member as ${inspection.name}`, [
       'Leave out --name.',
     ]);
   if (
     options.dataDirectory !== undefined &&
-    !isSamePath(resolveDataPath(resolve(options.dataDirectory)), survey.dataDirectory)
+    !isSamePath(resolveDataPath(resolve(options.dataDirectory)), inspection.dataDirectory)
   )
-    throw wrongUsage(`-D ${options.dataDirectory}: Patroni manages ${survey.dataDirectory}`, [
+    throw wrongUsage(`-D ${options.dataDirectory}: Patroni manages ${inspection.dataDirectory}`, [
       'Leave out -D.',
     ]);
-  return survey;
+  return inspection;
 }
 
-export function serverLocationOf({ local, name, dataDirectory }: Survey): {
+export function serverLocationOf({ local, name, dataDirectory }: Inspection): {
   name: string;
   dataDirectory: string;
   host?: string;
@@ -77,13 +77,13 @@ export function serverLocationOf({ local, name, dataDirectory }: Survey): {
   return { name, dataDirectory, ...(isEveryAddress(host) ? {} : { host }) };
 }
 
-export function factsOf(survey: Survey): PatroniFacts {
-  const { cluster, name, dataDirectory } = survey;
+export function factsOf(inspection: Inspection): PatroniFacts {
+  const { cluster, name, dataDirectory } = inspection;
   // In PostgreSQL 16 the worker takes Patroni's copies over. Later, they would be in the way of PostgreSQL's own.
   const logical =
     majorOfData(dataDirectory) >= since.failoverSlots ? permanentLogicalSlots(cluster?.dynamic ?? {}) : [];
   return {
-    superuser: superuserOf(survey.local),
+    superuser: superuserOf(inspection.local),
     members: [name, ...(cluster?.members ?? []).map((member) => member.name)],
     slotOf: memberSlotOf,
     logicalCopies: logical,
@@ -106,23 +106,23 @@ function unitWarnings(name: string): readonly string[] {
       ];
 }
 
-export function contextOf(survey: Survey, options: SetupOptions, isReplica: boolean): MemberContext {
+export function contextOf(inspection: Inspection, options: SetupOptions, isReplica: boolean): MemberContext {
   const programs = namesIn('/proc')
     .filter(Number)
     .map((pid) => textOf(`/proc/${pid}/comm`).trim());
   return {
-    major: majorOfData(survey.dataDirectory),
+    major: majorOfData(inspection.dataDirectory),
     given: nodeRequestOf(options).settings,
     isReplica,
-    variables: [...(survey.process?.environment.keys() ?? [])],
-    hasWatchdog: succeedsAs(ownerFor(survey.dataDirectory), 'test', [
+    variables: [...(inspection.process?.environment.keys() ?? [])],
+    hasWatchdog: succeedsAs(ownerFor(inspection.dataDirectory), 'test', [
       '-w',
-      textAt(survey.local, 'watchdog.device') ?? '/dev/watchdog',
+      textAt(inspection.local, 'watchdog.device') ?? '/dev/watchdog',
     ]),
-    losesBootStart: !options.service && survey.units.length > 0,
+    losesBootStart: !options.service && inspection.units.length > 0,
     hostWarnings: [
-      ...nextStartWarnings(directoryAt(survey.dataDirectory)),
-      ...survey.units.flatMap(unitWarnings),
+      ...nextStartWarnings(directoryAt(inspection.dataDirectory)),
+      ...inspection.units.flatMap(unitWarnings),
     ],
     dcsReaders: ['vip-manager', 'confd'].filter((name) => programs.includes(name)),
   };
@@ -164,20 +164,20 @@ export function verdictJson(
  * because its REST port is dead from then until the worker has started.
  */
 export function aroundPatroni(
-  survey: Survey,
+  inspection: Inspection,
   server: LocalServer,
   steps: readonly Step[],
   isLeader: boolean,
 ): readonly Step[] {
-  if (survey.cluster === null) return steps;
-  const { process: patroni, units, dataDirectory, api } = survey;
+  if (inspection.cluster === null) return steps;
+  const { process: patroni, units, dataDirectory, api } = inspection;
   const usesSystemd = units.length > 0 || server.services !== null;
   const when = (condition: boolean, step: Step): readonly Step[] => (condition ? [step] : []);
   const rolePath = isLeader ? '/primary' : '/health';
   return [
     ...when(patroni !== null, {
       text: 'pause Patroni on all members',
-      run: () => pausePatroni(survey, isLeader),
+      run: () => pausePatroni(inspection, isLeader),
     }),
     ...steps.filter(({ isPreparatory }) => isPreparatory),
     ...when(usesSystemd, {
@@ -186,16 +186,16 @@ export function aroundPatroni(
         ...units.map((unit) => `disable ${unit}`),
       ].join(', and '),
       run: () => {
-        writeRecord(survey);
+        writeRecord(inspection);
         if (server.services !== null) startAtBoot(directoryAt(dataDirectory));
-        return disableUnits(survey);
+        return disableUnits(inspection);
       },
     }),
     {
       text: 'end Patroni, and take over its files; the server keeps running',
       run: async () => {
-        writeRecord(survey);
-        if (patroni !== null) await killPatroni(patroni, survey, server.timeoutMs);
+        writeRecord(inspection);
+        if (patroni !== null) await killPatroni(patroni, inspection, server.timeoutMs);
         releaseFiles(directoryAt(dataDirectory));
       },
     },
@@ -216,33 +216,33 @@ export function aroundPatroni(
 
 /** Runs the steps, and verifies that Patroni has not come back. */
 export async function runMove(
-  survey: Survey,
+  inspection: Inspection,
   steps: readonly Step[],
   wayBack: readonly string[],
 ): Promise<void> {
   try {
     await runSteps(steps);
   } catch (error) {
-    const config = await survey.api.json('/config').catch(() => null);
+    const config = await inspection.api.json('/config').catch(() => null);
     const isUntouched = config !== null && !isOn(config, 'pause');
-    if (!(error instanceof CommandFailure) || isUntouched || survey.cluster === null) throw error;
+    if (!(error instanceof CommandFailure) || isUntouched || inspection.cluster === null) throw error;
     const hints = [...error.hints, 'Patroni is paused, so there is no failover meanwhile.', ...wayBack];
     throw new CommandFailure(error.exitCode, error.message, hints, error.failureCode);
   }
-  const [again] = (await otherManagers(survey.dataDirectory)).running;
+  const [again] = (await otherManagers(inspection.dataDirectory)).running;
   if (again !== undefined)
     throw new CommandFailure(
       exitCodes.failed,
       `${runningText(again)} again, because a supervisor has started it`,
       ['Tell that supervisor not to start Patroni, and run the same command again.'],
     );
-  await removeDropIns(survey);
-  removeRecord(survey);
+  await removeDropIns(inspection);
+  removeRecord(inspection);
 }
 
 /** The lines that are indented are commands. */
 export function wayBackOf(
-  { file, local, process: patroni, shownUnit, dataDirectory }: Survey,
+  { file, local, process: patroni, shownUnit, dataDirectory }: Inspection,
   { services }: LocalServer,
 ): readonly string[] {
   const directory = directoryAt(dataDirectory);

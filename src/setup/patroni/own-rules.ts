@@ -10,7 +10,7 @@ import { maskedMessageOf } from '../../text/error-text.js';
 import { ownerFor } from '../host/owner.js';
 import { withSuperuser } from '../host/superuser.js';
 import { directoryAt } from '../node/local-server.js';
-import type { Survey } from './survey.js';
+import type { Inspection } from './inspect.js';
 import type { Part } from './verdict.js';
 
 async function rulesOn({ client }: Session): Promise<readonly string[]> {
@@ -21,7 +21,10 @@ export const lostRuleText = (line: string): string =>
   `a client rule that the master lacks: ${maskRules(line).trim().replace(/\s+/g, ' ')}`;
 
 /** The workers' role does not exist yet, so this logs in as Patroni's superuser. */
-export async function compareRules({ dataDirectory, local }: Survey, leader: () => string): Promise<Part> {
+export async function compareRules(
+  { dataDirectory, local }: Inspection,
+  leader: () => string,
+): Promise<Part> {
   const fallback = superuserOf(local);
   const login = { owner: ownerFor(dataDirectory), username: undefined, dbname: 'postgres', fallback };
   try {

@@ -21,12 +21,12 @@ import { shellWord } from '../../text/shell-word.js';
 import { isRoot } from '../host/owner.js';
 import { systemctl, unitProperty } from '../units/services.js';
 import { isOn } from './cluster-verdict.js';
-import type { Survey } from './survey.js';
+import type { Inspection } from './inspect.js';
 
 const runtimeUnits = '/run/systemd/system';
 
 /** Why this Patroni cannot be ended for good while its server runs on. */
-export async function stopObstacles({ process: patroni, units }: Survey): Promise<readonly string[]> {
+export async function stopObstacles({ process: patroni, units }: Inspection): Promise<readonly string[]> {
   if (patroni !== null && runningLaunches().some(({ pid }) => pid === 1))
     return ['Patroni is the first process of this container, which would end with it'];
   if (units.length > 0 && !isRoot())
@@ -42,7 +42,7 @@ export async function stopObstacles({ process: patroni, units }: Survey): Promis
   return obstacles;
 }
 
-export async function pausePatroni({ api, file, name }: Survey, mustLead: boolean): Promise<void> {
+export async function pausePatroni({ api, file, name }: Inspection, mustLead: boolean): Promise<void> {
   try {
     if (
       !isOn(await api.json('/config'), 'pause') &&
@@ -69,7 +69,7 @@ RuntimeDirectoryPreserve=yes
 `;
 
 /** The unit's process keeps running. */
-export async function disableUnits({ units, process: patroni, dataDirectory }: Survey): Promise<void> {
+export async function disableUnits({ units, process: patroni, dataDirectory }: Inspection): Promise<void> {
   const running = patroni?.unit ?? null;
   if (running !== null) {
     const dropIn = join(runtimeUnits, `${running}.d`, 'zz-pgkeeper-move.conf');
@@ -82,7 +82,7 @@ export async function disableUnits({ units, process: patroni, dataDirectory }: S
     throw refused(`${running} would kill the server with Patroni`, ['Give it KillMode=process.']);
 }
 
-export async function removeDropIns({ dataDirectory }: Survey): Promise<void> {
+export async function removeDropIns({ dataDirectory }: Inspection): Promise<void> {
   const dropIns = markedFiles(runtimeUnits).get(dataDirectory) ?? [];
   for (const path of dropIns) removeEntry(pathsIn(dirname(path)).length === 1 ? dirname(path) : path);
   if (dropIns.length > 0) await systemctl('daemon-reload');
@@ -115,7 +115,7 @@ function killIfIdle(pid: number): boolean {
 
 export async function killPatroni(
   { pid, unit }: RunningLaunch,
-  { local }: Survey,
+  { local }: Inspection,
   timeoutMs: number,
 ): Promise<void> {
   const isGone = (): boolean => !runningLaunches().some((one) => one.pid === pid);

@@ -1,7 +1,7 @@
 /** What the tags of a member mean to Patroni, and what becomes of them. Pure. */
 import type { Section } from '../../process/managers/patroni-config.js';
 import { parseBoolean } from '../../text/setting-values.js';
-import type { Member } from './survey.js';
+import type { Member } from './inspect.js';
 
 /** Patroni takes any text for true, also 'false' in quotes. */
 export const hasTag = (tags: Section, name: string): boolean => Boolean(tags[name]);

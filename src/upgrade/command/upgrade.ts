@@ -28,8 +28,8 @@ import { counted, print, printJson, say } from '../../terminal/output.js';
 import { timeoutOf } from '../../terminal/timeout-option.js';
 import { shortened } from '../host/host-report.js';
 import { abortHere, askMasterToAbort } from './abort.js';
+import { type Inspection, inspectCluster } from './inspect.js';
 import { newBinOf, refuseBadOptions, type UpgradeOptions } from './options.js';
-import { type Survey, survey } from './survey.js';
 import { commandSession, findUnderWay, journalOn, type UnderWay } from './under-way.js';
 import { type Ending, Watch } from './watch.js';
 
@@ -88,7 +88,7 @@ async function begin(
   const id = newToken();
   try {
     say('checking every host');
-    const found = await survey(session, cluster, id, options);
+    const found = await inspectCluster(session, cluster, id, options);
     const exitCode = showPlan(cluster, found, options);
     if (exitCode === null && options.yes !== true) await confirm('upgrade');
     if (exitCode === null) {
@@ -126,7 +126,7 @@ async function isCurrent(
 /** Returns the exit code if the command ends here. */
 function showPlan(
   { registry, replicas = [] }: ClusterPoll,
-  found: Survey,
+  found: Inspection,
   options: UpgradeOptions,
 ): ExitCode | null {
   const { from, to, problems, plan } = found;

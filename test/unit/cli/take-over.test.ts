@@ -1,8 +1,8 @@
 /** When a replica may take over, and the cluster state that it then writes. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { Inspection } from '../../../src/cli/commands/take-over/inspect.js';
 import { predictTakeOver } from '../../../src/cli/commands/take-over/prediction.js';
-import type { Survey } from '../../../src/cli/commands/take-over/survey.js';
 import { answered, type NodePoll } from '../../../src/cluster/polls/cluster-poll.js';
 import { parseLsn } from '../../../src/core/formats/lsn.js';
 import { replicasOf } from '../../../src/core/model/replicas.js';
@@ -28,11 +28,11 @@ const down = (name: string, kind: FailureKind = 'timeout'): NodePoll => ({
 });
 
 /** r1 is the connected server. */
-function survey(
+function inspection(
   voters: readonly NodePoll[],
   others: readonly NodePoll[] = [],
   changes: Partial<Observation> = {},
-): Survey {
+): Inspection {
   const self = up('r1', changes);
   const own = answered(self);
   assert.ok(own);
@@ -45,34 +45,34 @@ const stream = (lastMessageAgeMs: number) => ({
 const lost = [down('n1')];
 
 test('any sign of a living node, and an unfit replica, refuse the take-over', () => {
-  const cases: readonly (readonly [Survey, RegExp])[] = [
-    [survey([up('n1', { inRecovery: false })]), /n1 answers as master/],
-    [survey([...lost, up('n2')]), /n2 is still running/],
-    [survey([down('n1', 'auth')]), /n1 is running and may be the master/],
-    [survey([down('n1', 'starting-up')]), /n1 is running and may be the master/],
-    [survey([down('n1', 'local')]), /n1 could not be asked/],
+  const cases: readonly (readonly [Inspection, RegExp])[] = [
+    [inspection([up('n1', { inRecovery: false })]), /n1 answers as master/],
+    [inspection([...lost, up('n2')]), /n2 is still running/],
+    [inspection([down('n1', 'auth')]), /n1 is running and may be the master/],
+    [inspection([down('n1', 'starting-up')]), /n1 is running and may be the master/],
+    [inspection([down('n1', 'local')]), /n1 could not be asked/],
     [
-      survey([...lost, up('w', { systemIdentifier: '8', inRecovery: false }, 'witness')]),
+      inspection([...lost, up('w', { systemIdentifier: '8', inRecovery: false }, 'witness')]),
       /n1 holds the vote of the witness w/,
     ],
-    [survey(lost, [up('r2', stream(5000))]), /r2 still streams from node n1/],
-    [survey(lost, [up('r2', { inRecovery: false })]), /r2 has been promoted/],
-    [survey(lost, [], { isDelayed: true }), /r1 is a delayed replica/],
-    [survey(lost, [], { fenced: true }), /r1 is fenced/],
-    [{ ...survey(lost), replicas: [up('r1', { startedAt: 5 })] }, /not a registered replica/],
+    [inspection(lost, [up('r2', stream(5000))]), /r2 still streams from node n1/],
+    [inspection(lost, [up('r2', { inRecovery: false })]), /r2 has been promoted/],
+    [inspection(lost, [], { isDelayed: true }), /r1 is a delayed replica/],
+    [inspection(lost, [], { fenced: true }), /r1 is fenced/],
+    [{ ...inspection(lost), replicas: [up('r1', { startedAt: 5 })] }, /not a registered replica/],
   ];
   for (const [seen, message] of cases) assert.throws(() => predictTakeOver(seen), { message, exitCode: 4 });
 });
 
 test("a silent stream and another cluster at a node's address are no obstacle", () => {
   const foreign = up('n2', { systemIdentifier: '8', inRecovery: false });
-  assert.deepEqual(predictTakeOver(survey([...lost, foreign], [], stream(61_000))).removed, ['n1', 'n2']);
+  assert.deepEqual(predictTakeOver(inspection([...lost, foreign], [], stream(61_000))).removed, ['n1', 'n2']);
 });
 
 test('replicas with more WAL are named, the best first', () => {
   const at = (lsn: string) => ({ received: parseLsn(lsn) });
   const others = [up('r2', at('0/6000000')), up('r3', at('0/7000000')), up('r4'), down('r5')];
-  const { ahead, unreachable } = predictTakeOver(survey(lost, others));
+  const { ahead, unreachable } = predictTakeOver(inspection(lost, others));
   assert.deepEqual({ ahead, unreachable }, { ahead: ['r3', 'r2'], unreachable: ['r5'] });
 });
 

@@ -32,8 +32,8 @@ function ofCluster(dynamic = {}, members = three, leader: Partial<LeaderFacts> =
 }
 
 function ofMember(local = {}, dynamic = {}, context = {}) {
-  const survey = { name: 'pg-2', folder: '/srv', local: { restapi: { listen: ':8008' }, ...local } };
-  return memberVerdict(survey, facts(dynamic), {
+  const inspection = { name: 'pg-2', folder: '/srv', local: { restapi: { listen: ':8008' }, ...local } };
+  return memberVerdict(inspection, facts(dynamic), {
     major: 15,
     given: {},
     isReplica: false,

@@ -9,7 +9,7 @@ import { grantsAfter } from '../../../src/postgres/registry/grants.js';
 import { quorumAfterUpgrade } from '../../../src/postgres/upkeep/adopt-upgraded.js';
 import { postgresFolders } from '../../../src/process/copy/data-layout.js';
 import { freePort } from '../../../src/testbed/free-port.js';
-import { planArchive, releaseProblems } from '../../../src/upgrade/command/survey.js';
+import { planArchive, releaseProblems } from '../../../src/upgrade/command/inspect.js';
 import { openChannel, tellMaster } from '../../../src/upgrade/host/channel.js';
 import { isCausedByClients } from '../../../src/upgrade/host/dry-run.js';
 import { whyNotLinkable } from '../../../src/upgrade/host/links.js';

@@ -22,8 +22,8 @@ import type { Endpoint } from '../../../proxy/haproxy-cfg.js';
 import { consolesSetting, splitConsoles } from '../../../settings/pgbouncer.js';
 import { CommandFailure, exitCodes, refused, wrongUsage } from '../../../terminal/exit-codes.js';
 import { withoutByteOrderMark } from '../../../text/byte-order-mark.js';
+import { consolesOn, registeredCluster } from './inspect.js';
 import { closedListenersOf, hasListenerReports, usualListener } from './nodes.js';
-import { consolesOn, registeredCluster } from './survey.js';
 
 /** A worker reports its listener a few seconds after a reload. One of an older release never does. */
 const listenerReportMs = 15_000;

@@ -19,9 +19,9 @@ import { mildReset, newPoolSettings, settingLines } from '../../../proxy/pool-se
 import { splitConsoles } from '../../../settings/pgbouncer.js';
 import { CommandFailure, exitCodes, refused, wrongUsage } from '../../../terminal/exit-codes.js';
 import { messageOf } from '../../../text/error-text.js';
+import type { Inspection } from './inspect.js';
 import type { ProxyRequest } from './options.js';
 import { type Saved, savedFileName } from './saved-options.js';
-import type { Survey } from './survey.js';
 
 export interface Written {
   readonly files: readonly string[];
@@ -39,7 +39,7 @@ export interface Written {
 
 const writtenBy = 'Written by pgkeeper proxy-config. Run it again when nodes, their addresses or T change.';
 
-export function writeFiles(request: ProxyRequest, found: Survey, saved: Saved): Written {
+export function writeFiles(request: ProxyRequest, found: Inspection, saved: Saved): Written {
   const { folder, bind, writePort, poolPort } = request;
   const { nodes, failoverMs, facts, dnsNames } = found;
   const heading = [writtenBy];
@@ -124,7 +124,7 @@ const hashOf = (text: string): string => createHash('sha256').update(text).diges
 /** In pgbouncer.ini, the last line for a name counts. */
 function furtherPoolLines(
   { poolPort, poolLines }: ProxyRequest,
-  { capacity, consoles, poolHost }: Survey,
+  { capacity, consoles, poolHost }: Inspection,
   { isOldPool }: Saved,
 ): string {
   const pools = new Set([...splitConsoles(consoles), `host=${poolHost} port=${poolPort}`].map(formatHostPort))
@@ -160,7 +160,7 @@ function refuseInvalidCfg(text: string): void {
 }
 
 /** All pools of a cluster share one password. Until it is installed, the folder keeps it. */
-function passwordFor({ password }: Survey, userlist: string): string {
+function passwordFor({ password }: Inspection, userlist: string): string {
   if (password === null)
     throw refused("this role may not read the pool's password", [
       "Connect as a superuser or as the workers' role.",
@@ -171,7 +171,7 @@ function passwordFor({ password }: Survey, userlist: string): string {
 /** Adds the files that it names to `contents`. The pool's user may not be able to read the given ones. */
 function tlsOf(
   { folder, certificate }: ProxyRequest,
-  { facts, serverCa }: Survey,
+  { facts, serverCa }: Inspection,
   contents: Map<string, string>,
 ): PoolTls {
   const [certFile, keyFile] = [join(folder, 'pool.crt'), join(folder, 'pool.key')];

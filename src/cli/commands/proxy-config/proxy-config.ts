@@ -13,12 +13,12 @@ import { print, printJson, say } from '../../../terminal/output.js';
 import { timeoutOf } from '../../../terminal/timeout-option.js';
 import { ClusterChanges, consoleAt } from './changes.js';
 import { type Written, writeFiles } from './files.js';
+import { type Inspection, inspectCluster } from './inspect.js';
 import { usualListener } from './nodes.js';
 import { folderOf, type ProxyOptions, type ProxyRequest, requestOf } from './options.js';
 import { renewPools } from './renew-pools.js';
 import { type Progress, report } from './report.js';
 import { readSaved, withGiven } from './saved-options.js';
-import { type Survey, survey } from './survey.js';
 
 /** A change that the cluster needs. `make` returns why it is not possible yet, or nothing. */
 interface Need {
@@ -47,7 +47,7 @@ export async function runProxyConfig(
     );
   const saved = withGiven(readSaved(folderOf(options)), options, isGiven);
   const request = requestOf({ ...options, ...saved.options });
-  const found = await asLogin(() => withSession(conninfo, (session) => survey(session, request)));
+  const found = await asLogin(() => withSession(conninfo, (session) => inspectCluster(session, request)));
   const written = writeFiles(request, found, saved);
   const pool =
     request.poolPort === null || found.poolHost === null
@@ -77,7 +77,7 @@ export async function runProxyConfig(
   return exitCodes.done;
 }
 
-function preparationsOf(found: Survey, { pool }: Written): readonly Need[] {
+function preparationsOf(found: Inspection, { pool }: Written): readonly Need[] {
   const needs: Need[] = [];
   if (found.lacksListeners)
     needs.push({
@@ -109,7 +109,7 @@ function registrationOf(conninfo: string): Need {
 /** What --apply leaves to the operator. */
 function manualNeedsOf(
   { poolPort }: ProxyRequest,
-  { facts, poolHost, closedListeners }: Survey,
+  { facts, poolHost, closedListeners }: Inspection,
 ): Progress['manual'] {
   const lines = missingClientRules(facts);
   const rules = {

@@ -8,8 +8,8 @@ import { succeedsAs } from '../../../setup/host/owner.js';
 import { print, printJson, say } from '../../../terminal/output.js';
 import { shellWord } from '../../../text/shell-word.js';
 import type { Written } from './files.js';
+import type { Inspection } from './inspect.js';
 import type { ProxyOptions, ProxyRequest } from './options.js';
-import type { Survey } from './survey.js';
 
 interface Item {
   readonly text: string;
@@ -26,7 +26,7 @@ export interface Progress {
 
 interface Result {
   readonly request: ProxyRequest;
-  readonly found: Survey;
+  readonly found: Inspection;
   readonly written: Written;
   readonly progress: Progress;
   readonly isRegistered: boolean;

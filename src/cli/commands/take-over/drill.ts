@@ -6,8 +6,8 @@ import { installedSchema, judgeSchema } from '../../../postgres/registry/schema-
 import { shellWord } from '../../../terminal/command-advice.js';
 import { refused } from '../../../terminal/exit-codes.js';
 import { programVersion } from '../../../terminal/version.js';
+import type { Inspection } from './inspect.js';
 import type { Prediction } from './prediction.js';
-import type { Survey } from './survey.js';
 
 const timeoutMs = 10_000;
 
@@ -27,7 +27,7 @@ interface Outward {
 
 /** These settings need a restart, and must be right before the promotion. Any member may be promoted in the drill. */
 export async function refuseOutwardSettings(
-  { replicas }: Survey,
+  { replicas }: Inspection,
   { replica, followers = [] }: Prediction,
 ): Promise<void> {
   const found: { readonly name: string; readonly rows: readonly Outward[] }[] = [];

@@ -12,7 +12,7 @@ import { shellWord } from '../../../terminal/command-advice.js';
 import { CommandFailure, refused } from '../../../terminal/exit-codes.js';
 import { mayStillRun } from '../../../text/forced-advice.js';
 import { strictAfterNewStart } from '../../../text/zone-advice.js';
-import type { Survey } from './survey.js';
+import type { Inspection } from './inspect.js';
 
 /** What the operator must know before confirming. `--json` prints it. */
 export interface Prediction {
@@ -45,26 +45,26 @@ const namesOf = (servers: readonly NodePoll[]): readonly string[] => [
 ];
 
 /** A restored backup has the name of its origin. Only the start time distinguishes the two servers. */
-function isConnected({ own }: Survey, server: NodePoll): boolean {
+function isConnected({ own }: Inspection, server: NodePoll): boolean {
   return answered(server)?.observation.startedAt === own.observation.startedAt;
 }
 
 /** The name of the connected server, if it is the master. Nothing is left to do then. */
-export function masterAlready(survey: Survey): string | null {
-  const name = survey.voters.find((server) => isConnected(survey, server))?.voter.name;
-  return name === survey.registry.master && !survey.own.observation.inRecovery ? name : null;
+export function masterAlready(inspection: Inspection): string | null {
+  const name = inspection.voters.find((server) => isConnected(inspection, server))?.voter.name;
+  return name === inspection.registry.master && !inspection.own.observation.inRecovery ? name : null;
 }
 
 /** Throws if the connected server must not take over. */
-export function predictTakeOver(survey: Survey, drill = false): Prediction {
-  const { own, registry, voters, replicas } = survey;
+export function predictTakeOver(inspection: Inspection, drill = false): Prediction {
+  const { own, registry, voters, replicas } = inspection;
   const ours = own.observation;
-  const replica = ownName(survey);
-  const others = replicas.filter((server) => !isConnected(survey, server));
+  const replica = ownName(inspection);
+  const others = replicas.filter((server) => !isConnected(inspection, server));
   if (!drill) {
     for (const server of [...voters, ...others]) refuseWritable(server, ours);
     for (const server of voters) refuseLiving(server, ours);
-    for (const server of replicas) refuseStreaming(server, survey);
+    for (const server of replicas) refuseStreaming(server, inspection);
   }
   refuseUnfit(replica, ours);
   const lastCommitMs = own.replayedAgeMs === null ? null : Date.now() + own.clockOffsetMs - own.replayedAgeMs;
@@ -79,23 +79,23 @@ export function predictTakeOver(survey: Survey, drill = false): Prediction {
     unreachable: namesOf(others.filter((server) => memberAt(server, ours) === null)),
     zone_mode: own.zoneMode ?? settingsOfNode(own, replica).settings?.zoneMode ?? 'auto',
     drill,
-    ...(drill ? { followers: followersOf(survey, replica) } : {}),
+    ...(drill ? { followers: followersOf(inspection, replica) } : {}),
   };
 }
 
 /** A replica that is silent now is left out: its worker returns to the first site. */
-function followersOf(survey: Survey, upstream: string): readonly string[] {
-  const direct = survey.replicas.filter(
+function followersOf(inspection: Inspection, upstream: string): readonly string[] {
+  const direct = inspection.replicas.filter(
     (server) =>
-      replicaNamed(survey.registry, server.voter.name)?.upstream === upstream &&
-      memberAt(server, survey.own.observation)?.inRecovery === true,
+      replicaNamed(inspection.registry, server.voter.name)?.upstream === upstream &&
+      memberAt(server, inspection.own.observation)?.inRecovery === true,
   );
-  return namesOf(direct).flatMap((name) => [name, ...followersOf(survey, name)]);
+  return namesOf(direct).flatMap((name) => [name, ...followersOf(inspection, name)]);
 }
 
-function ownName(survey: Survey): string {
-  const [node, replica] = [survey.voters, survey.replicas].map(
-    (servers) => servers.find((server) => isConnected(survey, server))?.voter.name,
+function ownName(inspection: Inspection): string {
+  const [node, replica] = [inspection.voters, inspection.replicas].map(
+    (servers) => servers.find((server) => isConnected(inspection, server))?.voter.name,
   );
   if (node !== undefined)
     throw refusal(
@@ -160,7 +160,7 @@ function refuseLiving(server: NodePoll, ours: Observation): void {
 }
 
 /** A replica may reach a node that this host does not reach. */
-function refuseStreaming(server: NodePoll, { own, voters }: Survey): void {
+function refuseStreaming(server: NodePoll, { own, voters }: Inspection): void {
   const theirs = memberAt(server, own.observation);
   if (theirs === null || (theirs.walReceiver?.lastMessageAgeMs ?? 0) > silentSourceMs) return;
   const source = voters.find(({ voter }) => voter.kind === 'node' && streamsFrom(theirs, voter));

@@ -19,8 +19,8 @@ import { printJson, say } from '../../../terminal/output.js';
 import { timeoutOf } from '../../../terminal/timeout-option.js';
 import { howTo } from '../../../text/platform-advice.js';
 import { drillEndLines, drillLinesOf, refuseOutwardSettings } from './drill.js';
+import { type Inspection, inspectCluster } from './inspect.js';
 import { linesOf, masterAlready, type Prediction, predictTakeOver } from './prediction.js';
-import { type Survey, surveyOf } from './survey.js';
 
 export interface TakeOverOptions extends ConnectionOptions {
   readonly acceptDataLoss?: boolean;
@@ -36,33 +36,33 @@ const pollMs = 100;
 export async function runTakeOver(options: TakeOverOptions): Promise<ExitCode> {
   const timeoutMs = timeoutOf(options);
   const conninfo = conninfoOf(options);
-  const survey = await withSession(conninfo, surveyOf);
+  const inspection = await withSession(conninfo, inspectCluster);
   // Within a drill, a take-over follows the usual rules.
-  const drill = options.drill === true && !isDrill(survey.registry);
-  const master = masterAlready(survey);
-  refuseOtherKind(survey, master, options.drill === true);
+  const drill = options.drill === true && !isDrill(inspection.registry);
+  const master = masterAlready(inspection);
+  refuseOtherKind(inspection, master, options.drill === true);
   if (master !== null) {
-    if (options.json === true) printJson({ master, epoch: survey.registry.epoch, changed: false });
+    if (options.json === true) printJson({ master, epoch: inspection.registry.epoch, changed: false });
     say(`${master} is the master already; nothing was done`);
     return exitCodes.done;
   }
-  const prediction = predictTakeOver(survey, drill);
+  const prediction = predictTakeOver(inspection, drill);
   for (const line of (drill ? drillLinesOf : linesOf)(prediction)) say(line);
   if (options.dryRun === true && options.json === true) printJson(prediction);
   refuseLoss(prediction, options);
-  if (drill) await refuseOutwardSettings(survey, prediction);
+  if (drill) await refuseOutwardSettings(inspection, prediction);
   if (options.dryRun === true) return exitCodes.done;
   if (options.yes !== true) await confirm(prediction.replica);
   return withSession(conninfo, async (session) => {
     // The answer may have taken long, and a list of hosts may lead to another server now.
-    const latest = await surveyOf(session);
+    const latest = await inspectCluster(session);
     const now = predictTakeOver(latest, drill);
     if (now.replica !== prediction.replica)
       throw refused(`the connection now leads to ${now.replica}; nothing was done`);
     refuseLoss(now, options);
     const endsAt = performance.now() + timeoutMs;
     if (!now.promoted) await promote(session, endsAt, options);
-    const epoch = await rewriteRegistry(session, drill ? { survey: latest, outlook: now } : null);
+    const epoch = await rewriteRegistry(session, drill ? { inspection: latest, outlook: now } : null);
     if (options.json === true) printJson({ ...now, master: now.replica, epoch, changed: true });
     say(`${now.replica} is the master and the only node, in epoch ${epoch}`);
     await awaitWorker(session, now.replica, endsAt);
@@ -74,7 +74,7 @@ export async function runTakeOver(options: TakeOverOptions): Promise<ExitCode> {
   });
 }
 
-function refuseOtherKind({ registry }: Survey, master: string | null, drill: boolean): void {
+function refuseOtherKind({ registry }: Inspection, master: string | null, drill: boolean): void {
   if (isDrill(registry) && !drill)
     throw refused('this server belongs to a drill, which cannot replace the first site', [
       'Take over on a replica that is not in the drill. To go on with the drill, add --drill.',
@@ -123,12 +123,12 @@ async function promote(session: Session, endsAt: number, options: TakeOverOption
  */
 async function rewriteRegistry(
   session: Session,
-  drill: { readonly survey: Survey; readonly outlook: Prediction } | null,
+  drill: { readonly inspection: Inspection; readonly outlook: Prediction } | null,
 ): Promise<number> {
   try {
-    const survey = drill?.survey ?? (await surveyOf(session));
-    const { replica, followers } = drill?.outlook ?? predictTakeOver(survey);
-    const epoch = highestEpochOf(survey) + epochsOfTheLost;
+    const inspection = drill?.inspection ?? (await inspectCluster(session));
+    const { replica, followers } = drill?.outlook ?? predictTakeOver(inspection);
+    const epoch = highestEpochOf(inspection) + epochsOfTheLost;
     await writeTakeOver(session.client, replica, epoch, followers);
     return epoch;
   } catch (error) {
@@ -140,7 +140,7 @@ async function rewriteRegistry(
   }
 }
 
-function highestEpochOf({ registry, voters, replicas }: Survey): number {
+function highestEpochOf({ registry, voters, replicas }: Inspection): number {
   const seen = [...voters, ...replicas].flatMap((server) => answered(server)?.observation ?? []);
   return Math.max(registry.epoch, ...seen.flatMap(({ registry, ballot }) => [registry?.epoch ?? 0, ballot]));
 }

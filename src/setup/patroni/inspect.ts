@@ -40,7 +40,7 @@ export interface ClusterFacts {
   readonly hasScheduledSwitchover: boolean;
 }
 
-export interface Survey {
+export interface Inspection {
   readonly file: string;
   readonly local: Section;
   /** Relative paths of `local` start here. */
@@ -59,7 +59,7 @@ export interface Survey {
 }
 
 /** `givenData` is the value of -D. */
-export async function surveyPatroni(given: string, givenData: string | undefined): Promise<Survey> {
+export async function inspectPatroni(given: string, givenData: string | undefined): Promise<Inspection> {
   const file = resolve(given);
   const launch = [...runningLaunches(), ...unitLaunches()].find(
     ({ program, path }) => program === 'patroni' && path !== null && isSamePath(path, file),
@@ -157,10 +157,10 @@ function readRecord(dataDirectory: string, name: string): MoveRecord | null {
   return record?.name === name ? record : null;
 }
 
-export function writeRecord({ dataDirectory, name, cluster, shownUnit: unit, folder }: Survey): void {
+export function writeRecord({ dataDirectory, name, cluster, shownUnit: unit, folder }: Inspection): void {
   replaceFile(recordIn(dataDirectory), JSON.stringify({ name, cluster, unit, folder }));
 }
 
-export function removeRecord({ dataDirectory }: Survey): void {
+export function removeRecord({ dataDirectory }: Inspection): void {
   removeEntry(recordIn(dataDirectory));
 }

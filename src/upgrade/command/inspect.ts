@@ -19,7 +19,7 @@ import { type Findings, type HostReport, joinFindings, reportName } from '../hos
 import { type Archive, archives } from '../host/private-server.js';
 import type { UpgradeOptions } from './options.js';
 
-export interface Survey extends Findings {
+export interface Inspection extends Findings {
   readonly plan: UpgradePlan;
   /** The replicas that are down or delayed. */
   readonly unlinkable: readonly string[];
@@ -34,12 +34,12 @@ const versionSql = `select split_part(current_setting('server_version'), ' ', 1)
 
 const checkTimeoutMs = 3_600_000;
 
-export async function survey(
+export async function inspectCluster(
   { client }: Session,
   cluster: ClusterPoll,
   id: string,
   options: UpgradeOptions & { readonly newBin: string },
-): Promise<Survey> {
+): Promise<Inspection> {
   const master = cluster.registry.master ?? '';
   const [facts] = (await ask(client, versionSql)) as [{ version: string; origins: string | null }];
   const { problems: _unknownYet, ...given } = planArchive([], options);

@@ -8,7 +8,7 @@ import { replicasOf } from '../../../core/model/replicas.js';
 import { compareRegistry, isDrill, type Registry, type Voter } from '../../../core/model/types.js';
 import { refused } from '../../../terminal/exit-codes.js';
 
-export interface Survey {
+export interface Inspection {
   readonly own: Answered;
   /** The cluster state of the connected server. */
   readonly registry: Registry;
@@ -17,7 +17,7 @@ export interface Survey {
   readonly replicas: readonly NodePoll[];
 }
 
-export async function surveyOf(session: Session): Promise<Survey> {
+export async function inspectCluster(session: Session): Promise<Inspection> {
   const own = await pollAsked(session);
   const { registry } = own.observation;
   if (registry === null) throw refused('no node is registered in this database');
@@ -29,7 +29,7 @@ export async function surveyOf(session: Session): Promise<Survey> {
     polls.set(key, poll);
     return poll;
   };
-  const pollAll = async (known: Registry): Promise<Survey> => {
+  const pollAll = async (known: Registry): Promise<Inspection> => {
     const listed = new Map([...known.voters, ...known.nodes].map((voter) => [voter.name, voter]));
     const others = replicasOf(known).map(
       ({ name, conninfo, seqno }): Voter => ({ name, conninfo, seqno, kind: 'node', database: '' }),

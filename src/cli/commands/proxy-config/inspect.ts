@@ -20,7 +20,7 @@ import { type HostNames, hostNamesOf } from './host-names.js';
 import { type ProxyNodes, proxyNodesOf } from './nodes.js';
 import type { ProxyRequest } from './options.js';
 
-export interface Survey extends ProxyNodes, HostNames {
+export interface Inspection extends ProxyNodes, HostNames {
   readonly capacity: Capacity;
   /** The pool's role, or one of its objects or grants, was changed. */
   readonly isLoginBroken: boolean;
@@ -55,7 +55,7 @@ export async function consolesOn({ client }: Session): Promise<string> {
   return rows[0]?.text ?? '';
 }
 
-export async function survey(session: Session, request: ProxyRequest): Promise<Survey> {
+export async function inspectCluster(session: Session, request: ProxyRequest): Promise<Inspection> {
   const cluster = await registeredCluster(session);
   const found = proxyNodesOf(cluster, request.withReplicas);
   const servers = found.nodes.map(({ server }) => server);
@@ -80,7 +80,7 @@ export async function survey(session: Session, request: ProxyRequest): Promise<S
       sources: place.sources,
     };
     const isLoginBroken = request.poolPort !== null && (await isPoolLoginIntact(client)) === false;
-    const readPassword = async (): Promise<Survey['password']> =>
+    const readPassword = async (): Promise<Inspection['password']> =>
       isLoginBroken
         ? ((await readPoolPassword(client).catch(() => null)) ?? undefined)
         : readPoolPassword(client);
@@ -116,7 +116,7 @@ function certificatesIn(path: string): string {
 async function proxyAddress(
   bind: string | null,
   servers: readonly Endpoint[],
-): Promise<Pick<Survey, 'isHere' | 'poolHost'> & Pick<RuleFacts, 'sources'>> {
+): Promise<Pick<Inspection, 'isHere' | 'poolHost'> & Pick<RuleFacts, 'sources'>> {
   const bound = (bind === null ? [] : await addressesOf(bind)).flatMap((one) =>
     one && isIP(one) ? [one] : [],
   );
