@@ -28,7 +28,7 @@ test('storms expose an election that ignores the cluster states of witnesses and
   skip: quick && 'not in a quick run',
 }, async () => {
   const workerClass = await mutatedCore([
-    ...one('core/election/freeze.js', 'return best?.link ?? null;', 'return null;'),
+    ...one('core/election/repoint.js', 'return best?.link ?? null;', 'return null;'),
     ...one('core/lease/witness.js', 'return witnessAhead(k, ours)?.row ?? ours;', 'return ours;'),
   ]);
   assert.ok(seeds.some((seed) => /^S[123]$/.test(firstViolation(seed, workerClass)?.rule ?? '')));

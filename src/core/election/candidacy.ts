@@ -34,7 +34,7 @@ export const rankDelayMs = 250;
  */
 const atWorkTimeoutMs = 3000;
 
-export function walkGather(k: Keeper, turn: Turn, e: Election): void {
+export function stepGather(k: Keeper, turn: Turn, e: Election): void {
   if (!due(k, turn, e.pauseUntil)) return;
   const voters = votersOf(k);
   let waiting = false;

@@ -51,7 +51,7 @@ export function yieldOrCatchUp(k: Keeper, turn: Turn, e: Election, ahead: Link):
  * Streams from the node that is ahead until this one has as much WAL. Then returns to the `freeze` phase with
  * the votes still held.
  */
-export function walkCatchUp(k: Keeper, turn: Turn, e: Election): void {
+export function stepCatchUp(k: Keeper, turn: Turn, e: Election): void {
   const own = ownLink(k);
   const source = e.aheadOf === null ? undefined : voterNamed(k, e.aheadOf);
   const sourceObservation = e.aheadOf === null ? null : linkOf(k, e.aheadOf)?.observation;

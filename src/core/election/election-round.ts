@@ -204,7 +204,7 @@ export function claimUnderHold(k: Keeper, turn: Turn, since: number): void {
  * True if the node is re-pointed. Only positive evidence counts: a WAL receiver that streams from this node,
  * under this election's ballot.
  */
-export function isFrozen(link: Link, self: Voter, epoch: number): boolean {
+export function isRepointed(link: Link, self: Voter, epoch: number): boolean {
   const { observation } = link;
   if (observation?.registry == null) return false;
   return isPointedAt(observation, self) && observation.ballot === epoch && streamsFrom(observation, self);

@@ -1,6 +1,6 @@
 /**
  * Drives an election, which is the only way to become master: at startup, after a gap in the lease, or after
- * a failure. The phases are in candidacy.ts, voting.ts, freeze.ts, catch-up.ts, promotion.ts, new-epoch.ts.
+ * a failure. The phases are in candidacy.ts, voting.ts, repoint.ts, catch-up.ts, promotion.ts, new-epoch.ts.
  *
  *   gather -> vote -> freeze -> (fencing-command) -> promote -> epoch -> establish -> names -> master
  *                      |  ^
@@ -20,8 +20,8 @@ import type { KeeperEvent } from '../model/events.js';
 import type { Arrived, Keeper, Link } from '../model/state.js';
 import { failoverTimeMs, holdNames } from '../model/types.js';
 import { retire } from '../own-server/own-server.js';
-import { walkGather } from './candidacy.js';
-import { walkCatchUp } from './catch-up.js';
+import { stepGather } from './candidacy.js';
+import { stepCatchUp } from './catch-up.js';
 import {
   abandon,
   failClaim,
@@ -31,11 +31,11 @@ import {
   mayHaveLeftRecovery,
   waitUnderHold,
 } from './election-round.js';
-import { ingestFreeze, walkFreeze } from './freeze.js';
 import { newPausedMaster } from './new-master.js';
-import { ingestPromotion, walkPromotion } from './promotion.js';
+import { ingestPromotion, stepPromotion } from './promotion.js';
+import { ingestRepoint, stepRepoint } from './repoint.js';
 import { ingestBallot } from './rivals.js';
-import { walkVote } from './voting.js';
+import { stepVote } from './voting.js';
 
 /** One step runs phase after phase until one needs an answer. More phases than this would be a loop. */
 const phasesPerStep = 8;
@@ -65,7 +65,7 @@ export function decideElection(k: Keeper, turn: Turn, e: Election): void {
   }
   for (let i = 0; i < phasesPerStep; i++) {
     const before = e.phase;
-    walkPhase(k, turn, e);
+    stepPhase(k, turn, e);
     if (k.role !== e) return;
     if (e.phase === before) break;
   }
@@ -116,22 +116,22 @@ function watchOthers(k: Keeper, turn: Turn, e: Election): void {
   if (phases[e.phase].proves) watchVoters(k, turn);
 }
 
-function walkPhase(k: Keeper, turn: Turn, e: Election): void {
+function stepPhase(k: Keeper, turn: Turn, e: Election): void {
   switch (e.phase) {
     case 'gather':
-      return walkGather(k, turn, e);
+      return stepGather(k, turn, e);
     case 'vote':
-      return walkVote(k, turn, e);
+      return stepVote(k, turn, e);
     case 'catch-up':
-      return walkCatchUp(k, turn, e);
+      return stepCatchUp(k, turn, e);
     case 'freeze':
-      return walkFreeze(k, turn, e);
+      return stepRepoint(k, turn, e);
     case 'fencing-command':
     case 'promote':
     case 'epoch':
     case 'establish':
     case 'names':
-      return walkPromotion(k, turn, e, e.phase);
+      return stepPromotion(k, turn, e, e.phase);
     default:
       return e.phase satisfies never;
   }
@@ -201,7 +201,7 @@ export function ingestElection(
   event: KeeperEvent,
   arrived: Arrived | null,
 ): void {
-  if (arrived !== null && e.phase === 'freeze') ingestFreeze(e, arrived);
+  if (arrived !== null && e.phase === 'freeze') ingestRepoint(e, arrived);
   if (arrived !== null) ingestBallot(k, e, arrived);
   ingestPromotion(k, turn, e, event, arrived);
 }

@@ -210,7 +210,7 @@ function basisOf(k: Keeper, { judgedBy }: Election, ours: Registry): Registry {
   return clusterStateInForce(k, judgedBy !== null && compareRegistry(judgedBy, ours) > 0 ? judgedBy : ours);
 }
 
-export function walkEpoch(k: Keeper, turn: Turn, e: Election): void {
+export function stepEpoch(k: Keeper, turn: Turn, e: Election): void {
   const ours = ownLink(k).observation?.registry ?? null;
   if (ours === null || e.sent.has('epoch')) return;
   const basis = k.forced?.forced ?? basisOf(k, e, ours);
@@ -237,7 +237,7 @@ export function walkEpoch(k: Keeper, turn: Turn, e: Election): void {
  * Waits until the new cluster state is on a majority and on k members of the new R. Only then is its promise
  * true.
  */
-export function walkEstablish(k: Keeper, turn: Turn, e: Election): void {
+export function stepEstablish(k: Keeper, turn: Turn, e: Election): void {
   const clusterState = k.registry;
   if (e.writtenLsn === null || e.sync === null || clusterState === null) return;
   // Free the vote of a node that must be copied as soon as other votes can replace it.
@@ -257,7 +257,7 @@ export function walkEstablish(k: Keeper, turn: Turn, e: Election): void {
   if (isFlushed && isConfirmed(k, turn, e)) {
     note(k, turn, 'epoch-established', { epoch: e.epoch, tookMs: Math.round(k.now - e.phaseAt) });
     enterPhase(k, e, 'names');
-    return walkNames(k, turn, e);
+    return stepNames(k, turn, e);
   }
   if (!isFlushed) bypassHeldSlots(k, turn, e);
   const isUnable = !canEstablish(k) || outvotedBy(k) !== undefined;
@@ -337,7 +337,7 @@ function isFencedNode(k: Keeper, voter: Voter): boolean {
   return !streamsFrom(observation, self) && canSpare(k, voter);
 }
 
-export function walkNames(k: Keeper, turn: Turn, e: Election): void {
+export function stepNames(k: Keeper, turn: Turn, e: Election): void {
   const { registry } = k;
   if (registry === null || e.sync === null || e.sent.has('names')) return;
   // With sync off, the value in the operator's files applies. It may be a desired configuration that the

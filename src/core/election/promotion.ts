@@ -19,9 +19,9 @@ import type { Arrived, Keeper } from '../model/state.js';
 import { holdNames, type Observation } from '../model/types.js';
 import { retire } from '../own-server/own-server.js';
 import { configuredNames } from '../replication/sync-plan.js';
-import { abandon, enterPhase, isFrozen, mayHaveLeftRecovery } from './election-round.js';
+import { abandon, enterPhase, isRepointed, mayHaveLeftRecovery } from './election-round.js';
 import { isLossAccepted } from './failover-request.js';
-import { keepWaiting, mayWait, walkEpoch, walkEstablish, walkNames, willSync } from './new-epoch.js';
+import { keepWaiting, mayWait, stepEpoch, stepEstablish, stepNames, willSync } from './new-epoch.js';
 import { won } from './new-master.js';
 import { hasLetGo } from './voting.js';
 
@@ -46,7 +46,7 @@ export function firstOfPromotion(k: Keeper, e: Election): PromotionPhase {
   return wantsHook ? 'fencing-command' : 'promote';
 }
 
-export function walkPromotion(k: Keeper, turn: Turn, e: Election, phase: PromotionPhase): void {
+export function stepPromotion(k: Keeper, turn: Turn, e: Election, phase: PromotionPhase): void {
   const fenceable = mayHaveLeftRecovery(e);
   // A newer epoch means that votes were lost unnoticed. The code below takes the newest cluster state to be
   // that of this epoch.
@@ -63,7 +63,7 @@ export function walkPromotion(k: Keeper, turn: Turn, e: Election, phase: Promoti
     note(k, turn, 'election-aborted', { why: 'lost the majority of the votes' });
     return abandon(k, turn, e, randomBetween(k, 50, 250));
   }
-  if (!fenceable && !frozenHeld(k, e)) {
+  if (!fenceable && !repointedHeld(k, e)) {
     const lost = [...e.frozen].filter((name) => !heldVoters(k).some((voter) => voter.name === name));
     const why = `lost the vote of ${lost.join(', ')}, which had been re-pointed to this node`;
     note(k, turn, 'election-aborted', { why });
@@ -80,20 +80,20 @@ export function walkPromotion(k: Keeper, turn: Turn, e: Election, phase: Promoti
     case 'fencing-command':
       return askFencing(k, turn, e);
     case 'promote':
-      return walkPromote(k, turn, e);
+      return stepPromote(k, turn, e);
     case 'epoch':
-      return walkEpoch(k, turn, e);
+      return stepEpoch(k, turn, e);
     case 'establish':
-      return walkEstablish(k, turn, e);
+      return stepEstablish(k, turn, e);
     case 'names':
-      return walkNames(k, turn, e);
+      return stepNames(k, turn, e);
     default:
       return phase satisfies never;
   }
 }
 
 /** The candidate must hold the vote of every re-pointed node until the promotion. */
-function frozenHeld(k: Keeper, e: Election): boolean {
+function repointedHeld(k: Keeper, e: Election): boolean {
   const held = new Set(heldVoters(k).map((voter) => voter.name));
   return [...e.frozen].every((name) => held.has(name));
 }
@@ -138,7 +138,7 @@ function askFencing(k: Keeper, turn: Turn, e: Election): void {
  * Holds commits, ends sessions (recovery conflicts), renews every vote once more, promotes, and waits for the
  * end of recovery.
  */
-function walkPromote(k: Keeper, turn: Turn, e: Election): void {
+function stepPromote(k: Keeper, turn: Turn, e: Election): void {
   const own = ownLink(k);
   if (e.sent.has('promote')) {
     if (seenSince(own, e.phaseAt) && own.observation?.inRecovery === false) {
@@ -152,7 +152,7 @@ function walkPromote(k: Keeper, turn: Turn, e: Election): void {
           'synchronous replication was switched on during the promotion, and commits are not held',
         );
       enterPhase(k, e, 'epoch');
-      return walkEpoch(k, turn, e);
+      return stepEpoch(k, turn, e);
     }
     observe(k, turn, own, 3, { kind: 'writable' });
     if (due(k, turn, e.phaseAt + promoteTimeoutMs))
@@ -250,7 +250,7 @@ function allRenewed(k: Keeper, turn: Turn, e: Election): boolean {
       return false;
     }
     // A poll also renews the vote, and shows that nobody has pointed the node elsewhere meanwhile.
-    if (self !== undefined && seenSince(link, e.phaseAt) && isFrozen(link, self, e.epoch)) return true;
+    if (self !== undefined && seenSince(link, e.phaseAt) && isRepointed(link, self, e.epoch)) return true;
     // Its WAL receiver may just be restarting under the new ballot, so poll again.
     observe(k, turn, link, 5);
     return false;

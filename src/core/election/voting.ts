@@ -33,7 +33,7 @@ const roundTripsPerVote = 10;
 /** Long enough for a competing candidate to free its votes, which it does after `voteTimeoutMs`. */
 const rivalsTimeoutMs = 1500;
 
-export function walkVote(k: Keeper, turn: Turn, e: Election): void {
+export function stepVote(k: Keeper, turn: Turn, e: Election): void {
   const voters = votersOf(k);
   const claim = e.cause === 'claim';
   // A claim without a deadline leaves the votes of nodes that must be copied to their own workers.

@@ -65,7 +65,7 @@ export function heldLinks(k: Keeper): readonly Link[] {
 
 /**
  * A voting witness without a cluster state may have been replaced while this node was away. It counts for no lease
- * of a master. An election has its own rule for it, which an operator can overrule (freeze.ts).
+ * of a master. An election has its own rule for it, which an operator can overrule (repoint.ts).
  */
 export function isEmptyWitness(k: Keeper, link: Link): boolean {
   if (link.witness === null || link.observation?.registry !== null || k.role.kind === 'electing')

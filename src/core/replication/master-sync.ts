@@ -19,7 +19,7 @@ import { alteredNames, reconcileForeignNames } from './foreign-names.js';
 import { keepsUp, withoutLagging } from './lagging-members.js';
 import { canLeave, isVoter } from './membership.js';
 import { keepAbsentMembers, neverCommitsAlone, noteStrictMode } from './strict-mode.js';
-import { ingestSyncChange, startSyncChange, walkSyncChange } from './sync-change.js';
+import { ingestSyncChange, startSyncChange, stepSyncChange } from './sync-change.js';
 import {
   configuredNames,
   describeSync,
@@ -59,7 +59,7 @@ export function decideSync(k: Keeper, turn: Turn, m: Master, observation: Observ
     (m.change === null && observation.names !== holdNames ? null : noDesiredSync);
   if (desiredSync === null) return reconcileForeignNames(k, turn, m, observation);
   m.desiredMembers = desiredSync.members;
-  if (m.change !== null) return walkSyncChange(k, turn, m, desiredSync);
+  if (m.change !== null) return stepSyncChange(k, turn, m, desiredSync);
   noteAsync(k, turn, m, registry);
   if (m.pending !== null || m.establishedVersion !== registry.version || !isIdle(local) || isDesiredSyncStale)
     return;
@@ -126,7 +126,7 @@ export function decideSync(k: Keeper, turn: Turn, m: Master, observation: Observ
   if (step === null && !anyLost) m.atRest = { observation, registry, desiredSync };
   if (step === null || !m.filesWork || !due(k, turn, m.changeAfter)) return;
   startSyncChange(k, turn, m, step);
-  walkSyncChange(k, turn, m, desiredSync);
+  stepSyncChange(k, turn, m, desiredSync);
 }
 
 /**

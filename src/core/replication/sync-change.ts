@@ -69,7 +69,7 @@ function abandon(k: Keeper, turn: Turn, master: Master, why: string): void {
 }
 
 /** Runs the present phase. Every phase either sends one command or waits for a poll of the local server. */
-export function walkSyncChange(k: Keeper, turn: Turn, master: Master, desiredSync: DesiredSync): void {
+export function stepSyncChange(k: Keeper, turn: Turn, master: Master, desiredSync: DesiredSync): void {
   const { change } = master;
   if (change === null) return;
   const link = ownLink(k);
@@ -104,7 +104,7 @@ export function walkSyncChange(k: Keeper, turn: Turn, master: Master, desiredSyn
     }
     if (!isConfirmed(k, turn, change)) return;
     enter(change, 'apply');
-    walkSyncChange(k, turn, master, desiredSync);
+    stepSyncChange(k, turn, master, desiredSync);
   } else if (change.phase === 'apply' && !change.sent) {
     change.sent = send(k, turn, link, {
       kind: 'set-names',

@@ -9,7 +9,7 @@ export const mutationsOfData: readonly Mutation[] = [
     name: 're-pointing is skipped, and every held node counts as re-pointed',
     schedule: 'A5',
     replacements: one(
-      'core/election/freeze.js',
+      'core/election/repoint.js',
       'const here = new Set([...e.frozen, ...forkedOff(k, e, observation), k.settings.name].filter(counts));',
       'const here = heldNames;',
     ),
@@ -61,7 +61,7 @@ export const mutationsOfData: readonly Mutation[] = [
   },
   {
     name: 'candidates do not compare their logs',
-    replacements: one('core/election/freeze.js', 'const ahead = nodeAhead(k, e);', 'const ahead = null;'),
+    replacements: one('core/election/repoint.js', 'const ahead = nodeAhead(k, e);', 'const ahead = null;'),
     scenario: 'B1 the node that is ahead',
     caughtBy: ['S2', 'S3', 'S5'],
   },
@@ -149,7 +149,7 @@ export const mutationsOfData: readonly Mutation[] = [
     schedule: 'A6',
     replacements: [
       {
-        file: 'core/election/freeze.js',
+        file: 'core/election/repoint.js',
         find: 'if (own.observation === null || !isSettled(own.observation))',
         replace: 'if (own.observation === null)',
       },
@@ -171,7 +171,11 @@ export const mutationsOfData: readonly Mutation[] = [
   },
   {
     name: 'the epoch of an earlier election is used again',
-    replacements: one('core/election/freeze.js', 'e.epoch = Math.max(known, ...seen) +', 'e.epoch = known +'),
+    replacements: one(
+      'core/election/repoint.js',
+      'e.epoch = Math.max(known, ...seen) +',
+      'e.epoch = known +',
+    ),
     scenario: 'A4 the former master',
     caughtBy: ['S3', 'S2', 'S5', 'L1'],
   },

@@ -115,7 +115,7 @@ export const mutationsOfWitnessesAndAdapters: readonly Mutation[] = [
   {
     name: 'with sync off, a node that the master had left behind is promoted',
     replacements: one(
-      'core/election/freeze.js',
+      'core/election/repoint.js',
       'if (!formerHere && !e.lossAccepted && wasLeftBehind(k, turn, e, registry, observation))',
       'if (false)',
     ),
@@ -125,7 +125,7 @@ export const mutationsOfWitnessesAndAdapters: readonly Mutation[] = [
   {
     name: 'a witness gets R and k before k members are known to have the commits',
     schedule: 'A1',
-    replacements: one('core/election/freeze.js', 'isPromiseSeen(k) &&', ''),
+    replacements: one('core/election/repoint.js', 'isPromiseSeen(k) &&', ''),
     scenario: 'I15 the worker of a new master',
     caughtBy: ['S2', 'S3'],
   },

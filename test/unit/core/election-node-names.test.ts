@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { mayHaveLeftRecovery, startElection } from '../../../src/core/election/election-round.js';
-import { freezeOne } from '../../../src/core/election/freeze-node.js';
+import { repointNode } from '../../../src/core/election/repoint-node.js';
 import { parseLsn } from '../../../src/core/formats/lsn.js';
 import { newTurn } from '../../../src/core/links/turn.js';
 import { newKeeper, newLink } from '../../../src/core/model/new-keeper.js';
@@ -23,7 +23,7 @@ for (const name of ['promote', 'stopped', 'rivals']) {
     startElection(keeper, turn, 'failover', null, 1000);
     assert.ok(keeper.role.kind === 'electing');
 
-    freezeOne(keeper, turn, keeper.role, { ...other, name }, self, true);
+    repointNode(keeper, turn, keeper.role, { ...other, name }, self, true);
 
     assert.equal(link.busy?.command.kind, 'follow');
     assert.deepEqual([...keeper.role.sent], []);

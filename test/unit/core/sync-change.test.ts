@@ -12,7 +12,7 @@ import type { Answer } from '../../../src/core/model/events.js';
 import type { DesiredSync, SyncChange } from '../../../src/core/model/master-state.js';
 import { newKeeper } from '../../../src/core/model/new-keeper.js';
 import { holdNames } from '../../../src/core/model/types.js';
-import { ingestSyncChange, isStuck, walkSyncChange } from '../../../src/core/replication/sync-change.js';
+import { ingestSyncChange, isStuck, stepSyncChange } from '../../../src/core/replication/sync-change.js';
 import { lockTimeoutMs } from '../../../src/postgres/voting/voter-sessions.js';
 import { poll, rowOf, settingsOfN1 } from '../../support/core-state.js';
 
@@ -68,7 +68,7 @@ test('a commit hold that cannot be proven is reported with the reason', () => {
   hears({ kind: 'proven', proven: false, detail: 'no new session: too many clients already' });
   assert.ok(master.change !== null, 'the proof is retried');
   k.now += 60_000;
-  walkSyncChange(k, turn, master, desiredSync);
+  stepSyncChange(k, turn, master, desiredSync);
   assert.equal(master.change, null);
   assert.match(String(turn.reasons[0]?.details['why']), /\(no new session: too many clients already\)$/);
 });

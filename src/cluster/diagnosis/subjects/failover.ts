@@ -70,7 +70,7 @@ const heldUp: Partial<Record<WorkerState['name'], string>> = {
 function delayFindings(cluster: ClusterPoll, forecast: Forecast): readonly Finding[] {
   const { would_promote: next, firstWithoutObstacles: first, obstacles, master_alive: isAlive } = forecast;
   if (next === null) return [];
-  // A candidate whose replay is held up keeps the votes until catchUpTimeoutMs (core/election/freeze.ts).
+  // A candidate whose replay is held up keeps the votes until catchUpTimeoutMs (core/election/repoint.ts).
   if (first !== null && obstacles.some((one) => one.node === first && one.lasting && isOfReplay(one))) {
     const text = 'may stand for election first, which adds about 10 s to the outage';
     return [nodeFinding(slowElection, first, text, `pgkeeper priority ${first} 0 prevents that`)];

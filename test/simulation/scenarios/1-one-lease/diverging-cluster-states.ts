@@ -123,7 +123,7 @@ export const divergingClusterStates: readonly Scenario[] = [
     without: {
       rule: 'a pause in the newest cluster state that was seen forbids a promotion, too',
       replacements: [
-        ...one('core/election/freeze.js', '[registry, k.registry ?? registry]', '[registry]'),
+        ...one('core/election/repoint.js', '[registry, k.registry ?? registry]', '[registry]'),
         ...forkUnknown,
       ],
       shows: /S1|S3/,

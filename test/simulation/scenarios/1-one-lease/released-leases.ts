@@ -90,7 +90,7 @@ export const releasedLeases: readonly Scenario[] = [
     },
     without: {
       rule: 'whether a lease is waited for is judged by the cluster state in force, too',
-      replacements: one('core/election/freeze.js', ' || awaitLease(k, turn, e)', ''),
+      replacements: one('core/election/repoint.js', ' || awaitLease(k, turn, e)', ''),
       shows: /^S[13]: |n1 is dead/,
     },
   },
@@ -121,7 +121,7 @@ export const releasedLeases: readonly Scenario[] = [
     },
     without: {
       rule: 'the cluster state in force also decides whether a rival is waited for',
-      replacements: one('core/election/freeze.js', 'awaitLateRivals(k, turn, e, registry)', 'false'),
+      replacements: one('core/election/repoint.js', 'awaitLateRivals(k, turn, e, registry)', 'false'),
       shows: /^S[13]: |n2 is dead/,
     },
   },
@@ -193,7 +193,7 @@ export const releasedLeases: readonly Scenario[] = [
       rule: "a ballot is the candidate's own only if the voter's answer confirms it",
       replacements: [
         ...one(
-          'core/election/freeze-node.js',
+          'core/election/repoint-node.js',
           'e.sentTo.pointed.add(voter.name);',
           'e.sentTo.pointed.add(voter.name), (link.foughtFor = e.epoch);',
         ),

@@ -276,7 +276,7 @@ export const votes: readonly Scenario[] = [
     },
     without: {
       rule: 'with sync off, the lease of every node that stood for an epoch is waited for',
-      replacements: one('core/election/freeze.js', 'e.epoch === 0 && awaitRivals(k, turn, e)', 'false'),
+      replacements: one('core/election/repoint.js', 'e.epoch === 0 && awaitRivals(k, turn, e)', 'false'),
       shows: /^S[13]: |n2 is dead/,
     },
   },

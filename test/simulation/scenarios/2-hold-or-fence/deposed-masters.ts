@@ -158,7 +158,7 @@ export const deposedMasters: readonly Scenario[] = [
     without: {
       rule: 'no candidate catches up from an old master that is still writable',
       replacements: one(
-        'core/election/freeze.js',
+        'core/election/repoint.js',
         '!link.observation.inRecovery && !hasUnrecordedPromotion(link.observation)',
         'false',
       ),
@@ -252,7 +252,7 @@ export const deposedMasters: readonly Scenario[] = [
     },
     without: {
       rule: 'a bypassed voter with a newer cluster state does not count towards the majority',
-      replacements: one('core/election/freeze.js', 'hidesNewerClusterState(k, link.observation)', 'false'),
+      replacements: one('core/election/repoint.js', 'hidesNewerClusterState(k, link.observation)', 'false'),
       shows: /S2|S3/,
     },
   },

@@ -155,7 +155,7 @@ export const rePointing: readonly Scenario[] = [
       rule: 'the registry is judged after everything received is replayed',
       replacements: [
         {
-          file: 'core/election/freeze.js',
+          file: 'core/election/repoint.js',
           find: 'if (own.observation === null || !isSettled(own.observation))',
           replace: 'if (own.observation === null)',
         },
@@ -212,12 +212,12 @@ export const rePointing: readonly Scenario[] = [
       rule: 'only what is seen counts: a receiver that streams, a ballot that is read',
       replacements: [
         ...one(
-          'core/election/freeze.js',
+          'core/election/repoint.js',
           'const here = new Set([...e.frozen, ...forkedOff(k, e, observation), k.settings.name].filter(counts));',
           'const here = heldNames;',
         ),
         ...one(
-          'core/election/freeze.js',
+          'core/election/repoint.js',
           'if (e.balloted.has(voter.name) && isComparable(link.observation, ours))',
           'if (true)',
         ),

@@ -11,7 +11,7 @@ const setting = { nodes: 2, witnesses: 2, names: 'ANY 1 (n1, n2)' };
 
 const without: Without = {
   rule: 'a witness without a cluster state counts towards no majority',
-  replacements: one('core/election/freeze.js', 'e.lossAccepted || hasStoredState(k, voter)', 'true'),
+  replacements: one('core/election/repoint.js', 'e.lossAccepted || hasStoredState(k, voter)', 'true'),
   shows: /^S[123]: /,
 };
 

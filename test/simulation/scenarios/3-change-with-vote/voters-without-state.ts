@@ -70,7 +70,7 @@ export const votersWithoutState: readonly Scenario[] = [
     },
     without: {
       rule: 'an epoch is kept only where every voter has a cluster state',
-      replacements: one('core/election/freeze.js', 'held.every((voter) => tellsOfEpochs(k, voter))', 'true'),
+      replacements: one('core/election/repoint.js', 'held.every((voter) => tellsOfEpochs(k, voter))', 'true'),
       shows: /^S[123]: /,
     },
   },

@@ -146,7 +146,7 @@ export const forcedFailovers: readonly Scenario[] = [
     },
     without: {
       rule: 'a forced epoch is far above the epochs of the voters that were given up',
-      replacements: one('core/election/freeze.js', 'isForced(k) ? epochsOfTheLost : 1', '1'),
+      replacements: one('core/election/repoint.js', 'isForced(k) ? epochsOfTheLost : 1', '1'),
       shows: /one of them takes writes/,
     },
   },
@@ -169,7 +169,10 @@ export const forcedFailovers: readonly Scenario[] = [
     },
     without: {
       rule: 'a node counts as following an unrecorded promotion only if the candidate sees it follow',
-      replacements: [...one('core/election/freeze.js', '!isKnownToFollow(k, name)', 'false'), ...forkUnknown],
+      replacements: [
+        ...one('core/election/repoint.js', '!isKnownToFollow(k, name)', 'false'),
+        ...forkUnknown,
+      ],
       shows: /S2/,
     },
   },
@@ -218,7 +221,7 @@ export const forcedFailovers: readonly Scenario[] = [
     },
     without: {
       rule: 'a claim on an unrecorded timeline does not keep its epoch',
-      replacements: one('core/election/freeze.js', '!hasUnrecordedPromotion(ours) &&', ''),
+      replacements: one('core/election/repoint.js', '!hasUnrecordedPromotion(ours) &&', ''),
       shows: /^L1: /,
     },
   },

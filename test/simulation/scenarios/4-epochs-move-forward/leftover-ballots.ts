@@ -65,7 +65,7 @@ export const leftoverBallots: readonly Scenario[] = [
     },
     without: {
       rule: 'the epoch is chosen again',
-      replacements: one('core/election/freeze.js', 'meetsLateBallot(k, e)', 'false'),
+      replacements: one('core/election/repoint.js', 'meetsLateBallot(k, e)', 'false'),
       shows: /no lower ballot/,
     },
   },

@@ -79,7 +79,7 @@ export const returningMasters: readonly Scenario[] = [
     without: {
       rule: 'a claim keeps its epoch only with all votes and nothing newer in sight',
       replacements: one(
-        'core/election/freeze.js',
+        'core/election/repoint.js',
         'e.epoch === known + 1 &&\n            held.length === votersOf(k).length &&\n            held.every((voter) => tellsOfEpochs(k, voter)) &&\n            isPromiseSeen(k) &&',
         'true &&',
       ),
@@ -151,7 +151,7 @@ export const returningMasters: readonly Scenario[] = [
     without: {
       rule: 'the master of the newest epoch, read to the end, counts for all of R',
       replacements: one(
-        'core/election/freeze.js',
+        'core/election/repoint.js',
         'const verdict = restriction(registry, here, formerHere);',
         'const verdict = restriction(registry, here, false);',
       ),
@@ -232,7 +232,7 @@ export const returningMasters: readonly Scenario[] = [
     without: {
       rule: 'a voter is compared with what this server had after the voter was read',
       replacements: one(
-        'core/election/freeze.js',
+        'core/election/repoint.js',
         "if (e.cause === 'claim' && ownLink(k).observedAt < link.observationDoneAt)",
         'if (false)',
       ),

@@ -102,7 +102,7 @@ export const misleadingWalsenders: readonly Scenario[] = [
     script: backWithTail,
     without: {
       rule: 'a node on an earlier timeline follows only when this server sends WAL to it',
-      replacements: one('core/election/freeze.js', 'isOnEarlierTimeline(k, name)', 'false'),
+      replacements: one('core/election/repoint.js', 'isOnEarlierTimeline(k, name)', 'false'),
       shows: /S2|S4/,
     },
   },

@@ -83,7 +83,7 @@ export const missedTimelineSwitch: readonly Scenario[] = [
         stage.host('n2').startWorker();
         writeFor(stage, 'n2', 30);
       }),
-    without: without('an epoch is kept only where its members took the branch', 'core/election/freeze.js'),
+    without: without('an epoch is kept only where its members took the branch', 'core/election/repoint.js'),
   },
   {
     name: 'I10 a standby that was away during the failover misses the timeline switch',

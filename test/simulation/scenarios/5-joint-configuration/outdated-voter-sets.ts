@@ -172,7 +172,7 @@ export const outdatedVoterSets: readonly Scenario[] = [
     },
     without: {
       rule: 'a new epoch builds on no older cluster state than its election used',
-      replacements: one('core/election/freeze.js', 'e.judgedBy = registry;', ''),
+      replacements: one('core/election/repoint.js', 'e.judgedBy = registry;', ''),
       shows: /^S[123]: /,
     },
   },

@@ -103,7 +103,7 @@ export const syncSetChanges: readonly Scenario[] = [
     without: {
       rule: 'an election is judged by the cluster states in its own WAL and on the witnesses it holds',
       replacements: one(
-        'core/election/freeze.js',
+        'core/election/repoint.js',
         'const registry = clusterStateInForce(k, observation.registry);',
         'const registry = k.registry;',
       ),

@@ -41,7 +41,7 @@ export const manualPromotions: readonly Scenario[] = [
     script: expectSuccessor,
     without: {
       rule: 'a member that forked off before the end of the candidate counts',
-      replacements: one('core/election/freeze.js', '...forkedOff(k, e, observation), ', ''),
+      replacements: one('core/election/repoint.js', '...forkedOff(k, e, observation), ', ''),
       shows: /n2 is master/,
     },
   },

@@ -120,7 +120,7 @@ export const outdatedClusterStates: readonly Scenario[] = [
     },
     without: {
       rule: 'a claim that may point nobody writes no cluster state either',
-      replacements: one('core/election/freeze.js', 'wouldAcknowledge(k, e) ||', ''),
+      replacements: one('core/election/repoint.js', 'wouldAcknowledge(k, e) ||', ''),
       shows: /S2/,
     },
   },

@@ -49,13 +49,13 @@ function lagsByFiles(stage: Stage, name: string, forMs: number): void {
 
 /** A core that re-points a standby with an open ballot, however much it has left to replay. */
 export const pointsBeforeReplay = one(
-  'core/election/freeze-node.js',
+  'core/election/repoint-node.js',
   'mayShowTooLittle(link, link.observation, e.epoch)',
   'false',
 );
 
 const pointsWhoHasMore = one(
-  'core/election/freeze-node.js',
+  'core/election/repoint-node.js',
   'hasMoreUnreplayed(link.observation, own)',
   'false',
 );
@@ -192,7 +192,7 @@ export const slowReplay: readonly Scenario[] = [
     },
     without: {
       rule: 'a node replays all its WAL before it is pointed at a later, unrecorded timeline',
-      replacements: one('core/election/freeze-node.js', 'mayTurnAtFork(link.observation, own)', 'false'),
+      replacements: one('core/election/repoint-node.js', 'mayTurnAtFork(link.observation, own)', 'false'),
       shows: /n5 is not pointed at n2/,
     },
   },

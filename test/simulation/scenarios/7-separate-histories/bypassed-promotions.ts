@@ -76,7 +76,7 @@ export const bypassedPromotions: readonly Scenario[] = [
       rule: 'a promotion with a change of the registry is not passed over',
       replacements: [
         ...one('core/election/overtaken.js', 'compareRegistry(theirs.registry, ours.registry) > 0', 'false'),
-        ...one('core/election/freeze.js', 'hidesNewerClusterState(k, link.observation)', 'false'),
+        ...one('core/election/repoint.js', 'hidesNewerClusterState(k, link.observation)', 'false'),
       ],
       shows: /S3/,
     },

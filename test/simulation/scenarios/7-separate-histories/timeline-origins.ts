@@ -89,7 +89,7 @@ export const timelineOrigins: readonly Scenario[] = [
     without: {
       rule: 'a candidate stops its own stream under another ballot, and those of all held nodes, before it re-points any node',
       replacements: [
-        ...one('core/election/freeze.js', 'if (followsUnfinished(k, turn, e, self))', 'if (false)'),
+        ...one('core/election/repoint.js', 'if (followsUnfinished(k, turn, e, self))', 'if (false)'),
         ...one('core/election/stopping.js', 'return allStopped || ', 'return true || '),
       ],
       shows: /L1/,
@@ -118,12 +118,16 @@ export const timelineOrigins: readonly Scenario[] = [
     without: {
       rule: 'a stream under another ballot ends before a new one is written',
       replacements: [
-        ...one('core/election/freeze-node.js', 'if (mustStopFirst(link.observation, e.epoch))', 'if (false)'),
-        ...one('core/election/freeze-node.js', 'mayShowTooLittle(link, link.observation, e.epoch)', 'false'),
+        ...one(
+          'core/election/repoint-node.js',
+          'if (mustStopFirst(link.observation, e.epoch))',
+          'if (false)',
+        ),
+        ...one('core/election/repoint-node.js', 'mayShowTooLittle(link, link.observation, e.epoch)', 'false'),
         ...one('core/election/stopping.js', 'return allStopped || ', 'return true || '),
         ...one('core/election/stopping.js', 'observation && isUnfinishedAhead(k, observation)', 'false'),
         ...one('core/election/catch-up.js', '!followersStopped(k, turn, e)', 'false'),
-        ...one('core/election/freeze.js', 'if (followsUnfinished(k, turn, e, self))', 'if (false)'),
+        ...one('core/election/repoint.js', 'if (followsUnfinished(k, turn, e, self))', 'if (false)'),
       ],
       shows: /one of n2, n3 is master/,
     },
@@ -158,7 +162,7 @@ export const timelineOrigins: readonly Scenario[] = [
       rule: 'followers are told the timeline of the current election, and a promise ends when its server stops',
       replacements: [
         ...one(
-          'core/election/freeze-node.js',
+          'core/election/repoint-node.js',
           'const unfinished = unfinishedOf(own);',
           'const unfinished = originsToKeep(own)[0] ?? null;',
         ),

@@ -214,7 +214,7 @@ export const blockedElections: readonly Scenario[] = [
     },
     without: {
       rule: 'the candidate resumes stuck replay, and ends the sessions that block it',
-      replacements: one('core/election/freeze.js', "!e.sent.has('own resumed') &&", 'false &&'),
+      replacements: one('core/election/repoint.js', "!e.sent.has('own resumed') &&", 'false &&'),
       shows: /n2 is master/,
     },
   },

@@ -159,7 +159,7 @@ export const secondFaults: readonly Scenario[] = [
     },
     without: {
       rule: 'a claim takes a new epoch if its standbys wait on dead connections',
-      replacements: one('core/election/freeze.js', '!waitsOnDeadStreams(k)', 'true'),
+      replacements: one('core/election/repoint.js', '!waitsOnDeadStreams(k)', 'true'),
       shows: /^L1: /,
     },
   },

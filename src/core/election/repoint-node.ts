@@ -21,10 +21,10 @@ import { send, type Turn } from '../links/turn.js';
 import type { Election } from '../model/election-state.js';
 import type { Keeper, Link } from '../model/state.js';
 import { holdNames, type Observation, type Voter } from '../model/types.js';
-import { isFrozen } from './election-round.js';
+import { isRepointed } from './election-round.js';
 import { hasComeToRest, helpReplay, mayShowTooLittle, stopFirst } from './stopping.js';
 
-export function freezeOne(
+export function repointNode(
   k: Keeper,
   turn: Turn,
   e: Election,
@@ -53,7 +53,7 @@ export function freezeOne(
     return;
   }
   if (link.observation.ballot === e.epoch) e.balloted.add(voter.name);
-  if (isFrozen(link, self, e.epoch)) {
+  if (isRepointed(link, self, e.epoch)) {
     e.frozen.add(voter.name);
     return;
   }

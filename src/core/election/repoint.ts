@@ -48,11 +48,11 @@ import {
   isFresh,
 } from './election-round.js';
 import { lagsTooFar } from './failover-lag.js';
-import { freezeOne } from './freeze-node.js';
 import { bypassHeldSlots } from './held-slots.js';
 import { won } from './new-master.js';
 import { hidesNewerClusterState, leadsNowhere, tellsOfEpochs } from './overtaken.js';
 import { firstOfPromotion } from './promotion.js';
+import { repointNode } from './repoint-node.js';
 import { awaitLateRivals, awaitRivals, meetsLateBallot } from './rivals.js';
 import { followsUnfinished, mayPoint, resumeAfterMs, whyNoMajority, wouldAcknowledge } from './stopping.js';
 import { awaitLease } from './voting.js';
@@ -63,7 +63,7 @@ const catchUpTimeoutMs = 10_000;
 /** More epochs than the lost part of a cluster can use up before it meets the rest again. */
 export const epochsOfTheLost = 1_000_000;
 
-export function walkFreeze(k: Keeper, turn: Turn, e: Election): void {
+export function stepRepoint(k: Keeper, turn: Turn, e: Election): void {
   const self = voterNamed(k, k.settings.name);
   const own = ownLink(k);
   if (self === undefined) return abandon(k, turn, e, k.settings.keepaliveTimeMs);
@@ -82,7 +82,7 @@ export function walkFreeze(k: Keeper, turn: Turn, e: Election): void {
   const others = held.filter((voter) => voter.kind === 'node' && voter.name !== k.settings.name);
   const pointing = mayPoint(k, turn, e, others);
   bypassHeldSlots(k, turn, e);
-  for (const voter of others) freezeOne(k, turn, e, voter, self, pointing);
+  for (const voter of others) repointNode(k, turn, e, voter, self, pointing);
   for (const witness of ballotWitnesses(k, turn, e.epoch)) e.balloted.add(witness);
   // While the other nodes switch over, read the desired configuration, which the promotion needs.
   if (e.cause === 'failover' && !e.desiredSyncRead) send(k, turn, own, { kind: 'read-wish' });
@@ -96,7 +96,7 @@ export function walkFreeze(k: Keeper, turn: Turn, e: Election): void {
   settle(k, turn, e, others.length - missing.length);
 }
 
-/** True if this election has pointed the node at nobody, because it has another history (freeze-node.ts). */
+/** True if this election has pointed the node at nobody, because it has another history (repoint-node.ts). */
 function hasOnlyBallot(k: Keeper, e: Election, name: string): boolean {
   const observation = linkOf(k, name)?.observation;
   return e.cause === 'failover' && e.balloted.has(name) && !!observation && followsNobody(observation);
@@ -326,7 +326,7 @@ function oldMasterAnswers(k: Keeper, turn: Turn, e: Election): boolean {
 }
 
 /** After a `follow` is answered, only a later poll can show that the node is re-pointed. */
-export function ingestFreeze(e: Election, arrived: Arrived): void {
+export function ingestRepoint(e: Election, arrived: Arrived): void {
   if (arrived.command.kind === 'follow') e.frozen.delete(arrived.voter);
 }
 
