@@ -5,7 +5,7 @@
 
 import type { GateOrder } from './core/gate-time.js';
 import type { GuardOrder } from './core/guard-deadline.js';
-import type { Command, Effect, Heed, RejoinMode, WalComparisonRequest } from './core/model/effects.js';
+import type { Command, Effect, NoticeCheck, RejoinMode, WalComparisonRequest } from './core/model/effects.js';
 import type { KeeperEvent } from './core/model/events.js';
 import type { ReasonRecord } from './core/model/reasons.js';
 
@@ -30,7 +30,7 @@ export type SessionRequest = Omit<Extract<Effect, { kind: 'open' }>, 'kind'>;
 export interface VoterSessions {
   open(request: SessionRequest): void;
   close(voter: string): void;
-  command(voter: string, id: number, command: Command, timeoutMs: number, heed: Heed): void;
+  command(voter: string, id: number, command: Command, timeoutMs: number, noticeCheck: NoticeCheck): void;
   /** Shown as application_name of every session. */
   setState(state: string, isOverloaded: boolean): void;
   end(): Promise<void>;

@@ -3,14 +3,14 @@
 import { setFlagsFromString } from 'node:v8';
 import { type GuardCommandOptions, runGuardCommand } from '../daemon/guard.js';
 import { exitCodes } from '../terminal/exit-codes.js';
-import { say, untilRead } from '../terminal/output.js';
+import { printStderr, untilRead } from '../terminal/output.js';
 import { maskedMessageOf } from '../text/error-text.js';
 
 export async function guardMain(options: GuardCommandOptions): Promise<void> {
   // The guard computes next to nothing, and the optimizing compiler would take 4 MB.
   setFlagsFromString('--no-opt');
   process.exitCode = await runGuardCommand(options).catch((error: unknown) => {
-    say(`pgkeeper: ${maskedMessageOf(error)}`);
+    printStderr(`pgkeeper: ${maskedMessageOf(error)}`);
     return exitCodes.failed;
   });
   await untilRead();

@@ -3,7 +3,7 @@ import { CommanderError } from 'commander';
 import { maskConninfo } from '../core/formats/conninfo.js';
 import { ConninfoError } from '../postgres/client/failure.js';
 import { CommandFailure, type ExitCode, exitCodes, type FailureCode } from '../terminal/exit-codes.js';
-import { say, untilRead } from '../terminal/output.js';
+import { printStderr, untilRead } from '../terminal/output.js';
 import { isSupervised, reportToSupervisor } from '../terminal/supervisor.js';
 import { helpNewcomer } from './help.js';
 import { createProgram } from './program.js';
@@ -12,7 +12,7 @@ import { createProgram } from './program.js';
 function tell(lines: readonly string[], code: FailureCode | null): void {
   const masked = lines.map((line) => maskConninfo(line));
   if (isSupervised()) reportToSupervisor(masked, code);
-  else say(`pgkeeper: ${masked.join('\n  ')}`);
+  else printStderr(`pgkeeper: ${masked.join('\n  ')}`);
 }
 
 /** Tells the error, and returns the exit code for it. */

@@ -13,7 +13,7 @@ import { forgetForced, ingestFailoverRequest, outdateLossByHearing } from './ele
 import { trackLostWal } from './election/lost-wal.js';
 import { isPromisedInVain } from './history/ranking.js';
 import { watchRenewals } from './lease/late-renewal.js';
-import { finishReleases, ingestVote, renewVotes, tellVoters } from './lease/lease.js';
+import { finishReleases, ingestVote, renewVotes, updateVoterSignals } from './lease/lease.js';
 import { ingestNotice } from './lease/notice.js';
 import { trackPause } from './lease/pause.js';
 import { warnOfTwoNodes } from './lease/two-nodes.js';
@@ -83,7 +83,7 @@ export function step(k: Keeper, event: KeeperEvent, now: number): Turn {
   watchPools(k, turn);
   renewVotes(k, turn);
   watchRenewals(k, turn, event);
-  tellVoters(k, turn);
+  updateVoterSignals(k, turn);
   report(k, turn);
   openLinks(k, turn);
   listen(k, turn);

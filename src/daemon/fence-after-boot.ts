@@ -15,7 +15,7 @@ import { readUnfinished } from '../process/copy/unfinished-data.js';
 import { findDataDirectory, noDataDirectoryMessage } from '../process/data-directory.js';
 import { hasServerProcess } from '../process/processes.js';
 import { CommandFailure, type ExitCode, exitCodes, wrongUsage } from '../terminal/exit-codes.js';
-import { printJson, say } from '../terminal/output.js';
+import { printJson, printStderr } from '../terminal/output.js';
 import { messageOf } from '../text/error-text.js';
 
 export interface FenceAfterBootOptions {
@@ -29,7 +29,7 @@ export async function runFenceAfterBoot(options: FenceAfterBootOptions): Promise
   if (untouched === null) fence(path);
   removeConflictSlot(path);
   if (options.json === true) printJson({ fenced: untouched === null, reason: untouched });
-  say(
+  printStderr(
     untouched === null
       ? 'this host has rebooted since a worker managed the server: it starts as a standby, and its worker makes it master again if that is safe'
       : `nothing to do: ${untouched}`,

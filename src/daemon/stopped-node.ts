@@ -122,7 +122,7 @@ async function isUp(dataDirectory: string): Promise<boolean> {
   return runs && readPidFile(dataDirectory).status !== 'stopping';
 }
 
-interface Sight {
+interface ServerState {
   readonly asksForStart: boolean;
   readonly isMaster: boolean;
   readonly isPaused: boolean;
@@ -130,14 +130,17 @@ interface Sight {
 
 const sightSql = `select not pg_is_in_recovery() as "isMaster", pause = 'on' as "isPaused" from pgkeeper.cluster_plan`;
 
-function sightsOfOthers({ control, nodeName }: StoppedNode): Promise<readonly Sight[]> {
+function sightsOfOthers({ control, nodeName }: StoppedNode): Promise<readonly ServerState[]> {
   return Promise.all(control.nodes().flatMap((one) => (one.name === nodeName ? [] : sightOf(one))));
 }
 
-function sightOf({ conninfo }: KnownNode): Promise<Sight> {
+function sightOf({ conninfo }: KnownNode): Promise<ServerState> {
   const options = { applicationName: 'pgkeeper stopped', connectTimeoutMs: timeoutMs };
   return withClient(conninfo, options, async (client) => ({
     asksForStart: (await readRequests(client)).some(({ kind }) => kind === 'start'),
-    ...((await queryWithTimeout(client, sightSql, [], timeoutMs)).rows[0] as Omit<Sight, 'asksForStart'>),
+    ...((await queryWithTimeout(client, sightSql, [], timeoutMs)).rows[0] as Omit<
+      ServerState,
+      'asksForStart'
+    >),
   })).catch(() => ({ asksForStart: false, isMaster: false, isPaused: false }));
 }

@@ -29,7 +29,7 @@ export async function workerRuns(dataDirectory: string): Promise<boolean> {
 }
 
 /** Resolves when the worker is ready for the stop, or at once if no worker runs. */
-export async function tellOfUnitStop(dataDirectory: string): Promise<void> {
+export async function notifyUnitStop(dataDirectory: string): Promise<void> {
   const socket = await connectToAny(markOf(dataDirectory));
   if (socket === null) return;
   socket.write('stop\n');

@@ -42,8 +42,8 @@ export class ServerLog {
     const severe = lines.filter((line) => /FATAL|PANIC|ERROR|DETAIL|HINT(?!.*Future log output)/.test(line));
     // Severities are translated. Without an English FATAL or PANIC, the end of the log is shown as it is.
     const isEnglish = lines.some((line) => /\b(FATAL|PANIC): /.test(line));
-    const said = isEnglish ? severe.slice(-3) : lines.filter((line) => line !== '').slice(-6);
-    return said.length === 0 ? '' : ` | ${said.join(' | ')}`;
+    const output = isEnglish ? severe.slice(-3) : lines.filter((line) => line !== '').slice(-6);
+    return output.length === 0 ? '' : ` | ${output.join(' | ')}`;
   }
 
   #newLines(path: string): readonly string[] {

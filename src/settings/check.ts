@@ -18,7 +18,7 @@ import {
 } from './settings.js';
 import { describeSource, type SettingEntry } from './sources.js';
 
-export interface Judged {
+export interface ValidatedSettings {
   readonly settings: Settings | null;
   /** The given values, plus the derived ones. */
   readonly values: ReadonlyMap<SettingName, SettingEntry>;
@@ -71,7 +71,10 @@ interface Given {
   readonly dataDirectory: string | null;
 }
 
-export function judge(given: ReadonlyMap<SettingName, SettingEntry>, found: Given): Judged {
+export function validateSettingValues(
+  given: ReadonlyMap<SettingName, SettingEntry>,
+  found: Given,
+): ValidatedSettings {
   const read = new Reader(given);
   const values = read.values();
   const { httpListen, httpCertFile, httpKeyFile, httpTokenFile, ...plain } = values;

@@ -20,7 +20,7 @@ import {
 import { whyUnsafeForRoot } from '../process/files/foreign-links.js';
 import { routeOf } from '../process/files/route.js';
 import { workerRuns } from '../process/single-worker.js';
-import { judge } from './check.js';
+import { validateSettingValues } from './check.js';
 import { misspeltLines, misspeltVariables } from './misspellings.js';
 import { readServerSettings } from './server-source.js';
 import type { SettingName, Settings } from './settings.js';
@@ -93,7 +93,7 @@ export async function loadSettings(request: LoadRequest): Promise<LoadedSettings
   const server = await serverLayer(ownConninfo, known, request);
   const values = mergeEntries([file.entries, server.contents.entries, placed, ...outer]);
   const dataDirectory = known?.path ?? server.dataDirectory;
-  const judged = judge(values, { ownConninfo, dataDirectory });
+  const judged = validateSettingValues(values, { ownConninfo, dataDirectory });
   const problems = [
     ...file.problems,
     ...file.unknown,

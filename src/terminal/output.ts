@@ -21,7 +21,7 @@ export function printJson(value: unknown): void {
   print(JSON.stringify(value, null, process.stdout.isTTY ? 2 : 0));
 }
 
-export function say(line: string): void {
+export function printStderr(line: string): void {
   process.stderr.write(`${printable(line)}\n`);
 }
 

@@ -9,7 +9,13 @@ export function perform(effect: Effect, ports: Ports, conninfoOf: (voter: string
     case 'close':
       return ports.voters.close(effect.voter);
     case 'command':
-      return ports.voters.command(effect.voter, effect.id, effect.command, effect.timeoutMs, effect.heed);
+      return ports.voters.command(
+        effect.voter,
+        effect.id,
+        effect.command,
+        effect.timeoutMs,
+        effect.noticeCheck,
+      );
     case 'indirect-poll':
       return ports.probe.indirectPoll(
         effect.via,

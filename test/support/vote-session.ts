@@ -3,7 +3,7 @@
  * loss.
  */
 import assert from 'node:assert/strict';
-import type { Command, Heed } from '../../src/core/model/effects.js';
+import type { Command, NoticeCheck } from '../../src/core/model/effects.js';
 import type { Answer, KeeperEvent } from '../../src/core/model/events.js';
 import { PostgresVoterSessions } from '../../src/postgres/voting/voter-sessions.js';
 
@@ -54,11 +54,11 @@ export class VoteSession {
 
   async ask(
     command: Command,
-    heed: Heed = command.kind === 'renew' ? 'ask' : 'no',
+    noticeCheck: NoticeCheck = command.kind === 'renew' ? 'ask' : 'no',
     withinMs = timeoutMs,
   ): Promise<KeeperEvent> {
     this.#id += 1;
-    this.#sessions.command('n', this.#id, command, withinMs, heed);
+    this.#sessions.command('n', this.#id, command, withinMs, noticeCheck);
     return this.#next();
   }
 

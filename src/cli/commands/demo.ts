@@ -9,7 +9,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { findPostgres, type PostgresInstallation } from '../../process/find-postgres.js';
 import { shellWord } from '../../terminal/command-advice.js';
 import { CommandFailure, type ExitCode, exitCodes, wrongUsage } from '../../terminal/exit-codes.js';
-import { print, say, tableLines } from '../../terminal/output.js';
+import { print, printStderr, tableLines } from '../../terminal/output.js';
 import { TestCluster } from '../../testbed/cluster.js';
 import { type Failover, failOver } from '../../testbed/failover.js';
 import { type Listeners, listenersFor } from '../../testbed/listeners.js';
@@ -219,7 +219,7 @@ function removeAtExit(cluster: TestCluster): () => void {
   const removeNow = () => cluster.removeNow();
   const onSignal = (signal: NodeJS.Signals) => {
     cluster.removeNow();
-    say(`\n${signal}: everything removed`);
+    printStderr(`\n${signal}: everything removed`);
     process.exit(exitCodes.failed);
   };
   const onPipe = () => process.exit(exitCodes.failed);

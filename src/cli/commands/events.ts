@@ -9,7 +9,7 @@ import { connect, connectTimeoutMs, type Session, withSession } from '../../clus
 import { sqlFailure } from '../../cluster/connection/sql-failure.js';
 import { queryWithTimeout } from '../../postgres/client/connect.js';
 import { type ExitCode, exitCodes, wrongUsage } from '../../terminal/exit-codes.js';
-import { counted, print, printJson, say } from '../../terminal/output.js';
+import { counted, print, printJson, printStderr } from '../../terminal/output.js';
 import { parseDuration } from '../../text/duration.js';
 
 export interface EventsOptions extends ConnectionOptions {
@@ -63,7 +63,7 @@ export async function runEvents(given: EventsOptions): Promise<ExitCode> {
   else {
     for (const row of rows) print(lineOf(row));
     if (rows.length === 0)
-      say(options.since === undefined ? 'no events yet' : `no events since ${options.since}`);
+      printStderr(options.since === undefined ? 'no events yet' : `no events since ${options.since}`);
   }
   return exitCodes.done;
 }
@@ -100,7 +100,7 @@ async function lastEvents(client: pg.Client, options: EventsOptions): Promise<re
       [limit + 1, options.node ?? null, options.since ?? null],
     );
     if (rows.length <= limit) return rows;
-    say(`showing only the newest ${counted(limit, 'event')}; use --limit for more`);
+    printStderr(`showing only the newest ${counted(limit, 'event')}; use --limit for more`);
     const extra = rows.reduce((a, b) => (BigInt(a.id) < BigInt(b.id) ? a : b));
     return rows.filter((row) => row !== extra);
   } catch (error) {
@@ -151,7 +151,7 @@ class Follower {
         await this.#session();
       } catch (error) {
         if (!this.#primed) throw sqlFailure(error);
-        say(`connection lost (${sqlFailure(error).message.split('\n')[0]}), trying again`);
+        printStderr(`connection lost (${sqlFailure(error).message.split('\n')[0]}), trying again`);
         await this.#pause();
       }
     }

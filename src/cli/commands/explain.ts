@@ -11,7 +11,7 @@ import { type Forecast, unknownText } from '../../cluster/diagnosis/forecast/for
 import { outageLines } from '../../cluster/diagnosis/forecast/outage.js';
 import { pollFollowing } from '../../cluster/polls/following-probe.js';
 import { pollMoveFacts } from '../../cluster/polls/move-facts.js';
-import { pollFromAnywhere, sayNotes } from '../../cluster/polls/server-down.js';
+import { pollFromAnywhere, printNotes } from '../../cluster/polls/server-down.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
 import { print, printJson, wrapped } from '../../terminal/output.js';
 import { formatBytes } from '../../text/bytes.js';
@@ -22,7 +22,7 @@ export interface ExplainOptions extends ConnectionOptions {
 
 export async function runExplain(options: ExplainOptions): Promise<ExitCode> {
   const { cluster, notes } = await pollFromAnywhere(conninfoOf(options));
-  sayNotes(notes);
+  printNotes(notes);
   if (cluster === null)
     throw new CommandFailure(exitCodes.failed, 'no node is registered, so there is nothing to promote', [
       'On the master: pgkeeper add-node NAME CONNINFO',

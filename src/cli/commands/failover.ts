@@ -35,7 +35,7 @@ import {
 } from '../../postgres/voting/operator-lock.js';
 import { confirm } from '../../terminal/confirmation.js';
 import { CommandFailure, type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
-import { print, printJson, say, wrapped } from '../../terminal/output.js';
+import { print, printJson, printStderr, wrapped } from '../../terminal/output.js';
 import { timeoutOf } from '../../terminal/timeout-option.js';
 import { unknownNode } from '../../terminal/unknown-node.js';
 import { howTo } from '../../text/platform-advice.js';
@@ -56,15 +56,15 @@ export async function runFailover(target: string, options: FailoverOptions): Pro
   if (cluster === null) throw unknownNode(null, target);
   const node = standbyNamed(cluster, target);
   const prediction = predictFailover(cluster, node);
-  if (options.json !== true) for (const line of linesOf(prediction)) say(line);
+  if (options.json !== true) for (const line of linesOf(prediction)) printStderr(line);
   if (isInMaintenance(cluster.registry, target) && !isBlockedByMaintenance(prediction))
-    say(`warning: ${target} is in maintenance`);
+    printStderr(`warning: ${target} is in maintenance`);
   const warnings = failoverLosses(await pollMoveFacts(cluster, searchTimeoutsMs.urgent), target).map(
     warningText,
   );
   const silent = prediction.needs_acceptance ? silentMasterWarning(cluster) : null;
   if (silent !== null) warnings.push(silent);
-  for (const warning of warnings) say(`warning: ${warning}`);
+  for (const warning of warnings) printStderr(`warning: ${warning}`);
   const report = { ...failoverJson(prediction), ...(warnings.length === 0 ? {} : { warnings }) };
   if (options.dryRun === true) {
     if (options.json === true) printJson(report);
@@ -230,7 +230,7 @@ export async function requestFailover(client: pg.Client, request: FailoverReques
     const poll = await pollTarget(client, request, isLocked, answerTimeoutMs(until));
     if (poll?.master === true && parseState(poll.state).role === 'master') return;
     const state = poll?.state ?? 'silent';
-    if (state !== shown) say(`${target} is ${state}`);
+    if (state !== shown) printStderr(`${target} is ${state}`);
     shown = state;
     isLocked = poll?.given === true;
     if (poll === null || performance.now() > until)

@@ -5,7 +5,7 @@ import { withSession } from '../../cluster/connection/session.js';
 import { grantsHint, sqlFailure } from '../../cluster/connection/sql-failure.js';
 import { type MasterChange, readHistory, reasonText } from '../../postgres/registry/history.js';
 import { CommandFailure, type ExitCode, exitCodes, wrongUsage } from '../../terminal/exit-codes.js';
-import { counted, print, printJson, say, tableLines } from '../../terminal/output.js';
+import { counted, print, printJson, printStderr, tableLines } from '../../terminal/output.js';
 
 export interface HistoryOptions extends ConnectionOptions {
   readonly json?: boolean;
@@ -37,9 +37,9 @@ export async function runHistory(options: HistoryOptions): Promise<ExitCode> {
           ],
     );
   const { changes, hasOlder } = history;
-  if (hasOlder) say(`showing only the newest ${counted(limit, 'change')}; use --limit for more`);
+  if (hasOlder) printStderr(`showing only the newest ${counted(limit, 'change')}; use --limit for more`);
   if (options.json === true) printJson(changes.map((change) => jsonOf(change, steps)));
-  else if (changes.length === 0) say('the stored events show no change of master');
+  else if (changes.length === 0) printStderr('the stored events show no change of master');
   else for (const line of historyLines(changes)) print(line);
   return exitCodes.done;
 }

@@ -8,7 +8,7 @@ import { type MigrationOutcome, migrateDown, migrateUp } from '../../postgres/re
 import { shellWord } from '../../terminal/command-advice.js';
 import { confirm } from '../../terminal/confirmation.js';
 import { type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
-import { printJson, say } from '../../terminal/output.js';
+import { printJson, printStderr } from '../../terminal/output.js';
 import { shippedFile } from '../../terminal/version.js';
 
 export interface MigrateOptions extends ConnectionOptions {
@@ -45,7 +45,7 @@ function confirmed({ yes }: MigrateOptions): (nodes: readonly string[]) => Promi
   return async (nodes) => {
     const [first] = nodes;
     if (first === undefined || yes === true || !process.stdin.isTTY) return;
-    say(
+    printStderr(
       `these nodes are registered: ${nodes.join(', ')}. Removing the registry deletes its events and ends automatic failover. The servers keep running.`,
     );
     await confirm(first);
@@ -74,13 +74,13 @@ export function nextSteps(migrations: readonly string[]): readonly string[] {
 function report(outcome: MigrationOutcome, granted: readonly string[], options: MigrateOptions): ExitCode {
   if (outcome.kind === 'refused') throw refused(outcome.reason, [outcome.mend]);
   if (options.json === true) printJson(outcome);
-  for (const role of granted) say(`granted to ${role}: the rights for which it had relied on PUBLIC`);
+  for (const role of granted) printStderr(`granted to ${role}: the rights for which it had relied on PUBLIC`);
   if (outcome.kind === 'nothing-to-do')
-    say(granted.length === 0 ? 'nothing to do' : 'the objects are up to date');
-  else if (options.down === true) say(`removed: ${outcome.migrations.join(', ')}`);
+    printStderr(granted.length === 0 ? 'nothing to do' : 'the objects are up to date');
+  else if (options.down === true) printStderr(`removed: ${outcome.migrations.join(', ')}`);
   else {
-    say(`installed: ${outcome.migrations.join(', ')}`);
-    for (const line of nextSteps(outcome.migrations)) say(line);
+    printStderr(`installed: ${outcome.migrations.join(', ')}`);
+    for (const line of nextSteps(outcome.migrations)) printStderr(line);
   }
   return exitCodes.done;
 }

@@ -10,7 +10,7 @@ import { missingVotes } from '../../cluster/diagnosis/moves/readiness.js';
 import { pollCluster } from '../../cluster/polls/cluster-poll.js';
 import { onMaster } from '../../cluster/polls/on-master.js';
 import { type ExitCode, exitCodes, wrongUsage } from '../../terminal/exit-codes.js';
-import { printJson, say } from '../../terminal/output.js';
+import { printJson, printStderr } from '../../terminal/output.js';
 
 export interface NodePlanOptions extends ConnectionOptions {
   readonly json?: boolean;
@@ -41,8 +41,8 @@ export async function runMaintenance(
     wanted === 'on'
       ? 'is in maintenance: it will not be promoted, and its worker leaves its server alone'
       : 'is not in maintenance';
-  say(`${node} ${what}${changed ? '' : ', as before'}`);
-  for (const warning of warnings) say(`warning: ${warning}`);
+  printStderr(`${node} ${what}${changed ? '' : ', as before'}`);
+  for (const warning of warnings) printStderr(`warning: ${warning}`);
   return exitCodes.done;
 }
 
@@ -63,7 +63,7 @@ export async function runPriority(node: string, wanted: string, options: NodePla
   });
   if (options.json === true) printJson({ node, priority, changed, warnings });
   const text = priority === null ? 'taken from its settings' : String(priority);
-  say(`priority of ${node} is ${text}${changed ? '' : ', as before'}`);
-  for (const warning of warnings) say(`warning: ${warning}`);
+  printStderr(`priority of ${node} is ${text}${changed ? '' : ', as before'}`);
+  for (const warning of warnings) printStderr(`warning: ${warning}`);
   return exitCodes.done;
 }

@@ -25,7 +25,7 @@ import { withSuperuser } from '../../setup/host/superuser.js';
 import { directoryAt } from '../../setup/node/local-server.js';
 import { type ExitCode, exitCodes, refused, wrongUsage } from '../../terminal/exit-codes.js';
 import { askPassword, passwordInFile } from '../../terminal/given-password.js';
-import { printJson, say } from '../../terminal/output.js';
+import { printJson, printStderr } from '../../terminal/output.js';
 import { timeoutOf } from '../../terminal/timeout-option.js';
 
 export type PasswordStep = 'prepare' | 'apply' | 'restore';
@@ -93,10 +93,10 @@ async function prepare({ login, passfile, password }: Local, next: string): Prom
     ]);
   if (next === password) {
     removeEntry(preparedFileOf(passfile));
-    return say('this host uses that password already; no change is prepared here');
+    return printStderr('this host uses that password already; no change is prepared here');
   }
   replaceFile(preparedFileOf(passfile), `${next}\n${password}\n`);
-  say(
+  printStderr(
     'this host accepts both passwords now. Do the same on every other host. Then, on the master: pgkeeper password apply',
   );
 }
@@ -121,9 +121,9 @@ async function apply(local: Local, timeoutMs: number, username: string | undefin
       ]);
     await alterRole(local, prepared.next, username);
     const isFinished = async (): Promise<boolean> => (await readPrepared(passfile)) === null;
-    say(`the role ${role} has the new password`);
+    printStderr(`the role ${role} has the new password`);
     if (await pollUntil({ timeoutMs, everyMs: pollMs }, isFinished)) return;
-    say(
+    printStderr(
       'some servers still have the old one, and the workers keep using it there. A delayed replica follows after its delay. On a witness, run ALTER ROLE yourself',
     );
   });
@@ -141,7 +141,7 @@ function namesUnprepared(
 
 async function restore(local: Local, username: string | undefined): Promise<void> {
   await alterRole(local, local.password, username);
-  say(`the role ${local.role} has the password of this host's file again`);
+  printStderr(`the role ${local.role} has the password of this host's file again`);
 }
 
 /** Before PostgreSQL 16, only a superuser may alter a role with REPLICATION. */

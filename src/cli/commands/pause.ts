@@ -13,7 +13,7 @@ import { pauseCluster } from '../../cluster/requests/pause.js';
 import { pauseOf } from '../../core/model/plan.js';
 import { pollUntil } from '../../poll-until.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
-import { printJson, say } from '../../terminal/output.js';
+import { printJson, printStderr } from '../../terminal/output.js';
 import { timeoutOf } from '../../terminal/timeout-option.js';
 
 export interface PauseOptions extends ConnectionOptions {
@@ -31,11 +31,11 @@ export async function runPause(options: PauseOptions): Promise<ExitCode> {
   const timeoutMs = timeoutOf(options);
   const paused = await onMaster(conninfoOf(options), (session) => pauseCluster(session, timeoutMs));
   if (options.json === true) printJson({ paused: true, ...paused });
-  say(
+  printStderr(
     `${paused.changed ? 'the cluster is paused' : 'the cluster was paused already'}; ${paused.known_to} of ${paused.voters} voters have stored the pause. Automatic failover is off until pgkeeper resume`,
   );
   if (!paused.confirmed)
-    say(
+    printStderr(
       "warning: the master's worker was not seen to act on the pause. If it runs, see pgkeeper status before you stop it: its guard may still kill the master",
     );
   return exitCodes.done;
@@ -55,7 +55,7 @@ export async function runResume(options: ResumeOptions): Promise<ExitCode> {
       );
 
     if (options.json === true) printJson({ paused: false, changed });
-    say(changed ? 'the pause is over' : 'the cluster is not paused');
+    printStderr(changed ? 'the pause is over' : 'the cluster is not paused');
     return exitCodes.done;
   };
   return onMaster(conninfoOf(options), resume, { startsOnStandby: hasReplayedPause });

@@ -14,7 +14,7 @@ import { type RebuildReport, readRebuild } from '../../postgres/registry/rebuild
 import { findMaster } from '../../process/known-nodes.js';
 import { confirm } from '../../terminal/confirmation.js';
 import { CommandFailure, type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
-import { printJson, say } from '../../terminal/output.js';
+import { printJson, printStderr } from '../../terminal/output.js';
 import { timeoutOf } from '../../terminal/timeout-option.js';
 
 export interface RebuildOptions extends ConnectionOptions {
@@ -38,21 +38,21 @@ export async function runRebuild(node: string, options: RebuildOptions): Promise
     await call(session.client, 'select pgkeeper.check_rebuild($1)', [node]);
     const problem = rebuildProblem(cluster, node);
     if (problem !== null) throw refused(`${node} is not rebuilt: ${problem}`);
-    say(
+    printStderr(
       `The worker of ${node} stops its server, and replaces its data by a fresh copy of ${master}. WAL that ${master} lacks is set aside.`,
     );
     if (serverObservation(cluster, node)?.isDelayed === true)
-      say(`warning: ${node} is delayed, and loses the past that it holds`);
+      printStderr(`warning: ${node} is delayed, and loses the past that it holds`);
     const others = { ...cluster, nodes: cluster.nodes.filter(({ voter }) => voter.name !== node) };
     if (forecastOf(others).would_promote === null)
-      say(`warning: no other node can become master until ${node} is back`);
+      printStderr(`warning: no other node can become master until ${node} is back`);
     if (options.dryRun === true) return null;
     if (options.yes !== true) await confirm(node);
     await call(session.client, 'select pgkeeper.rebuild($1) as done', [node]);
     return session.conninfo;
   });
   const detail = source === null ? null : await follow(new MasterReader(source, cluster), node, timeoutMs);
-  say(detail === null ? 'dry run: nothing was changed' : `${node} streams again (${detail})`);
+  printStderr(detail === null ? 'dry run: nothing was changed' : `${node} streams again (${detail})`);
   if (options.json === true) printJson({ node, master, dry_run: source === null, detail });
   return exitCodes.done;
 }
@@ -114,7 +114,7 @@ async function awaitOutcome(master: MasterReader, node: string, timeoutMs: numbe
     if (report === null) continue;
     if (report.state !== 'asked' && report.state !== 'running') return report;
     readAt = performance.now();
-    if (report.detail !== shown) say(`${node}: ${report.detail}`);
+    if (report.detail !== shown) printStderr(`${node}: ${report.detail}`);
     shown = report.detail;
   }
   throw new CommandFailure(exitCodes.timeout, 'no master shows the request any more', [

@@ -18,7 +18,7 @@ import {
 } from '../../cluster/requests/membership.js';
 import { waitForVote } from '../../cluster/requests/vote-wait.js';
 import { type ExitCode, exitCodes, wrongUsage } from '../../terminal/exit-codes.js';
-import { printJson, say } from '../../terminal/output.js';
+import { printJson, printStderr } from '../../terminal/output.js';
 import { timeoutOf } from '../../terminal/timeout-option.js';
 import { staleProxyAdvice } from '../../text/proxy-advice.js';
 
@@ -45,7 +45,7 @@ export async function runAddReplica(
     { allowsUnregistered: true },
   );
   if (options.json === true) printJson({ replica: name, registered: true, upstream });
-  say(`${name} is registered as a replica of ${upstream ?? 'the master'}`);
+  printStderr(`${name} is registered as a replica of ${upstream ?? 'the master'}`);
   return exitCodes.done;
 }
 
@@ -55,7 +55,7 @@ export async function runDelReplica(name: string, options: ReplicaOptions): Prom
     throw wrongUsage(`no replica is registered as ${name}`, [await otherKindHint(client, name)]);
   });
   if (options.json === true) printJson({ replica: name, registered: false });
-  say(`${name} is removed; its server keeps running`);
+  printStderr(`${name} is removed; its server keeps running`);
   return exitCodes.done;
 }
 
@@ -71,7 +71,7 @@ export async function runSetUpstream(
     call(client, 'select pgkeeper.set_upstream($1, $2) as done', [name, upstream]),
   );
   if (options.json === true) printJson({ replica: name, upstream, changed });
-  say(`the upstream of ${name} is ${upstream ?? 'the master'}${changed ? '' : ', as before'}`);
+  printStderr(`the upstream of ${name} is ${upstream ?? 'the master'}${changed ? '' : ', as before'}`);
   return exitCodes.done;
 }
 
@@ -82,7 +82,7 @@ export function runMakeNode(name: string, options: NodeOptions): Promise<ExitCod
     showNotices(client);
     await call(client, 'select pgkeeper.make_node($1) as done', [name]);
     const waited = options.wait ? await waitForVote(client, name, true, timeoutMs) : 'not-waited';
-    if (options.json !== true) say(staleProxyAdvice(name));
+    if (options.json !== true) printStderr(staleProxyAdvice(name));
     return finish({ node: name, registered: true, voting: waited === 'done' }, waited, options, 'a node');
   });
 }

@@ -5,7 +5,7 @@ import { onMaster } from '../../cluster/polls/on-master.js';
 import { setReplicationHost } from '../../cluster/requests/replication-host.js';
 import { type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
 import { checkHost } from '../../terminal/host-option.js';
-import { printJson, say } from '../../terminal/output.js';
+import { printJson, printStderr } from '../../terminal/output.js';
 
 export interface ReplicationHostOptions extends ConnectionOptions {
   readonly json?: boolean;
@@ -21,6 +21,6 @@ export async function runReplicationHost(
   const changed = await onMaster(conninfoOf(options), (session) => setReplicationHost(session, node, host));
   if (options.json === true) printJson({ node, replication_host: host, changed });
   const place = host ?? 'the host of its conninfo';
-  say(`standbys replicate from ${node} at ${place}${changed ? '' : ', as before'}`);
+  printStderr(`standbys replicate from ${node} at ${place}${changed ? '' : ', as before'}`);
   return exitCodes.done;
 }

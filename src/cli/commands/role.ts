@@ -6,7 +6,7 @@ import type { NodeRole } from '../../cluster/polls/node-role.js';
 import { pollRole } from '../../cluster/polls/role-poll.js';
 import { maskConninfo } from '../../core/formats/conninfo.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
-import { print, printJson, say } from '../../terminal/output.js';
+import { print, printJson, printStderr } from '../../terminal/output.js';
 import { timeoutOf } from '../../terminal/timeout-option.js';
 import { messageOf } from '../../text/error-text.js';
 
@@ -25,7 +25,8 @@ export async function runRole(options: RoleOptions): Promise<ExitCode> {
   });
   if (options.json === true) printJson({ role: found.role, node: found.node, reason: found.reason });
   else print(found.role);
-  if (found.reason !== null) say(`the role of ${found.node ?? 'this server'} is unknown: ${found.reason}`);
+  if (found.reason !== null)
+    printStderr(`the role of ${found.node ?? 'this server'} is unknown: ${found.reason}`);
   return options.is === undefined || options.is === found.role ? exitCodes.done : exitCodes.failed;
 }
 

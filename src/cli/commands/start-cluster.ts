@@ -18,7 +18,7 @@ import { localPlatform } from '../../process/platform.js';
 import { workerRuns } from '../../process/single-worker.js';
 import { isMarkedStopped, markStarting } from '../../process/stop-mark.js';
 import { CommandFailure, type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
-import { print, printJson, say } from '../../terminal/output.js';
+import { print, printJson, printStderr } from '../../terminal/output.js';
 import { timeoutOf } from '../../terminal/timeout-option.js';
 import { messageOf } from '../../text/error-text.js';
 import { howTo } from '../../text/platform-advice.js';
@@ -47,7 +47,7 @@ export async function runStart(options: StartOptions): Promise<ExitCode> {
   const paused = pauseOf(cluster.registry) !== null;
   if (options.json === true) printJson({ state: 'started', master, paused });
   else print(`the cluster runs; the master is ${master}`);
-  if (paused) say('warning: the cluster is still paused; to switch failover on, run pgkeeper resume');
+  if (paused) printStderr('warning: the cluster is still paused; to switch failover on, run pgkeeper resume');
   return exitCodes.done;
 }
 
@@ -62,7 +62,7 @@ async function startLocalServer(path: string): Promise<void> {
     throw refused(`no worker runs for the server in ${path}`, [
       `Start the worker on each host (${howTo('start-worker', localPlatform(path))}), then run this again.`,
     ]);
-  say(`starting the server in ${path}`);
+  printStderr(`starting the server in ${path}`);
   markStarting(path);
 }
 
@@ -87,7 +87,7 @@ async function untilStarted(
     if (problem !== last.problem) last = { problem, since: now, isShown: false };
     if (!last.isShown && now - last.since > explainAfterMs) {
       last.isShown = true;
-      say(`  waiting: ${problem}`);
+      printStderr(`  waiting: ${problem}`);
     }
     await delay(pollMs);
   };

@@ -18,7 +18,7 @@ import { classifyFailure } from '../../postgres/client/failure.js';
 import { type RestartRequest, readAnswer, sendRequest } from '../../postgres/reports/restart-request.js';
 import { confirm } from '../../terminal/confirmation.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
-import { counted, print, printJson, say } from '../../terminal/output.js';
+import { counted, print, printJson, printStderr } from '../../terminal/output.js';
 import { timeoutOf } from '../../terminal/timeout-option.js';
 import { howTo } from '../../text/platform-advice.js';
 
@@ -52,8 +52,9 @@ export async function runStop(options: StopOptions): Promise<ExitCode> {
   if (plan instanceof Error) throw plan;
   const { master, others, unreachable } = plan;
   const order = [master ?? [], others].flat();
-  for (const name of unreachable) say(`warning: ${name} does not answer, so this command cannot stop it`);
-  say(`this stops ${order.join(', ')}; clients can neither write nor read until pgkeeper start`);
+  for (const name of unreachable)
+    printStderr(`warning: ${name} does not answer, so this command cannot stop it`);
+  printStderr(`this stops ${order.join(', ')}; clients can neither write nor read until pgkeeper start`);
   if (!dryRun) {
     if (options.yes !== true) await confirm('stop');
     await carryOut(plan, timeoutMs);
@@ -140,7 +141,7 @@ async function refuseUnableWorker(nodes: Nodes, name: string): Promise<void> {
 
 async function carryOut({ master, others, isPaused, nodes }: StopPlan, timeoutMs: number): Promise<void> {
   if (master !== null) await stopMaster(nodes, master, isPaused, timeoutMs);
-  if (others.length > 0) say(`stopping ${others.join(', ')}`);
+  if (others.length > 0) printStderr(`stopping ${others.join(', ')}`);
   await Promise.all(others.map((name) => stopServer(nodes, name, 'stop', timeoutMs)));
 }
 
@@ -156,14 +157,14 @@ async function stopMaster(
     await nodes
       .on(master, (client) => queryWithTimeout(client, 'select pgkeeper.resume()', [], resumeTimeoutMs))
       .then(
-        () => say('the pause has been ended again'),
+        () => printStderr('the pause has been ended again'),
         () => undefined,
       );
   };
   const interrupted = (): void => void resume().then(() => process.kill(process.pid, 'SIGINT'));
   process.once('SIGINT', interrupted);
   try {
-    say(
+    printStderr(
       wasPaused ? 'the cluster is paused already, and stays paused after its start' : 'pausing the cluster',
     );
     const { confirmed } = await nodes.on(master, (client) =>
@@ -174,7 +175,7 @@ async function stopMaster(
         `the worker of ${master} has not acted on the pause; nothing was stopped`,
         'See pgkeeper status.',
       );
-    say(`stopping the master ${master}`);
+    printStderr(`stopping the master ${master}`);
     await stopServer(nodes, master, wasPaused ? 'stop' : 'stop-resume', timeoutMs);
   } catch (error) {
     await resume();

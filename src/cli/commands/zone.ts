@@ -16,14 +16,14 @@ import { syncModeOf } from '../../cluster/polls/durability.js';
 import { onMaster } from '../../cluster/polls/on-master.js';
 import { syncSetOf } from '../../cluster/polls/sync-set.js';
 import { needsTwoZones, nodesIgnoringZones, usesAutoSync } from '../../cluster/polls/zones.js';
-import { sayZones, setZone } from '../../cluster/requests/zones.js';
+import { printZones, setZone } from '../../cluster/requests/zones.js';
 import { parseStandbyNames } from '../../core/formats/standby-names.js';
 import { replicaNamed } from '../../core/model/replicas.js';
 import { areCommitsInTwoZones } from '../../core/model/zones.js';
 import { autoNeeded } from '../../core/replication/sync-plan.js';
 import { readUntil } from '../../poll-until.js';
 import { type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
-import { printJson, say } from '../../terminal/output.js';
+import { printJson, printStderr } from '../../terminal/output.js';
 import { checkZone } from '../../terminal/zone-option.js';
 import { formatDuration } from '../../text/duration.js';
 
@@ -40,8 +40,10 @@ export async function runZone(node: string, wanted: string, options: ZoneOptions
   checkZone('zone', zone ?? undefined);
   const { changed, cluster } = await onMaster(conninfoOf(options), async (session) => {
     const isChanged = await setZone(session.client, node, zone);
-    say(`${node} ${zone === null ? 'has no zone' : `is in zone ${zone}`}${isChanged ? '' : ', as before'}`);
-    await sayZones(session.client);
+    printStderr(
+      `${node} ${zone === null ? 'has no zone' : `is in zone ${zone}`}${isChanged ? '' : ', as before'}`,
+    );
+    await printZones(session.client);
     return { changed: isChanged, cluster: await settled(session) };
   });
   const found = cluster === null ? [] : zoneFindings(cluster);
@@ -53,9 +55,9 @@ export async function runZone(node: string, wanted: string, options: ZoneOptions
     printJson({ node, zone, changed, commits_in_two_zones: commits, warnings });
   }
   const isReplica = cluster !== null && replicaNamed(cluster.registry, node) !== undefined;
-  if (isReplica) say(`${node} is a replica, so its zone counts only once it is a node.`);
-  for (const line of cluster === null || isReplica ? [] : costOf(cluster)) say(line);
-  for (const warning of warnings) say(`warning: ${warning}`);
+  if (isReplica) printStderr(`${node} is a replica, so its zone counts only once it is a node.`);
+  for (const line of cluster === null || isReplica ? [] : costOf(cluster)) printStderr(line);
+  for (const warning of warnings) printStderr(`warning: ${warning}`);
   return exitCodes.done;
 }
 

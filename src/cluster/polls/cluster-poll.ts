@@ -17,7 +17,7 @@ import {
 import { queryWithTimeout } from '../../postgres/client/connect.js';
 import { classifyFailure, type Failure, type FailureKind } from '../../postgres/client/failure.js';
 import { withReusedClient } from '../../postgres/client/reused-sessions.js';
-import { type Judged, judge } from '../../settings/check.js';
+import { type ValidatedSettings, validateSettingValues } from '../../settings/check.js';
 import { definitionOf } from '../../settings/settings.js';
 import { mergeEntries, type SettingEntry } from '../../settings/sources.js';
 import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
@@ -302,17 +302,17 @@ async function pollOrAsked(
  * Returns a node's settings, validated as its worker would. The server shows the values for the worker's next
  * start. Values that the running worker reports take precedence.
  */
-export function settingsOfNode(poll: Answered, name: string): Judged {
-  const byName = judgedSettings.get(poll) ?? new Map<string, Judged>();
-  const judged = byName.get(name) ?? judgeSettings(poll, name);
+export function settingsOfNode(poll: Answered, name: string): ValidatedSettings {
+  const byName = judgedSettings.get(poll) ?? new Map<string, ValidatedSettings>();
+  const judged = byName.get(name) ?? evaluateSettings(poll, name);
   judgedSettings.set(poll, byName.set(name, judged));
   return judged;
 }
 
 /** One diagnosis asks for the settings of each node dozens of times. */
-const judgedSettings = new WeakMap<Answered, Map<string, Judged>>();
+const judgedSettings = new WeakMap<Answered, Map<string, ValidatedSettings>>();
 
-function judgeSettings(poll: Answered, name: string): Judged {
+function evaluateSettings(poll: Answered, name: string): ValidatedSettings {
   const entries = settingNames.flatMap((spelling) => {
     const text = poll.keeperSettings[spelling];
     const definition = definitionOf(spelling);
@@ -320,7 +320,10 @@ function judgeSettings(poll: Answered, name: string): Judged {
     return [{ name: definition.name, text, source: { kind: 'session' as const } }];
   });
   const named: SettingEntry = { name: 'node_name', text: name, source: { kind: 'session' } };
-  const judged = judge(mergeEntries([[named], entries]), { ownConninfo: '', dataDirectory: null });
+  const judged = validateSettingValues(mergeEntries([[named], entries]), {
+    ownConninfo: '',
+    dataDirectory: null,
+  });
   return { ...judged, settings: judged.settings && { ...judged.settings, ...poll.workerSettings } };
 }
 

@@ -7,7 +7,7 @@ import { secretKeywords, withKeywords } from '../../core/formats/conninfo.js';
 import { queryWithTimeout } from '../../postgres/client/connect.js';
 import { shellWord } from '../../terminal/command-advice.js';
 import { CommandFailure, exitCodes, refused } from '../../terminal/exit-codes.js';
-import { say } from '../../terminal/output.js';
+import { printStderr } from '../../terminal/output.js';
 import { mayStillRun } from '../../text/forced-advice.js';
 import { failureText } from '../connection/failure-text.js';
 import { ownCall } from '../connection/server-owner.js';
@@ -72,7 +72,7 @@ export function onMaster<T>(conninfo: string, run: Work<T>, options: OnMasterOpt
     const there = await loginOnMaster(session, master.voter.conninfo).catch((error: unknown) => {
       throw error instanceof ConnectionFailure ? loginFailure(cluster, error) : error;
     });
-    say(
+    printStderr(
       `${cluster.asked ?? 'this server'} is a standby; going to the master, ${master.voter.name} (${describeTarget(there.conninfo)})`,
     );
     try {

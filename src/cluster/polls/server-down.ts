@@ -20,7 +20,7 @@ import { workerRuns } from '../../process/single-worker.js';
 import { isMarkedStopped } from '../../process/stop-mark.js';
 import { isUpgrading } from '../../process/upgrade-journal.js';
 import { CommandFailure } from '../../terminal/exit-codes.js';
-import { say } from '../../terminal/output.js';
+import { printStderr } from '../../terminal/output.js';
 import { messageOf } from '../../text/error-text.js';
 import { howTo } from '../../text/platform-advice.js';
 import { dataPathsInEnvironment, dataPathsOnHost } from '../connection/local-data-paths.js';
@@ -86,11 +86,11 @@ function viewText({ name, conninfo }: KnownNode): string {
 }
 
 /** Prints the notes on stderr, in the format of an error (main.ts). */
-export function sayNotes(notes: readonly string[]): void {
+export function printNotes(notes: readonly string[]): void {
   const [failure, ...facts] = notes;
   if (failure === undefined) return;
   for (const line of [`pgkeeper: ${failure}`, ...facts.map((fact) => `  ${fact}`), ''])
-    say(maskConninfo(line));
+    printStderr(maskConninfo(line));
 }
 
 async function pollFromElsewhere(directory: DataDirectory, failure: CommandFailure): Promise<PollFrom> {

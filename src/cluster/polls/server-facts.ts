@@ -11,9 +11,9 @@ import { senderTimeoutSetting } from '../../core/switchover/sender-timeout.js';
 import { openClient, queryWithTimeout, targetOf } from '../../postgres/client/connect.js';
 import { configuredStandbyNamesSql, fileSettingNameSql } from '../../postgres/client/file-settings.js';
 import {
+  checkSchemaVersion,
   type InstalledSchema,
   installedSchema,
-  judgeSchema,
 } from '../../postgres/registry/schema-version.js';
 import { archiveFiguresSql } from '../../postgres/upkeep/archiver.js';
 import { lostSlot } from '../../postgres/voting/observation.js';
@@ -250,7 +250,7 @@ export async function factsOf(client: pg.Client, name: string): Promise<ServerFa
   const [row] = (await ask(factsSql, [settingNames])) as unknown as readonly FactsRow[];
   if (row === undefined) throw new Error('the server returned no row for the current role');
   const schema = await installedSchema((sql) => ask(sql));
-  const isComplete = row.superuser || judgeSchema(schema, programVersion()).kind !== 'differs';
+  const isComplete = row.superuser || checkSchemaVersion(schema, programVersion()).kind !== 'differs';
   const rights =
     row.superuser || majorOfNumber(row.version_num) < since.parameterPrivileges
       ? { missing: [], throughPublic: [] }

@@ -4,7 +4,7 @@ import type pg from 'pg';
 import { registeredConninfoProblem } from '../../core/formats/conninfo-rules.js';
 import { nodeNameProblem } from '../../settings/check.js';
 import { CommandFailure, type ExitCode, exitCodes, wrongUsage } from '../../terminal/exit-codes.js';
-import { printJson, say } from '../../terminal/output.js';
+import { printJson, printStderr } from '../../terminal/output.js';
 import type { ConnectionOptions } from '../connection/connection-options.js';
 import type { Session } from '../connection/session.js';
 import { diagnose } from '../diagnosis/diagnose.js';
@@ -43,8 +43,8 @@ export function checkNewServer(kind: VoterKind | 'replica', name: string, connin
 export function showNotices(client: pg.Client): void {
   client.on('notice', ({ code, message = '', hint }) => {
     // SQLSTATE class 01 is a warning. The severity is translated, so it cannot be compared.
-    say(code?.startsWith('01') ? `warning: ${message}` : message);
-    if (hint !== undefined) say(hint);
+    printStderr(code?.startsWith('01') ? `warning: ${message}` : message);
+    if (hint !== undefined) printStderr(hint);
   });
 }
 
@@ -54,11 +54,11 @@ export async function warnAfterRemoval(session: Session): Promise<void> {
   if (cluster === null) return;
   const codes = [twoNodes, twoStrictNodes, commitsWait].map(({ code }) => code);
   for (const found of diagnose({ cluster }).findings)
-    if (codes.includes(found.code)) say(`warning: ${warningText(found)}`);
+    if (codes.includes(found.code)) printStderr(`warning: ${warningText(found)}`);
 }
 
 export async function warnOfLeftSlots({ client }: Session, node: string): Promise<void> {
-  for (const text of leavingWarnings(await tryLogicalPoll(client), [node])) say(`warning: ${text}`);
+  for (const text of leavingWarnings(await tryLogicalPoll(client), [node])) printStderr(`warning: ${text}`);
 }
 
 /** Points to another del- command if the name belongs to another kind of server. */
@@ -82,10 +82,10 @@ export function finish(
 ): ExitCode {
   if (options.json === true) printJson(outcome);
   const effect = outcome.registered ? 'has a vote' : 'has no vote any more';
-  if (waited === 'done') say(`${outcome.node} is ${what} and ${effect}`);
-  else if (waited === 'not-waited') say(`${outcome.node} is ${what}`);
+  if (waited === 'done') printStderr(`${outcome.node} is ${what} and ${effect}`);
+  else if (waited === 'not-waited') printStderr(`${outcome.node} is ${what}`);
   else if (waited === 'no-worker')
-    say(
+    printStderr(
       `${outcome.node} is ${what}; this takes effect once a worker runs beside the master (pgkeeper worker)`,
     );
   else {

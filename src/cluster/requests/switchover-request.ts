@@ -2,7 +2,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
 import { discardClient, openClient, queryWithTimeout } from '../../postgres/client/connect.js';
-import { say } from '../../terminal/output.js';
+import { printStderr } from '../../terminal/output.js';
 import { answerTimeoutMs } from '../connection/session.js';
 import type { WarmingLines } from './warming-lines.js';
 
@@ -36,7 +36,7 @@ export async function untilFinished(
   conninfos: readonly string[],
   id: number,
   timeoutMs: number,
-  tell: (line: string) => void = say,
+  tell: (line: string) => void = printStderr,
   warming: WarmingLines | null = null,
 ): Promise<RequestRow | null> {
   const until = performance.now() + timeoutMs;
@@ -94,6 +94,6 @@ async function readRequest(client: pg.Client, id: number, timeoutMs: number): Pr
 /**
  * Removes repeated reasons. Without a target, a reason that applies to all standbys is given once for each.
  */
-export function saidOnce(reason: string): string {
+export function withoutRepeatedReasons(reason: string): string {
   return [...new Set(reason.split('; '))].join('; ');
 }

@@ -3,7 +3,7 @@
 import { formatHostPort } from '../../core/formats/conninfo.js';
 import { targetOf } from '../../postgres/client/connect.js';
 import { isOwnPool } from '../../postgres/upkeep/pool-login.js';
-import { say } from '../../terminal/output.js';
+import { printStderr } from '../../terminal/output.js';
 import { poolPathFix } from '../../text/proxy-advice.js';
 import { type PoolPoll, pathProblem } from '../polls/pool-poll.js';
 
@@ -18,7 +18,7 @@ export async function verifyPools(
     .filter(isOwnPool)
     .map(async (login) => {
       const problem = await pathProblem(login, targetOf(master).database, target);
-      say(
+      printStderr(
         problem === null
           ? `the pool ${formatHostPort(login)} reaches ${target}`
           : `warning: ${problem}; ${poolPathFix}`,

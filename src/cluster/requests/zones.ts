@@ -1,7 +1,7 @@
 /** Stores zones in the registry. Each function needs a session on the master. */
 import type pg from 'pg';
 import { refused, wrongUsage } from '../../terminal/exit-codes.js';
-import { say } from '../../terminal/output.js';
+import { printStderr } from '../../terminal/output.js';
 import { call } from '../connection/call.js';
 
 /** Returns false if nothing had to change. */
@@ -23,19 +23,21 @@ export async function addVoter(
     const sql = `select n ->> 'zone' as zone from pgkeeper.cluster_state, jsonb_array_elements(nodes) n where n ->> 'name' = $1`;
     const [kept] = (await client.query(sql, [name]).catch(() => ({ rows: [] }))).rows;
     if (kept?.zone)
-      say(`${name} keeps its former zone ${kept.zone}; if it has moved, correct that with pgkeeper zone`);
+      printStderr(
+        `${name} keeps its former zone ${kept.zone}; if it has moved, correct that with pgkeeper zone`,
+      );
     return;
   }
   await call(client, `${add}, pgkeeper.set_zone($1, $3)`, [name, conninfo, zone]);
-  await sayZones(client);
+  await printZones(client);
 }
 
 /** Lists every zone with its servers, so that a mistyped name shows. The change is made, so this never rejects. */
-export async function sayZones(client: pg.Client): Promise<void> {
+export async function printZones(client: pg.Client): Promise<void> {
   const sql = `select format('%s (%s)', zone, string_agg(name, ', ' order by name)) as text
     from pgkeeper.zones group by zone order by zone`;
   const { rows } = await client.query<{ text: string }>(sql).catch(() => ({ rows: [] }));
-  if (rows.length > 0) say(`zones: ${rows.map(({ text }) => text).join(', ')}`);
+  if (rows.length > 0) printStderr(`zones: ${rows.map(({ text }) => text).join(', ')}`);
 }
 
 const otherSpellingSql = `select zone from pgkeeper.zones

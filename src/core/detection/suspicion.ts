@@ -60,23 +60,23 @@ function isStandbyNow(link: Link): boolean {
  * busy master, and its standbys still get messages from it. A report older than lease_ttl is ignored: a
  * session outlives a network cut, and the server may be master again.
  */
-function isSaidToBeFenced(k: Keeper, link: Link): boolean {
+function isReportedFenced(k: Keeper, link: Link): boolean {
   if (link.session === 'open') return false;
-  let last = { saidAt: Number.NEGATIVE_INFINITY, fenced: false };
+  let last = { loggedAt: Number.NEGATIVE_INFINITY, fenced: false };
   for (const { kind, name } of votersOf(k)) {
     const peer = linkOf(k, name);
     // A witness does not show this report.
     if (kind !== 'node' || peer?.session !== 'open' || peer.observation === null) continue;
     for (const worker of peer.observation.workers) {
-      const saidAt = peer.observedAt - worker.silentMs;
-      if (worker.name === link.voter && saidAt > last.saidAt) last = { saidAt, fenced: worker.fenced };
+      const loggedAt = peer.observedAt - worker.silentMs;
+      if (worker.name === link.voter && loggedAt > last.loggedAt) last = { loggedAt, fenced: worker.fenced };
     }
   }
-  return last.fenced && k.now - last.saidAt < k.settings.leaseTtlMs;
+  return last.fenced && k.now - last.loggedAt < k.settings.leaseTtlMs;
 }
 
 function isMasterNoMore(k: Keeper, link: Link): boolean {
-  return isStandbyNow(link) || isSaidToBeFenced(k, link);
+  return isStandbyNow(link) || isReportedFenced(k, link);
 }
 
 /**
@@ -100,7 +100,7 @@ function lastMasterLife(k: Keeper, link: Link): number {
   if (isStandbyNow(link)) return Math.max(k.seenMasterAt, graceEnd(k)) + failoverTimeMs(k.settings);
   const seen = k.registry !== null && k.seenMasterEpoch === k.registry.epoch;
   const masterAt = seen ? k.seenMasterAt : graceEnd(k);
-  return isSaidToBeFenced(k, link) ? masterAt : Math.max(link.lastAlive, masterAt);
+  return isReportedFenced(k, link) ? masterAt : Math.max(link.lastAlive, masterAt);
 }
 
 /**
@@ -125,7 +125,7 @@ function hasCrashEvidence(k: Keeper, link: Link): boolean {
 function hangsFenced(k: Keeper, link: Link): boolean {
   return (
     (link.session === 'late' || link.cut === 'timeout' || link.failure === 'timeout') &&
-    isSaidToBeFenced(k, link)
+    isReportedFenced(k, link)
   );
 }
 
@@ -272,7 +272,7 @@ function lostItToo(k: Keeper, suspicion: Suspicion, peer: string): boolean {
 export type Verdict = 'pending' | 'gone' | 'seen';
 
 /** Weighs a running suspicion. */
-export function judgeSuspicion(k: Keeper, turn: Turn, role: Standby): Verdict {
+export function evaluateSuspicion(k: Keeper, turn: Turn, role: Standby): Verdict {
   const { suspicion } = role;
   const link = masterLink(k);
   const master = link === undefined ? undefined : voterNamed(k, link.voter);

@@ -19,7 +19,7 @@ const readEveryMs = 1000;
 const validMs = 2500;
 
 /** Polls for a failover request while there is no master. Returns true if it has started an election. */
-export function heedOperator(k: Keeper, turn: Turn, suspectAfter: number): boolean {
+export function pollFailoverRequest(k: Keeper, turn: Turn, suspectAfter: number): boolean {
   readFailoverRequest(k, turn);
   const { failoverRequest: request, registry } = k;
   if (request === null || k.now - request.heardAt > validMs || registry === null || k.now < suspectAfter)

@@ -104,7 +104,7 @@ export function needsMoreVotes(k: Keeper): boolean {
  * True if the voter would show a later epoch. One that has lost its cluster state would not. A standby that
  * still points here counts even while its cluster state is locked, because no other election has counted it.
  */
-export function tellsOfEpochs(k: Keeper, voter: Voter): boolean {
+export function wouldShowLaterEpoch(k: Keeper, voter: Voter): boolean {
   const observation = linkOf(k, voter.name)?.observation;
   const self = voterNamed(k, k.settings.name);
   return (

@@ -50,7 +50,7 @@ import {
 import { lagsTooFar } from './failover-lag.js';
 import { bypassHeldSlots } from './held-slots.js';
 import { won } from './new-master.js';
-import { hidesNewerClusterState, leadsNowhere, tellsOfEpochs } from './overtaken.js';
+import { hidesNewerClusterState, leadsNowhere, wouldShowLaterEpoch } from './overtaken.js';
 import { firstOfPromotion } from './promotion.js';
 import { repointNode } from './repoint-node.js';
 import { awaitLateRivals, awaitRivals, meetsLateBallot } from './rivals.js';
@@ -355,7 +355,7 @@ export function chooseEpoch(k: Keeper, e: Election): boolean {
     !hasUnrecordedPromotion(ours) &&
     e.epoch === known + 1 &&
     held.length === votersOf(k).length &&
-    held.every((voter) => tellsOfEpochs(k, voter)) &&
+    held.every((voter) => wouldShowLaterEpoch(k, voter)) &&
     isPromiseSeen(k) &&
     // Only a new epoch re-points the standbys, which ends their dead connections.
     !waitsOnDeadStreams(k) &&

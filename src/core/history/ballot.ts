@@ -95,6 +95,6 @@ export function originOf(conninfo: string, timeline: number): number {
 }
 
 /** The origins that the ballot lists, of both existing and promised timelines. */
-export function toldOrigins(conninfo: string): readonly Origin[] {
+export function parseOrigins(conninfo: string): readonly Origin[] {
   return read(conninfo).origins;
 }

@@ -13,7 +13,7 @@ import {
   type Voter,
 } from '../model/types.js';
 import { isInHomeZone } from '../model/zones.js';
-import { made, type Origin, originOf, toldOrigins } from './ballot.js';
+import { made, type Origin, originOf, parseOrigins } from './ballot.js';
 import { hasOwnWal } from './own-wal.js';
 import { isSameVoter } from './same-voter.js';
 
@@ -75,7 +75,7 @@ function isTooLate(observation: Observation): boolean {
   if (unfinished === null || observation.registry === null) return false;
   const { epoch } = observation.registry;
   if (unfinished.epoch > 0) return unfinished.epoch < epoch;
-  return toldOrigins(observation.primaryConninfo).some((told) => told.epoch < epoch);
+  return parseOrigins(observation.primaryConninfo).some((told) => told.epoch < epoch);
 }
 
 /**
@@ -296,7 +296,7 @@ export function unfinishedOf(observation: Observation): Origin | null {
  * PostgreSQL replays all it has received, including that state, and then leaves recovery.
  */
 export function promised({ primaryConninfo, registry, startedAt }: Observation): readonly Origin[] {
-  return toldOrigins(primaryConninfo).filter(
+  return parseOrigins(primaryConninfo).filter(
     (told) =>
       told.promisedBy === startedAt &&
       registry?.promotions.some(({ epoch }) => epoch === told.epoch) !== true,

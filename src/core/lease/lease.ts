@@ -267,7 +267,7 @@ export function finishReleases(k: Keeper, turn: Turn): void {
 /**
  * Keeps the resignation and the notice up to date on every session that holds no vote, including new ones.
  */
-export function tellVoters(k: Keeper, turn: Turn): void {
+export function updateVoterSignals(k: Keeper, turn: Turn): void {
   for (const link of k.links.values()) {
     if (link.vote !== null) continue;
     if (link.resigned !== k.resigns || (link.notice?.to ?? null) !== noticeWanted(k, link))

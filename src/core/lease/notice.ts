@@ -42,7 +42,7 @@ function mayWaitForLease(k: Keeper): boolean {
  */
 function overdueAt(k: Keeper, { trace }: Link): number | null {
   if (trace === null || trace.master !== k.registry?.master || !mayWaitForLease(k)) return null;
-  return trace.saidAt + overdue * leaseTtlOfMasterMs(k);
+  return trace.loggedAt + overdue * leaseTtlOfMasterMs(k);
 }
 
 /** The node to which this worker should give notice on that voter; null = none. */
@@ -82,7 +82,7 @@ export function ingestNotice(k: Keeper, turn: Turn, { voter, answer }: Arrived):
     link.notice = null;
     link.trace = null;
   } else if (answer.kind === 'observed' && notice.givenAt !== null && trace?.master === notice.to) {
-    if (Number.isFinite(trace.saidAt)) notice.lastContactAt ??= trace.saidAt;
+    if (Number.isFinite(trace.loggedAt)) notice.lastContactAt ??= trace.loggedAt;
   }
 }
 

@@ -18,10 +18,10 @@ import { hasLease, heldVoters, neededVotes } from './lease.js';
 export function trackPause(k: Keeper, turn: Turn): void {
   const { registry } = k;
   if (registry === null || pauseOf(registry) === null) {
-    if (k.saidPaused) note(k, turn, 'cluster-resumed');
+    if (k.loggedPaused) note(k, turn, 'cluster-resumed');
     k.pausedAt = null;
     k.overruledIn = null;
-    k.saidPaused = false;
+    k.loggedPaused = false;
     return;
   }
   const { epoch, version } = registry;
@@ -33,8 +33,8 @@ export function trackPause(k: Keeper, turn: Turn): void {
   // Votes regained after a lapse count as a lease only when a claim has polled the voters.
   const leads = k.role.kind === 'master' && k.role.lapsedAt === null && hasLease(k);
   if (k.pausedAt.established && leads) k.pausedAt.ledAt = k.now;
-  if (!k.saidPaused) {
-    k.saidPaused = true;
+  if (!k.loggedPaused) {
+    k.loggedPaused = true;
     note(k, turn, 'cluster-paused');
   }
   const { observation } = ownLink(k);

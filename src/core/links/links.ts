@@ -292,16 +292,16 @@ function lost(
 
 /** Logs a failure whose cause is in its detail (a password, a certificate, a full lock table), once for each cause. */
 function noteFailure(k: Keeper, turn: Turn, link: Link, failure: LinkFailure): void {
-  if ((failure !== 'speaks' && failure !== 'unreachable') || link.saidFailure === link.detail) return;
-  link.saidFailure = link.detail;
+  if ((failure !== 'speaks' && failure !== 'unreachable') || link.loggedFailure === link.detail) return;
+  link.loggedFailure = link.detail;
   note(k, turn, 'cannot-connect', { voter: link.voter, detail: link.detail });
 }
 
 function leaveForeign(k: Keeper, turn: Turn, link: Link, observation: Observation): void {
   const { code, details } = foreignReason(link.voter, link.witness !== null, observation);
   const said = JSON.stringify(details);
-  if (link.saidForeign !== said) note(k, turn, code, details);
-  link.saidForeign = said;
+  if (link.loggedForeign !== said) note(k, turn, code, details);
+  link.loggedForeign = said;
   endSession(k, turn, link);
   link.failure = 'foreign';
   link.observation = null;
@@ -327,7 +327,7 @@ export function ingestLink(k: Keeper, turn: Turn, event: KeeperEvent): Arrived |
     link.trace = null;
     link.underNoticeSince = null;
     link.failure = null;
-    link.saidFailure = null;
+    link.loggedFailure = null;
     link.startingSince = null;
     link.observedAt = Number.NEGATIVE_INFINITY;
     signOfLife(link, link.openingSince);
@@ -351,7 +351,7 @@ export function ingestLink(k: Keeper, turn: Turn, event: KeeperEvent): Arrived |
       leaveForeign(k, turn, link, observation);
       return null;
     }
-    link.saidForeign = null;
+    link.loggedForeign = null;
     link.observation = observation;
     // Forget this worker's ballot if it is gone, or may have been gone during a gap in the polls. If that
     // epoch shows up again, it belongs to another candidate.

@@ -3,7 +3,7 @@
  * worker on that voter (lease/notice.ts). Each command restarts the voter's idle_session_timeout, so the
  * voter never frees a vote before its holder has given it up.
  */
-import type { Command, Heed } from '../model/effects.js';
+import type { Command, NoticeCheck } from '../model/effects.js';
 import type { Keeper, Link, Vote } from '../model/state.js';
 import { type CoreSettings, leaseMarginMs } from '../model/types.js';
 
@@ -24,7 +24,7 @@ export function noticePollMs(settings: CoreSettings): number {
  * an election or a sync change skip it. The local server never carries a notice to its own node. A notice
  * that outlasts two of its holder's polls belongs to a hung or cut-off worker, whose session is terminated.
  */
-export function heedOf(k: Keeper, link: Link, { kind }: Command): Heed {
+export function noticeCheckFor(k: Keeper, link: Link, { kind }: Command): NoticeCheck {
   const { vote, underNoticeSince } = link;
   if (link === k.own || kind === 'release' || (vote === null && kind !== 'try-vote')) return 'no';
   if (underNoticeSince !== null)

@@ -22,9 +22,9 @@ export function followTrace(k: Keeper, link: Link, observation: Observation): vo
   const master = k.registry?.master ?? null;
   link.trace = null;
   if (master === null || master === link.voter || master === k.settings.name) return;
-  const saidAt = link.observedAt - silenceMs(observation, master);
-  link.trace = { master, saidAt, seenAt: link.observedAt };
-  k.seenByPeerAt = Math.max(k.seenByPeerAt, saidAt);
+  const loggedAt = link.observedAt - silenceMs(observation, master);
+  link.trace = { master, loggedAt, seenAt: link.observedAt };
+  k.seenByPeerAt = Math.max(k.seenByPeerAt, loggedAt);
 }
 
 /**

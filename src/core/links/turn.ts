@@ -6,7 +6,7 @@ import type { Command, Effect } from '../model/effects.js';
 import type { ReasonCode, ReasonRecord, ReasonValue } from '../model/reasons.js';
 import type { Keeper, Link } from '../model/state.js';
 import { failoverTimeMs, holdNames, leaseMarginMs, pollTimeoutMs } from '../model/types.js';
-import { heedOf } from './renewal.js';
+import { noticeCheckFor } from './renewal.js';
 
 export interface Turn {
   readonly effects: Effect[];
@@ -45,7 +45,7 @@ export function note(
   code: ReasonCode,
   details: Readonly<Record<string, ReasonValue>> = {},
 ): void {
-  const again = isSaidAgain(k, code);
+  const again = isLoggedAgain(k, code);
   const record: ReasonRecord = { code, at: k.now, epoch: k.registry?.epoch ?? 0, details, again };
   turn.reasons.push(record);
   if (again) return;
@@ -74,8 +74,8 @@ const recurring: ReadonlySet<ReasonCode> = new Set<ReasonCode>([
   'newer-master',
   'slot-freed',
 ]);
-const saidInFull = 3;
-const saidEveryMs = 30_000;
+const loggedInFull = 3;
+const loggedEveryMs = 30_000;
 const forgottenAfterMs = 60_000;
 
 /** Whether this reason recurs in every round of an outage, so that its logging is throttled. */
@@ -84,15 +84,15 @@ export function isRecurring(code: ReasonCode): boolean {
 }
 
 /** Logs the first rounds of an outage in full, and then one every 30 s. */
-function isSaidAgain(k: Keeper, code: ReasonCode): boolean {
+function isLoggedAgain(k: Keeper, code: ReasonCode): boolean {
   if (!isRecurring(code)) return false;
-  const before = k.said.get(code);
+  const before = k.logged.get(code);
   const isNew = before === undefined || k.now - before.at > forgottenAfterMs;
-  const said = isNew
+  const logged = isNew
     ? { at: k.now, toldAt: k.now, count: 1 }
     : { ...before, at: k.now, count: before.count + 1 };
-  const again = said.count > saidInFull && k.now - said.toldAt < saidEveryMs;
-  k.said.set(code, again ? said : { ...said, toldAt: k.now });
+  const again = logged.count > loggedInFull && k.now - logged.toldAt < loggedEveryMs;
+  k.logged.set(code, again ? logged : { ...logged, toldAt: k.now });
   return again;
 }
 
@@ -202,7 +202,7 @@ export function send(k: Keeper, turn: Turn, link: Link, command: Command): boole
     voter: link.voter,
     id,
     command,
-    heed: heedOf(k, link, command),
+    noticeCheck: noticeCheckFor(k, link, command),
     timeoutMs: keepsSession ? Math.max(timeoutMs, keptMs(k, link)) : timeoutMs,
   });
   return true;

@@ -97,7 +97,7 @@ export type Command =
  * Whether a command also checks for notices to this worker ('ask'), and whether it first terminates the
  * sessions that hold one ('end'). See links/renewal.ts.
  */
-export type Heed = 'no' | 'ask' | 'end';
+export type NoticeCheck = 'no' | 'ask' | 'end';
 
 export type RequestState = 'running' | 'handing-over' | 'done' | 'failed' | 'refused' | 'timed-out';
 
@@ -158,7 +158,7 @@ export type Effect =
       readonly voter: string;
       readonly id: number;
       readonly command: Command;
-      readonly heed: Heed;
+      readonly noticeCheck: NoticeCheck;
       readonly timeoutMs: number;
     }
   | {

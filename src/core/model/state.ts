@@ -101,16 +101,16 @@ export interface Link {
   observedAt: number;
   observationDoneAt: number;
   /**
-   * The last contact of the master's worker with that voter (`saidAt`; -Infinity = it has no session), and
+   * The last contact of the master's worker with that voter (`loggedAt`; -Infinity = it has no session), and
    * when the poll that showed it was sent (`seenAt`).
    */
-  trace: { readonly master: string; readonly saidAt: number; readonly seenAt: number } | null;
+  trace: { readonly master: string; readonly loggedAt: number; readonly seenAt: number } | null;
   /**
-   * `recognised`: the `startedAt` of the expected server when last seen. `saidForeign`: what was last logged
+   * `recognised`: the `startedAt` of the expected server when last seen. `loggedForeign`: what was last logged
    * about another server in its place, so that only a change is logged again.
    */
   recognised: number | null;
-  saidForeign: string | null;
+  loggedForeign: string | null;
   /**
    * `startedAt` of the master's server when its WAL position was found not to be behind. On the link to the local
    * server: when it was decided that this master stays, whatever its WAL holds (roles/restored-master.ts).
@@ -127,7 +127,7 @@ export interface Link {
     loggedVerdict: WalVerdict | undefined;
   } | null;
   /** Why a connection failed, as last logged. Null after a success. */
-  saidFailure: string | null;
+  loggedFailure: string | null;
   /** Since when that voter has answered only "starting up" or "shutting down". */
   startingSince: number | null;
   /** When that node's stream was last seen not to have stopped (election/stopping.ts). */
@@ -180,7 +180,7 @@ export interface ReplicaRole {
   shown: 'streaming' | 'waiting' | 'diverged' | 'promoted';
   /** Since when the server has had nothing to replay and has not streamed. */
   stuckSince: number | null;
-  saidStuck: boolean;
+  loggedStuck: boolean;
   /** Since when its upstream has not followed the master. */
   unfitSince: number | null;
   avoidUpstreamUntil: number;
@@ -261,7 +261,7 @@ export type Role =
       readonly diverged?: boolean;
       handover?: HandoverStop;
       /** `server-left-alone` has been logged. */
-      saidLeft?: boolean;
+      loggedLeft?: boolean;
       /** Why a slow crash recovery goes on, as last logged. */
       keptBecause?: string | null;
       /** How long the fenced server stays down, if that is longer than usual. */
@@ -335,7 +335,7 @@ export interface Keeper {
   /** This worker cannot read its server's files. It tries no further rejoin, because each takes the server's vote away. */
   isRejoinRefused: boolean;
   pausedAt: SeenPause | null;
-  saidPaused: boolean;
+  loggedPaused: boolean;
   /** The epoch in which an operator overruled the pause on this server because the master was gone. */
   overruledIn: number | null;
   handoverTrouble: string | null;
@@ -353,7 +353,7 @@ export interface Keeper {
    * For each reason that recurs during an outage: when it last occurred, when it was last logged, and how
    * often in a row.
    */
-  readonly said: Map<ReasonCode, { readonly at: number; readonly toldAt: number; readonly count: number }>;
+  readonly logged: Map<ReasonCode, { readonly at: number; readonly toldAt: number; readonly count: number }>;
   /** Since when the cluster has had only two nodes with quorum = auto; 'said' = the warning was logged. */
   twoNodesSince: number | 'said' | null;
   /** Decisions not yet written to the events table. */

@@ -15,9 +15,9 @@ export function whyNotStarted(k: Keeper): string | null {
 
 /** Leaves the start to the operator, and keeps checking the server. */
 export function leaveAlone(k: Keeper, turn: Turn, role: Extract<Role, { kind: 'down' }>): void {
-  if (role.saidLeft !== true)
+  if (role.loggedLeft !== true)
     note(k, turn, 'server-left-alone', { what: 'down', why: whyNotStarted(k) ?? '-' });
-  role.saidLeft = true;
+  role.loggedLeft = true;
   if (role.server === 'unknown') role.retryAt = k.now + pollAgainMs;
   else due(k, turn, k.now + pollAgainMs);
 }

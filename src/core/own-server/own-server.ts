@@ -321,7 +321,7 @@ function ingestInspection(
   if (role.server !== 'unknown' && role.server !== 'stopped-clean') return;
   if (server === 'crashed') {
     // The guard creates standby.signal before it kills a master, and writes the rest of the fence afterwards.
-    if (role.saidLeft !== true) noteDeath(k, turn, role, isFenced === true || (role.wasMaster && standby));
+    if (role.loggedLeft !== true) noteDeath(k, turn, role, isFenced === true || (role.wasMaster && standby));
     // In a pause, the operator has T to restart a crashed master as it is. After T the votes are freed,
     // because a failover request that overrules the pause needs them. Fencing is needed because a server
     // without standby.signal would start writable, and it may start only as a standby that follows nobody.

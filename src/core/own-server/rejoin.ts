@@ -130,12 +130,12 @@ export function ingestRejoin(k: Keeper, turn: Turn, role: Rejoining, event: Keep
 
 function noteLost(k: Keeper, turn: Turn, { lost }: Extract<KeeperEvent, { kind: 'server-rejoined' }>): void {
   if (!lost) return;
-  const { code, details } = tellingOf(lost);
+  const { code, details } = lostWalEvent(lost);
   note(k, turn, code, details);
 }
 
 /** The event that reports the WAL that only this server had. */
-export function tellingOf({
+export function lostWalEvent({
   from,
   to,
   commits,

@@ -3,7 +3,7 @@
  * server first if that could accept writes beside the master.
  */
 import { mayHaveLeftRecovery } from '../election/election-round.js';
-import { toldOrigins } from '../history/ballot.js';
+import { parseOrigins } from '../history/ballot.js';
 import { hasUnrecordedPromotion, promised } from '../history/ranking.js';
 import { neededVotes, releaseVotes } from '../lease/lease.js';
 import { everybody, linkOf, ownLink, votersOf } from '../links/links.js';
@@ -85,7 +85,7 @@ function isBeingPromoted(k: Keeper): boolean {
  */
 function hasBootedAsPromoted(observation: Observation): boolean {
   if (observation.inRecovery || observation.fenced || !hasUnrecordedPromotion(observation)) return false;
-  return toldOrigins(observation.primaryConninfo).some(
+  return parseOrigins(observation.primaryConninfo).some(
     ({ timeline, promisedBy }) =>
       promisedBy !== undefined && promisedBy !== observation.startedAt && timeline === observation.timeline,
   );

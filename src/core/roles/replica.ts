@@ -101,8 +101,8 @@ function follow(k: Keeper, turn: Turn, seen: Seen): boolean {
     return false;
   }
   if (role.stuckSince === null)
-    Object.assign(role, { stuckSince: k.now, shown: 'waiting', saidStuck: false });
-  if (!role.saidStuck) observe(k, turn, ownLink(k), waitingPollMs);
+    Object.assign(role, { stuckSince: k.now, shown: 'waiting', loggedStuck: false });
+  if (!role.loggedStuck) observe(k, turn, ownLink(k), waitingPollMs);
   // Twice the wait of a node, because PostgreSQL's own retry interval of 5 s must fit in.
   const stuckAt = (role.stuckSince ?? k.now) + (isOther ? otherHistoryMs : 2 * detachedTimeoutMs(k));
   if (!due(k, turn, stuckAt)) return false;
@@ -152,8 +152,8 @@ function repair(k: Keeper, turn: Turn, seen: Seen, lacksPromotion: boolean): boo
   if (lacksPromotion)
     return rebuild(k, turn, seen, 'rewind-or-copy', 'this replica cannot follow the last promotion');
   const forMs = Math.round(k.now - (role.stuckSince ?? k.now));
-  if (!role.saidStuck) note(k, turn, 'not-streaming', { master: master.voter, forMs });
-  role.saidStuck = true;
+  if (!role.loggedStuck) note(k, turn, 'not-streaming', { master: master.voter, forMs });
+  role.loggedStuck = true;
   return false;
 }
 
@@ -169,7 +169,7 @@ function rebuild(k: Keeper, turn: Turn, seen: Seen, mode: RejoinMode, why: strin
     return true;
   }
   if (isKept) show(k, turn, role, 'diverged', why);
-  role.saidStuck = true;
+  role.loggedStuck = true;
   // PostgreSQL compares only timeline numbers, and would stream the other history over this one.
   const mustLeave = mode === 'copy-other-history' && hasSource(ours);
   if (mustLeave) leaveDeadEnd(k, turn, role, ours);

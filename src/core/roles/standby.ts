@@ -3,9 +3,9 @@
 import { followsNobody, isMarkedAsCopy } from '../detection/following.js';
 import { watchVoters } from '../detection/polling.js';
 import { isMyTurn, isOutOfTurn, yieldsUntil } from '../detection/succession.js';
-import { judgeSuspicion, watchMaster } from '../detection/suspicion.js';
+import { evaluateSuspicion, watchMaster } from '../detection/suspicion.js';
 import { startElection } from '../election/election-round.js';
-import { heedOperator, outdateLoss } from '../election/failover-request.js';
+import { outdateLoss, pollFailoverRequest } from '../election/failover-request.js';
 import { isAskedToPromote } from '../history/ranking.js';
 import { releaseVotes } from '../lease/lease.js';
 import { isTwoNodeAuto } from '../lease/two-nodes.js';
@@ -76,7 +76,7 @@ export function decideStandby(k: Keeper, turn: Turn, role: Standby): void {
   } else if (votes && k.registry.master === k.settings.name) {
     // This node was the last master and is now a standby. It waits for nobody but the target of its
     // switchover.
-    if (heedOperator(k, turn, role.suspectAfter)) return;
+    if (pollFailoverRequest(k, turn, role.suspectAfter)) return;
     const yieldsTo = yieldsUntil(k);
     // This may be the new master's only standby, so poll for the new cluster state instead of waiting for it.
     const successor = Number.isFinite(yieldsTo) ? linkOf(k, handoverIn(k.registry)?.target ?? '') : undefined;
@@ -87,7 +87,7 @@ export function decideStandby(k: Keeper, turn: Turn, role: Standby): void {
     return;
   }
   if (!votes) return;
-  if (master === undefined && heedOperator(k, turn, role.suspectAfter)) return;
+  if (master === undefined && pollFailoverRequest(k, turn, role.suspectAfter)) return;
   if (isOutOfTurn(k, observation)) {
     role.suspicion = null;
     return;
@@ -101,7 +101,7 @@ export function decideStandby(k: Keeper, turn: Turn, role: Standby): void {
   }
   watchMaster(k, turn, role);
   const since = role.suspicion?.since;
-  const verdict = role.suspicion === null ? 'seen' : judgeSuspicion(k, turn, role);
+  const verdict = role.suspicion === null ? 'seen' : evaluateSuspicion(k, turn, role);
   if (verdict !== 'gone' || since === undefined) return;
   note(k, turn, 'election-started', { master: k.registry.master ?? '-', askedMs: Math.round(k.now - since) });
   if (ownPriority(k) === 0) {

@@ -66,7 +66,7 @@ function enterReplica(k: Keeper, turn: Turn): void {
     kind: 'replica',
     shown: 'waiting',
     stuckSince: null,
-    saidStuck: false,
+    loggedStuck: false,
     unfitSince: null,
     avoidUpstreamUntil: Number.NEGATIVE_INFINITY,
     pointedTo: null,

@@ -31,7 +31,7 @@ export type Verdict =
   | { readonly kind: 'target'; readonly target: string };
 
 /** `since`: when the request was taken up. `late`: the wait is over, so decide by what is known. */
-export function judgeRequest(
+export function evaluateRequest(
   k: Keeper,
   turn: Turn,
   m: Master,

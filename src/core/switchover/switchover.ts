@@ -18,7 +18,7 @@ import { isEstablished } from '../replication/established.js';
 import { namesPools, pausePools, resumePools } from './pools.js';
 import { streamOf } from './switchover-checks.js';
 import { enterHandover } from './switchover-stop.js';
-import { arePolled, hurry, isAtRest, judgeRequest, problemOf, whoIsLate } from './switchover-target.js';
+import { arePolled, evaluateRequest, hurry, isAtRest, problemOf, whoIsLate } from './switchover-target.js';
 
 /** How long a request waits for other changes to end, and for the polls that it is judged by. */
 const checkTimeoutMs = 10_000;
@@ -53,7 +53,7 @@ export function decideHandover(k: Keeper, turn: Turn, m: Master, observation: Ob
     m.handover = newHandover(k, request);
     // A request from an earlier epoch may be an hour old, and nobody waits for it any more.
     if (request.state !== 'asked' || request.epoch < registry.epoch) {
-      judgeLeftover(k, turn, m.handover, request, registry);
+      evaluateLeftover(k, turn, m.handover, request, registry);
       if (namesPools(k)) enter(k, m.handover, 'resume');
     }
   }
@@ -142,7 +142,13 @@ function fail(k: Keeper, turn: Turn, h: Handover, why: string): void {
 }
 
 /** Ends a request from before this worker started or became master. Clients may still be paused for it. */
-function judgeLeftover(k: Keeper, turn: Turn, h: Handover, request: OpenRequest, registry: Registry): void {
+function evaluateLeftover(
+  k: Keeper,
+  turn: Turn,
+  h: Handover,
+  request: OpenRequest,
+  registry: Registry,
+): void {
   const { name } = k.settings;
   if (request.state === 'handing-over' && request.target === name && registry.epoch > request.epoch) {
     note(k, turn, 'switchover-done', { request: request.id, target: name, epoch: registry.epoch });
@@ -169,7 +175,7 @@ function decideCheck(
 ): void {
   // A server that has just started grants its vote only after lease_ttl.
   const late = due(k, turn, h.since + Math.max(checkTimeoutMs, k.settings.leaseTtlMs + voteSlackMs));
-  const verdict = judgeRequest(k, turn, m, request, registry, observation, h.since, late);
+  const verdict = evaluateRequest(k, turn, m, request, registry, observation, h.since, late);
   if (verdict.kind === 'wait') return;
   if (verdict.kind === 'refused') {
     note(k, turn, 'switchover-refused', { request: h.request, why: verdict.why });

@@ -9,7 +9,7 @@ import type { NodeView } from '../../core/node-view.js';
 import type { Logger } from '../../logging.js';
 import { queryWithTimeout } from '../../postgres/client/connect.js';
 import { KeptSession } from '../../postgres/client/kept-session.js';
-import { addressNoticeOf, proveAddress, readSight } from '../../postgres/reports/address-proof.js';
+import { addressNoticeOf, proveAddress, readServerState } from '../../postgres/reports/address-proof.js';
 import { isMembershipSettled, recordAddresses } from '../../postgres/upkeep/addresses.js';
 import {
   type AddressChange,
@@ -85,7 +85,7 @@ export class AddressWatch {
 
   async #work(client: pg.Client, given: readonly GivenChange[]): Promise<void> {
     const { nodeName, view, logger } = this.#options;
-    const { registry, run } = await readSight(client, undefined);
+    const { registry, run } = await readServerState(client, undefined);
     if (registry === null) return;
     const open = await this.#prune(given, registry);
     const stillUsed = changesInUse().filter((one) => isOpen(one, registry));

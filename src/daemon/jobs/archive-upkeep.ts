@@ -114,7 +114,7 @@ export class ArchiveUpkeep {
     if (local.inRecovery) {
       this.#promotedAt = null;
       await this.#pollMaster();
-    } else await this.#judgeFormerMaster(client, local);
+    } else await this.#evaluateFormerMaster(client, local);
     const isCurrent = !local.inRecovery || local.timeline === this.#sample?.timeline;
     if (isCurrent && interruptions === this.#interruptions) this.#archiveInBackground(local);
   }
@@ -150,7 +150,7 @@ export class ArchiveUpkeep {
     this.#pollAt = began + Math.min(longestPollPauseMs, 5 * tookMs);
   }
 
-  async #judgeFormerMaster(client: pg.Client, local: LocalArchiver): Promise<void> {
+  async #evaluateFormerMaster(client: pg.Client, local: LocalArchiver): Promise<void> {
     const sample = this.#sample;
     if (sample === null) return;
     // With archive_mode = always this node has archived what it received.

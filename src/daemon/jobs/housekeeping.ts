@@ -6,7 +6,11 @@
 import type pg from 'pg';
 import type { Logger } from '../../logging.js';
 import { expireRebuilds } from '../../postgres/registry/rebuilds.js';
-import { compareMinor, type InstalledSchema, judgeSchema } from '../../postgres/registry/schema-version.js';
+import {
+  checkSchemaVersion,
+  compareMinor,
+  type InstalledSchema,
+} from '../../postgres/registry/schema-version.js';
 import { eventBatch, runUpkeep } from '../../postgres/upkeep/housekeeping.js';
 import { advanceSequences } from '../../postgres/upkeep/sequences.js';
 import { nameThatShows } from '../../postgres/voting/worker-settings.js';
@@ -113,7 +117,7 @@ export class Housekeeping {
   #judge(schema: InstalledSchema | null): void {
     if (schema === null || schema.kind === 'missing') return;
     const { logger, warnings } = this.#options;
-    const verdict = judgeSchema(schema, this.#programVersion);
+    const verdict = checkSchemaVersion(schema, this.#programVersion);
     if (verdict.kind !== 'usable') {
       const effect = verdict.kind === 'differs' ? '; the worker continues to use them' : '';
       warnings.warn('schema', `${verdict.reason}; ${verdict.mend}${effect}`);

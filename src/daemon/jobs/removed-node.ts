@@ -3,7 +3,7 @@
 import { fencedConninfo } from '../../core/detection/following.js';
 import type { Note, ReasonRecord } from '../../core/model/reasons.js';
 import { withClient } from '../../postgres/client/connect.js';
-import { tell } from '../../postgres/voting/registry-writes.js';
+import { recordEvents } from '../../postgres/voting/registry-writes.js';
 import { setLostWalAside } from '../../process/copy/lost-wal.js';
 import { findMaster } from '../../process/known-nodes.js';
 import { reloadBySignal } from '../../process/reload.js';
@@ -82,7 +82,7 @@ export class RemovedNode {
       details: { master, from: lost.from, to: lost.to, commits: lost.commits ?? 'an unknown number of' },
     };
     await withClient(conninfo, session, (client) =>
-      tell(client, nodeName, [{ ...found, epoch, at: performance.now(), again: false }]),
+      recordEvents(client, nodeName, [{ ...found, epoch, at: performance.now(), again: false }]),
     );
     note(found);
   }

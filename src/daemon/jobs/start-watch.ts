@@ -3,7 +3,7 @@ import type { ReasonRecord } from '../../core/model/reasons.js';
 import { withClient } from '../../postgres/client/connect.js';
 import { NoticeSessions } from '../../postgres/reports/notice-sessions.js';
 import { startFailureComment, startFailureSession } from '../../postgres/reports/start-failure.js';
-import { tell } from '../../postgres/voting/registry-writes.js';
+import { recordEvents } from '../../postgres/voting/registry-writes.js';
 import { findMaster, type KnownNode } from '../../process/known-nodes.js';
 import { localPlatform } from '../../process/platform.js';
 import { howToReplaceData } from '../../text/platform-advice.js';
@@ -73,7 +73,7 @@ export class StartWatch {
   async #record(failure: ReasonRecord): Promise<void> {
     const { nodes, nodeName } = this.#options;
     const { conninfo, epoch } = await findMaster(nodes(), nodeName);
-    await withClient(conninfo, session, (client) => tell(client, nodeName, [{ ...failure, epoch }]));
+    await withClient(conninfo, session, (client) => recordEvents(client, nodeName, [{ ...failure, epoch }]));
     this.#isRecorded = true;
   }
 }

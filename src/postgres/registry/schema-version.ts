@@ -48,7 +48,7 @@ export async function installedSchema(query: RunQuery): Promise<InstalledSchema>
  * Objects and program match if their major and minor versions do. A patch release never changes an object's
  * shape.
  */
-export function judgeSchema(installed: InstalledSchema, programVersion: string): SchemaVerdict {
+export function checkSchemaVersion(installed: InstalledSchema, programVersion: string): SchemaVerdict {
   switch (installed.kind) {
     case 'missing':
       return {

@@ -27,7 +27,7 @@ const sightSql = `select (pg_control_system()).system_identifier::text as "syste
   case when not pg_is_in_recovery() then ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::int end as timeline,
   coalesce(host(inet_server_addr()) || ':' || inet_server_port(), '') as address`;
 
-export interface Sight {
+export interface ServerState {
   readonly systemIdentifier: string;
   /** Tells whether two addresses lead to the same running server. */
   readonly run: string;
@@ -43,11 +43,11 @@ export interface Sight {
 }
 
 export type Proof =
-  | { readonly kind: 'proven'; readonly sight: Sight }
+  | { readonly kind: 'proven'; readonly sight: ServerState }
   /** `unknown` may pass when that host is ready. `wrong` is a mistake of the operator. */
   | { readonly kind: 'unknown' | 'wrong'; readonly why: string };
 
-export async function readSight(client: pg.Client, witness: Voter['identity']): Promise<Sight> {
+export async function readServerState(client: pg.Client, witness: Voter['identity']): Promise<ServerState> {
   const ask = async (sql: string, values: readonly unknown[] = []) =>
     (await queryWithTimeout(client, sql, values, timeoutMs)).rows;
   const [facts] = await ask(sightSql);
@@ -56,14 +56,14 @@ export async function readSight(client: pg.Client, witness: Voter['identity']): 
     (await ask(witnessTableSql))[0]?.known === true &&
     (await ask('select from pgkeeper_witness.kept where token = $1', [witness.token])).length > 0;
   const registry = witness === undefined ? await readStoredRegistry(client).catch(() => null) : null;
-  return { ...(facts as Sight), registry, hasWitnessRow };
+  return { ...(facts as ServerState), registry, hasWitnessRow };
 }
 
 /** Returns the error if the server does not answer. */
-function sightAt(conninfo: string, { identity }: Voter): Promise<Sight | string> {
+function readStateAt(conninfo: string, { identity }: Voter): Promise<ServerState | string> {
   const options = { applicationName: 'pgkeeper trial', connectTimeoutMs: timeoutMs };
-  return withClient(conninfo, options, (client) => readSight(client, identity)).catch((error: unknown) =>
-    oneLine(classifyFailure(error).message),
+  return withClient(conninfo, options, (client) => readServerState(client, identity)).catch(
+    (error: unknown) => oneLine(classifyFailure(error).message),
   );
 }
 
@@ -73,7 +73,7 @@ function placeOf(conninfo: string): string {
 }
 
 /** Why this is not `server`, or null. */
-function mismatch(registry: Registry, { name, identity }: Voter, sight: Sight): string | null {
+function mismatch(registry: Registry, { name, identity }: Voter, sight: ServerState): string | null {
   if (sight.systemIdentifier !== (identity ?? registry).systemIdentifier)
     return `has another system identifier (${sight.systemIdentifier})`;
   if (identity === undefined) {
@@ -100,9 +100,9 @@ export async function proveAddress(
   const next = moved(server, changes);
   const place = placeOf(next.conninfo);
   const [sight, before, second] = await Promise.all([
-    sightAt(next.conninfo, server),
-    next === server ? '' : sightAt(server.conninfo, server),
-    next.replicationHost === undefined ? null : sightAt(replicationConninfo(next), server),
+    readStateAt(next.conninfo, server),
+    next === server ? '' : readStateAt(server.conninfo, server),
+    next.replicationHost === undefined ? null : readStateAt(replicationConninfo(next), server),
   ]);
   if (typeof sight === 'string')
     return { kind: 'unknown', why: `${name} gives no session at ${place}: ${sight}` };
@@ -133,7 +133,7 @@ function isGivenUp(
   registry: Registry,
   server: Voter,
   changes: readonly AddressChange[],
-  sight: Sight,
+  sight: ServerState,
 ): boolean {
   const change = changes.find((one) => appliesTo(one, server));
   if (change === undefined || server.kind === 'witness' || replicaNamed(registry, server.name)) return false;

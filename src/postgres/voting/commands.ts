@@ -17,7 +17,7 @@ import { together } from './pipeline.js';
 import { endPause, writeRequest } from './planned-work.js';
 import { observe, observeWitness } from './poll.js';
 import { findWal, readDesiredSync, readFailoverRequest } from './questions.js';
-import { report, writeFlags, writeSync, writeVoters } from './registry-writes.js';
+import { writeFlags, writeReport, writeSync, writeVoters } from './registry-writes.js';
 import { CommandError, noRight, recoveryEnded, type SessionContext } from './session-context.js';
 import { release, renew, tryVote } from './votes.js';
 import { observeAfter } from './waiting.js';
@@ -83,7 +83,7 @@ export async function runCommand(
     case 'read-failover-request':
       return readFailoverRequest(session);
     case 'report':
-      return (session.report ?? report)(session, command.events, command.state);
+      return (session.report ?? writeReport)(session, command.events, command.state);
   }
 }
 

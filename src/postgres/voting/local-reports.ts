@@ -8,7 +8,7 @@ import type { ReasonRecord } from '../../core/model/reasons.js';
 import { backstopFor, discardClient, openClient } from '../client/connect.js';
 import { classifyFailure } from '../client/failure.js';
 import { onTimeout } from '../client/timeout.js';
-import { report } from './registry-writes.js';
+import { writeReport } from './registry-writes.js';
 import type { SessionContext } from './session-context.js';
 import { renew } from './votes.js';
 
@@ -47,7 +47,7 @@ export class LocalReports {
     const waitMs = Math.min(1000, session.leaseTtlMs() / 4);
     const outcome = await within(waitMs, this.#write(session, conninfo, unwritten, state));
     // A server without a free connection must still get the events, which may explain its trouble.
-    return outcome ?? report(session, unwritten, state);
+    return outcome ?? writeReport(session, unwritten, state);
   }
 
   async #write(
@@ -65,7 +65,7 @@ export class LocalReports {
       client = opened;
       cancel = onTimeout(writeTimeoutMs, () => discardClient(opened));
       await client.query(`set ${backstopFor(writeTimeoutMs)}`);
-      const answer = await report({ client, ownName }, events, state, 'local');
+      const answer = await writeReport({ client, ownName }, events, state, 'local');
       if (answer.kind === 'done') for (const record of events) this.#written.add(record);
       const error = answer.kind === 'busy' ? answer.detail : undefined;
       if (error !== undefined && error !== this.#lastError)

@@ -222,7 +222,7 @@ const committing = (commit: Commit) => sql`set_config('synchronous_commit', ${co
  * does not wait for the disk, because the session's next poll would wait too. No decision depends on a
  * report, and the worker's log has the same events.
  */
-export async function report(
+export async function writeReport(
   session: Reporter,
   events: readonly ReasonRecord[],
   state: string,
@@ -310,7 +310,7 @@ async function reportOnce(
 }
 
 /** Writes the events of a command that did a worker's job by hand. `client` is connected to the master. */
-export async function tell(
+export async function recordEvents(
   client: SessionContext['client'],
   node: string,
   events: readonly ReasonRecord[],

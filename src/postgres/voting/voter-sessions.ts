@@ -5,7 +5,7 @@
 
 import type pg from 'pg';
 import { withKeywords } from '../../core/formats/conninfo.js';
-import type { Command, Heed, WitnessKey } from '../../core/model/effects.js';
+import type { Command, NoticeCheck, WitnessKey } from '../../core/model/effects.js';
 import type { Answer } from '../../core/model/events.js';
 import { leaseMarginMs, type Observation } from '../../core/model/types.js';
 import type { Emit, SessionRequest, VoterSessions } from '../../ports.js';
@@ -210,7 +210,7 @@ export class PostgresVoterSessions implements VoterSessions {
     if (session.client !== null) discardClient(session.client);
   }
 
-  command(voter: string, id: number, command: Command, timeoutMs: number, heed: Heed): void {
+  command(voter: string, id: number, command: Command, timeoutMs: number, noticeCheck: NoticeCheck): void {
     const session = this.#sessions.get(voter);
     if (session?.context === null || session?.context === undefined) return;
     // A release frees every lock of the session, and so can a refused vote.
@@ -226,7 +226,7 @@ export class PostgresVoterSessions implements VoterSessions {
       if (session.recovery?.isMoving !== true) giveUp();
       else cancel = onTimeout(leaseMarginMs({ leaseTtlMs: this.#options.leaseTtlMs() }), giveUp);
     });
-    const run = (context: SessionContext) => runHeeding(context, command, timeoutMs, heed);
+    const run = (context: SessionContext) => runHeeding(context, command, timeoutMs, noticeCheck);
     (session.recovery?.run(session.context, command, timeoutMs, run) ?? run(session.context)).then(
       (outcome) => {
         cancel();
@@ -276,16 +276,16 @@ async function runHeeding(
   session: SessionContext,
   command: Command,
   timeoutMs: number,
-  heed: Heed,
+  noticeCheck: NoticeCheck,
 ): Promise<Outcome> {
-  if (heed === 'no') return { answer: await runCommand(session, command, timeoutMs) };
+  if (noticeCheck === 'no') return { answer: await runCommand(session, command, timeoutMs) };
   const [isFound, answer] = await together([
     hasNotice(session),
     // The check also renews the vote, so a renewal needs no other statement.
     command.kind === 'renew' ? ({ kind: 'renewed' } as const) : runCommand(session, command, timeoutMs),
   ]);
   if (answer.kind === 'vote' && !answer.granted) return { answer };
-  return { answer, underNotice: isFound && (heed === 'ask' || !(await endNotices(session))) };
+  return { answer, underNotice: isFound && (noticeCheck === 'ask' || !(await endNotices(session))) };
 }
 
 function failureOf(error: unknown) {

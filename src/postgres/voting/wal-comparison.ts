@@ -10,7 +10,7 @@ import { hex8 } from '../../core/formats/timeline-history.js';
 import type { ComparedServer, WalComparisonRequest } from '../../core/model/effects.js';
 import type { WalVerdict } from '../../core/model/types.js';
 import { discardClient, openClient, queryWithTimeout } from '../client/connect.js';
-import { judgeWal, type PageReader } from './wal-fork.js';
+import { evaluateWal, type PageReader } from './wal-fork.js';
 import { pageBytes } from './wal-page.js';
 
 interface State {
@@ -73,7 +73,7 @@ async function compareOn(request: WalComparisonRequest, master: Query, standby: 
   if (end > request.received || end > parseLsn(ofMaster.position)) return 'failed';
   if (ofMaster.page_bytes !== pageBytes) return 'same';
   const segmentBytes = BigInt(ofMaster.segment_bytes);
-  return judgeWal({
+  return evaluateWal({
     master: pageReader(master, request.timeline, segmentBytes),
     standby: pageReader(standby, request.timeline, segmentBytes),
     major: ofMaster.major,

@@ -42,7 +42,7 @@ type Found = Pages | 'missing' | 'unused';
 const page = BigInt(pageBytes);
 
 /** Reads one page of each server if they agree. Otherwise the reads are logarithmic in the distance to the fork. */
-export async function judgeWal(pair: WalPair): Promise<WalVerdict> {
+export async function evaluateWal(pair: WalPair): Promise<WalVerdict> {
   const last = (pair.end - 1n) / page;
   let high = { number: last, found: await pagesAt(pair, last * page) };
   if (!isPastFork(high.found)) return isOverwritten(pair, high.found) ? 'overwritten' : 'same';
@@ -53,7 +53,7 @@ export async function judgeWal(pair: WalPair): Promise<WalVerdict> {
     if (isPastFork(found)) high = { number, found };
     else low = { number, found };
   }
-  return typeof high.found === 'string' ? 'same' : judgeFork(pair, high.found, low.found !== 'missing');
+  return typeof high.found === 'string' ? 'same' : evaluateFork(pair, high.found, low.found !== 'missing');
 }
 
 function isPastFork(found: Found): boolean {
@@ -87,7 +87,7 @@ function isOverwritten({ end }: WalPair, found: Found): boolean {
 }
 
 /** `followsCommon`: both servers have the WAL before this page, and it is the same. */
-function judgeFork(pair: WalPair, pages: Pages, followsCommon: boolean): WalVerdict {
+function evaluateFork(pair: WalPair, pages: Pages, followsCommon: boolean): WalVerdict {
   const { address, master, standby, differsAt } = pages;
   const format = formatOfPage(master, address, pair.major);
   if (format === null || formatOfPage(standby, address, pair.major) === null) return 'same';

@@ -247,10 +247,10 @@ function checkWal(dataDirectory: string, archive: Archive | null, outcome: Ran):
 }
 
 function reasonOf(result: Parameters<typeof describeFailure>[1]): string {
-  const said = describeFailure('pg_rewind', result, null);
+  const output = describeFailure('pg_rewind', result, null);
   if (result.output.includes('wal_log_hints'))
-    return `${said} (set wal_log_hints = on and restart, or enable data checksums, so that pg_rewind works next time)`;
-  return said;
+    return `${output} (set wal_log_hints = on and restart, or enable data checksums, so that pg_rewind works next time)`;
+  return output;
 }
 
 /** Stands for a configured restore_command. */

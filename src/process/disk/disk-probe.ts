@@ -90,7 +90,7 @@ export class DiskProbe {
       // Also watch a test write that was started elsewhere, such as the one before a server start.
       if (device !== null && (mayWrite() || disk.waitingMs(place) > 0)) void this.#watchWrite(place, device);
       const holdsWal = device === walDevice;
-      this.#judgeSpace(place, holdsWal, device === null ? null : await freeBytes(disk.pathOf(place)));
+      this.#evaluateSpace(place, holdsWal, device === null ? null : await freeBytes(disk.pathOf(place)));
     }
   }
 
@@ -137,7 +137,7 @@ export class DiskProbe {
     this.#publish();
   }
 
-  #judgeSpace(place: DiskPath, holdsWal: boolean, free: number | null): void {
+  #evaluateSpace(place: DiskPath, holdsWal: boolean, free: number | null): void {
     const state = this.#places[place];
     const needed = (holdsWal ? this.#segmentBytes : null) ?? defaultSegmentBytes;
     state.isFull = free !== null && free < needed;

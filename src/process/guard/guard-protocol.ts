@@ -42,8 +42,8 @@ export function encodeOrder(order: GuardOrder, nowMs: number, secret: string): s
 /** Returns null for a malformed or unknown order, and for a wrong secret. */
 export function decodeOrder(line: string, secret: string): GuardMessage | null {
   try {
-    const { kind, atNs, syncWished, proven, secret: said } = JSON.parse(line) as Record<string, unknown>;
-    if (said !== secret) return null;
+    const { kind, atNs, syncWished, proven, secret: output } = JSON.parse(line) as Record<string, unknown>;
+    if (output !== secret) return null;
     if (kind === 'stand-down') return { kind };
     return kind === 'end-at' && typeof atNs === 'string'
       ? { kind, atNs: BigInt(atNs), syncWished: syncWished === true, proven: proven === true }

@@ -25,7 +25,7 @@ export class ServiceManager {
   #failed = false;
   #ready = false;
   #status = '';
-  #said = '';
+  #output = '';
   #statusTimer: NodeJS.Timeout | null = null;
   #idle: (() => void) | null = null;
 
@@ -57,7 +57,7 @@ export class ServiceManager {
     if (!this.#ready || this.#statusTimer !== null || this.#socket === null) return;
     this.#statusTimer = setTimeout(() => {
       this.#statusTimer = null;
-      if (this.#status !== this.#said) this.#say(this.#statusLine());
+      if (this.#status !== this.#output) this.#say(this.#statusLine());
     }, statusPauseMs);
     this.#statusTimer.unref();
   }
@@ -116,7 +116,7 @@ export class ServiceManager {
   }
 
   #statusLine(): readonly string[] {
-    this.#said = this.#status;
+    this.#output = this.#status;
     return this.#status === '' ? [] : [`STATUS=${this.#status}`];
   }
 

@@ -9,7 +9,7 @@ import type { DataDirectory } from '../../process/data-directory.js';
 import { preloadSetting } from '../../process/gate-library.js';
 import { textOfBytes } from '../../process/raw-text.js';
 import { commandLineSettings } from '../../process/start-configuration.js';
-import { judge } from '../check.js';
+import { validateSettingValues } from '../check.js';
 import type { LoadRequest } from '../load.js';
 import { inFile, suggestion } from '../misspellings.js';
 import type { Settings } from '../settings.js';
@@ -50,7 +50,7 @@ export async function validateChanges(changes: Changes, node: ValidatingNode): P
     hasChecksums: now.get('data_checksums') === 'on',
     isLogical: now.get('wal_level') === 'logical',
   };
-  const worker = judgeWorker(changes, entries, node);
+  const worker = evaluateWorker(changes, entries, node);
   const problems = [
     ...directory.contents.problems,
     ...(await accessProblems(directory.configFile)),
@@ -160,7 +160,7 @@ function parameterProblem(
 }
 
 /** Judges the pg_keeper settings as the worker will after the reload. */
-function judgeWorker(
+function evaluateWorker(
   changes: Changes,
   entries: readonly FileEntry[],
   { settings, sources }: ValidatingNode,
@@ -179,7 +179,7 @@ function judgeWorker(
     entriesOfFile(entries, 'server').entries,
     outer,
   ]);
-  const judged = judge(merged, settings);
+  const judged = validateSettingValues(merged, settings);
   const problems = [...overridden, ...judged.problems];
   if (judged.settings === null || problems.length > 0) return refused(problems);
   const { keepaliveTimeMs, keepaliveCount, leaseTtlMs } = judged.settings;

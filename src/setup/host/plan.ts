@@ -1,7 +1,7 @@
 /** The steps of `init`, `join` and `uninstall`. Each is printed once: in a plan, or when it runs. */
 
 import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
-import { say } from '../../terminal/output.js';
+import { printStderr } from '../../terminal/output.js';
 import { isSupervised } from '../../terminal/supervisor.js';
 import { messageOf } from '../../text/error-text.js';
 
@@ -19,16 +19,16 @@ const listed = new WeakSet<Step>();
 
 /** Give it the steps only for a dry run, or before a question. */
 export function showPlan(title: string, steps: readonly Step[], notes: readonly string[] = []): void {
-  if (!isSupervised()) say([title, ...steps.map(({ text }, i) => `  ${i + 1}. ${text}`)].join('\n'));
+  if (!isSupervised()) printStderr([title, ...steps.map(({ text }, i) => `  ${i + 1}. ${text}`)].join('\n'));
   if (!isSupervised()) for (const step of steps) listed.add(step);
-  for (const note of notes) say(`note: ${note}`);
+  for (const note of notes) printStderr(`note: ${note}`);
 }
 
 const againHint = 'Fix the cause and run the same command again. It continues from here.';
 
 export async function runSteps(steps: readonly Step[]): Promise<void> {
   for (const [i, step] of steps.entries()) {
-    say(`[${i + 1}/${steps.length}] ${listed.has(step) ? 'running' : step.text}`);
+    printStderr(`[${i + 1}/${steps.length}] ${listed.has(step) ? 'running' : step.text}`);
     try {
       await step.run();
     } catch (error) {

@@ -14,7 +14,7 @@ import { realOf } from '../../process/files/lookup.js';
 import { bytesOfText } from '../../process/raw-text.js';
 import { runProgram } from '../../process/run-command.js';
 import { textOf } from '../../process/text-of.js';
-import { judge } from '../../settings/check.js';
+import { validateSettingValues } from '../../settings/check.js';
 import { mayHoldSecret } from '../../settings/cluster/names.js';
 import { formatSetFile, includeLine, setFileOf } from '../../settings/cluster/set-file.js';
 import { entriesOfFile, mergeEntries } from '../../settings/sources.js';
@@ -178,7 +178,10 @@ export async function refuseBadSettings(
     line: i + 1,
   }));
   const { entries, unknown } = entriesOfFile(lines, 'server');
-  const { problems } = judge(mergeEntries([entries]), { ownConninfo: '', dataDirectory: null });
+  const { problems } = validateSettingValues(mergeEntries([entries]), {
+    ownConninfo: '',
+    dataDirectory: null,
+  });
   const all = [...unknown, ...problems, ...(await serverComplaints(settings, owner, binDirectory))];
   // The operator has not written these lines, so their numbers would not help.
   const text = all.join('; ').replace(/the new block line \d+: /g, '');

@@ -11,7 +11,7 @@ import { migrateUp } from '../../postgres/registry/migrations.js';
 import { removeEntry, replaceFile } from '../../process/files/durable.js';
 import { shellWord } from '../../terminal/command-advice.js';
 import { type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
-import { print, printJson, say } from '../../terminal/output.js';
+import { print, printJson, printStderr } from '../../terminal/output.js';
 import { refusal } from '../../terminal/refusals.js';
 import { newServerRules, workerRules } from '../host/hba-rules.js';
 import { backupEnding, blockIn, editFile, withBlock } from '../host/marked-block.js';
@@ -50,7 +50,7 @@ export async function runInit(options: InitOptions): Promise<ExitCode> {
   }
   const commands = joinCommands(ready, options);
   if (options.json === true) printJson(initJson(ready, options, steps, commands));
-  if (options.dryRun === true) say(dryRunEnd);
+  if (options.dryRun === true) printStderr(dryRunEnd);
   else report(ready, options, commands);
   return exitCodes.done;
 }
@@ -197,14 +197,17 @@ export function report(
   options: InitOptions,
   commands: JoinCommands,
 ): void {
-  say(`\n${options.name} is the master.`);
+  printStderr(`\n${options.name} is the master.`);
   if (server.services === null)
-    say(`Start its worker, and keep it running: pgkeeper worker -D ${shellWord(server.dataDirectory)}`);
+    printStderr(
+      `Start its worker, and keep it running: pgkeeper worker -D ${shellWord(server.dataDirectory)}`,
+    );
   const names = options.replacesPatroni === undefined ? ' Give each host its own --name.' : '';
-  say(`On each other host, fetch the password file, and then join.${names}`);
-  say(commands.copy);
-  if (options.json === true) say(commands.join);
+  printStderr(`On each other host, fetch the password file, and then join.${names}`);
+  printStderr(commands.copy);
+  if (options.json === true) printStderr(commands.join);
   else print(commands.join);
-  if (options.zone !== undefined) say("Add --zone with that host's zone.");
-  if (options.replicationHost !== undefined) say("Add --replication-host with that host's own address.");
+  if (options.zone !== undefined) printStderr("Add --zone with that host's zone.");
+  if (options.replicationHost !== undefined)
+    printStderr("Add --replication-host with that host's own address.");
 }

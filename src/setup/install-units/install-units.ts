@@ -18,7 +18,7 @@ import {
 import { canRun, folderOfUnit, secondUnits, unitsStarting } from '../../process/systemd/starting-units.js';
 import { textOf } from '../../process/text-of.js';
 import { type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
-import { printJson, say } from '../../terminal/output.js';
+import { printJson, printStderr } from '../../terminal/output.js';
 import { isUpgradeUnit } from '../../upgrade/host/relocation-request.js';
 import { isRoot, ownerFor } from '../host/owner.js';
 import { dryRunEnd } from '../host/plan.js';
@@ -68,22 +68,25 @@ export async function runInstallUnits(options: InstallUnitsOptions): Promise<Exi
   for (const services of plans) {
     const changed = [...services.files].filter(([file, text]) => textOf(file) !== text).map(([file]) => file);
     written.push(...changed);
-    for (const file of changed) say(`${options.dryRun === true ? 'would write' : 'writing'} ${file}`);
+    for (const file of changed) printStderr(`${options.dryRun === true ? 'would write' : 'writing'} ${file}`);
     for (const { name } of services.toDisable)
-      say(
+      printStderr(
         `${options.dryRun === true ? 'would disable' : 'disabling'} ${name}, which starts the same server; use ${services.server}`,
       );
-    for (const note of services.notes) say(`note: ${note}`);
+    for (const note of services.notes) printStderr(`note: ${note}`);
     if (options.dryRun !== true) await install(services);
   }
   const disabled = plans.flatMap(({ toDisable }) => toDisable.map(({ name }) => name));
   if (options.json === true) printJson({ written, disabled, dryRun: options.dryRun === true });
-  if (directories.length === 0) say('this host has no worker unit; pgkeeper init and join install one');
-  else if (written.length + disabled.length === 0) say('the units are up to date');
-  else if (options.dryRun === true) say(dryRunEnd);
+  if (directories.length === 0)
+    printStderr('this host has no worker unit; pgkeeper init and join install one');
+  else if (written.length + disabled.length === 0) printStderr('the units are up to date');
+  else if (options.dryRun === true) printStderr(dryRunEnd);
   else if (isPrepared)
-    say(`the units are prepared for PostgreSQL ${target?.major}; nothing changes until pgkeeper upgrade`);
-  else say('pgkeeper check names each server that still needs a restart to run inside its unit');
+    printStderr(
+      `the units are prepared for PostgreSQL ${target?.major}; nothing changes until pgkeeper upgrade`,
+    );
+  else printStderr('pgkeeper check names each server that still needs a restart to run inside its unit');
   return exitCodes.done;
 }
 

@@ -12,7 +12,7 @@ import { namesIn } from '../../process/files/lookup.js';
 import { markedDirectory, markedFiles, unitFolder } from '../../process/systemd/installed-units.js';
 import { textOf } from '../../process/text-of.js';
 import { type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
-import { say } from '../../terminal/output.js';
+import { printStderr } from '../../terminal/output.js';
 import { messageOf } from '../../text/error-text.js';
 import { moveCluster, obstacleTo } from '../../upgrade/host/debian-move.js';
 import { dropInsOf, fitsNewUnit, withNewNames } from '../../upgrade/host/relocation-plan.js';
@@ -51,7 +51,7 @@ async function carryOut(plan: PreparedPlan): Promise<void> {
   await systemctl('daemon-reload');
   // This fails if systemd has forgotten the old unit.
   await systemctl('reset-failed', '--', unit.from).catch(() => undefined);
-  say(`${unit.to} now runs PostgreSQL ${major} in ${data.to}`);
+  printStderr(`${unit.to} now runs PostgreSQL ${major} in ${data.to}`);
 }
 
 function refuseUnready(plan: PreparedPlan): void {

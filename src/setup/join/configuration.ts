@@ -18,7 +18,7 @@ import { dropMissingGate, settingsInFiles } from '../../process/gate-library.js'
 import { formerManagers } from '../../process/managers/other-managers.js';
 import { standbyNames } from '../../settings/cluster/names.js';
 import { setFileOf } from '../../settings/cluster/set-file.js';
-import { say } from '../../terminal/output.js';
+import { printStderr } from '../../terminal/output.js';
 import { editFile } from '../host/marked-block.js';
 import type { SettingValues } from '../host/options.js';
 import {
@@ -70,7 +70,8 @@ export function configure(ready: PreparedJoin, name: string, folder: string): vo
   if (isRegistered && !copies) return;
   pointAtMaster(ready, name, folder);
   if (!copies && formerManagers(folder).length > 0) removeOverridden(folder, configFile);
-  if (left.length > 0) say(`note: these settings of the master were not taken over: ${left.join(', ')}`);
+  if (left.length > 0)
+    printStderr(`note: these settings of the master were not taken over: ${left.join(', ')}`);
 }
 
 /** A former manager's lines must not come back into force when the worker or an operator resets a value. */
@@ -110,7 +111,7 @@ export function dropMissingIncludes(
     if (!/^include(_dir|_if_exists)?$/.test(name)) return raw;
     const path = place(resolve(dirname(file), value));
     if (!existsSync(path) && name !== 'include_if_exists') {
-      say(`note: this host lacks ${value}, so the line that includes it is a comment here`);
+      printStderr(`note: this host lacks ${value}, so the line that includes it is a comment here`);
       return `# ${raw}`;
     }
     const inner = name === 'include_dir' ? namedBy(path, contentHere({ path, isFolder: true })) : [{ path }];

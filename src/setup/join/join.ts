@@ -14,7 +14,7 @@ import { parseSetting, settingsTable } from '../../settings/settings.js';
 import { shellWord } from '../../terminal/command-advice.js';
 import { agrees } from '../../terminal/confirmation.js';
 import { CommandFailure, type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
-import { formatBytes, printJson, say } from '../../terminal/output.js';
+import { formatBytes, printJson, printStderr } from '../../terminal/output.js';
 import { isSupervised } from '../../terminal/supervisor.js';
 import { staleProxyAdvice } from '../../text/proxy-advice.js';
 import { backupEnding } from '../host/marked-block.js';
@@ -73,7 +73,7 @@ export async function runJoin(options: JoinOptions): Promise<ExitCode> {
     await runSteps(steps).finally(() => outcome.keptWal?.end());
   }
   if (options.json === true) printJson(joinJson(ready, options, steps, outcome));
-  if (options.dryRun === true) say(dryRunEnd);
+  if (options.dryRun === true) printStderr(dryRunEnd);
   else {
     reportJoin(ready, options, outcome);
     adviseNext(ready, options, outcome);
@@ -172,7 +172,7 @@ async function copy(ready: PreparedJoin, options: JoinOptions, outcome: Outcome)
   const place = { ...target, systemIdentifier: '' };
   const keepOld = ready.isRegistered || !(await isUnusedCopy(dataDirectory, name, origin.conninfo));
   if (!keepOld)
-    say(
+    printStderr(
       `${dataDirectory} holds the copy of an earlier attempt, and ${ready.source.master.name} has all of it: it is not kept`,
     );
   const request = {
@@ -187,7 +187,7 @@ async function copy(ready: PreparedJoin, options: JoinOptions, outcome: Outcome)
     },
   };
   const { old } = await copyStandby(origin, place, request, new CopyDisplay());
-  if (old !== null) say(`the old data is in ${old}; remove it when you do not need it any more`);
+  if (old !== null) printStderr(`the old data is in ${old}; remove it when you do not need it any more`);
   releaseDataDirectory(dataDirectory);
 }
 
@@ -290,11 +290,18 @@ export function reportJoin(
   { name }: JoinOptions,
   { voting, voters, synchronous }: Outcome,
 ): void {
-  if (replica !== null) say(`\n${name} has joined as a replica. It never votes, and is never promoted.`);
-  else if (!voting) say(`\n${name} is registered. It gets a vote once a worker runs beside the master.`);
-  else say(`\n${name} has joined: ${voters} voters; ${synchronous || 'synchronous replication is off'}.`);
+  if (replica !== null)
+    printStderr(`\n${name} has joined as a replica. It never votes, and is never promoted.`);
+  else if (!voting)
+    printStderr(`\n${name} is registered. It gets a vote once a worker runs beside the master.`);
+  else
+    printStderr(
+      `\n${name} has joined: ${voters} voters; ${synchronous || 'synchronous replication is off'}.`,
+    );
   if (server.services === null && !isSupervised())
-    say(`Start its worker, and keep it running: pgkeeper worker -D ${shellWord(server.dataDirectory)}`);
+    printStderr(
+      `Start its worker, and keep it running: pgkeeper worker -D ${shellWord(server.dataDirectory)}`,
+    );
 }
 
 function adviseNext(
@@ -304,8 +311,10 @@ function adviseNext(
 ): void {
   if (isSupervised()) return;
   // HAProxy needs the listener, so a cluster without one has no files of proxy-config.
-  if (hasListener && replica === null) say(staleProxyAdvice(name));
-  if (voters === 2) say(twoNodesText(isStrict));
+  if (hasListener && replica === null) printStderr(staleProxyAdvice(name));
+  if (voters === 2) printStderr(twoNodesText(isStrict));
   else if (voting)
-    say('Next: pgkeeper check, and pgkeeper uri --driver NAME or pgkeeper proxy-config for your clients.');
+    printStderr(
+      'Next: pgkeeper check, and pgkeeper uri --driver NAME or pgkeeper proxy-config for your clients.',
+    );
 }

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { call } from '../../cluster/connection/call.js';
 import type { Session } from '../../cluster/connection/session.js';
 import { localCause } from '../../cluster/polls/why-not-streaming.js';
-import { sayZones, setZone } from '../../cluster/requests/zones.js';
+import { printZones, setZone } from '../../cluster/requests/zones.js';
 import { replicationConninfo } from '../../core/detection/replication-host.js';
 import { addressOf } from '../../core/detection/suspicion.js';
 import { withKeywords } from '../../core/formats/conninfo.js';
@@ -147,7 +147,7 @@ export function replicaSteps(
     const { rows } = await client.query('select from pgkeeper.replica_info where name = $1', [name]);
     const values = [name, conninfo, upstream?.name ?? null];
     if (rows.length === 0) await call(client, 'select pgkeeper.add_replica($1, $2, $3) as done', values);
-    if (zone !== undefined && (await setZone(client, name, zone))) await sayZones(client);
+    if (zone !== undefined && (await setZone(client, name, zone))) await printZones(client);
   };
   const setDelay: readonly Step[] =
     delay === null

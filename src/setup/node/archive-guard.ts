@@ -5,7 +5,7 @@ import { mayNodeReadArchive, writeArchiveAccess } from '../../process/archive/ar
 import { settingLine } from '../../process/configuration-change.js';
 import { type FileEntry, readConfigurationFile } from '../../process/configuration-file.js';
 import { loadsGuardingGate, settingsInFiles } from '../../process/gate-library.js';
-import { say } from '../../terminal/output.js';
+import { printStderr } from '../../terminal/output.js';
 import { guardAddedText } from '../../text/archive-advice.js';
 import { messageOf } from '../../text/error-text.js';
 import { editFile } from '../host/marked-block.js';
@@ -32,9 +32,9 @@ export function guardArchive(server: NewServer): void {
   if (!isGatePending && loadsGuardingGate(binDirectory, setting)) return;
   try {
     replaceValue(entry, withGuard(entry.value));
-    say(`note: ${guardAddedText}`);
+    printStderr(`note: ${guardAddedText}`);
   } catch (error) {
-    say(`warning: restore_command could not be guarded, so see pgkeeper check: ${messageOf(error)}`);
+    printStderr(`warning: restore_command could not be guarded, so see pgkeeper check: ${messageOf(error)}`);
   }
 }
 

@@ -2,7 +2,7 @@
 import { isIPv6 } from 'node:net';
 import { majorOfData } from '../../process/data-version.js';
 import { type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
-import { printJson, say } from '../../terminal/output.js';
+import { printJson, printStderr } from '../../terminal/output.js';
 import { addressOfHost, defaultNetwork, isInNetwork } from '../host/address.js';
 import { nodeRequestOf } from '../host/options.js';
 import { ownerFor } from '../host/owner.js';
@@ -68,10 +68,11 @@ export async function runInitFromPatroni(given: MoveOptions<InitOptions>): Promi
   const commands = joinCommands(ready, options, inspection.file);
   if (options.json === true)
     printJson({ ...initJson(ready, options, steps, commands), ...verdictJson(verdict, wayBack) });
-  if (options.dryRun === true) say(dryRunEnd);
+  if (options.dryRun === true) printStderr(dryRunEnd);
   else {
     report(ready, options, commands);
-    if (cluster !== null) say(['There is no failover until they have joined.', ...wayBack].join('\n'));
+    if (cluster !== null)
+      printStderr(['There is no failover until they have joined.', ...wayBack].join('\n'));
   }
   return exitCodes.done;
 }

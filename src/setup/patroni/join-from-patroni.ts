@@ -5,7 +5,7 @@ import { lastValue } from '../../process/configuration-file.js';
 import { debianUnit } from '../../process/systemd/installed-units.js';
 import { type ExitCode, exitCodes, refused, wrongUsage } from '../../terminal/exit-codes.js';
 import { passwordInFile } from '../../terminal/given-password.js';
-import { printJson, say } from '../../terminal/output.js';
+import { printJson, printStderr } from '../../terminal/output.js';
 import { dryRunEnd, showPlan } from '../host/plan.js';
 import { joinJson, planJoin, reportJoin } from '../join/join.js';
 import { prepareJoin } from '../join/preparation.js';
@@ -87,10 +87,10 @@ export async function runJoinFromPatroni(
       remaining,
       paused: voters.isPaused(),
     });
-  if (options.dryRun === true) say(dryRunEnd);
+  if (options.dryRun === true) printStderr(dryRunEnd);
   else {
     reportJoin(ready, options, outcome);
-    if (cluster !== null) say([...nextLines(remaining, voters.isPaused()), ...wayBack].join('\n'));
+    if (cluster !== null) printStderr([...nextLines(remaining, voters.isPaused()), ...wayBack].join('\n'));
   }
   return exitCodes.done;
 }
@@ -139,7 +139,7 @@ async function beforeInit(
       dryRun: true,
       ...verdictJson(verdict, []),
     });
-  say(
+  printStderr(
     `The workers' login and the master's settings were not checked. That and the steps follow once pgkeeper init --from-patroni has run on ${leader}.\n${dryRunEnd}`,
   );
   return exitCodes.done;

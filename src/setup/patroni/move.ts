@@ -14,7 +14,7 @@ import { readUnit, unitSearchPath } from '../../process/systemd/unit-definitions
 import { textOf } from '../../process/text-of.js';
 import { agrees } from '../../terminal/confirmation.js';
 import { CommandFailure, exitCodes, refused, wrongUsage } from '../../terminal/exit-codes.js';
-import { say } from '../../terminal/output.js';
+import { printStderr } from '../../terminal/output.js';
 import { refusal } from '../../terminal/refusals.js';
 import { shellWord } from '../../text/shell-word.js';
 import { nodeRequestOf, type PatroniFacts, type SettingValues, type SetupOptions } from '../host/options.js';
@@ -138,7 +138,7 @@ export function refuseObstacles({ obstacles }: Verdict): void {
 }
 
 export function showVerdict(verdict: Verdict): void {
-  for (const line of verdictLines(verdict)) say(line);
+  for (const line of verdictLines(verdict)) printStderr(line);
 }
 
 export async function refuseLossesWithoutConsent(

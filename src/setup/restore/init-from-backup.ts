@@ -11,7 +11,7 @@ import { lastBinDirectory } from '../../process/start-configuration.js';
 import { shellWord } from '../../terminal/command-advice.js';
 import { agrees } from '../../terminal/confirmation.js';
 import { type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
-import { printJson, say } from '../../terminal/output.js';
+import { printJson, printStderr } from '../../terminal/output.js';
 import { messageOf } from '../../text/error-text.js';
 import { strictAfterNewStart } from '../../text/zone-advice.js';
 import { workerRole } from '../host/password.js';
@@ -78,7 +78,7 @@ export async function runInitFromBackup(options: BackupOptions): Promise<ExitCod
       foreignServers: node.foreignServers,
       warnings: node.warnings,
     });
-  if (options.dryRun === true) say(dryRunEnd);
+  if (options.dryRun === true) printStderr(dryRunEnd);
   else {
     reportRestore(node);
     report(node, options, commands);
@@ -159,7 +159,7 @@ async function restore({ request }: PreparedRestore): Promise<Restored> {
   const signals = ['SIGINT', 'SIGTERM'] as const;
   for (const signal of signals) process.once(signal, onSignal);
   try {
-    return await restoreBackup(request, { signal: breakOff.signal, onProgress: say });
+    return await restoreBackup(request, { signal: breakOff.signal, onProgress: printStderr });
   } finally {
     for (const signal of signals) process.off(signal, onSignal);
   }
@@ -174,16 +174,16 @@ async function replace(ready: PreparedRestore, aside: string): Promise<Restored>
   moveEntry(dataDirectory, aside);
   try {
     const restored = await restore(ready);
-    say(`the old data is in ${aside}; remove it when you do not need it any more`);
+    printStderr(`the old data is in ${aside}; remove it when you do not need it any more`);
     return restored;
   } catch (error) {
     if (!existsSync(dataDirectory) || readdirSync(dataDirectory).length === 0) {
       moveEntry(aside, dataDirectory);
       if (replaces === 'unused')
         await startServer(old, unit).catch((cause: unknown) =>
-          say(`warning: the old server does not start: ${messageOf(cause)}`),
+          printStderr(`warning: the old server does not start: ${messageOf(cause)}`),
         );
-    } else say(`the old data is in ${aside}`);
+    } else printStderr(`the old data is in ${aside}`);
     throw error;
   }
 }
@@ -236,16 +236,16 @@ export function reportRestore({
   const last = restored?.lastCommit ?? null;
   const commit =
     last === null ? 'No commit was replayed after the backup' : `The last replayed commit is of ${last}`;
-  say(`\nThe backup is recovered, on timeline ${restored?.timeline}. ${commit}.`);
-  for (const warning of warnings) say(`warning: ${warning}`);
-  for (const note of notes) say(`note: ${note}`);
+  printStderr(`\nThe backup is recovered, on timeline ${restored?.timeline}. ${commit}.`);
+  for (const warning of warnings) printStderr(`warning: ${warning}`);
+  for (const note of notes) printStderr(`note: ${note}`);
   if (off.length > 0)
-    say(
+    printStderr(
       '\nThese are off, so that nothing reaches the old cluster. Once the worker runs, each command turns one on:',
     );
   for (const { what, command, advice } of off) {
-    say(`- ${what}${advice === null ? '' : `. ${advice}`}`);
-    if (command !== null) say(`    ${command}`);
+    printStderr(`- ${what}${advice === null ? '' : `. ${advice}`}`);
+    if (command !== null) printStderr(`    ${command}`);
   }
-  for (const line of foreignServerLines(foreignServers)) say(line);
+  for (const line of foreignServerLines(foreignServers)) printStderr(line);
 }

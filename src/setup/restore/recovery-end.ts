@@ -42,7 +42,7 @@ const usualStatuses = [1, 74];
 
 const timelineOf = (name: string): number => Number.parseInt(name.slice(0, 8), 16);
 
-export async function judgeRecoveryEnd(recovery: RecoveryEnd): Promise<Verdict> {
+export async function evaluateRecoveryEnd(recovery: RecoveryEnd): Promise<Verdict> {
   const verdicts = [
     await failedFetches(recovery),
     abandonedWal(recovery),

@@ -15,7 +15,7 @@ import { shellWord } from '../../terminal/command-advice.js';
 import { ageText } from '../../text/duration.js';
 import type { SettingValues } from '../host/options.js';
 import { type Fetch, FetchLog, fetchFunction, isSegment } from './fetch-log.js';
-import { judgeRecoveryEnd } from './recovery-end.js';
+import { evaluateRecoveryEnd } from './recovery-end.js';
 import {
   incompleteRecovery,
   lastCommitIn,
@@ -151,7 +151,7 @@ export async function recover(
       onProgress(
         `recovery has ended at ${found.endLsn}; checking that the archive has nothing that it missed`,
       );
-      const { faults, warnings } = await judgeRecoveryEnd({
+      const { faults, warnings } = await evaluateRecoveryEnd({
         fetches: fetchLog.fetches,
         log: server.log,
         hasTarget: ofTool !== undefined,

@@ -14,7 +14,7 @@ import { localDirectory } from '../../cluster/polls/server-down.js';
 import { pauseOf } from '../../core/model/plan.js';
 import { replicaNamed } from '../../core/model/replicas.js';
 import { holdNames, type Registry } from '../../core/model/types.js';
-import { proveAddress, readSight, type Sight } from '../../postgres/reports/address-proof.js';
+import { proveAddress, readServerState, type ServerState } from '../../postgres/reports/address-proof.js';
 import { isMembershipSettled } from '../../postgres/upkeep/addresses.js';
 import {
   type Address,
@@ -35,7 +35,7 @@ import { reloadBySignal } from '../../process/reload.js';
 import { workerRuns } from '../../process/single-worker.js';
 import { isMarkedStopped, markStarting } from '../../process/stop-mark.js';
 import { CommandFailure, type ExitCode, exitCodes, refused, wrongUsage } from '../../terminal/exit-codes.js';
-import { print, printJson, say } from '../../terminal/output.js';
+import { print, printJson, printStderr } from '../../terminal/output.js';
 import { timeoutOf } from '../../terminal/timeout-option.js';
 import { messageOf } from '../../text/error-text.js';
 import { howTo } from '../../text/platform-advice.js';
@@ -61,7 +61,7 @@ interface Local {
   readonly until: number;
 }
 
-type LocalSight = Sight & { readonly registry: Registry };
+type LocalState = ServerState & { readonly registry: Registry };
 
 interface Outcome {
   /** `prepared`: this host has the addresses, and the cluster waits for the servers in `waiting`. */
@@ -92,7 +92,7 @@ export async function runSetAddress(
       `Start it (${howTo('start-worker', localPlatform(path))}), then run this again.`,
     ]);
   const corrected = !hasServerProcess(path) ? await startServer(local, requested) : [];
-  const sight = await firstSight(local, corrected.length > 0);
+  const sight = await readFirstState(local, corrected.length > 0);
   const { registry } = sight;
   const changes = changesFor(requested, registry);
   await refuseWrongServers(local, sight, changes);
@@ -116,7 +116,7 @@ export async function runSetAddress(
     changes.flatMap(({ from }) => hostsIn(from)),
     servers.flatMap((server) => hostsIn(addressIn(server))),
   );
-  for (const mention of mentions) say(`warning: an old address remains in ${mention}`);
+  for (const mention of mentions) printStderr(`warning: an old address remains in ${mention}`);
   const outcome = await untilSettled(local, changes, options.timeout);
   if (options.json === true) printJson({ ...outcome, corrected, old_addresses: mentions });
   else show(outcome);
@@ -148,7 +148,7 @@ function hostsIn({ host, hostaddr, replicationHost }: Address): readonly string[
 function make(edits: readonly Edit[]): string[] {
   for (const edit of edits) {
     edit.make();
-    say(edit.text);
+    printStderr(edit.text);
   }
   return edits.map(({ text }) => text);
 }
@@ -165,7 +165,7 @@ async function startServer(
     await listenEdits(directory, wanted, known === undefined ? [] : hostsIn(addressIn(known))),
   );
   if (isMarkedStopped(directory.path)) {
-    say(`starting the server in ${directory.path}`);
+    printStderr(`starting the server in ${directory.path}`);
     // A master that finds no majority is killed. As a standby it waits for one, as after a boot.
     if (!existsSync(join(directory.path, 'standby.signal')))
       bareControl(() => directory.path).markFenced(holdNames);
@@ -174,8 +174,8 @@ async function startServer(
   return corrected;
 }
 
-async function lookAt({ conninfo }: Local): Promise<LocalSight> {
-  const sight = await withSession(conninfo, ({ client }) => readSight(client, undefined));
+async function lookAt({ conninfo }: Local): Promise<LocalState> {
+  const sight = await withSession(conninfo, ({ client }) => readServerState(client, undefined));
   const { registry } = sight;
   if (registry === null)
     throw refused('this role finds no registry in that database', ['Name the database of pgkeeper with -d.']);
@@ -183,7 +183,7 @@ async function lookAt({ conninfo }: Local): Promise<LocalSight> {
 }
 
 /** Waits for a server that is starting. The worker starts one that has crashed. */
-async function firstSight(local: Local, wasCorrected: boolean): Promise<LocalSight> {
+async function readFirstState(local: Local, wasCorrected: boolean): Promise<LocalState> {
   for (const startBy = performance.now() + startTimeoutMs; ; await delay(pollMs)) {
     try {
       return await lookAt(local);
@@ -202,7 +202,7 @@ async function firstSight(local: Local, wasCorrected: boolean): Promise<LocalSig
   }
 }
 
-function proofsOf({ name }: Local, { registry, run }: LocalSight, changes: readonly AddressChange[]) {
+function proofsOf({ name }: Local, { registry, run }: LocalState, changes: readonly AddressChange[]) {
   return Promise.all(
     serversOf(registry).map(async (server) => ({
       server,
@@ -213,7 +213,7 @@ function proofsOf({ name }: Local, { registry, run }: LocalSight, changes: reado
 
 async function refuseWrongServers(
   local: Local,
-  sight: LocalSight,
+  sight: LocalState,
   changes: readonly AddressChange[],
 ): Promise<void> {
   for (const { server, proof } of await proofsOf(local, sight, changes))
@@ -256,7 +256,7 @@ async function untilSettled(
     if (key !== last.key) last = { key, since: performance.now(), isShown: false };
     if (typeof found === 'string' && !last.isShown && performance.now() - last.since > explainAfterMs) {
       last.isShown = true;
-      say(`  waiting: ${found}`);
+      printStderr(`  waiting: ${found}`);
     }
     const isLate = performance.now() > local.until;
     if (typeof found !== 'string') {
@@ -274,7 +274,7 @@ async function untilSettled(
 /** Returns a sentence if there is only to wait. */
 async function progressOf(local: Local, changes: readonly AddressChange[]): Promise<Outcome | string> {
   const sight = await lookAt(local);
-  const isKnownTo = ({ registry, notice }: Sight): boolean =>
+  const isKnownTo = ({ registry, notice }: ServerState): boolean =>
     notice !== null || (registry !== null && !changes.some((one) => isOpen(one, registry)));
   if (!isKnownTo(sight))
     return 'the worker on this host has not taken them; it must be of release 0.5.0 or newer';
@@ -326,7 +326,7 @@ function show({ state, master, paused, waiting }: Outcome): void {
     print(
       `Next, run the same command on the host of each node and replica that is left. On the host of a witness, correct listen_addresses and pg_hba.conf.`,
     );
-  if (state === 'recorded') say(staleProxyAdvice('the new addresses'));
+  if (state === 'recorded') printStderr(staleProxyAdvice('the new addresses'));
   if (state === 'recorded' && paused)
-    say('warning: the cluster is still paused; to switch failover on, run pgkeeper resume');
+    printStderr('warning: the cluster is still paused; to switch failover on, run pgkeeper resume');
 }

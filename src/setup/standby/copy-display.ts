@@ -1,6 +1,6 @@
 /** Shows the progress of a copy on stderr: a bar on a terminal, and otherwise a line at intervals. */
 import type { CopyProgress } from '../../process/copy/fill-options.js';
-import { formatBytes, say } from '../../terminal/output.js';
+import { formatBytes, printStderr } from '../../terminal/output.js';
 
 const barCells = 24;
 const redrawMs = 200;
@@ -23,7 +23,7 @@ export class CopyDisplay {
     if (now - this.#shownAt < (this.#terminal ? redrawMs : lineMs)) return;
     this.#shownAt = now;
     const text = progressText(progress, now - this.#begun);
-    if (!this.#terminal) return say(text);
+    if (!this.#terminal) return printStderr(text);
     process.stderr.write(`\r\u001b[K${bar(progress)} ${text}`);
     this.#isDrawn = true;
   }

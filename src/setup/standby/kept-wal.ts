@@ -15,7 +15,7 @@ import { KeptSession } from '../../postgres/client/kept-session.js';
 import { copyFolderOf, insideCopy } from '../../process/copy/unfinished-data.js';
 import { writtenSegments } from '../../process/copy/wal-files.js';
 import { refused } from '../../terminal/exit-codes.js';
-import { say } from '../../terminal/output.js';
+import { printStderr } from '../../terminal/output.js';
 
 const timeoutMs = 10_000;
 /** The slot advances with the copy, so that the upstream server retains no more WAL than necessary. */
@@ -87,7 +87,9 @@ export class KeptWal {
   #tell(error: unknown): void {
     if (this.#ended || this.#isTold) return;
     this.#isTold = true;
-    say(`could not retain the WAL for the new standby: ${failureText(classifyFailure(error))}; trying again`);
+    printStderr(
+      `could not retain the WAL for the new standby: ${failureText(classifyFailure(error))}; trying again`,
+    );
   }
 
   #tend(): Promise<void> {

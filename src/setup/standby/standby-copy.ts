@@ -16,7 +16,7 @@ import {
   writeFirstOptions,
 } from '../../process/start-configuration.js';
 import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
-import { say } from '../../terminal/output.js';
+import { printStderr } from '../../terminal/output.js';
 import type { CopyDisplay } from './copy-display.js';
 import {
   type CloneSource,
@@ -68,7 +68,7 @@ export async function copyStandby(
         environment: serverEnvironment(
           target.configFile === null ? target.dataDirectory : dirname(target.configFile),
         ),
-        onStep: say,
+        onStep: printStderr,
       },
       checkpoint: plan.checkpoint,
       tablespaces: plan.tablespaces,
@@ -82,7 +82,8 @@ export async function copyStandby(
         makeStandby(folder, source, target, plan);
         plan.configure?.(folder);
         const setting = settingsInFiles(folder, target.configFile ?? join(folder, 'postgresql.conf'));
-        if (dropMissingGate(folder, plan.binDirectory, setting) !== null) say(`note: ${gateMissingNote}`);
+        if (dropMissingGate(folder, plan.binDirectory, setting) !== null)
+          printStderr(`note: ${gateMissingNote}`);
       },
     });
   } catch (error) {
@@ -121,7 +122,7 @@ async function dropSlot(conninfo: string, slot: string): Promise<void> {
   try {
     await onSource(conninfo, (query) => query('select pg_drop_replication_slot($1)', [slot]));
   } catch {
-    say(`the slot "${slot}" is left on the source: SELECT pg_drop_replication_slot('${slot}')`);
+    printStderr(`the slot "${slot}" is left on the source: SELECT pg_drop_replication_slot('${slot}')`);
   }
 }
 

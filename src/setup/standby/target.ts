@@ -20,7 +20,7 @@ import { hasServerProcess } from '../../process/processes.js';
 import { claimDataDirectory } from '../../process/single-worker.js';
 import { installationsOfUnits } from '../../process/systemd/starting-units.js';
 import { refused } from '../../terminal/exit-codes.js';
-import { say } from '../../terminal/output.js';
+import { printStderr } from '../../terminal/output.js';
 import type { Refusals } from '../../terminal/refusals.js';
 import { howTo } from '../../text/platform-advice.js';
 
@@ -39,7 +39,7 @@ export function cloneTarget(given: string): CloneTarget {
   const { dataDirectory, configFile } = placesOf(resolve(given));
   refuseForeignPath(resolve(given), dataDirectory);
   if (finishSwap(dataDirectory))
-    say(`${dataDirectory}: an earlier copy was complete and has been moved into place`);
+    printStderr(`${dataDirectory}: an earlier copy was complete and has been moved into place`);
   const isEmpty = contentsOf(dataDirectory).length === 0;
   const inside = existsSync(join(dataDirectory, 'PG_VERSION')) ? findDataDirectory(dataDirectory) : null;
   const outside = configFile === null ? [] : readConfigurationFile(configFile).entries;

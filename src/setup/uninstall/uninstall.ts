@@ -23,7 +23,7 @@ import { keepAsPlainSettings } from '../../settings/cluster/plain-settings.js';
 import { withoutSharedMarks } from '../../settings/hba/shared-block.js';
 import { confirm } from '../../terminal/confirmation.js';
 import { type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
-import { printJson, say } from '../../terminal/output.js';
+import { printJson, printStderr } from '../../terminal/output.js';
 import { timeoutOf } from '../../terminal/timeout-option.js';
 import { editFile, withoutBlock } from '../host/marked-block.js';
 import { isRoot, ownerFor } from '../host/owner.js';
@@ -131,10 +131,10 @@ export async function runUninstall(options: UninstallOptions): Promise<ExitCode>
         leftovers,
         dryRun: options.dryRun === true,
       });
-    say(options.dryRun === true ? dryRunEnd : await endText(session, membership));
+    printStderr(options.dryRun === true ? dryRunEnd : await endText(session, membership));
     if (options.dryRun !== true && saved !== null) {
-      say(`The registry and its events are saved in ${saved}.`);
-      for (const text of leftovers) say(`note: ${text}`);
+      printStderr(`The registry and its events are saved in ${saved}.`);
+      for (const text of leftovers) printStderr(`note: ${text}`);
     }
     return exitCodes.done;
   });

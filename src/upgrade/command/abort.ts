@@ -5,7 +5,7 @@ import { replaceFile } from '../../process/files/durable.js';
 import { workerRuns } from '../../process/single-worker.js';
 import { abortName, type Journal, masterOf, readJournal } from '../../process/upgrade-journal.js';
 import { CommandFailure, exitCodes, refused } from '../../terminal/exit-codes.js';
-import { tellMaster } from '../host/channel.js';
+import { sendToMaster } from '../host/channel.js';
 import { journalOn, type UnderWay } from './under-way.js';
 
 /** The master's port is closed for a moment between its server and its worker. */
@@ -27,7 +27,7 @@ export async function askMasterToAbort({ journal }: UnderWay): Promise<boolean> 
   const { conninfo } = masterOf(upgrade);
   if (isCommitted(journal)) throw tooLate(journal);
   for (let heardAt = performance.now(); performance.now() < heardAt + silentMasterMs; await delay(100)) {
-    const state = await tellMaster(
+    const state = await sendToMaster(
       { conninfo, key: upgrade.key },
       { abort: 'an operator has run pgkeeper upgrade --abort' },
     );

@@ -10,7 +10,7 @@ import { targetOf, withClient } from '../../postgres/client/connect.js';
 import { isRefusal } from '../../postgres/client/refuse-client.js';
 import { readServerFile } from '../../postgres/registry/cluster-settings.js';
 import { type Journal, journalName, parseJournal, readJournal } from '../../process/upgrade-journal.js';
-import { say } from '../../terminal/output.js';
+import { printStderr } from '../../terminal/output.js';
 import type { UpgradeOptions } from './options.js';
 
 export const commandSession = { applicationName: 'pgkeeper', connectTimeoutMs: 2000 } as const;
@@ -54,7 +54,9 @@ export async function findUnderWay(options: UpgradeOptions, conninfo: string): P
     const isSilent = journals.length === 0;
     if (!isSilent || options.abort === true || performance.now() > heardAt + silenceMs) break;
     if (!isTold)
-      say('that server is being upgraded; waiting for it (with -D DIR on its host, this shows the progress)');
+      printStderr(
+        'that server is being upgraded; waiting for it (with -D DIR on its host, this shows the progress)',
+      );
     isTold = true;
   }
   return journal === null ? null : { journal, dataDirectory: null };

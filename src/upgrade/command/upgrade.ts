@@ -24,7 +24,7 @@ import type { Upgrade } from '../../process/upgrade-journal.js';
 import { shellWord } from '../../terminal/command-advice.js';
 import { confirm, refuseWithoutTerminal } from '../../terminal/confirmation.js';
 import { CommandFailure, type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
-import { counted, print, printJson, say } from '../../terminal/output.js';
+import { counted, print, printJson, printStderr } from '../../terminal/output.js';
 import { timeoutOf } from '../../terminal/timeout-option.js';
 import { shortened } from '../host/host-report.js';
 import { abortHere, askMasterToAbort } from './abort.js';
@@ -50,11 +50,11 @@ export async function runUpgrade(options: UpgradeOptions): Promise<ExitCode> {
       throw refused(text, [
         `To wait for it, run pgkeeper upgrade --new-bin ${shellWord(upgrade.plan.newBin)}`,
       ]);
-    say(text);
+    printStderr(text);
     await retryArchive(upgrade, options);
     const ending = await new Watch(upgrade).untilEnd(timeoutMs);
     if (ending.kind === 'upgraded') return report(upgrade, ending, options);
-    say(`that upgrade was aborted: ${ending.reason}; beginning again`);
+    printStderr(`that upgrade was aborted: ${ending.reason}; beginning again`);
   }
   const begun = await onMaster(conninfo, (session) => begin(session, { ...options, newBin })).catch(
     withLocalHint,
@@ -87,7 +87,7 @@ async function begin(
   if (options.yes !== true && options.check !== true && options.dryRun !== true) refuseWithoutTerminal();
   const id = newToken();
   try {
-    say('checking every host');
+    printStderr('checking every host');
     const found = await inspectCluster(session, cluster, id, options);
     const exitCode = showPlan(cluster, found, options);
     if (exitCode === null && options.yes !== true) await confirm('upgrade');
@@ -152,9 +152,9 @@ function showPlan(
     witnesses.length > 0 ? `  ${witnesses.join(', ')}: a witness keeps its version and its vote` : [],
     '  --abort can go back until pg_upgrade has ended and every standby has stopped; after that, only a backup can',
   ];
-  if (problems.length === 0) for (const line of steps.flat()) say(line);
-  for (const warning of warnings) say(`warning: ${warning}`);
-  for (const problem of problems) say(`problem: ${problem}`);
+  if (problems.length === 0) for (const line of steps.flat()) printStderr(line);
+  for (const warning of warnings) printStderr(`warning: ${warning}`);
+  for (const problem of problems) printStderr(`problem: ${problem}`);
   if (problems.length === 0 && options.check !== true && options.dryRun !== true) return null;
   const state = problems.length > 0 ? 'refused' : 'planned';
   const majors = { from: Number.parseInt(from, 10), to: to === null ? null : Number.parseInt(to, 10) };
@@ -171,7 +171,7 @@ const takeTimeoutMs = 120_000;
 async function handToWorker({ client }: Session, cluster: ClusterPoll, id: string): Promise<Upgrade> {
   const { master } = cluster.registry;
   const conninfo = nodeOf(cluster, master)?.voter.conninfo ?? '';
-  say(`${master} creates the new cluster`);
+  printStderr(`${master} creates the new cluster`);
   return withClient(conninfo, commandSession, async (request) => {
     await sendRequest(request, { kind: 'upgrade-begin', token: id });
     for (const until = performance.now() + takeTimeoutMs; performance.now() < until; await delay(50)) {
@@ -213,7 +213,7 @@ function report(
 ): ExitCode {
   const { master } = ending.cluster.registry;
   const paused = pauseOf(ending.cluster.registry) !== null;
-  if (paused) say('warning: the cluster is still paused; to switch failover on, run pgkeeper resume');
+  if (paused) printStderr('warning: the cluster is still paused; to switch failover on, run pgkeeper resume');
   if (ending.kind === 'aborted') {
     if (options.json === true)
       printJson({ state: 'aborted', from, to, master, reason: ending.reason, paused });
@@ -228,12 +228,12 @@ function report(
   const ofCheck = plan.warnings ?? [];
   const isNew = (warning: string): boolean => !ofCheck.some((known) => known.endsWith(warning));
   const warnings = [...ofCheck, ...failures.filter(isNew)];
-  if (warnings.length > 0) say('left for you to do, or to know:');
-  for (const warning of warnings) say(`warning: ${warning}`);
+  if (warnings.length > 0) printStderr('left for you to do, or to know:');
+  for (const warning of warnings) printStderr(`warning: ${warning}`);
   if (options.json === true)
     printJson({ state: 'upgraded', from, to, master, linked, copied, paused, warnings });
   else print(`the cluster runs PostgreSQL ${to}; the master is ${master}`);
-  say('Take a base backup now: no older backup can be recovered past this upgrade.');
+  printStderr('Take a base backup now: no older backup can be recovered past this upgrade.');
   return exitCodes.done;
 }
 
@@ -268,6 +268,8 @@ async function abort(
       paused: true,
     });
   else print(`${node} runs PostgreSQL ${upgrade.fromMajor} again, and the cluster is paused`);
-  say('Run this on each other host too. Then run pgkeeper resume on a standby, which elects a master.');
+  printStderr(
+    'Run this on each other host too. Then run pgkeeper resume on a standby, which elects a master.',
+  );
   return exitCodes.done;
 }

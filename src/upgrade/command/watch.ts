@@ -15,9 +15,9 @@ import {
 } from '../../postgres/registry/upgrade.js';
 import { masterOf, type Upgrade } from '../../process/upgrade-journal.js';
 import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
-import { say } from '../../terminal/output.js';
+import { printStderr } from '../../terminal/output.js';
 import { formatDuration } from '../../text/duration.js';
-import { type MasterState, tellMaster } from '../host/channel.js';
+import { type MasterState, sendToMaster } from '../host/channel.js';
 import { commandSession } from './under-way.js';
 
 export type Ending =
@@ -25,7 +25,7 @@ export type Ending =
   | { readonly kind: 'upgraded'; readonly events: readonly UpgradeEvent[]; readonly cluster: ClusterPoll };
 
 /** One look at the cluster. `isBusy`: somebody works, so the wait has no limit. */
-type Sight = Ending | { readonly kind: 'waiting'; readonly text: string; readonly isBusy: boolean };
+type ServerState = Ending | { readonly kind: 'waiting'; readonly text: string; readonly isBusy: boolean };
 
 const pollMs = 250;
 /** The master's worker ends the upgrade's pause as soon as it holds its votes. */
@@ -43,7 +43,7 @@ const stepTexts: Readonly<Record<PendingStep, string>> = {
 const copiesSql = `select (100 * backup_streamed / nullif(backup_total, 0))::int as percent from pg_stat_progress_basebackup
   order by percent nulls first limit 1`;
 
-const waiting = (text: string, isBusy: boolean): Sight => ({ kind: 'waiting', text, isBusy });
+const waiting = (text: string, isBusy: boolean): ServerState => ({ kind: 'waiting', text, isBusy });
 
 /** What the cluster has not regained yet, and the server that lacks it. */
 interface Lack {
@@ -67,7 +67,7 @@ export class Watch {
   /** `timeoutMs` limits the time in which nobody works. */
   async untilEnd(timeoutMs: number): Promise<Ending> {
     const interrupted = (): void => {
-      say(
+      printStderr(
         '\nThe workers go on. Run pgkeeper upgrade to see their progress, or pgkeeper upgrade --abort to go back.',
       );
       process.kill(process.pid, 'SIGINT');
@@ -99,10 +99,10 @@ export class Watch {
   #show(text: string): void {
     if (this.#shown.has(text) || text === '') return;
     this.#shown.add(text);
-    say(`${((performance.now() - this.#since) / 1000).toFixed(1).padStart(6)} s  ${text}`);
+    printStderr(`${((performance.now() - this.#since) / 1000).toFixed(1).padStart(6)} s  ${text}`);
   }
 
-  async #look(): Promise<Sight> {
+  async #look(): Promise<ServerState> {
     const { key, master, members } = this.#upgrade;
     const nodes = members.filter(({ isReplica }) => !isReplica);
     const sights = await Promise.all(
@@ -118,20 +118,20 @@ export class Watch {
     const sight = sights.find((one) => one !== null);
     if (sight !== undefined) return sight;
     // A server would log each attempt to reach the worker, so this comes second.
-    const state = await tellMaster({ conninfo: masterOf(this.#upgrade).conninfo, key }, {});
+    const state = await sendToMaster({ conninfo: masterOf(this.#upgrade).conninfo, key }, {});
     return state === null
       ? waiting(`neither a master nor the worker of ${master} answers`, false)
       : this.#ofMastersWorker(state);
   }
 
-  #ofMastersWorker({ step, hasFailed, prepared }: MasterState): Sight {
+  #ofMastersWorker({ step, hasFailed, prepared }: MasterState): ServerState {
     for (const [name, why] of Object.entries(prepared))
       this.#show(why === null ? `${name} has linked its files` : `${name} will be copied: ${why}`);
     return waiting(`${this.#upgrade.master}: ${step}`, hasFailed !== true);
   }
 
   /** Null on a standby. */
-  async #ofServer(client: pg.Client, conninfo: string): Promise<Sight | null> {
+  async #ofServer(client: pg.Client, conninfo: string): Promise<ServerState | null> {
     if ((await ask(client, 'select where pg_is_in_recovery()')).length > 0) return null;
     const { id, master, toMajor, fromMajor } = this.#upgrade;
     const row = await readUpgrade(client);

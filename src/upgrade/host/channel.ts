@@ -137,7 +137,7 @@ async function post(
 }
 
 /** Null if the master's worker does not listen. */
-export function tellMaster(address: ChannelAddress, message: Message): Promise<MasterState | null> {
+export function sendToMaster(address: ChannelAddress, message: Message): Promise<MasterState | null> {
   return post(address, '/state', message, stateTimeoutMs)
     .then((answer) => json(answer) as Promise<MasterState>)
     .catch(() => null);

@@ -31,7 +31,7 @@ import {
 import type { Settings } from '../../settings/settings.js';
 import { maskedMessageOf } from '../../text/error-text.js';
 import type { WorkerState } from '../../text/worker-state.js';
-import { type MasterState, tellMaster } from '../host/channel.js';
+import { type MasterState, sendToMaster } from '../host/channel.js';
 import { checkFolderOf, removeTablespaceFolders, spareFolderOf } from '../host/folders.js';
 import { type CheckInput, checkInputVariable, reportName } from '../host/host-report.js';
 import { removeWorkspace } from '../host/private-server.js';
@@ -270,13 +270,13 @@ export class UpgradeService {
     // A server would log each attempt to reach the channel, so the servers are asked until the channel has answered.
     const found = this.#hasChannel ? null : await outcomeOf(journal);
     const mayListen = found === null || (found.kind === 'open' && !found.isMasterUp);
-    const state = mayListen ? await tellMaster(channelOf(journal), { node }) : null;
+    const state = mayListen ? await sendToMaster(channelOf(journal), { node }) : null;
     const outcome = found?.kind ?? 'open';
     this.#hasChannel = state !== null;
     if (outcome === 'aborted' || isAbortedLocally(this.#data, upgrade)) return true;
     const standing = await this.#standing(state).catch(() => 'down' as const);
     if (standing === 'promoted') {
-      await tellMaster(channelOf(journal), { node, abort: `${node} has been promoted` });
+      await sendToMaster(channelOf(journal), { node, abort: `${node} has been promoted` });
       return true;
     }
     if (state?.stage === 'linking') this.#linkingSince ??= performance.now();

@@ -24,7 +24,7 @@ import {
   writeJournal,
 } from '../../process/upgrade-journal.js';
 import { maskedMessageOf } from '../../text/error-text.js';
-import { type ChannelAddress, fetchFiles, tellMaster } from '../host/channel.js';
+import { type ChannelAddress, fetchFiles, sendToMaster } from '../host/channel.js';
 import * as folders from '../host/folders.js';
 import { linkStandby, whyNotLinkable } from '../host/links.js';
 import { relocate } from '../host/relocation.js';
@@ -79,7 +79,7 @@ export class StandbyUpgrade {
   async #prepare(journal: Journal): Promise<void> {
     const { dataDirectory, control, logger } = this.#context;
     const { node, upgrade } = journal;
-    const heartbeat = setInterval(() => void tellMaster(channelOf(journal), { node }), heartbeatMs);
+    const heartbeat = setInterval(() => void sendToMaster(channelOf(journal), { node }), heartbeatMs);
     try {
       logger.info('upgrade: stopping the old server');
       await control.withoutStarts(async () => {
@@ -110,7 +110,7 @@ export class StandbyUpgrade {
   async #giveUp(journal: Journal, reason: string): Promise<void> {
     const { node, upgrade } = journal;
     if (upgrade.members.some(({ name, isReplica }) => name === node && isReplica)) throw new Error(reason);
-    await tellMaster(channelOf(journal), { node, abort: `${node} could not prepare: ${reason}` });
+    await sendToMaster(channelOf(journal), { node, abort: `${node} could not prepare: ${reason}` });
     await this.#goBack(journal, reason);
   }
 
@@ -122,7 +122,7 @@ export class StandbyUpgrade {
     await this.#removeLinks(journal);
     if (upgrade.plan.copy) return '--copy was given';
     const channel = channelOf(journal);
-    const state = await tellMaster(channel, { node });
+    const state = await sendToMaster(channel, { node });
     if (state?.whyCopied !== undefined) return state.whyCopied;
     if (state?.stage !== 'linking' || state.shutdown === null)
       return 'it was away when the files were linked';
@@ -142,7 +142,7 @@ export class StandbyUpgrade {
     const { dataDirectory } = this.#context;
     const { node, upgrade, whyCopied = null } = journal;
     for (; ; await delay(pollMs)) {
-      if ((await tellMaster(channelOf(journal), { node, prepared: { whyCopied } })) !== null) continue;
+      if ((await sendToMaster(channelOf(journal), { node, prepared: { whyCopied } })) !== null) continue;
       const { kind } = await outcomeOf(journal);
       if (kind === 'committed') break;
       if (kind === 'aborted') return this.#goBack(journal, 'the master has aborted it');

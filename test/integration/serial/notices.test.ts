@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Command, Heed } from '../../../src/core/model/effects.js';
+import type { Command, NoticeCheck } from '../../../src/core/model/effects.js';
 import { until } from '../../../src/testbed/until.js';
 import { bareVoter } from '../../support/bare-voter.js';
 import type { VoteSession } from '../../support/vote-session.js';
@@ -17,8 +17,12 @@ async function releaseWithNotice(session: VoteSession, noticeTo: string | null):
   return answer.kind === 'released' && answer.hasNotice;
 }
 
-async function isUnderNotice(session: VoteSession, heed: Heed = 'ask', command: Command = renew) {
-  const event = await session.ask(command, heed);
+async function isUnderNotice(
+  session: VoteSession,
+  noticeCheck: NoticeCheck = 'ask',
+  command: Command = renew,
+) {
+  const event = await session.ask(command, noticeCheck);
   assert.ok(event.kind === 'answer', JSON.stringify(event));
   return event.underNotice;
 }

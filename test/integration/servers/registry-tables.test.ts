@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
 import type pg from 'pg';
 import type { ReasonCode } from '../../../src/core/model/reasons.js';
-import { report, writeFlags } from '../../../src/postgres/voting/registry-writes.js';
+import { writeFlags, writeReport } from '../../../src/postgres/voting/registry-writes.js';
 import type { SessionContext } from '../../../src/postgres/voting/session-context.js';
 import { until } from '../../../src/testbed/until.js';
 import { parseDuration } from '../../../src/text/duration.js';
@@ -274,7 +274,7 @@ describe('what is written', { concurrency: false }, () => {
         ({ code: 'worker-started', at: performance.now() - age, epoch: 7, again: false, details }) as const,
     );
     const sentAt = Date.now();
-    await asWorker((session) => report(session, records, 'master:ready'));
+    await asWorker((session) => writeReport(session, records, 'master:ready'));
     const events = await sql<{ at: Date; code: string; epoch: string; sentence: string; details: object }>(
       `select at, code, epoch, sentence, details from pgkeeper.events where code = 'worker-started' order by id`,
     );
@@ -297,7 +297,7 @@ describe('what is written', { concurrency: false }, () => {
       const records = codes.map(
         (code) => ({ code, at: performance.now(), epoch: 7, again: false, details: {} }) as const,
       );
-      await asWorker((session) => report(session, records, state));
+      await asWorker((session) => writeReport(session, records, state));
       const [row] = await sql<{ since: string }>('select since::text from pgkeeper.node_state');
       return row?.since;
     };

@@ -64,8 +64,8 @@ export class WalReceiver {
     const refusal = refuseStart(standby, upstream);
     if (refusal !== null) {
       const text = `cannot stream from ${upstream.name}: ${refusal}`;
-      if (standby.saidRefusal !== text) standby.say(text);
-      standby.saidRefusal = text;
+      if (standby.loggedRefusal !== text) standby.say(text);
+      standby.loggedRefusal = text;
       if (standby.seemsToStream && refusal.includes('ended at')) this.#seemToStream(upstream, connection);
       else connection.close(1);
       return;

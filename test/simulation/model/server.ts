@@ -71,7 +71,7 @@ export class Server extends Execution {
   bornAt = 0;
   /** The postmaster's start time. It does not change when only the backends restart (P6). */
   postmasterAt = 0;
-  saidRefusal = '';
+  loggedRefusal = '';
   inRecovery = true;
   readonly recovery: Recovery;
   readonly senders: WalSender[] = [];
@@ -175,7 +175,7 @@ export class Server extends Execution {
       this.filesAreBroken
     )
       return false;
-    this.saidRefusal = '';
+    this.loggedRefusal = '';
     const { world } = this;
     this.life = 'starting';
     this.incarnation += 1;

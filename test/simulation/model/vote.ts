@@ -1,7 +1,7 @@
 /**
  * Takes and frees a vote, statement by statement. This is the model of src/postgres/voting/votes.ts and notices.ts.
  */
-import type { Command, Heed } from '../../../src/core/model/effects.js';
+import type { Command, NoticeCheck } from '../../../src/core/model/effects.js';
 import type { Answer } from '../../../src/core/model/events.js';
 import { StatementFailure } from './committing.js';
 import type { Host } from './host.js';
@@ -85,10 +85,10 @@ export function isUnderNotice(
   session: Session,
   host: Host,
   answer: Answer,
-  { heed, wasFound }: { readonly heed: Heed; readonly wasFound: boolean },
+  { noticeCheck, wasFound }: { readonly noticeCheck: NoticeCheck; readonly wasFound: boolean },
 ): boolean | undefined {
-  if (heed === 'no' || (answer.kind === 'vote' && !answer.granted)) return undefined;
-  if (!wasFound || heed === 'ask') return wasFound;
+  if (noticeCheck === 'no' || (answer.kind === 'vote' && !answer.granted)) return undefined;
+  if (!wasFound || noticeCheck === 'ask') return wasFound;
   for (const giver of noticesTo(session, host))
     session.server.endSession(giver, 'planned-stop', 'ended for its notice');
   return false;

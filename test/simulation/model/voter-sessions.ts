@@ -1,6 +1,6 @@
 /** A worker's sessions on the voters. This is the model of src/postgres/voting/voter-sessions.ts. */
 
-import type { Command, Heed } from '../../../src/core/model/effects.js';
+import type { Command, NoticeCheck } from '../../../src/core/model/effects.js';
 import type { Answer } from '../../../src/core/model/events.js';
 import type { LinkFailure, Registry } from '../../../src/core/model/types.js';
 import { fencedStates, loginTimeoutMs, pollTimeoutMs } from '../../../src/core/model/types.js';
@@ -21,7 +21,7 @@ interface Pending {
   readonly id: number;
   readonly command: Command;
   readonly timeoutMs: number;
-  readonly heed: Heed;
+  readonly noticeCheck: NoticeCheck;
   readonly dueAt: number;
   steps: ReturnType<typeof runCommand> | null;
   /** The check ahead of the command found a notice. */
@@ -68,10 +68,10 @@ class VoterSession {
     this.connection = new Connection(server.around.network, host, server.machine);
   }
 
-  begin(id: number, command: Command, timeoutMs: number, heed: Heed): void {
+  begin(id: number, command: Command, timeoutMs: number, noticeCheck: NoticeCheck): void {
     const { world, clock } = this.#host;
     const dueAt = world.now + timeoutMs / clock.rate;
-    this.pending = { id, command, timeoutMs, heed, dueAt, steps: null, wasFound: false };
+    this.pending = { id, command, timeoutMs, noticeCheck, dueAt, steps: null, wasFound: false };
     this.#watch(dueAt);
     this.connection.send(0, this.#arrive);
   }
@@ -118,7 +118,7 @@ class VoterSession {
       session.fenced = server.kind === 'node' && this.#model.fenced;
       session.rejoining = session.fenced && this.#model.rejoining;
     }
-    if (pending.steps === null && pending.heed !== 'no')
+    if (pending.steps === null && pending.noticeCheck !== 'no')
       pending.wasFound = noticesTo(session, this.#host).length > 0;
     let answer = pending.steps === null ? answerAtOnce(session, pending.command, this.#host) : null;
     if (answer === null) {
@@ -289,14 +289,14 @@ export class SessionsModel implements VoterSessions {
     link.connection.close(0);
   }
 
-  command(voter: string, id: number, command: Command, timeoutMs: number, heed: Heed): void {
+  command(voter: string, id: number, command: Command, timeoutMs: number, noticeCheck: NoticeCheck): void {
     const link = this.#links.get(voter);
     if (link === undefined || link.session === null || link.ended) return;
     if (changesElsewhere(command) && this.#host.mistakes.has('statements-apart'))
       return sendApart(this.#host, link.session, command, timeoutMs, (answer) => {
         if (!link.ended) this.emit({ kind: 'answer', voter, id, answer });
       });
-    link.begin(id, command, timeoutMs, heed);
+    link.begin(id, command, timeoutMs, noticeCheck);
   }
 
   lose(link: VoterSession, failure: LinkFailure, detail: string): void {

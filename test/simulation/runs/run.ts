@@ -168,7 +168,7 @@ export function run(options: RunOptions): RunResult {
   try {
     cluster.world.runUntil(until);
     healAll(cluster);
-    judgeEnd(cluster, Math.max(0, ...chosen.map(({ at }) => at)));
+    evaluateEnd(cluster, Math.max(0, ...chosen.map(({ at }) => at)));
   } catch (error) {
     // A busy loop or an error in the model fails this seed like any other violation.
     cluster.watcher.violate('X1', error instanceof Error ? error.message : String(error));
@@ -220,7 +220,7 @@ function planFor(random: Random, { nodes, settings }: Topology): PlanOptions {
  * The cluster must then stay healthy. That is required only after the last operation, because a newly added
  * witness becomes a voter only when it is lease_ttl old.
  */
-export function judgeEnd(cluster: Cluster, operatorsUntil = 0): void {
+export function evaluateEnd(cluster: Cluster, operatorsUntil = 0): void {
   const { world, watcher } = cluster;
   const healed = world.now;
   const { settings } = cluster.topology;

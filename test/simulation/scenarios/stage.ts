@@ -12,7 +12,7 @@ import type { Host, WorkerClass } from '../model/host.js';
 import type { Machine, Path } from '../model/network.js';
 import type { Server } from '../model/server.js';
 import { holds } from '../model/wal.js';
-import { judgeEnd, problemOf } from '../runs/run.js';
+import { evaluateEnd, problemOf } from '../runs/run.js';
 import { type Decision, Decisions } from './decisions.js';
 import { clusterOf, type Setting } from './setting.js';
 import { type Commit, endSessionsOf, resetStream, StalledStream, writeOnce } from './steps/streams.js';
@@ -66,7 +66,7 @@ export class Stage {
     this.#decisions.forgetTriggers();
     for (const { name } of this.cluster.hosts) this.letStreamGo(name);
     this.writeAll();
-    judgeEnd(this.cluster);
+    evaluateEnd(this.cluster);
     this.#judge();
   }
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { test } from 'node:test';
-import { judgeUnit, type ServerUnit, shownUnit } from '../../../src/cli/commands/check/unit.js';
+import { evaluateUnit, type ServerUnit, shownUnit } from '../../../src/cli/commands/check/unit.js';
 import { debianUnit, unitInCgroup } from '../../../src/process/systemd/installed-units.js';
 
 const debian = 'postgresql@15-main.service';
@@ -28,11 +28,11 @@ test('a unit that runs fence-after-boot passes, in ExecStartPre or in ExecStart'
       'ExecStart={ path=/bin/sh ; argv[]=/bin/sh -c pgkeeper fence-after-boot -D /d && exec postgres ; }',
     ),
   ])
-    assert.equal(judgeUnit('n1', data, unit).level, 'ok');
+    assert.equal(evaluateUnit('n1', data, unit).level, 'ok');
 });
 
 test("Debian's unit without fence-after-boot is reported, with the commands that install the drop-in", () => {
-  const { level, text, mend } = judgeUnit('n1', data, shown(debian, start));
+  const { level, text, mend } = evaluateUnit('n1', data, shown(debian, start));
   assert.equal(level, 'warning');
   assert.match(text, /postgresql@15-main\.service does not run pgkeeper fence-after-boot/);
   const [, make, copy = '', reload] = mend?.split('\n') ?? [];
@@ -44,14 +44,14 @@ test("Debian's unit without fence-after-boot is reported, with the commands that
 });
 
 test('for any other unit, the fix gives the ExecStartPre line', () => {
-  const { level, mend } = judgeUnit('n1', '/pg/data', shown('postgresql-16.service', other, start));
+  const { level, mend } = evaluateUnit('n1', '/pg/data', shown('postgresql-16.service', other, start));
   assert.equal(level, 'warning');
   assert.match(mend ?? '', /postgresql-16\.service\.d\/pgkeeper\.conf.* fence-after-boot -D \/pg\/data;/);
 });
 
 test('a fence-after-boot that failed is a warning', () => {
   const ended = (status: string) =>
-    judgeUnit(
+    evaluateUnit(
       'n1',
       data,
       shown(debian, fence.replace('code=(null) ; status=0/0', `code=exited ; status=${status}`), start),

@@ -9,7 +9,7 @@ import { findingsOfServer } from '../../../src/cluster/diagnosis/prerequisites/s
 import { verdictFindings } from '../../../src/cluster/diagnosis/subjects/failover.js';
 import type { Reach, ServerContext, ServerFacts } from '../../../src/cluster/polls/server-facts.js';
 import { newestMajor, oldestMajor } from '../../../src/core/formats/postgres-versions.js';
-import { judge } from '../../../src/settings/check.js';
+import { validateSettingValues } from '../../../src/settings/check.js';
 import { mergeEntries } from '../../../src/settings/sources.js';
 import { clusterOf, factsOfServer, gone, goodSettings, voterOf } from '../../support/cluster-polls.js';
 import { checked } from '../../support/diagnosis.js';
@@ -176,7 +176,7 @@ function reportOf(findings: readonly Finding[], ownConninfo = 'host=a'): Report 
   const values = mergeEntries([[{ name: 'priority', text: '7', source }]]);
   const where = { ownConninfo, dataDirectory: null };
   const server = { kind: 'asked', heard: { entries: [], dataDirectory: '/data' } } as const;
-  const settings = { ...judge(values, where), ...where, notes: [], server };
+  const settings = { ...validateSettingValues(values, where), ...where, notes: [], server };
   return { settings, servers: [], cluster: null, findings };
 }
 

@@ -10,7 +10,7 @@ import { durabilityFindings } from '../../../src/cluster/diagnosis/subjects/dura
 import { holdNames } from '../../../src/core/model/types.js';
 import { classifyFailure } from '../../../src/postgres/client/failure.js';
 import { type Durability, durabilityIn, noticeOf } from '../../../src/postgres/reports/durability-notice.js';
-import { judge } from '../../../src/settings/check.js';
+import { validateSettingValues } from '../../../src/settings/check.js';
 import { mergeEntries } from '../../../src/settings/sources.js';
 import { clusterOf, type NodeChanges } from '../../support/cluster-polls.js';
 
@@ -39,7 +39,7 @@ test('max_failover_lag is off or a size above 0, and sync_mode is auto or strict
         { name, text, source },
       ],
     ]);
-    return judge(entries, { ownConninfo: '', dataDirectory: null });
+    return validateSettingValues(entries, { ownConninfo: '', dataDirectory: null });
   };
   assert.equal(judged('max_failover_lag', '16MB').settings?.maxFailoverLagBytes, 16 * 1024 * 1024);
   assert.equal(judged('max_failover_lag', 'OFF').settings?.maxFailoverLagBytes, null);

@@ -11,7 +11,7 @@ import { fileURLToPath } from 'node:url';
 import { sqlFailure } from '../../../src/cluster/connection/sql-failure.js';
 import { missingVotes } from '../../../src/cluster/diagnosis/moves/readiness.js';
 import { notOnStandby } from '../../../src/cluster/polls/on-master.js';
-import { saidOnce } from '../../../src/cluster/requests/switchover-request.js';
+import { withoutRepeatedReasons } from '../../../src/cluster/requests/switchover-request.js';
 import { asCommandAdvice } from '../../../src/terminal/command-advice.js';
 import { CommandFailure } from '../../../src/terminal/exit-codes.js';
 import { Refusals } from '../../../src/terminal/refusals.js';
@@ -118,7 +118,7 @@ test('without a master, the hint does not point to the former master', () => {
 
 test('a reason that applies to every standby is reported once', () => {
   assert.equal(
-    saidOnce(
+    withoutRepeatedReasons(
       'n2 does not answer; without n1 there is no majority; n3 does not answer; without n1 there is no majority',
     ),
     'n2 does not answer; without n1 there is no majority; n3 does not answer',

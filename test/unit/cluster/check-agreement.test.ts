@@ -12,7 +12,7 @@ import {
   type ShownSettings,
   shownSettingsOf,
 } from '../../../src/postgres/voting/worker-settings.js';
-import { judge } from '../../../src/settings/check.js';
+import { validateSettingValues } from '../../../src/settings/check.js';
 import { mergeEntries } from '../../../src/settings/sources.js';
 import { clusterOf, factsOfServer } from '../../support/cluster-polls.js';
 
@@ -54,7 +54,7 @@ test('the failover timeout of the worker counts, not that of its server', () => 
 
 test('a worker whose settings differ from those of `check` is reported', () => {
   const values = mergeEntries([[{ name: 'node_name', text: 'n2', source: { kind: 'session' } }]]);
-  const { settings } = judge(values, { ownConninfo: '', dataDirectory: null });
+  const { settings } = validateSettingValues(values, { ownConninfo: '', dataDirectory: null });
   const reported = (workerSettings: ShownSettings | null) =>
     ownWorkerFindings({ settings }, clusterOf({ n2: { poll: { workerSettings } } }));
   assert.deepEqual(reported(usual), []);

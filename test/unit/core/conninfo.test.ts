@@ -11,7 +11,7 @@ import {
 } from '../../../src/core/formats/conninfo.js';
 import { registeredConninfoProblem } from '../../../src/core/formats/conninfo-rules.js';
 import { formatLsn, parseLsn } from '../../../src/core/formats/lsn.js';
-import { ballotOf, ballotText, originOf, toldOrigins } from '../../../src/core/history/ballot.js';
+import { ballotOf, ballotText, originOf, parseOrigins } from '../../../src/core/history/ballot.js';
 
 function keywords(text: string): Readonly<Record<string, string>> {
   const parsed = parseConninfo(text);
@@ -184,8 +184,8 @@ test('a ballot records which epoch created a timeline that the cluster state doe
   assert.equal(originOf(fencedConninfo(marked), 2), 5);
   const asked = [{ timeline: 2, epoch: 7, promisedBy: 1766600000000 }];
   const promised = `host=/x fallback_application_name=${ballotText(7, asked)}`;
-  assert.deepEqual(toldOrigins(promised), asked);
-  assert.deepEqual(toldOrigins(fencedConninfo(promised)), [], 'a fenced server creates no further timeline');
+  assert.deepEqual(parseOrigins(promised), asked);
+  assert.deepEqual(parseOrigins(fencedConninfo(promised)), [], 'a fenced server creates no further timeline');
   assert.equal(
     originOf(fencedConninfo(promised), 2),
     7,
@@ -193,7 +193,7 @@ test('a ballot records which epoch created a timeline that the cluster state doe
   );
   const outlived = `host=/x fallback_application_name=${ballotText(8, asked)}`;
   assert.deepEqual(
-    toldOrigins(fencedConninfo(outlived)),
+    parseOrigins(fencedConninfo(outlived)),
     [{ timeline: 2, epoch: 7 }],
     'it may have created the timeline',
   );
@@ -206,7 +206,7 @@ test('a ballot records which epoch created a timeline that the cluster state doe
   assert.equal(originOf(twice, 2), 0, 'unknown whether the timeline was followed or created here');
   assert.deepEqual([ballotOf(fencedConninfo(both)), originOf(fencedConninfo(both), 2)], [7, 5]);
   assert.deepEqual(
-    toldOrigins(fencedConninfo(both)),
+    parseOrigins(fencedConninfo(both)),
     [{ timeline: 2, epoch: 5 }],
     'a fenced server records only the timelines that it has',
   );

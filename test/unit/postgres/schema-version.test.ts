@@ -1,10 +1,10 @@
 /** Which versions of the SQL objects the program accepts, and how it reports a mismatch. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { judgeSchema } from '../../../src/postgres/registry/schema-version.js';
+import { checkSchemaVersion } from '../../../src/postgres/registry/schema-version.js';
 
 test('objects of another patch release are compatible', () => {
-  assert.deepEqual(judgeSchema({ kind: 'migration', version: '0.2.7' }, '0.2.0'), {
+  assert.deepEqual(checkSchemaVersion({ kind: 'migration', version: '0.2.7' }, '0.2.0'), {
     kind: 'usable',
     version: '0.2.7',
   });
@@ -12,7 +12,7 @@ test('objects of another patch release are compatible', () => {
 
 test('older objects are accepted, with upgrade advice that matches how they were installed', () => {
   const found = (['extension', 'migration'] as const).map((kind) =>
-    judgeSchema({ kind, version: '0.1.0' }, '0.2.0'),
+    checkSchemaVersion({ kind, version: '0.1.0' }, '0.2.0'),
   );
   for (const verdict of found) {
     assert.ok(verdict.kind === 'differs');
@@ -24,8 +24,8 @@ test('older objects are accepted, with upgrade advice that matches how they were
 });
 
 test('newer objects are accepted; missing or foreign ones are not', () => {
-  const newer = judgeSchema({ kind: 'migration', version: '1.0.0' }, '0.2.0');
+  const newer = checkSchemaVersion({ kind: 'migration', version: '1.0.0' }, '0.2.0');
   assert.equal(newer.kind, 'differs');
-  assert.equal(judgeSchema({ kind: 'missing' }, '0.2.0').kind, 'unusable');
-  assert.equal(judgeSchema({ kind: 'foreign', detail: 'theirs' }, '0.2.0').kind, 'unusable');
+  assert.equal(checkSchemaVersion({ kind: 'missing' }, '0.2.0').kind, 'unusable');
+  assert.equal(checkSchemaVersion({ kind: 'foreign', detail: 'theirs' }, '0.2.0').kind, 'unusable');
 });

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { UnknownFormat } from '../../../src/core/formats/unknown-format.js';
 import type { WalVerdict } from '../../../src/core/model/types.js';
-import { judgeWal } from '../../../src/postgres/voting/wal-fork.js';
+import { evaluateWal } from '../../../src/postgres/voting/wal-fork.js';
 import { pageBytes } from '../../../src/postgres/voting/wal-page.js';
 
 interface Page {
@@ -33,7 +33,7 @@ function read(wal: Wal, address: bigint): Buffer | null {
 }
 
 function judge(master: Wal, standby: Wal, major = 15): Promise<WalVerdict> {
-  return judgeWal({
+  return evaluateWal({
     master: async (address) => read(master, address),
     standby: async (address) => read(standby, address),
     major,
@@ -89,13 +89,13 @@ test('the server that abandoned a record has recovered there', async () => {
 });
 
 test('the flag of an overwritten record depends on the format', async () => {
-  const judgeFlag = (magic: number, major: number, flags: number): Promise<WalVerdict> => {
+  const evaluateFlag = (magic: number, major: number, flags: number): Promise<WalVerdict> => {
     const common = { ...insert, magic };
     return judge([common, { ...common, flags }], [common, { ...common, flags: 1 }], major);
   };
-  assert.equal(await judgeFlag(0xd118, 18, 8), 'restored');
-  assert.equal(await judgeFlag(0xd118, 18, 4), 'differs');
-  assert.equal(await judgeFlag(0xd122, 19, 4), 'restored');
-  assert.equal(await judgeFlag(0xd123, 19, 4), 'restored');
-  await assert.rejects(judgeFlag(0xd123, 20, 4), UnknownFormat);
+  assert.equal(await evaluateFlag(0xd118, 18, 8), 'restored');
+  assert.equal(await evaluateFlag(0xd118, 18, 4), 'differs');
+  assert.equal(await evaluateFlag(0xd122, 19, 4), 'restored');
+  assert.equal(await evaluateFlag(0xd123, 19, 4), 'restored');
+  await assert.rejects(evaluateFlag(0xd123, 20, 4), UnknownFormat);
 });

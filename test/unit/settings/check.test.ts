@@ -1,20 +1,24 @@
 /** Validation of settings. All problems are reported at once. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type Judged, judge, nodeNameProblem } from '../../../src/settings/check.js';
+import {
+  nodeNameProblem,
+  type ValidatedSettings,
+  validateSettingValues,
+} from '../../../src/settings/check.js';
 import { maskConsoles } from '../../../src/settings/pgbouncer.js';
 import { coreSettingsOf, type SettingName } from '../../../src/settings/settings.js';
 import { mergeEntries } from '../../../src/settings/sources.js';
 
 type Given = Partial<Record<SettingName, string>>;
 
-function judged(given: Given, ownConninfo = ''): Judged {
+function judged(given: Given, ownConninfo = ''): ValidatedSettings {
   const entries = Object.entries(given).map(([name, text]) => ({
     name: name as SettingName,
     text,
     source: { kind: 'flag' as const, flag: `--${name}` },
   }));
-  return judge(mergeEntries([entries]), { ownConninfo, dataDirectory: '/data' });
+  return validateSettingValues(mergeEntries([entries]), { ownConninfo, dataDirectory: '/data' });
 }
 
 function problemsOf(given: Given): readonly string[] {

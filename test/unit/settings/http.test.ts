@@ -1,17 +1,17 @@
 /** The settings of the HTTP listener. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type Judged, judge } from '../../../src/settings/check.js';
+import { type ValidatedSettings, validateSettingValues } from '../../../src/settings/check.js';
 import type { SettingName } from '../../../src/settings/settings.js';
 import { mergeEntries } from '../../../src/settings/sources.js';
 
-function judged(given: Partial<Record<SettingName, string>>): Judged {
+function judged(given: Partial<Record<SettingName, string>>): ValidatedSettings {
   const entries = Object.entries({ node_name: 'n1', ...given }).map(([name, text]) => ({
     name: name as SettingName,
     text,
     source: { kind: 'session' as const },
   }));
-  return judge(mergeEntries([entries]), { ownConninfo: '', dataDirectory: '/data' });
+  return validateSettingValues(mergeEntries([entries]), { ownConninfo: '', dataDirectory: '/data' });
 }
 
 test('the listener is off unless http_listen has an address', () => {

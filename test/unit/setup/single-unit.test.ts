@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { mkdirSync, mkdtempSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
-import { judgeSecondUnit } from '../../../src/cli/commands/check/unit.js';
+import { evaluateSecondUnit } from '../../../src/cli/commands/check/unit.js';
 import { secondUnits, unitsStarting } from '../../../src/process/systemd/starting-units.js';
 import { fenceFiles, fittingUnit } from '../../../src/setup/units/single-unit.js';
 import { serverUnit } from '../../../src/setup/units/unit-files.js';
@@ -116,7 +116,7 @@ test('check warns of a second unit until it is fenced and disabled', () => {
   const fenced = dropIn(fences[0]?.[1] ?? '');
   const found = (files: Readonly<Record<string, string>>, version = major): string =>
     secondUnits(unitsWith({ ...both, ...files }), server, version)
-      .map((other) => judgeSecondUnit('n1', server, other))
+      .map((other) => evaluateSecondUnit('n1', server, other))
       .map(({ level, text }) => `${level}: ${text}`)
       .join('\n');
   assert.match(found(enabled), /^warning: postgresql-15.service is a second unit.* starts at boot without/);

@@ -10,7 +10,7 @@ import { quorumAfterUpgrade } from '../../../src/postgres/upkeep/adopt-upgraded.
 import { postgresFolders } from '../../../src/process/copy/data-layout.js';
 import { freePort } from '../../../src/testbed/free-port.js';
 import { planArchive, releaseProblems } from '../../../src/upgrade/command/inspect.js';
-import { openChannel, tellMaster } from '../../../src/upgrade/host/channel.js';
+import { openChannel, sendToMaster } from '../../../src/upgrade/host/channel.js';
 import { isCausedByClients } from '../../../src/upgrade/host/dry-run.js';
 import { whyNotLinkable } from '../../../src/upgrade/host/links.js';
 import { explanationOf } from '../../../src/upgrade/host/pg-upgrade.js';
@@ -60,8 +60,8 @@ test('the channel answers only with the key, and refuses clients as a starting s
     await openChannel({ addresses: ['127.0.0.1'], sockets: [], port }, key, { onMessage, files: () => null }),
   );
   const conninfo = `host=127.0.0.1 port=${port}`;
-  assert.equal(await tellMaster({ conninfo, key: 'cd'.repeat(32) }, { abort: 'x' }), null);
-  assert.deepEqual(await tellMaster({ conninfo, key }, { node: 'n2' }), state);
+  assert.equal(await sendToMaster({ conninfo, key: 'cd'.repeat(32) }, { abort: 'x' }), null);
+  assert.deepEqual(await sendToMaster({ conninfo, key }, { node: 'n2' }), state);
   assert.deepEqual(heard, [{ node: 'n2' }]);
   const connecting = withClient(
     conninfo,

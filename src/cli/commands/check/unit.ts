@@ -46,13 +46,13 @@ export async function unitFindings(
     // Without D-Bus, only root can ask systemd. The installed files can still be read.
     ...(unit === null || others.some((other) => other.name === unit.name)
       ? []
-      : [judgeUnit(name, dataDirectory, unit)]),
-    ...others.map((other) => judgeSecondUnit(name, server, other)),
+      : [evaluateUnit(name, dataDirectory, unit)]),
+    ...others.map((other) => evaluateSecondUnit(name, server, other)),
     ...ownershipFindings(name, server, installed !== undefined, settings),
   ];
 }
 
-export function judgeSecondUnit(
+export function evaluateSecondUnit(
   node: string,
   server: string,
   { name, isEnabled, isFenced }: StartingUnit,
@@ -156,7 +156,7 @@ export function shownUnit(name: string, shown: string): ServerUnit | null {
   };
 }
 
-export function judgeUnit(node: string, dataDirectory: string, unit: ServerUnit): Finding {
+export function evaluateUnit(node: string, dataDirectory: string, unit: ServerUnit): Finding {
   const line = unit.commands.split('\n').find((one) => /\bfence-after-boot\b/.test(one));
   const folder = `/etc/systemd/system/${isDebians(unit) ? 'postgresql@.service' : unit.name}.d`;
   if (line === undefined)

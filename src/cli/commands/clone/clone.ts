@@ -15,7 +15,7 @@ import { upstreamOf } from '../../../setup/standby/source.js';
 import { copyStandby } from '../../../setup/standby/standby-copy.js';
 import type { CloneTarget } from '../../../setup/standby/target.js';
 import { type ExitCode, exitCodes } from '../../../terminal/exit-codes.js';
-import { formatBytes, printJson, say } from '../../../terminal/output.js';
+import { formatBytes, printJson, printStderr } from '../../../terminal/output.js';
 import type { CloneOptions } from './options.js';
 import { prepareClone } from './preparation.js';
 import { type Registered, registerClone } from './register.js';
@@ -32,7 +32,7 @@ export async function runClone(options: CloneOptions): Promise<ExitCode> {
   try {
     const display = new CopyDisplay();
     const { host, port } = targetOf(source.conninfo);
-    say(
+    printStderr(
       `copying ${host}:${port} (${formatBytes(source.bytes) ?? 'size unknown'}) to ${target.dataDirectory}`,
     );
     const configure = (folder: string): void => {
@@ -48,7 +48,7 @@ export async function runClone(options: CloneOptions): Promise<ExitCode> {
     );
     // Report the old data now, because starting the server may still fail.
     const old = keepOrRemove(outcome.old, options.removeOld === true);
-    if (old !== null) say(`the old data is in ${old}; remove it when you do not need it any more`);
+    if (old !== null) printStderr(`the old data is in ${old}; remove it when you do not need it any more`);
     const registered = options.register
       ? await registerClone({ source, target, name, binDirectory, options, slot: plan.slot })
       : null;
@@ -68,15 +68,15 @@ function finish(
 ): ExitCode {
   const { dataDirectory, configFile } = target;
   const { old } = outcome;
-  say(
+  printStderr(
     `${dataDirectory} is a standby named ${name} now, by ${outcome.how}, in ${Math.round(display.tookMs / 1000)} s`,
   );
   if (registered === null) {
     const place = configFile === null ? `-D ${dataDirectory}` : `its service (configuration: ${configFile})`;
-    say(
+    printStderr(
       `next: start the server (${place}) and its worker, then pgkeeper add-node ${name} CONNINFO, if it is not registered already`,
     );
-  } else say(registered.sentence);
+  } else printStderr(registered.sentence);
   if (options.json === true)
     printJson({
       node: name,

@@ -28,7 +28,7 @@ import {
   refuseFullDisk,
 } from '../../../setup/standby/target.js';
 import { refused, wrongUsage } from '../../../terminal/exit-codes.js';
-import { say } from '../../../terminal/output.js';
+import { printStderr } from '../../../terminal/output.js';
 import { Refusals } from '../../../terminal/refusals.js';
 import { timeoutOf } from '../../../terminal/timeout-option.js';
 import { checkZone } from '../../../terminal/zone-option.js';
@@ -84,7 +84,7 @@ export async function prepareClone(options: CloneOptions): Promise<PreparedClone
     const command =
       source === null ? null : await found.gather(() => cloneCommandOf(options, target, source));
     const ready = found.complete({ target, name, plan, source, binDirectory, command }, 'this copy');
-    for (const note of notes) say(note);
+    for (const note of notes) printStderr(note);
     return ready;
   } finally {
     await session?.client.end().catch(() => undefined);

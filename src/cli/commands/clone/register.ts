@@ -29,7 +29,7 @@ import {
   refused,
   wrongUsage,
 } from '../../../terminal/exit-codes.js';
-import { say } from '../../../terminal/output.js';
+import { printStderr } from '../../../terminal/output.js';
 import type { Refusals } from '../../../terminal/refusals.js';
 import { timeoutOf } from '../../../terminal/timeout-option.js';
 import type { CloneOptions } from './options.js';
@@ -111,7 +111,7 @@ export async function registerClone(request: RegisterRequest): Promise<Registere
   const upstream = await followPresentMaster(request);
   await start(request);
   const address = await addressOf(request, upstream, timeoutMs);
-  say(`${name} streams`);
+  printStderr(`${name} streams`);
   const registry = await withSession(source.conninfo, ({ client }) => registryOf(client, name));
   const conninfo = options.conninfo ?? registry.own ?? conninfoFrom(registry, address, target);
   if (registry.own !== null && conninfo !== registry.own) throw otherConninfo(name);
@@ -152,7 +152,7 @@ async function followPresentMaster({ source, slot, name, target }: RegisterReque
     changeConfiguration(join(target.dataDirectory, 'postgresql.auto.conf'), {
       primary_conninfo: primaryConninfo(source.conninfo, masterConninfo, name),
     });
-    say('the master has changed since the copy began: it follows the new one');
+    printStderr('the master has changed since the copy began: it follows the new one');
   }
   return masterConninfo;
 }

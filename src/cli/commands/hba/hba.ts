@@ -19,7 +19,7 @@ import { bytesOfText, textOfBytes } from '../../../process/raw-text.js';
 import { sharedRulesOf } from '../../../settings/hba/rules.js';
 import { mask, maskRules, unmaskRules } from '../../../settings/hba/secrets.js';
 import { type ExitCode, exitCodes, wrongUsage } from '../../../terminal/exit-codes.js';
-import { print, printJson, say } from '../../../terminal/output.js';
+import { print, printJson, printStderr } from '../../../terminal/output.js';
 import { refusal } from '../../../terminal/refusals.js';
 import { timeoutOf } from '../../../terminal/timeout-option.js';
 import { readRuleFile } from './rule-file.js';
@@ -62,17 +62,19 @@ export async function runHba(options: HbaOptions): Promise<ExitCode> {
     });
   else if (given === null) printRules(rules, nodes);
   else print(outcomeLines(nodes).join('\n'));
-  for (const warning of warnings) say(`warning: ${warning}`);
-  if (isDry) say('This was a dry run. Nothing was changed.');
+  for (const warning of warnings) printStderr(`warning: ${warning}`);
+  if (isDry) printStderr('This was a dry run. Nothing was changed.');
   return given === null ? exitCodes.done : exitCodeOfChange(nodes);
 }
 
 /** Only the rules go to stdout, byte for byte but for passwords, so that they can be edited and given back. */
 function printRules(rules: Buffer, nodes: readonly HbaOutcome[]): void {
-  if (rules.length === 0) say('the nodes share no client rules; to give them some: pgkeeper hba --file FILE');
+  if (rules.length === 0)
+    printStderr('the nodes share no client rules; to give them some: pgkeeper hba --file FILE');
   else if (process.stdout.isTTY) print(textOfBytes(rules).replaceAll('\r\n', '\n').trimEnd());
   else process.stdout.write(rules);
-  if (nodes.some(({ state }) => state !== 'applied') || rules.length > 0) say(outcomeLines(nodes).join('\n'));
+  if (nodes.some(({ state }) => state !== 'applied') || rules.length > 0)
+    printStderr(outcomeLines(nodes).join('\n'));
 }
 
 async function show({ client }: Session, answers: NodeAnswers): Promise<Result> {

@@ -24,7 +24,7 @@ import {
 import { waitForVote } from '../../../cluster/requests/vote-wait.js';
 import { addVoter } from '../../../cluster/requests/zones.js';
 import { type ExitCode, wrongUsage } from '../../../terminal/exit-codes.js';
-import { say } from '../../../terminal/output.js';
+import { printStderr } from '../../../terminal/output.js';
 import { timeoutOf } from '../../../terminal/timeout-option.js';
 import { checkZone } from '../../../terminal/zone-option.js';
 import { type PasswordOptions, registerWithPrompt, withPasswordOfFile } from './new-voter-password.js';
@@ -91,7 +91,7 @@ export async function runDelWitness(name: string, options: NodeOptions): Promise
     const { rows } = await client.query<{ id: string }>(
       'select system_identifier::text as id from pg_control_system()',
     );
-    say(
+    printStderr(
       `the witness still has a copy of the conninfos; to remove it, run there: DELETE FROM pgkeeper_witness.kept WHERE system_identifier = '${rows[0]?.id}'`,
     );
     return code;

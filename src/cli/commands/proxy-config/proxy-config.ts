@@ -9,7 +9,7 @@ import { actingAs } from '../../../process/change-user.js';
 import { missingClientRules, missingPoolRules } from '../../../proxy/client-rules.js';
 import { splitConsoles } from '../../../settings/pgbouncer.js';
 import { type ExitCode, exitCodes } from '../../../terminal/exit-codes.js';
-import { print, printJson, say } from '../../../terminal/output.js';
+import { print, printJson, printStderr } from '../../../terminal/output.js';
 import { timeoutOf } from '../../../terminal/timeout-option.js';
 import { ClusterChanges, consoleAt } from './changes.js';
 import { type Written, writeFiles } from './files.js';
@@ -67,7 +67,7 @@ export async function runProxyConfig(
         if (details.length > 0) progress.open.push({ text, details });
         else {
           progress.applied.push(text);
-          say(`done: ${text}`);
+          printStderr(`done: ${text}`);
         }
       }
     });

@@ -6,7 +6,7 @@ import { formatHostPort } from '../../../core/formats/conninfo.js';
 import { queryWithTimeout } from '../../../postgres/client/connect.js';
 import { oldTransactions, withConsole } from '../../../postgres/upkeep/pool-console.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../../../terminal/exit-codes.js';
-import { print, printJson, say } from '../../../terminal/output.js';
+import { print, printJson, printStderr } from '../../../terminal/output.js';
 import { maskedMessageOf } from '../../../text/error-text.js';
 
 export async function renewPools(master: Session, timeoutMs: number, json: boolean): Promise<ExitCode> {
@@ -14,7 +14,7 @@ export async function renewPools(master: Session, timeoutMs: number, json: boole
   const [renewed, problems]: [string[], string[]] = [[], []];
   await Promise.all(
     pools.map(async ({ login, text, isStopped }) => {
-      if (login === undefined) return isStopped ? say(`note: ${text}`) : void problems.push(text);
+      if (login === undefined) return isStopped ? printStderr(`note: ${text}`) : void problems.push(text);
       try {
         await withConsole(login, 'pgkeeper', async (client) => {
           for (const command of ['RECONNECT', 'WAIT_CLOSE'])

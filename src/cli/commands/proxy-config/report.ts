@@ -5,7 +5,7 @@ import { ruleWarnings } from '../../../proxy/client-rules.js';
 import { endpointText } from '../../../proxy/haproxy-cfg.js';
 import { oldestPgBouncer, tooOldPgBouncer } from '../../../proxy/pgbouncer-ini.js';
 import { succeedsAs } from '../../../setup/host/owner.js';
-import { print, printJson, say } from '../../../terminal/output.js';
+import { print, printJson, printStderr } from '../../../terminal/output.js';
 import { shellWord } from '../../../text/shell-word.js';
 import type { Written } from './files.js';
 import type { Inspection } from './inspect.js';
@@ -155,8 +155,8 @@ export function report(result: Result, { json, apply }: ProxyOptions): void {
     'This is left to you:',
     progress.manual.map((item) => `- ${linesOf(item)}`),
   );
-  if (warnings.length > 0) say('');
-  for (const warning of warnings) say(`warning: ${linesOf(warning)}`);
+  if (warnings.length > 0) printStderr('');
+  for (const warning of warnings) printStderr(`warning: ${linesOf(warning)}`);
 }
 
 function poolNotes({ request, written: { pool } }: Result): readonly string[] {

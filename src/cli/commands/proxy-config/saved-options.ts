@@ -5,7 +5,7 @@ import { poolAuthQuery } from '../../../postgres/upkeep/pool-login.js';
 import { textOf } from '../../../process/text-of.js';
 import { settingLines } from '../../../proxy/pool-settings.js';
 import { refused, wrongUsage } from '../../../terminal/exit-codes.js';
-import { say } from '../../../terminal/output.js';
+import { printStderr } from '../../../terminal/output.js';
 import { withoutByteOrderMark } from '../../../text/byte-order-mark.js';
 import { messageOf } from '../../../text/error-text.js';
 import type { ProxyOptions } from './options.js';
@@ -78,7 +78,7 @@ export function withGiven(saved: Saved, given: ProxyOptions, isGiven: (name: str
   const lines = new Set([...haproxy, ...(given.haproxy ?? [])].map(spaced));
   for (const name of unset)
     if (!settings.delete(name.toLowerCase()) && !lines.delete(spaced(name)))
-      say(`note: "${name}" was not set`);
+      printStderr(`note: "${name}" was not set`);
   const values = remembered.map((name) => [
     name,
     isGiven(name) ? given[name] : (saved.options[name] ?? given[name]),

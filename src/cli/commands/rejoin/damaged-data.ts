@@ -6,7 +6,7 @@ import { votesOfMaster } from '../../../cluster/polls/quorum.js';
 import { canReplace, type DamagedData } from '../../../process/copy/replacement.js';
 import type { Settings } from '../../../settings/settings.js';
 import { CommandFailure, exitCodes, refused } from '../../../terminal/exit-codes.js';
-import { say } from '../../../terminal/output.js';
+import { printStderr } from '../../../terminal/output.js';
 import { messageOf } from '../../../text/error-text.js';
 import { shellWord } from '../../../text/shell-word.js';
 
@@ -26,7 +26,7 @@ export async function planDamagedCopy(
       messageOf(error),
       [copyHint],
     );
-  say(`the local data cannot start: ${messageOf(error)}`);
+  printStderr(`the local data cannot start: ${messageOf(error)}`);
   await refuseUnconfirmedSource(source, nodeName);
   if (removeOld === true) return 'remove';
   refuseUnlessMovable(dataDirectory ?? '');

@@ -16,10 +16,10 @@ import type { LostWal } from '../../../core/model/events.js';
 import { type Note, sentence } from '../../../core/model/reasons.js';
 import { replicaNamed } from '../../../core/model/replicas.js';
 import type { Observation, Voter } from '../../../core/model/types.js';
-import { tellingOf } from '../../../core/own-server/rejoin.js';
+import { lostWalEvent } from '../../../core/own-server/rejoin.js';
 import { targetOf } from '../../../postgres/client/connect.js';
 import { typedConninfo } from '../../../postgres/client/connection-parameters.js';
-import { tell } from '../../../postgres/voting/registry-writes.js';
+import { recordEvents } from '../../../postgres/voting/registry-writes.js';
 import { identityOf } from '../../../process/control-file.js';
 import { type DamagedData, NoSpaceBeside } from '../../../process/copy/replacement.js';
 import { readUnfinished } from '../../../process/copy/unfinished-data.js';
@@ -43,7 +43,7 @@ import {
   refused,
   wrongUsage,
 } from '../../../terminal/exit-codes.js';
-import { printJson, say } from '../../../terminal/output.js';
+import { printJson, printStderr } from '../../../terminal/output.js';
 import { timeoutOf } from '../../../terminal/timeout-option.js';
 import { messageOf } from '../../../text/error-text.js';
 import { howTo } from '../../../text/platform-advice.js';
@@ -79,24 +79,24 @@ export async function runRejoin(request: LoadRequest, options: RejoinOptions): P
   const notes: Note[] = [];
   const onNote = (note: Note) => {
     notes.push(note);
-    say(sentence(note));
+    printStderr(sentence(note));
   };
   const control = controlOf(settings, dataDirectory, onNote);
   const started = performance.now();
   const { detail, lost } = await bringBack(control, settings, source, theirs, { ...options, onNote }).catch(
     async (error: unknown) => {
       // A gap in the archive is reported only once.
-      if (notes.length > 0) await tellMaster(source, settings.nodeName, theirs, notes);
+      if (notes.length > 0) await sendToMaster(source, settings.nodeName, theirs, notes);
       throw error;
     },
   );
   const { host, port } = targetOf(source);
   const tookMs = Math.round(performance.now() - started);
-  say(`${settings.nodeName}: ${detail}`);
-  if (lost !== null) say(lostSentence(lost));
-  await tellMaster(source, settings.nodeName, theirs, [
+  printStderr(`${settings.nodeName}: ${detail}`);
+  if (lost !== null) printStderr(lostSentence(lost));
+  await sendToMaster(source, settings.nodeName, theirs, [
     ...notes,
-    ...(lost === null ? [] : [tellingOf(lost)]),
+    ...(lost === null ? [] : [lostWalEvent(lost)]),
     { code: 'rejoined', details: { tookMs, detail } },
   ]);
   const streams = await streamsUnder(source, settings.nodeName, timeoutOf(options));
@@ -110,7 +110,7 @@ export async function runRejoin(request: LoadRequest, options: RejoinOptions): P
       tookMs,
     });
   if (!streams && delay !== null) {
-    say(`it streams when it has replayed its WAL, within ${delay}; start its worker now`);
+    printStderr(`it streams when it has replayed its WAL, within ${delay}; start its worker now`);
     return exitCodes.done;
   }
   if (!streams)
@@ -118,7 +118,7 @@ export async function runRejoin(request: LoadRequest, options: RejoinOptions): P
       await localCause(dataDirectory, settings.ownConninfo),
       'If a WAL segment has been removed: the same command with --copy.',
     ]);
-  say(`it streams from ${host}:${port}; ${nextStep(settings.nodeName, theirs.observation.registry)}`);
+  printStderr(`it streams from ${host}:${port}; ${nextStep(settings.nodeName, theirs.observation.registry)}`);
   return exitCodes.done;
 }
 
@@ -160,14 +160,14 @@ async function streamingFrom(
 function nothingToDo(node: string, source: string, options: RejoinOptions): ExitCode {
   const { host, port } = targetOf(source);
   const detail = `streams from the master, ${host}:${port}, already: nothing to do`;
-  say(`${node} ${detail}; --copy would replace it with a fresh copy`);
+  printStderr(`${node} ${detail}; --copy would replace it with a fresh copy`);
   if (options.json === true)
     printJson({ node, master: `${host}:${port}`, detail, lost: null, streams: true, tookMs: 0 });
   return exitCodes.done;
 }
 
 /** Records the events on the master, as a worker would. A failure here does not fail the rejoin. */
-async function tellMaster(
+async function sendToMaster(
   source: string,
   node: string,
   { observation }: Past,
@@ -178,9 +178,9 @@ async function tellMaster(
   const at = performance.now();
   const events = records.map((record) => ({ ...record, at, epoch: registry.epoch, again: false }));
   try {
-    await withSession(source, ({ client }) => tell(client, node, events));
+    await withSession(source, ({ client }) => recordEvents(client, node, events));
   } catch (error) {
-    say(`could not record this in pgkeeper.events: ${messageOf(error)}`);
+    printStderr(`could not record this in pgkeeper.events: ${messageOf(error)}`);
   }
 }
 
@@ -194,7 +194,7 @@ async function refuseWritable(settings: Settings, dataDirectory: string): Promis
   if (!hasServerProcess(dataDirectory)) return;
   // An earlier run of this command has started it.
   if (await comesUpFenced(settings.ownConninfo, dataDirectory))
-    return say('the server replays its WAL, which may take long; this goes on when it is done');
+    return printStderr('the server replays its WAL, which may take long; this goes on when it is done');
   const own = await pollSource(settings.ownConninfo).catch(() => null);
   if (own?.observation.inRecovery === true) return;
   throw refused(
@@ -327,7 +327,7 @@ async function replayOwnWal(
   if (isDelayed) await control.stop('fast', startTimeoutMs);
   const condition = await control.inspect();
   if (condition.kind === 'stopped') {
-    if (!condition.clean) say('it was not shut down cleanly: it replays its WAL first');
+    if (!condition.clean) printStderr('it was not shut down cleanly: it replays its WAL first');
     control.markFenced(null);
     await control.start(startTimeoutMs);
   }

@@ -8,7 +8,7 @@ import { readConfiguration } from '../../../cluster/requests/pending-configurati
 import { verifyPools } from '../../../cluster/requests/verify-pools.js';
 import { agrees } from '../../../terminal/confirmation.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../../../terminal/exit-codes.js';
-import { counted, print, printJson, say } from '../../../terminal/output.js';
+import { counted, print, printJson, printStderr } from '../../../terminal/output.js';
 import { timeoutOf } from '../../../terminal/timeout-option.js';
 import { maskedMessageOf } from '../../../text/error-text.js';
 import type { Step } from './order.js';
@@ -41,8 +41,8 @@ export async function runRestart(node: string | undefined, options: RestartOptio
   };
   const plan = await onMaster(conninfoOf(options), (session) => planRestart(session, selection));
   const isJson = options.json === true;
-  for (const { node, why } of plan.skipped) say(`skipping ${node}: ${why}`);
-  for (const warning of plan.warnings) say(`warning: ${warning}`);
+  for (const { node, why } of plan.skipped) printStderr(`skipping ${node}: ${why}`);
+  for (const warning of plan.warnings) printStderr(`warning: ${warning}`);
   if (await prefersInPlace(plan, options)) {
     plan.nodes.end();
     return runRestart(node, { ...options, inPlace: true });
@@ -59,7 +59,7 @@ export async function runRestart(node: string | undefined, options: RestartOptio
 /** Offers a restart in place if the switchover would lose data. Asks only a person: a script goes on. */
 async function prefersInPlace({ losesData, master }: Plan, options: RestartOptions): Promise<boolean> {
   if (!losesData || options.switchover === true) return false;
-  say(
+  printStderr(
     `With --in-place, ${master} stays master and keeps that. There are no writes during its restart, and a standby takes over if it is down for longer than the failover timeout.`,
   );
   const isWatched = process.stdout.isTTY && process.stderr.isTTY && options.json !== true;
@@ -71,7 +71,7 @@ async function carryOut(plan: Plan, conninfo: string, timeoutMs: number, isJson:
   let { master } = plan;
   let done = 0;
   const interrupted = () => {
-    say(
+    printStderr(
       ['', 'interrupted; a worker finishes a step that it has begun', ...progressOf(plan, done)].join('\n'),
     );
     process.kill(process.pid, 'SIGINT');
@@ -79,12 +79,12 @@ async function carryOut(plan: Plan, conninfo: string, timeoutMs: number, isJson:
   process.once('SIGINT', interrupted);
   try {
     for (const step of steps) {
-      say(`[${done + 1}/${steps.length}] ${describe(plan, step)}`);
+      printStderr(`[${done + 1}/${steps.length}] ${describe(plan, step)}`);
       const started = performance.now();
       const afterMaster = steps.slice(0, done).some(({ action }) => action === 'restart-master');
       master = await new StepRun(nodes, master, step, timeoutMs).run(afterMaster);
       done += 1;
-      say(`  ${step.node} is back after ${((performance.now() - started) / 1000).toFixed(1)} s`);
+      printStderr(`  ${step.node} is back after ${((performance.now() - started) / 1000).toFixed(1)} s`);
     }
   } catch (error) {
     throw await failureOf(plan, done, error, isJson);
@@ -128,7 +128,7 @@ function progressOf({ steps }: Plan, done: number): readonly string[] {
 async function warnOfPending({ steps, nodes }: Plan): Promise<void> {
   for (const { node } of steps) {
     const { pending = [] } = (await nodes.on(node, readConfiguration).catch(() => null)) ?? {};
-    if (pending.length > 0) say(`warning: ${node} still needs a restart for ${pending.join(', ')}`);
+    if (pending.length > 0) printStderr(`warning: ${node} still needs a restart for ${pending.join(', ')}`);
   }
 }
 

@@ -13,13 +13,17 @@ import { predictSwitchover } from '../../../cluster/diagnosis/moves/switchover.j
 import type { ClusterPoll } from '../../../cluster/polls/cluster-poll.js';
 import { type Nodes, newToken } from '../../../cluster/requests/node-sessions.js';
 import { readConfiguration } from '../../../cluster/requests/pending-configuration.js';
-import { saidOnce, switchoverQuery, untilFinished } from '../../../cluster/requests/switchover-request.js';
+import {
+  switchoverQuery,
+  untilFinished,
+  withoutRepeatedReasons,
+} from '../../../cluster/requests/switchover-request.js';
 import { WarmingLines } from '../../../cluster/requests/warming-lines.js';
 import { pauseOf } from '../../../core/model/plan.js';
 import { queryWithTimeout } from '../../../postgres/client/connect.js';
 import { sendRequest } from '../../../postgres/reports/restart-request.js';
 import { CommandFailure, exitCodes } from '../../../terminal/exit-codes.js';
-import { say } from '../../../terminal/output.js';
+import { printStderr } from '../../../terminal/output.js';
 import { formatDuration } from '../../../text/duration.js';
 import type { Step } from './order.js';
 import { stepProblem } from './step-problem.js';
@@ -74,7 +78,7 @@ export class StepRun {
 
   /** The only node loses its lease as soon as it stops. Without a pause, its worker would then kill it. */
   async #pause(cluster: ClusterPoll): Promise<void> {
-    say('  pausing the cluster; if this command ends early, run: pgkeeper resume');
+    printStderr('  pausing the cluster; if this command ends early, run: pgkeeper resume');
     await this.#askMaster('select pgkeeper.pause()');
     // The worker relies on a pause only after it has polled its server again, which it does within lease_ttl.
     await delay(Math.min(leaseTtlOf(cluster), this.#leftMs));
@@ -85,7 +89,7 @@ export class StepRun {
     await this.#waitFor(({ registry }) =>
       pauseOf(registry) === null ? null : 'the pause has not ended yet',
     );
-    say('  the pause has ended');
+    printStderr('  the pause has ended');
   }
 
   #askMaster(sql: string, values: readonly unknown[] = []): Promise<pg.QueryResult> {
@@ -145,12 +149,15 @@ export class StepRun {
   async #switchOver(target: string): Promise<void> {
     const { rows } = await this.#askMaster(...switchoverQuery(target, this.#leftMs));
     const { id } = rows[0] as { readonly id: number };
-    const warming = new WarmingLines((line) => say(`  ${line}`));
+    const warming = new WarmingLines((line) => printStderr(`  ${line}`));
     const request = await untilFinished(this.#nodes.conninfos, id, this.#leftMs, () => undefined, warming);
     if (request === null) throw this.#timedOut(`switchover request ${id} is still running`);
     if (request.state !== 'done')
-      throw new CommandFailure(exitCodes.failed, `switchover ${request.state}: ${saidOnce(request.reason)}`);
-    say(`  ${target} is master now`);
+      throw new CommandFailure(
+        exitCodes.failed,
+        `switchover ${request.state}: ${withoutRepeatedReasons(request.reason)}`,
+      );
+    printStderr(`  ${target} is master now`);
   }
 
   /** Polls until `problemOf` returns null. Throws after `timeoutMs`, or as soon as the step has failed. */
@@ -159,7 +166,7 @@ export class StepRun {
     timeoutMs = Infinity,
   ): Promise<ClusterPoll> {
     const started = performance.now();
-    let last = { problem: '', since: started, isSaid: false };
+    let last = { problem: '', since: started, isLogged: false };
     for (; ; await delay(pollMs)) {
       const { cluster, answer } = await this.#nodes.poll({ node: this.#step.node, token: this.#token });
       if (answer !== null)
@@ -173,10 +180,10 @@ export class StepRun {
       const now = performance.now();
       if (now > this.#until) throw this.#timedOut(problem);
       if (cluster !== null && now - started > timeoutMs) throw new CommandFailure(exitCodes.failed, problem);
-      if (problem !== last.problem) last = { problem, since: now, isSaid: false };
-      if (last.isSaid || now - last.since < explainAfterMs) continue;
-      last.isSaid = true;
-      say(`  waiting: ${problem}`);
+      if (problem !== last.problem) last = { problem, since: now, isLogged: false };
+      if (last.isLogged || now - last.since < explainAfterMs) continue;
+      last.isLogged = true;
+      printStderr(`  waiting: ${problem}`);
     }
   }
 

@@ -22,7 +22,7 @@ import { foreignRowsText } from '../../../postgres/registry/foreign-rows.js';
 import { readArchiveSetting } from '../../../process/archive/archive-access.js';
 import { riskWarnings } from '../../../settings/cluster/risks.js';
 import { type ExitCode, exitCodes } from '../../../terminal/exit-codes.js';
-import { print, printJson, say } from '../../../terminal/output.js';
+import { print, printJson, printStderr } from '../../../terminal/output.js';
 import { timeoutOf } from '../../../terminal/timeout-option.js';
 import { changesOf } from './arguments.js';
 import { bareNumberWarnings } from './bare-numbers.js';
@@ -53,8 +53,8 @@ export async function runSet(assignments: readonly string[], options: SetOptions
   if (options.json === true)
     printJson({ settings, pending_restart: nodesIn(settings, 'pending-restart'), warnings });
   else if (settings.length > 0) print(outcomeLines(settings).join('\n'));
-  else say('nothing is set for the whole cluster; to change a setting: pgkeeper set NAME=VALUE');
-  for (const warning of warnings) say(`warning: ${warning}`);
+  else printStderr('nothing is set for the whole cluster; to change a setting: pgkeeper set NAME=VALUE');
+  for (const warning of warnings) printStderr(`warning: ${warning}`);
   return isList ? exitCodes.done : exitCodeOfChange(settings.flatMap(({ nodes }) => nodes));
 }
 

@@ -5,11 +5,11 @@ import { type ConnectionOptions, conninfoOf } from '../../../cluster/connection/
 import type { ClusterStatus } from '../../../cluster/diagnosis/cluster-status.js';
 import { statusOf } from '../../../cluster/diagnosis/status.js';
 import type { ClusterPoll } from '../../../cluster/polls/cluster-poll.js';
-import { pollFromAnywhere, pollWithFallback, sayNotes } from '../../../cluster/polls/server-down.js';
+import { pollFromAnywhere, pollWithFallback, printNotes } from '../../../cluster/polls/server-down.js';
 import { maskConninfo } from '../../../core/formats/conninfo.js';
 import type { KnownNode } from '../../../process/known-nodes.js';
 import { type ExitCode, exitCodes, wrongUsage } from '../../../terminal/exit-codes.js';
-import { print, printJson, say, wrapped } from '../../../terminal/output.js';
+import { print, printJson, printStderr, wrapped } from '../../../terminal/output.js';
 import { parseDuration } from '../../../text/duration.js';
 import { messageOf } from '../../../text/error-text.js';
 import { pipeLines, terminalLines } from './table.js';
@@ -34,10 +34,10 @@ export async function runStatus(options: StatusOptions, width = terminalWidth())
   if (options.watch !== undefined) return watch(conninfo, intervalOf(options.watch), options.json === true);
   const { cluster, notes } = await pollFromAnywhere(conninfo);
   const status = cluster === null ? null : statusOf(cluster);
-  sayNotes(notes);
+  printNotes(notes);
   if (status === null) {
     if (options.json === true) printJson(emptyStatus);
-    say('no node is registered; on the master: pgkeeper add-node NAME CONNINFO');
+    printStderr('no node is registered; on the master: pgkeeper add-node NAME CONNINFO');
     return exitCodes.done;
   }
   if (options.json === true) printJson(status);

@@ -18,7 +18,7 @@ import { controlLayoutOf } from '../../../core/formats/postgres-versions.js';
 import { UnknownFormat } from '../../../core/formats/unknown-format.js';
 import type { Registry } from '../../../core/model/types.js';
 import { type ExitCode, exitCodes, refused, wrongUsage } from '../../../terminal/exit-codes.js';
-import { print, printJson, say } from '../../../terminal/output.js';
+import { print, printJson, printStderr } from '../../../terminal/output.js';
 import { unknownNode } from '../../../terminal/unknown-node.js';
 import { poolWarnings } from './pools.js';
 
@@ -39,7 +39,9 @@ export async function dryRunSwitchover(target: string | null, options: Switchove
   const { cluster, conninfo, unreadable } = await onMaster(conninfoOf(options), poll).catch(
     (error: unknown) => {
       if (!isRefusal(error)) throw error;
-      say('warning: checking from this standby; the switchover itself needs a connection to the master');
+      printStderr(
+        'warning: checking from this standby; the switchover itself needs a connection to the master',
+      );
       return withSession(conninfoOf(options), poll);
     },
   );

@@ -4,7 +4,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { warningText } from '../../../cluster/diagnosis/finding.js';
 import { switchoverLosses } from '../../../cluster/diagnosis/moves/switchover.js';
 import { readMoveFacts } from '../../../cluster/polls/move-facts.js';
-import { say } from '../../../terminal/output.js';
+import { printStderr } from '../../../terminal/output.js';
 
 const pollMs = 1000;
 
@@ -18,12 +18,12 @@ export async function warnOfLosses(
   let losses = switchoverLosses(await readMoveFacts(conninfo), target);
   const isWorthWaiting = (): boolean =>
     losses.some(({ waitMs = 0 }) => performance.now() + pollMs < started + Math.min(waitMs, timeoutMs / 2));
-  if (isWorthWaiting()) say('waiting until the target has a copy of the replication slots');
+  if (isWorthWaiting()) printStderr('waiting until the target has a copy of the replication slots');
   while (isWorthWaiting()) {
     await delay(pollMs);
     losses = switchoverLosses(await readMoveFacts(conninfo), target);
   }
   const warnings = losses.map(warningText);
-  for (const text of warnings) say(`warning: ${text}`);
+  for (const text of warnings) printStderr(`warning: ${text}`);
   return warnings;
 }

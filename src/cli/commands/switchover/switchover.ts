@@ -11,9 +11,9 @@ import { onMaster } from '../../../cluster/polls/on-master.js';
 import { pollPools } from '../../../cluster/polls/pool-poll.js';
 import {
   type RequestRow,
-  saidOnce,
   switchoverQuery,
   untilFinished,
+  withoutRepeatedReasons,
 } from '../../../cluster/requests/switchover-request.js';
 import { verifyPools } from '../../../cluster/requests/verify-pools.js';
 import { WarmingLines } from '../../../cluster/requests/warming-lines.js';
@@ -21,7 +21,7 @@ import { replicaNamed } from '../../../core/model/replicas.js';
 import { queryWithTimeout } from '../../../postgres/client/connect.js';
 import { wholeConninfo } from '../../../postgres/client/node-address.js';
 import { CommandFailure, type ExitCode, exitCodes, wrongUsage } from '../../../terminal/exit-codes.js';
-import { printJson, say } from '../../../terminal/output.js';
+import { printJson, printStderr } from '../../../terminal/output.js';
 import { timeoutOf } from '../../../terminal/timeout-option.js';
 import { unknownNode } from '../../../terminal/unknown-node.js';
 import { dryRunSwitchover, type SwitchoverOptions } from './dry-run.js';
@@ -53,7 +53,7 @@ export async function runSwitchover(
     const losses = await warnOfLosses(conninfo, target, timeoutMs);
     const pools = await pollPools(conninfo).catch(() => []);
     const ofPools = await poolWarnings(pools, conninfo);
-    for (const text of ofPools) say(`warning: ${text}`);
+    for (const text of ofPools) printStderr(`warning: ${text}`);
     const warnings = [...losses, ...ofPools];
     try {
       const ask = async (text: string, values: readonly unknown[] = []) =>
@@ -73,18 +73,18 @@ export async function runSwitchover(
     }
   });
   const stopTelling = tellIfInterrupted(id);
-  say(`request ${id}: switchover to ${target ?? 'the best node'}`);
+  printStderr(`request ${id}: switchover to ${target ?? 'the best node'}`);
   const others = nodes.map(({ conninfo }) => conninfo);
   const request = await untilFinished(
     [...new Set([master, conninfoOf(options), ...others])],
     id,
     until - performance.now(),
-    say,
-    new WarmingLines(say),
+    printStderr,
+    new WarmingLines(printStderr),
   );
   stopTelling();
   if (request?.state === 'done') {
-    say(saidOnce(request.reason));
+    printStderr(withoutRepeatedReasons(request.reason));
     warnings.push(...(await verifyPools(pools, master, request.target)));
   }
   return finish(request, id, options, nodes.find((node) => node.is_master) ?? null, until, warnings);
@@ -93,7 +93,7 @@ export async function runSwitchover(
 /** On Ctrl-C, says that the request keeps running, and then lets the signal end the process. */
 function tellIfInterrupted(id: number): () => void {
   const tell = () => {
-    say(`\nrequest ${id} keeps running; SELECT * FROM pgkeeper.requests shows its state`);
+    printStderr(`\nrequest ${id} keeps running; SELECT * FROM pgkeeper.requests shows its state`);
     process.kill(process.pid, 'SIGINT');
   };
   process.once('SIGINT', tell);
@@ -114,7 +114,7 @@ async function finish(
     ]);
   }
   const { target, state } = request;
-  const reason = saidOnce(request.reason);
+  const reason = withoutRepeatedReasons(request.reason);
   const done = state === 'done';
   const former_master = done && former !== null ? await waitFor(former, until) : null;
   if (options.json === true)
@@ -137,6 +137,6 @@ async function finish(
 /** Waits for the former master. The switchover has succeeded whether or not that server comes back. */
 async function waitFor(former: FormerMaster, until: number): Promise<object> {
   const found = await untilBack(former, until - performance.now());
-  say(backLine(found));
+  printStderr(backLine(found));
   return { name: former.name, back: found.back };
 }

@@ -2,7 +2,7 @@
 
 import type { Session } from '../../../cluster/connection/session.js';
 import { queryWithTimeout, withClient } from '../../../postgres/client/connect.js';
-import { installedSchema, judgeSchema } from '../../../postgres/registry/schema-version.js';
+import { checkSchemaVersion, installedSchema } from '../../../postgres/registry/schema-version.js';
 import { shellWord } from '../../../terminal/command-advice.js';
 import { refused } from '../../../terminal/exit-codes.js';
 import { programVersion } from '../../../terminal/version.js';
@@ -57,7 +57,7 @@ export async function drillEndLines(
   const schema = await installedSchema(
     async (sql) => (await client.query<Record<string, unknown>>(sql)).rows,
   );
-  const verdict = judgeSchema(schema, programVersion());
+  const verdict = checkSchemaVersion(schema, programVersion());
   return [
     ...(verdict.kind === 'differs'
       ? [`warning: SQL objects older than 0.5.0 accept no new node in a drill; ${verdict.mend}`]

@@ -15,7 +15,7 @@ import { pollUntil } from '../../../poll-until.js';
 import { requestPromotion, writeTakeOver } from '../../../postgres/voting/take-over.js';
 import { confirm } from '../../../terminal/confirmation.js';
 import { CommandFailure, type ExitCode, exitCodes, refused } from '../../../terminal/exit-codes.js';
-import { printJson, say } from '../../../terminal/output.js';
+import { printJson, printStderr } from '../../../terminal/output.js';
 import { timeoutOf } from '../../../terminal/timeout-option.js';
 import { howTo } from '../../../text/platform-advice.js';
 import { drillEndLines, drillLinesOf, refuseOutwardSettings } from './drill.js';
@@ -43,11 +43,11 @@ export async function runTakeOver(options: TakeOverOptions): Promise<ExitCode> {
   refuseOtherKind(inspection, master, options.drill === true);
   if (master !== null) {
     if (options.json === true) printJson({ master, epoch: inspection.registry.epoch, changed: false });
-    say(`${master} is the master already; nothing was done`);
+    printStderr(`${master} is the master already; nothing was done`);
     return exitCodes.done;
   }
   const prediction = predictTakeOver(inspection, drill);
-  for (const line of (drill ? drillLinesOf : linesOf)(prediction)) say(line);
+  for (const line of (drill ? drillLinesOf : linesOf)(prediction)) printStderr(line);
   if (options.dryRun === true && options.json === true) printJson(prediction);
   refuseLoss(prediction, options);
   if (drill) await refuseOutwardSettings(inspection, prediction);
@@ -64,12 +64,12 @@ export async function runTakeOver(options: TakeOverOptions): Promise<ExitCode> {
     if (!now.promoted) await promote(session, endsAt, options);
     const epoch = await rewriteRegistry(session, drill ? { inspection: latest, outlook: now } : null);
     if (options.json === true) printJson({ ...now, master: now.replica, epoch, changed: true });
-    say(`${now.replica} is the master and the only node, in epoch ${epoch}`);
+    printStderr(`${now.replica} is the master and the only node, in epoch ${epoch}`);
     await awaitWorker(session, now.replica, endsAt);
-    say(
+    printStderr(
       'The other replicas follow by themselves. To restore automatic failover, run for two of them: pgkeeper make-node NAME',
     );
-    if (drill) for (const line of await drillEndLines(session, now)) say(line);
+    if (drill) for (const line of await drillEndLines(session, now)) printStderr(line);
     return exitCodes.done;
   });
 }
@@ -152,12 +152,13 @@ async function awaitWorker(session: Session, name: string, endsAt: number): Prom
     stateOf(own)?.role === 'master' && own.voteHolder !== null && own.observation.names !== holdNames;
   const own = await waitForServer(session, endsAt, (poll) => leads(poll) || stateOf(poll) === undefined);
   if (own === null)
-    say(
+    printStderr(
       `warning: the worker of ${name} has not taken up the master's role yet; see pgkeeper status and its log`,
     );
-  else if (!leads(own)) say(`warning: no worker runs beside ${name}; start it: ${howTo('enable-worker')}`);
+  else if (!leads(own))
+    printStderr(`warning: no worker runs beside ${name}; start it: ${howTo('enable-worker')}`);
   else if (own.observation.names !== '')
-    say(
+    printStderr(
       `warning: synchronous_standby_names is '${own.observation.names}' on ${name}, so commits may wait for now`,
     );
 }

@@ -13,7 +13,7 @@ import {
 } from '../../../postgres/client/connection-parameters.js';
 import { defaultPort, wholeConninfo } from '../../../postgres/client/node-address.js';
 import { CommandFailure, type ExitCode, exitCodes, wrongUsage } from '../../../terminal/exit-codes.js';
-import { print, printJson, say } from '../../../terminal/output.js';
+import { print, printJson, printStderr } from '../../../terminal/output.js';
 import { parseDuration } from '../../../text/duration.js';
 import { type Driver, defaultTimeoutSeconds, formFor, nodePostgresAdvice } from './driver-forms.js';
 import type { Address, SessionAttrs, UriParts } from './uri-formats.js';
@@ -45,12 +45,13 @@ export async function runUri(options: UriOptions): Promise<ExitCode> {
   const timeout = given ?? (driver === undefined ? null : defaultTimeoutSeconds);
   const parts = await withSession(conninfoOf(options), (session) => partsFor(session, options, timeout));
   const { uri, title, leftOut, notes } = formFor(driver ?? (options.jdbc === true ? 'jdbc' : 'libpq'), parts);
-  if (leftOut.length > 0) say(`warning: the URL lacks ${leftOut.join(', ')}; configure ${title} for that`);
+  if (leftOut.length > 0)
+    printStderr(`warning: the URL lacks ${leftOut.join(', ')}; configure ${title} for that`);
   if (options.json === true) printJson(driver === undefined ? { uri } : { uri, driver, notes });
   else {
     print(uri);
-    for (const note of notes) say(`note: ${note}`);
-    if (driver === undefined && options.jdbc !== true) say(hintFor(timeout));
+    for (const note of notes) printStderr(`note: ${note}`);
+    if (driver === undefined && options.jdbc !== true) printStderr(hintFor(timeout));
   }
   return exitCodes.done;
 }
@@ -147,7 +148,7 @@ async function replicaRanks(session: Session): Promise<readonly Address[]> {
     const own = answered(replica)?.observation;
     if (own?.inRecovery === true && own.isDelayed !== true) return [placeOf(replica.voter.conninfo)];
     const why = own === undefined ? 'does not answer' : own.inRecovery ? 'is delayed' : 'was promoted';
-    say(`leaving out the replica ${replica.voter.name}, which ${why}`);
+    printStderr(`leaving out the replica ${replica.voter.name}, which ${why}`);
     return [];
   });
 }

@@ -2,7 +2,7 @@
 
 import { firstReleaseThatWaits, majorOfNumber } from '../../../core/formats/postgres-versions.js';
 import { isSameName, parseStandbyNames } from '../../../core/formats/standby-names.js';
-import { judgeSchema } from '../../../postgres/registry/schema-version.js';
+import { checkSchemaVersion } from '../../../postgres/registry/schema-version.js';
 import { counted } from '../../../terminal/output.js';
 import { unknownVersion } from '../../../text/unknown-version.js';
 import type { ServerContext } from '../../polls/server-facts.js';
@@ -161,7 +161,7 @@ function unknownNames(facts: ServerFacts, desiredSync: string, context: ServerCo
 
 function schemaFindings(facts: ServerFacts, context: ServerContext): readonly Finding[] {
   const found: Finding[] = [];
-  const verdict = judgeSchema(facts.schema, context.programVersion);
+  const verdict = checkSchemaVersion(facts.schema, context.programVersion);
   if (verdict.kind === 'unusable')
     found.push(finding('problem', facts, 'objects', verdict.reason, verdict.mend));
   else if (verdict.kind === 'differs')

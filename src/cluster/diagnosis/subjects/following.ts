@@ -29,11 +29,11 @@ export function followingFindings(
   }
   return [...groups.values()].flatMap((group) => {
     const [first] = group;
-    return first === undefined ? [] : [judgeGroup(first, group, master)];
+    return first === undefined ? [] : [evaluateGroup(first, group, master)];
   });
 }
 
-function judgeGroup(
+function evaluateGroup(
   { to, user, reason, isCertain }: Refusal,
   group: readonly Refusal[],
   master: string | null,

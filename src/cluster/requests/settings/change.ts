@@ -8,7 +8,7 @@ import {
 } from '../../../postgres/registry/cluster-settings.js';
 import { standbyNames } from '../../../settings/cluster/names.js';
 import { CommandFailure, exitCodes } from '../../../terminal/exit-codes.js';
-import { say } from '../../../terminal/output.js';
+import { printStderr } from '../../../terminal/output.js';
 import { refusal } from '../../../terminal/refusals.js';
 import { formatDuration } from '../../../text/duration.js';
 import type { Session } from '../../connection/session.js';
@@ -108,7 +108,7 @@ async function changeTiming(change: Change, nodes: readonly NodeAnswer[]): Promi
     const expected = [...step.expected.values()];
     const nextLeaseMs = Math.max(...expected.map(({ leaseTtlMs }) => leaseTtlMs));
     const failoverMs = Math.min(...expected.map(failoverMsOf));
-    say(
+    printStderr(
       `step ${index + 1} of ${steps.length}: T = ${formatDuration(failoverMs)}, lease_ttl = ${formatDuration(nextLeaseMs)}`,
     );
     await takeStep(change, step, steps.length > 1);
@@ -116,7 +116,7 @@ async function changeTiming(change: Change, nodes: readonly NodeAnswer[]): Promi
       areVotesNew = await retakeVotes(answers, nextLeaseMs, timeoutMs);
       // The worker trusts a vote for the shorter time from its next renewal, so T must wait for the longer one.
       if (!areVotesNew && nextLeaseMs < leaseMs && index < steps.length - 1) {
-        say(`waiting ${formatDuration(leaseMs)} for the old lease to end`);
+        printStderr(`waiting ${formatDuration(leaseMs)} for the old lease to end`);
         await answers.until(leaseMs, () => false);
       }
     }

@@ -215,7 +215,7 @@ export const releasedLeases: readonly Scenario[] = [
     },
     without: {
       rule: 'a worker resigns in new sessions too',
-      replacements: one('core/step.js', 'tellVoters(k, turn);', ''),
+      replacements: one('core/step.js', 'updateVoterSignals(k, turn);', ''),
       shows: /is master/,
     },
   },

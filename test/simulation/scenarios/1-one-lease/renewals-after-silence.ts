@@ -45,8 +45,8 @@ export const renewalsAfterSilence: readonly Scenario[] = [
       const ownLastContact = () => [...n1.server.locks.values()][0]?.idleSince ?? 0;
       do untilContact(stage, 'n1', 'w1');
       while (stage.now - ownLastContact() > 60);
-      const saidAt = stage.now;
-      const at = (ms: number) => stage.run(saidAt + ms - stage.now);
+      const loggedAt = stage.now;
+      const at = (ms: number) => stage.run(loggedAt + ms - stage.now);
       n1.stallWorker();
       // From here on, n2 polls every 4 s.
       at(5300);

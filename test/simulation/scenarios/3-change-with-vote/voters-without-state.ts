@@ -70,7 +70,11 @@ export const votersWithoutState: readonly Scenario[] = [
     },
     without: {
       rule: 'an epoch is kept only where every voter has a cluster state',
-      replacements: one('core/election/repoint.js', 'held.every((voter) => tellsOfEpochs(k, voter))', 'true'),
+      replacements: one(
+        'core/election/repoint.js',
+        'held.every((voter) => wouldShowLaterEpoch(k, voter))',
+        'true',
+      ),
       shows: /^S[123]: /,
     },
   },

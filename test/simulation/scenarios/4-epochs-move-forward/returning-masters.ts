@@ -80,7 +80,7 @@ export const returningMasters: readonly Scenario[] = [
       rule: 'a claim keeps its epoch only with all votes and nothing newer in sight',
       replacements: one(
         'core/election/repoint.js',
-        'e.epoch === known + 1 &&\n            held.length === votersOf(k).length &&\n            held.every((voter) => tellsOfEpochs(k, voter)) &&\n            isPromiseSeen(k) &&',
+        'e.epoch === known + 1 &&\n            held.length === votersOf(k).length &&\n            held.every((voter) => wouldShowLaterEpoch(k, voter)) &&\n            isPromiseSeen(k) &&',
         'true &&',
       ),
       shows: /^S[123]: |becomes master|above the one of n2|n1 is master/,

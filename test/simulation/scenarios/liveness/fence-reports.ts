@@ -62,7 +62,11 @@ export const fenceReports: readonly Scenario[] = [
     },
     without: {
       rule: 'such a report counts for lease_ttl at most',
-      replacements: one('core/detection/suspicion.js', '&& k.now - last.saidAt < k.settings.leaseTtlMs', ''),
+      replacements: one(
+        'core/detection/suspicion.js',
+        '&& k.now - last.loggedAt < k.settings.leaseTtlMs',
+        '',
+      ),
       shows: /one of n3 becomes master/,
     },
   },

@@ -18,7 +18,7 @@ export const waitsOnce = one('core/election/voting.js', bothWaits, `!(e.isOver |
 /** The activity of the master's worker on the voters does not count as a sign of life. */
 export const noTrace = one(
   'core/links/signs-of-life.js',
-  'k.seenByPeerAt = Math.max(k.seenByPeerAt, saidAt);',
+  'k.seenByPeerAt = Math.max(k.seenByPeerAt, loggedAt);',
   '',
 );
 
