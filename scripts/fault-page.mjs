@@ -4,7 +4,7 @@ import { cpus, totalmem } from 'node:os';
 const usualFailoverTimeMs = 3000;
 
 /** `all` has the records of test/support/fault-record.ts, in the order of the page. */
-export function pageOf(all, { minutes, filesAtOnce, failedTests }) {
+export function renderPage(all, { minutes, filesAtOnce, failedTests }) {
   const [{ cluster } = { cluster: {} }] = all;
   const measured = all.filter((record) => record.measured !== null).map((record) => record.measured);
   const sum = (of) => of.reduce((total, one) => total + one, 0);

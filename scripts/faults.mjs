@@ -4,7 +4,7 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'no
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { readArguments, wrongUsage } from './arguments.mjs';
-import { pageOf } from './fault-page.mjs';
+import { renderPage } from './fault-page.mjs';
 import { build, compile, installDependencies, root } from './setup.mjs';
 import { isHeavyFault, jobsIn, withEnvironment } from './tests/jobs.mjs';
 import { keepServersInMemory } from './tests/memory-folder.mjs';
@@ -84,7 +84,7 @@ if (records.length === 0 && values.case !== undefined && total.failed === 0)
 if (values.records !== undefined)
   writeFileSync(values.records, records.map((record) => `${JSON.stringify(record)}\n`).join(''));
 const minutes = Math.round((Date.now() - began) / minute);
-const page = pageOf(records, { minutes, filesAtOnce, failedTests });
+const page = renderPage(records, { minutes, filesAtOnce, failedTests });
 if (pattern === '' && values.case === undefined && records.some(({ measured }) => measured !== null))
   writeFileSync(join(root, 'docs', 'internals', 'faults.md'), page);
 else console.log(`\n${page}`);

@@ -41,7 +41,7 @@ function writesToJournal(): boolean {
   return stream === `${dev}:${ino}`;
 }
 
-export function lineOf(json: string, style: LineStyle): string {
+export function formatLine(json: string, style: LineStyle): string {
   if (style === 'json') return json;
   const { time, level, node, msg, error, reason } = JSON.parse(json) as Entry;
   const levelName = (levelNames[level] ?? '').padEnd(5);
@@ -61,7 +61,7 @@ function escaped(text: string): string {
 
 /** A warning in the layout that pino gives it. */
 export function warningLine(node: string, reason: string, msg: string, style: LineStyle): string {
-  return lineOf(`${JSON.stringify({ level: 40, time: Date.now(), node, reason, msg })}\n`, style);
+  return formatLine(`${JSON.stringify({ level: 40, time: Date.now(), node, reason, msg })}\n`, style);
 }
 
 /**

@@ -1,7 +1,7 @@
 /** Sets up pino: JSON or readable lines on stdout. Reasons are logged here and nowhere else. */
 import pino, { type Logger } from 'pino';
 import { isWarning, type ReasonRecord, sentence } from './core/model/reasons.js';
-import { type LineStyle, lineOf } from './log-lines.js';
+import { formatLine, type LineStyle } from './log-lines.js';
 import type { DecisionLog } from './ports.js';
 
 export type { Logger };
@@ -13,7 +13,7 @@ export function createLogger(
   style: () => LineStyle,
   write: (text: string) => void,
 ): Logger {
-  const destination = { write: (line: string) => write(lineOf(line, style())) };
+  const destination = { write: (line: string) => write(formatLine(line, style())) };
   return pino({ level, base: { node }, timestamp: () => `,"time":${Date.now()}` }, destination);
 }
 

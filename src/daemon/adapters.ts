@@ -24,7 +24,7 @@ export interface Adapters {
 }
 
 /** `isServing`: the server runs and is a node of a cluster, so the disk probe may write. */
-export function adaptersOf(
+export function createAdapters(
   { control, logger }: Host,
   live: LiveSettings,
   { isServing, isStarved }: Readonly<Record<'isServing' | 'isStarved', () => boolean>>,

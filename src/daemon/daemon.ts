@@ -19,8 +19,8 @@ import { type ExitCode, exitCodes } from '../terminal/exit-codes.js';
 import { programVersion } from '../terminal/version.js';
 import { parseState } from '../text/worker-state.js';
 import { Worker, type WorkerView } from '../worker/worker.js';
-import { adaptersOf } from './adapters.js';
-import { hooksOf, type NodeHooks } from './hooks/node-hooks.js';
+import { createAdapters } from './adapters.js';
+import { createHooks, type NodeHooks } from './hooks/node-hooks.js';
 import { HttpService } from './http/http-service.js';
 import { JobList } from './job-list.js';
 import type { JobName } from './job-parts.js';
@@ -96,7 +96,7 @@ export class Daemon {
       onServerFound: () => void this.#endUnlessSeen(),
       onReload: (hasChanged) => this.#takeSettings(hasChanged),
     });
-    this.#hooks = hooksOf(
+    this.#hooks = createHooks(
       () => this.settings,
       () => this.#worker,
       () => this.#situation.isStopping(),
@@ -111,7 +111,7 @@ export class Daemon {
     // The adapters send no event before the worker has started.
     let toWorker: Emit = () => undefined;
     const emit: Emit = (event) => toWorker(event);
-    const { ports, server, diskProbe } = adaptersOf(
+    const { ports, server, diskProbe } = createAdapters(
       host,
       this.#live,
       { isServing: () => this.#situation.isServing, isStarved },

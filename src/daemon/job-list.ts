@@ -4,7 +4,7 @@
  */
 import type { ReasonRecord } from '../core/model/reasons.js';
 import { hasZones } from '../core/model/zones.js';
-import { zoneNoticeOf } from '../postgres/reports/zone-notice.js';
+import { formatZoneNotice } from '../postgres/reports/zone-notice.js';
 import { dryRunEpoch } from '../postgres/voting/dry-run.js';
 
 import { lookForOriginal } from './copied-node.js';
@@ -218,7 +218,9 @@ function jobsOf(options: JobOptions, parts: Parts): readonly Job<JobName>[] {
       name: 'zones',
       everyMs: 1000,
       run: () =>
-        parts.zoneNotice.show(zoneNoticeOf(settings().zoneMode, hasZones(worker.registry ?? { nodes: [] }))),
+        parts.zoneNotice.show(
+          formatZoneNotice(settings().zoneMode, hasZones(worker.registry ?? { nodes: [] })),
+        ),
       stop: () => void parts.zoneNotice.show(null),
     },
     { name: 'host', first: 0, everyMs: 2000, run: () => hostWatch.run(), stop: () => hostWatch.stop() },

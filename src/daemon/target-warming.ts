@@ -5,9 +5,9 @@ import { nearBytes } from '../core/switchover/switchover-checks.js';
 import type { Emit, Warming } from '../ports.js';
 import { queryWithTimeout, withClient } from '../postgres/client/connect.js';
 import { isWorkerSql } from '../postgres/client/worker-role.js';
-import { troubleIn } from '../postgres/reports/disk-notices.js';
-import { conditionsIn } from '../postgres/reports/host-notices.js';
-import { warmingNoticeOf } from '../postgres/reports/warming-report.js';
+import { parseDiskNotice } from '../postgres/reports/disk-notices.js';
+import { parseHostConditions } from '../postgres/reports/host-notices.js';
+import { formatWarmingNotice } from '../postgres/reports/warming-report.js';
 import { type WarmingProgress, warmCache } from '../postgres/upkeep/warm-cache.js';
 import { formatBytes } from '../text/bytes.js';
 import { formatDuration } from '../text/duration.js';
@@ -139,15 +139,15 @@ class WarmingRun {
   /** Throws the reason to end the warming, if there is one. */
   async #check(client: pg.Client): Promise<void> {
     const target = this.#target;
-    const values = [this.#request, target, warmingNoticeOf(this.#request, this.#progress)];
+    const values = [this.#request, target, formatWarmingNotice(this.#request, this.#progress)];
     const [facts] = (await queryWithTimeout(client, factsSql, values, answerMs)).rows as MasterFacts[];
     if (facts?.isRunning !== true) throw new Error('the request has ended');
     const { leftMs, lagBytes, nodes, notices } = facts;
     // Any node that stops waits for the end of the switchover.
-    const stopping = nodes.find((node) => conditionsIn(notices, node).includes('stopping'));
+    const stopping = nodes.find((node) => parseHostConditions(notices, node).includes('stopping'));
     if (stopping !== undefined) throw new Error(`${stopping} is stopping`);
     for (const node of [this.#options.nodeName, target]) {
-      const trouble = troubleIn(notices, node);
+      const trouble = parseDiskNotice(notices, node);
       if (trouble !== null) throw new Error(`the disk of ${node} is ${trouble.kind}`);
     }
     if (leftMs !== null && leftMs <= 0)

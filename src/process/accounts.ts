@@ -21,7 +21,7 @@ function passwdText(): string {
 }
 
 /** `user` is a name or a uid. */
-export function accountOf(user: string | number, passwd = passwdText()): Account | null {
+export function lookUpAccount(user: string | number, passwd = passwdText()): Account | null {
   const [name, , uid, gid = nogroup, , home = '/'] =
     passwd
       .split('\n')
@@ -32,7 +32,7 @@ export function accountOf(user: string | number, passwd = passwdText()): Account
 
 /** The group `nogroup` stands in for a user that /etc/passwd lacks. */
 export function idsOf(uid: number): Ids {
-  return { uid, gid: accountOf(uid)?.gid ?? nogroup };
+  return { uid, gid: lookUpAccount(uid)?.gid ?? nogroup };
 }
 
 /**
@@ -46,7 +46,7 @@ export function accountOwning(path: string): Account | null {
       const stats = lstatSync(part);
       if (stats.isSymbolicLink() && stats.uid !== 0 && stats.uid !== uid) return null;
     }
-    return uid === 0 ? null : accountOf(uid);
+    return uid === 0 ? null : lookUpAccount(uid);
   } catch {
     return null;
   }

@@ -3,12 +3,12 @@ import { type SpawnSyncOptionsWithStringEncoding, spawnSync } from 'node:child_p
 import { idsOf } from './accounts.js';
 import { ownerOfServers } from './default-owner.js';
 import type { Ids } from './files/access.js';
-import { routeOf } from './files/route.js';
+import { resolveRoute } from './files/route.js';
 
 /** The user who could replace the program, or else the usual owner of servers. Null unless this is root. */
 function runnerOf(program: string): Ids | null {
   if (process.getuid?.() !== 0) return null;
-  const { uid } = routeOf(program);
+  const { uid } = resolveRoute(program);
   return uid === null ? ownerOfServers() : idsOf(uid);
 }
 

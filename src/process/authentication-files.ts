@@ -1,7 +1,7 @@
 /** pg_hba.conf and pg_ident.conf together with the lists and the files that they include. */
 import { readdirSync, statSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
-import { isIncludedName, type Reference, referencesIn } from '../text/authentication-lines.js';
+import { isIncludedName, parseReferences, type Reference } from '../text/authentication-lines.js';
 import { readUsersFile } from './files/user-rights.js';
 import { textOfBytes } from './raw-text.js';
 
@@ -19,7 +19,7 @@ export function namedBy(path: string, content: PathContent): readonly Reference[
   if (content.kind === 'missing') return [];
   return content.kind === 'folder'
     ? content.names.map((name) => ({ path: join(path, name), isFolder: false }))
-    : referencesIn(content.text).map((one) => ({ ...one, path: resolve(dirname(path), one.path) }));
+    : parseReferences(content.text).map((one) => ({ ...one, path: resolve(dirname(path), one.path) }));
 }
 
 /** What cannot be read counts as missing. */

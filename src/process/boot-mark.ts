@@ -7,7 +7,7 @@
 import { existsSync, realpathSync } from 'node:fs';
 import { join } from 'node:path';
 import { removeEntry, replaceFile } from './files/durable.js';
-import { textOf } from './text-of.js';
+import { readFileOrEmpty } from './read-file-or-empty.js';
 
 function pathOf(dataDirectory: string): string {
   return join(dataDirectory, 'pgkeeper.boot');
@@ -22,14 +22,14 @@ interface Boot {
 
 /** Null if the kernel provides no boot id. */
 function presentBoot(dataDirectory: string): Boot | null {
-  const boot = textOf('/proc/sys/kernel/random/boot_id').trim();
+  const boot = readFileOrEmpty('/proc/sys/kernel/random/boot_id').trim();
   if (boot === '') return null;
-  return { machine: textOf('/etc/machine-id').trim(), boot, path: realpathSync(dataDirectory) };
+  return { machine: readFileOrEmpty('/etc/machine-id').trim(), boot, path: realpathSync(dataDirectory) };
 }
 
 function keptBoot(dataDirectory: string): Boot | null {
   try {
-    const { machine, boot, path } = JSON.parse(textOf(pathOf(dataDirectory))) as Partial<Boot>;
+    const { machine, boot, path } = JSON.parse(readFileOrEmpty(pathOf(dataDirectory))) as Partial<Boot>;
     return machine === undefined || boot === undefined || path === undefined ? null : { machine, boot, path };
   } catch {
     return null;
@@ -45,7 +45,8 @@ export function isBootRemembered(dataDirectory: string, isKept: boolean): boolea
 /** Writes the file once per boot. Throws if it cannot be written. */
 export function rememberBoot(dataDirectory: string): void {
   const text = JSON.stringify(presentBoot(dataDirectory));
-  if (text !== 'null' && textOf(pathOf(dataDirectory)) !== text) replaceFile(pathOf(dataDirectory), text);
+  if (text !== 'null' && readFileOrEmpty(pathOf(dataDirectory)) !== text)
+    replaceFile(pathOf(dataDirectory), text);
 }
 
 /** For a server that its worker leaves alone, or that is not a node. It then starts as configured. */

@@ -2,7 +2,7 @@
 import { closeSync, openSync, readSync } from 'node:fs';
 
 /** Bytes past the end of the file are zero. Throws if the file cannot be read. */
-export function bytesAt(path: string, offset: number, length: number): Buffer {
+export function readBytesAt(path: string, offset: number, length: number): Buffer {
   const bytes = Buffer.alloc(length);
   const file = openSync(path, 'r');
   try {

@@ -7,7 +7,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { conflictSlot, since } from '../core/formats/postgres-versions.js';
-import { majorOfData } from './data-version.js';
+import { readDataMajor } from './data-version.js';
 import { moveEntry, removeEntry } from './files/durable.js';
 import { hasServerProcess } from './processes.js';
 
@@ -16,7 +16,7 @@ export function removeConflictSlot(dataDirectory: string): void {
   const slot = join(dataDirectory, 'pg_replslot', conflictSlot);
   try {
     if (!existsSync(slot) || !existsSync(join(dataDirectory, 'standby.signal'))) return;
-    const isReserved = majorOfData(dataDirectory) >= since.conflictDetectionSlot;
+    const isReserved = readDataMajor(dataDirectory) >= since.conflictDetectionSlot;
     if (!isReserved || hasServerProcess(dataDirectory)) return;
     // A server does not start with half a slot, but it removes a folder with this ending.
     const leftover = `${slot}.tmp`;

@@ -8,7 +8,7 @@ import {
 } from '../core/formats/postgres-versions.js';
 import { UnknownFormat } from '../core/formats/unknown-format.js';
 import { messageOf } from '../text/error-text.js';
-import { bytesAt } from './bytes-at.js';
+import { readBytesAt } from './bytes-at.js';
 import { crc32c } from './crc32c.js';
 
 /** enum DBState of catalog/pg_control.h, in its order. */
@@ -63,7 +63,7 @@ const controlFileOf = (dataDirectory: string): string => join(dataDirectory, 'gl
 /** Works on any version. Throws if the file is missing or holds an unknown state. */
 export function readControlHead(dataDirectory: string): ControlHead {
   const path = controlFileOf(dataDirectory);
-  return headOf(bytesAt(path, 0, controlHead.state + 4), path);
+  return headOf(readBytesAt(path, 0, controlHead.state + 4), path);
 }
 
 function headOf(bytes: Buffer, path: string): ControlHead {
@@ -79,7 +79,7 @@ export function readControlFile(dataDirectory: string): ControlFile {
 
 /** `path` is a pg_control or a copy of it. */
 export function readControlFileAt(path: string): ControlFile {
-  const bytes = bytesAt(path, 0, controlBytes);
+  const bytes = readBytesAt(path, 0, controlBytes);
   const version = bytes.readUInt32LE(controlHead.version);
   const at = controlLayoutOf(version);
   if (at === null || bytes.readDoubleLE(at.floatFormat) !== floatFormat)
@@ -108,7 +108,7 @@ export interface Identity {
 const damaged = (path: string): string => `${path} is damaged: its checksum is wrong`;
 
 /** Which cluster the data belong to. Works on any version, and never throws. */
-export function identityOf(dataDirectory: string): Identity {
+export function readIdentity(dataDirectory: string): Identity {
   const path = controlFileOf(dataDirectory);
   try {
     const bytes = soundBytes(path);
@@ -129,7 +129,7 @@ const reads = 3;
 /** Null if the checksum is wrong. */
 function soundBytes(path: string): Buffer | null {
   for (let read = 0; read < reads; read++) {
-    const bytes = bytesAt(path, 0, controlBytes);
+    const bytes = readBytesAt(path, 0, controlBytes);
     if (hasChecksum(bytes)) return bytes;
   }
   return null;

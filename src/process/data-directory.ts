@@ -11,7 +11,7 @@ import { parseInteger, parseList } from '../text/setting-values.js';
 import { type FileContents, lastValue, readConfigurationFile } from './configuration-file.js';
 import { withRightsAt } from './files/user-rights.js';
 import { readPidFile } from './pid-file.js';
-import { textOf } from './text-of.js';
+import { readFileOrEmpty } from './read-file-or-empty.js';
 
 export interface DataDirectory {
   /** The folder that holds PG_VERSION. */
@@ -78,7 +78,7 @@ function withFiles(given: string, configFile: string): DataDirectory {
 
 /** From `"-c" "config_file=/etc/..."` or `"-D" "/etc/..."` of the last start. */
 function configFileOf(path: string): string | undefined {
-  const words = wordsOf(textOf(join(path, 'postmaster.opts')));
+  const words = splitWords(readFileOrEmpty(join(path, 'postmaster.opts')));
   const named = words.map((word) => /^(?:-c|--)?config[_-]file=(.+)$/.exec(word)?.[1]).find(Boolean);
   if (named !== undefined && existsSync(named)) return named;
   const folder = words[words.indexOf('-D') + 1];
@@ -93,7 +93,7 @@ function configFileOf(path: string): string | undefined {
  * path either.
  */
 export function correctedOptions(path: string): string | null {
-  const text = textOf(join(path, 'postmaster.opts'));
+  const text = readFileOrEmpty(join(path, 'postmaster.opts'));
   const corrected = text.replace(/"-D" "([^"]*)"/, (all, named: string) =>
     !named.startsWith('/') || isOtherData(named, path) ? `"-D" "${path}"` : all,
   );
@@ -117,7 +117,7 @@ function isSameFile(one: string, other: string): boolean {
   return a.ino === b.ino && a.dev === b.dev;
 }
 
-function wordsOf(commandLine: string): readonly string[] {
+function splitWords(commandLine: string): readonly string[] {
   return [...commandLine.matchAll(/"((?:[^"\\]|\\.)*)"|(\S+)/g)].map(
     ([, quoted, bare]) => quoted ?? bare ?? '',
   );
@@ -126,7 +126,7 @@ function wordsOf(commandLine: string): readonly string[] {
 /** The socket folder (or localhost) and the port of the running server, or else of its next start. */
 export function localConninfo(directory: DataDirectory): string {
   const running = readPidFile(directory.path);
-  const words = wordsOf(textOf(join(directory.path, 'postmaster.opts')));
+  const words = splitWords(readFileOrEmpty(join(directory.path, 'postmaster.opts')));
   const { entries } = directory.contents;
   const option = (flag: string) => (words.includes(flag) ? words[words.indexOf(flag) + 1] : undefined);
   const portText = running.port || option('-p') || lastValue(entries, 'port') || '5432';

@@ -1,7 +1,7 @@
 /** The major version of a data directory. */
 import { join } from 'node:path';
-import { textOf } from './text-of.js';
+import { readFileOrEmpty } from './read-file-or-empty.js';
 
 /** 0 if PG_VERSION is missing. */
-export const majorOfData = (dataDirectory: string): number =>
-  Number(textOf(join(dataDirectory, 'PG_VERSION')));
+export const readDataMajor = (dataDirectory: string): number =>
+  Number(readFileOrEmpty(join(dataDirectory, 'PG_VERSION')));

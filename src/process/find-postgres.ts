@@ -17,15 +17,15 @@ export interface PostgresInstallation {
 const answerTimeoutMs = 60_000;
 
 /** The installation in that folder, or why no new node can use it. */
-export function installationIn(binDirectory: string): PostgresInstallation | string {
-  const found = anyInstallationIn(binDirectory);
+export function inspectInstallation(binDirectory: string): PostgresInstallation | string {
+  const found = inspectAnyInstallation(binDirectory);
   return typeof found === 'string'
     ? found
     : (unknownVersionText(`${binDirectory} holds`, found.version) ?? found);
 }
 
 /** Also accepts an unknown major version, because a registered node must keep running. */
-export function anyInstallationIn(binDirectory: string): PostgresInstallation | string {
+export function inspectAnyInstallation(binDirectory: string): PostgresInstallation | string {
   for (const program of ['postgres', 'initdb', 'pg_ctl']) {
     if (!existsSync(join(binDirectory, program))) return `${binDirectory} holds no ${program}`;
   }
@@ -60,7 +60,7 @@ function systemFolders(): readonly string[] {
 export function allSystemInstallations(): readonly PostgresInstallation[] {
   return [...new Set(systemFolders())].flatMap((folder) => {
     if (!existsSync(join(folder, 'initdb'))) return [];
-    const found = anyInstallationIn(folder);
+    const found = inspectAnyInstallation(folder);
     return typeof found === 'string' ? [] : [found];
   });
 }
@@ -86,7 +86,7 @@ export function whyOutOfReach(binDirectory: string): string | null {
 
 /** Throws a message for the operator if there is no installation, or if the given folder is unusable. */
 export function findPostgres(given: string | null, flag = '--bin'): PostgresInstallation {
-  const found = given === null ? firstInstallation(flag) : installationIn(given);
+  const found = given === null ? firstInstallation(flag) : inspectInstallation(given);
   if (typeof found === 'string') throw new Error(found);
   const problem = whyOutOfReach(found.binDirectory);
   if (problem !== null) throw new Error(problem);
@@ -96,7 +96,7 @@ export function findPostgres(given: string | null, flag = '--bin'): PostgresInst
 function firstInstallation(flag: string): PostgresInstallation | string {
   const found = [...new Set(systemFolders())]
     .filter((folder) => existsSync(join(folder, 'initdb')))
-    .map(installationIn);
+    .map(inspectInstallation);
   return (
     found.find((one) => typeof one !== 'string') ??
     found[0] ??

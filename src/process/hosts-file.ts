@@ -1,7 +1,12 @@
 /** pg_hosts.conf, by which a server with ssl_sni chooses its certificate for the host name of a connection. */
 
 import { dirname, resolve } from 'node:path';
-import { fieldsOf, type Token, withoutContinuations, writtenLinesOf } from '../text/authentication-lines.js';
+import {
+  parseFields,
+  splitLogicalLines,
+  type Token,
+  withoutContinuations,
+} from '../text/authentication-lines.js';
 import { authenticationFilesHere, namedBy, type PathContents } from './authentication-files.js';
 import { findDataDirectory } from './data-directory.js';
 
@@ -28,10 +33,10 @@ export function hostEntriesIn(
   const entriesOf = (next: { readonly path: string }): readonly HostEntry[] =>
     hostEntriesIn(contents, next.path, [...including, path]);
   if (content.kind === 'folder') return namedBy(path, content).flatMap(entriesOf);
-  return writtenLinesOf(content.text).flatMap((text) => {
+  return splitLogicalLines(content.text).flatMap((text) => {
     const included = namedBy(path, { kind: 'file', text });
     if (included.length > 0) return included.flatMap(entriesOf);
-    const [names, ...others] = fieldsOf(withoutContinuations(text));
+    const [names, ...others] = parseFields(withoutContinuations(text));
     const words = others.map((field) => field.map((token) => token.text).join(','));
     return names === undefined ? [] : [{ names, files: words.slice(0, 3), rest: words.slice(3) }];
   });
@@ -49,12 +54,12 @@ const quoted = (text: string): string => `"${text.replaceAll('"', '""')}"`;
 
 /** One file with these entries. `pathFor` gives the path of each certificate and key. */
 export function hostsText(entries: readonly HostEntry[], pathFor: (path: string) => string): string {
-  const lineOf = ({ names, files, rest }: HostEntry): string =>
+  const formatLine = ({ names, files, rest }: HostEntry): string =>
     [
       names.map(({ text, isQuoted }) => (isQuoted ? quoted(text) : text)).join(','),
       ...[...files.map((path) => (path === '' ? '' : pathFor(path))), ...rest].map(quoted),
     ].join(' ');
-  return entries.map((entry) => `${lineOf(entry)}\n`).join('');
+  return entries.map((entry) => `${formatLine(entry)}\n`).join('');
 }
 
 /** The entry for a connection that sends this host name, or none. The server refuses one without an entry. */

@@ -1,7 +1,7 @@
 /** Kills all processes of one PostgreSQL server. No timeout here prevents a signal: it only limits the wait for their exit. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { hasServerProcess, type ServerProcess, scanServerProcesses } from './processes.js';
-import { textOf } from './text-of.js';
+import { readFileOrEmpty } from './read-file-or-empty.js';
 
 /** A process that waits for a healthy disk is gone sooner than this after SIGKILL. */
 const stuckAfterMs = 100;
@@ -67,7 +67,7 @@ export async function endAllProcesses(dataDirectory: string, timeoutMs: number):
   return true;
 }
 
-const readStatus = ({ pid }: ServerProcess): string => textOf(`/proc/${pid}/status`);
+const readStatus = ({ pid }: ServerProcess): string => readFileOrEmpty(`/proc/${pid}/status`);
 
 /** SIGKILL is pending. */
 export function isKilled(one: ServerProcess): boolean {

@@ -11,7 +11,7 @@ import type { Voter } from '../core/model/types.js';
 import { queryWithTimeout, withClient } from '../postgres/client/connect.js';
 import { forgetBoot, isBootRemembered, rememberBoot } from './boot-mark.js';
 import { replaceFile } from './files/durable.js';
-import { textOf } from './text-of.js';
+import { readFileOrEmpty } from './read-file-or-empty.js';
 
 export interface KnownNode {
   readonly name: string;
@@ -35,7 +35,7 @@ export function isRemembered(
   isKept: boolean | null,
 ): boolean {
   if (isKept !== null && !isBootRemembered(dataDirectory, isKept)) return false;
-  return nodes.length === 0 || textOf(pathOf(dataDirectory)) === fileText(nodes);
+  return nodes.length === 0 || readFileOrEmpty(pathOf(dataDirectory)) === fileText(nodes);
 }
 
 /**
@@ -51,7 +51,7 @@ export function rememberNodes(
   try {
     if (isKept === true) rememberBoot(dataDirectory);
     if (isKept === false) forgetBoot(dataDirectory);
-    if (nodes.length === 0 || textOf(pathOf(dataDirectory)) === text) return;
+    if (nodes.length === 0 || readFileOrEmpty(pathOf(dataDirectory)) === text) return;
     replaceFile(pathOf(dataDirectory), text);
   } catch {
     // The disk is full or the data are being replaced. The next change tries again.
@@ -60,7 +60,7 @@ export function rememberNodes(
 
 export function knownNodes(dataDirectory: string): readonly KnownNode[] {
   try {
-    const found: unknown = JSON.parse(textOf(pathOf(dataDirectory)));
+    const found: unknown = JSON.parse(readFileOrEmpty(pathOf(dataDirectory)));
     return Array.isArray(found) ? (found as KnownNode[]) : [];
   } catch {
     return [];

@@ -22,11 +22,11 @@ interface Remembered {
 }
 
 const recordOf = (dataDirectory: string) => join(dataDirectory, 'pgkeeper.stderr');
-const textOf = (path: string) => readFile(path, 'utf8').catch(() => '');
+const readFileOrEmpty = (path: string) => readFile(path, 'utf8').catch(() => '');
 
 async function remembered(dataDirectory: string): Promise<Remembered | null> {
   try {
-    const found = JSON.parse(await textOf(recordOf(dataDirectory))) as Remembered;
+    const found = JSON.parse(await readFileOrEmpty(recordOf(dataDirectory))) as Remembered;
     return found.dataDirectory === resolve(dataDirectory) && typeof found.logFile === 'string' ? found : null;
   } catch {
     return null;
@@ -63,7 +63,7 @@ async function stderrOf(pid: number): Promise<string | null> {
 
 /** With logging_collector on, only the collector (the postmaster's first child) has the original stderr. */
 async function stderrOfCollector(postmaster: number): Promise<string | null> {
-  const [first = ''] = (await textOf(`/proc/${postmaster}/task/${postmaster}/children`)).split(' ');
+  const [first = ''] = (await readFileOrEmpty(`/proc/${postmaster}/task/${postmaster}/children`)).split(' ');
   return first === '' ? null : stderrOf(Number(first));
 }
 

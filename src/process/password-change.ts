@@ -5,7 +5,7 @@
 import { pbkdf2Sync } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { keywordOf, withKeywords } from '../core/formats/conninfo.js';
-import { targetOf, withClient } from '../postgres/client/connect.js';
+import { parseTarget, withClient } from '../postgres/client/connect.js';
 import { sqlStateOf } from '../postgres/client/failure.js';
 import { defaultSocketFolders } from '../postgres/client/node-address.js';
 import { passwordFromFile } from '../postgres/client/passfile.js';
@@ -53,22 +53,22 @@ export async function followPasswordChange(
   const passfile = keywordOf(ownConninfo, 'passfile');
   const prepared = passfile === undefined ? null : await readPrepared(passfile);
   if (passfile === undefined || prepared === null) return null;
-  const { user } = targetOf(ownConninfo);
+  const { user } = parseTarget(ownConninfo);
   // A witness may have a line with a password of its own.
   const isChanging = (server: string): boolean =>
-    [undefined, prepared.old, prepared.next].includes(passwordFromFile(passfile, targetOf(server)));
+    [undefined, prepared.old, prepared.next].includes(passwordFromFile(passfile, parseTarget(server)));
   const servers = [ownConninfo, ...conninfos].filter(
     (one) =>
       keywordOf(one, 'passfile') === passfile &&
       !keywordOf(one, 'password') &&
-      targetOf(one).user === user &&
+      parseTarget(one).user === user &&
       isChanging(one),
   );
   // A silent server must not delay the lines of the others.
   let written = Promise.resolve();
   const accepted = await Promise.all(
     servers.map(async (server) => {
-      const inUse = passwordFromFile(passfile, targetOf(server));
+      const inUse = passwordFromFile(passfile, parseTarget(server));
       const password = await acceptedPassword(server, inUse, prepared);
       if (password !== null && password !== inUse) {
         written = written.then(() =>
@@ -129,7 +129,7 @@ function tryLogin(server: string, password: string): Promise<boolean | null> {
 }
 
 function withServerLine(text: string, server: string, password: string): string {
-  const { calledHost, port, user } = targetOf(server);
+  const { calledHost, port, user } = parseTarget(server);
   // libpq calls its default socket directory localhost.
   const hosts = defaultSocketFolders.includes(calledHost) ? [calledHost, 'localhost'] : [calledHost];
   const starts = hosts.map((host) => `${escaped(host)}:${port}:*:${escaped(user)}:`);

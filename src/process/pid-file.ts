@@ -1,6 +1,6 @@
 /** Reads postmaster.pid. The file may be stale, and the server's user can write anything into it. */
 import { join } from 'node:path';
-import { textOf } from './text-of.js';
+import { readFileOrEmpty } from './read-file-or-empty.js';
 
 /** A line that the postmaster has not written is ''. */
 export interface PidFile {
@@ -36,7 +36,7 @@ export function parsePidFile(text: string): PidFile {
 
 /** A missing or unreadable file counts as empty. */
 export const readPidFile = (dataDirectory: string): PidFile =>
-  parsePidFile(textOf(pidFilePath(dataDirectory)));
+  parsePidFile(readFileOrEmpty(pidFilePath(dataDirectory)));
 
 export const hasFinishedStartup = (dataDirectory: string): boolean =>
   ['ready', 'standby'].includes(readPidFile(dataDirectory).status);

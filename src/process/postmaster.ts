@@ -4,13 +4,13 @@ import { readFile, readlink, realpath } from 'node:fs/promises';
 import { parsePidFile, pidFilePath } from './pid-file.js';
 import { findServerProcess } from './processes.js';
 
-const textOf = (path: string) => readFile(path, 'utf8').catch(() => '');
+const readFileOrEmpty = (path: string) => readFile(path, 'utf8').catch(() => '');
 
 /** The postmaster that runs in the data directory. Null if none does, or if /proc does not show it. */
 export async function runningPostmaster(
   dataDirectory: string,
 ): Promise<{ readonly pid: number; readonly startedAt: string } | null> {
-  const { pid, startedAt } = parsePidFile(await textOf(pidFilePath(dataDirectory)));
+  const { pid, startedAt } = parsePidFile(await readFileOrEmpty(pidFilePath(dataDirectory)));
   if (pid === null) return null;
   const place = await readlink(`/proc/${pid}/cwd`).catch(({ code }: NodeJS.ErrnoException) => {
     // Root in a container may not see the working directory of another user's process.
@@ -26,7 +26,7 @@ export async function postmasterEnvironment(
   dataDirectory: string,
 ): Promise<Readonly<Record<string, string>>> {
   const running = await runningPostmaster(dataDirectory);
-  const text = running === null ? '' : await textOf(`/proc/${running.pid}/environ`);
+  const text = running === null ? '' : await readFileOrEmpty(`/proc/${running.pid}/environ`);
   return Object.fromEntries(
     text.split('\0').flatMap((entry) => {
       const at = entry.indexOf('=');

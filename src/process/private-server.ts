@@ -152,7 +152,7 @@ export class PrivateServer {
   }
 
   failure(what: string): Error {
-    const causes = [this.#result?.exit, complaintsIn(this.log)].filter(Boolean);
+    const causes = [this.#result?.exit, extractFatalError(this.log)].filter(Boolean);
     return new Error([`${this.#options.name} ${what}`, ...causes].join(': '));
   }
 
@@ -200,7 +200,7 @@ export async function withPrivateServer<T>(
 }
 
 /** The first fatal error of a log with its detail and hint, or else the last lines. */
-export function complaintsIn(log: readonly string[]): string {
+export function extractFatalError(log: readonly string[]): string {
   const first = log.findIndex((line) => /^(FATAL|PANIC): /.test(line));
   const lines =
     first < 0 ? log.slice(-3) : log.slice(first, first + 3).filter((line) => !line.startsWith('LOG:'));

@@ -18,7 +18,7 @@ import {
 } from 'node:fs';
 import { resolve } from 'node:path';
 import { readPidFile } from './pid-file.js';
-import { textOf } from './text-of.js';
+import { readFileOrEmpty } from './read-file-or-empty.js';
 
 export interface ServerProcess {
   readonly pid: number;
@@ -84,7 +84,7 @@ function fromProc(entry: string, identity: Identity, dataDirectory: string): Ser
       pid: Number(entry),
       parent: Number(parent),
       get title() {
-        return textOf(`/proc/${entry}/cmdline`).replaceAll('\0', ' ').trim();
+        return readFileOrEmpty(`/proc/${entry}/cmdline`).replaceAll('\0', ' ').trim();
       },
     };
   } catch {

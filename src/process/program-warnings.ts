@@ -4,7 +4,7 @@ const warning = /\b(?:warn|warning|error): .*(?:\n.*\b(?:detail|hint): .*)*/gi;
 const maxWarnings = 20;
 
 /** Each warning once, on one line, with its detail and hint. */
-export function warningsIn(output: string): readonly string[] {
+export function parseWarnings(output: string): readonly string[] {
   const onOneLine = (text: string): string =>
     text.replace(/\n.*?\b(?=(detail|hint): )/gi, ' ').replace(/\s+/g, ' ');
   const all = [...new Set((output.match(warning) ?? []).map(onOneLine))];

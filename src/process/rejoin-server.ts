@@ -5,7 +5,7 @@
  */
 
 import { nowhereConninfo } from '../core/detection/following.js';
-import { ballotOf, ballotText } from '../core/history/ballot.js';
+import { ballotText, parseBallotEpoch } from '../core/history/ballot.js';
 import type { LostWal } from '../core/model/events.js';
 import type { Note } from '../core/model/reasons.js';
 import { queryWithTimeout, withClient } from '../postgres/client/connect.js';
@@ -66,7 +66,7 @@ export async function rejoinServer(control: ServerControl, request: RejoinReques
     await control.stop(isRebuild || request.damaged !== undefined ? 'immediate' : 'fast', stopTimeoutMs);
     // Now that the server is stopped, no session can change its ballot. A candidate that re-pointed it relies
     // on that ballot.
-    if (ballotOf(control.followed()) > ballotOf(follow)) return null;
+    if (parseBallotEpoch(control.followed()) > parseBallotEpoch(follow)) return null;
     const renewed = await renew(control, request);
     const slot = control.followedSlot();
     const isThere = slot !== '' && (await hasSlot(source, slot));
@@ -114,7 +114,7 @@ async function hasSlot(source: string, slot: string): Promise<boolean> {
 
 async function renew(control: ServerControl, asked: RejoinRequest): Promise<string> {
   const { source, mayEmpty } = asked;
-  const epoch = ballotOf(asked.follow);
+  const epoch = parseBallotEpoch(asked.follow);
   const unfinished = control.unfinished();
   if (unfinished !== null) {
     const left = await control.copy(source, mayEmpty, epoch);
@@ -177,7 +177,7 @@ export async function finishUnfinished(control: ServerControl, nodeName: string)
   const broken = `a ${unfinished.what} from ${unfinished.source}, begun ${unfinished.since}, was interrupted`;
   try {
     const followed = control.followed();
-    const ballot = ballotOf(followed);
+    const ballot = parseBallotEpoch(followed);
     const master = await findMaster(control.nodes(), nodeName, Math.max(ballot, unfinished.epoch ?? 0));
     const left = await control.copy(master.source, true, master.epoch);
     control.markFenced(null);

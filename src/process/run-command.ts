@@ -6,10 +6,10 @@
 import { type ChildProcess, type SpawnOptions, spawn } from 'node:child_process';
 import { existsSync, statSync } from 'node:fs';
 import { messageOf } from '../text/error-text.js';
-import { accountOf, idsOf } from './accounts.js';
+import { idsOf, lookUpAccount } from './accounts.js';
 import { ownerOfServers } from './default-owner.js';
 import type { Ids } from './files/access.js';
-import { routeOf } from './files/route.js';
+import { resolveRoute } from './files/route.js';
 import { shellCommandOf } from './raw-text.js';
 
 export interface CommandResult {
@@ -46,7 +46,7 @@ function identityOf(path: string | undefined): { uid?: number; gid?: number } {
   const { uid, gid } = ownerOf(path);
   if (uid !== 0) return { uid, gid };
   // Another user may have replaced the folder by a link to one of root's.
-  const chooser = routeOf(path).uid;
+  const chooser = resolveRoute(path).uid;
   return chooser === null ? {} : idsOf(chooser);
 }
 
@@ -75,7 +75,7 @@ function switched(
   { uid, gid }: { readonly uid?: number; readonly gid?: number },
 ): { program: string; args: readonly string[]; identity: { uid?: number; gid?: number } } {
   if (uid === undefined || gid === undefined) return { program, args, identity: {} };
-  if (!existsSync(setpriv) || accountOf(uid) === null) return { program, args, identity: { uid, gid } };
+  if (!existsSync(setpriv) || lookUpAccount(uid) === null) return { program, args, identity: { uid, gid } };
   const user = [`--reuid=${uid}`, `--regid=${gid}`, '--init-groups', '--'];
   return { program: setpriv, args: [...user, program, ...args], identity: {} };
 }

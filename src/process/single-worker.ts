@@ -8,7 +8,7 @@ import { existsSync, readdirSync, readlinkSync, realpathSync } from 'node:fs';
 import type { Server, Socket } from 'node:net';
 import { basename, dirname, join } from 'node:path';
 import { connectToAny, listenOnAll } from './abstract-socket.js';
-import { textOf } from './text-of.js';
+import { readFileOrEmpty } from './read-file-or-empty.js';
 
 /** The real path, also for a directory that does not exist yet. */
 function placeOf(dataDirectory: string): string {
@@ -92,7 +92,7 @@ export function releaseDataDirectory(dataDirectory: string): void {
 /** The process that holds the lock. Null if there is none, or if it belongs to another user. */
 export function workerPid(dataDirectory: string): number | null {
   const name = markOf(dataDirectory).slice(1);
-  const sockets = textOf('/proc/net/unix')
+  const sockets = readFileOrEmpty('/proc/net/unix')
     .split('\n')
     .filter((line) => line.includes(name))
     .map((line) => `socket:[${line.trim().split(/\s+/)[6]}]`);

@@ -8,8 +8,8 @@ import { limitDefaults } from '../core/formats/postgres-versions.js';
 import type { Note } from '../core/model/reasons.js';
 import { parseInteger } from '../text/setting-values.js';
 import { changeConfiguration } from './configuration-change.js';
-import { type ControlFile, identityOf, limitNames, readControlFile } from './control-file.js';
-import { majorOfData } from './data-version.js';
+import { type ControlFile, limitNames, readControlFile, readIdentity } from './control-file.js';
+import { readDataMajor } from './data-version.js';
 import { unknownControlFormat } from './readable-formats.js';
 import { configuredSettings } from './start-configuration.js';
 
@@ -24,7 +24,7 @@ export interface MasterLimit {
 
 /** The master's limits in a pg_control of the data in `dataDirectory`. */
 export function masterLimits({ limits }: ControlFile, dataDirectory: string): readonly MasterLimit[] {
-  const defaults = limitDefaults(majorOfData(dataDirectory));
+  const defaults = limitDefaults(readDataMajor(dataDirectory));
   return limits.map(({ name, value }) => ({ name, value, initial: defaults[name] }));
 }
 
@@ -34,7 +34,7 @@ export function masterLimits({ limits }: ControlFile, dataDirectory: string): re
  */
 export function raiseLimits(dataDirectory: string): Note | null {
   // The server's own error says better what is missing or damaged.
-  if (identityOf(dataDirectory).systemIdentifier === null) return null;
+  if (readIdentity(dataDirectory).systemIdentifier === null) return null;
   // The server starts unless a limit is too low, and then its error names the value that it needs.
   if (unknownControlFormat(dataDirectory) !== null) return null;
   const setting = configuredSettings(dataDirectory);

@@ -5,7 +5,7 @@ import { changeConfiguration } from './configuration-change.js';
 import { type FileEntry, lastValue } from './configuration-file.js';
 import { correctedOptions, findDataDirectory, otherDataNamedBy } from './data-directory.js';
 import { replaceFile } from './files/durable.js';
-import { textOf } from './text-of.js';
+import { readFileOrEmpty } from './read-file-or-empty.js';
 
 const targets = ['', '_lsn', '_name', '_time', '_xid'].map((end) => `recovery_target${end}`);
 
@@ -54,7 +54,7 @@ export function serverEnvironment(dataDirectory: string): Readonly<Record<string
 }
 
 export function environmentBeside(configFile: string): Readonly<Record<string, string>> {
-  const lines = textOf(join(dirname(configFile), 'environment')).split('\n');
+  const lines = readFileOrEmpty(join(dirname(configFile), 'environment')).split('\n');
   return Object.fromEntries(
     lines.flatMap((line) => {
       const [, name, quoted, bare] = variable.exec(line) ?? [];
@@ -65,7 +65,7 @@ export function environmentBeside(configFile: string): Readonly<Record<string, s
 
 /** postmaster.opts puts each argument between double quotes and escapes nothing. */
 export function commandLineWords(dataDirectory: string): readonly string[] {
-  return textOf(join(dataDirectory, 'postmaster.opts'))
+  return readFileOrEmpty(join(dataDirectory, 'postmaster.opts'))
     .trimEnd()
     .replace(/"$/, '')
     .split(/"? "(?=-)|" "/);
@@ -119,5 +119,5 @@ export function writeFirstOptions(
 
 /** The folder of the program with which the server was last started. */
 export function lastBinDirectory(dataDirectory: string): string | undefined {
-  return /^(\/.*?)\/postgres(?: "|$)/m.exec(textOf(join(dataDirectory, 'postmaster.opts')))?.[1];
+  return /^(\/.*?)\/postgres(?: "|$)/m.exec(readFileOrEmpty(join(dataDirectory, 'postmaster.opts')))?.[1];
 }

@@ -5,12 +5,12 @@
 import { existsSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
 import { type PastTimeline, parseHistory } from '../core/formats/timeline-history.js';
-import { bytesAt } from './bytes-at.js';
+import { readBytesAt } from './bytes-at.js';
 import { readControlFile } from './control-file.js';
 import { moveEntry, removeEntry } from './files/durable.js';
 import { fallbackLogFile } from './log-file.js';
 import { pidFilePath, readPidFile } from './pid-file.js';
-import { textOf } from './text-of.js';
+import { readFileOrEmpty } from './read-file-or-empty.js';
 
 const maxBytes = 100_000;
 
@@ -28,7 +28,7 @@ export class ServerLog {
   }
 
   #logs(): readonly string[] {
-    const collected = textOf(join(this.#dataDirectory, 'current_logfiles'));
+    const collected = readFileOrEmpty(join(this.#dataDirectory, 'current_logfiles'));
     const [, name] = /^stderr (.+)$/m.exec(collected) ?? [];
     const others = name === undefined ? [] : [resolve(this.#dataDirectory, name)];
     return [...new Set([fallbackLogFile(this.#dataDirectory), this.#logFile, ...others])];
@@ -52,7 +52,7 @@ export class ServerLog {
       const from = Math.max(this.#sizes.get(path) ?? 0, size - maxBytes);
       return size <= from
         ? []
-        : bytesAt(path, from, size - from)
+        : readBytesAt(path, from, size - from)
             .toString('utf8')
             .split('\n');
     } catch {
@@ -115,7 +115,7 @@ function timelinesOfOthers(dataDirectory: string): readonly string[] {
       .map((name) => join(folder, name))
       .filter((path) => {
         const later = Number.parseInt(basename(path), 16);
-        const past = parseHistory(textOf(path));
+        const past = parseHistory(readFileOrEmpty(path));
         return needed.some((one) => timelineOf(one.end, past, later) !== one.timeline);
       });
   } catch {

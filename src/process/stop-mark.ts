@@ -7,7 +7,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { moveEntry, replaceFile } from './files/durable.js';
 import { removeEntryAsync } from './files/durable-async.js';
-import { textOf } from './text-of.js';
+import { readFileOrEmpty } from './read-file-or-empty.js';
 
 const stoppedFile = (dataDirectory: string): string => join(dataDirectory, 'pgkeeper.stopped');
 const startingFile = (dataDirectory: string): string => join(dataDirectory, 'pgkeeper.starting');
@@ -37,7 +37,7 @@ export function markResuming(dataDirectory: string, endsPause: boolean): void {
 
 /** Null unless a start is unfinished. */
 export function readStarting(dataDirectory: string): { readonly endsPause: boolean } | null {
-  const text = textOf(startingFile(dataDirectory));
+  const text = readFileOrEmpty(startingFile(dataDirectory));
   return text === '' ? null : { endsPause: /"endsPause":true/.test(text) };
 }
 

@@ -5,7 +5,7 @@
 import { join } from 'node:path';
 import type { UpgradePlan } from '../postgres/registry/upgrade.js';
 import { removeEntryAsync, replaceFileAsync } from './files/durable-async.js';
-import { textOf } from './text-of.js';
+import { readFileOrEmpty } from './read-file-or-empty.js';
 
 export interface Member {
   readonly name: string;
@@ -96,7 +96,7 @@ export function parseJournal(text: string | null): Journal | null {
 }
 
 export function readJournal(dataDirectory: string): Journal | null {
-  return parseJournal(textOf(join(dataDirectory, journalName)));
+  return parseJournal(readFileOrEmpty(join(dataDirectory, journalName)));
 }
 
 /** A base backup brings the journal of its source along. Only the last phase is the same on every node. */
@@ -125,7 +125,7 @@ export function isUpgrading(dataDirectory: string): boolean {
 }
 
 export function isAbortedLocally(dataDirectory: string, { id }: Upgrade): boolean {
-  return textOf(join(dataDirectory, abortName)).trim() === id;
+  return readFileOrEmpty(join(dataDirectory, abortName)).trim() === id;
 }
 
 export function masterOf({ members, master }: Upgrade): Member {

@@ -17,9 +17,9 @@ import {
   pageHeader,
   recordHeader,
 } from '../postgres/voting/wal-page.js';
-import { bytesAt } from './bytes-at.js';
+import { readBytesAt } from './bytes-at.js';
 import { segmentStart } from './copy/wal-files.js';
-import { majorOfData } from './data-version.js';
+import { readDataMajor } from './data-version.js';
 
 const pageSize = BigInt(pageBytes);
 const shortHeaderBytes = BigInt(pageHeader.shortBytes);
@@ -95,7 +95,11 @@ function knownSegmentBytes(dataDirectory: string): bigint | null {
   if (name === undefined) return null;
   const path = join(folder, name);
   const { size } = statSync(path);
-  formatOfPage(bytesAt(path, 0, pageHeader.shortBytes), segmentStart(name, size), majorOfData(dataDirectory));
+  formatOfPage(
+    readBytesAt(path, 0, pageHeader.shortBytes),
+    segmentStart(name, size),
+    readDataMajor(dataDirectory),
+  );
   return BigInt(size);
 }
 
@@ -151,7 +155,7 @@ function walAt(
   const place = hex8(Number(number / perId)) + hex8(Number(number % perId));
   for (let each = timeline; each > 0; each -= 1) {
     const path = join(dataDirectory, 'pg_wal', hex8(each) + place);
-    if (existsSync(path)) return bytesAt(path, Number(at % fileBytes), length);
+    if (existsSync(path)) return readBytesAt(path, Number(at % fileBytes), length);
   }
   return null;
 }

@@ -1,6 +1,6 @@
 /** What a server's pg_hba.conf means for clients that come through a proxy. Pure. */
 import { poolRole } from '../postgres/upkeep/pool-login.js';
-import { addressOf, isLoopback } from '../settings/hba/addresses.js';
+import { isLoopback, parseAddress } from '../settings/hba/addresses.js';
 import { admits, matchesAddress, possibleRules, type Surroundings } from '../settings/hba/matching.js';
 import { type Rule, ruleText } from '../settings/hba/rules.js';
 import { wordOf } from '../text/authentication-lines.js';
@@ -34,7 +34,7 @@ function clientRules({ rules, workerRoles }: RuleFacts): readonly Rule[] {
 }
 
 function mayMatch(rule: Rule, source: string, { around }: RuleFacts): boolean {
-  return matchesAddress(rule, { from: addressOf(source) }, around) !== false;
+  return matchesAddress(rule, { from: parseAddress(source) }, around) !== false;
 }
 
 /** PgBouncer has one setting for all clients, so one rule that asks for TLS decides. */
@@ -58,7 +58,7 @@ export function missingPoolRules(facts: RuleFacts): readonly string[] {
   const isAdmitted = (source: string): boolean =>
     possibleRules(
       rules,
-      { transport: hasTls ? 'tls' : 'plain', user: poolRole, database, from: addressOf(source) },
+      { transport: hasTls ? 'tls' : 'plain', user: poolRole, database, from: parseAddress(source) },
       around,
     ).every((rule) => rule !== null && takesPassword(rule));
   return sources

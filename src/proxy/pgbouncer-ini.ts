@@ -31,7 +31,7 @@ export interface PoolPlan {
   readonly target: Endpoint;
   /** The registry's database. */
   readonly database: string;
-  /** The path of the text of `userlistOf`. */
+  /** The path of the text of `formatUserlist`. */
   readonly userlistFile: string;
   /** Also takes passwords that are stored as MD5. */
   readonly takesMd5: boolean;
@@ -95,7 +95,7 @@ ${tls === null ? withoutTls : tlsLines(tls)}`;
 }
 
 /** PgBouncer logs in with this password, so it cannot be a hash. */
-export function userlistOf(password: string): string {
+export function formatUserlist(password: string): string {
   return `"${poolRole}" "${password.replaceAll('"', '""')}"\n`;
 }
 

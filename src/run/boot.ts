@@ -10,11 +10,11 @@ import { lastValue, readConfigurationFile } from '../process/configuration-file.
 import { endOrphanedRewind } from '../process/copy/unfinished-data.js';
 import { replaceFile } from '../process/files/durable.js';
 import { findMaster } from '../process/known-nodes.js';
+import { readFileOrEmpty } from '../process/read-file-or-empty.js';
 import { unknownControlFormat } from '../process/readable-formats.js';
 import { standbyLimits } from '../process/standby-limits.js';
 import { configuredSettings, lastBinDirectory, writeFirstOptions } from '../process/start-configuration.js';
 import { isMarkedStopped } from '../process/stop-mark.js';
-import { textOf } from '../process/text-of.js';
 import { isUpgrading } from '../process/upgrade-journal.js';
 import { directoryAt, isRunning, isStandby } from '../setup/node/local-server.js';
 import { maskedMessageOf } from '../text/error-text.js';
@@ -68,7 +68,7 @@ export function prepareNode({ options, logger }: Run, files: NodeFiles, programs
   const [file, last] = [join(dataDirectory, 'postmaster.opts'), lastBinDirectory(dataDirectory)];
   if (last === undefined)
     writeFirstOptions(dataDirectory, binDirectory, { dataDirectory, configFile: null, entries });
-  else if (last !== binDirectory) replaceFile(file, binDirectory + textOf(file).slice(last.length));
+  else if (last !== binDirectory) replaceFile(file, binDirectory + readFileOrEmpty(file).slice(last.length));
 }
 
 /** Another node may have become master since this server last ran, also if it was stopped cleanly. */

@@ -3,9 +3,9 @@
 import { join, resolve } from 'node:path';
 import { resolveKeywords } from '../postgres/client/connection-parameters.js';
 import { findDataDirectory } from '../process/data-directory.js';
-import { majorOfData } from '../process/data-version.js';
+import { readDataMajor } from '../process/data-version.js';
+import { readFileOrEmpty } from '../process/read-file-or-empty.js';
 import { reloadBySignal } from '../process/reload.js';
-import { textOf } from '../process/text-of.js';
 import { isOn } from '../settings/cluster/needs.js';
 import { testStart } from '../settings/cluster/test-start.js';
 import { handshakeFailure } from '../settings/cluster/tls-handshake.js';
@@ -35,7 +35,7 @@ export function certificateDuty({ options, logger }: Run): Duty {
       const values = valuesWith(directory, {}, new Map());
       if (!isOn(values, 'ssl')) return;
       const present = Object.entries(defaults)
-        .map(([setting, usual]) => textOf(resolve(dataDirectory, values.get(setting) ?? usual)))
+        .map(([setting, usual]) => readFileOrEmpty(resolve(dataDirectory, values.get(setting) ?? usual)))
         .join();
       loaded ??= present;
       if (present === loaded || !isRunning(dataDirectory)) return;
@@ -44,7 +44,7 @@ export function certificateDuty({ options, logger }: Run): Duty {
       const postgres = join(programsForData(options), 'postgres');
       const problems = await testStart({
         postgres,
-        major: majorOfData(dataDirectory),
+        major: readDataMajor(dataDirectory),
         dataDirectory,
         values,
         changed: [],

@@ -52,7 +52,7 @@ export async function runFirstStart(
     throw wrongUsage(`--init-scripts ${initScripts} does not exist`);
   const place = resolve(initScripts ?? usualScripts);
   const hasScripts = existsSync(place) && readdirSync(place).length > 0;
-  const account = accountOf(superuserPassword);
+  const account = lookUpAccount(superuserPassword);
   const login = { owner: programs.owner, username: undefined, dbname: 'postgres' };
   editFile(join(folder, 'pg_hba.conf'), withInitdbMethods);
   const changes = new ScriptChanges(folder);
@@ -73,7 +73,7 @@ export async function runFirstStart(
   removeEntry(join(folder, 'postmaster.opts'));
 }
 
-function accountOf(givenPassword: string | undefined): Account {
+function lookUpAccount(givenPassword: string | undefined): Account {
   const user = officialVariable('POSTGRES_USER') ?? 'postgres';
   if (user === workerRole) throw wrongUsage(`POSTGRES_USER: the role ${workerRole} belongs to the workers`);
   const password = officialVariable('POSTGRES_PASSWORD', givenPassword);

@@ -16,7 +16,7 @@ import { replaceFile } from '../process/files/durable.js';
 import { loadsGuardingGate, preloadSetting } from '../process/gate-library.js';
 import { runSettingsName } from '../process/platform.js';
 import { bytesOfText } from '../process/raw-text.js';
-import { textOf } from '../process/text-of.js';
+import { readFileOrEmpty } from '../process/read-file-or-empty.js';
 import { riskWarnings } from '../settings/cluster/risks.js';
 import { isIncludeLine, setFileName } from '../settings/cluster/set-file.js';
 import { blockTextOf } from '../settings/hba/shared-block.js';
@@ -52,7 +52,7 @@ const [begin, end] = ['# BEGIN pgkeeper run', '# END pgkeeper run'];
 const userMap = 'pgkeeper_run';
 
 export function lastValidFiles(folder: string): Omit<NodeFiles, 'given'> | null {
-  return JSON.parse(textOf(join(folder, lastValidName)) || 'null');
+  return JSON.parse(readFileOrEmpty(join(folder, lastValidName)) || 'null');
 }
 
 /** The settings that were last written, with the defaults. */

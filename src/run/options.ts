@@ -109,7 +109,7 @@ function settingsIn(request: SetupOptions): Pick<RunOptions, 'settings' | 'malfo
   }
 }
 
-export async function runOptionsOf(flags: RunFlags, env: NodeJS.ProcessEnv): Promise<RunOptions> {
+export async function resolveRunOptions(flags: RunFlags, env: NodeJS.ProcessEnv): Promise<RunOptions> {
   const texts = textsOf(flags, env);
   const listOf = (given: readonly string[] | undefined, variable: string): readonly string[] =>
     given ??

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import type pg from 'pg';
 import { replicationConninfo } from '../core/detection/replication-host.js';
 import { keywordOf, withKeywords } from '../core/formats/conninfo.js';
-import { targetOf, withClient } from '../postgres/client/connect.js';
+import { parseTarget, withClient } from '../postgres/client/connect.js';
 import { classifyFailure } from '../postgres/client/failure.js';
 import { isWorkerSql } from '../postgres/client/worker-role.js';
 import { ask } from '../postgres/registry/cluster-settings.js';
@@ -17,7 +17,7 @@ import { changeConfiguration } from '../process/configuration-change.js';
 import { lastValue, readConfigurationFile } from '../process/configuration-file.js';
 import { removeEntry, replaceFile } from '../process/files/durable.js';
 import { type KnownNode, knownNodes } from '../process/known-nodes.js';
-import { textOf } from '../process/text-of.js';
+import { readFileOrEmpty } from '../process/read-file-or-empty.js';
 import { workerLogin } from '../process/worker-login.js';
 import { isRunning, isStandby } from '../setup/node/local-server.js';
 import type { Run } from './context.js';
@@ -57,7 +57,7 @@ async function writeConninfos(
 
 /** The file that this node has verified with, and is no longer given. Null if there is none. */
 function formerCaFile({ dataDirectory, peerCaFile }: RunOptions): string | null {
-  const former = textOf(markIn(dataDirectory));
+  const former = readFileOrEmpty(markIn(dataDirectory));
   return former === '' || former === peerCaFile ? null : former;
 }
 
@@ -130,7 +130,7 @@ async function proveLogins(local: pg.Client, nodes: readonly KnownNode[], caFile
     await logIn(withKeywords(conninfo, { sslmode: 'verify-ca' })).catch(() =>
       Promise.reject(new Error(text)),
     );
-    lacking.push(targetOf(conninfo).calledHost);
+    lacking.push(parseTarget(conninfo).calledHost);
   }
   if (lacking.length > 0)
     throw new Error(`the certificate lacks the host names ${[...new Set(lacking)].join(', ')}`);
@@ -181,7 +181,8 @@ export function verificationDuty(run: Run, ended: AbortSignal): Duty {
       const former = formerCaFile(run.options);
       if (former !== null) return endVerification(run, former);
       if (peerCaFile === undefined || !isRunning(dataDirectory)) return;
-      if (textOf(markIn(dataDirectory)) !== peerCaFile) replaceFile(markIn(dataDirectory), peerCaFile);
+      if (readFileOrEmpty(markIn(dataDirectory)) !== peerCaFile)
+        replaceFile(markIn(dataDirectory), peerCaFile);
       if (knownNodes(dataDirectory).every(({ conninfo }) => verifiesWith(conninfo, peerCaFile)))
         return proof.show(null);
       await withClient(workerLogin(dataDirectory), session, (local) => begin(local, peerCaFile)).catch(

@@ -6,7 +6,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { withLivenessOnly } from '../http/liveness-only.js';
 import { lineStyleOf } from '../log-lines.js';
 import { createLogger } from '../logging.js';
-import { identityOf } from '../process/control-file.js';
+import { readIdentity } from '../process/control-file.js';
 import { settleDataDirectory } from '../process/copy/kept-files.js';
 import { finishSwap, setAsideData } from '../process/copy/unfinished-data.js';
 import { claimRun, workerRuns } from '../process/single-worker.js';
@@ -21,7 +21,7 @@ import { fileDuties } from './changed-files.js';
 import type { Run } from './context.js';
 import { reasonOf, repeatDuty } from './duties.js';
 import { filesForStart, type StartFiles } from './given-files.js';
-import { dropVariables, type RunFlags, type RunOptions, runOptionsOf } from './options.js';
+import { dropVariables, type RunFlags, type RunOptions, resolveRunOptions } from './options.js';
 import { NodePassword } from './password.js';
 import type { Peer } from './peer-list.js';
 import { prepareVerification, verificationDuty } from './peer-verification.js';
@@ -45,7 +45,7 @@ export async function runNode(flags: RunFlags): Promise<ExitCode> {
   for (const signal of ['SIGTERM', 'SIGINT'] as const)
     process.on(signal, () => stopping.abort(performance.now()));
   process.on('SIGHUP', () => undefined);
-  const options = await runOptionsOf(flags, process.env);
+  const options = await resolveRunOptions(flags, process.env);
   dropVariables(process.env);
   const { dataDirectory, name, stopTimeoutMs } = options;
   const format = options.settings['pg_keeper.log_format'] === 'json' ? 'json' : 'text';
@@ -202,7 +202,7 @@ async function untilMasterAnswers(password: NodePassword, ended: AbortSignal): P
     const answers = await askPeers(options.peers, options);
     if (ended.aborted) break;
     volume.refuseOtherCluster(options, answers);
-    const identifier = identityOf(options.dataDirectory).systemIdentifier;
+    const identifier = readIdentity(options.dataDirectory).systemIdentifier;
     const master = runningIn(answers).find((one) => one.isMaster && one.identifier === identifier);
     if (master === undefined) continue;
     return master.names.includes(options.name) ? null : master.peer;

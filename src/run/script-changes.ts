@@ -6,13 +6,13 @@ import { existsSync, readdirSync, realpathSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { settingLine } from '../process/configuration-change.js';
 import { parseLine, readConfigurationFile } from '../process/configuration-file.js';
-import { tablespacesOf } from '../process/copy/outside-paths.js';
+import { listTablespaces } from '../process/copy/outside-paths.js';
 import { removeEntry, replaceFile } from '../process/files/durable.js';
 import { preloadSetting } from '../process/gate-library.js';
 import { runSettingsName } from '../process/platform.js';
 import { configuredSettings } from '../process/start-configuration.js';
 import { testLoad } from '../settings/hba/test-load.js';
-import { blockIn, editFile, fileText, withBlock, withoutBlock } from '../setup/host/marked-block.js';
+import { editFile, fileText, findBlock, withBlock, withoutBlock } from '../setup/host/marked-block.js';
 import type { SettingValues } from '../setup/host/options.js';
 import {
   refuseBadSettings,
@@ -50,7 +50,7 @@ export class ScriptChanges {
     this.#configFile = join(folder, 'postgresql.conf');
     this.#hbaFile = join(folder, 'pg_hba.conf');
     this.settings = settingsInBlock(this.#configFile) ?? {};
-    this.#workerRules = blockIn(fileText(this.#hbaFile)) ?? [];
+    this.#workerRules = findBlock(fileText(this.#hbaFile)) ?? [];
     this.#misplaced = [dirname(folder), '/var/lib/postgresql/data']
       .flatMap((place) => usualFiles.map((name) => join(place, name)))
       .filter((path) => !existsSync(path));
@@ -143,7 +143,7 @@ export class ScriptChanges {
   }
 
   #checkTablespaces(): void {
-    for (const place of tablespacesOf(this.#folder).map((path) => realpathSync(path))) {
+    for (const place of listTablespaces(this.#folder).map((path) => realpathSync(path))) {
       const subject = `a first-start script made a tablespace in ${place}`;
       if (place.startsWith(`${realpathSync(dirname(this.#folder))}/`))
         throw wrongUsage(`${subject}, within the data directory`, [

@@ -2,8 +2,8 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { replaceFile } from '../process/files/durable.js';
+import { readFileOrEmpty } from '../process/read-file-or-empty.js';
 import { type CommandOptions, describeFailure, runProgram } from '../process/run-command.js';
-import { textOf } from '../process/text-of.js';
 import { shippedFile } from '../terminal/version.js';
 
 /** `scratch` is a folder that the server's user can write to. */
@@ -21,7 +21,7 @@ export async function runScripts(
   for (let done = 0; ; ) {
     const args = [shell, place, String(done), progress];
     const result = await runProgram('bash', args, { ...options, timeoutMs: null, onOutput });
-    const begun = textOf(progress).split('\n').slice(0, -1);
+    const begun = readFileOrEmpty(progress).split('\n').slice(0, -1);
     const subject = begun.length === 0 ? `scripts in ${place}` : `script ${begun.at(-1)}`;
     const hint = result.output.includes('role "postgres" already exists')
       ? '; that role always exists here, so use ALTER ROLE'

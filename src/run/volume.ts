@@ -1,16 +1,16 @@
 /** What the data directory of `pgkeeper run` holds, and whether it is this node's. */
 
 import { join } from 'node:path';
-import { targetOf } from '../postgres/client/connect.js';
+import { parseTarget } from '../postgres/client/connect.js';
 import { lastValue } from '../process/configuration-file.js';
-import { identityOf } from '../process/control-file.js';
+import { readIdentity } from '../process/control-file.js';
 import { readUnfinished } from '../process/copy/unfinished-data.js';
 import { findDataDirectory } from '../process/data-directory.js';
 import { removeEntry, replaceFile } from '../process/files/durable.js';
-import { allSystemInstallations, anyInstallationIn } from '../process/find-postgres.js';
+import { allSystemInstallations, inspectAnyInstallation } from '../process/find-postgres.js';
 import { knownNodes } from '../process/known-nodes.js';
+import { readFileOrEmpty } from '../process/read-file-or-empty.js';
 import { lastBinDirectory } from '../process/start-configuration.js';
-import { textOf } from '../process/text-of.js';
 import { readJournal } from '../process/upgrade-journal.js';
 import { hasNoData } from '../setup/restore/leftovers.js';
 import { readRestored } from '../setup/restore/restore.js';
@@ -54,13 +54,13 @@ export function contentsOf(options: RunOptions): Contents {
     ]);
   if (named !== name)
     throw refused(`${dataDirectory} holds the data of the node ${named}, and this is ${name}`, [wrongVolume]);
-  return textOf(markIn(dataDirectory)) === name ? 'creating' : 'node';
+  return readFileOrEmpty(markIn(dataDirectory)) === name ? 'creating' : 'node';
 }
 
 /** The folder of the programs that can run these data, also if their version is unknown. */
 export function programsForData({ dataDirectory, binDirectory }: RunOptions): string {
-  const major = Number.parseInt(textOf(join(dataDirectory, 'PG_VERSION')), 10);
-  const named = [binDirectory ?? lastBinDirectory(dataDirectory) ?? []].flat().map(anyInstallationIn);
+  const major = Number.parseInt(readFileOrEmpty(join(dataDirectory, 'PG_VERSION')), 10);
+  const named = [binDirectory ?? lastBinDirectory(dataDirectory) ?? []].flat().map(inspectAnyInstallation);
   const [first] = named;
   if (typeof first === 'string' && binDirectory !== undefined) throw refused(`--bin-directory: ${first}`);
   if (typeof first === 'object' && first.major === major) return first.binDirectory;
@@ -77,7 +77,7 @@ export function programsForData({ dataDirectory, binDirectory }: RunOptions): st
 
 /** A rewind, a copy and an upgrade leave pg_control in any state. The worker completes them. */
 export function refuseDamagedData({ dataDirectory }: RunOptions): void {
-  const { fault } = identityOf(dataDirectory);
+  const { fault } = readIdentity(dataDirectory);
   if (fault !== null && readUnfinished(dataDirectory) === null && readJournal(dataDirectory) === null)
     throw refused(fault, [
       `If that cannot be repaired and another node has the data, move ${dataDirectory} away. This node then copies the master.`,
@@ -91,7 +91,8 @@ export const isMajority = (some: readonly PeerAnswer[], { peers }: RunOptions): 
 export function refuseOtherCluster(options: RunOptions, answers: readonly PeerAnswer[]): void {
   const { dataDirectory } = options;
   // During a major upgrade, the nodes have different system identifiers.
-  const identifier = readJournal(dataDirectory) === null ? identityOf(dataDirectory).systemIdentifier : null;
+  const identifier =
+    readJournal(dataDirectory) === null ? readIdentity(dataDirectory).systemIdentifier : null;
   const others = runningIn(answers).filter((one) => one.identifier !== identifier);
   const [other] = others;
   if (identifier === null || other === undefined || !isMajority(others, options)) return;
@@ -104,7 +105,7 @@ export function refuseOtherCluster(options: RunOptions, answers: readonly PeerAn
 export function refuseOtherAddress({ dataDirectory, name, self }: RunOptions): void {
   const registered = knownNodes(dataDirectory).find((node) => node.name === name);
   if (registered === undefined) return;
-  const { calledHost: host, port } = targetOf(registered.conninfo);
+  const { calledHost: host, port } = parseTarget(registered.conninfo);
   if (host.toLowerCase() !== self.host || port !== self.port)
     throw refused(
       `${name} is registered at ${peerText({ host, port })}, and --peers has it at ${peerText(self)}`,

@@ -18,7 +18,7 @@ import {
   resolveDataPath,
 } from '../process/data-directory.js';
 import { whyUnsafeForRoot } from '../process/files/foreign-links.js';
-import { routeOf } from '../process/files/route.js';
+import { resolveRoute } from '../process/files/route.js';
 import { workerRuns } from '../process/single-worker.js';
 import { validateSettingValues } from './check.js';
 import { misspeltLines, misspeltVariables } from './misspellings.js';
@@ -116,7 +116,7 @@ function withCallersCommands(settings: Settings, values: ReadonlyMap<SettingName
   const isCallers = ({ source }: SettingEntry): boolean =>
     source.kind === 'flag' ||
     source.kind === 'environment' ||
-    (source.kind === 'file' && routeOf(source.path).uid === null);
+    (source.kind === 'file' && resolveRoute(source.path).uid === null);
   const callersCommands = [...values.values()]
     .filter((entry) => entry.name.endsWith('_command') && isCallers(entry))
     .map(({ text }) => text);

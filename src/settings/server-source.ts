@@ -35,13 +35,13 @@ export async function readServerSettings(conninfo: string, timeoutMs: number): P
       whenFull: 'any-sender',
     },
     async (client) => {
-      return await settingsOf(client, timeoutMs);
+      return await querySettings(client, timeoutMs);
     },
   );
 }
 
-export async function settingsOf(client: pg.Client, timeoutMs: number): Promise<ServerSettings> {
-  const lines = await linesOf(client, timeoutMs);
+export async function querySettings(client: pg.Client, timeoutMs: number): Promise<ServerSettings> {
+  const lines = await formatLines(client, timeoutMs);
   const names = definitions.flatMap(({ name, aliases }) => [name, ...(aliases ?? [])]);
   const { rows } = await queryWithTimeout(
     client,
@@ -66,7 +66,7 @@ export async function settingsOf(client: pg.Client, timeoutMs: number): Promise<
  * Every line whose name has a prefix, so that a misspelt prefix is found too. pg_settings does not have such
  * names. A role without the right to read pg_file_settings sees only the session's values.
  */
-async function linesOf(client: pg.Client, timeoutMs: number): Promise<readonly FileEntry[]> {
+async function formatLines(client: pg.Client, timeoutMs: number): Promise<readonly FileEntry[]> {
   try {
     const { rows } = await queryWithTimeout(
       client,

@@ -15,7 +15,7 @@ import { freePort } from './free-port.js';
 import { endEverythingIn, releaseMemory } from './leftovers.js';
 import { freshFolder } from './owned-folder.js';
 import { TestServer } from './server.js';
-import { storyOf } from './story.js';
+import { formatLogs } from './story.js';
 import { until } from './until.js';
 import { TestWorker } from './worker-process.js';
 
@@ -293,6 +293,6 @@ export class TestCluster {
       { who: `${name} worker`, text: worker.log() },
       { who: `${name} server`, text: server.log() },
     ]);
-    return storyOf(logs, lines);
+    return formatLogs(logs, lines);
   }
 }

@@ -18,7 +18,7 @@ const maxRepeats = 3;
 const longestText = 240;
 
 /** Returns the last `max` lines, each with its time and source. */
-export function storyOf(logs: readonly Log[], max: number): string {
+export function formatLogs(logs: readonly Log[], max: number): string {
   const entries = logs.flatMap(entriesOf).sort((a, b) => a.at - b.at);
   const counts = new Map<string, number>();
   const shown = entries.filter(({ who, text }) => {

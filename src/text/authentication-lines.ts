@@ -1,7 +1,7 @@
 /** The syntax that pg_hba.conf, pg_ident.conf and the files that they name have in common. */
 
 /** Each line with its continuation lines and its line break. Joined, they are the text again. */
-export function writtenLinesOf(text: string): readonly string[] {
+export function splitLogicalLines(text: string): readonly string[] {
   return text.split(/(?<=\n)(?<!\\\r*\n)/).filter((line) => line !== '');
 }
 
@@ -34,7 +34,7 @@ export interface Token {
 }
 
 /** The fields of one line without continuations. Each field is a list. */
-export function fieldsOf(line: string): readonly (readonly Token[])[] {
+export function parseFields(line: string): readonly (readonly Token[])[] {
   const fields: Token[][] = [];
   let continuesList = false;
   for (const [, word, comma] of line.matchAll(wordPattern)) {
@@ -57,7 +57,7 @@ export interface Reference {
 export function withReferences(text: string, pathFor: (reference: Reference) => string): string {
   const changed = (line: string): string => {
     const joined = withoutContinuations(line);
-    const fields = fieldsOf(joined);
+    const fields = parseFields(joined);
     const directive = fields.length === 2 ? (fields[0]?.[0]?.text ?? '') : '';
     const includes = /^include(_dir|_if_exists)?$/.test(directive);
     let index = 0;
@@ -72,10 +72,10 @@ export function withReferences(text: string, pathFor: (reference: Reference) => 
     });
     return next === joined ? line : next;
   };
-  return writtenLinesOf(text).map(changed).join('');
+  return splitLogicalLines(text).map(changed).join('');
 }
 
-export function referencesIn(text: string): readonly Reference[] {
+export function parseReferences(text: string): readonly Reference[] {
   const found: Reference[] = [];
   withReferences(text, (reference) => {
     found.push(reference);

@@ -2,8 +2,8 @@
 import { appendFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { readFileOrEmpty } from '../../src/process/read-file-or-empty.js';
 import { runProgram } from '../../src/process/run-command.js';
-import { textOf } from '../../src/process/text-of.js';
 import { freePort } from '../../src/testbed/free-port.js';
 import { freshFolder } from '../../src/testbed/owned-folder.js';
 import { until } from '../../src/testbed/until.js';
@@ -99,7 +99,7 @@ async function longestSilence(probe: () => Promise<boolean>, signal: AbortSignal
 }
 
 const peakMegabytesOf = ({ workerPid }: SetupHost): number =>
-  Number(/VmHWM:\s+(\d+)/.exec(textOf(`/proc/${workerPid}/status`))?.[1]) / 1024;
+  Number(/VmHWM:\s+(\d+)/.exec(readFileOrEmpty(`/proc/${workerPid}/status`))?.[1]) / 1024;
 
 /** By the master's log, from the start of pg_upgrade until the step that follows it. */
 function secondsOfPgUpgrade({ workerLog }: SetupHost): number {

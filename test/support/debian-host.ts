@@ -6,7 +6,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { copyFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { textOf } from '../../src/process/text-of.js';
+import { readFileOrEmpty } from '../../src/process/read-file-or-empty.js';
 import { until } from '../../src/testbed/until.js';
 import { atExit } from './at-exit.js';
 import { attempt, isInstalled, type Outcome, scratchFolder, succeed } from './packaging.js';
@@ -84,14 +84,14 @@ export class DebianHost {
   /** The pid of the container's systemd: the child of systemd-nspawn that is pid 1 of its namespace. */
   #init(): number | null {
     const children = attempt('pgrep', ['-P', String(this.#container.pid)]).text.split('\n');
-    const init = children.find((pid) => /^NSpid:.*\d\t1$/m.test(textOf(`/proc/${pid}/status`)));
+    const init = children.find((pid) => /^NSpid:.*\d\t1$/m.test(readFileOrEmpty(`/proc/${pid}/status`)));
     return init === undefined ? null : Number(init);
   }
 
   #enter(script: string): readonly string[] {
     const init = this.#init();
     // Before its last step of setup, that process is still systemd-nspawn, and sees this machine's files.
-    if (init === null || textOf(`/proc/${init}/comm`).trim() !== 'systemd')
+    if (init === null || readFileOrEmpty(`/proc/${init}/comm`).trim() !== 'systemd')
       throw new Error('the container does not run');
     const environment = ['env', '-i', 'PATH=/usr/sbin:/usr/bin', 'LANG=C.UTF-8'];
     return ['--all', '--root', '--wd', '--target', String(init), ...environment, 'sh', '-ec', script];

@@ -6,7 +6,7 @@ import { closeSync, openSync, readdirSync, rmSync, statSync, writeFileSync } fro
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { findPostgres, type PostgresInstallation } from '../../src/process/find-postgres.js';
-import { textOf } from '../../src/process/text-of.js';
+import { readFileOrEmpty } from '../../src/process/read-file-or-empty.js';
 import { makeTestFolder } from '../../src/testbed/cluster.js';
 import { freePort } from '../../src/testbed/free-port.js';
 import { TestServer } from '../../src/testbed/server.js';
@@ -163,7 +163,9 @@ export class ManagedServers {
       const logs = [...this.servers, ...this.#others]
         .flatMap(({ folder }) => readdirSync(folder).map((name) => join(folder, name)))
         .filter((path) => path.endsWith('.log'))
-        .map((path) => `== ${path.slice(dirname(dirname(path)).length)}\n${textOf(path).slice(-2500)}`);
+        .map(
+          (path) => `== ${path.slice(dirname(dirname(path)).length)}\n${readFileOrEmpty(path).slice(-2500)}`,
+        );
       throw withLogs(error, logs.join('\n'));
     } finally {
       await this.#writer?.stop();

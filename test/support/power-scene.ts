@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { existsSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { textOf } from '../../src/process/text-of.js';
+import { readFileOrEmpty } from '../../src/process/read-file-or-empty.js';
 import { until } from '../../src/testbed/until.js';
 import { atExit } from './at-exit.js';
 import type { Outcome } from './command-line.js';
@@ -81,7 +81,7 @@ export class PowerScene {
     const unflushed = join(this.#disk.path, `unflushed-${acknowledged}`);
     writeFileSync(unflushed, 'cached');
     await this.#disk.cutPower();
-    assert.notEqual(textOf(unflushed), 'cached', 'the cut has lost the page cache');
+    assert.notEqual(readFileOrEmpty(unflushed), 'cached', 'the cut has lost the page cache');
     assert.deepEqual(this.#files(ofCommands), before);
     for (const [path, { text }] of this.#files(ofWorkers))
       assert.match(text, /^[^\0]+$/, `${path} is damaged`);
@@ -114,7 +114,10 @@ export class PowerScene {
     return new Map(
       paths
         .filter((path) => kinds.test(basename(path)))
-        .map((path) => [path, { text: textOf(path), mode: statSync(path).mode, uid: statSync(path).uid }]),
+        .map((path) => [
+          path,
+          { text: readFileOrEmpty(path), mode: statSync(path).mode, uid: statSync(path).uid },
+        ]),
     );
   }
 

@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { readdirSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { withClient } from '../../src/postgres/client/connect.js';
-import { textOf } from '../../src/process/text-of.js';
+import { readFileOrEmpty } from '../../src/process/read-file-or-empty.js';
 import { freshFolder } from '../../src/testbed/owned-folder.js';
 import { until } from '../../src/testbed/until.js';
 import { environment, program, shortUpkeep } from './command-line.js';
@@ -112,8 +112,8 @@ export class RunNode {
 
   killWorker(): void {
     const isWorker = (pid: string) =>
-      /^pg_keeper: (?!guard)|\0(worker|join)\0/.test(textOf(`/proc/${pid}/cmdline`)) &&
-      textOf(`/proc/${pid}/environ`).includes(`TESTBED_NODE=${this.server.data}\0`);
+      /^pg_keeper: (?!guard)|\0(worker|join)\0/.test(readFileOrEmpty(`/proc/${pid}/cmdline`)) &&
+      readFileOrEmpty(`/proc/${pid}/environ`).includes(`TESTBED_NODE=${this.server.data}\0`);
     for (const pid of readdirSync('/proc'))
       if (/^\d+$/.test(pid) && isWorker(pid)) process.kill(Number(pid), 'SIGKILL');
   }

@@ -23,9 +23,9 @@ import { localConninfo, readDataDirectory } from '../../src/process/data-directo
 import { ownerOfServers } from '../../src/process/default-owner.js';
 import { findPostgres } from '../../src/process/find-postgres.js';
 import { endAllProcesses } from '../../src/process/kill.js';
+import { readFileOrEmpty } from '../../src/process/read-file-or-empty.js';
 import { runProgram } from '../../src/process/run-command.js';
 import { removeStaleLocks } from '../../src/process/start-traces.js';
-import { textOf } from '../../src/process/text-of.js';
 import { ownerFor } from '../../src/setup/host/owner.js';
 import { environment, type Outcome, program, shortUpkeep } from './command-line.js';
 import { guardsIn, killGuardsIn } from './guards.js';
@@ -102,7 +102,7 @@ export class SetupHost {
   }
 
   get workerLog(): string {
-    return textOf(join(this.#folder, `${this.name}.log`));
+    return readFileOrEmpty(join(this.#folder, `${this.name}.log`));
   }
 
   text(file: string): string {
@@ -150,21 +150,21 @@ export class SetupHost {
     removeStaleLocks(this.data);
     const mark = join(this.data, 'pgkeeper.boot');
     if (existsSync(mark))
-      writeFileSync(mark, JSON.stringify({ ...JSON.parse(textOf(mark)), boot: 'the one before' }));
+      writeFileSync(mark, JSON.stringify({ ...JSON.parse(readFileOrEmpty(mark)), boot: 'the one before' }));
     const fenced = await this.run(['fence-after-boot', '-D', this.data]);
     if (fenced.code !== 0) throw new Error(fenced.err);
     const log = `${this.data}.start.log`;
     const args = ['start', '--wait', '-D', this.data, '-l', log];
     const options = { timeoutMs: 90_000, asOwnerOf: this.data };
     const { ok, output } = await runProgram(join(installation.binDirectory, 'pg_ctl'), args, options);
-    if (!ok) throw new Error(`${output}\n${textOf(log)}`);
+    if (!ok) throw new Error(`${output}\n${readFileOrEmpty(log)}`);
   }
 
   async remove(): Promise<void> {
     this.#worker?.kill('SIGKILL');
     if (!existsSync(this.data)) return;
     for (const pid of guardsIn(this.data)) process.kill(pid, 'SIGKILL');
-    const [pid, , , port, socket] = textOf(join(this.data, 'postmaster.pid')).split('\n');
+    const [pid, , , port, socket] = readFileOrEmpty(join(this.data, 'postmaster.pid')).split('\n');
     // An immediate shutdown removes the shared memory and the socket.
     if (existsSync(`/proc/${pid}/cwd`) && Number(pid) > 1) process.kill(Number(pid), 'SIGQUIT');
     await new Promise((resolve) => setTimeout(resolve, 300));

@@ -8,7 +8,7 @@ import { randomUUID } from 'node:crypto';
 import { chmodSync, existsSync, mkdirSync, mkdtempSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { textOf } from '../../src/process/text-of.js';
+import { readFileOrEmpty } from '../../src/process/read-file-or-empty.js';
 import { until } from '../../src/testbed/until.js';
 import { atExit } from './at-exit.js';
 import type { Outcome } from './packaging.js';
@@ -52,8 +52,8 @@ export class SystemdHost {
   /** The pid of the host's systemd. */
   get #init() {
     const pid = this.#container?.pid;
-    const children = textOf(`/proc/${pid}/task/${pid}/children`).trim().split(' ');
-    return children.find((child) => textOf(`/proc/${child}/comm`).trim() === 'systemd') ?? null;
+    const children = readFileOrEmpty(`/proc/${pid}/task/${pid}/children`).trim().split(' ');
+    return children.find((child) => readFileOrEmpty(`/proc/${child}/comm`).trim() === 'systemd') ?? null;
   }
 
   async create(image: string) {
@@ -134,7 +134,7 @@ export class SystemdHost {
     if (init !== null) process.kill(Number(init), 'SIGKILL');
     else container?.kill('SIGKILL');
     // This also runs at exit, so it waits without the event loop.
-    const isAlive = () => /^\d+ \(.*\) [^ZX]/s.test(textOf(`/proc/${container?.pid}/stat`));
+    const isAlive = () => /^\d+ \(.*\) [^ZX]/s.test(readFileOrEmpty(`/proc/${container?.pid}/stat`));
     for (let tries = 0; tries < 300 && isAlive(); tries++) spawnSync('sleep', ['0.1']);
     tryIp(`netns del ${this.#namespace}`);
     this.#removeCgroups();

@@ -61,7 +61,7 @@ export async function runEvents(given: EventsOptions): Promise<ExitCode> {
   });
   if (options.json === true) printJson(rows.map(jsonOf));
   else {
-    for (const row of rows) print(lineOf(row));
+    for (const row of rows) print(formatLine(row));
     if (rows.length === 0)
       printStderr(options.since === undefined ? 'no events yet' : `no events since ${options.since}`);
   }
@@ -113,7 +113,7 @@ function jsonOf(row: EventRow): object {
 }
 
 /** One line for each event, also when a hook's output in it has several. */
-function lineOf(row: EventRow): string {
+function formatLine(row: EventRow): string {
   const sentence = row.sentence.replaceAll('\n', '\\n');
   return `${row.at.toISOString()}  epoch ${row.epoch}  ${row.node}  ${row.code}: ${sentence}`;
 }
@@ -204,7 +204,7 @@ class Follower {
 
   #show(row: EventRow): void {
     this.#mark(row);
-    print(this.#options.json === true ? JSON.stringify(jsonOf(row)) : lineOf(row));
+    print(this.#options.json === true ? JSON.stringify(jsonOf(row)) : formatLine(row));
   }
 
   #pause(): Promise<void> {

@@ -30,7 +30,7 @@ export async function runExplain(options: ExplainOptions): Promise<ExitCode> {
   const [following, moveFacts] = await Promise.all([pollFollowing(cluster, null), pollMoveFacts(cluster)]);
   const forecast = explanationOf(diagnose({ cluster, following, moveFacts }));
   if (options.json === true) printJson(forecast);
-  else print(linesOf(forecast).join('\n'));
+  else print(formatLines(forecast).join('\n'));
   return notes.length === 0 ? exitCodes.done : exitCodes.cannotConnect;
 }
 
@@ -61,7 +61,7 @@ export function explanationOf(diagnosis: Diagnosis): Explanation {
   };
 }
 
-export function linesOf(forecast: Explanation): readonly string[] {
+export function formatLines(forecast: Explanation): readonly string[] {
   if (forecast.unknown.length > 0)
     return [
       item(

@@ -36,7 +36,7 @@ import {
 import { confirm } from '../../terminal/confirmation.js';
 import { CommandFailure, type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
 import { print, printJson, printStderr, wrapped } from '../../terminal/output.js';
-import { timeoutOf } from '../../terminal/timeout-option.js';
+import { parseTimeout } from '../../terminal/timeout-option.js';
 import { unknownNode } from '../../terminal/unknown-node.js';
 import { howTo } from '../../text/platform-advice.js';
 import { parseState } from '../../text/worker-state.js';
@@ -51,12 +51,12 @@ export interface FailoverOptions extends ConnectionOptions {
 }
 
 export async function runFailover(target: string, options: FailoverOptions): Promise<ExitCode> {
-  const timeoutMs = timeoutOf(options);
+  const timeoutMs = parseTimeout(options);
   const cluster = await withSession(conninfoOf(options), pollCluster);
   if (cluster === null) throw unknownNode(null, target);
   const node = standbyNamed(cluster, target);
   const prediction = predictFailover(cluster, node);
-  if (options.json !== true) for (const line of linesOf(prediction)) printStderr(line);
+  if (options.json !== true) for (const line of formatLines(prediction)) printStderr(line);
   if (isInMaintenance(cluster.registry, target) && !isBlockedByMaintenance(prediction))
     printStderr(`warning: ${target} is in maintenance`);
   const warnings = failoverLosses(await pollMoveFacts(cluster, searchTimeoutsMs.urgent), target).map(
@@ -167,7 +167,7 @@ function standbyNamed(cluster: ClusterPoll, target: string): NodePoll {
   return node;
 }
 
-function linesOf(prediction: Prediction): readonly string[] {
+function formatLines(prediction: Prediction): readonly string[] {
   const { target, gone, awaited, last_master: master } = prediction;
   const [timeline, lsn] = prediction.received.split(':');
   const lines = [

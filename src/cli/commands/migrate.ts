@@ -3,7 +3,7 @@
 import { type ConnectionOptions, conninfoOf } from '../../cluster/connection/connection-options.js';
 import { connectionFailure, connectTimeoutMs, withSession } from '../../cluster/connection/session.js';
 import { sqlFailure } from '../../cluster/connection/sql-failure.js';
-import { clientConfigOf } from '../../postgres/client/connect.js';
+import { resolveClientConfig } from '../../postgres/client/connect.js';
 import { type MigrationOutcome, migrateDown, migrateUp } from '../../postgres/registry/migrations.js';
 import { shellWord } from '../../terminal/command-advice.js';
 import { confirm } from '../../terminal/confirmation.js';
@@ -20,7 +20,7 @@ export interface MigrateOptions extends ConnectionOptions {
 export async function runMigrate(options: MigrateOptions): Promise<ExitCode> {
   // If several hosts are given, use the one that libpq would choose.
   const conninfo = await withSession(conninfoOf(options), async (session) => session.conninfo);
-  const connection = await clientConfigOf(conninfo, {
+  const connection = await resolveClientConfig(conninfo, {
     applicationName: 'pgkeeper migrate',
     connectTimeoutMs: connectTimeoutMs(conninfo),
   }).catch((error: unknown) => {

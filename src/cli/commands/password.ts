@@ -6,7 +6,7 @@ import { withSession } from '../../cluster/connection/session.js';
 import { answered, type ClusterPoll, pollWithReplicas } from '../../cluster/polls/cluster-poll.js';
 import { keywordOf, withKeywords } from '../../core/formats/conninfo.js';
 import { pollUntil } from '../../poll-until.js';
-import { targetOf } from '../../postgres/client/connect.js';
+import { parseTarget } from '../../postgres/client/connect.js';
 import { scramVerifier } from '../../postgres/client/new-password.js';
 import { passwordFromFile } from '../../postgres/client/passfile.js';
 import { accountOwning } from '../../process/accounts.js';
@@ -26,7 +26,7 @@ import { directoryAt } from '../../setup/node/local-server.js';
 import { type ExitCode, exitCodes, refused, wrongUsage } from '../../terminal/exit-codes.js';
 import { askPassword, passwordInFile } from '../../terminal/given-password.js';
 import { printJson, printStderr } from '../../terminal/output.js';
-import { timeoutOf } from '../../terminal/timeout-option.js';
+import { parseTimeout } from '../../terminal/timeout-option.js';
 
 export type PasswordStep = 'prepare' | 'apply' | 'restore';
 
@@ -52,7 +52,7 @@ const pollMs = 500;
 
 export async function runPassword(step: PasswordStep, options: PasswordOptions): Promise<ExitCode> {
   const { passwordFile } = options;
-  const timeoutMs = timeoutOf(options);
+  const timeoutMs = parseTimeout(options);
   if (step !== 'prepare' && passwordFile !== undefined)
     throw wrongUsage('--password-file is for pgkeeper password prepare');
   const given = passwordFile === undefined ? null : passwordInFile(passwordFile);
@@ -75,7 +75,7 @@ export async function runPassword(step: PasswordStep, options: PasswordOptions):
 
 function localAt(place: string): Local {
   const login = workerLogin(directoryAt(place).path);
-  const [passfile, target] = [keywordOf(login, 'passfile'), targetOf(login)];
+  const [passfile, target] = [keywordOf(login, 'passfile'), parseTarget(login)];
   const password = passfile && passwordFromFile(passfile, { ...target, calledHost: '' });
   if (!passfile || !password)
     throw refused(`the worker of ${place} has no password file of pgkeeper init or join`, [
@@ -87,7 +87,11 @@ function localAt(place: string): Local {
 /** Preparing the present password cancels a change that was not applied. */
 async function prepare({ login, passfile, password }: Local, next: string): Promise<void> {
   const earlier = await readPrepared(passfile);
-  if (earlier !== null && earlier.next !== next && passwordFromFile(passfile, targetOf(login)) !== password)
+  if (
+    earlier !== null &&
+    earlier.next !== next &&
+    passwordFromFile(passfile, parseTarget(login)) !== password
+  )
     throw refused('the last change of the password has not reached every server yet', [
       'Bring back or remove the servers that pgkeeper status shows as unreachable.',
     ]);
@@ -151,7 +155,7 @@ async function alterRole(
   username: string | undefined,
 ): Promise<void> {
   const directory = directoryAt(place);
-  const superuser = { owner: ownerFor(directory.path), username, dbname: targetOf(login).database };
+  const superuser = { owner: ownerFor(directory.path), username, dbname: parseTarget(login).database };
   await withSuperuser(directory, superuser, async ({ client }) => {
     if ((await client.query('select where pg_is_in_recovery()')).rows.length > 0)
       throw refused('this server is a standby', [

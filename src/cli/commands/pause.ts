@@ -14,7 +14,7 @@ import { pauseOf } from '../../core/model/plan.js';
 import { pollUntil } from '../../poll-until.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
 import { printJson, printStderr } from '../../terminal/output.js';
-import { timeoutOf } from '../../terminal/timeout-option.js';
+import { parseTimeout } from '../../terminal/timeout-option.js';
 
 export interface PauseOptions extends ConnectionOptions {
   readonly json?: boolean;
@@ -28,7 +28,7 @@ export interface ResumeOptions extends PauseOptions {
 const pollMs = 100;
 
 export async function runPause(options: PauseOptions): Promise<ExitCode> {
-  const timeoutMs = timeoutOf(options);
+  const timeoutMs = parseTimeout(options);
   const paused = await onMaster(conninfoOf(options), (session) => pauseCluster(session, timeoutMs));
   if (options.json === true) printJson({ paused: true, ...paused });
   printStderr(
@@ -42,7 +42,7 @@ export async function runPause(options: PauseOptions): Promise<ExitCode> {
 }
 
 export async function runResume(options: ResumeOptions): Promise<ExitCode> {
-  const timeoutMs = timeoutOf(options);
+  const timeoutMs = parseTimeout(options);
   const resume = async (session: Session): Promise<ExitCode> => {
     const changed = await call(session.client, 'select pgkeeper.resume($1) as done', [
       options.masterIsDown === true,

@@ -15,7 +15,7 @@ import { findMaster } from '../../process/known-nodes.js';
 import { confirm } from '../../terminal/confirmation.js';
 import { CommandFailure, type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
 import { printJson, printStderr } from '../../terminal/output.js';
-import { timeoutOf } from '../../terminal/timeout-option.js';
+import { parseTimeout } from '../../terminal/timeout-option.js';
 
 export interface RebuildOptions extends ConnectionOptions {
   readonly yes?: boolean;
@@ -27,7 +27,7 @@ export interface RebuildOptions extends ConnectionOptions {
 const pollMs = 500;
 
 export async function runRebuild(node: string, options: RebuildOptions): Promise<ExitCode> {
-  const timeoutMs = timeoutOf(options);
+  const timeoutMs = parseTimeout(options);
   const given = conninfoOf(options);
   const { cluster, notes } = await pollFromAnywhere(given);
   if (cluster === null) throw refused('no node is registered');

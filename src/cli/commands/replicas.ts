@@ -19,7 +19,7 @@ import {
 import { waitForVote } from '../../cluster/requests/vote-wait.js';
 import { type ExitCode, exitCodes, wrongUsage } from '../../terminal/exit-codes.js';
 import { printJson, printStderr } from '../../terminal/output.js';
-import { timeoutOf } from '../../terminal/timeout-option.js';
+import { parseTimeout } from '../../terminal/timeout-option.js';
 import { staleProxyAdvice } from '../../text/proxy-advice.js';
 
 export interface ReplicaOptions extends ConnectionOptions {
@@ -76,7 +76,7 @@ export async function runSetUpstream(
 }
 
 export function runMakeNode(name: string, options: NodeOptions): Promise<ExitCode> {
-  const timeoutMs = timeoutOf(options);
+  const timeoutMs = parseTimeout(options);
   return onMaster(conninfoOf(options), async ({ client }) => {
     await refuseUnknownServer(client, 'the master');
     showNotices(client);
@@ -88,7 +88,7 @@ export function runMakeNode(name: string, options: NodeOptions): Promise<ExitCod
 }
 
 export function runMakeReplica(name: string, options: NodeOptions & ReplicaOptions): Promise<ExitCode> {
-  const timeoutMs = timeoutOf(options);
+  const timeoutMs = parseTimeout(options);
   return onMaster(conninfoOf(options), async (session) => {
     const { client } = session;
     await call(client, 'select pgkeeper.make_replica($1, $2) as done', [name, options.upstream ?? null]);

@@ -7,7 +7,7 @@ import { pollRole } from '../../cluster/polls/role-poll.js';
 import { maskConninfo } from '../../core/formats/conninfo.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
 import { print, printJson, printStderr } from '../../terminal/output.js';
-import { timeoutOf } from '../../terminal/timeout-option.js';
+import { parseTimeout } from '../../terminal/timeout-option.js';
 import { messageOf } from '../../text/error-text.js';
 
 export interface RoleOptions extends ConnectionOptions {
@@ -31,7 +31,7 @@ export async function runRole(options: RoleOptions): Promise<ExitCode> {
 }
 
 async function roleInTime(conninfo: string, options: RoleOptions): Promise<NodeRole> {
-  const timeoutMs = timeoutOf(options);
+  const timeoutMs = parseTimeout(options);
   let timer: NodeJS.Timeout | undefined;
   const late = new Promise<never>((_, reject) => {
     const failure = new CommandFailure(exitCodes.timeout, `no answer within ${options.timeout}`, [

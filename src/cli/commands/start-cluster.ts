@@ -19,7 +19,7 @@ import { workerRuns } from '../../process/single-worker.js';
 import { isMarkedStopped, markStarting } from '../../process/stop-mark.js';
 import { CommandFailure, type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
 import { print, printJson, printStderr } from '../../terminal/output.js';
-import { timeoutOf } from '../../terminal/timeout-option.js';
+import { parseTimeout } from '../../terminal/timeout-option.js';
 import { messageOf } from '../../text/error-text.js';
 import { howTo } from '../../text/platform-advice.js';
 
@@ -35,7 +35,7 @@ const resumeTimeoutMs = 5000;
 const explainAfterMs = 5000;
 
 export async function runStart(options: StartOptions): Promise<ExitCode> {
-  const until = performance.now() + timeoutOf(options);
+  const until = performance.now() + parseTimeout(options);
   const directory = directoryOf(options);
   const given = conninfoOf(options);
   const conninfo =

@@ -19,7 +19,7 @@ import { type RestartRequest, readAnswer, sendRequest } from '../../postgres/rep
 import { confirm } from '../../terminal/confirmation.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
 import { counted, print, printJson, printStderr } from '../../terminal/output.js';
-import { timeoutOf } from '../../terminal/timeout-option.js';
+import { parseTimeout } from '../../terminal/timeout-option.js';
 import { howTo } from '../../text/platform-advice.js';
 
 export interface StopOptions extends ConnectionOptions {
@@ -46,7 +46,7 @@ const refused = (message: string, ...hints: readonly string[]): CommandFailure =
   new CommandFailure(exitCodes.refused, message, hints);
 
 export async function runStop(options: StopOptions): Promise<ExitCode> {
-  const timeoutMs = timeoutOf(options);
+  const timeoutMs = parseTimeout(options);
   const dryRun = options.dryRun === true;
   const plan = await onMaster(conninfoOf(options), (session) => planStop(session).catch(asResult));
   if (plan instanceof Error) throw plan;

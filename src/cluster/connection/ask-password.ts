@@ -4,12 +4,12 @@
  */
 
 import type { Command } from 'commander';
-import { targetOf, withClient } from '../../postgres/client/connect.js';
+import { parseTarget, withClient } from '../../postgres/client/connect.js';
 import { NoPasswordError } from '../../postgres/client/failure.js';
 import { loadSettings } from '../../settings/load.js';
 import { promptForPassword } from '../../terminal/password-prompt.js';
 import { conninfoOf } from './connection-options.js';
-import { hostsOf } from './session.js';
+import { splitHosts } from './session.js';
 import { loadRequestOf } from './settings-options.js';
 
 /** Short, because the command waits again for a server that does not answer. */
@@ -25,10 +25,10 @@ export async function askForPassword(command: Command, isForced: boolean): Promi
 
 async function promptIfNeeded(command: Command): Promise<string | null> {
   if (process.env['PGPASSWORD']) return null;
-  const hosts = hostsOf(await firstConninfo(command));
+  const hosts = splitHosts(await firstConninfo(command));
   const lacking = await Promise.all(hosts.map(lacksPassword));
   const host = hosts[lacking.indexOf(true)];
-  return host === undefined ? null : `Password for user ${targetOf(host).user}: `;
+  return host === undefined ? null : `Password for user ${parseTarget(host).user}: `;
 }
 
 /** A command that reads the settings may find its server through them, or through the data directory. */

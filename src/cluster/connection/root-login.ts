@@ -10,7 +10,7 @@ import { fileURLToPath } from 'node:url';
 import type { Command } from 'commander';
 import { keywordOf, withKeywords } from '../../core/formats/conninfo.js';
 import { isSocketHost } from '../../core/formats/conninfo-rules.js';
-import { queryWithTimeout, targetOf, withClient } from '../../postgres/client/connect.js';
+import { parseTarget, queryWithTimeout, withClient } from '../../postgres/client/connect.js';
 import { resolveKeywords } from '../../postgres/client/connection-parameters.js';
 import { classifyFailure, type FailureKind } from '../../postgres/client/failure.js';
 import { defaultPort } from '../../postgres/client/node-address.js';
@@ -23,7 +23,7 @@ import { workerLogin } from '../../process/worker-login.js';
 import { openGivenFiles } from '../../terminal/given-files.js';
 import { firstConninfo, loginTestTimeoutMs } from './ask-password.js';
 import { dataPathsInEnvironment, dataPathsOnHost } from './local-data-paths.js';
-import { hostsOf } from './session.js';
+import { splitHosts } from './session.js';
 
 interface LocalServer {
   readonly owner: Account;
@@ -76,7 +76,7 @@ export async function useWorkersLoginIfNeeded(command: Command, dataDirectory: s
 function isLocalWithoutRole(conninfo: string): boolean {
   try {
     if (resolveKeywords(conninfo).has('user')) return false;
-    return hostsOf(conninfo).length === 1 && isSocketHost(targetOf(conninfo).host);
+    return splitHosts(conninfo).length === 1 && isSocketHost(parseTarget(conninfo).host);
   } catch {
     return false;
   }
@@ -128,7 +128,7 @@ function serverIn(path: string, owner: Account): LocalServer | null {
 }
 
 function serverAtSocket(given: string): LocalServer | null {
-  const { host, port } = targetOf(given);
+  const { host, port } = parseTarget(given);
   const owner = accountOwning(join(host, `.s.PGSQL.${port}`));
   return owner && { owner, address: withKeywords('', { host, port: String(port) }), workerConninfo: '' };
 }
@@ -151,7 +151,7 @@ async function loginOf(
   startsServer: boolean,
 ): Promise<string | null> {
   const ofWorker = (keyword: string): string | null => keywordOf(server.workerConninfo, keyword) ?? null;
-  const { host, port } = targetOf(server.address);
+  const { host, port } = parseTarget(server.address);
   const dbname = resolveKeywords(given).get('dbname') ?? ofWorker('dbname') ?? 'postgres';
   const own = withKeywords(given, { host, port: String(port), dbname });
   const passfile = ofWorker('passfile');

@@ -5,7 +5,7 @@
 
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
-import { accountOf } from '../../process/accounts.js';
+import { lookUpAccount } from '../../process/accounts.js';
 import { type DataDirectory, readDataDirectory } from '../../process/data-directory.js';
 import { wrongUsage } from '../../terminal/exit-codes.js';
 
@@ -13,7 +13,7 @@ const usualOwner = 'postgres';
 
 /** The user as sudo expects it: a name, or #UID if /etc/passwd has no entry. */
 export function userNameOf(uid: number, passwd?: string): string {
-  return accountOf(uid, passwd)?.name ?? `'#${uid}'`;
+  return lookUpAccount(uid, passwd)?.name ?? `'#${uid}'`;
 }
 
 function uidOf(path: string): number | null {

@@ -3,7 +3,7 @@
 import type pg from 'pg';
 import { withKeywords } from '../../core/formats/conninfo.js';
 import { isSocketHost, listOf, replicationProblem } from '../../core/formats/conninfo-rules.js';
-import { discardClient, openClient, queryWithTimeout, targetOf } from '../../postgres/client/connect.js';
+import { discardClient, openClient, parseTarget, queryWithTimeout } from '../../postgres/client/connect.js';
 import { type Keywords, resolveKeywords } from '../../postgres/client/connection-parameters.js';
 import {
   ConninfoError,
@@ -29,7 +29,7 @@ function keywordsOf(conninfo: string): Keywords {
 }
 
 /** One conninfo per host of a multi-host string, in its order. */
-export function hostsOf(conninfo: string): readonly string[] {
+export function splitHosts(conninfo: string): readonly string[] {
   const keywords = keywordsOf(conninfo);
   const [hosts = [], addresses = [], ports = []] = ['host', 'hostaddr', 'port'].map((keyword) =>
     listOf(keywords, keyword),
@@ -80,7 +80,7 @@ const advice: Partial<Record<FailureKind, string>> = {
 
 /** Describes the target of a conninfo for messages, without secrets. */
 export function describeTarget(conninfo: string): string {
-  const { host, port, user, database } = targetOf(conninfo);
+  const { host, port, user, database } = parseTarget(conninfo);
   const place = isSocketHost(host) ? `socket ${host}/.s.PGSQL.${port}` : `${host}:${port}`;
   return `${place} as user "${user}", database "${database}"`;
 }
@@ -120,7 +120,7 @@ export function unreachable(
 
 function privilegeHint(conninfo: string, { kind, message }: Failure): string | null {
   if (kind !== 'privilege') return null;
-  const target = targetOf(conninfo);
+  const target = parseTarget(conninfo);
   return [
     'If this role is to be used, run as a superuser on the master:',
     ...deniedPrivileges(target.database, message).map((one) => grantStatement(one, target.user)),
@@ -140,7 +140,7 @@ function passwordHint(conninfo: string, failure: Failure): string | null {
 }
 
 function rootsHint(conninfo: string, { kind }: Failure, dataDirectory: string | null): string | null {
-  return kind === 'auth' ? ownerHint(targetOf(conninfo), dataDirectory, ownCall()) : null;
+  return kind === 'auth' ? ownerHint(parseTarget(conninfo), dataDirectory, ownCall()) : null;
 }
 
 export interface Session {
@@ -157,7 +157,7 @@ function attemptsOf(conninfo: string): readonly Attempt[] {
   const problem = replicationProblem(keywords);
   if (problem !== null) throw wrongUsage(problem);
   const isRandom = keywords.get('load_balance_hosts') === 'random';
-  const hosts = hostsOf(conninfo)
+  const hosts = splitHosts(conninfo)
     .map((one) => ({ one, rank: isRandom ? Math.random() : 0 }))
     .toSorted((a, b) => a.rank - b.rank);
   const desiredSync = keywords.get('target_session_attrs') ?? 'any';

@@ -24,7 +24,7 @@ import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
 import { parseState, type WorkerState } from '../../text/worker-state.js';
 import type { Session } from '../connection/session.js';
 import { grantsHint } from '../connection/sql-failure.js';
-import { type OtherWal, otherWalOf } from './other-wal.js';
+import { findOtherWal, type OtherWal } from './other-wal.js';
 import {
   isMissingObject,
   missingObjects,
@@ -207,7 +207,7 @@ async function pollOtherWal(
   const master = observed.find(({ voter }) => voter.name === registry.master);
   if (master === undefined) return new Map();
   const entries = observed.map(async (standby) => {
-    const kind = await otherWalOf(standby, master, serverPollTimeoutMs);
+    const kind = await findOtherWal(standby, master, serverPollTimeoutMs);
     return kind === null ? [] : [[standby.voter.name, kind] as const];
   });
   return new Map((await Promise.all(entries)).flat());

@@ -3,11 +3,11 @@ import { statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import type { DataDirectory } from '../../process/data-directory.js';
 import { fallbackLogFiles, rememberedLogFile } from '../../process/log-file.js';
-import { textOf } from '../../process/text-of.js';
+import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
 
 /** Of the files to which the server may log, the one that was written last. Null if none exists. */
-export async function latestLogOf({ path, configFile }: DataDirectory): Promise<string | null> {
-  const [, collected] = /^\w+ (.+)$/m.exec(textOf(join(path, 'current_logfiles'))) ?? [];
+export async function findLatestLog({ path, configFile }: DataDirectory): Promise<string | null> {
+  const [, collected] = /^\w+ (.+)$/m.exec(readFileOrEmpty(join(path, 'current_logfiles'))) ?? [];
   const [, version, cluster] = /^\/etc\/postgresql\/([\d.]+)\/([^/]+)\//.exec(configFile) ?? [];
   const files = [
     collected === undefined ? null : resolve(path, collected),

@@ -5,7 +5,7 @@
  */
 import { keywordOf, withKeywords } from '../../core/formats/conninfo.js';
 import { serverMajorSql, since } from '../../core/formats/postgres-versions.js';
-import { queryWithTimeout, targetOf } from '../../postgres/client/connect.js';
+import { parseTarget, queryWithTimeout } from '../../postgres/client/connect.js';
 import { resolveKeywords, withoutService } from '../../postgres/client/connection-parameters.js';
 import { wholeConninfo } from '../../postgres/client/node-address.js';
 import { ConnectionFailure, connect, connectTimeoutMs, type Session } from '../connection/session.js';
@@ -47,7 +47,7 @@ export async function loginOnMaster(standby: Session, registered: string): Promi
   try {
     return await connect(ownConninfoAt(standby.conninfo, registered));
   } catch (error) {
-    if (!(error instanceof ConnectionFailure) || !(await maySetRole(standby, targetOf(registered).user)))
+    if (!(error instanceof ConnectionFailure) || !(await maySetRole(standby, parseTarget(registered).user)))
       throw error;
     return connect(withKeywords(registered, { target_session_attrs: 'any' }));
   }

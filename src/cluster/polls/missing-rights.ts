@@ -85,7 +85,7 @@ export interface Rights {
 }
 
 /** Without `isComplete`, only the rights that PUBLIC has by default are examined. They fit every release. */
-export async function rightsOf(ask: Ask, role: string, isComplete: boolean): Promise<Rights> {
+export async function readRights(ask: Ask, role: string, isComplete: boolean): Promise<Rights> {
   const ungranted = (await ungrantedRights(ask, role)).filter(({ isNeeded }) => isNeeded);
   const others = isComplete ? await ask(missingRightsSql, [role]) : [];
   return {

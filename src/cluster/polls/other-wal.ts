@@ -16,7 +16,7 @@ export interface ObservedNode {
 }
 
 /** Null if the master has the standby's WAL, or if that cannot be told. A standby that streams costs nothing. */
-export async function otherWalOf(
+export async function findOtherWal(
   standby: ObservedNode,
   master: ObservedNode,
   timeoutMs: number,

@@ -10,7 +10,7 @@ import { isVoteLockSql } from '../../postgres/voting/vote-lock.js';
 import type { Session } from '../connection/session.js';
 import { pollAsked, serverPollTimeoutMs } from './cluster-poll.js';
 import { type NodeRole, standbyRole, type Vote, writableRole } from './node-role.js';
-import { workerOf } from './server-poll.js';
+import { parseWorkerName } from './server-poll.js';
 
 /** A change of the synchronous set holds commits for a moment. /primary ignores a hold this short, too. */
 const briefHoldMs = 1000;
@@ -65,7 +65,7 @@ async function readVote(client: pg.Client, systemIdentifier: string): Promise<Vo
   const { started, holders } = rows[0] as VoteRow;
   // Any role can take this lock in another database. That does not take the vote from a worker.
   const workers = holders.flatMap(({ name, silentMs }) => {
-    const worker = workerOf(name ?? '');
+    const worker = parseWorkerName(name ?? '');
     return worker === null || silentMs === null ? [] : [{ ...worker, silentMs }];
   });
   return { started, holder: workers.length === 1 ? (workers[0] ?? null) : null };

@@ -7,7 +7,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { maskConninfo, withKeywords } from '../../core/formats/conninfo.js';
 import { replicasOf } from '../../core/model/replicas.js';
-import { targetOf } from '../../postgres/client/connect.js';
+import { parseTarget } from '../../postgres/client/connect.js';
 import { isSilence } from '../../postgres/client/failure.js';
 import { lastValue } from '../../process/configuration-file.js';
 import { readControlHead } from '../../process/control-file.js';
@@ -24,10 +24,10 @@ import { printStderr } from '../../terminal/output.js';
 import { messageOf } from '../../text/error-text.js';
 import { howTo } from '../../text/platform-advice.js';
 import { dataPathsInEnvironment, dataPathsOnHost } from '../connection/local-data-paths.js';
-import { ConnectionFailure, describeTarget, hostsOf, withReusedSession } from '../connection/session.js';
+import { ConnectionFailure, describeTarget, splitHosts, withReusedSession } from '../connection/session.js';
 import { isAddressHere } from '../connection/this-host.js';
 import { type ClusterPoll, pollCluster, pollWithReplicas } from './cluster-poll.js';
-import { latestLogOf } from './latest-log.js';
+import { findLatestLog } from './latest-log.js';
 
 export interface PollFrom {
   /** Null when no node is registered. */
@@ -46,7 +46,7 @@ export async function pollFromAnywhere(conninfo: string): Promise<PollFrom> {
   } catch (error) {
     // A server that rejects the login is not down.
     if (!(error instanceof ConnectionFailure) || !isSilence(error.kind)) throw error;
-    if (hostsOf(conninfo).length > 1 || !isThisHost(conninfo)) throw error;
+    if (splitHosts(conninfo).length > 1 || !isThisHost(conninfo)) throw error;
     const directory = localDirectory(conninfo);
     if (directory === null)
       throw new CommandFailure(error.exitCode, error.message, [...error.hints, unknownDirectory]);
@@ -97,7 +97,7 @@ async function pollFromElsewhere(directory: DataDirectory, failure: CommandFailu
   const { path } = directory;
   const name = nodeNameOf(directory);
   const hasWorker = await workerRuns(path);
-  const log = await latestLogOf(directory);
+  const log = await findLatestLog(directory);
   const facts = [
     `The server${name === null ? '' : ` of ${name}`} in ${path} is down: ${lastStateOf(directory)}.`,
     ...(isMarkedStopped(path) ? [stoppedText] : []),
@@ -188,15 +188,15 @@ function endOf(path: string): string {
 
 /** Finds the data directory of the local server that `conninfo` points to, or returns null. */
 export function localDirectory(conninfo: string): DataDirectory | null {
-  const { port } = targetOf(conninfo);
+  const { port } = parseTarget(conninfo);
   for (const path of [...dataPathsInEnvironment(), ...dataPathsOnHost()]) {
     const directory = findDataDirectory(path);
-    if (directory !== null && targetOf(localConninfo(directory)).port === port) return directory;
+    if (directory !== null && parseTarget(localConninfo(directory)).port === port) return directory;
   }
   return null;
 }
 
 function isThisHost(conninfo: string): boolean {
-  const { host } = targetOf(conninfo);
+  const { host } = parseTarget(conninfo);
   return process.platform === 'linux' && isAddressHere(host);
 }

@@ -8,7 +8,7 @@ import { keywordOf } from '../../core/formats/conninfo.js';
 import { majorOfNumber, since } from '../../core/formats/postgres-versions.js';
 import type { ArchiveFigures } from '../../core/model/server-figures.js';
 import { senderTimeoutSetting } from '../../core/switchover/sender-timeout.js';
-import { openClient, queryWithTimeout, targetOf } from '../../postgres/client/connect.js';
+import { openClient, parseTarget, queryWithTimeout } from '../../postgres/client/connect.js';
 import { configuredStandbyNamesSql, fileSettingNameSql } from '../../postgres/client/file-settings.js';
 import {
   checkSchemaVersion,
@@ -21,7 +21,7 @@ import { pollThrough } from '../../postgres/voting/probe.js';
 import { programVersion } from '../../terminal/version.js';
 import { nameFieldsOf } from '../../text/authentication-lines.js';
 import { messageOf } from '../../text/error-text.js';
-import { rightsOf } from './missing-rights.js';
+import { readRights } from './missing-rights.js';
 
 export interface ServerSetting {
   readonly value: string;
@@ -244,7 +244,7 @@ interface FactsRow {
 
 const factsTimeoutMs = 5000;
 
-export async function factsOf(client: pg.Client, name: string): Promise<ServerFacts> {
+export async function readServerFacts(client: pg.Client, name: string): Promise<ServerFacts> {
   const ask = async (sql: string, values: readonly unknown[] = []) =>
     (await queryWithTimeout(client, sql, values, factsTimeoutMs)).rows as readonly Record<string, unknown>[];
   const [row] = (await ask(factsSql, [settingNames])) as unknown as readonly FactsRow[];
@@ -254,7 +254,7 @@ export async function factsOf(client: pg.Client, name: string): Promise<ServerFa
   const rights =
     row.superuser || majorOfNumber(row.version_num) < since.parameterPrivileges
       ? { missing: [], throughPublic: [] }
-      : await rightsOf(ask, row.role, isComplete);
+      : await readRights(ask, row.role, isComplete);
   const desiredSync = await ask(desiredSyncSql).catch(() => []);
   const mistake = await ask(fileMistakeSql).catch(() => []);
   const [archiving] = await ask(`select ${archiveFiguresSql} as figures`).catch(() => []);
@@ -368,7 +368,7 @@ export function openFor(conninfo: string): Promise<pg.Client> {
 
 /** host:port of a conninfo, for messages. */
 export function addressText(conninfo: string): string {
-  const { host, port } = targetOf(conninfo);
+  const { host, port } = parseTarget(conninfo);
   return host.startsWith('/') ? `${host}/.s.PGSQL.${port}` : `${host}:${port}`;
 }
 

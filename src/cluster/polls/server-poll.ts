@@ -10,14 +10,14 @@ import { configuredStandbyNamesSql } from '../../postgres/client/file-settings.j
 import { isMonitorSql, isWorkerSessionSql, isWorkerSql } from '../../postgres/client/worker-role.js';
 import {
   type Durability,
-  durabilityIn,
   durabilityNoticeSql,
+  parseDurability,
 } from '../../postgres/reports/durability-notice.js';
-import { type LoginReport, loginReportIn, loginReportSql } from '../../postgres/reports/login-report.js';
+import { type LoginReport, loginReportSql, parseLoginReport } from '../../postgres/reports/login-report.js';
 import {
+  parseUnapplied,
   type Unapplied,
   type UnappliedComments,
-  unappliedIn,
   unappliedSql,
 } from '../../postgres/reports/run-report.js';
 import { parseSpaceNotice, spaceNoticeSql, type WalSpace } from '../../postgres/reports/space-notice.js';
@@ -26,7 +26,7 @@ import {
   type StartFailure,
   startFailuresSql,
 } from '../../postgres/reports/start-failure.js';
-import { streamingErrorIn, streamingErrorSql } from '../../postgres/reports/streaming-error.js';
+import { parseStreamingError, streamingErrorSql } from '../../postgres/reports/streaming-error.js';
 import { type ZoneMode, zoneModeSql } from '../../postgres/reports/zone-notice.js';
 import { archiverStateSql } from '../../postgres/upkeep/archiver.js';
 import { overloadedSql } from '../../postgres/voting/overload-lock.js';
@@ -42,7 +42,11 @@ import {
   witnessTableSql,
   witnessValues,
 } from '../../postgres/voting/witness.js';
-import { type ShownSettings, shownNameSql, shownSettingsOf } from '../../postgres/voting/worker-settings.js';
+import {
+  parseShownSettings,
+  type ShownSettings,
+  shownNameSql,
+} from '../../postgres/voting/worker-settings.js';
 import { definitions } from '../../settings/settings.js';
 import { parseState, type WorkerState } from '../../text/worker-state.js';
 import { type ObstacleFacts, obstacleFactsSql } from './obstacle-facts.js';
@@ -197,7 +201,7 @@ interface DetailsRow {
 }
 
 /** 'pgk STATE NAME', on a witness 'pgkw CLUSTER NAME', as voter-sessions.ts writes it. */
-export function workerOf(applicationName: string): Omit<WorkerSession, 'silentMs'> | null {
+export function parseWorkerName(applicationName: string): Omit<WorkerSession, 'silentMs'> | null {
   const [, state, node] = /^pgkw? (\S+) (.+)$/s.exec(applicationName) ?? [];
   return state === undefined || node === undefined ? null : { node, state: parseState(state) };
 }
@@ -268,24 +272,24 @@ async function readDetails(
     ...seen,
     registered: details.registered ?? [],
     workers: (details.workers ?? []).flatMap(({ name, silentMs }) => {
-      const worker = workerOf(name);
+      const worker = parseWorkerName(name);
       return worker === null ? [] : [{ ...worker, silentMs }];
     }),
-    voteHolder: details.holder === null ? null : (workerOf(details.holder)?.node ?? details.holder),
+    voteHolder: details.holder === null ? null : (parseWorkerName(details.holder)?.node ?? details.holder),
     obstacleFacts: details.obstacle_facts,
     serverVersion: details.server_version,
     clockOffsetMs: Number(details.clock_ms) - (sentAt + roundTripMs / 2),
     roundTripMs,
     replayedAgeMs: details.replayed_age_ms === null ? null : Math.max(0, Number(details.replayed_age_ms)),
     keeperSettings: details.keeper_settings,
-    workerSettings: shownSettingsOf(details.worker_shows),
-    durability: durabilityIn(details.durability_notice),
+    workerSettings: parseShownSettings(details.worker_shows),
+    durability: parseDurability(details.durability_notice),
     zoneMode: details.zone_mode,
     configuredNames: (files?.rows[0] as { readonly names: string | null } | undefined)?.names,
-    streamingError: streamingErrorIn(details.streaming_error),
+    streamingError: parseStreamingError(details.streaming_error),
     startFailures: details.start_failures.map(parseStartFailure),
-    logins: loginReportIn(details.login_report),
-    unapplied: unappliedIn(details.unapplied),
+    logins: parseLoginReport(details.login_report),
+    unapplied: parseUnapplied(details.unapplied),
     walSpace: parseSpaceNotice(details.room_notice),
     pendingRestart: details.pending_restart,
     hasOlderGate: details.has_older_gate,
@@ -294,7 +298,7 @@ async function readDetails(
     restore: details.restore,
     diskNotices: details.disk_notices ?? [],
     hostNotices: details.host_notices ?? [],
-    overloaded: details.overloaded.flatMap((name) => workerOf(name) ?? []),
+    overloaded: details.overloaded.flatMap((name) => parseWorkerName(name) ?? []),
     syncStates: new Map(Object.entries(details.sync_states ?? {})),
   };
 }

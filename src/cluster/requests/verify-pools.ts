@@ -1,7 +1,7 @@
 /** Tests the clients' path after a change of master. */
 
 import { formatHostPort } from '../../core/formats/conninfo.js';
-import { targetOf } from '../../postgres/client/connect.js';
+import { parseTarget } from '../../postgres/client/connect.js';
 import { isOwnPool } from '../../postgres/upkeep/pool-login.js';
 import { printStderr } from '../../terminal/output.js';
 import { poolPathFix } from '../../text/proxy-advice.js';
@@ -17,7 +17,7 @@ export async function verifyPools(
     .flatMap(({ login }) => login ?? [])
     .filter(isOwnPool)
     .map(async (login) => {
-      const problem = await pathProblem(login, targetOf(master).database, target);
+      const problem = await pathProblem(login, parseTarget(master).database, target);
       printStderr(
         problem === null
           ? `the pool ${formatHostPort(login)} reaches ${target}`

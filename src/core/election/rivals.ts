@@ -9,7 +9,7 @@
 
 import { followsNobody, isPointedAt } from '../detection/following.js';
 import { watchVoters } from '../detection/polling.js';
-import { ballotOf } from '../history/ballot.js';
+import { parseBallotEpoch } from '../history/ballot.js';
 import { hasUnrecordedPromotion, isAskedToPromote } from '../history/ranking.js';
 import { hasResigned, heldLinks, heldVoters, leaseOverAt } from '../lease/lease.js';
 import { everybody, linkOf, votersOf } from '../links/links.js';
@@ -68,7 +68,7 @@ export function ingestBallot(k: Keeper, e: Election, { voter, command, answer }:
   // The ballot replaced that of a rival whose lease was not waited for. Leave it unrecorded, because the next
   // round may learn that sync is off.
   if (k.now < e.rivalsUntil) return;
-  const isPointed = command.kind === 'follow' && ballotOf(command.conninfo) === e.epoch;
+  const isPointed = command.kind === 'follow' && parseBallotEpoch(command.conninfo) === e.epoch;
   if (isPointed || (command.kind === 'write-witness' && command.ballot === e.epoch)) link.foughtFor = e.epoch;
 }
 

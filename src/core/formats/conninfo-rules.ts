@@ -41,7 +41,7 @@ const integerKeywords = [
 const tlsVersions = ['TLSv1', 'TLSv1.1', 'TLSv1.2', 'TLSv1.3'] as const;
 export type TlsVersion = (typeof tlsVersions)[number];
 
-export function tlsVersionOf(value: string | undefined): TlsVersion | undefined {
+export function parseTlsVersion(value: string | undefined): TlsVersion | undefined {
   return tlsVersions.find((version) => version.toLowerCase() === value?.toLowerCase());
 }
 
@@ -81,7 +81,7 @@ function invalidValue(found: Keywords): KeywordsProblem | null {
   }
   for (const keyword of ['ssl_min_protocol_version', 'ssl_max_protocol_version']) {
     const value = found.get(keyword);
-    if (value && tlsVersionOf(value) === undefined)
+    if (value && parseTlsVersion(value) === undefined)
       return invalid(keyword, `one of ${tlsVersions.join(', ')}`);
   }
   const isPort = (port: string): boolean => isInteger(port) && Number(port) >= 1 && Number(port) <= 65_535;
@@ -114,8 +114,8 @@ function contradiction(found: Keywords): KeywordsProblem | null {
       'sslmode',
       'sslnegotiation',
     );
-  const min = tlsVersionOf(found.get('ssl_min_protocol_version') ?? 'TLSv1.2') ?? 'TLSv1';
-  if ((tlsVersionOf(found.get('ssl_max_protocol_version')) ?? 'TLSv1.3') < min)
+  const min = parseTlsVersion(found.get('ssl_min_protocol_version') ?? 'TLSv1.2') ?? 'TLSv1';
+  if ((parseTlsVersion(found.get('ssl_max_protocol_version')) ?? 'TLSv1.3') < min)
     return problem(
       `ssl_max_protocol_version is below ssl_min_protocol_version, which is ${min}`,
       'ssl_max_protocol_version',

@@ -77,7 +77,7 @@ const read = remembering((conninfo: string): Ballot => {
 });
 
 /** The epoch of the ballot, or 0 if there is none. */
-export function ballotOf(conninfo: string): number {
+export function parseBallotEpoch(conninfo: string): number {
   return read(conninfo).epoch;
 }
 

@@ -15,7 +15,7 @@ export interface AwaitedSetting {
   readonly isConfigured: boolean;
 }
 
-export function slotNamesIn(value: string): readonly string[] {
+export function parseSlotNames(value: string): readonly string[] {
   return value
     .split(',')
     .map((name) => name.trim().replaceAll('"', '').toLowerCase())

@@ -31,7 +31,7 @@ export function senderTimeoutMs(value: string): number {
 }
 
 /** The value in the `options` of a conninfo, or undefined. The last one counts. */
-export function senderTimeoutIn(conninfo: string): string | undefined {
+export function parseSenderTimeout(conninfo: string): string | undefined {
   const words = keywordOf(conninfo, 'options')?.match(/(?:\\.|\S)+/gs) ?? [];
   const values = words.flatMap((word) => {
     const [, name = '', value = ''] = /^(?:-c|--)?([\w-]+)=(.*)$/s.exec(word.replace(/\\(.)/gs, '$1')) ?? [];

@@ -10,7 +10,7 @@ import { isInMaintenance, priorityOf } from '../model/plan.js';
 import type { Observation, Registry } from '../model/types.js';
 import {
   minSenderTimeoutMs,
-  senderTimeoutIn,
+  parseSenderTimeout,
   senderTimeoutMs,
   senderTimeoutSetting,
 } from './sender-timeout.js';
@@ -107,7 +107,7 @@ export function switchoverChecks(facts: SwitchoverFacts): readonly SwitchoverChe
     'synchronous replication is not degraded',
     'synchronous replication is degraded: no node could take over until the old master is back; retry a few seconds after a standby streams again',
   );
-  const requested = senderTimeoutIn(standby?.primaryConninfo ?? '');
+  const requested = parseSenderTimeout(standby?.primaryConninfo ?? '');
   const senderTimeout = requested ?? master.senderTimeout ?? '';
   if (senderTimeoutMs(senderTimeout) < minSenderTimeoutMs) {
     const [place, fix] =

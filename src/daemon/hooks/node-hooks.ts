@@ -25,7 +25,7 @@ const noHooks = {
   pgbouncer: [],
 };
 
-export function hooksOf(
+export function createHooks(
   settings: () => Settings,
   worker: () => Worker,
   isStopping: () => boolean,

@@ -17,7 +17,7 @@ import type { RouteSources } from './route-sources.js';
 
 export { listen } from '../../http/listener.js';
 
-export function routesOf(sources: RouteSources): Routes {
+export function createRoutes(sources: RouteSources): Routes {
   const snapshot = new ClusterSnapshot(() => serversOf(sources));
   const figures = serverFiguresReader(() => sources.settings().ownConninfo);
   const backup = async (): Promise<BackupStatus | null> => {

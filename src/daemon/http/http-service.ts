@@ -6,7 +6,7 @@ import { maskConninfo } from '../../core/formats/conninfo.js';
 import type { Listener, ListenerOptions } from '../../http/listener.js';
 import type { Routes } from '../../http/route.js';
 import type { Logger } from '../../logging.js';
-import { certificatesIn, datesOf, type EndDate } from '../../postgres/client/end-dates.js';
+import { datesOf, type EndDate, parseCertificates } from '../../postgres/client/end-dates.js';
 import { messageOf } from '../../text/error-text.js';
 import type { RouteSources } from './route-sources.js';
 
@@ -45,7 +45,7 @@ export class HttpService {
 
   /** Those of the certificates in use, which a renewed file replaces only at a reload. */
   endDates(): readonly EndDate[] {
-    const certificates = certificatesIn(this.#listener?.certificates() ?? '');
+    const certificates = parseCertificates(this.#listener?.certificates() ?? '');
     return datesOf('http-certificate', this.#wanted?.tls?.certFile ?? '', certificates);
   }
 
@@ -76,8 +76,8 @@ export class HttpService {
     const address = `${wanted.host ?? '*'}:${wanted.port}`;
     try {
       // Loaded on demand, so that a worker without a listener does not pay for it in memory.
-      const { listen, routesOf } = await import('./http-routes.js');
-      this.#routes ??= routesOf(this.#sources);
+      const { listen, createRoutes } = await import('./http-routes.js');
+      this.#routes ??= createRoutes(this.#sources);
       this.#listener = await listen(wanted, this.#routes, (error) =>
         this.#logger.warn(`an HTTP request failed: ${maskConninfo(messageOf(error))}`),
       );

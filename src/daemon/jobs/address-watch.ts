@@ -9,7 +9,7 @@ import type { NodeView } from '../../core/node-view.js';
 import type { Logger } from '../../logging.js';
 import { queryWithTimeout } from '../../postgres/client/connect.js';
 import { KeptSession } from '../../postgres/client/kept-session.js';
-import { addressNoticeOf, proveAddress, readServerState } from '../../postgres/reports/address-proof.js';
+import { formatAddressNotice, proveAddress, readServerState } from '../../postgres/reports/address-proof.js';
 import { isMembershipSettled, recordAddresses } from '../../postgres/upkeep/addresses.js';
 import {
   type AddressChange,
@@ -52,7 +52,7 @@ export class AddressWatch {
 
   constructor(options: AddressWatchOptions) {
     this.#options = options;
-    this.#session = new KeptSession(addressNoticeOf(options.nodeName));
+    this.#session = new KeptSession(formatAddressNotice(options.nodeName));
   }
 
   async run(): Promise<void> {

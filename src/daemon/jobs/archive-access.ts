@@ -5,7 +5,7 @@ import { isUnguarded, noArchiveFile } from '../../core/formats/restore-command.j
 import { archiveDefaultFile, storedArchiveDefault } from '../../process/archive/archive-access.js';
 import { makeFolderAsync, removeEntryAsync, replaceFileAsync } from '../../process/files/durable-async.js';
 import { configuredSettings } from '../../process/start-configuration.js';
-import { textIfThere } from '../../settings/cluster/set-file.js';
+import { readFileIfExists } from '../../settings/cluster/set-file.js';
 import type { Settings } from '../../settings/settings.js';
 
 export interface ArchiveAccessOptions {
@@ -38,7 +38,7 @@ export class ArchiveAccess {
     const { dataDirectory, settings, isNode } = this.#options;
     const byDefault = this.readsByDefault();
     const [defaultFile, text] = [join(dataDirectory, archiveDefaultFile), byDefault ? 'on\n' : 'off\n'];
-    if ((await textIfThere(defaultFile)) !== text) await replaceFileAsync(defaultFile, text);
+    if ((await readFileIfExists(defaultFile)) !== text) await replaceFileAsync(defaultFile, text);
     const file = join(dataDirectory, noArchiveFile);
     if (isNode() === false || (settings().readArchive ?? byDefault)) return removeEntryAsync(file);
     if (isNode() === null || (await stat(file).catch(() => null)) !== null) return;

@@ -22,9 +22,9 @@ import {
   type MasterPosition,
   masterPosition,
   oldestPendingSegment,
-  presenceOf,
+  readPresence,
 } from '../../postgres/upkeep/archiver.js';
-import { archivePending, rangesOf } from '../../process/archive/archive-pending.js';
+import { archivePending, formatRanges } from '../../process/archive/archive-pending.js';
 import { pendingFiles } from '../../process/archive/pending-wal.js';
 import { rangeText, wholeSegmentsOf } from '../../process/archive/unarchived-timelines.js';
 import { segmentName, segmentStart } from '../../process/copy/wal-files.js';
@@ -158,9 +158,9 @@ export class ArchiveUpkeep {
       ? await this.#history(local)
       : [];
     const segments = sample.archives
-      ? rangesOf(unconfirmedSegments(sample, past, local.segmentBytes), local.segmentBytes)
+      ? formatRanges(unconfirmedSegments(sample, past, local.segmentBytes), local.segmentBytes)
       : unarchivedTimeline(sample.timeline, past, local.segmentBytes);
-    const presence = segments === '' ? null : await presenceOf(client, sample.node, timeoutMs);
+    const presence = segments === '' ? null : await readPresence(client, sample.node, timeoutMs);
     // A former master that is back archives them, or reports the gap, itself.
     if (presence !== null && !presence.streams) {
       this.#promotedAt ??= performance.now();
@@ -234,7 +234,7 @@ export class ArchiveUpkeep {
       if (!(error instanceof UnknownFormat)) throw error;
       // No retry can succeed. The files stay pending for a worker that knows their format.
       const names = (await pendingFiles(dataDirectory)).map(({ name }) => name);
-      const details = { segments: rangesOf(names, local.segmentBytes), why: error.message };
+      const details = { segments: formatRanges(names, local.segmentBytes), why: error.message };
       this.#options.note({ code: 'archive-gap', details });
       return 0;
     });

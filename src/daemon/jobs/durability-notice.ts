@@ -2,7 +2,7 @@
 import type pg from 'pg';
 import { queryWithTimeout } from '../../postgres/client/connect.js';
 import { KeptSession } from '../../postgres/client/kept-session.js';
-import { type Durability, noticeOf } from '../../postgres/reports/durability-notice.js';
+import { type Durability, formatDurabilityNotice } from '../../postgres/reports/durability-notice.js';
 import type { Next } from './scheduler.js';
 
 const timeoutMs = 3000;
@@ -19,7 +19,7 @@ export class DurabilityNotice {
   /** Sleeps with the defaults. Resume it after a change of the settings. */
   async run(): Promise<Next> {
     const now = this.#read();
-    const notice = noticeOf(now);
+    const notice = formatDurabilityNotice(now);
     if (notice === null) {
       this.stop();
       return 'asleep';

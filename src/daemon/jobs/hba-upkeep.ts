@@ -13,8 +13,8 @@ import type { DataDirectory } from '../../process/data-directory.js';
 import { replaceFileAsync } from '../../process/files/durable-async.js';
 import { textOfBytes } from '../../process/raw-text.js';
 import { parseReport } from '../../settings/cluster/report.js';
-import { textIfThere } from '../../settings/cluster/set-file.js';
-import { postgresOf } from '../../settings/cluster/validate.js';
+import { readFileIfExists } from '../../settings/cluster/set-file.js';
+import { findPostgresProgram } from '../../settings/cluster/validate.js';
 import { overridingLocation, readHbaFile, replaceHbaFile } from '../../settings/hba/hba-file.js';
 import { type HbaReport, hbaReportFileName } from '../../settings/hba/report.js';
 import { blockTextOf, withSharedBlock } from '../../settings/hba/shared-block.js';
@@ -112,7 +112,7 @@ export class HbaUpkeep {
       client,
       server,
       file: await readHbaFile(client, server.hbaFile),
-      postgres: await postgresOf({ settings, directory }),
+      postgres: await findPostgresProgram({ settings, directory }),
       dataDirectory: directory.path,
     };
   }
@@ -131,7 +131,7 @@ export class HbaUpkeep {
       return unapplied([]);
     const isWritten =
       block === null ? text === '' : block.setAt === setAt && block.text === blockTextOf(text);
-    const report = parseReport<HbaReport>(await textIfThere(this.#reportFile()), node.name);
+    const report = parseReport<HbaReport>(await readFileIfExists(this.#reportFile()), node.name);
     if (isWritten && report?.applied === setAt)
       return { applied: setAt, overriddenBy: overridingLocation(file), problems: [] };
     // A node that was away has not checked these rules yet.
@@ -154,6 +154,6 @@ export class HbaUpkeep {
   async #report(progress: Progress): Promise<void> {
     const report: HbaReport = { node: this.#options.settings().nodeName, trial: this.#trial, ...progress };
     const [file, text] = [this.#reportFile(), JSON.stringify(report)];
-    if ((await textIfThere(file)) !== text) await replaceFileAsync(file, text);
+    if ((await readFileIfExists(file)) !== text) await replaceFileAsync(file, text);
   }
 }

@@ -1,6 +1,6 @@
 /** Watches the local server's program and systemd unit, and shows what it finds to commands and metrics. */
 import { readlinkSync } from 'node:fs';
-import { type HostCondition, hostConditions, hostNoticeOf } from '../../postgres/reports/host-notices.js';
+import { formatHostNotice, type HostCondition, hostConditions } from '../../postgres/reports/host-notices.js';
 import { NoticeSessions } from '../../postgres/reports/notice-sessions.js';
 import { runningPostmaster } from '../../process/postmaster.js';
 import type { ServerUnit } from '../../process/systemd/server-unit.js';
@@ -65,7 +65,7 @@ export class HostWatch {
   async whileStopping(work: () => Promise<void>): Promise<void> {
     this.#isStopping = true;
     try {
-      await this.#sessions.get('stopping')?.show(hostNoticeOf('stopping', this.#options.nodeName));
+      await this.#sessions.get('stopping')?.show(formatHostNotice('stopping', this.#options.nodeName));
       await work();
     } finally {
       this.#isStopping = false;
@@ -96,7 +96,7 @@ export class HostWatch {
     this.#conditions = conditions;
     await Promise.all(
       [...this.#sessions].map(([one, sessions]) =>
-        sessions.show(conditions.includes(one) ? hostNoticeOf(one, nodeName) : null),
+        sessions.show(conditions.includes(one) ? formatHostNotice(one, nodeName) : null),
       ),
     );
   }

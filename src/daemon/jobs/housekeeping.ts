@@ -13,7 +13,7 @@ import {
 } from '../../postgres/registry/schema-version.js';
 import { eventBatch, runUpkeep } from '../../postgres/upkeep/housekeeping.js';
 import { advanceSequences } from '../../postgres/upkeep/sequences.js';
-import { nameThatShows } from '../../postgres/voting/worker-settings.js';
+import { formatShownSettings } from '../../postgres/voting/worker-settings.js';
 import { learnLogFile } from '../../process/log-file.js';
 import type { Settings } from '../../settings/settings.js';
 import { programVersion } from '../../terminal/version.js';
@@ -63,7 +63,7 @@ export class Housekeeping {
     const found = await runUpkeep(
       client,
       tidies ? eventRetentionMs : null,
-      isSpare ? null : nameThatShows(settings),
+      isSpare ? null : formatShownSettings(settings),
       timeoutMs,
     );
     if (tidies) this.#takeDeleted(found.deletedEvents);

@@ -3,11 +3,11 @@ import type { Note } from '../../core/model/reasons.js';
 import type { LocalArchiver } from '../../postgres/upkeep/archiver.js';
 import { runArchiveCommand } from '../../process/archive/archive-command.js';
 import {
-  archiveStatusOf,
   clearReady,
   historyName,
   listUnarchived,
   markSegmentsReady,
+  readArchiveStatus,
   setArchiveStatus,
   unarchivedTimelines,
   wholeSegmentsOf,
@@ -35,7 +35,7 @@ export async function archiveLate(request: LateArchiving): Promise<number> {
   const { dataDirectory, node, local, history } = request;
   const { timelines: listed, isMarked = false } = await unarchivedTimelines(dataDirectory, node);
   const current = historyName(history.timeline);
-  const status = await archiveStatusOf(dataDirectory, current);
+  const status = await readArchiveStatus(dataDirectory, current);
   // A promotion with archive_mode on gives the file a status at once.
   const isNew =
     !local.inRecovery && history.timeline > 1 && status === null && !listed.includes(history.timeline);
@@ -85,7 +85,7 @@ async function markSegments(
 async function archiveHistory(request: LateArchiving, timeline: number, isOwn: boolean): Promise<boolean> {
   const { dataDirectory, local, timeoutMs, signal } = request;
   const name = historyName(timeline);
-  if (isOwn && (await archiveStatusOf(dataDirectory, name)) !== null) return true;
+  if (isOwn && (await readArchiveStatus(dataDirectory, name)) !== null) return true;
   if (local.library !== '' && !local.inRecovery) {
     await setArchiveStatus(dataDirectory, name, 'ready');
     return true;

@@ -28,10 +28,10 @@ import {
   hideSetFile,
   includeSetFile,
   parseSetFile,
+  readFileIfExists,
   removeOverrides,
   type SetLine,
   setFileOf,
-  textIfThere,
   unappliedRows,
   writeSetFile,
 } from '../../settings/cluster/set-file.js';
@@ -160,7 +160,7 @@ export class SettingsUpkeep {
     { trial, replayedUntil }: StoredSettings,
   ): Promise<boolean> {
     const { path, configFile } = this.#directory();
-    const readLines = async () => parseSetFile(await textIfThere(setFileOf(configFile)));
+    const readLines = async () => parseSetFile(await readFileIfExists(setFileOf(configFile)));
     await this.#hide(path, configFile);
     const before = await readLines();
     const due = unappliedRows(rows, before, replayedUntil);
@@ -185,7 +185,7 @@ export class SettingsUpkeep {
       knowsHba: true,
     };
     const [file, text] = [join(path, reportFileName), JSON.stringify(report)];
-    if ((await textIfThere(file)) !== text) await replaceFileAsync(file, text);
+    if ((await readFileIfExists(file)) !== text) await replaceFileAsync(file, text);
     return problems.length === 0 && rows.every(({ name, setAt }) => report.applied[name] === setAt);
   }
 

@@ -11,10 +11,10 @@ declare const DASHBOARD_STYLES: string;
 
 export function pageRoute(): Route {
   let page: Answer | undefined;
-  return { isOpen: true, answer: () => (page ??= pageOf(DASHBOARD_SCRIPT, DASHBOARD_STYLES)) };
+  return { isOpen: true, answer: () => (page ??= renderPage(DASHBOARD_SCRIPT, DASHBOARD_STYLES)) };
 }
 
-export function pageOf(script: string, styles: string): Answer {
+export function renderPage(script: string, styles: string): Answer {
   const policy = [
     "default-src 'none'",
     `script-src ${hashOf(script)}`,

@@ -52,7 +52,7 @@ export interface OpenOptions {
 }
 
 /** The server that a conninfo names, or the first of several. Throws ConninfoError. */
-export function targetOf(conninfo: string): Target {
+export function parseTarget(conninfo: string): Target {
   return targetIn(resolveKeywords(conninfo));
 }
 
@@ -253,7 +253,7 @@ async function openOnWalSender(conninfo: string, options: OpenOptions): Promise<
  * For a library that makes its own client: the configuration with which a connection has just succeeded.
  * `inspect` gets that connection and may refuse the server by throwing.
  */
-export async function clientConfigOf(
+export async function resolveClientConfig(
   conninfo: string,
   options: OpenOptions,
   inspect: (client: pg.Client) => Promise<void> = async () => undefined,

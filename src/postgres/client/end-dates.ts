@@ -65,13 +65,13 @@ export async function tlsEndDates(
   const chain = serverCertificatesOf(client);
   if (chain.length === 0) return [];
   const files = tlsFiles(resolveKeywords(conninfo));
-  const roots = certificatesIn(await textIn(files.roots));
+  const roots = parseCertificates(await textIn(files.roots));
   // Node.js completes the chain from the local roots, which the server has not sent.
   const sent = chain.filter((one, i) => i === 0 || !roots.some((root) => root.raw.equals(one.raw)));
   return [
     ...datesOf('server-certificate', server, sent),
     ...datesOf('ca-certificate', files.roots, issuersOf(sent, roots)),
-    ...datesOf('client-certificate', files.certificate, certificatesIn(await textIn(files.certificate))),
+    ...datesOf('client-certificate', files.certificate, parseCertificates(await textIn(files.certificate))),
     ...(roots.length === 0 ? [] : await revocationEndDates(files.revocations)),
   ];
 }
@@ -85,8 +85,8 @@ export async function verificationEndDates(client: pg.Client, conninfo: string):
   const row = rows[0] as Readonly<Record<'data' | 'roots' | 'list' | 'lists', string>> | undefined;
   if (row === undefined) return [];
   const pathOf = (name: string): string => (name === '' ? '' : resolve(row.data, name));
-  const own = certificatesIn(await textIn(tlsFiles(resolveKeywords(conninfo)).certificate));
-  const roots = certificatesIn(await textIn(pathOf(row.roots)));
+  const own = parseCertificates(await textIn(tlsFiles(resolveKeywords(conninfo)).certificate));
+  const roots = parseCertificates(await textIn(pathOf(row.roots)));
   return [
     ...datesOf('ca-certificate', pathOf(row.roots), issuersOf(own, roots)),
     ...(await revocationEndDates([pathOf(row.list), ...revocationFilesIn(pathOf(row.lists))])),
@@ -110,7 +110,7 @@ export async function passwordEndDates(
   }));
 }
 
-export function certificatesIn(pem: string): readonly X509Certificate[] {
+export function parseCertificates(pem: string): readonly X509Certificate[] {
   return blocksIn(pem, 'CERTIFICATE').flatMap((der) => {
     try {
       return [new X509Certificate(der)];

@@ -13,7 +13,7 @@ function unescaped(text: string): string {
   return text.replace(/\\(.)/gs, '$1');
 }
 
-function linesOf(file: string): readonly string[] {
+function formatLines(file: string): readonly string[] {
   try {
     const stat = statSync(file);
     return stat.isFile() && (stat.mode & 0o077) === 0 ? readFileSync(file, 'utf8').split(/\r*\n|\r+$/) : [];
@@ -28,7 +28,7 @@ export function passwordFromFile(path: string | undefined, target: Target): stri
   // `localhost` also stands for the default socket directory, but not for any other.
   const hosts = defaultSocketFolders.includes(calledHost) ? [calledHost, 'localhost'] : [calledHost];
   const wanted = [hosts, [String(port)], [database], [user]];
-  for (const line of linesOf(path || (inHome('.pgpass') ?? ''))) {
+  for (const line of formatLines(path || (inHome('.pgpass') ?? ''))) {
     const fields = line.startsWith('#') ? undefined : linePattern.exec(line)?.slice(1);
     if (fields === undefined) continue;
     if (wanted.every((values, i) => fields[i] === '*' || values.includes(unescaped(fields[i] ?? ''))))

@@ -46,7 +46,7 @@ export function readService(name: string, servicefile: string | undefined): Read
   );
 }
 
-function linesOf(file: string): readonly string[] {
+function formatLines(file: string): readonly string[] {
   try {
     return readFileSync(file, 'utf8').split('\n');
   } catch (error) {
@@ -57,7 +57,7 @@ function linesOf(file: string): readonly string[] {
 /** The file knows no quotes and no blanks around `=`. The first value of a keyword counts. */
 function serviceIn(file: string, name: string): ReadonlyMap<string, string> | null {
   let found: Map<string, string> | null = null;
-  for (const [index, raw] of linesOf(file).entries()) {
+  for (const [index, raw] of formatLines(file).entries()) {
     const line = raw.replace(/^[ \t-\r]+|[ \t-\r]+$/g, '');
     if (line.startsWith('[')) {
       if (found !== null) break;

@@ -10,7 +10,7 @@ import {
   rootCertificates,
   type SecureContextOptions,
 } from 'node:tls';
-import { listOf, tlsVersionOf } from '../../core/formats/conninfo-rules.js';
+import { listOf, parseTlsVersion } from '../../core/formats/conninfo-rules.js';
 import { remembering } from '../../core/formats/memoize.js';
 import { messageOf } from '../../text/error-text.js';
 import type { Keywords } from './connection-parameters.js';
@@ -32,8 +32,8 @@ export function tlsOptions(found: Keywords): ConnectionOptions {
     ca,
     ...(ca.length === 0 ? {} : { crl: revocationLists(found) }),
     ...client,
-    minVersion: tlsVersionOf(found.get('ssl_min_protocol_version') ?? 'TLSv1.2') ?? 'TLSv1',
-    maxVersion: tlsVersionOf(found.get('ssl_max_protocol_version')) ?? 'TLSv1.3',
+    minVersion: parseTlsVersion(found.get('ssl_min_protocol_version') ?? 'TLSv1.2') ?? 'TLSv1',
+    maxVersion: parseTlsVersion(found.get('ssl_max_protocol_version')) ?? 'TLSv1.3',
   };
   const sendsName = host !== '' && isIP(host) === 0 && (found.get('sslsni') ?? '1').startsWith('1');
   return {

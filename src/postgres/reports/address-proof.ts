@@ -4,7 +4,7 @@ import { replicationConninfo } from '../../core/detection/replication-host.js';
 import { replicaNamed } from '../../core/model/replicas.js';
 import type { Registry, Voter } from '../../core/model/types.js';
 import { oneLine } from '../../text/one-line.js';
-import { queryWithTimeout, targetOf, withClient } from '../client/connect.js';
+import { parseTarget, queryWithTimeout, withClient } from '../client/connect.js';
 import { classifyFailure } from '../client/failure.js';
 import { isWorkerSql } from '../client/worker-role.js';
 import { readStoredRegistry } from '../upkeep/addresses.js';
@@ -15,7 +15,7 @@ const timeoutMs = 3000;
 const noticePrefix = 'pgkeeper moves ';
 
 /** The application_name of a session that a worker keeps on its own server while it has new addresses. */
-export function addressNoticeOf(name: string): string {
+export function formatAddressNotice(name: string): string {
   return (noticePrefix + name).slice(0, 63);
 }
 
@@ -68,7 +68,7 @@ function readStateAt(conninfo: string, { identity }: Voter): Promise<ServerState
 }
 
 function placeOf(conninfo: string): string {
-  const { host, port } = targetOf(conninfo);
+  const { host, port } = parseTarget(conninfo);
   return `${host}:${port}`;
 }
 
@@ -78,7 +78,7 @@ function mismatch(registry: Registry, { name, identity }: Voter, sight: ServerSt
     return `has another system identifier (${sight.systemIdentifier})`;
   if (identity === undefined) {
     const isNamed =
-      sight.nodeName === null ? sight.notice === addressNoticeOf(name) : sight.nodeName === name;
+      sight.nodeName === null ? sight.notice === formatAddressNotice(name) : sight.nodeName === name;
     return isNamed ? null : `is ${oneLine(sight.nodeName ?? 'a server without pg_keeper.node_name')}`;
   }
   if (sight.timeline !== identity.timeline) return 'is a standby or a promoted copy of that witness';

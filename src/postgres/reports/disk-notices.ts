@@ -24,7 +24,7 @@ function noticeOf({ kind, place }: DiskTrouble, node: string): string {
 }
 
 /** The most serious trouble that these application_names report for `node`. */
-export function troubleIn(notices: readonly string[], node: string): DiskTrouble | null {
+export function parseDiskNotice(notices: readonly string[], node: string): DiskTrouble | null {
   return allTroubles.find((trouble) => notices.includes(noticeOf(trouble, node))) ?? null;
 }
 
@@ -40,7 +40,7 @@ export class DiskNotices {
   /** Call it regularly: it opens lost sessions again. Without troubles it ends all sessions. */
   show(troubles: readonly DiskTrouble[]): void {
     const notices = troubles.map((trouble) => noticeOf(trouble, this.#node));
-    const worst = troubleIn(notices, this.#node);
+    const worst = parseDiskNotice(notices, this.#node);
     void this.#sessions.show(worst === null ? null : noticeOf(worst, this.#node));
   }
 }

@@ -15,7 +15,11 @@ export interface Durability {
 const pattern = '^pgkeeper sync=(auto|strict) lag=(-|[?]|[0-9]+)/(off|[0-9]+)$';
 
 /** Null for the defaults, which need no session. */
-export function noticeOf({ syncMode, maxFailoverLagBytes: limit, blockingLag }: Durability): string | null {
+export function formatDurabilityNotice({
+  syncMode,
+  maxFailoverLagBytes: limit,
+  blockingLag,
+}: Durability): string | null {
   if (syncMode === 'auto' && limit === null) return null;
   return `pgkeeper sync=${syncMode} lag=${blockingLag === null ? '-' : (blockingLag.bytes ?? '?')}/${limit ?? 'off'}`;
 }
@@ -24,7 +28,7 @@ export function noticeOf({ syncMode, maxFailoverLagBytes: limit, blockingLag }: 
 export const durabilityNoticeSql = `(select a.application_name from pg_stat_activity a
     where a.application_name ~ '${pattern}' and ${isWorkerSql} order by a.backend_start desc limit 1)`;
 
-export function durabilityIn(notice: string | null): Durability | null {
+export function parseDurability(notice: string | null): Durability | null {
   const [, syncMode, lag, limit] = new RegExp(pattern).exec(notice ?? '') ?? [];
   if (syncMode !== 'auto' && syncMode !== 'strict') return null;
   return {

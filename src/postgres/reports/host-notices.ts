@@ -10,11 +10,11 @@ export const hostConditions = ['stopping', 'stopped', 'replaced', 'outside'] as 
 export type HostCondition = (typeof hostConditions)[number];
 
 /** PostgreSQL cuts application_name at 63 bytes. Node names are ASCII. */
-export function hostNoticeOf(condition: HostCondition, node: string): string {
+export function formatHostNotice(condition: HostCondition, node: string): string {
   return `pgkeeper host ${condition} ${node}`.slice(0, 63);
 }
 
 /** The conditions that these application_names report for `node`. */
-export function conditionsIn(notices: readonly string[], node: string): readonly HostCondition[] {
-  return hostConditions.filter((condition) => notices.includes(hostNoticeOf(condition, node)));
+export function parseHostConditions(notices: readonly string[], node: string): readonly HostCondition[] {
+  return hostConditions.filter((condition) => notices.includes(formatHostNotice(condition, node)));
 }

@@ -100,7 +100,7 @@ export const loginReportSql = `(select substring(a.query from '^select -- (.*)$'
     where a.application_name = '${loginReportSession}' and ${isWorkerSql} order by a.backend_start desc limit 1)`;
 
 /** A comment that was cut, or that this release cannot read, reports nothing. */
-export function loginReportIn(comment: string | null): LoginReport {
+export function parseLoginReport(comment: string | null): LoginReport {
   const report = { failures: [] as LoginFailure[], endDates: [] as EndDate[] };
   let listener = {};
   const proxyGaps: ProxyGap[] = [];

@@ -48,7 +48,7 @@ export const unappliedSql = `(select json_object_agg(substr(a.application_name, 
     from pg_stat_activity a where a.application_name like '${prefix}%' and ${isWorkerSql})`;
 
 /** With track_activities off, only the topics are known. */
-export function unappliedIn(comments: UnappliedComments): readonly Unapplied[] {
+export function parseUnapplied(comments: UnappliedComments): readonly Unapplied[] {
   return (Object.keys(runTopics) as RunTopic[]).flatMap((topic) => {
     const comment = comments?.[topic];
     if (comment === undefined) return [];

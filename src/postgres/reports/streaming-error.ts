@@ -24,7 +24,7 @@ export const streamingErrorSql = `(select substring(a.query from '^select -- ([A
     order by a.backend_start desc limit 1)`;
 
 /** track_activity_query_size may have cut the comment. A worker of 0.4.0 also reports our dummy host as an error. */
-export function streamingErrorIn(comment: string | null): string | null {
+export function parseStreamingError(comment: string | null): string | null {
   const error = oneLine(Buffer.from(comment ?? '', 'base64').toString());
   return error === '' || error.includes(noServer) ? null : error;
 }

@@ -7,7 +7,7 @@ import { queryWithTimeout } from '../client/connect.js';
 import { isWorkerSql } from '../client/worker-role.js';
 import type { WarmingProgress } from '../upkeep/warm-cache.js';
 
-export function warmingNoticeOf(request: number, { doneBytes, totalBytes }: WarmingProgress): string {
+export function formatWarmingNotice(request: number, { doneBytes, totalBytes }: WarmingProgress): string {
   return `pgkeeper warming ${request} ${doneBytes} ${totalBytes}`;
 }
 

@@ -6,7 +6,7 @@ import { isWorkerSql } from '../client/worker-role.js';
 
 export type ZoneMode = 'auto' | 'strict';
 
-export function zoneNoticeOf(mode: ZoneMode, hasZones: boolean): string | null {
+export function formatZoneNotice(mode: ZoneMode, hasZones: boolean): string | null {
   return hasZones || mode === 'strict' ? `pgkeeper zones=${mode}` : null;
 }
 

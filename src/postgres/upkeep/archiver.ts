@@ -79,7 +79,7 @@ export async function localArchiver(client: pg.Client, timeoutMs: number): Promi
 }
 
 /** Whether `node` streams from this server, and whether its worker has a session here. */
-export async function presenceOf(
+export async function readPresence(
   client: pg.Client,
   node: string,
   timeoutMs: number,

@@ -8,7 +8,7 @@ import {
   serverMajorSql,
   since,
 } from '../../core/formats/postgres-versions.js';
-import { type AwaitedSetting, isWorkersValue, slotNamesIn } from '../../core/replication/awaited-slots.js';
+import { type AwaitedSetting, isWorkersValue, parseSlotNames } from '../../core/replication/awaited-slots.js';
 import type { LogicalPoll, LogicalSlot, Prerequisite } from '../../core/replication/logical-slots.js';
 import { queryWithTimeout } from '../client/connect.js';
 import { fileSettingNameSql } from '../client/file-settings.js';
@@ -110,8 +110,8 @@ export async function readAwaitedSlots(client: pg.Client, timeoutMs: number): Pr
     timeoutMs,
   );
   return {
-    names: slotNamesIn(row.value),
-    altered: row.altered === null ? null : slotNamesIn(row.altered),
+    names: parseSlotNames(row.value),
+    altered: row.altered === null ? null : parseSlotNames(row.altered),
     isConfigured: row.is_configured,
   };
 }

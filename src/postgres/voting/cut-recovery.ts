@@ -7,7 +7,7 @@ import type pg from 'pg';
 import { isSocketHost } from '../../core/formats/conninfo-rules.js';
 import type { Command } from '../../core/model/effects.js';
 import type { Answer } from '../../core/model/events.js';
-import { discardClient, targetOf } from '../client/connect.js';
+import { discardClient, parseTarget } from '../client/connect.js';
 import { untilCutEnds } from './cut-probe.js';
 import { CommandError, type SessionContext } from './session-context.js';
 import { type Backend, type Connection, type HeldVote, transferVote } from './vote-transfer.js';
@@ -116,7 +116,7 @@ export class CutRecovery {
 
   /** Returns two new connections as soon as a cut has ended. Null if there was no cut. */
   async #reconnect(context: SessionContext, vote: HeldVote): Promise<[Connection, Connection] | null> {
-    const target = targetOf(context.conninfo);
+    const target = parseTarget(context.conninfo);
     if (isSocketHost(target.host)) return null;
     this.#probing = new AbortController();
     const { signal } = this.#probing;

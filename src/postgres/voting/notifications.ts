@@ -9,7 +9,7 @@
 import type pg from 'pg';
 import pgListen from 'pg-listen';
 import type { Emit, Notifications } from '../../ports.js';
-import { clientConfigOf, queryWithTimeout } from '../client/connect.js';
+import { queryWithTimeout, resolveClientConfig } from '../client/connect.js';
 import { withoutLimits } from '../client/session-settings.js';
 
 const channel = 'pgkeeper';
@@ -64,7 +64,7 @@ export class PostgresNotifications implements Notifications {
       connectTimeoutMs: this.#timeoutMs(),
       startupTimeoutMs: timeoutMs,
     };
-    const config = await clientConfigOf(this.#target, options, refuseStandby);
+    const config = await resolveClientConfig(this.#target, options, refuseStandby);
     if (generation !== this.#generation) return;
     const subscriber = pgListen.default(
       { ...config, options: withoutLimits(config.options), query_timeout: timeoutMs },

@@ -5,7 +5,7 @@ import { parseLsn } from '../../core/formats/lsn.js';
 import { bufferPinWaitsSql } from '../../core/formats/postgres-versions.js';
 import { readsArchiveSql } from '../../core/formats/restore-command.js';
 import { cutMark } from '../../core/formats/worker-names.js';
-import { ballotOf } from '../../core/history/ballot.js';
+import { parseBallotEpoch } from '../../core/history/ballot.js';
 import {
   fencedStates,
   type GateState,
@@ -21,7 +21,7 @@ import { isWorkerSql } from '../client/worker-role.js';
 import { activitySql } from './activity.js';
 import { withChangesInUse } from './new-addresses.js';
 import { isOperatorsLock, resumeLockClass, resumeLockObject } from './operator-lock.js';
-import { shownNameSql, shownSettingsOf } from './worker-settings.js';
+import { parseShownSettings, shownNameSql } from './worker-settings.js';
 
 /** A condition on pg_replication_slots: the slot's WAL was removed. */
 export const lostSlot = `(wal_status is not distinct from 'lost')`;
@@ -257,7 +257,7 @@ function replicationOf(rows: ObservationRow['replication']): readonly Replicatio
 }
 
 export function observationOf(row: ObservationRow): Observation {
-  const shown = shownSettingsOf(row.worker_shows);
+  const shown = parseShownSettings(row.worker_shows);
   const position = parseLsn(row.position ?? '0/0');
   const receivedAlone = row.received === null ? position : parseLsn(row.received);
   const receiver = row.wal_receiver;
@@ -288,7 +288,7 @@ export function observationOf(row: ObservationRow): Observation {
           },
     primaryConninfo: row.primary_conninfo,
     slotName: row.slot_name,
-    ballot: ballotOf(row.primary_conninfo),
+    ballot: parseBallotEpoch(row.primary_conninfo),
     address: '',
     names: row.names,
     fenced: row.fenced,

@@ -6,7 +6,7 @@ import type pg from 'pg';
 import type { WalComparisonRequest } from '../../core/model/effects.js';
 import { startupPolls, type WalVerdict } from '../../core/model/types.js';
 import type { Emit, Probe } from '../../ports.js';
-import { discardClient, openClient, queryWithTimeout, targetOf, withClient } from '../client/connect.js';
+import { discardClient, openClient, parseTarget, queryWithTimeout, withClient } from '../client/connect.js';
 import { classifyFailure, isInternalError, speaksProtocol } from '../client/failure.js';
 import { pingPostmaster } from '../client/ping.js';
 import { compareWal } from './wal-comparison.js';
@@ -33,7 +33,7 @@ export class PostgresProbe implements Probe {
 
   probeOwn(timeoutMs: number): void {
     const probe = async (): Promise<boolean> =>
-      this.#showsProgress() || pingPostmaster(targetOf(this.#ownConninfo), startupPolls * timeoutMs);
+      this.#showsProgress() || pingPostmaster(parseTarget(this.#ownConninfo), startupPolls * timeoutMs);
     const emit = (alive: boolean): void => this.#emit({ kind: 'own-probe', alive });
     probe().then(emit, () => emit(false));
   }

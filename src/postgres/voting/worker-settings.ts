@@ -14,7 +14,7 @@ export type ShownSettings = Pick<
 /**
  * application_name holds 63 bytes. Durations of weeks do not fit, and readers then use the server's settings.
  */
-export function nameThatShows(settings: ShownSettings): string {
+export function formatShownSettings(settings: ShownSettings): string {
   const { keepaliveTimeMs, keepaliveCount, leaseTtlMs, priority, quorum } = settings;
   return `pgkeeper T=${keepaliveTimeMs}x${keepaliveCount} lease=${leaseTtlMs} priority=${priority} ${quorum}`;
 }
@@ -25,7 +25,7 @@ const pattern = 'pgkeeper T=([0-9.]+)x([0-9]+) lease=([0-9.]+) priority=([0-9]+)
 export const shownNameSql = `(select a.application_name from pg_stat_activity a
     where a.application_name ~ '^${pattern}$' and ${isWorkerSql} order by a.backend_start desc limit 1)`;
 
-export function shownSettingsOf(applicationName: string | null): ShownSettings | null {
+export function parseShownSettings(applicationName: string | null): ShownSettings | null {
   const [, time, count, lease, priority, quorum] =
     new RegExp(`^${pattern}$`).exec(applicationName ?? '') ?? [];
   if (quorum !== 'auto' && quorum !== 'strict') return null;

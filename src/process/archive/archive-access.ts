@@ -6,7 +6,7 @@ import { parseBoolean } from '../../text/setting-values.js';
 import { makeFolder, removeEntry, replaceFile } from '../files/durable.js';
 import { namesGate, preloadSetting, type SettingOf } from '../gate-library.js';
 import { knownNodes } from '../known-nodes.js';
-import { textOf } from '../text-of.js';
+import { readFileOrEmpty } from '../read-file-or-empty.js';
 
 export const readArchiveSetting = 'pg_keeper.read_archive';
 
@@ -15,7 +15,7 @@ export const archiveDefaultFile = 'pgkeeper.archive';
 
 /** A node of a release before 0.6.0 has no such file, and read its archive. */
 export function storedArchiveDefault(dataDirectory: string): boolean {
-  const text = textOf(join(dataDirectory, archiveDefaultFile)).trim();
+  const text = readFileOrEmpty(join(dataDirectory, archiveDefaultFile)).trim();
   return text === '' ? knownNodes(dataDirectory).length > 0 : text === 'on';
 }
 
@@ -40,7 +40,7 @@ export function writeArchiveDefault(folder: string, setting: SettingOf): void {
     join(folder, archiveDefaultFile),
     readsArchiveByDefault(folder, setting) ? 'on\n' : 'off\n',
   ];
-  if (textOf(file) !== text) replaceFile(file, text);
+  if (readFileOrEmpty(file) !== text) replaceFile(file, text);
 }
 
 /** Prepares the first start of a new server, which comes before that of its worker. */

@@ -15,7 +15,7 @@ import { formatOfPage } from '../../postgres/voting/wal-page.js';
 import { maskedMessageOf } from '../../text/error-text.js';
 import { findSideFolder } from '../copy/side-folder.js';
 import { segmentStart } from '../copy/wal-files.js';
-import { majorOfData } from '../data-version.js';
+import { readDataMajor } from '../data-version.js';
 import { describeFailure } from '../run-command.js';
 import { type ArchiveSettings, runArchiveCommand } from './archive-command.js';
 import {
@@ -59,7 +59,7 @@ export async function archivePending(request: ArchiveRequest): Promise<number> {
   if (files.length === 0) return 0;
   const { archived, failure } = await archiveFiles(request, files);
   if (archived.length > 0) {
-    const details = { count: archived.length, segments: rangesOf(archived, request.segmentBytes) };
+    const details = { count: archived.length, segments: formatRanges(archived, request.segmentBytes) };
     request.onNote({ code: 'wal-archived', details });
   }
   const left = files.filter(({ name }) => !archived.includes(name));
@@ -171,7 +171,7 @@ async function isIntact(request: ArchiveRequest, path: string, name: string): Pr
     const { buffer } = await file.read(Buffer.alloc(32), 0, 32, 0);
     return (
       (await file.stat()).size === request.segmentBytes &&
-      formatOfPage(buffer, segmentStart(name, request.segmentBytes), majorOfData(request.dataDirectory)) !==
+      formatOfPage(buffer, segmentStart(name, request.segmentBytes), readDataMajor(request.dataDirectory)) !==
         null &&
       BigInt.asUintN(64, BigInt(request.systemIdentifier)) === buffer.readBigUInt64LE(24)
     );
@@ -191,14 +191,14 @@ async function reportGap(
   const folder = await findSideFolder(request.dataDirectory, 'pending-wal');
   const kept = copies === 0 ? 'no copy is kept' : `${copies} of ${news.length} are kept in ${folder}`;
   const names = news.map(({ name }) => name);
-  const details = { segments: rangesOf(names, request.segmentBytes), why: `${failure} (${kept})` };
+  const details = { segments: formatRanges(names, request.segmentBytes), why: `${failure} (${kept})` };
   request.onNote({ code: 'archive-gap', details });
 }
 
 const maxListed = 5;
 
 /** A few names are listed. More are shown as ranges: "A to F, H". */
-export function rangesOf(names: readonly string[], segmentBytes: number): string {
+export function formatRanges(names: readonly string[], segmentBytes: number): string {
   if (names.length <= maxListed) return names.join(', ');
   const follows = (name = '', before = '') =>
     name.length === 24 &&

@@ -44,7 +44,10 @@ export async function listUnarchived(dataDirectory: string, listed: Listed): Pro
 }
 
 /** Looks in the order in which the archiver renames the file. */
-export async function archiveStatusOf(dataDirectory: string, name: string): Promise<'ready' | 'done' | null> {
+export async function readArchiveStatus(
+  dataDirectory: string,
+  name: string,
+): Promise<'ready' | 'done' | null> {
   for (const status of ['ready', 'done'] as const)
     if (await exists(statusOf(dataDirectory, `${name}.${status}`))) return status;
   return null;
@@ -88,7 +91,7 @@ export async function markSegmentsReady(
   let first = to;
   while (first > from && (await exists(join(dataDirectory, 'pg_wal', nameAt(first - size))))) first -= size;
   for (let start = first; start < to; start += size)
-    if ((await archiveStatusOf(dataDirectory, nameAt(start))) === null)
+    if ((await readArchiveStatus(dataDirectory, nameAt(start))) === null)
       await setArchiveStatus(dataDirectory, nameAt(start), 'ready');
   return first > from ? rangeText(timeline, { from, to: first }, segmentBytes) : null;
 }

@@ -8,7 +8,7 @@
 
 import { existsSync, readdirSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { targetOf } from '../../postgres/client/connect.js';
+import { parseTarget } from '../../postgres/client/connect.js';
 import { messageOf } from '../../text/error-text.js';
 import { moveEntry, removeEntry, replaceFile } from '../files/durable.js';
 import { removeEntryAsync } from '../files/durable-async.js';
@@ -25,8 +25,8 @@ import {
 } from './kept-files.js';
 import { externalWalPath, isLink, removeOwnParts } from './outside-paths.js';
 import { moveOwnFilesBack, removeLogs, shareLogs } from './own-files.js';
-import { type LogPaths, logPaths, logsIn } from './own-logs.js';
-import { contentsOf, planReplacement, type Replacement, type ReplacementPlan } from './replacement.js';
+import { type LogPaths, listLogs, logPaths } from './own-logs.js';
+import { listContents, planReplacement, type Replacement, type ReplacementPlan } from './replacement.js';
 import {
   clearUnfinished,
   copyFolderOf,
@@ -114,7 +114,7 @@ async function copyBeside(request: CopyRequest, own: OwnFiles): Promise<CopyOutc
   const { dataDirectory } = request;
   const spaces = emptySpaces(request);
   const [beside, old] = [copyFolderOf(dataDirectory), oldFolderOf(dataDirectory)];
-  const keepsOld = request.keepOld === true && contentsOf(dataDirectory).length > 0;
+  const keepsOld = request.keepOld === true && listContents(dataDirectory).length > 0;
   let kept: string | null = null;
   let how: string;
   makeFolder(beside);
@@ -148,7 +148,7 @@ async function copyBeside(request: CopyRequest, own: OwnFiles): Promise<CopyOutc
 /** Clears the old folder left by a killed run. With `keepOld` it is renamed: it may hold the data to keep. */
 async function clearOld({ dataDirectory, keepOld }: CopyRequest): Promise<void> {
   const old = oldFolderOf(dataDirectory);
-  if (keepOld === true && !isLink(old) && contentsOf(old).length > 0)
+  if (keepOld === true && !isLink(old) && listContents(old).length > 0)
     moveEntry(old, newSetAsideName(dataDirectory));
   else await removeEntryAsync(old);
 }
@@ -163,7 +163,7 @@ async function copyInside(request: CopyRequest, own: OwnFiles, emptiesFirst: boo
   const walDirectory = externalWalPath(dataDirectory);
   // An existing pg_wal symlink is kept.
   const links = walDirectory === null ? [] : ['pg_wal'];
-  const { host, port } = targetOf(source);
+  const { host, port } = parseTarget(source);
   const mark = (): void =>
     markUnfinished(dataDirectory, {
       what: 'copy',
@@ -174,7 +174,7 @@ async function copyInside(request: CopyRequest, own: OwnFiles, emptiesFirst: boo
   if (emptiesFirst) {
     mark();
     await removeOwnParts(dataDirectory);
-    const logs = own.logs === null ? [] : logsIn(dataDirectory, own.logs);
+    const logs = own.logs === null ? [] : listLogs(dataDirectory, own.logs);
     await emptyFolder(dataDirectory, new Set([...own.kept.keys(), ...logs, ...spared, ...links]));
   }
   let how: string;
@@ -187,7 +187,7 @@ async function copyInside(request: CopyRequest, own: OwnFiles, emptiesFirst: boo
     throw error;
   }
   if (!emptiesFirst) mark();
-  const names = contentsOf(inside).filter((name) => !links.includes(name));
+  const names = listContents(inside).filter((name) => !links.includes(name));
   // Move one entry at a time, so that the configuration stays in place throughout.
   for (const name of names) {
     await removeEntryAsync(join(dataDirectory, name));

@@ -7,7 +7,7 @@ import { existsSync, readdirSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { maskConninfo } from '../../core/formats/conninfo.js';
-import { targetOf } from '../../postgres/client/connect.js';
+import { parseTarget } from '../../postgres/client/connect.js';
 import { messageOf } from '../../text/error-text.js';
 import { removeEntryAsync } from '../files/durable-async.js';
 import { fillPlaceholders } from '../hook.js';
@@ -91,7 +91,7 @@ function entriesOf(path: string): readonly string[] {
 
 /** The command has no time limit, like pg_basebackup. */
 async function run({ source, signal }: FillOptions, command: CloneCommand, folder: string): Promise<void> {
-  const { calledHost, port } = targetOf(source);
+  const { calledHost, port } = parseTarget(source);
   const values = {
     EVENT: { letter: 'v', value: 'clone' },
     NODE: { letter: 'n', value: command.nodeName },

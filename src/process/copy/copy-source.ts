@@ -53,7 +53,7 @@ export async function askSource({ source, binDirectory }: FillOptions): Promise<
       )
       .catch(() => ({ rows: [] }));
     const tablespaceBytes = new Map(sizes.rows.map(({ oid, bytes }) => [oid, bytes]));
-    return { major: rows[0].major, tablespaces, tablespaceBytes, bytes: await sizeOf(client) };
+    return { major: rows[0].major, tablespaces, tablespaceBytes, bytes: await readCopySize(client) };
   });
 }
 
@@ -80,7 +80,7 @@ export async function tryStreaming({ source, binDirectory, slot }: FillOptions):
 }
 
 /** The size of what a copy puts into the data directory, without WAL. Null if this role may not see it. */
-export async function sizeOf(client: pg.Client): Promise<number | null> {
+export async function readCopySize(client: pg.Client): Promise<number | null> {
   try {
     const { rows } = await client.query<{ bytes: string | null }>(
       `select sum(pg_tablespace_size(oid))::text as bytes from pg_tablespace where pg_tablespace_location(oid) not like '/%'`,

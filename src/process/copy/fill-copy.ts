@@ -7,7 +7,7 @@
 import { existsSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { messageOf } from '../../text/error-text.js';
-import { warningsIn } from '../program-warnings.js';
+import { parseWarnings } from '../program-warnings.js';
 import { describeFailure, runProgram } from '../run-command.js';
 import { type ProgramAccess, withProgramAccess } from '../secrets.js';
 import { copyThroughFunctions } from './backup-functions.js';
@@ -76,7 +76,7 @@ async function baseBackup(options: FillOptions, folder: string, access: ProgramA
     const shown = { ...result, output: withoutProgress(result.output) };
     throw new Error(describeFailure('pg_basebackup', shown, null));
   }
-  for (const text of warningsIn(messages)) options.onWarning?.(text);
+  for (const text of parseWarnings(messages)) options.onWarning?.(text);
 }
 
 function argumentsOf(options: FillOptions, folder: string, source: string): readonly string[] {

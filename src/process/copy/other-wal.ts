@@ -6,7 +6,7 @@
 import type { Lsn } from '../../core/formats/lsn.js';
 import { queryWithTimeout, withClient } from '../../postgres/client/connect.js';
 import { pageBytes } from '../../postgres/voting/wal-page.js';
-import { bytesAt } from '../bytes-at.js';
+import { readBytesAt } from '../bytes-at.js';
 import { readControlFile } from '../control-file.js';
 import { ownHistory, partingOf, sourceHistory } from './timelines.js';
 import { segmentName, writtenSegments } from './wal-files.js';
@@ -48,7 +48,7 @@ export async function hasOtherWal(dataDirectory: string, source: string): Promis
       queryWithTimeout(client, bytesSql, [names, offset, length], timeoutMs),
     );
     const theirs = (rows[0] as { readonly bytes: Buffer } | undefined)?.bytes;
-    return theirs !== undefined && !theirs.equals(bytesAt(segment.path, offset, length));
+    return theirs !== undefined && !theirs.equals(readBytesAt(segment.path, offset, length));
   } catch {
     return false;
   }

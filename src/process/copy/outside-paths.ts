@@ -6,7 +6,7 @@ import { existsSync, lstatSync, readdirSync, readlinkSync, realpathSync, rmdirSy
 import { basename, dirname, join, resolve } from 'node:path';
 import { removeEntryAsync } from '../files/durable-async.js';
 import { runningDataDirectories } from '../processes.js';
-import { textOf } from '../text-of.js';
+import { readFileOrEmpty } from '../read-file-or-empty.js';
 import { upgradeFolder, walNames } from './data-layout.js';
 
 /** The source's tablespaces: oid -> path. */
@@ -26,7 +26,7 @@ export function isMountPoint(path: string): boolean {
 }
 
 function mountPaths(): readonly string[] {
-  return textOf('/proc/self/mountinfo')
+  return readFileOrEmpty('/proc/self/mountinfo')
     .split('\n')
     .map((line) =>
       (line.split(' ')[4] ?? '').replaceAll(/\\(\d{3})/g, (_, code) =>
@@ -48,7 +48,7 @@ export function refuseMountsInside(dataDirectory: string): void {
     throw new Error(`${path} is mounted inside the data directory: make it a link to a mount elsewhere`);
 }
 
-export function tablespacesOf(dataDirectory: string): readonly string[] {
+export function listTablespaces(dataDirectory: string): readonly string[] {
   const links = join(dataDirectory, 'pg_tblspc');
   return existsSync(links) ? readdirSync(links).map((link) => join(links, link)) : [];
 }
@@ -74,7 +74,7 @@ export function mappingsFor(
   source: Tablespaces,
   given: readonly string[],
 ): readonly string[] {
-  const own = tablespacesOf(dataDirectory).flatMap((link) => {
+  const own = listTablespaces(dataDirectory).flatMap((link) => {
     const there = source.get(basename(link)) ?? '';
     const here = isLink(link) ? readlinkSync(link) : '';
     if (!there.startsWith('/') || !here.startsWith('/') || here === there) return [];
@@ -106,9 +106,11 @@ export function ownParts(dataDirectory: string): readonly string[] {
   if (!existsSync(version)) return ofWal;
   // During a major upgrade, the old version's cluster waits in the work folder.
   const majors = new Set(
-    [version, join(dataDirectory, upgradeFolder, 'old', 'PG_VERSION')].map((file) => Number(textOf(file))),
+    [version, join(dataDirectory, upgradeFolder, 'old', 'PG_VERSION')].map((file) =>
+      Number(readFileOrEmpty(file)),
+    ),
   );
-  const ofSpaces = tablespacesOf(dataDirectory).flatMap((space) =>
+  const ofSpaces = listTablespaces(dataDirectory).flatMap((space) =>
     [...majors].flatMap((major) => {
       const parts = partsIn(space, new RegExp(`^PG_${major}_\\d+$`));
       // Two prereleases of one major version may share the folder. Then it is unknown which entry is ours.

@@ -20,7 +20,7 @@ import { flushAsync, moveEntryAsync, removeEntryAsync } from '../files/durable-a
 import { isServerData } from './data-layout.js';
 import { type KeptFiles, makeFolder } from './kept-files.js';
 import { oddFiles } from './odd-files.js';
-import { isWithin, type LogPaths, logsIn } from './own-logs.js';
+import { isWithin, type LogPaths, listLogs } from './own-logs.js';
 import { findSideFolder, makeSideFolder } from './side-folder.js';
 
 /** Entries of the side folder are named by their encoded path, in which this name cannot occur. */
@@ -32,7 +32,7 @@ export async function moveOwnFilesAside(
   places: LogPaths,
   kept: KeptFiles,
 ): Promise<readonly string[]> {
-  const logs = logsIn(dataDirectory, places);
+  const logs = listLogs(dataDirectory, places);
   const strays = (await oddFiles(dataDirectory))
     .filter(({ kind, stats }) => kind !== 'read-only' && !stats.isDirectory())
     .map(({ path }) => path)
@@ -85,13 +85,13 @@ export async function moveOwnFilesBack(dataDirectory: string): Promise<void> {
 
 /** Removes the logs that came with the data of another server. */
 export async function removeLogs(folder: string, places: LogPaths): Promise<void> {
-  for (const path of logsIn(folder, places)) await remove(join(folder, path));
+  for (const path of listLogs(folder, places)) await remove(join(folder, path));
 }
 
 /** Gives a new copy the logs of the data directory that it will replace, which keeps them until then. */
 export async function shareLogs(dataDirectory: string, copy: string, places: LogPaths): Promise<void> {
   await removeLogs(copy, places);
-  for (const path of logsIn(dataDirectory, places)) {
+  for (const path of listLogs(dataDirectory, places)) {
     makeFolder(dirname(join(copy, path)));
     await duplicate(join(dataDirectory, path), join(copy, path), true);
     await flushAsync(dirname(join(copy, path)));

@@ -41,7 +41,7 @@ function collectedNames(logFilename = 'postgresql-%Y-%m-%d_%H%M%S.log'): RegExp 
 }
 
 /** The logs that are there now. None lies within another, and none behind a link. */
-export function logsIn(dataDirectory: string, { folders, files }: LogPaths): readonly string[] {
+export function listLogs(dataDirectory: string, { folders, files }: LogPaths): readonly string[] {
   const isHere = (path: string) =>
     existsSync(join(dataDirectory, path)) && inside(dataDirectory, path) === path;
   const named = files

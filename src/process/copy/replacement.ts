@@ -16,12 +16,12 @@ import {
   externalWalPath,
   isLink,
   isMountPoint,
+  listTablespaces,
   mappingsFor,
   ownParts,
   refuseMountsInside,
   refuseShared,
   tablespacePaths,
-  tablespacesOf,
 } from './outside-paths.js';
 import { refuseUnreadableSource } from './source-files.js';
 import { mayLieBeside, readUnfinished } from './unfinished-data.js';
@@ -67,7 +67,7 @@ export async function planReplacement(request: Replacement): Promise<Replacement
   const tablespaces = mappingsFor(dataDirectory, source.tablespaces, given);
   refuseShared(dataDirectory, source.tablespaces, tablespaces, request.isDryRun);
   await tryStreaming(request);
-  if (isWorthless || contentsOf(dataDirectory).length === 0) return { where: 'emptied', tablespaces };
+  if (isWorthless || listContents(dataDirectory).length === 0) return { where: 'emptied', tablespaces };
   await refuseLockedFolders(dataDirectory);
   const places = tablespacePaths(source.tablespaces, tablespaces);
   const isAllInside = places.size === 0 && !hasOutsideParts(dataDirectory);
@@ -87,7 +87,7 @@ export async function planReplacement(request: Replacement): Promise<Replacement
 }
 
 /** lost+found belongs to the file system, not to the server. */
-export function contentsOf(folder: string): readonly string[] {
+export function listContents(folder: string): readonly string[] {
   return existsSync(folder) ? readdirSync(folder).filter((name) => name !== 'lost+found') : [];
 }
 
@@ -108,7 +108,7 @@ export function canReplace(dataDirectory: string): boolean {
 }
 
 function hasOutsideParts(dataDirectory: string): boolean {
-  return externalWalPath(dataDirectory) !== null || tablespacesOf(dataDirectory).length > 0;
+  return externalWalPath(dataDirectory) !== null || listTablespaces(dataDirectory).length > 0;
 }
 
 /** The removal would stop halfway at a folder of another user. */

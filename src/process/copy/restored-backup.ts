@@ -10,9 +10,9 @@ import { lastValue, readConfigurationFile } from '../configuration-file.js';
 import { readControlFile } from '../control-file.js';
 import { removeEntry, replaceFile } from '../files/durable.js';
 import { removeEntryAsync } from '../files/durable-async.js';
-import { textOf } from '../text-of.js';
+import { readFileOrEmpty } from '../read-file-or-empty.js';
 import { makeFolder } from './kept-files.js';
-import { externalWalPath, tablespacesOf } from './outside-paths.js';
+import { externalWalPath, listTablespaces } from './outside-paths.js';
 import type { SourceHistory } from './timelines.js';
 
 export interface Expected {
@@ -29,7 +29,7 @@ export function refuseUnfitBackup(folder: string, { major, history, occupied }: 
     throw new Error(
       `clone_command succeeded, but ${folder} has no ${missing}; it must restore a backup into %d`,
     );
-  const version = textOf(join(folder, 'PG_VERSION')).trim();
+  const version = readFileOrEmpty(join(folder, 'PG_VERSION')).trim();
   if (version !== String(major))
     throw new Error(`clone_command restored a backup of PostgreSQL ${version}, and the source runs ${major}`);
   const { systemIdentifier, timeline, checkpoint, minRecovery } = readControlFile(folder);
@@ -46,9 +46,9 @@ export function refuseUnfitBackup(folder: string, { major, history, occupied }: 
         : `the source left timeline ${point.timeline} at ${formatLsn(fork as Lsn)}, before the backup was taken`;
     throw new Error(`clone_command restored a backup of an abandoned timeline: ${why}; take a new backup`);
   }
-  const mapped = textOf(join(folder, 'tablespace_map')).match(/(?<=^\d+ ).*/gm) ?? [];
+  const mapped = readFileOrEmpty(join(folder, 'tablespace_map')).match(/(?<=^\d+ ).*/gm) ?? [];
   const taken = occupied.map((path) => realpathSync(path));
-  const shared = [...tablespacesOf(folder), ...mapped].find(
+  const shared = [...listTablespaces(folder), ...mapped].find(
     (path) => existsSync(path) && taken.includes(realpathSync(path)),
   );
   if (shared !== undefined)

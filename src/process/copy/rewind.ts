@@ -9,7 +9,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { formatLsn, parseLsn } from '../../core/formats/lsn.js';
 import { since } from '../../core/formats/postgres-versions.js';
 import { noArchiveFile } from '../../core/formats/restore-command.js';
-import { targetOf } from '../../postgres/client/connect.js';
+import { parseTarget } from '../../postgres/client/connect.js';
 import { messageOf } from '../../text/error-text.js';
 import { recoveryReadsArchive } from '../archive/archive-access.js';
 import { configuredArchive } from '../archive/archive-command.js';
@@ -18,9 +18,9 @@ import { lastValue } from '../configuration-file.js';
 import { findDataDirectory } from '../data-directory.js';
 import { moveEntry, removeEntry, replaceFile } from '../files/durable.js';
 import type { KnownNode } from '../known-nodes.js';
+import { readFileOrEmpty } from '../read-file-or-empty.js';
 import { describeFailure, runProgram } from '../run-command.js';
 import { type ProgramAccess, withProgramAccess } from '../secrets.js';
-import { textOf } from '../text-of.js';
 import { isAncestorOf } from './ancestor.js';
 import {
   forgetAside,
@@ -95,7 +95,7 @@ async function rewindUnlocked(request: RewindRequest): Promise<Ran> {
   const kept = saveConfiguration(dataDirectory);
   keepAside(dataDirectory, kept);
   const lostLogs = await moveOwnFilesAside(dataDirectory, logs, kept);
-  const { host, port } = targetOf(source);
+  const { host, port } = parseTarget(source);
   markUnfinished(dataDirectory, {
     what: 'rewind',
     epoch: request.epoch ?? 0,
@@ -238,7 +238,7 @@ async function runWith(
  */
 function checkWal(dataDirectory: string, archive: Archive | null, outcome: Ran): Ran {
   if (outcome.kind !== 'rewound' || archive?.servesRecovery === true) return outcome;
-  const label = textOf(join(dataDirectory, 'backup_label'));
+  const label = readFileOrEmpty(join(dataDirectory, 'backup_label'));
   const start = /^START WAL LOCATION: ([0-9A-F]+\/[0-9A-F]+)/m.exec(label)?.[1];
   const missing = start === undefined ? null : missingFrom(dataDirectory, parseLsn(start));
   if (missing === null) return outcome;
@@ -277,6 +277,6 @@ function restoreCommand(dataDirectory: string): Archive | null {
 function restoreOption(dataDirectory: string, found: Archive | null): readonly string[] {
   if (found === null) return [];
   if (dirname(found.configFile) === dataDirectory) return ['--restore-target-wal'];
-  const major = Number.parseInt(textOf(join(dataDirectory, 'PG_VERSION')), 10);
+  const major = Number.parseInt(readFileOrEmpty(join(dataDirectory, 'PG_VERSION')), 10);
   return major >= since.rewindConfigFile ? ['--restore-target-wal', `--config-file=${found.configFile}`] : [];
 }

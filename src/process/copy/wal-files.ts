@@ -4,9 +4,9 @@ import { join } from 'node:path';
 import type { Lsn } from '../../core/formats/lsn.js';
 import { hex8, parseHistory } from '../../core/formats/timeline-history.js';
 import { formatOfPage, pageBytes, pageHeader } from '../../postgres/voting/wal-page.js';
-import { bytesAt } from '../bytes-at.js';
-import { majorOfData } from '../data-version.js';
-import { textOf } from '../text-of.js';
+import { readBytesAt } from '../bytes-at.js';
+import { readDataMajor } from '../data-version.js';
+import { readFileOrEmpty } from '../read-file-or-empty.js';
 
 export interface Segment {
   readonly name: string;
@@ -32,7 +32,7 @@ export function segmentName(timeline: number, position: bigint, segmentBytes: nu
 /** The segments that hold WAL, by timeline and position. Preallocated and recycled segments are left out. Throws UnknownFormat. */
 export function writtenSegments(dataDirectory: string): readonly Segment[] {
   const folder = join(dataDirectory, 'pg_wal');
-  const major = majorOfData(dataDirectory);
+  const major = readDataMajor(dataDirectory);
   return readdirSync(folder)
     .filter((name) => /^[0-9A-F]{24}(\.partial)?$/.test(name))
     .sort()
@@ -60,7 +60,7 @@ export function missingFrom(dataDirectory: string, from: Lsn): Lsn | null {
   const bytes = BigInt(last.bytes);
   const { timeline } = segments.at(-1) ?? last;
   const newestTimelineAt = new Map<bigint, number>(segments.map((each) => [each.start, each.timeline]));
-  const past = parseHistory(textOf(join(dataDirectory, 'pg_wal', `${hex8(timeline)}.history`)));
+  const past = parseHistory(readFileOrEmpty(join(dataDirectory, 'pg_wal', `${hex8(timeline)}.history`)));
   for (let start = from - (from % bytes); start <= last.start; start += bytes) {
     const needed = past.find(({ end }) => end >= start + bytes)?.timeline ?? timeline;
     if ((newestTimelineAt.get(start) ?? 0) < needed) return start as Lsn;
@@ -69,7 +69,9 @@ export function missingFrom(dataDirectory: string, from: Lsn): Lsn | null {
 }
 
 function isWrittenAt({ path, start, major }: Segment, offset: number): boolean {
-  return formatOfPage(bytesAt(path, offset, pageHeader.shortBytes), start + BigInt(offset), major) !== null;
+  return (
+    formatOfPage(readBytesAt(path, offset, pageHeader.shortBytes), start + BigInt(offset), major) !== null
+  );
 }
 
 /** Start of the last written page: the end of WAL is within the page that begins there. */

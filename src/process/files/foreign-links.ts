@@ -1,7 +1,7 @@
 /** Finds links by which the server's user would make root move, empty or give away another user's folder. */
 import { readdirSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { foreignLinkOn, routeOf } from './route.js';
+import { foreignLinkOn, resolveRoute } from './route.js';
 
 function entriesIn(folder: string, isWanted: (name: string) => boolean): readonly string[] {
   try {
@@ -25,7 +25,7 @@ export function whyUnsafeForRoot(dataDirectory: string): string | null {
     ...entriesIn(join(dataDirectory, 'pg_tblspc'), () => true),
   ];
   // After the loss of a disk, a link to it leads nowhere.
-  const routes = [routeOf(dataDirectory), ...places.map(routeOf).filter(({ exists }) => exists)];
+  const routes = [resolveRoute(dataDirectory), ...places.map(resolveRoute).filter(({ exists }) => exists)];
   const link = routes.map(foreignLinkOn).find((one) => one !== null);
   return link === undefined
     ? null

@@ -3,7 +3,7 @@ import { existsSync, readdirSync, realpathSync } from 'node:fs';
 import { join } from 'node:path';
 
 /** Sorted. Empty if the folder cannot be read. */
-export function namesIn(folder: string): readonly string[] {
+export function listNames(folder: string): readonly string[] {
   try {
     return readdirSync(folder).sort();
   } catch {
@@ -11,7 +11,7 @@ export function namesIn(folder: string): readonly string[] {
   }
 }
 
-export const pathsIn = (folder: string): readonly string[] =>
-  namesIn(folder).map((name) => join(folder, name));
+export const listPaths = (folder: string): readonly string[] =>
+  listNames(folder).map((name) => join(folder, name));
 
 export const realOf = (path: string): string => (existsSync(path) ? realpathSync(path) : path);

@@ -24,7 +24,7 @@ function entryAt(path: string): Stats | undefined {
 }
 
 /** Resolves the path one name at a time, as the kernel does. */
-export function routeOf(path: string): Route {
+export function resolveRoute(path: string): Route {
   const names = (isAbsolute(path) ? path : `${process.cwd()}/${path}`).split('/');
   let [folder, links, endUid] = ['/', 0, 0];
   let [uid, link]: [number | null, string | null] = [null, null];

@@ -6,7 +6,7 @@ import { readFileSync, statSync } from 'node:fs';
 import { idsOf } from '../accounts.js';
 import { withRightsOf } from '../change-user.js';
 import { bytesOfText } from '../raw-text.js';
-import { foreignLinkOn, routeOf } from './route.js';
+import { foreignLinkOn, resolveRoute } from './route.js';
 
 let mayChangeUser = false;
 
@@ -21,7 +21,7 @@ export function useRightsOfUsers(): void {
 /** Uses the rights of the user who has chosen what `path` is. Root keeps its own for an entry of its own. */
 export function withRightsAt<T>(path: string, work: () => T): T {
   if (!mayChangeUser || process.geteuid?.() !== 0 || path.startsWith('/proc/')) return work();
-  const { uid, link, endUid } = routeOf(path);
+  const { uid, link, endUid } = resolveRoute(path);
   return uid === null || (link === null && endUid === 0) ? work() : withRightsOf(idsOf(uid), work);
 }
 
@@ -29,7 +29,7 @@ export function withRightsAt<T>(path: string, work: () => T): T {
 export function readUsersFile(path: string): Buffer {
   const name = bytesOfText(path);
   if (!mayChangeUser && process.geteuid?.() === 0 && !path.startsWith('/proc/')) {
-    const link = foreignLinkOn(routeOf(path));
+    const link = foreignLinkOn(resolveRoute(path));
     if (link !== null && (statSync(name).mode & 0o004) === 0)
       throw Object.assign(new Error(`${link} is a link to a private file of another user`), {
         code: 'EACCES',

@@ -1,6 +1,7 @@
 /** Lists the other failover managers of this host: those that run, and those that would start at boot. */
 import { existsSync, readlinkSync, statSync } from 'node:fs';
-import { namesIn } from '../files/lookup.js';
+import { listNames } from '../files/lookup.js';
+import { readFileOrEmpty } from '../read-file-or-empty.js';
 import { unitInCgroup } from '../systemd/installed-units.js';
 import {
   commandsOf,
@@ -8,10 +9,9 @@ import {
   environmentOf,
   readUnit,
   serviceNames,
+  splitWords,
   unitSearchPath,
-  wordsOf,
 } from '../systemd/unit-definitions.js';
-import { textOf } from '../text-of.js';
 import { type Launch, launchOf } from './launch.js';
 
 export interface RunningLaunch extends Launch {
@@ -28,11 +28,11 @@ export interface UnitLaunch extends Launch {
 
 /** Leaves out the processes of a container, because their paths are not those of this host. */
 export function runningLaunches(): readonly RunningLaunch[] {
-  return namesIn('/proc')
+  return listNames('/proc')
     .filter(Number)
     .flatMap((pid) => {
       // The name is read first, because the read of another process's command line can block.
-      if (!/^(python|platform-python|patroni|repmgrd|pg_autoctl)/.test(textOf(`/proc/${pid}/comm`)))
+      if (!/^(python|platform-python|patroni|repmgrd|pg_autoctl)/.test(readFileOrEmpty(`/proc/${pid}/comm`)))
         return [];
       const variables = listIn(`/proc/${pid}/environ`).map((one) => one.split(/=(.*)/s));
       const launch = launchOf(
@@ -42,13 +42,15 @@ export function runningLaunches(): readonly RunningLaunch[] {
       );
       const uid = attempt(() => statSync(`/proc/${pid}`).uid);
       if (launch === null || uid === null || hasOtherRoot(pid)) return [];
-      return [{ ...launch, pid: Number(pid), uid, unit: unitInCgroup(textOf(`/proc/${pid}/cgroup`)) }];
+      return [
+        { ...launch, pid: Number(pid), uid, unit: unitInCgroup(readFileOrEmpty(`/proc/${pid}/cgroup`)) },
+      ];
     });
 }
 
 /** A process that has changed its title shows all words as one. */
 function listIn(path: string): readonly string[] {
-  const words = textOf(path).split('\0').filter(Boolean);
+  const words = readFileOrEmpty(path).split('\0').filter(Boolean);
   return words.length === 1 && path.endsWith('cmdline') ? (words[0]?.split(' ') ?? []) : words;
 }
 
@@ -73,7 +75,7 @@ export function unitLaunches(folders = unitSearchPath): readonly UnitLaunch[] {
     if (unit === null) return [];
     const folder = unit.values('WorkingDirectory').at(-1)?.replace(/^-/, '') ?? '/';
     const launches = commandsOf(unit, 'ExecStart').flatMap((words) => {
-      const script = /^-[a-z]*c$/.test(words[1] ?? '') ? wordsOf(words[2] ?? '') : words;
+      const script = /^-[a-z]*c$/.test(words[1] ?? '') ? splitWords(words[2] ?? '') : words;
       return launchOf(script, folder, environmentOf(unit)) ?? [];
     });
     return launches.map((launch) => ({ ...launch, unit: name, isEnabled: enabled.includes(name) }));
@@ -82,12 +84,12 @@ export function unitLaunches(folders = unitSearchPath): readonly UnitLaunch[] {
 
 /** Debian starts repmgrd with an init script. */
 export function initScriptLaunches(etc = '/etc'): readonly UnitLaunch[] {
-  const text = textOf(`${etc}/default/repmgrd`);
+  const text = readFileOrEmpty(`${etc}/default/repmgrd`);
   const variable = (name: string): string | undefined =>
-    wordsOf([...text.matchAll(new RegExp(`^\\s*${name}=(.*)$`, 'gm'))].at(-1)?.[1] ?? '')[0];
+    splitWords([...text.matchAll(new RegExp(`^\\s*${name}=(.*)$`, 'gm'))].at(-1)?.[1] ?? '')[0];
   const path = variable('REPMGRD_CONF');
   if (!/^y/i.test(variable('REPMGRD_ENABLED') ?? '') || path === undefined || !existsSync(path)) return [];
-  const isEnabled = namesIn(`${etc}/rc3.d`).some((name) => /^S\d+repmgrd$/.test(name));
+  const isEnabled = listNames(`${etc}/rc3.d`).some((name) => /^S\d+repmgrd$/.test(name));
   return [
     {
       program: 'repmgrd',

@@ -3,7 +3,7 @@
 import { statSync } from 'node:fs';
 import { YAMLError } from 'yaml';
 import { withoutByteOrderMark } from '../../text/byte-order-mark.js';
-import { pathsIn } from '../files/lookup.js';
+import { listPaths } from '../files/lookup.js';
 import { readUsersFile } from '../files/user-rights.js';
 import { parseAsPyYaml } from './pyyaml.js';
 
@@ -84,7 +84,7 @@ export function readPatroniConfig(path: string | null, environment: ReadonlyMap<
 const largestFileBytes = 2 ** 20;
 
 function filesAt(path: string): readonly string[] {
-  const files = statSync(path).isDirectory() ? pathsIn(path).filter((one) => /\.ya?ml$/.test(one)) : [path];
+  const files = statSync(path).isDirectory() ? listPaths(path).filter((one) => /\.ya?ml$/.test(one)) : [path];
   for (const file of files) {
     const stat = statSync(file);
     if (!stat.isFile() || stat.size > largestFileBytes)

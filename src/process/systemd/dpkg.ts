@@ -3,14 +3,14 @@
  * down at that moment, as in a rewind, gets no stop job.
  */
 import { statSync } from 'node:fs';
+import { readFileOrEmpty } from '../read-file-or-empty.js';
 import { runProgram } from '../run-command.js';
-import { textOf } from '../text-of.js';
 
 const lockFiles = ['/var/lib/dpkg/lock', '/var/lib/dpkg/lock-frontend'];
 const answerTimeoutMs = 5000;
 
 function dpkgRuns(): boolean {
-  const locks = textOf('/proc/locks');
+  const locks = readFileOrEmpty('/proc/locks');
   return lockFiles.some((path) => locks.includes(`:${statSync(path, { throwIfNoEntry: false })?.ino} `));
 }
 

@@ -1,8 +1,8 @@
 /** Finds the systemd unit of a server: from the files that pgkeeper has installed, by name, or by a process. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { pathsIn } from '../files/lookup.js';
-import { textOf } from '../text-of.js';
+import { listPaths } from '../files/lookup.js';
+import { readFileOrEmpty } from '../read-file-or-empty.js';
 
 export const unitFolder = '/etc/systemd/system';
 
@@ -27,12 +27,12 @@ export function markedDirectory(text: string): string | null {
 
 /** The paths of the units and drop-ins that pgkeeper has written, by data directory. */
 export function markedFiles(folder = unitFolder): ReadonlyMap<string, readonly string[]> {
-  const paths = pathsIn(folder)
-    .flatMap((path) => (path.endsWith('.d') ? pathsIn(path) : path))
+  const paths = listPaths(folder)
+    .flatMap((path) => (path.endsWith('.d') ? listPaths(path) : path))
     .filter((path) => /\.(service|socket|conf)$/.test(path));
   const found = new Map<string, readonly string[]>();
   for (const path of paths) {
-    const directory = markedDirectory(textOf(path));
+    const directory = markedDirectory(readFileOrEmpty(path));
     if (directory !== null) found.set(directory, [...(found.get(directory) ?? []), path]);
   }
   return found;
@@ -40,7 +40,9 @@ export function markedFiles(folder = unitFolder): ReadonlyMap<string, readonly s
 
 /** The data directory of a manual installation. */
 export function manualDataDirectory(): string | undefined {
-  return /^PGKEEPER_DATA_DIRECTORY=["']?([^"'\n]+?)\/?["']?$/m.exec(textOf('/etc/pgkeeper.env'))?.[1];
+  return /^PGKEEPER_DATA_DIRECTORY=["']?([^"'\n]+?)\/?["']?$/m.exec(
+    readFileOrEmpty('/etc/pgkeeper.env'),
+  )?.[1];
 }
 
 export interface InstalledUnit {
@@ -70,7 +72,7 @@ export function runtimePathsOf(worker: string): Omit<InstalledUnit, 'name'> {
 export function installedUnit(dataDirectory: string, folder = unitFolder): InstalledUnit | null {
   for (const path of markedFiles(folder).get(dataDirectory) ?? []) {
     const worker = /([^/]+)-start\.socket$/.exec(path)?.[1];
-    const name = /^PartOf=(.+)$/m.exec(textOf(path))?.[1];
+    const name = /^PartOf=(.+)$/m.exec(readFileOrEmpty(path))?.[1];
     if (worker !== undefined && name !== undefined) return { name, ...runtimePathsOf(worker) };
   }
   return null;
@@ -85,7 +87,9 @@ export const aheadOfOrder = '--job-mode=ignore-dependencies';
 /** True for the handover unit of release 0.4.0. It lets the server restart while the worker is down. */
 export function hasOldHandoverUnit(dataDirectory: string, folder = unitFolder): boolean {
   const paths = markedFiles(folder).get(dataDirectory) ?? [];
-  return paths.some((path) => path.endsWith('-handover.service') && !textOf(path).includes(aheadOfOrder));
+  return paths.some(
+    (path) => path.endsWith('-handover.service') && !readFileOrEmpty(path).includes(aheadOfOrder),
+  );
 }
 
 /** The service that a process belongs to, from /proc/PID/cgroup of either version; null in a session. */
@@ -106,6 +110,6 @@ export function debianUnit(configFile: string): string | null {
 export function isLeftStoppedByApt(configFile: string): boolean {
   return (
     debianUnit(configFile) !== null &&
-    /^\s*(manual|disabled)\b/m.test(textOf(join(configFile, '../start.conf')))
+    /^\s*(manual|disabled)\b/m.test(readFileOrEmpty(join(configFile, '../start.conf')))
   );
 }

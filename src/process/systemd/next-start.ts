@@ -10,7 +10,7 @@ import {
 } from '../data-directory.js';
 import { realOf } from '../files/lookup.js';
 import { runningPostmaster } from '../postmaster.js';
-import { textOf } from '../text-of.js';
+import { readFileOrEmpty } from '../read-file-or-empty.js';
 import { debianUnit, installedUnit, systemdRuns, unitInCgroup } from './installed-units.js';
 import { lostOptions } from './lost-options.js';
 import { isSamePath } from './starting-units.js';
@@ -37,7 +37,7 @@ export function maskedUnit(unit: string, folders = unitSearchPath): StartProblem
 
 function disabledCluster(unit: string, { configFile }: Server): StartProblem | null {
   const startConf = join(dirname(configFile), 'start.conf');
-  return unit === debianUnit(configFile) && /^\s*disabled\b/m.test(textOf(startConf))
+  return unit === debianUnit(configFile) && /^\s*disabled\b/m.test(readFileOrEmpty(startConf))
     ? { text: `${startConf} says disabled`, fix: 'write auto there' }
     : null;
 }
@@ -56,7 +56,7 @@ function otherData(unit: string, { path, configFile }: Server): StartProblem | n
 /** Why the worker certainly could not start this server again, or null. A start_command may not need the unit. */
 export function startProblem(dataDirectory: string, startCommand: string): StartProblem | null {
   const directory = findDataDirectory(dataDirectory);
-  if (directory === null || textOf(directory.configFile) === '') return null;
+  if (directory === null || readFileOrEmpty(directory.configFile) === '') return null;
   const other = otherDataNamedBy(directory);
   if (other !== null)
     return {
@@ -75,11 +75,11 @@ export async function startDifference(dataDirectory: string, unit: string): Prom
   if (
     directory === null ||
     postmaster === null ||
-    unitInCgroup(textOf(`/proc/${postmaster.pid}/cgroup`)) === unit
+    unitInCgroup(readFileOrEmpty(`/proc/${postmaster.pid}/cgroup`)) === unit
   )
     return null;
   // A move from Patroni has rewritten postmaster.opts.
-  const lost = lostOptions(directory, textOf(`/proc/${postmaster.pid}/cmdline`).split('\0'));
+  const lost = lostOptions(directory, readFileOrEmpty(`/proc/${postmaster.pid}/cmdline`).split('\0'));
   if (lost.length === 0) return null;
   return {
     text: `the configuration files differ from the server's command line, so its next start in ${unit} changes ${lost.join(', ')}`,

@@ -7,9 +7,9 @@ import { findDataDirectory } from '../data-directory.js';
 import { hasFinishedStartup } from '../pid-file.js';
 import { runningPostmaster } from '../postmaster.js';
 import { hasServerProcess } from '../processes.js';
+import { readFileOrEmpty } from '../read-file-or-empty.js';
 import { runProgram } from '../run-command.js';
 import { lastBinDirectory } from '../start-configuration.js';
-import { textOf } from '../text-of.js';
 import { isBeingReplaced } from './dpkg.js';
 import {
   debianUnit,
@@ -103,7 +103,7 @@ export class ServerUnit {
   /** Whether the postmaster runs outside the unit that the server has. */
   isOutside(postmaster: number): boolean {
     const name = this.#unit?.name ?? this.#debianUnit();
-    return name !== null && unitInCgroup(textOf(`/proc/${postmaster}/cgroup`)) !== name;
+    return name !== null && unitInCgroup(readFileOrEmpty(`/proc/${postmaster}/cgroup`)) !== name;
   }
 
   /** A server that was started by hand is no longer stopped, so the worker may restart it again. */

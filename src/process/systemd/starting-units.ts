@@ -2,9 +2,9 @@
 import { existsSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { dataDirectoryNamedIn } from '../data-directory.js';
-import { namesIn, realOf } from '../files/lookup.js';
-import { anyInstallationIn, type PostgresInstallation } from '../find-postgres.js';
-import { textOf } from '../text-of.js';
+import { listNames, realOf } from '../files/lookup.js';
+import { inspectAnyInstallation, type PostgresInstallation } from '../find-postgres.js';
+import { readFileOrEmpty } from '../read-file-or-empty.js';
 import { debianUnit, isLeftStoppedByApt, markedDirectory } from './installed-units.js';
 import {
   commandsOf,
@@ -12,9 +12,9 @@ import {
   environmentOf,
   readUnit,
   serviceNames,
+  splitWords,
   type UnitDefinition,
   unitSearchPath,
-  wordsOf,
 } from './unit-definitions.js';
 
 interface ServerStart {
@@ -79,7 +79,7 @@ export const canRun = (unit: StartingUnit, major: number): boolean =>
   (installationOf(unit)?.major ?? major) === major;
 
 function installationOf({ binDirectory }: StartingUnit): PostgresInstallation | null {
-  const found = binDirectory === null ? null : anyInstallationIn(binDirectory);
+  const found = binDirectory === null ? null : inspectAnyInstallation(binDirectory);
   return typeof found === 'string' ? null : found;
 }
 
@@ -97,8 +97,8 @@ export function isSamePath(one: string, other: string): boolean {
 
 function debianStarts(): ReadonlyMap<string, ServerStart> {
   const starts = new Map<string, ServerStart>();
-  for (const version of namesIn('/etc/postgresql'))
-    for (const cluster of namesIn(`/etc/postgresql/${version}`)) {
+  for (const version of listNames('/etc/postgresql'))
+    for (const cluster of listNames(`/etc/postgresql/${version}`)) {
       const folder = `/etc/postgresql/${version}/${cluster}`;
       const configFile = join(folder, 'postgresql.conf');
       const name = debianUnit(configFile);
@@ -111,7 +111,9 @@ function debianStarts(): ReadonlyMap<string, ServerStart> {
 
 /** The server's unit that `init` or `join` has written. */
 function markedStart(name: string, [firstFolder = '']: readonly string[]): ServerStart | null {
-  const folder = name.startsWith('postgresql') ? markedDirectory(textOf(join(firstFolder, name))) : null;
+  const folder = name.startsWith('postgresql')
+    ? markedDirectory(readFileOrEmpty(join(firstFolder, name)))
+    : null;
   return folder === null ? null : { folder, binDirectory: null, hasOptions: false };
 }
 
@@ -145,7 +147,7 @@ function isServerProgram(word: string, at: number, words: readonly string[]): bo
 /** Splits the script of `sh -c` or `su -c` into words too. */
 function withScript(words: readonly string[]): readonly string[] {
   return words.flatMap((word, i) =>
-    /^-[a-z]*c$/.test(words[i - 1] ?? '') ? wordsOf(word.replaceAll(';', ' ')) : [word],
+    /^-[a-z]*c$/.test(words[i - 1] ?? '') ? splitWords(word.replaceAll(';', ' ')) : [word],
   );
 }
 

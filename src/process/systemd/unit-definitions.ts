@@ -4,8 +4,8 @@
  */
 import { existsSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { namesIn, pathsIn, realOf } from '../files/lookup.js';
-import { textOf } from '../text-of.js';
+import { listNames, listPaths, realOf } from '../files/lookup.js';
+import { readFileOrEmpty } from '../read-file-or-empty.js';
 import { unitFolder } from './installed-units.js';
 
 /** A file hides those of the same name in later folders. */
@@ -25,9 +25,9 @@ export interface UnitDefinition {
 
 export function enablingLinks(folders: readonly string[]): readonly string[] {
   return folders
-    .flatMap(pathsIn)
+    .flatMap(listPaths)
     .filter((path) => /\.(wants|requires)$/.test(path))
-    .flatMap(pathsIn);
+    .flatMap(listPaths);
 }
 
 export const enabledUnits = (folders: readonly string[]): readonly string[] =>
@@ -35,7 +35,7 @@ export const enabledUnits = (folders: readonly string[]): readonly string[] =>
 
 /** An instance of a template is known by its link or by its drop-ins. */
 export function serviceNames(folders: readonly string[]): readonly string[] {
-  const names = [...folders.flatMap(namesIn).map((name) => basename(name, '.d')), ...enabledUnits(folders)];
+  const names = [...folders.flatMap(listNames).map((name) => basename(name, '.d')), ...enabledUnits(folders)];
   return [...new Set(names)].filter((name) => /[^@]\.service$/.test(name));
 }
 
@@ -45,7 +45,7 @@ export function readUnit(name: string, folders: readonly string[]): UnitDefiniti
   const places = names.flatMap((one) => folders.map((folder) => join(folder, one)));
   const file = places.find(existsSync);
   if (file === undefined || !names.includes(basename(realOf(file)))) return null;
-  const dropIns = places.flatMap((place) => pathsIn(`${place}.d`)).filter((path) => path.endsWith('.conf'));
+  const dropIns = places.flatMap((place) => listPaths(`${place}.d`)).filter((path) => path.endsWith('.conf'));
   const inOrder = [...new Set(dropIns.map((path) => basename(path)))]
     .sort()
     .flatMap((one) => dropIns.find((path) => basename(path) === one) ?? []);
@@ -58,7 +58,7 @@ export function readUnit(name: string, folders: readonly string[]): UnitDefiniti
 }
 
 function assignmentsIn(path: string): readonly (readonly [string, string])[] {
-  const text = textOf(path)
+  const text = readFileOrEmpty(path)
     .replace(/^[ \t]*[#;].*\n?/gm, '')
     .replaceAll('\\\n', ' ');
   return [...text.matchAll(/^[ \t]*(\w+)[ \t]*=(.*)$/gm)].map(([, key = '', value = '']) => [
@@ -85,7 +85,7 @@ function withSpecifiers(value: string, unit: string): string {
 }
 
 /** Splits at blanks, and removes the quotes. */
-export function wordsOf(line: string): readonly string[] {
+export function splitWords(line: string): readonly string[] {
   const words = line.match(/(?:"(?:\\.|[^"\\])*"|'[^']*'|\\.|[^\s"'\\])+/g) ?? [];
   return words.map((word) => word.replace(/"((?:\\.|[^"\\])*)"|'([^']*)'/g, '$1$2').replace(/\\(.)/g, '$1'));
 }
@@ -93,13 +93,13 @@ export function wordsOf(line: string): readonly string[] {
 /** EnvironmentFile overrides Environment, in whichever order they stand. */
 export function environmentOf({ values }: UnitDefinition): ReadonlyMap<string, string> {
   const environment = new Map<string, string>();
-  for (const word of values('Environment').flatMap(wordsOf)) {
+  for (const word of values('Environment').flatMap(splitWords)) {
     const [key = '', ...rest] = word.split('=');
     environment.set(key, rest.join('='));
   }
   for (const path of values('EnvironmentFile'))
     for (const [key, value] of assignmentsIn(path.replace(/^-/, '')))
-      environment.set(key, wordsOf(value).join(' '));
+      environment.set(key, splitWords(value).join(' '));
   return environment;
 }
 
@@ -110,7 +110,7 @@ export function commandsOf(unit: UnitDefinition, setting: string): readonly (rea
     const text = word.replace(/\$(?:\$|\{\w+\}|\w+)/g, (variable) =>
       variable === '$$' ? '$' : (environment.get(variable.replace(/\W/g, '')) ?? ''),
     );
-    return /^\$\w+$/.test(word) ? wordsOf(text) : [text];
+    return /^\$\w+$/.test(word) ? splitWords(text) : [text];
   };
-  return unit.values(setting).map((line) => wordsOf(line.replace(/^[-@:+!]+/, '')).flatMap(expand));
+  return unit.values(setting).map((line) => splitWords(line.replace(/^[-@:+!]+/, '')).flatMap(expand));
 }

@@ -37,7 +37,7 @@ export function tlsOf({ tlsCert, tlsKey, serverCaFile, requireTls = false }: Poo
 }
 
 /** In pgbouncer.ini, the last line for a name counts. */
-export function iniOf(flags: PoolFlags, folder: string): string {
+export function formatIni(flags: PoolFlags, folder: string): string {
   const [target, ...more] = parsePeers(flags.target, '--target');
   if (target === undefined || more.length > 0)
     throw wrongUsage("--target takes one address: HAProxy's write port");

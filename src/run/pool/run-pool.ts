@@ -4,12 +4,12 @@ import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { textOf } from '../../process/text-of.js';
-import { oldestPgBouncer, tooOldPgBouncer, userlistOf } from '../../proxy/pgbouncer-ini.js';
+import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
+import { formatUserlist, oldestPgBouncer, tooOldPgBouncer } from '../../proxy/pgbouncer-ini.js';
 import { type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
 import { passwordInFile } from '../../terminal/given-password.js';
 import { messageOf } from '../../text/error-text.js';
-import { iniOf, type PoolFlags, tlsOf, userlistIn } from './pool-options.js';
+import { formatIni, type PoolFlags, tlsOf, userlistIn } from './pool-options.js';
 
 const watchMs = 2000;
 /** The time for open transactions at a stop. It is below Docker's 10 s. */
@@ -31,7 +31,7 @@ export async function runPool(flags: PoolFlags): Promise<ExitCode> {
   const folder = mkdtempSync(join(tmpdir(), 'pgkeeper-pool-'));
   try {
     const ini = join(folder, 'pgbouncer.ini');
-    writeFileSync(ini, iniOf(flags, folder));
+    writeFileSync(ini, formatIni(flags, folder));
     requirePgBouncer();
     if (process.getuid?.() === 0)
       throw refused('PgBouncer does not run as root; start the pool as another user');
@@ -46,10 +46,10 @@ function followerOf(flags: PoolFlags, folder: string): () => boolean {
   const { certFile, keyFile, serverCaFile } = tlsOf(flags) ?? {};
   let loaded = '';
   return () => {
-    const userlist = userlistOf(passwordInFile(flags.passwordFile));
+    const userlist = formatUserlist(passwordInFile(flags.passwordFile));
     const present = [
       userlist,
-      ...[certFile, keyFile, serverCaFile].map((file) => file && textOf(file)),
+      ...[certFile, keyFile, serverCaFile].map((file) => file && readFileOrEmpty(file)),
     ].join();
     if (present === loaded) return false;
     writeFileSync(userlistIn(folder), userlist, { mode: 0o600 });

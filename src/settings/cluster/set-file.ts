@@ -55,7 +55,7 @@ export function unappliedRows(
   });
 }
 
-export async function textIfThere(path: string): Promise<string> {
+export async function readFileIfExists(path: string): Promise<string> {
   return readFile(path, 'utf8').catch((error: NodeJS.ErrnoException) => {
     if (error.code === 'ENOENT') return '';
     throw error;

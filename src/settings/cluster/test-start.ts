@@ -15,7 +15,7 @@ import { formatBytes } from '../../text/bytes.js';
 import { parseList } from '../../text/setting-values.js';
 import { isOn } from './needs.js';
 import { withScratch } from './scratch-directory.js';
-import { textIfThere } from './set-file.js';
+import { readFileIfExists } from './set-file.js';
 
 export interface TestStart {
   readonly postgres: string;
@@ -157,7 +157,7 @@ async function memoryProblems(
   const need = `the server would need ${formatBytes(bytes)} of shared memory`;
   if (bytes > totalmem()) return [`${need}, and the host has ${formatBytes(totalmem())} of memory`];
   if (!isOn(values, 'huge_pages')) return [];
-  const [, kilobytes] = /^Hugetlb:\s+(\d+)/m.exec(await textIfThere('/proc/meminfo')) ?? [];
+  const [, kilobytes] = /^Hugetlb:\s+(\d+)/m.exec(await readFileIfExists('/proc/meminfo')) ?? [];
   const huge = Number(kilobytes) * 1024;
   return bytes > huge ? [`${need} in huge pages, and the host has reserved ${formatBytes(huge)}`] : [];
 }

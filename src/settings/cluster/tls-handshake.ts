@@ -3,7 +3,7 @@ import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { Duplex, PassThrough } from 'node:stream';
 import { type ConnectionOptions, connect, createServer, type Server } from 'node:tls';
-import { tlsVersionOf } from '../../core/formats/conninfo-rules.js';
+import { parseTlsVersion } from '../../core/formats/conninfo-rules.js';
 import type { Keywords } from '../../postgres/client/connection-parameters.js';
 import { tlsOptions } from '../../postgres/client/tls-options.js';
 import { entryFor, hostEntriesHere } from '../../process/hosts-file.js';
@@ -27,8 +27,8 @@ async function serverWith(values: Values, dataDirectory: string): Promise<Server
     crl: ca === undefined ? undefined : await read('ssl_crl_file'),
     requestCert: ca !== undefined,
     rejectUnauthorized: false,
-    minVersion: tlsVersionOf(values.get('ssl_min_protocol_version') ?? 'TLSv1.2') ?? 'TLSv1',
-    maxVersion: tlsVersionOf(values.get('ssl_max_protocol_version')) ?? 'TLSv1.3',
+    minVersion: parseTlsVersion(values.get('ssl_min_protocol_version') ?? 'TLSv1.2') ?? 'TLSv1',
+    maxVersion: parseTlsVersion(values.get('ssl_max_protocol_version')) ?? 'TLSv1.3',
     ciphers: `${values.get('ssl_tls13_ciphers') || defaultSuites}:${ciphers}`,
     ecdhCurve: values.get('ssl_groups') ?? values.get('ssl_ecdh_curve') ?? 'prime256v1',
     dhparam: 'auto',
@@ -85,8 +85,8 @@ export async function handshakeFailure(
   values: Values,
   dataDirectory: string,
 ): Promise<string | null> {
-  const min = tlsVersionOf(client.get('ssl_min_protocol_version') ?? 'TLSv1.2') ?? 'TLSv1';
-  const max = tlsVersionOf(values.get('ssl_max_protocol_version')) ?? 'TLSv1.3';
+  const min = parseTlsVersion(client.get('ssl_min_protocol_version') ?? 'TLSv1.2') ?? 'TLSv1';
+  const max = parseTlsVersion(values.get('ssl_max_protocol_version')) ?? 'TLSv1.3';
   if (max < min) return `they need ${min} or newer`;
   try {
     const options = tlsOptions(client);

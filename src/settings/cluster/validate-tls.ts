@@ -39,7 +39,7 @@ export const changesTls = ({ changed }: Transition): boolean =>
   changed.some((name) => /^ssl(_|$)/.test(name));
 
 /** What the change does to the TLS of these conninfos, which lead to this server. Null if it keeps working. */
-export async function tlsLossOf(
+export async function findTlsLoss(
   { now, next }: Transition,
   conninfos: readonly string[],
   dataDirectory: string,
@@ -73,7 +73,7 @@ export async function tlsProblems(transition: Transition, node: TlsNode): Promis
   const { client, name, ownConninfo } = node;
   const server = await readHbaServer(client);
   const registered = server.members.find((member) => member.name === name)?.conninfo ?? '';
-  const loss = await tlsLossOf(transition, [registered, ownConninfo], node.dataDirectory);
+  const loss = await findTlsLoss(transition, [registered, ownConninfo], node.dataDirectory);
   const losesRoots = Boolean(transition.now.get('ssl_ca_file')) && !transition.next.get('ssl_ca_file');
   if (loss === null && !losesRoots) return [];
   const conninfos = {

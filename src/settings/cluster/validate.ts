@@ -71,7 +71,7 @@ export async function validateChanges(changes: Changes, node: ValidatingNode): P
   if (problems.length > 0) return refused(problems);
   const changed = Object.keys(changes).filter((name) => !name.startsWith(keeperPrefix));
   if (changed.length === 0) return worker;
-  const postgres = await postgresOf(node);
+  const postgres = await findPostgresProgram(node);
   const atStart = await testStart({
     postgres,
     major: use.major,
@@ -97,7 +97,7 @@ function commandLineOf({ parameters, directory }: ValidatingNode, now: Values): 
 }
 
 /** postmaster.opts begins with the program of the running server. */
-export async function postgresOf({
+export async function findPostgresProgram({
   settings,
   directory,
 }: Pick<ValidatingNode, 'settings' | 'directory'>): Promise<string> {

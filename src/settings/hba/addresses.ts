@@ -15,7 +15,7 @@ export interface Network extends Address {
 
 const allOnes = (bits: number): bigint => (1n << BigInt(bits)) - 1n;
 
-export function addressOf(given: string): Address | null {
+export function parseAddress(given: string): Address | null {
   const text = given.replace(/%.*$/, '');
   if (isIP(text) === 4)
     return { bits: 32, value: text.split('.').reduce((sum, part) => (sum << 8n) + BigInt(part), 0n) };
@@ -28,13 +28,13 @@ export function addressOf(given: string): Address | null {
 }
 
 /** `maskText` is the length of a prefix, or a mask in the form of an address. */
-export function networkOf(addressText: string, maskText: string): Network | null {
-  const address = addressOf(addressText);
+export function parseNetwork(addressText: string, maskText: string): Network | null {
+  const address = parseAddress(addressText);
   if (address === null) return null;
   const { bits } = address;
   const maskOf = (length: number): bigint => allOnes(bits) ^ allOnes(bits - length);
   const isPrefix = /^\d+$/.test(maskText) && Number(maskText) <= bits;
-  const mask = isPrefix ? maskOf(Number(maskText)) : addressOf(maskText)?.value;
+  const mask = isPrefix ? maskOf(Number(maskText)) : parseAddress(maskText)?.value;
   if (mask === undefined) return null;
   const length = mask.toString(2).replaceAll('0', '').length;
   const text = mask === maskOf(length) ? `${addressText}/${length}` : `${addressText} ${maskText}`;

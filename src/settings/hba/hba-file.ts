@@ -7,14 +7,14 @@ import { mayKeepOwner } from '../../process/files/access.js';
 import { rewriteFileAsync } from '../../process/files/durable-async.js';
 import { bytesOfText, textOfBytes } from '../../process/raw-text.js';
 import { accessProblems } from '../cluster/validate.js';
-import { placeText, type Rule, ruleOfRow, sharedRulesOf } from './rules.js';
+import { parseSharedRules, placeText, type Rule, ruleOfRow } from './rules.js';
 import { maskRuleError } from './secrets.js';
 import {
+  findSharedBlock,
+  findWorkersBlock,
   linesAboveShared,
   type SharedBlock,
   type Span,
-  sharedBlockIn,
-  workersBlockIn,
 } from './shared-block.js';
 
 export interface HbaFile extends HbaFileRules {
@@ -27,7 +27,7 @@ export interface HbaFile extends HbaFileRules {
 export async function readHbaFile(client: pg.Client, given: string): Promise<HbaFile> {
   const path = await realpath(given);
   const text = textOfBytes(await readFile(path));
-  return { path, text, block: sharedBlockIn(text), ...(await readFileRules(client)) };
+  return { path, text, block: findSharedBlock(text), ...(await readFileRules(client)) };
 }
 
 const isIn = (span: Span | null, { included, line }: HbaLocation): boolean =>
@@ -45,7 +45,7 @@ function aroundBlock({ rules, block }: HbaFile): readonly [above: Rows, below: R
 
 export function rulesNow(file: HbaFile): readonly Rule[] {
   const [above, below] = aroundBlock(file);
-  return [...rulesOf(above), ...sharedRulesOf(file.block?.text ?? ''), ...rulesOf(below)];
+  return [...rulesOf(above), ...parseSharedRules(file.block?.text ?? ''), ...rulesOf(below)];
 }
 
 /** The rules that the file would have with `text` as its shared rules. */
@@ -53,12 +53,12 @@ export function rulesWith(file: HbaFile, text: string): readonly Rule[] {
   const own = aroundBlock(file).flat();
   const top = { first: 1, last: linesAboveShared(file.text) };
   const [above, below] = [own.filter((row) => isIn(top, row)), own.filter((row) => !isIn(top, row))];
-  return [...rulesOf(above), ...sharedRulesOf(text), ...rulesOf(below)];
+  return [...rulesOf(above), ...parseSharedRules(text), ...rulesOf(below)];
 }
 
 /** The place of the first line of the node's own that was put above the shared rules, or null. */
 export function overridingLocation(file: HbaFile): string | null {
-  const workers = workersBlockIn(file.text);
+  const workers = findWorkersBlock(file.text);
   const row = aroundBlock(file)[0].find((one) => !isIn(workers, one));
   return row === undefined ? null : placeText(row);
 }

@@ -5,7 +5,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { keywordOf } from '../../core/formats/conninfo.js';
 import { isSocketHost } from '../../core/formats/conninfo-rules.js';
 import type { ConnectedClient, HbaServer } from '../../postgres/registry/hba.js';
-import { addressOf, networkOf } from './addresses.js';
+import { parseAddress, parseNetwork } from './addresses.js';
 import type { KnownLogin } from './lockouts.js';
 import type { Surroundings } from './matching.js';
 
@@ -13,12 +13,12 @@ const lookupMs = 2000;
 
 function loginOf({ user, database, address, hasTls }: Omit<ConnectedClient, 'isOfCluster'>): KnownLogin {
   const transport = address === null ? 'socket' : hasTls ? 'tls' : 'plain';
-  const from = address === null ? null : (addressOf(address) ?? address);
+  const from = address === null ? null : (parseAddress(address) ?? address);
   return { user, database, address, transport, from, refusesTrust: false };
 }
 
 /** A name that cannot be resolved stays a name. Every rule with an address could then match it. */
-export async function addressesOf(host: string): Promise<readonly (string | null)[]> {
+export async function resolveAddresses(host: string): Promise<readonly (string | null)[]> {
   if (host === '' || isSocketHost(host)) return [null];
   const found = await Promise.race([
     lookup(host, { all: true }).catch(() => null),
@@ -43,7 +43,7 @@ export async function clusterLogins(server: HbaServer, nodeName: string): Promis
   // A host may connect from another address than the one at which it listens.
   const addresses = new Set([
     ...connected.flatMap(({ address }) => address ?? []),
-    ...(await Promise.all([...new Set(hosts)].map(addressesOf))).flat(),
+    ...(await Promise.all([...new Set(hosts)].map(resolveAddresses))).flat(),
   ]);
   const streamers = new Set([
     user,
@@ -73,7 +73,7 @@ export function interfacesOfHost(): Surroundings['interfaces'] {
   return Object.values(networkInterfaces())
     .flatMap((all) => all ?? [])
     .flatMap((one) => {
-      const [address, network] = [addressOf(one.address), networkOf(one.address, one.netmask)];
+      const [address, network] = [parseAddress(one.address), parseNetwork(one.address, one.netmask)];
       return address === null || network === null ? [] : [{ address, network }];
     });
 }

@@ -4,9 +4,9 @@
  */
 
 import type { HbaLocation, HbaRule } from '../../postgres/registry/hba.js';
-import { fieldsOf, nameFieldsOf, type Token } from '../../text/authentication-lines.js';
+import { nameFieldsOf, parseFields, type Token } from '../../text/authentication-lines.js';
 import { withoutByteOrderMark } from '../../text/byte-order-mark.js';
-import { type Network, networkOf } from './addresses.js';
+import { type Network, parseNetwork } from './addresses.js';
 
 export interface Rule {
   readonly type: string;
@@ -28,21 +28,21 @@ export interface RuleLine {
 }
 
 /** Joins continuation lines, and leaves out comments. A backslash continues a comment too. */
-export function ruleLinesOf(text: string): readonly RuleLine[] {
+export function parseRuleLines(text: string): readonly RuleLine[] {
   const found: RuleLine[] = [];
   let [joined, number] = ['', 1];
   for (const [index, line] of [...withoutByteOrderMark(text).split(/\r*\n/), ''].entries()) {
     joined += line.replace(/\\$/, '');
     if (line.endsWith('\\')) continue;
-    const fields = fieldsOf(joined);
+    const fields = parseFields(joined);
     if (fields.length > 0) found.push({ number, fields });
     [joined, number] = ['', index + 2];
   }
   return found;
 }
 
-export function sharedRulesOf(text: string): readonly Rule[] {
-  return ruleLinesOf(text).map(({ number, fields }) => {
+export function parseSharedRules(text: string): readonly Rule[] {
+  return parseRuleLines(text).map(({ number, fields }) => {
     const [types = [], databases = [], users = [], ...others] = fields;
     const type = types[0]?.text ?? '';
     const words = others.flat().map((token) => token.text);
@@ -59,7 +59,7 @@ function takeAddress(words: string[]): Network | string {
   const given = words.shift() ?? '';
   const [address = '', prefix] = given.split('/');
   const mask = prefix ?? (/^[\d.]+$|:/.test(address) ? words.shift() : undefined);
-  return (mask === undefined ? null : networkOf(address, mask)) ?? given;
+  return (mask === undefined ? null : parseNetwork(address, mask)) ?? given;
 }
 
 export function placeText({ included, line }: HbaLocation): string {
@@ -75,7 +75,7 @@ export function ruleOfRow(row: HbaRule, place: string): Rule {
     type: row.type,
     databases: tokens(row.database),
     users: tokens(row.user_name),
-    from: (address === null || netmask === null ? null : networkOf(address, netmask)) ?? address,
+    from: (address === null || netmask === null ? null : parseNetwork(address, netmask)) ?? address,
     method: row.auth_method,
     options: row.options ?? [],
     place,

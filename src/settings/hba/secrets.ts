@@ -1,5 +1,5 @@
 /** Hides the passwords in lines of pg_hba.conf, wherever a line is printed or logged. Pure. */
-import { withoutContinuations, writtenLinesOf } from '../../text/authentication-lines.js';
+import { splitLogicalLines, withoutContinuations } from '../../text/authentication-lines.js';
 
 export const mask = '********';
 
@@ -18,7 +18,7 @@ function maskedLine(line: string): string {
 
 /** Lines without a password stay as they are, byte for byte. */
 export function maskRules(text: string): string {
-  return writtenLinesOf(text).map(maskedLine).join('');
+  return splitLogicalLines(text).map(maskedLine).join('');
 }
 
 /** PostgreSQL quotes the word that it cannot read. That may be a password, or the part of one after a blank. */
@@ -40,10 +40,10 @@ export interface Unmasked {
 /** Gives the masked lines of `text` their passwords from `stored`, so that printed rules can be given back. */
 export function unmaskRules(text: string, stored: string): Unmasked {
   const keyOf = (line: string): string => line.trim().split(/\s+/).join(' ');
-  const originals = writtenLinesOf(stored).filter((line) => maskedLine(line) !== line);
+  const originals = splitLogicalLines(stored).filter((line) => maskedLine(line) !== line);
   const unknown: number[] = [];
   let next = 1;
-  const lines = writtenLinesOf(text).map((line) => {
+  const lines = splitLogicalLines(text).map((line) => {
     const number = next;
     next += line.split('\n').length - 1;
     if (!secretOption.exec(line)?.[0].includes(`=${mask}`)) return line;

@@ -4,7 +4,7 @@
  */
 
 import { withoutByteOrderMark } from '../../text/byte-order-mark.js';
-import { ruleLinesOf } from './rules.js';
+import { parseRuleLines } from './rules.js';
 
 export interface SharedRules {
   readonly text: string;
@@ -23,11 +23,11 @@ const begin = /^# BEGIN pgkeeper hba(?: (\d\S*Z))?(?:[\s:]|$)/;
 const end = '# END pgkeeper hba';
 
 /** Each line keeps its line break. */
-const linesOf = (text: string): readonly string[] => text.match(/[^\n]*\n|[^\n]+/g) ?? [];
+const formatLines = (text: string): readonly string[] => text.match(/[^\n]*\n|[^\n]+/g) ?? [];
 
 /** The lines that stand between the marks for this text. They mean the same, and have the same numbers. */
 export function blockTextOf(text: string): string {
-  const lines = linesOf(withoutByteOrderMark(text)).map((line) =>
+  const lines = formatLines(withoutByteOrderMark(text)).map((line) =>
     /^# (BEGIN|END) pgkeeper/.test(line) ? `#${line}` : line,
   );
   const whole = lines.join('').replace(/[^\n]$/, '$&\n');
@@ -36,8 +36,8 @@ export function blockTextOf(text: string): string {
 }
 
 /** Throws if the marks are damaged. Nobody could tell the shared rules from the node's own lines then. */
-export function sharedBlockIn(file: string): SharedBlock | null {
-  const lines = linesOf(file);
+export function findSharedBlock(file: string): SharedBlock | null {
+  const lines = formatLines(file);
   const marks = lines.flatMap((line, at) => (begin.test(line) || line.trimEnd() === end ? [at] : []));
   if (marks.length === 0) return null;
   const [first = 0, last = 0] = marks;
@@ -51,24 +51,24 @@ export function sharedBlockIn(file: string): SharedBlock | null {
 }
 
 export function withoutSharedBlock(file: string): string {
-  const block = sharedBlockIn(file);
+  const block = findSharedBlock(file);
   return block === null
     ? file
-    : linesOf(file)
+    : formatLines(file)
         .toSpliced(block.first - 1, block.last - block.first + 1)
         .join('');
 }
 
 /** Removes only the marks, so that the rules become the node's own lines. */
 export function withoutSharedMarks(file: string): string {
-  return linesOf(file)
+  return formatLines(file)
     .filter((line) => !begin.test(line) && line.trimEnd() !== end)
     .join('');
 }
 
 /** The block of the workers' lines, or null. */
-export function workersBlockIn(file: string): Span | null {
-  const lines = linesOf(file).map((line) => line.trimEnd());
+export function findWorkersBlock(file: string): Span | null {
+  const lines = formatLines(file).map((line) => line.trimEnd());
   const first = lines.indexOf('# BEGIN pgkeeper');
   const last = lines.indexOf('# END pgkeeper', first);
   return first < 0 || last < 0 ? null : { first: first + 1, last: last + 1 };
@@ -76,11 +76,11 @@ export function workersBlockIn(file: string): Span | null {
 
 /** The number of lines that stay above the shared rules: the workers' block, unless a rule precedes it. */
 export function linesAboveShared(file: string): number {
-  const block = workersBlockIn(file);
+  const block = findWorkersBlock(file);
   if (block === null) return 0;
   const above = withoutSharedBlock(file);
-  const own = workersBlockIn(above);
-  return own !== null && ruleLinesOf(linesOf(above).slice(0, own.first).join('')).length === 0
+  const own = findWorkersBlock(above);
+  return own !== null && parseRuleLines(formatLines(above).slice(0, own.first).join('')).length === 0
     ? block.last
     : 0;
 }
@@ -89,7 +89,7 @@ export function linesAboveShared(file: string): number {
 export function withSharedBlock(file: string, { text, setAt }: SharedRules): string {
   const own = withoutSharedBlock(file);
   if (text === '') return own;
-  const [lines, at] = [linesOf(own), linesAboveShared(own)];
+  const [lines, at] = [formatLines(own), linesAboveShared(own)];
   const above = lines
     .slice(0, at)
     .join('')

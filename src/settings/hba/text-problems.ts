@@ -1,5 +1,5 @@
 /** Which texts cannot be shared rules, whatever a server would say. Pure. */
-import { ruleLinesOf } from './rules.js';
+import { parseRuleLines } from './rules.js';
 
 export const maxRuleBytes = 256 * 1024;
 export const tooLarge = `the rules are larger than ${maxRuleBytes / 1024} kB; use networks and groups (+ROLE) to shorten them`;
@@ -10,7 +10,7 @@ export function textProblems(text: string): readonly string[] {
   if (control >= 0)
     return [`line ${control + 1} has a control character; save the file as plain UTF-8 text with LF or CRLF`];
   // Another file could differ between the nodes, and could change without a check.
-  return ruleLinesOf(text).flatMap(({ number, fields }) => {
+  return parseRuleLines(text).flatMap(({ number, fields }) => {
     if (/^include(_dir|_if_exists)?$/.test(fields[0]?.[0]?.text ?? ''))
       return [`line ${number} includes a file, which the nodes do not share; put its rules into this one`];
     const list = fields.flat().find((token) => !token.isQuoted && /^@./.test(token.text));

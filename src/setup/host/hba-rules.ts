@@ -2,7 +2,7 @@
 import type pg from 'pg';
 import { canReadHba, type HbaRule, readFileRules, readStoredRules } from '../../postgres/registry/hba.js';
 import { textOfBytes } from '../../process/raw-text.js';
-import { type Rule, ruleOfRow, ruleText, sharedRulesOf } from '../../settings/hba/rules.js';
+import { parseSharedRules, type Rule, ruleOfRow, ruleText } from '../../settings/hba/rules.js';
 import { type SharedRules, withSharedBlock } from '../../settings/hba/shared-block.js';
 import { nameFieldsOf, wordOf } from '../../text/authentication-lines.js';
 import { withBlock } from './marked-block.js';
@@ -53,7 +53,7 @@ export function withoutShared(rules: readonly HbaRule[], text: string): readonly
       ...rule,
       from: from === null || typeof from === 'string' ? from : `${from.value}/${from.mask}`,
     });
-  const [keys, wanted] = [rules.map((row) => keyOf(ruleOfRow(row, ''))), sharedRulesOf(text).map(keyOf)];
+  const [keys, wanted] = [rules.map((row) => keyOf(ruleOfRow(row, ''))), parseSharedRules(text).map(keyOf)];
   const at = keys.findIndex((_, start) => wanted.every((key, index) => keys[start + index] === key));
   return at < 0 ? rules : rules.toSpliced(at, wanted.length);
 }
@@ -81,7 +81,7 @@ export function isShownInFull(rule: HbaRule, keywordNames: readonly string[]): b
 }
 
 /** For a rule that is shown in full. */
-export function lineOf({
+export function formatLine({
   type,
   database,
   user_name,
@@ -105,8 +105,8 @@ export function textOfRules({ own, shared }: MasterRules, role: string): string 
   const count = leading < 0 ? own.length : leading;
   const others = [
     '# The rules of the master, taken over when this node joined.',
-    ...own.slice(count).map(lineOf),
+    ...own.slice(count).map(formatLine),
   ];
-  const text = withBlock(others.join('\n'), own.slice(0, count).map(lineOf), 'top');
+  const text = withBlock(others.join('\n'), own.slice(0, count).map(formatLine), 'top');
   return shared === null ? text : withSharedBlock(text, shared);
 }

@@ -32,7 +32,7 @@ function partsOf(text: string): Parts {
 
 const joined = (lines: readonly string[]): string => lines.map((line) => `${line}\n`).join('');
 
-export function blockIn(text: string): readonly string[] | null {
+export function findBlock(text: string): readonly string[] | null {
   return partsOf(text).block;
 }
 

@@ -3,7 +3,7 @@
 import { nodeNameProblem } from '../../settings/check.js';
 import { wrongUsage } from '../../terminal/exit-codes.js';
 import { checkHost } from '../../terminal/host-option.js';
-import { timeoutOf } from '../../terminal/timeout-option.js';
+import { parseTimeout } from '../../terminal/timeout-option.js';
 import { checkZone } from '../../terminal/zone-option.js';
 
 export interface SetupOptions {
@@ -64,7 +64,7 @@ export function nodeRequestOf(options: SetupOptions): NodeRequest {
   return {
     port: port === undefined ? null : Number(port),
     settings: Object.fromEntries((options.set ?? []).map(settingOf)),
-    timeoutMs: timeoutOf(options),
+    timeoutMs: parseTimeout(options),
   };
 }
 

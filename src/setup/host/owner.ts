@@ -14,12 +14,12 @@ import {
 import { homedir } from 'node:os';
 import { dirname } from 'node:path';
 import { ownCall, strangersHint } from '../../cluster/connection/server-owner.js';
-import { type Account, accountOf } from '../../process/accounts.js';
+import { type Account, lookUpAccount } from '../../process/accounts.js';
 import { type Owner, ownerOfServers } from '../../process/default-owner.js';
 import { nearestExisting } from '../../process/disk/free-space.js';
 import { makeFolder } from '../../process/files/durable.js';
 import { whyUnsafeForRoot } from '../../process/files/foreign-links.js';
-import { foreignLinkOn, routeOf } from '../../process/files/route.js';
+import { foreignLinkOn, resolveRoute } from '../../process/files/route.js';
 import { refused } from '../../terminal/exit-codes.js';
 
 export type ServerOwner = Account;
@@ -35,7 +35,7 @@ export function ownerFor(dataDirectory: string): ServerOwner {
   const place = statSync(nearestExisting(dataDirectory));
   const own = { uid: process.getuid?.() ?? 0, gid: process.getgid?.() ?? 0 };
   const { uid, gid } = isRoot() && place.uid !== 0 ? place : (ownerOfServers() ?? own);
-  const account = accountOf(uid);
+  const account = lookUpAccount(uid);
   const name = account?.name || spawnSync('id', ['-nu', String(uid)], { encoding: 'utf8' }).stdout.trim();
   return { name: name || String(uid), uid, gid, home: isRoot() ? (account?.home ?? '') : homedir() };
 }
@@ -70,7 +70,7 @@ export function makePrivate(owner: Owner, folder: string): void {
   const opened = openSync(folder, constants.O_DIRECTORY);
   try {
     if (isRoot()) {
-      const [there, route] = [fstatSync(opened), routeOf(folder)];
+      const [there, route] = [fstatSync(opened), resolveRoute(folder)];
       const isSame = route.exists && route.endUid === there.uid;
       if (!isSame || foreignLinkOn(route) !== null || ![0, owner.uid].includes(there.uid))
         throw refused(

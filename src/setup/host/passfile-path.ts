@@ -6,8 +6,8 @@
 import { existsSync, statSync } from 'node:fs';
 import { basename, dirname, resolve } from 'node:path';
 import { nearestExisting } from '../../process/disk/free-space.js';
-import { foreignLinkOn, routeOf } from '../../process/files/route.js';
-import { textOf } from '../../process/text-of.js';
+import { foreignLinkOn, resolveRoute } from '../../process/files/route.js';
+import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
 import { shellWord } from '../../terminal/command-advice.js';
 import { refused } from '../../terminal/exit-codes.js';
 import { isRoot, mayWrite, refuseUnusableFolder, type ServerOwner, succeedsAs } from './owner.js';
@@ -20,13 +20,15 @@ const usualFolder = /^\/(etc|var\/lib)\/pgkeeper$|^\/(var\/lib|home)\/\w+\/\.pgk
 /** Why root must not read the file or give it away. Null if it may, and for other users. */
 export function whyForeignPassfile(owner: ServerOwner, passfile: string): string | null {
   if (!isRoot()) return null;
-  const route = routeOf(passfile);
+  const route = resolveRoute(passfile);
   const link = foreignLinkOn(route);
   if (link !== null) return `${link} is a link to a place of another user, so root does not follow it`;
   if (!route.exists || route.endUid === owner.uid) return null;
   // The operator may have copied the file of the first host here, as root.
   const isCopy =
-    route.endUid === 0 && statSync(passfile).isFile() && /^\*:\*:\*:[^:\n]+:.+\n?$/.test(textOf(passfile));
+    route.endUid === 0 &&
+    statSync(passfile).isFile() &&
+    /^\*:\*:\*:[^:\n]+:.+\n?$/.test(readFileOrEmpty(passfile));
   return isCopy
     ? null
     : `${passfile} belongs to another user, and would be given to ${owner.name} with its contents`;

@@ -9,7 +9,7 @@ import { basename, dirname, join } from 'node:path';
 import { passwordFromFile } from '../../postgres/client/passfile.js';
 import { withRightsOf } from '../../process/change-user.js';
 import { replaceFile } from '../../process/files/durable.js';
-import { textOf } from '../../process/text-of.js';
+import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
 import { refused } from '../../terminal/exit-codes.js';
 import { askPassword as askFor, passwordInFile } from '../../terminal/given-password.js';
 import type { SetupOptions } from './options.js';
@@ -56,7 +56,7 @@ export function storePassword(owner: ServerOwner, passfile: string, role: string
   const start = `*:*:*:${escaped(role)}:`;
   const reason = whyForeignPassfile(owner, passfile);
   if (reason !== null) throw refused(reason);
-  const others = withRightsOf(owner, () => textOf(passfile))
+  const others = withRightsOf(owner, () => readFileOrEmpty(passfile))
     .split('\n')
     .filter((line) => line !== '' && !line.startsWith(start));
   const folder = dirname(passfile);

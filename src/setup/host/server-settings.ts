@@ -12,14 +12,14 @@ import { nearestExisting } from '../../process/disk/free-space.js';
 import { replaceFile } from '../../process/files/durable.js';
 import { realOf } from '../../process/files/lookup.js';
 import { bytesOfText } from '../../process/raw-text.js';
+import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
 import { runProgram } from '../../process/run-command.js';
-import { textOf } from '../../process/text-of.js';
 import { validateSettingValues } from '../../settings/check.js';
 import { mayHoldSecret } from '../../settings/cluster/names.js';
 import { formatSetFile, includeLine, setFileOf } from '../../settings/cluster/set-file.js';
 import { entriesOfFile, mergeEntries } from '../../settings/sources.js';
 import { wrongUsage } from '../../terminal/exit-codes.js';
-import { blockIn, editFile, fileText, withBlock, withoutOuterLines } from './marked-block.js';
+import { editFile, fileText, findBlock, withBlock, withoutOuterLines } from './marked-block.js';
 import type { SettingValues } from './options.js';
 import { giveTo, makeFolderFor, mayWrite, type ServerOwner } from './owner.js';
 import { privateFolder } from './password.js';
@@ -73,7 +73,7 @@ export function workerConninfo(user: string, dbname: string, passfile: string | 
 export function socketFolder(owner: ServerOwner, dataDirectory: string, name: string, port: number): string {
   const isTaken = (folder: string): boolean => {
     const lock = join(folder, `.s.PGSQL.${port}.lock`);
-    const [pid, holder = ''] = textOf(lock).split('\n');
+    const [pid, holder = ''] = readFileOrEmpty(lock).split('\n');
     // A server that runs in this directory is about to be replaced.
     return existsSync(lock) && existsSync(`/proc/${pid}`) && realOf(holder) !== realOf(dataDirectory);
   };
@@ -92,7 +92,7 @@ const privateFileOf = (configFile: string): string => join(dirname(configFile), 
 
 /** The settings in the block of an earlier run. Null if the file has no block. */
 export function settingsInBlock(configFile: string): SettingValues | null {
-  const entries = blockIn(fileText(configFile))
+  const entries = findBlock(fileText(configFile))
     ?.flatMap((line) =>
       parseLine(line)?.value === privateFileName ? fileText(privateFileOf(configFile)).split('\n') : [line],
     )
@@ -100,7 +100,7 @@ export function settingsInBlock(configFile: string): SettingValues | null {
   return entries === undefined ? null : Object.fromEntries(entries.map(({ name, value }) => [name, value]));
 }
 
-const linesOf = (settings: SettingValues): readonly string[] =>
+const formatLines = (settings: SettingValues): readonly string[] =>
   Object.entries(settings).map(([name, value]) => settingLine(name, value));
 
 /** In postgresql.auto.conf, these belong to the worker. */
@@ -113,9 +113,9 @@ export const workersOverrides: readonly string[] = [
 /** Also removes these settings from postgresql.auto.conf, where they would win. */
 export function writeSettings(configFile: string, dataDirectory: string, settings: SettingValues): void {
   const all = Object.entries(settings);
-  const secret = linesOf(Object.fromEntries(all.filter(mayHoldSecret)));
+  const secret = formatLines(Object.fromEntries(all.filter(mayHoldSecret)));
   const lines = [
-    ...linesOf(Object.fromEntries(all.filter((one) => !mayHoldSecret(one)))),
+    ...formatLines(Object.fromEntries(all.filter((one) => !mayHoldSecret(one)))),
     ...(secret.length === 0 ? [] : [settingLine('include_if_exists', privateFileName)]),
   ];
   const { uid, gid } = statSync(dataDirectory);
@@ -197,7 +197,7 @@ async function serverComplaints(
   const folder = mkdtempSync(join(tmpdir(), 'pgkeeper-'));
   try {
     const file = join(folder, 'postgresql.conf');
-    writeFileSync(file, `${linesOf(settings).join('\n')}\n`);
+    writeFileSync(file, `${formatLines(settings).join('\n')}\n`);
     for (const path of [file, folder]) giveTo(owner, path);
     const options = { timeoutMs: 30_000, asOwnerOf: folder, readsAll: true, environment: { LC_ALL: 'C' } };
     const { ok, output } = await runProgram(

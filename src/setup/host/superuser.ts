@@ -8,7 +8,7 @@ import {
   type Session,
 } from '../../cluster/connection/session.js';
 import { withKeywords } from '../../core/formats/conninfo.js';
-import { clientConfigOf } from '../../postgres/client/connect.js';
+import { resolveClientConfig } from '../../postgres/client/connect.js';
 import type { MigrationOptions } from '../../postgres/registry/migrations.js';
 import { withRightsOfAsync } from '../../process/change-user.js';
 import { type DataDirectory, localConninfo } from '../../process/data-directory.js';
@@ -93,7 +93,7 @@ async function refuseOrdinaryRole(client: pg.Client): Promise<void> {
 export async function migrationAs(owner: ServerOwner, { conninfo }: Session): Promise<MigrationOptions> {
   const options = { applicationName: 'pgkeeper migrate', connectTimeoutMs: connectTimeoutMs(conninfo) };
   return {
-    connection: await withRightsOfAsync(owner, () => clientConfigOf(conninfo, options)),
+    connection: await withRightsOfAsync(owner, () => resolveClientConfig(conninfo, options)),
     connecting: (attempt) => withRightsOfAsync(owner, attempt),
   };
 }

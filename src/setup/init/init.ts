@@ -14,7 +14,7 @@ import { type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js'
 import { print, printJson, printStderr } from '../../terminal/output.js';
 import { refusal } from '../../terminal/refusals.js';
 import { newServerRules, workerRules } from '../host/hba-rules.js';
-import { backupEnding, blockIn, editFile, withBlock } from '../host/marked-block.js';
+import { backupEnding, editFile, findBlock, withBlock } from '../host/marked-block.js';
 import { createServer } from '../host/new-server.js';
 import { storePassword, workerRole } from '../host/password.js';
 import { dryRunEnd, runSteps, type Step, showPlan } from '../host/plan.js';
@@ -83,7 +83,7 @@ function serverSteps(ready: PreparedInit, options: InitOptions): readonly Step[]
   const rules = (hbaFile: string): void =>
     editFile(hbaFile, (text) => {
       // A second run without --network must not lock out the nodes of the first.
-      const kept = options.network === undefined ? (blockIn(text) ?? []) : [];
+      const kept = options.network === undefined ? (findBlock(text) ?? []) : [];
       return withBlock(text, [...new Set([...kept, ...workerRules(networks, ready.hasTls)])], 'top');
     });
   const access = `the role ${workerRole} may connect from ${networks.join(', ')}${ready.hasTls ? ', with TLS' : ''}`;

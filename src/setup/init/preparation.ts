@@ -9,7 +9,7 @@ import { parseStandbyNames } from '../../core/formats/standby-names.js';
 import { generatePassword } from '../../postgres/client/new-password.js';
 import { foreignRowsText } from '../../postgres/registry/foreign-rows.js';
 import { type DataDirectory, resolveDataPath } from '../../process/data-directory.js';
-import { majorOfData } from '../../process/data-version.js';
+import { readDataMajor } from '../../process/data-version.js';
 import { findPostgres } from '../../process/find-postgres.js';
 import { namesGate, preloadSetting } from '../../process/gate-library.js';
 import { knownNodes } from '../../process/known-nodes.js';
@@ -53,7 +53,7 @@ import {
 } from '../host/server-settings.js';
 import { type Login, withSuperuser } from '../host/superuser.js';
 import { portInUse } from '../host/used-port.js';
-import { inheritanceOf, managersSlot } from '../node/former-manager.js';
+import { managersSlot, readInheritance } from '../node/former-manager.js';
 import { gateAtRestartNote, planGate } from '../node/gate-setting.js';
 import { directoryAt, hbaFileOf, isRunning, isStandby, type LocalServer } from '../node/local-server.js';
 import { planServices } from '../units/services.js';
@@ -178,7 +178,7 @@ export async function prepareInit(options: InitOptions): Promise<PreparedInit> {
       ? await newServerPart(options, request, place, owner, earlier)
       : await runningPart(options, request, place, facts, dataDirectory);
   const isAdopted = directory !== null && facts?.nodes.length === 0;
-  const inherited = isAdopted ? await inheritanceOf(directory, login, options) : null;
+  const inherited = isAdopted ? await readInheritance(directory, login, options) : null;
   const { passfile, password } = await secretOf(options, owner, dataDirectory, earlier, facts);
   const named = [
     ...(directory?.contents.entries ?? []).map(({ name }) => name),
@@ -267,7 +267,7 @@ function existingServer(options: InitOptions, dataDirectory: string): DataDirect
     throw refused(`${dataDirectory} is not empty, and is not a PostgreSQL data directory`, [
       'Give an empty or new directory with -D, or that of the running master.',
     ]);
-  refuseUnknownVersion(`${dataDirectory} holds data of`, majorOfData(dataDirectory));
+  refuseUnknownVersion(`${dataDirectory} holds data of`, readDataMajor(dataDirectory));
   const directory = directoryAt(options.dataDirectory);
   if (isStandby(dataDirectory)) throw notMaster();
   const isOurs = settingsInBlock(directory.configFile)?.['pg_keeper.node_name'] === options.name;

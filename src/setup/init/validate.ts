@@ -6,14 +6,14 @@ import { isAbsolute, join } from 'node:path';
 import type { ServerUse } from '../../postgres/registry/cluster-settings.js';
 import { withRightsOfAsync } from '../../process/change-user.js';
 import { type DataDirectory, findDataDirectory } from '../../process/data-directory.js';
-import { majorOfData } from '../../process/data-version.js';
-import { installationIn } from '../../process/find-postgres.js';
+import { readDataMajor } from '../../process/data-version.js';
+import { inspectInstallation } from '../../process/find-postgres.js';
 import { commandLineSettings, configuredSettings } from '../../process/start-configuration.js';
 import { hostProblems } from '../../settings/cluster/host-problems.js';
 import { reservedNameProblem } from '../../settings/cluster/names.js';
 import { type Transition, unmetNeeds, useProblems, type Values } from '../../settings/cluster/needs.js';
 import { testStart } from '../../settings/cluster/test-start.js';
-import { changesTls, tlsDemands, tlsLossOf } from '../../settings/cluster/validate-tls.js';
+import { changesTls, findTlsLoss, tlsDemands } from '../../settings/cluster/validate-tls.js';
 import { exitCodes, refused } from '../../terminal/exit-codes.js';
 import { refusal } from '../../terminal/refusals.js';
 import { parseList } from '../../text/setting-values.js';
@@ -117,7 +117,7 @@ export async function refuseHarmfulValues(
   const changed = Object.keys(given);
   const current = (name: string): string | undefined => facts?.settings[name]?.setting;
   const walLevel = starts ? next.get('wal_level') : current('wal_level');
-  const installed = facts?.use ?? installationIn(binDirectory);
+  const installed = facts?.use ?? inspectInstallation(binDirectory);
   const major = typeof installed === 'string' ? 0 : installed.major;
   const server = {
     major,
@@ -153,14 +153,14 @@ export async function startProblems(
 ): Promise<readonly string[]> {
   const changed = Object.keys(given).filter((name) => !name.startsWith('pg_keeper.'));
   const transition: Transition = { changed, now, next };
-  const major = majorOfData(dataDirectory);
+  const major = readDataMajor(dataDirectory);
   const postgres = join(binDirectory, 'postgres');
   const problems = [
     ...(await hostProblems(transition, dataDirectory)),
     ...(await testStart({ postgres, major, dataDirectory, values: next, changed })),
   ];
   if (problems.length > 0 || !changesTls(transition)) return problems;
-  const loss = await withRightsOfAsync(owner, () => tlsLossOf(transition, [registered], dataDirectory));
+  const loss = await withRightsOfAsync(owner, () => findTlsLoss(transition, [registered], dataDirectory));
   return loss === null ? [] : tlsDemands(loss, { "this node's conninfo": registered });
 }
 

@@ -4,9 +4,10 @@
  */
 import { existsSync, mkdirSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
-import { majorOfData } from '../../process/data-version.js';
+import { readDataMajor } from '../../process/data-version.js';
 import type { PostgresInstallation } from '../../process/find-postgres.js';
 import { runningPostmaster } from '../../process/postmaster.js';
+import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
 import {
   debianUnit,
   installedUnit,
@@ -16,7 +17,6 @@ import {
   unitFolder,
 } from '../../process/systemd/installed-units.js';
 import { canRun, folderOfUnit, secondUnits, unitsStarting } from '../../process/systemd/starting-units.js';
-import { textOf } from '../../process/text-of.js';
 import { type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
 import { printJson, printStderr } from '../../terminal/output.js';
 import { isUpgradeUnit } from '../../upgrade/host/relocation-request.js';
@@ -66,7 +66,9 @@ export async function runInstallUnits(options: InstallUnitsOptions): Promise<Exi
     ]);
   const written: string[] = [];
   for (const services of plans) {
-    const changed = [...services.files].filter(([file, text]) => textOf(file) !== text).map(([file]) => file);
+    const changed = [...services.files]
+      .filter(([file, text]) => readFileOrEmpty(file) !== text)
+      .map(([file]) => file);
     written.push(...changed);
     for (const file of changed) printStderr(`${options.dryRun === true ? 'would write' : 'writing'} ${file}`);
     for (const { name } of services.toDisable)
@@ -131,7 +133,7 @@ async function planFor(
     ]);
   if (
     givenUnit !== undefined &&
-    units.some((one) => one.name === server && !canRun(one, majorOfData(dataDirectory)))
+    units.some((one) => one.name === server && !canRun(one, readDataMajor(dataDirectory)))
   )
     throw refused(`${server} runs another major version than that of ${dataDirectory}`, ['Correct --unit.']);
   if (server === debianUnit(configFile) && isLeftStoppedByApt(configFile))
@@ -144,7 +146,7 @@ async function planFor(
     ]);
   const program = [process.execPath, realpathSync(process.argv[1] ?? '')];
   const user = ownerFor(dataDirectory).name;
-  const version = majorOfData(dataDirectory);
+  const version = readDataMajor(dataDirectory);
   const facts = {
     dataDirectory,
     configFile,
@@ -159,13 +161,13 @@ async function planFor(
   const fences = fenceFiles([...unfenced, ...others], facts, worker);
   const files = new Map([...ownershipOf(facts), ...fences]);
   if (installed.server !== null)
-    files.set(installed.server, withOomProtection(withTrackedServer(textOf(installed.server))));
+    files.set(installed.server, withOomProtection(withTrackedServer(readFileOrEmpty(installed.server))));
   const notes = [...oldSystemdNotes(facts.systemdVersion)];
   if (former !== undefined && former !== server) {
     const path = join(unitFolder, worker);
     files.set(
       path,
-      textOf(path).replace(/^After=.*$/m, (line) => line.replace(former, server)),
+      readFileOrEmpty(path).replace(/^After=.*$/m, (line) => line.replace(former, server)),
     );
     notes.push(
       `to move the server into ${server}, run systemctl restart ${worker}, and then pgkeeper restart NODE`,

@@ -8,9 +8,9 @@ import { idsOf } from '../../process/accounts.js';
 import { withRightsOf } from '../../process/change-user.js';
 import { isLink } from '../../process/copy/outside-paths.js';
 import { makeFolder, moveEntry, removeEntry, replaceFile, rewriteFile } from '../../process/files/durable.js';
-import { namesIn } from '../../process/files/lookup.js';
+import { listNames } from '../../process/files/lookup.js';
+import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
 import { markedDirectory, markedFiles, unitFolder } from '../../process/systemd/installed-units.js';
-import { textOf } from '../../process/text-of.js';
 import { type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
 import { printStderr } from '../../terminal/output.js';
 import { messageOf } from '../../text/error-text.js';
@@ -45,7 +45,7 @@ async function carryOut(plan: PreparedPlan): Promise<void> {
   asOwner(() => moveCluster(plan));
   if (unit.to !== unit.from) await retireOldUnit(plan);
   for (const path of filesToCorrect(plan)) {
-    const text = textOf(path);
+    const text = readFileOrEmpty(path);
     if (withNewNames(plan, text) !== text) rewriteFile(path, withNewNames(plan, text));
   }
   await systemctl('daemon-reload');
@@ -57,7 +57,7 @@ async function carryOut(plan: PreparedPlan): Promise<void> {
 function refuseUnready(plan: PreparedPlan): void {
   const { major, data } = plan;
   const path = existsSync(data.from) ? data.from : data.to;
-  if (textOf(join(path, 'PG_VERSION')).trim() !== String(major))
+  if (readFileOrEmpty(join(path, 'PG_VERSION')).trim() !== String(major))
     throw refused(`the data in ${path} are not of PostgreSQL ${major}, so the units stay as they are`);
   const obstacle = obstacleTo(plan);
   if (obstacle !== null) throw refused(obstacle);
@@ -79,9 +79,9 @@ function createNewUnit(plan: PreparedPlan): void {
     replaceFile(join(unitFolder, plan.unit.to), withNewNames(plan, plan.newUnit), { mode: 0o644 });
   for (const [from, to] of carriedFiles(plan)) {
     // An operator may have written the new unit's drop-in already.
-    if (existsSync(to) && markedDirectory(textOf(from)) === null) continue;
+    if (existsSync(to) && markedDirectory(readFileOrEmpty(from)) === null) continue;
     makeFolder(dirname(to), 0o755);
-    replaceFile(to, withNewNames(plan, textOf(from)), statSync(from, { throwIfNoEntry: false }));
+    replaceFile(to, withNewNames(plan, readFileOrEmpty(from)), statSync(from, { throwIfNoEntry: false }));
   }
 }
 
@@ -93,14 +93,16 @@ async function retireOldUnit(plan: PreparedPlan): Promise<void> {
     await systemctl('disable', '--no-reload', '--', from).catch(() => undefined);
     flushUnitLinks();
   } else
-    for (const folder of namesIn(unitFolder).filter((name) => /\.(wants|requires)$/.test(name)))
+    for (const folder of listNames(unitFolder).filter((name) => /\.(wants|requires)$/.test(name)))
       if (isLink(join(unitFolder, folder, from)))
         moveEntry(join(unitFolder, folder, from), join(unitFolder, folder, to));
-  const copied = carriedFiles(plan).filter(([old, copy]) => textOf(copy) === withNewNames(plan, textOf(old)));
-  const marked = dropInsOf(from).filter((path) => markedDirectory(textOf(path)) !== null);
+  const copied = carriedFiles(plan).filter(
+    ([old, copy]) => readFileOrEmpty(copy) === withNewNames(plan, readFileOrEmpty(old)),
+  );
+  const marked = dropInsOf(from).filter((path) => markedDirectory(readFileOrEmpty(path)) !== null);
   for (const path of [...copied.map(([old]) => old), ...marked]) {
     removeEntry(path);
-    if (dirname(path).endsWith('.d') && namesIn(dirname(path)).length === 0) removeEntry(dirname(path));
+    if (dirname(path).endsWith('.d') && listNames(dirname(path)).length === 0) removeEntry(dirname(path));
   }
 }
 
@@ -108,7 +110,9 @@ async function retireOldUnit(plan: PreparedPlan): Promise<void> {
 function filesToCorrect({ data, unit }: PreparedPlan): readonly string[] {
   const filesOf = (name: string): readonly string[] => [join(unitFolder, name), ...dropInsOf(name)];
   const workers = filesOf(`${unit.worker}.service`);
-  const environments = workers.flatMap((path) => textOf(path).match(/(?<=^EnvironmentFile=-?)\/.*$/gm) ?? []);
+  const environments = workers.flatMap(
+    (path) => readFileOrEmpty(path).match(/(?<=^EnvironmentFile=-?)\/.*$/gm) ?? [],
+  );
   const { service, dropIn } = upgradeUnitFiles(unit.worker);
   return [...(markedFiles().get(data.from) ?? []), ...filesOf(unit.to), ...workers, ...environments].filter(
     (path) => path !== service && path !== dropIn,

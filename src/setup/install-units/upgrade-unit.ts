@@ -1,9 +1,9 @@
 /** The files of `install-units --new-bin`. They do nothing until the worker asks for the change of version. */
 import { existsSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { installationIn, type PostgresInstallation } from '../../process/find-postgres.js';
+import { inspectInstallation, type PostgresInstallation } from '../../process/find-postgres.js';
+import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
 import { markedDirectory, unitFolder, unitMark } from '../../process/systemd/installed-units.js';
-import { textOf } from '../../process/text-of.js';
 import { refused, wrongUsage } from '../../terminal/exit-codes.js';
 import { planRelocation } from '../../upgrade/host/relocation-plan.js';
 import {
@@ -19,7 +19,7 @@ import { refuseLostOptions, type Services } from '../units/services.js';
 import { command, oneLine, serverUnit, unitPath } from '../units/unit-files.js';
 
 export function newInstallation(binDirectory: string): PostgresInstallation {
-  const target = installationIn(binDirectory);
+  const target = inspectInstallation(binDirectory);
   if (typeof target === 'string') throw wrongUsage(`--new-bin: ${target}`);
   // The path also goes into units that an operator has written, with whatever quoting they have.
   if (!/^[\w./+@,=~-]+$/.test(binDirectory))
@@ -45,7 +45,7 @@ export async function upgradeFiles(
   const { name: user, uid, gid } = ownerFor(dataDirectory);
   const isReplaced = unit.how === 'replaced';
   const newFile = join(unitFolder, unit.to);
-  if (isReplaced && existsSync(newFile) && markedDirectory(textOf(newFile)) !== dataDirectory)
+  if (isReplaced && existsSync(newFile) && markedDirectory(readFileOrEmpty(newFile)) !== dataDirectory)
     throw refused(`${newFile} exists, and the upgraded server needs that name`, ['Move it away.']);
   if (isReplaced) await refuseLostOptions(dataDirectory, 'Then run this again.');
   const { configFile } = directory;

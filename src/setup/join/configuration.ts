@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { replicationConninfo } from '../../core/detection/replication-host.js';
 import { withKeywords } from '../../core/formats/conninfo.js';
-import { targetOf } from '../../postgres/client/connect.js';
+import { parseTarget } from '../../postgres/client/connect.js';
 import { contentHere, namedBy } from '../../process/authentication-files.js';
 import { changeConfiguration } from '../../process/configuration-change.js';
 import {
@@ -126,7 +126,7 @@ function pointAtMaster({ source, target, replica }: PreparedJoin, name: string, 
   const slot = lastValue(target.entries, 'primary_slot_name') ?? '';
   const hasForeignSlot = slot !== '' && (replica !== null || !source.slots.includes(slot));
   const upstream = withKeywords(replicationConninfo(source.master), {
-    dbname: targetOf(source.master.conninfo).database,
+    dbname: parseTarget(source.master.conninfo).database,
     application_name: name,
   });
   changeConfiguration(join(folder, 'postgresql.auto.conf'), {

@@ -14,7 +14,7 @@ import type { Step } from '../host/plan.js';
 import { removeSettings } from '../host/server-settings.js';
 import { managersSlot } from '../node/former-manager.js';
 import { directoryAt } from '../node/local-server.js';
-import { replayOf } from '../standby/streaming.js';
+import { readReplayProgress } from '../standby/streaming.js';
 import type { PreparedJoin } from './preparation.js';
 import { type JoinOptions, onPresentMaster, withPassword } from './source.js';
 
@@ -67,7 +67,7 @@ async function untilWalIsKept(client: pg.Client, { server }: PreparedJoin, name:
       left join pg_stat_replication r on r.application_name = $2`;
   const until = performance.now() + newSlotTimeoutMs;
   const isSafe = await pollUntil(
-    { progress: () => replayOf(server.dataDirectory), timeoutMs: server.timeoutMs, everyMs: 100 },
+    { progress: () => readReplayProgress(server.dataDirectory), timeoutMs: server.timeoutMs, everyMs: 100 },
     async () => {
       const { hasSlot, isKept, manages, hasWorker } = (await client.query(sql, [slotNameOf(name), name]))
         .rows[0];

@@ -6,7 +6,7 @@ import { waitForVote } from '../../cluster/requests/vote-wait.js';
 import { withKeywords } from '../../core/formats/conninfo.js';
 import { holdNames } from '../../core/model/types.js';
 import { readUntil } from '../../poll-until.js';
-import { targetOf } from '../../postgres/client/connect.js';
+import { parseTarget } from '../../postgres/client/connect.js';
 import { KeptSession } from '../../postgres/client/kept-session.js';
 import { canReplace } from '../../process/copy/replacement.js';
 import { claimDataDirectory, releaseDataDirectory } from '../../process/single-worker.js';
@@ -33,7 +33,7 @@ import { cloneCommandOf } from '../standby/clone-command.js';
 import { CopyDisplay } from '../standby/copy-display.js';
 import { KeptWal } from '../standby/kept-wal.js';
 import { copyStandby } from '../standby/standby-copy.js';
-import { replayOf, streamOn, untilStreaming } from '../standby/streaming.js';
+import { readReplayProgress, streamOn, untilStreaming } from '../standby/streaming.js';
 import { configure } from './configuration.js';
 import { formerSlotSteps } from './former-slots.js';
 import { blameOwnData, forgetJoining, isHopeless, isUnusedCopy, markJoining } from './own-data.js';
@@ -195,7 +195,7 @@ function registrySteps(ready: PreparedJoin, options: JoinOptions, outcome: Outco
   const { source, server, conninfo } = ready;
   const { name } = options;
   if (ready.replica !== null) return replicaSteps(ready, options, ready.replica);
-  const { host, port } = targetOf(conninfo);
+  const { host, port } = parseTarget(conninfo);
   const isMaster = source.master.name === name;
   const withCause = async (error: unknown): Promise<never> =>
     Promise.reject(await blameOwnData(error, ready));
@@ -227,7 +227,7 @@ async function untilItStreams(ready: PreparedJoin, name: string): Promise<void> 
     poll: () => streamOn(session, origin.conninfo, name),
     cannotStream: () => isHopeless(ready),
     cause: () => localCause(server.dataDirectory, withPassword(conninfo, source.password)),
-    progress: () => replayOf(server.dataDirectory),
+    progress: () => readReplayProgress(server.dataDirectory),
     timeoutMs: server.timeoutMs,
   }).finally(() => session.end());
 }

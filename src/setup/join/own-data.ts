@@ -10,7 +10,7 @@ import { isAncestorOf } from '../../process/copy/ancestor.js';
 import { hasOtherWal } from '../../process/copy/other-wal.js';
 import { partingOf, sourceHistory } from '../../process/copy/timelines.js';
 import { removeEntry, replaceFile } from '../../process/files/durable.js';
-import { textOf } from '../../process/text-of.js';
+import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
 import { CommandFailure } from '../../terminal/exit-codes.js';
 import type { PreparedJoin } from './preparation.js';
 import { withPassword } from './source.js';
@@ -83,5 +83,5 @@ export function forgetJoining(dataDirectory: string): void {
 
 /** The copy of an attempt that failed, which has nothing that the master lacks. Keeping each would fill the disk. */
 export async function isUnusedCopy(dataDirectory: string, name: string, master: string): Promise<boolean> {
-  return textOf(markIn(dataDirectory)) === name && (await isAncestorOf(dataDirectory, master));
+  return readFileOrEmpty(markIn(dataDirectory)) === name && (await isAncestorOf(dataDirectory, master));
 }

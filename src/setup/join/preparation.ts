@@ -8,7 +8,7 @@ import { replicationConninfo } from '../../core/detection/replication-host.js';
 import { keywordOf, withKeywords } from '../../core/formats/conninfo.js';
 import { isLoopback } from '../../core/formats/conninfo-rules.js';
 import { isSameName, parseStandbyNames } from '../../core/formats/standby-names.js';
-import { targetOf } from '../../postgres/client/connect.js';
+import { parseTarget } from '../../postgres/client/connect.js';
 import type { PathContents } from '../../process/authentication-files.js';
 import { type FileEntry, lastValue } from '../../process/configuration-file.js';
 import { readUnfinished } from '../../process/copy/unfinished-data.js';
@@ -48,7 +48,7 @@ import { storedPassword } from '../host/password.js';
 import { refuseBadSettings, socketFolder, workerConninfo } from '../host/server-settings.js';
 import { isUnused } from '../host/unused-server.js';
 import { portInUse } from '../host/used-port.js';
-import { inheritanceOf } from '../node/former-manager.js';
+import { readInheritance } from '../node/former-manager.js';
 import { type GatePlan, gateAtRestartNote, planGate } from '../node/gate-setting.js';
 import {
   directoryAt,
@@ -153,7 +153,7 @@ async function decide(
   const replica =
     options.replica === true ? await planReplica(options, source, target, { copies, streamsAs }) : null;
   const registered = [...source.nodes, ...source.replicas].find(({ name }) => isSameName(name, options.name));
-  const known = registered === undefined ? null : targetOf(registered.conninfo);
+  const known = registered === undefined ? null : parseTarget(registered.conninfo);
   const host = options.host ?? known?.calledHost ?? origin.ownAddress ?? '';
   const port = portOf(request.port, target, copies) ?? known?.port ?? 5432;
   if (registered !== undefined && (known?.calledHost !== host || known.port !== port))
@@ -202,7 +202,7 @@ async function decide(
   const adopted = copies ? null : directoryAt(options.dataDirectory);
   const login = { owner, username: undefined, dbname: 'postgres' };
   const inherited =
-    adopted === null || registered !== undefined ? null : await inheritanceOf(adopted, login, options);
+    adopted === null || registered !== undefined ? null : await readInheritance(adopted, login, options);
   const own = {
     ...inherited?.settings,
     ...(isListening && !copies ? {} : { listen_addresses: listenAddressesOf(addresses, target, copies) }),
@@ -214,7 +214,7 @@ async function decide(
     'pg_keeper.node_name': options.name,
     'pg_keeper.conninfo': workerConninfo(
       source.role,
-      targetOf(conninfo).database,
+      parseTarget(conninfo).database,
       keywordOf(conninfo, 'passfile'),
     ),
   };
@@ -286,7 +286,7 @@ function portOf(given: number | null, target: CloneTarget, copies: boolean): num
     const configured = target.configFile === null ? undefined : lastValue(target.entries, 'port');
     return given ?? (configured === undefined ? undefined : Number(configured));
   }
-  const { port } = targetOf(
+  const { port } = parseTarget(
     localConninfo(
       directoryAt(target.configFile === null ? target.dataDirectory : dirname(target.configFile)),
     ),
@@ -303,7 +303,7 @@ function listenAddressesOf(addresses: readonly string[], target: CloneTarget, co
 }
 
 function nameInUse(name: string, conninfo: string, code: FailureCode | null = null): Error {
-  const { host, port } = targetOf(conninfo);
+  const { host, port } = parseTarget(conninfo);
   const hint =
     'Give this node another name with --name. pgkeeper del-node or del-replica removes one that is gone.';
   return new CommandFailure(
@@ -409,7 +409,7 @@ async function refuseUnreachable(
   { conninfo, address, flag }: Endpoint,
   isListening: boolean,
 ): Promise<void> {
-  const { host, port } = targetOf(conninfo);
+  const { host, port } = parseTarget(conninfo);
   const standIn = isListening ? null : await StandIn.at((await isOwnAddress(address)) ? address : '*', port);
   if (!isListening && standIn === null) throw portInUse(address, port);
   try {

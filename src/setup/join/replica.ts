@@ -23,7 +23,7 @@ import type { Step } from '../host/plan.js';
 import type { LocalServer } from '../node/local-server.js';
 import { workerSteps } from '../node/node-steps.js';
 import { identify } from '../standby/source.js';
-import { replayOf } from '../standby/streaming.js';
+import { readReplayProgress } from '../standby/streaming.js';
 import type { CloneTarget } from '../standby/target.js';
 import { type JoinOptions, type JoinSource, onPresentMaster, withPassword } from './source.js';
 
@@ -201,7 +201,7 @@ async function untilRow(
     );
   if (
     (await pollUntil(
-      { progress: () => replayOf(server.dataDirectory), timeoutMs: server.timeoutMs, everyMs: 100 },
+      { progress: () => readReplayProgress(server.dataDirectory), timeoutMs: server.timeoutMs, everyMs: 100 },
       poll,
     )) === null
   )

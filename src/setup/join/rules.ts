@@ -6,9 +6,9 @@ import {
   type PathContent,
   type PathContents,
 } from '../../process/authentication-files.js';
-import { ruleLinesOf } from '../../settings/hba/rules.js';
+import { parseRuleLines } from '../../settings/hba/rules.js';
 import { withoutSharedBlock } from '../../settings/hba/shared-block.js';
-import { type Reference, withReferences, writtenLinesOf } from '../../text/authentication-lines.js';
+import { type Reference, splitLogicalLines, withReferences } from '../../text/authentication-lines.js';
 import { backupEnding, withoutBlock } from '../host/marked-block.js';
 import { pathWithin } from './files.js';
 
@@ -80,7 +80,7 @@ export function placeRules(
 }
 
 const keysOf = (text: string): readonly string[] =>
-  ruleLinesOf(text).map(({ fields }) => JSON.stringify(fields));
+  parseRuleLines(text).map(({ fields }) => JSON.stringify(fields));
 
 /**
  * Deals with the lines that only this host's pg_hba.conf has. They go, because they could admit a client that
@@ -90,11 +90,11 @@ export function withOwnLines({ contents, notes }: FilePlan, path: string, keptRo
   const [own, taken] = [contentHere({ path, isFolder: false }), contents.get(path)];
   if (own.kind !== 'file' || taken?.kind !== 'file') return { contents, notes };
   const known = new Set(keysOf(taken.text));
-  const lines = writtenLinesOf(withoutBlock(withoutSharedBlock(own.text), () => false)).filter((line) =>
+  const lines = splitLogicalLines(withoutBlock(withoutSharedBlock(own.text), () => false)).filter((line) =>
     keysOf(line).some((key) => !known.has(key)),
   );
   const kept = lines.filter((line) =>
-    ruleLinesOf(line)[0]?.fields[2]?.every(({ text }) => text === keptRole),
+    parseRuleLines(line)[0]?.fields[2]?.every(({ text }) => text === keptRole),
   );
   const text =
     kept.length === 0

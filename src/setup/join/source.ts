@@ -5,7 +5,7 @@ import { isatty } from 'node:tty';
 import { ConnectionFailure, connect, type Session, withSession } from '../../cluster/connection/session.js';
 import { refuseUnknownServer } from '../../cluster/requests/known-version.js';
 import { isUri, keywordOf, withKeywords } from '../../core/formats/conninfo.js';
-import { targetOf } from '../../postgres/client/connect.js';
+import { parseTarget } from '../../postgres/client/connect.js';
 import { passwordIn, resolveKeywords, typedConninfo } from '../../postgres/client/connection-parameters.js';
 import { fileSettingNameSql } from '../../postgres/client/file-settings.js';
 import { textOfBytes } from '../../process/raw-text.js';
@@ -88,7 +88,7 @@ function missingRules(message: string, user: string): readonly string[] {
 /** `stored` is the password that an earlier run left on this host. */
 async function logIn(options: JoinOptions, stored: string | undefined): Promise<Session> {
   const from = sourceConninfo(options.from);
-  const { user } = targetOf(from);
+  const { user } = parseTarget(from);
   const password = (await givenPassword(options, user)) ?? passwordIn(resolveKeywords(from)) ?? stored;
   try {
     return await connect(withPassword(from, password));
@@ -134,11 +134,11 @@ export async function openSource(options: JoinOptions, stored: string | undefine
     .finally(() => first.client.end());
   const master = nodes.find(({ is_master }) => is_master);
   if (master === undefined)
-    throw refused(`that server has no registry in the database ${targetOf(first.conninfo).database}`, [
+    throw refused(`that server has no registry in the database ${parseTarget(first.conninfo).database}`, [
       'Run pgkeeper init on the master first. It prints the command for this host.',
     ]);
-  const role = targetOf(master.conninfo).user;
-  if (role !== targetOf(first.conninfo).user && keywordOf(master.conninfo, 'password') === undefined)
+  const role = parseTarget(master.conninfo).user;
+  if (role !== parseTarget(first.conninfo).user && keywordOf(master.conninfo, 'password') === undefined)
     throw refused(`the nodes connect as the role ${role}`, [
       `Put user=${role} into --from, and give its password.`,
     ]);

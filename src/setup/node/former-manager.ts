@@ -18,7 +18,7 @@ export const managersSlot = /^(repmgr_slot|pgautofailover_standby)_\d+$/;
 const priority = 'pg_keeper.priority';
 
 /** For a server that is not registered yet. */
-export async function inheritanceOf(
+export async function readInheritance(
   directory: DataDirectory,
   login: Login,
   options: SetupOptions,

@@ -11,7 +11,7 @@ import {
   withGate,
   withoutGate,
 } from '../../process/gate-library.js';
-import { textOf } from '../../process/text-of.js';
+import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
 import { setFileName } from '../../settings/cluster/set-file.js';
 import { parseList } from '../../text/setting-values.js';
 import { editFile } from '../host/marked-block.js';
@@ -49,7 +49,7 @@ export function planGate(
   const notes = library === 'missing' && wanted !== present ? [gateMissingNote] : [];
   const advice = library === 'missing' ? [gateBuildAdvice(binDirectory, present)] : [];
   // Both of these override the block.
-  const owner = textOf(join(dataDirectory, 'postmaster.opts')).includes(preloadSetting)
+  const owner = readFileOrEmpty(join(dataDirectory, 'postmaster.opts')).includes(preloadSetting)
     ? "the server's command line"
     : lists.some(({ path }) => basename(path) === setFileName) && 'pgkeeper set';
   if (owner !== false) {

@@ -5,7 +5,7 @@ import { dirname, join, resolve } from 'node:path';
 import { pollUntil } from '../../poll-until.js';
 import { lastValue } from '../../process/configuration-file.js';
 import { type DataDirectory, readDataDirectory } from '../../process/data-directory.js';
-import { routeOf } from '../../process/files/route.js';
+import { resolveRoute } from '../../process/files/route.js';
 import { learnLogFile } from '../../process/log-file.js';
 import { hasFinishedStartup } from '../../process/pid-file.js';
 import { hasServerProcess } from '../../process/processes.js';
@@ -15,7 +15,7 @@ import { agrees } from '../../terminal/confirmation.js';
 import { refused } from '../../terminal/exit-codes.js';
 import { refuseForeignFile } from '../host/foreign-file.js';
 import type { SetupOptions } from '../host/options.js';
-import { replayOf } from '../standby/streaming.js';
+import { readReplayProgress } from '../standby/streaming.js';
 import { runningUnit, type Services, systemctl, unitProperty } from '../units/services.js';
 
 const stopTimeoutMs = 3_600_000;
@@ -34,7 +34,7 @@ export function directoryToRead(path: string): DataDirectory {
 /** For a command that edits the configuration. */
 export function directoryAt(path: string): DataDirectory {
   const directory = directoryToRead(path);
-  refuseForeignFile(directory.configFile, routeOf(directory.path).endUid);
+  refuseForeignFile(directory.configFile, resolveRoute(directory.path).endUid);
   return directory;
 }
 
@@ -45,7 +45,7 @@ function ruleFileOf({ path, configFile, contents }: DataDirectory, setting: stri
   const given = words.includes('-D') ? words[words.indexOf('-D') + 1] : undefined;
   const isInData = given !== undefined && existsSync(given) && realpathSync(given) === realpathSync(path);
   const file = resolve(isInData ? path : dirname(configFile), named ?? usual);
-  refuseForeignFile(file, routeOf(path).endUid);
+  refuseForeignFile(file, resolveRoute(path).endUid);
   return file;
 }
 
@@ -88,7 +88,7 @@ export async function startServer(
   };
   if (
     (await pollUntil(
-      { progress: () => replayOf(dataDirectory), timeoutMs, everyMs: notifies ? 250 : 50 },
+      { progress: () => readReplayProgress(dataDirectory), timeoutMs, everyMs: notifies ? 250 : 50 },
       isReady,
     )) === null
   )

@@ -1,6 +1,6 @@
 /** `pgkeeper init --from-patroni`: makes Patroni's leader the first node, without a restart. */
 import { isIPv6 } from 'node:net';
-import { majorOfData } from '../../process/data-version.js';
+import { readDataMajor } from '../../process/data-version.js';
 import { type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
 import { printJson, printStderr } from '../../terminal/output.js';
 import { addressOfHost, defaultNetwork, isInNetwork } from '../host/address.js';
@@ -123,7 +123,7 @@ async function leaderFacts({ dataDirectory }: Inspection, options: InitOptions):
   );
   return {
     ...(rows[0] as Pick<LeaderFacts, 'hasSlotLimit' | 'standbyNames' | 'slots'>),
-    major: majorOfData(dataDirectory),
+    major: readDataMajor(dataDirectory),
     usualSlotLimit: betterDefaults(dataDirectory)['max_slot_wal_keep_size'] ?? '',
   };
 }

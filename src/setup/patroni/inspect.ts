@@ -13,8 +13,8 @@ import {
   sectionAt,
   textAt,
 } from '../../process/managers/patroni-config.js';
+import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
 import { isSamePath } from '../../process/systemd/starting-units.js';
-import { textOf } from '../../process/text-of.js';
 import { CommandFailure, exitCodes, refused, wrongUsage } from '../../terminal/exit-codes.js';
 import { messageOf } from '../../text/error-text.js';
 import { ownerFor } from '../host/owner.js';
@@ -153,7 +153,7 @@ interface MoveRecord {
 const recordIn = (dataDirectory: string): string => join(dataDirectory, 'pgkeeper.patroni.json');
 
 function readRecord(dataDirectory: string, name: string): MoveRecord | null {
-  const record = JSON.parse(textOf(recordIn(dataDirectory)) || 'null') as MoveRecord | null;
+  const record = JSON.parse(readFileOrEmpty(recordIn(dataDirectory)) || 'null') as MoveRecord | null;
   return record?.name === name ? record : null;
 }
 

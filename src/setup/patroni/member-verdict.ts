@@ -7,7 +7,7 @@ import { parseBoolean, parseQuantity } from '../../text/setting-values.js';
 import type { SettingValues } from '../host/options.js';
 import type { ClusterFacts, Inspection } from './inspect.js';
 import { changedKeys, copyMethodsOf, unknownFileKeys } from './known-keys.js';
-import { addressIn } from './rest-api.js';
+import { parseAddress } from './rest-api.js';
 import { permanentLogicalSlots } from './slot-names.js';
 import { lostTags, priorityOf } from './tags.js';
 import { carried, combined, type Part, type Verdict } from './verdict.js';
@@ -99,7 +99,7 @@ function otherKinds(local: Section, dynamic: Section): readonly string[] {
 }
 
 function listenerPart(local: Section, folder: string, given: SettingValues): Part {
-  const { host, port } = addressIn(textAt(local, 'restapi.listen') ?? '', 8008);
+  const { host, port } = parseAddress(textAt(local, 'restapi.listen') ?? '', 8008);
   const cert = textAt(local, 'restapi.certfile');
   const key = textAt(local, 'restapi.keyfile') ?? cert;
   const has = (name: string): boolean => valueAt(local, `restapi.${name}`) !== undefined;

@@ -4,14 +4,14 @@ import { resolve } from 'node:path';
 import { since } from '../../core/formats/postgres-versions.js';
 import { pollUntil } from '../../poll-until.js';
 import { resolveDataPath } from '../../process/data-directory.js';
-import { majorOfData } from '../../process/data-version.js';
-import { namesIn } from '../../process/files/lookup.js';
+import { readDataMajor } from '../../process/data-version.js';
+import { listNames } from '../../process/files/lookup.js';
 import { otherManagers, runningText } from '../../process/managers/other-managers.js';
 import { superuserOf, textAt } from '../../process/managers/patroni-config.js';
+import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
 import { debianUnit } from '../../process/systemd/installed-units.js';
 import { isSamePath } from '../../process/systemd/starting-units.js';
 import { readUnit, unitSearchPath } from '../../process/systemd/unit-definitions.js';
-import { textOf } from '../../process/text-of.js';
 import { agrees } from '../../terminal/confirmation.js';
 import { CommandFailure, exitCodes, refused, wrongUsage } from '../../terminal/exit-codes.js';
 import { printStderr } from '../../terminal/output.js';
@@ -24,7 +24,7 @@ import { directoryAt, type LocalServer } from '../node/local-server.js';
 import { isOn } from './cluster-verdict.js';
 import { type Inspection, inspectPatroni, removeRecord, writeRecord } from './inspect.js';
 import type { MemberContext } from './member-verdict.js';
-import { addressIn, isEveryAddress } from './rest-api.js';
+import { isEveryAddress, parseAddress } from './rest-api.js';
 import { nextStartWarnings, releaseFiles, startAtBoot, startConfOf } from './server-files.js';
 import { memberSlotOf, permanentLogicalSlots } from './slot-names.js';
 import { disableUnits, killPatroni, pausePatroni, removeDropIns } from './stop-patroni.js';
@@ -73,7 +73,7 @@ export function serverLocationOf({ local, name, dataDirectory }: Inspection): {
   host?: string;
 } {
   const address = textAt(local, 'postgresql.connect_address') ?? textAt(local, 'postgresql.listen') ?? '';
-  const { host } = addressIn(address, 5432);
+  const { host } = parseAddress(address, 5432);
   return { name, dataDirectory, ...(isEveryAddress(host) ? {} : { host }) };
 }
 
@@ -81,7 +81,7 @@ export function factsOf(inspection: Inspection): PatroniFacts {
   const { cluster, name, dataDirectory } = inspection;
   // In PostgreSQL 16 the worker takes Patroni's copies over. Later, they would be in the way of PostgreSQL's own.
   const logical =
-    majorOfData(dataDirectory) >= since.failoverSlots ? permanentLogicalSlots(cluster?.dynamic ?? {}) : [];
+    readDataMajor(dataDirectory) >= since.failoverSlots ? permanentLogicalSlots(cluster?.dynamic ?? {}) : [];
   return {
     superuser: superuserOf(inspection.local),
     members: [name, ...(cluster?.members ?? []).map((member) => member.name)],
@@ -107,11 +107,11 @@ function unitWarnings(name: string): readonly string[] {
 }
 
 export function contextOf(inspection: Inspection, options: SetupOptions, isReplica: boolean): MemberContext {
-  const programs = namesIn('/proc')
+  const programs = listNames('/proc')
     .filter(Number)
-    .map((pid) => textOf(`/proc/${pid}/comm`).trim());
+    .map((pid) => readFileOrEmpty(`/proc/${pid}/comm`).trim());
   return {
-    major: majorOfData(inspection.dataDirectory),
+    major: readDataMajor(inspection.dataDirectory),
     given: nodeRequestOf(options).settings,
     isReplica,
     variables: [...(inspection.process?.environment.keys() ?? [])],

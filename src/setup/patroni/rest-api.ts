@@ -16,7 +16,7 @@ export interface Address {
 }
 
 /** Patroni's form: one or several hosts with commas between them, and one port. This gives the first host. */
-export function addressIn(text: string, defaultPort: number): Address {
+export function parseAddress(text: string, defaultPort: number): Address {
   const [, hosts = '', port] = /^(.*?)(?::(\d+))?$/s.exec(text.trim()) ?? [];
   const [first = ''] = hosts.split(',');
   return { host: first.trim().replace(/^\[(.*)\]$/, '$1'), port: Number(port ?? defaultPort) };
@@ -33,9 +33,9 @@ export class RestApi {
   constructor(config: Section, folder: string) {
     this.#config = config;
     this.#folder = folder;
-    const { host, port } = addressIn(textAt(config, 'restapi.listen') ?? '', 8008);
+    const { host, port } = parseAddress(textAt(config, 'restapi.listen') ?? '', 8008);
     // An allowlist is more likely to have the member's address than that of the loopback interface.
-    const called = addressIn(textAt(config, 'restapi.connect_address') ?? '127.0.0.1', port);
+    const called = parseAddress(textAt(config, 'restapi.connect_address') ?? '127.0.0.1', port);
     this.address = isEveryAddress(host) ? called : { host, port };
   }
 

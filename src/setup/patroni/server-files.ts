@@ -5,11 +5,11 @@ import { changeConfiguration, settingLine } from '../../process/configuration-ch
 import { lastValue, readConfigurationFile } from '../../process/configuration-file.js';
 import type { DataDirectory } from '../../process/data-directory.js';
 import { rewriteFile } from '../../process/files/durable.js';
+import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
 import { commandLineSettings } from '../../process/start-configuration.js';
 import { isLeftStoppedByApt } from '../../process/systemd/installed-units.js';
 import { lostOptions } from '../../process/systemd/lost-options.js';
 import { isSamePath } from '../../process/systemd/starting-units.js';
-import { textOf } from '../../process/text-of.js';
 import { editFile } from '../host/marked-block.js';
 import { hbaFileOf, identFileOf } from '../node/local-server.js';
 
@@ -66,7 +66,7 @@ export function releaseFiles(directory: DataDirectory): void {
     changeConfiguration(join(directory.path, 'postgresql.auto.conf'), Object.fromEntries(overridden));
   writeLocations(directory);
   const options = join(directory.path, 'postmaster.opts');
-  rewriteFile(options, withoutPatronisOptions(textOf(options)));
+  rewriteFile(options, withoutPatronisOptions(readFileOrEmpty(options)));
   for (const file of [directory.configFile, hbaFileOf(directory), identFileOf(directory)])
     editFile(file, (text) => text.replace(warningLines, ''));
 }

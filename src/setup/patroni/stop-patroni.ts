@@ -10,11 +10,11 @@ import { readlinkSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { pollUntil } from '../../poll-until.js';
 import { makeFolder, removeEntry, replaceFile } from '../../process/files/durable.js';
-import { pathsIn } from '../../process/files/lookup.js';
+import { listPaths } from '../../process/files/lookup.js';
 import { type RunningLaunch, runningLaunches } from '../../process/managers/host-launches.js';
 import { textAt } from '../../process/managers/patroni-config.js';
+import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
 import { markedFiles, unitMark } from '../../process/systemd/installed-units.js';
-import { textOf } from '../../process/text-of.js';
 import { refused } from '../../terminal/exit-codes.js';
 import { messageOf } from '../../text/error-text.js';
 import { shellWord } from '../../text/shell-word.js';
@@ -84,15 +84,16 @@ export async function disableUnits({ units, process: patroni, dataDirectory }: I
 
 export async function removeDropIns({ dataDirectory }: Inspection): Promise<void> {
   const dropIns = markedFiles(runtimeUnits).get(dataDirectory) ?? [];
-  for (const path of dropIns) removeEntry(pathsIn(dirname(path)).length === 1 ? dirname(path) : path);
+  for (const path of dropIns) removeEntry(listPaths(dirname(path)).length === 1 ? dirname(path) : path);
   if (dropIns.length > 0) await systemctl('daemon-reload');
 }
 
-const stateOf = (pid: number): string => /^\d+ \(.*\) (\S)/s.exec(textOf(`/proc/${pid}/stat`))?.[1] ?? 'X';
+const stateOf = (pid: number): string =>
+  /^\d+ \(.*\) (\S)/s.exec(readFileOrEmpty(`/proc/${pid}/stat`))?.[1] ?? 'X';
 
 /** An open watchdog would reset the host, and an open file of the configuration may be half written. */
 function busyFileOf(pid: number): string | undefined {
-  const targets = pathsIn(`/proc/${pid}/fd`).flatMap((link) => {
+  const targets = listPaths(`/proc/${pid}/fd`).flatMap((link) => {
     try {
       return readlinkSync(link);
     } catch {

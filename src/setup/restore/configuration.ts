@@ -21,13 +21,13 @@ import {
   setFileName,
   setFileOf,
 } from '../../settings/cluster/set-file.js';
-import { sharedBlockIn, withSharedBlock } from '../../settings/hba/shared-block.js';
+import { findSharedBlock, withSharedBlock } from '../../settings/hba/shared-block.js';
 import { exitCodes } from '../../terminal/exit-codes.js';
 import { refusal } from '../../terminal/refusals.js';
 import { isSupervised } from '../../terminal/supervisor.js';
 import { parseBoolean } from '../../text/setting-values.js';
 import { newServerRules, workerRules } from '../host/hba-rules.js';
-import { blockIn, editFile, withBlock, withoutBlock } from '../host/marked-block.js';
+import { editFile, findBlock, withBlock, withoutBlock } from '../host/marked-block.js';
 import type { SettingValues } from '../host/options.js';
 import { succeedsAs } from '../host/owner.js';
 import { workerRole } from '../host/password.js';
@@ -143,7 +143,7 @@ function withOwnLinesLast(text: string): string {
   const others = withoutBlock(text, () => false)
     .split('\n')
     .filter((raw) => !isIncludeLine(parseLine(raw)));
-  return `${withBlock(others.join('\n'), blockIn(text) ?? [], 'bottom')}${includeLine}\n`;
+  return `${withBlock(others.join('\n'), findBlock(text) ?? [], 'bottom')}${includeLine}\n`;
 }
 
 /** The configuration of this host may be that of an old node. Commits would wait for its standbys. */
@@ -238,7 +238,7 @@ function writeRules({ request, place }: PreparedRestore, { rules }: Restored): r
   if (!existsSync(here.ident_file)) replaceFile(here.ident_file, '');
   editFile(here.hba_file, (text) => {
     const own = withBlock(text, workerRules(place.networks, hasTls(dataDirectory)), 'top');
-    return rules === null || sharedBlockIn(own)?.setAt === rules.setAt ? own : withSharedBlock(own, rules);
+    return rules === null || findSharedBlock(own)?.setAt === rules.setAt ? own : withSharedBlock(own, rules);
   });
   if (rules !== null && rules.text !== '')
     notes.push("the shared rules of pgkeeper hba are kept, so they admit the old cluster's clients here too");

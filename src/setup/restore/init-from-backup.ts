@@ -3,7 +3,7 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { type Session, withSession } from '../../cluster/connection/session.js';
 import { maskConninfo, withKeywords } from '../../core/formats/conninfo.js';
-import { targetOf } from '../../postgres/client/connect.js';
+import { parseTarget } from '../../postgres/client/connect.js';
 import { lastValue } from '../../process/configuration-file.js';
 import { localConninfo } from '../../process/data-directory.js';
 import { moveEntry } from '../../process/files/durable.js';
@@ -202,7 +202,7 @@ async function configure(ready: PreparedRestore, options: BackupOptions, node: R
   const former = Object.fromEntries(
     Object.entries(restored.former).filter(([name]) => !(name in ready.chosen)),
   );
-  const socketFolder = targetOf(localConninfo(directoryAt(dataDirectory))).host;
+  const socketFolder = parseTarget(localConninfo(directoryAt(dataDirectory))).host;
   const addresses = { conninfo: node.conninfo, socketFolder, port: ready.port };
   node.off = turnedOff(former, restored.subscriptions, addresses).map((one) => ({
     ...one,

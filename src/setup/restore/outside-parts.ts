@@ -5,9 +5,9 @@
 import { existsSync, lstatSync, readdirSync, realpathSync, type Stats } from 'node:fs';
 import { join } from 'node:path';
 import { walNames } from '../../process/copy/data-layout.js';
-import { externalWalPath, isLink, tablespacesOf } from '../../process/copy/outside-paths.js';
-import { majorOfData } from '../../process/data-version.js';
-import { textOf } from '../../process/text-of.js';
+import { externalWalPath, isLink, listTablespaces } from '../../process/copy/outside-paths.js';
+import { readDataMajor } from '../../process/data-version.js';
+import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
 import { refused } from '../../terminal/exit-codes.js';
 
 interface Place {
@@ -22,10 +22,10 @@ function placesOf(folder: string): readonly Place[] {
     const found = existsSync(path) ? readdirSync(path).filter((name) => names.test(name)) : [];
     return { what, path, parts: found.map((name) => [join(path, name), lstatSync(join(path, name))]) };
   };
-  const version = new RegExp(`^PG_${majorOfData(folder)}_\\d+$`);
+  const version = new RegExp(`^PG_${readDataMajor(folder)}_\\d+$`);
   // Recovery replaces the links by those of tablespace_map.
-  const mapped = textOf(join(folder, 'tablespace_map')).match(/(?<=^\d+ )\/.*/gm);
-  const linked = tablespacesOf(folder)
+  const mapped = readFileOrEmpty(join(folder, 'tablespace_map')).match(/(?<=^\d+ )\/.*/gm);
+  const linked = listTablespaces(folder)
     .filter(isLink)
     .map((link) => (existsSync(link) ? realpathSync(link) : link));
   const wal = externalWalPath(folder);

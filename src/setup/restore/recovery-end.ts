@@ -56,7 +56,7 @@ export async function evaluateRecoveryEnd(recovery: RecoveryEnd): Promise<Verdic
 }
 
 /** Times, process ids and file names differ between two runs. They all contain a digit. */
-const wordsOf = (output: string): readonly string[] =>
+const splitWords = (output: string): readonly string[] =>
   output.split(/\s+/).filter((word) => /^\D+$/.test(word));
 
 async function failedFetches(recovery: RecoveryEnd): Promise<Partial<Verdict>> {
@@ -68,8 +68,9 @@ async function failedFetches(recovery: RecoveryEnd): Promise<Partial<Verdict>> {
   // Recovery reads ahead of its target.
   const wasNeeded = ({ name }: Fetch): boolean =>
     !hasTarget || !isSegment(name) || segmentStart(name, segmentBytes) < end;
-  const known = new Set(wordsOf(absent.output));
-  const isOdd = (one: Fetch): boolean => isError(one) || wordsOf(one.output).some((word) => !known.has(word));
+  const known = new Set(splitWords(absent.output));
+  const isOdd = (one: Fetch): boolean =>
+    isError(one) || splitWords(one.output).some((word) => !known.has(word));
   const errors = failed.filter((one) => isError(one) && wasNeeded(one));
   const faults = errors.map(describeFetch);
   const warnings = failed.filter((one) => isOdd(one) && !errors.includes(one)).map(describeFetch);

@@ -1,6 +1,6 @@
 /** Says from the server's log why the recovery of a backup has failed, and what to do. Pure. */
 
-import { complaintsIn } from '../../process/private-server.js';
+import { extractFatalError } from '../../process/private-server.js';
 import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
 import { describeFetch, type Fetch } from './fetch-log.js';
 
@@ -82,7 +82,7 @@ export function recoveryFailure(
     /^(FATAL|PANIC): .*(checkpoint record|WAL ends before|could not restore file|has wrong size)/,
   );
   return failed(
-    `the backup cannot be recovered: ${complaintsIn(log)}`,
+    `the backup cannot be recovered: ${extractFatalError(log)}`,
     ...(lacksWal ? archive : ['If a setting of the backup does not suit this host, override it with --set.']),
   );
 }

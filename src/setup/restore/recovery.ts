@@ -6,7 +6,7 @@ import { runArchiveCommand } from '../../process/archive/archive-command.js';
 import { readControlFile, readControlFileAt } from '../../process/control-file.js';
 import { ownHistory } from '../../process/copy/timelines.js';
 import { writtenSegments } from '../../process/copy/wal-files.js';
-import { majorOfData } from '../../process/data-version.js';
+import { readDataMajor } from '../../process/data-version.js';
 import { removeEntry, replaceFile } from '../../process/files/durable.js';
 import { preloadSetting, withoutGate } from '../../process/gate-library.js';
 import { PrivateServer } from '../../process/private-server.js';
@@ -161,7 +161,7 @@ export async function recover(
         start: before.checkpoint as Lsn,
         end,
         segmentBytes: writtenSegments(folder)[0]?.bytes ?? 0,
-        major: majorOfData(folder),
+        major: readDataMajor(folder),
         fetch: (name, inspect) => fetchOnce(place, command, name, inspect),
       });
       if (faults.length > 0 && !acceptsLoss) throw incompleteRecovery([...faults, ...warnings], lastCommit);

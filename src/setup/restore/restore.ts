@@ -12,15 +12,15 @@ import { readControlFile } from '../../process/control-file.js';
 import { flushTree } from '../../process/copy/flush-tree.js';
 import { forgetAside } from '../../process/copy/kept-files.js';
 import { clearUnfinished } from '../../process/copy/unfinished-data.js';
-import { majorOfData } from '../../process/data-version.js';
+import { readDataMajor } from '../../process/data-version.js';
 import { removeEntry, replaceFile } from '../../process/files/durable.js';
 import { fillPlaceholders } from '../../process/hook.js';
 import { withPrivateServer, withSocketFolder } from '../../process/private-server.js';
 import { hasServerProcess } from '../../process/processes.js';
+import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
 import { describeFailure, runShell } from '../../process/run-command.js';
 import { claimDataDirectory, releaseDataDirectory } from '../../process/single-worker.js';
 import { environmentBeside, writeFirstOptions } from '../../process/start-configuration.js';
-import { textOf } from '../../process/text-of.js';
 import { CommandFailure, exitCodes, refused } from '../../terminal/exit-codes.js';
 import { ageText } from '../../text/duration.js';
 import { messageOf } from '../../text/error-text.js';
@@ -95,7 +95,7 @@ export function keyOf({
 }
 
 export function readRestored(dataDirectory: string): Restored | null {
-  const text = textOf(join(dataDirectory, recordName));
+  const text = readFileOrEmpty(join(dataDirectory, recordName));
   return text === '' ? null : (JSON.parse(text) as Restored);
 }
 
@@ -247,7 +247,7 @@ export function debianMajor({ configFile }: CloneTarget): number | null {
 }
 
 function programsOfBackup({ target, binDirectory }: RestoreRequest, folder: string): string {
-  const major = majorOfData(folder);
+  const major = readDataMajor(folder);
   refuseUnknownVersion('the backup is of', major);
   const what = `the backup is of PostgreSQL ${major}`;
   if ((debianMajor(target) ?? major) !== major)

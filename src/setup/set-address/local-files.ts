@@ -8,11 +8,11 @@ import { authenticationFilesHere } from '../../process/authentication-files.js';
 import { settingLine } from '../../process/configuration-change.js';
 import { lastValue, parseLine } from '../../process/configuration-file.js';
 import type { DataDirectory } from '../../process/data-directory.js';
-import { textOf } from '../../process/text-of.js';
+import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
 import { refused } from '../../terminal/exit-codes.js';
 import { parseList } from '../../text/setting-values.js';
 import { defaultNetwork, isInNetwork, isOwnAddress } from '../host/address.js';
-import { blockIn, editFile, fileText, withBlock } from '../host/marked-block.js';
+import { editFile, fileText, findBlock, withBlock } from '../host/marked-block.js';
 
 /** A correction that was planned, and is made only when all checks have passed. */
 export interface Edit {
@@ -21,7 +21,7 @@ export interface Edit {
 }
 
 /** A name that cannot be resolved has none. */
-export async function addressesOf(hosts: readonly string[]): Promise<readonly string[]> {
+export async function resolveAddresses(hosts: readonly string[]): Promise<readonly string[]> {
   const found = await Promise.all(hosts.map((host) => lookup(host, { all: true }).catch(() => [])));
   return [...new Set(found.flat().map(({ address }) => address))];
 }
@@ -40,10 +40,10 @@ export async function listenEdits(
   if (entry === undefined) return [];
   const present = parseList(entry.value);
   if (present.some((one) => ['*', '0.0.0.0', '::'].includes(one))) return [];
-  const heard = await addressesOf(present);
+  const heard = await resolveAddresses(present);
   const missing: string[] = [];
   for (const host of wanted) {
-    if ((await addressesOf([host])).some((one) => heard.includes(one))) continue;
+    if ((await resolveAddresses([host])).some((one) => heard.includes(one))) continue;
     if (!(await isOwnAddress(host)))
       throw refused(`${host} is not an address of this host`, ['"ip address" lists the addresses.']);
     missing.push(host);
@@ -55,7 +55,7 @@ export async function listenEdits(
   const value = [...kept, ...missing].join(',');
   const isIt = (line: string): boolean =>
     parseLine(line)?.name === entry.name && parseLine(line)?.value === entry.value;
-  const block = blockIn(fileText(configFile));
+  const block = findBlock(fileText(configFile));
   if (entry.path !== configFile || !block?.some(isIt))
     throw refused(`the server would not listen at ${missing.join(', ')}`, [
       `In ${entry.path}, line ${entry.line}, write: ${settingLine(entry.name, value)}`,
@@ -92,7 +92,7 @@ export function hbaEdits(
   given: readonly string[],
 ): readonly Edit[] {
   const path = hbaFileOf(directory);
-  const block = blockIn(fileText(path)) ?? [];
+  const block = findBlock(fileText(path)) ?? [];
   const rules = block.filter((line) => rulePattern.test(line));
   const allowed = rules.map((line) => line.replace(rulePattern, '$2'));
   const uncovered = addresses.filter(
@@ -140,7 +140,7 @@ export function oldMentions(
     (conninfo) => keywordOf(conninfo, 'passfile') ?? inHome('.pgpass') ?? join(directory.path, '.pgpass'),
   );
   const ruleFiles = [...authenticationFilesHere({ path: hbaFileOf(directory), isFolder: false })];
-  const linesOf = (path: string, text: string, part: (line: string) => string): readonly string[] =>
+  const formatLines = (path: string, text: string, part: (line: string) => string): readonly string[] =>
     text.split('\n').flatMap((line, i) => {
       const old = oldIn(part(line.replace(/#.*/, '')));
       return old === undefined ? [] : [`${path}, line ${i + 1} has ${old}`];
@@ -148,10 +148,14 @@ export function oldMentions(
   return [
     ...settings,
     ...ruleFiles.flatMap(([path, one]) =>
-      one.kind === 'file' ? linesOf(path, one.text, (line) => line) : [],
+      one.kind === 'file' ? formatLines(path, one.text, (line) => line) : [],
     ),
     ...[...new Set(passfiles)].flatMap((path) =>
-      linesOf(path, textOf(path), (line) => /^(\\.|[^:\\])*/.exec(line)?.[0].replaceAll('\\', '') ?? ''),
+      formatLines(
+        path,
+        readFileOrEmpty(path),
+        (line) => /^(\\.|[^:\\])*/.exec(line)?.[0].replaceAll('\\', '') ?? '',
+      ),
     ),
   ];
 }

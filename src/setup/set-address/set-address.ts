@@ -36,13 +36,13 @@ import { workerRuns } from '../../process/single-worker.js';
 import { isMarkedStopped, markStarting } from '../../process/stop-mark.js';
 import { CommandFailure, type ExitCode, exitCodes, refused, wrongUsage } from '../../terminal/exit-codes.js';
 import { print, printJson, printStderr } from '../../terminal/output.js';
-import { timeoutOf } from '../../terminal/timeout-option.js';
+import { parseTimeout } from '../../terminal/timeout-option.js';
 import { messageOf } from '../../text/error-text.js';
 import { howTo } from '../../text/platform-advice.js';
 import { staleProxyAdvice } from '../../text/proxy-advice.js';
 import { checkedNetwork } from '../host/address.js';
 import { changesFor, namesIn, parseRequestedAddresses, type RequestedAddresses } from './arguments.js';
-import { addressesOf, type Edit, hbaEdits, listenEdits, oldMentions } from './local-files.js';
+import { type Edit, hbaEdits, listenEdits, oldMentions, resolveAddresses } from './local-files.js';
 
 export interface SetAddressOptions extends ConnectionOptions {
   readonly dataDirectory?: string;
@@ -128,7 +128,7 @@ function directoryIn(given: string): DataDirectory {
 }
 
 function localOf(options: SetAddressOptions): Local {
-  const until = performance.now() + timeoutOf(options);
+  const until = performance.now() + parseTimeout(options);
   const given = conninfoOf(options);
   const directory =
     options.dataDirectory === undefined ? localDirectory(given) : directoryIn(options.dataDirectory);
@@ -237,10 +237,10 @@ async function editsFor(
   const own = hostsOf((one) => one === name);
   const change = changes.find((one) => one.name === name);
   // A host name may be the same, and stand for a new address.
-  const addresses = await addressesOf(hostsOf((one) => names.includes(one)));
+  const addresses = await resolveAddresses(hostsOf((one) => names.includes(one)));
   return [
     ...(change === undefined ? [] : await listenEdits(directory, own, hostsIn(change.from))),
-    ...hbaEdits(directory, addresses, await addressesOf(own), networks),
+    ...hbaEdits(directory, addresses, await resolveAddresses(own), networks),
   ];
 }
 

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import type pg from 'pg';
 import { failureText } from '../../cluster/connection/failure-text.js';
 import { formatLsn, type Lsn } from '../../core/formats/lsn.js';
-import { queryWithTimeout, targetOf } from '../../postgres/client/connect.js';
+import { parseTarget, queryWithTimeout } from '../../postgres/client/connect.js';
 import { classifyFailure } from '../../postgres/client/failure.js';
 import { KeptSession } from '../../postgres/client/kept-session.js';
 import { copyFolderOf, insideCopy } from '../../process/copy/unfinished-data.js';
@@ -52,7 +52,7 @@ export class KeptWal {
       await kept.#tend();
     } catch (error) {
       kept.end();
-      const { host, port } = targetOf(upstream);
+      const { host, port } = parseTarget(upstream);
       throw refused(
         `${host}:${port} cannot keep the WAL that the new standby will need: ${failureText(classifyFailure(error))}`,
         [

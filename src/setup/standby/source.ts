@@ -6,10 +6,10 @@ import { failureText } from '../../cluster/connection/failure-text.js';
 import { connectTimeoutMs, type Session } from '../../cluster/connection/session.js';
 import { refuseUnknownServer } from '../../cluster/requests/known-version.js';
 import { keywordOf, withKeywords } from '../../core/formats/conninfo.js';
-import { queryWithTimeout, targetOf, withClient } from '../../postgres/client/connect.js';
+import { parseTarget, queryWithTimeout, withClient } from '../../postgres/client/connect.js';
 import { classifyFailure } from '../../postgres/client/failure.js';
 import { lastValue } from '../../process/configuration-file.js';
-import { sizeOf } from '../../process/copy/copy-source.js';
+import { readCopySize } from '../../process/copy/copy-source.js';
 import { standbyLimits } from '../../process/standby-limits.js';
 import type { CommandFailure } from '../../terminal/exit-codes.js';
 import { refused } from '../../terminal/exit-codes.js';
@@ -52,8 +52,8 @@ export function upstreamOf({ conninfo, master }: CloneSource, slot: string | nul
  * environment.
  */
 export function primaryConninfo(conninfo: string, upstream: string, name: string): string {
-  const { user, database } = targetOf(conninfo);
-  const { host, port } = targetOf(upstream);
+  const { user, database } = parseTarget(conninfo);
+  const { host, port } = parseTarget(upstream);
   return withKeywords(withOwnPassword(conninfo), {
     host,
     port: String(port),
@@ -166,7 +166,7 @@ export async function cloneSource(
     inRecovery: facts.standby,
     master: facts.standby ? await masterOf(client) : null,
     configInside: facts.config_inside,
-    bytes: await sizeOf(client),
+    bytes: await readCopySize(client),
     limits: facts.limits,
     listening: facts.listening,
     ownAddress: facts.own_address,
@@ -213,7 +213,7 @@ export async function identify(conninfo: string, user: string): Promise<string> 
       },
     );
   } catch (error) {
-    const { host, port } = targetOf(conninfo);
+    const { host, port } = parseTarget(conninfo);
     const reason = oneLine(failureText(classifyFailure(error)));
     throw refused(
       `${host}:${port} refuses a replication connection as "${user}": ${reason}`,

@@ -48,7 +48,7 @@ export async function untilStreaming({
  * The title of the startup process, which names the segment being replayed. It shows progress while the
  * server does not accept connections yet.
  */
-export function replayOf(dataDirectory: string): string {
+export function readReplayProgress(dataDirectory: string): string {
   return (
     serverProcesses(dataDirectory).find(({ title }) => /^postgres: .*\bstartup\b/.test(title))?.title ?? ''
   );

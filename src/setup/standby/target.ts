@@ -7,14 +7,14 @@ import { existsSync, readdirSync, statSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { userNameOf } from '../../cluster/connection/server-owner.js';
 import { type FileEntry, lastValue, readConfigurationFile } from '../../process/configuration-file.js';
-import { type Identity, identityOf } from '../../process/control-file.js';
+import { type Identity, readIdentity } from '../../process/control-file.js';
 import { freeSpaceProblem } from '../../process/copy/needed-space.js';
-import { canReplace, contentsOf } from '../../process/copy/replacement.js';
+import { canReplace, listContents } from '../../process/copy/replacement.js';
 import { copyFolderOf, finishSwap, readUnfinished } from '../../process/copy/unfinished-data.js';
 import { dataDirectoryNamedIn, findDataDirectory } from '../../process/data-directory.js';
 import { whyUnsafeForRoot } from '../../process/files/foreign-links.js';
-import { routeOf } from '../../process/files/route.js';
-import { allSystemInstallations, installationIn } from '../../process/find-postgres.js';
+import { resolveRoute } from '../../process/files/route.js';
+import { allSystemInstallations, inspectInstallation } from '../../process/find-postgres.js';
 import { localPlatform } from '../../process/platform.js';
 import { hasServerProcess } from '../../process/processes.js';
 import { claimDataDirectory } from '../../process/single-worker.js';
@@ -40,7 +40,7 @@ export function cloneTarget(given: string): CloneTarget {
   refuseForeignPath(resolve(given), dataDirectory);
   if (finishSwap(dataDirectory))
     printStderr(`${dataDirectory}: an earlier copy was complete and has been moved into place`);
-  const isEmpty = contentsOf(dataDirectory).length === 0;
+  const isEmpty = listContents(dataDirectory).length === 0;
   const inside = existsSync(join(dataDirectory, 'PG_VERSION')) ? findDataDirectory(dataDirectory) : null;
   const outside = configFile === null ? [] : readConfigurationFile(configFile).entries;
   return {
@@ -48,7 +48,7 @@ export function cloneTarget(given: string): CloneTarget {
     configFile,
     entries: [...outside, ...(inside === null ? [] : inside.contents.entries)],
     isEmpty,
-    ...identityOf(dataDirectory),
+    ...readIdentity(dataDirectory),
   };
 }
 
@@ -56,9 +56,9 @@ export function cloneTarget(given: string): CloneTarget {
 function refuseForeignPath(given: string, dataDirectory: string): void {
   const unsafe = whyUnsafeForRoot(dataDirectory);
   if (unsafe !== null) throw refused(unsafe);
-  const { uid } = routeOf(join(given, 'postgresql.conf'));
+  const { uid } = resolveRoute(join(given, 'postgresql.conf'));
   if (process.geteuid?.() !== 0 || given === dataDirectory || uid === null) return;
-  if (routeOf(dataDirectory).endUid !== uid)
+  if (resolveRoute(dataDirectory).endUid !== uid)
     throw refused(`${given} names the data directory ${dataDirectory}, which is a place of another user`, [
       `If that is right, make it first: install -d -o ${userNameOf(uid)} -m 700 ${dataDirectory}`,
     ]);
@@ -165,7 +165,7 @@ function refuseOwner(dataDirectory: string): true {
 export function programsFor(target: CloneTarget, given: string | undefined, major: number): string {
   const asked = given ?? lastValue(target.entries, 'pg_keeper.bin_directory');
   if (asked !== undefined && asked !== '') {
-    const found = installationIn(asked);
+    const found = inspectInstallation(asked);
     if (typeof found === 'string') throw refused(found);
     if (found.major !== major)
       throw refused(`${asked} holds PostgreSQL ${found.version}, and the source runs ${major}`, [

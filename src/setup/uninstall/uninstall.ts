@@ -24,7 +24,7 @@ import { withoutSharedMarks } from '../../settings/hba/shared-block.js';
 import { confirm } from '../../terminal/confirmation.js';
 import { type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
 import { printJson, printStderr } from '../../terminal/output.js';
-import { timeoutOf } from '../../terminal/timeout-option.js';
+import { parseTimeout } from '../../terminal/timeout-option.js';
 import { editFile, withoutBlock } from '../host/marked-block.js';
 import { isRoot, ownerFor } from '../host/owner.js';
 import { dryRunEnd, runSteps, type Step, showPlan } from '../host/plan.js';
@@ -71,7 +71,7 @@ const workerFiles = [
 ].map((one) => `pgkeeper.${one}`);
 
 export async function runUninstall(options: UninstallOptions): Promise<ExitCode> {
-  const timeoutMs = timeoutOf(options);
+  const timeoutMs = parseTimeout(options);
   const owner = ownerFor(resolveDataPath(resolve(options.dataDirectory)));
   const directory = directoryAt(options.dataDirectory);
   if (!isRunning(directory.path))

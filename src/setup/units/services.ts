@@ -5,8 +5,9 @@ import { basename, dirname, join } from 'node:path';
 import { findDataDirectory } from '../../process/data-directory.js';
 import { flush, makeFolder, removeEntry, replaceFile, rewriteFile } from '../../process/files/durable.js';
 import { realOf } from '../../process/files/lookup.js';
-import { anyInstallationIn } from '../../process/find-postgres.js';
+import { inspectAnyInstallation } from '../../process/find-postgres.js';
 import { runningPostmaster } from '../../process/postmaster.js';
+import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
 import { describeFailure, runProgram } from '../../process/run-command.js';
 import {
   debianUnit,
@@ -26,7 +27,6 @@ import {
   unitsStarting,
 } from '../../process/systemd/starting-units.js';
 import { enablingLinks } from '../../process/systemd/unit-definitions.js';
-import { textOf } from '../../process/text-of.js';
 import { refused } from '../../terminal/exit-codes.js';
 import { shippedFile } from '../../terminal/version.js';
 import { isUpgradeUnit } from '../../upgrade/host/relocation-request.js';
@@ -67,7 +67,7 @@ export function hasSystemd(): Promise<boolean> {
 /** The PostgreSQL unit in which the server runs now, if there is one and this process may control it. */
 export async function runningUnit(dataDirectory: string): Promise<string | null> {
   const postmaster = await runningPostmaster(dataDirectory);
-  const unit = postmaster === null ? null : unitInCgroup(textOf(`/proc/${postmaster.pid}/cgroup`));
+  const unit = postmaster === null ? null : unitInCgroup(readFileOrEmpty(`/proc/${postmaster.pid}/cgroup`));
   if (!isRoot() || unit === null) return null;
   const isServers =
     unit.startsWith('postgresql') || unitsStarting(dataDirectory).some(({ name }) => name === unit);
@@ -95,7 +95,7 @@ export interface Services {
 type Server = Pick<UnitFacts, 'dataDirectory' | 'configFile' | 'binDirectory'>;
 
 const isMarked = (path: string, dataDirectory: string): boolean =>
-  textOf(path).startsWith(unitMark(dataDirectory));
+  readFileOrEmpty(path).startsWith(unitMark(dataDirectory));
 
 /** Otherwise the server would come back from its next stop with another port, pg_hba.conf or setting. */
 export async function refuseLostOptions(dataDirectory: string, withoutUnit: string): Promise<void> {
@@ -154,7 +154,7 @@ export async function planServices(
     freeName('postgresql-pgkeeper'),
     debianUnit(configFile),
   ];
-  const installation = anyInstallationIn(server.binDirectory);
+  const installation = inspectAnyInstallation(server.binDirectory);
   if (typeof installation === 'string') throw refused(installation);
   const units = unitsStarting(dataDirectory);
   // The data may be about to be replaced by those of another major version.
@@ -226,7 +226,7 @@ export async function installServices(
     replaceFile(path, text, { mode: 0o644 });
   }
   await systemctl('daemon-reload');
-  const units = unitsAmong(enabled.filter((path) => /^\[Install]$/m.test(textOf(path))));
+  const units = unitsAmong(enabled.filter((path) => /^\[Install]$/m.test(readFileOrEmpty(path))));
   await systemctl('enable', ...units);
   // systemctl refuses to enable the unit that it has generated for an init script.
   if (enablesServer && (await unitProperty(server, 'UnitFileState')) !== 'generated')
@@ -309,6 +309,6 @@ export async function removeServices({ files, server }: InstalledServices): Prom
   if (units.length > 0) await systemctl('disable', '--now', ...units);
   flushUnitLinks();
   for (const path of files.filter((one) => !isServers(one))) remove(path);
-  if (server !== null) rewriteFile(server, textOf(server).replace(/^ExecStartPre=.*\n/m, ''));
+  if (server !== null) rewriteFile(server, readFileOrEmpty(server).replace(/^ExecStartPre=.*\n/m, ''));
   await systemctl('daemon-reload');
 }

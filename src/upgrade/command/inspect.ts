@@ -8,7 +8,7 @@ import { answerWithinMs } from '../../cluster/requests/node-sessions.js';
 import { isSocketHost } from '../../core/formats/conninfo-rules.js';
 import { serverMajorSql, since } from '../../core/formats/postgres-versions.js';
 import type { Voter } from '../../core/model/types.js';
-import { targetOf, withClient } from '../../postgres/client/connect.js';
+import { parseTarget, withClient } from '../../postgres/client/connect.js';
 import { ask, type Changes, readServerFile } from '../../postgres/registry/cluster-settings.js';
 import { storeUpgrade, type UpgradePlan } from '../../postgres/registry/upgrade.js';
 import { readAnswer, sendRequest } from '../../postgres/reports/restart-request.js';
@@ -167,7 +167,8 @@ function versionProblems(reports: readonly HostReport[]): readonly string[] {
 function aboutCluster({ registry, replicas = [] }: ClusterPoll): Findings {
   const nodes = registry.nodes.filter(({ kind }) => kind === 'node');
   const master = nodes.find(({ name }) => name === registry.master);
-  const isLocal = nodes.length + replicas.length > 1 && isSocketHost(targetOf(master?.conninfo ?? '').host);
+  const isLocal =
+    nodes.length + replicas.length > 1 && isSocketHost(parseTarget(master?.conninfo ?? '').host);
   const warnings = replicas.flatMap((replica) => {
     const { name } = replica.voter;
     const poll = answered(replica);

@@ -3,10 +3,10 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { conninfoOf } from '../../cluster/connection/connection-options.js';
 import { readGivenDirectory } from '../../cluster/connection/server-owner.js';
-import { hostsOf } from '../../cluster/connection/session.js';
+import { splitHosts } from '../../cluster/connection/session.js';
 import { isAddressHere } from '../../cluster/connection/this-host.js';
 import { localDirectory } from '../../cluster/polls/server-down.js';
-import { targetOf, withClient } from '../../postgres/client/connect.js';
+import { parseTarget, withClient } from '../../postgres/client/connect.js';
 import { isRefusal } from '../../postgres/client/refuse-client.js';
 import { readServerFile } from '../../postgres/registry/cluster-settings.js';
 import { type Journal, journalName, parseJournal, readJournal } from '../../process/upgrade-journal.js';
@@ -28,8 +28,8 @@ export interface UnderWay {
 export function localDataOf(options: UpgradeOptions): string | null {
   const { dataDirectory: given } = options;
   if (given === undefined) {
-    const [conninfo = ''] = hostsOf(conninfoOf(options));
-    return isAddressHere(targetOf(conninfo).host) ? (localDirectory(conninfo)?.path ?? null) : null;
+    const [conninfo = ''] = splitHosts(conninfoOf(options));
+    return isAddressHere(parseTarget(conninfo).host) ? (localDirectory(conninfo)?.path ?? null) : null;
   }
   return readGivenDirectory(given).path;
 }
@@ -46,7 +46,7 @@ export async function findUnderWay(options: UpgradeOptions, conninfo: string): P
   if (local !== null) return local.phase === 'aborted' ? null : { journal: local, dataDirectory };
   let journal: Journal | null = null;
   for (let heardAt = performance.now() - silenceMs, isTold = false; ; await delay(500)) {
-    const answers = await Promise.allSettled(hostsOf(conninfo).map(journalOn));
+    const answers = await Promise.allSettled(splitHosts(conninfo).map(journalOn));
     const journals = answers.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []));
     journal = journals.find((one) => one !== null && one.phase !== 'aborted') ?? null;
     if (answers.some((one) => one.status === 'rejected' && isRefusal(one.reason, 'pgkeeper-upgrade')))

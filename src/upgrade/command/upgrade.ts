@@ -19,13 +19,13 @@ import * as table from '../../postgres/registry/upgrade.js';
 import { sendRequest } from '../../postgres/reports/restart-request.js';
 import { restartLockClass } from '../../postgres/voting/operator-lock.js';
 import { conninfoOfServer, findDataDirectory } from '../../process/data-directory.js';
-import { installationIn } from '../../process/find-postgres.js';
+import { inspectInstallation } from '../../process/find-postgres.js';
 import type { Upgrade } from '../../process/upgrade-journal.js';
 import { shellWord } from '../../terminal/command-advice.js';
 import { confirm, refuseWithoutTerminal } from '../../terminal/confirmation.js';
 import { CommandFailure, type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
 import { counted, print, printJson, printStderr } from '../../terminal/output.js';
-import { timeoutOf } from '../../terminal/timeout-option.js';
+import { parseTimeout } from '../../terminal/timeout-option.js';
 import { shortened } from '../host/host-report.js';
 import { abortHere, askMasterToAbort } from './abort.js';
 import { type Inspection, inspectCluster } from './inspect.js';
@@ -34,7 +34,7 @@ import { commandSession, findUnderWay, journalOn, type UnderWay } from './under-
 import { type Ending, Watch } from './watch.js';
 
 export async function runUpgrade(options: UpgradeOptions): Promise<ExitCode> {
-  const timeoutMs = timeoutOf(options);
+  const timeoutMs = parseTimeout(options);
   refuseBadOptions(options);
   const given = conninfoOf(options);
   const { dataDirectory } = options;
@@ -113,7 +113,7 @@ async function isCurrent(
   { client }: Session,
   options: UpgradeOptions & { readonly newBin: string },
 ): Promise<boolean> {
-  const target = installationIn(options.newBin);
+  const target = inspectInstallation(options.newBin);
   const sql = `select from pgkeeper.events where code = 'upgraded' and details ->> 'to' = $1
     and ${serverMajorSql}::text = $1`;
   if (typeof target === 'string' || (await ask(client, sql, [String(target.major)])).length === 0)
@@ -247,7 +247,7 @@ async function abort(
     const [server] = await withSession(conninfo, ({ client }) => ask<{ major: number }>(client, sql)).catch(
       withLocalHint,
     );
-    const target = options.newBin === undefined ? '' : installationIn(options.newBin);
+    const target = options.newBin === undefined ? '' : inspectInstallation(options.newBin);
     if (typeof target !== 'string' && target.major === server?.major)
       throw refused(`it is too late to abort: the cluster runs PostgreSQL ${target.major}`);
     if (options.json === true) printJson({ state: 'current', to: server?.major });
@@ -256,7 +256,7 @@ async function abort(
   }
   const { upgrade } = underWay.journal;
   if (await askMasterToAbort(underWay))
-    return report(upgrade, await new Watch(upgrade).untilEnd(timeoutOf(options)), options);
+    return report(upgrade, await new Watch(upgrade).untilEnd(parseTimeout(options)), options);
   const node = await abortHere(underWay, options.masterIsDown === true);
   if (options.json === true)
     printJson({

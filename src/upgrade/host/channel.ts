@@ -10,7 +10,7 @@ import { createServer, type Server, type Socket } from 'node:net';
 import { json } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { keywordOf } from '../../core/formats/conninfo.js';
-import { targetOf } from '../../postgres/client/connect.js';
+import { parseTarget } from '../../postgres/client/connect.js';
 import { refuseClient } from '../../postgres/client/refuse-client.js';
 import type { Listening } from '../../process/upgrade-journal.js';
 import type { Length } from './cluster-files.js';
@@ -123,7 +123,7 @@ async function post(
   message: Message,
   timeout: number,
 ): Promise<IncomingMessage> {
-  const { host, port } = targetOf(conninfo);
+  const { host, port } = parseTarget(conninfo);
   const pskCallback = (): object => ({ psk: Buffer.from(key, 'hex'), identity: 'pgkeeper' });
   const tls = { ...pskOnly, pskCallback, checkServerIdentity: () => undefined };
   const address = { host: keywordOf(conninfo, 'hostaddr') || host, port };

@@ -5,7 +5,7 @@
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { bytesAt } from '../../process/bytes-at.js';
+import { readBytesAt } from '../../process/bytes-at.js';
 import { relationNames } from '../../process/copy/data-layout.js';
 
 const sliceMs = 20;
@@ -31,7 +31,7 @@ export interface Entry {
 const emptyOnStandby = ['pg_replslot', 'pg_stat', 'pg_stat_tmp'];
 
 /** A folder comes before its contents. */
-export function* entriesIn(cluster: string, major: number, folders: readonly string[]): Generator<Entry> {
+export function* walkEntries(cluster: string, major: number, folders: readonly string[]): Generator<Entry> {
   for (const folder of folders) {
     yield { path: folder, name: folder, isFolder: true };
     if (emptyOnStandby.includes(folder)) continue;
@@ -43,14 +43,14 @@ export function* entriesIn(cluster: string, major: number, folders: readonly str
       const path = `${folder}/${name}`;
       if (entry.isFile() || !statSync(`${cluster}/${path}`).isDirectory())
         yield { path, name, isFolder: false };
-      else yield* entriesIn(cluster, major, [path]);
+      else yield* walkEntries(cluster, major, [path]);
     }
   }
 }
 
 /** The files of the tables and indexes of all databases. */
-export function* relationFilesIn(cluster: string, major: number): Generator<string> {
-  for (const { path, name, isFolder } of entriesIn(cluster, major, ['base', 'pg_tblspc']))
+export function* walkRelationFiles(cluster: string, major: number): Generator<string> {
+  for (const { path, name, isFolder } of walkEntries(cluster, major, ['base', 'pg_tblspc']))
     if (!isFolder && relationNames.test(name)) yield path;
 }
 
@@ -87,7 +87,7 @@ function isUsedBeyond(relation: string, bytes: number): boolean {
     if (start + size > bytes + maxUnusedBytes) return true;
     const first = Math.floor(Math.max(0, bytes - start) / pageBytes) * pageBytes;
     for (let offset = first; offset < size; offset += pageBytes) {
-      const header = bytesAt(path, offset, pageHeaderBytes);
+      const header = readBytesAt(path, offset, pageHeaderBytes);
       if (header.readBigUInt64LE(0) !== 0n || header.readUInt16LE(12) > pageHeaderBytes) return true;
     }
     start += size;

@@ -1,6 +1,6 @@
 import { existsSync, lstatSync, readFileSync, readlinkSync, statSync, symlinkSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { isLink, tablespacesOf } from '../../process/copy/outside-paths.js';
+import { isLink, listTablespaces } from '../../process/copy/outside-paths.js';
 import { readDataDirectory } from '../../process/data-directory.js';
 import { hasCode } from '../../process/files/access.js';
 import {
@@ -11,7 +11,7 @@ import {
   replaceFile,
   rewriteFile,
 } from '../../process/files/durable.js';
-import { namesIn, realOf } from '../../process/files/lookup.js';
+import { listNames, realOf } from '../../process/files/lookup.js';
 import { hasServerProcess } from '../../process/processes.js';
 import { type Change, clusterOf, isWithin, type RelocationPlan, withNewNames } from './relocation-plan.js';
 
@@ -29,7 +29,7 @@ export function obstacleTo({ major, data, config }: RelocationPlan): string | nu
   if (isAhead && existsSync(join(config.to, 'postgresql.conf')))
     return `Debian's cluster ${major}/${name} exists, and the upgraded server needs that name. If it has no data that you need, as when apt has just created it, run as root: pg_dropcluster --stop ${major} ${name}`;
   // The link in pg_tblspc has an absolute path, which would lead nowhere after the move.
-  const enclosed = (data.to === data.from ? [] : tablespacesOf(data.from))
+  const enclosed = (data.to === data.from ? [] : listTablespaces(data.from))
     .map(realOf)
     .find((place) => isWithin(place, realOf(data.from)));
   if (enclosed !== undefined)
@@ -48,7 +48,7 @@ function isEmptyFolder(path: string): boolean {
   return (
     statSync(path).uid === statSync(dirname(path)).uid &&
     statSync(path).isDirectory() &&
-    namesIn(path).length === 0
+    listNames(path).length === 0
   );
 }
 
@@ -69,7 +69,7 @@ export function moveCluster(plan: RelocationPlan): void {
 
 function removeIfEmpty(folder: string): void {
   try {
-    if (!isLink(folder) && namesIn(folder).length === 0) removeEntry(folder);
+    if (!isLink(folder) && listNames(folder).length === 0) removeEntry(folder);
   } catch (error) {
     if (!hasCode(error, 'EACCES', 'EPERM', 'EBUSY', 'EROFS')) throw error;
   }
@@ -102,7 +102,7 @@ function copyEntry(plan: RelocationPlan, from: string, to: string): void {
   if (entry.isFile()) replaceFile(to, isSetFile(from) ? readFileSync(from) : corrected(plan, from), entry);
   if (!entry.isDirectory()) return;
   makeFolder(to, entry.mode & 0o777);
-  for (const name of namesIn(from)) copyEntry(plan, join(from, name), join(to, name));
+  for (const name of listNames(from)) copyEntry(plan, join(from, name), join(to, name));
   flush(to);
 }
 
@@ -110,7 +110,7 @@ function copyEntry(plan: RelocationPlan, from: string, to: string): void {
 function moveData({ from, to }: Change): void {
   if (hasServerProcess(from)) throw new Error(`a server runs in ${from}`);
   makeFolder(dirname(to), 0o755);
-  const beside = namesIn(dirname(from)).filter((name) => name.startsWith(`${basename(from)}.pgkeeper-`));
+  const beside = listNames(dirname(from)).filter((name) => name.startsWith(`${basename(from)}.pgkeeper-`));
   for (const name of [...beside, basename(from)])
     moveEntry(join(dirname(from), name), join(dirname(to), name));
 }

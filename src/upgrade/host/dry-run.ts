@@ -8,7 +8,7 @@ import { withoutLimits } from '../../postgres/client/session-settings.js';
 import { ask } from '../../postgres/registry/cluster-settings.js';
 import { freeBytes } from '../../process/disk/free-space.js';
 import { removeEntryAsync } from '../../process/files/durable-async.js';
-import { textOf } from '../../process/text-of.js';
+import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
 import { formatBytes } from '../../text/bytes.js';
 import { messageOf } from '../../text/error-text.js';
 import { type Locks, limitOf, locksSql } from './dump-locks.js';
@@ -132,7 +132,8 @@ async function run(
   const { ok, exit } = await runAt({ ...workspace, environment }, '/bin/sh', command, { signal });
   signal.throwIfAborted();
   const { errors, warnings } = await readProgramLog(log, database);
-  const unexplained = (): string => `${program} ended with ${exit}: ${textOf(log).trim().slice(-300)}`;
+  const unexplained = (): string =>
+    `${program} ended with ${exit}: ${readFileOrEmpty(log).trim().slice(-300)}`;
   return { errors: ok || errors.length > 0 ? errors : [unexplained()], warnings };
 }
 

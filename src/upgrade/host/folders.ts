@@ -11,7 +11,7 @@ import { dirname, join } from 'node:path';
 import { readControlHead } from '../../process/control-file.js';
 import { postgresFolders, upgradeFolder, walNames } from '../../process/copy/data-layout.js';
 import { makeFolder } from '../../process/copy/kept-files.js';
-import { tablespacesOf } from '../../process/copy/outside-paths.js';
+import { listTablespaces } from '../../process/copy/outside-paths.js';
 import { giveToOwner } from '../../process/copy/side-folder.js';
 import { moveEntry, removeEntry, replaceFile } from '../../process/files/durable.js';
 import { flushAsync } from '../../process/files/durable-async.js';
@@ -56,7 +56,7 @@ export async function setOldAside(dataDirectory: string, major: number): Promise
 
 /** The folders of one major version in the tablespaces of that cluster. */
 export function tablespaceFolders(cluster: string, major: number): readonly string[] {
-  return tablespacesOf(cluster).flatMap((space) =>
+  return listTablespaces(cluster).flatMap((space) =>
     (existsSync(space) ? readdirSync(space) : [])
       .filter((name) => name.startsWith(`PG_${major}_`))
       .map((name) => join(space, name)),

@@ -19,7 +19,7 @@ import { formatLsn, type Lsn } from '../../core/formats/lsn.js';
 import { readControlFile } from '../../process/control-file.js';
 import { postgresFolders } from '../../process/copy/data-layout.js';
 import { flushTree } from '../../process/copy/flush-tree.js';
-import { isLink, tablespacesOf } from '../../process/copy/outside-paths.js';
+import { isLink, listTablespaces } from '../../process/copy/outside-paths.js';
 import { giveToOwner } from '../../process/copy/side-folder.js';
 import { describeFailure, runProgram } from '../../process/run-command.js';
 import {
@@ -27,8 +27,8 @@ import {
   forEachInSlices,
   isMainFork,
   type Length,
-  relationFilesIn,
   relationOf,
+  walkRelationFiles,
 } from './cluster-files.js';
 import type { Manifest } from './manifest.js';
 
@@ -40,7 +40,7 @@ export interface Shutdown {
   readonly hasChecksums: boolean;
 }
 
-export function shutdownOf(cluster: string, hasChecksums: boolean): Shutdown {
+export function readShutdown(cluster: string, hasChecksums: boolean): Shutdown {
   const { systemIdentifier, timeline, checkpoint } = readControlFile(cluster);
   return { systemIdentifier, timeline, checkpoint: formatLsn(checkpoint as Lsn), hasChecksums };
 }
@@ -48,7 +48,7 @@ export function shutdownOf(cluster: string, hasChecksums: boolean): Shutdown {
 /** Null if the stopped standby has exactly the tables that the master had at its shutdown. */
 export function whyNotLinkable(cluster: string, hasChecksums: boolean, master: Shutdown): string | null {
   if (readControlFile(cluster).state !== 'shut-down-in-recovery') return 'it was not shut down cleanly';
-  const standby = shutdownOf(cluster, hasChecksums);
+  const standby = readShutdown(cluster, hasChecksums);
   if (standby.hasChecksums !== master.hasChecksums) return "its data checksums differ from the master's";
   const isSame = (['systemIdentifier', 'timeline', 'checkpoint'] as const).every(
     (field) => standby[field] === master[field],
@@ -99,7 +99,7 @@ export async function linkStandby(clusters: Clusters, master: MastersFiles): Pro
 
 async function flushCluster(cluster: string): Promise<void> {
   const options = { timeoutMs: null, readsAll: true, environment: { LC_ALL: 'C' } };
-  const result = await runProgram('sync', ['-f', cluster, ...tablespacesOf(cluster)], options);
+  const result = await runProgram('sync', ['-f', cluster, ...listTablespaces(cluster)], options);
   if (result.ok) return;
   // The kernel reports a failed write only once, so a second flush would hide it.
   if (/error syncing/.test(result.output)) throw new Error(describeFailure('sync', result, null));
@@ -136,7 +136,7 @@ async function linkRelations(
   lengths: readonly number[],
 ): Promise<Record<'shorter' | 'longer', readonly Length[]>> {
   const present = new Map<string, string[]>();
-  await forEachInSlices(relationFilesIn(old, fromMajor), (path) => {
+  await forEachInSlices(walkRelationFiles(old, fromMajor), (path) => {
     const relation = relationOf(path);
     present.set(relation, (present.get(relation) ?? []).concat(path.slice(relation.length)));
   });

@@ -9,7 +9,7 @@
 import { type BigIntStats, closeSync, openSync, readSync, statSync } from 'node:fs';
 import { setTimeout as delay, setImmediate as nextTurn } from 'node:timers/promises';
 import { postgresFolders } from '../../process/copy/data-layout.js';
-import { entriesIn, forEachInSlices, isMainFork, relationFilesIn, relationOf } from './cluster-files.js';
+import { forEachInSlices, isMainFork, relationOf, walkEntries, walkRelationFiles } from './cluster-files.js';
 
 /** All paths are relative to a cluster. Those in a tablespace lead through pg_tblspc. */
 export interface Manifest {
@@ -42,7 +42,7 @@ const coarseTickMs = 2000;
 export async function stampRelations(old: string, major: number): Promise<Stamps> {
   const stamps = new Map<bigint, Stamp>();
   let isCoarse = false;
-  await forEachInSlices(relationFilesIn(old, major), (path) => {
+  await forEachInSlices(walkRelationFiles(old, major), (path) => {
     const stats = statSync(`${old}/${path}`, { bigint: true });
     stamps.set(identityOf(stats), { path, bytes: Number(stats.size), changedAt: stats.mtimeNs });
     // A restore may have cut the time of the last write to seconds, but it cannot set this time.
@@ -62,7 +62,7 @@ export async function describeUpgrade(stamps: Stamps, fresh: string, major: numb
   const written: [string, number][] = [];
   const linked = new Map<string, { readonly from: string; bytes: number }>();
   let changed: string | undefined;
-  await forEachInSlices(entriesIn(fresh, major, postgresFolders), ({ path, isFolder }) => {
+  await forEachInSlices(walkEntries(fresh, major, postgresFolders), ({ path, isFolder }) => {
     if (isFolder) return void folders.push(path);
     const stats = statSync(`${fresh}/${path}`, { bigint: true });
     const bytes = Number(stats.size);
@@ -92,7 +92,7 @@ export async function describeUpgrade(stamps: Stamps, fresh: string, major: numb
 const chunkBytes = 256 * 1024;
 
 /** The contents of the manifest's files, one after the other. Small files share a chunk. */
-export async function* contentsOf(fresh: string, { files }: Manifest): AsyncGenerator<Buffer> {
+export async function* readFileContents(fresh: string, { files }: Manifest): AsyncGenerator<Buffer> {
   let [chunk, used] = [Buffer.allocUnsafe(chunkBytes), 0];
   for (const [path, bytes] of files) {
     if (bytes === 0) continue;

@@ -3,7 +3,7 @@ import { existsSync, readdirSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { join, resolve } from 'node:path';
 import { moveEntryAsync, removeEntryAsync } from '../../process/files/durable-async.js';
-import { textOf } from '../../process/text-of.js';
+import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
 import { newIn } from './folders.js';
 import { privatePort, runAt, type Workspace, withWorkSockets } from './private-server.js';
 import { type ProgramLog, readProgramLog } from './program-log.js';
@@ -58,9 +58,9 @@ export async function runPgUpgrade(workspace: Workspace, run: PgUpgradeRun): Pro
   const outputs = join(newIn(workspace.folder), 'pg_upgrade_output.d');
   const [files] = entriesOf(outputs);
   const logs = await readLogs(files);
-  const warnings = [...warningsOf(output, workspace.folder), ...logs.warnings];
+  const warnings = [...parseUpgradeWarnings(output, workspace.folder), ...logs.warnings];
   const causes = logs.errors.filter((error) => !interrupted.test(error));
-  const reason = causes.slice(0, shownErrors).join('; ') || explanationOf(output, workspace.folder);
+  const reason = causes.slice(0, shownErrors).join('; ') || extractFailure(output, workspace.folder);
   const isReal = livePort === undefined && signal?.aborted !== true;
   const kept = isReal ? await replaceKeptLogs(workspace.dataDirectory, ok ? undefined : files) : '';
   await removeEntryAsync(outputs);
@@ -99,29 +99,29 @@ const warningStep =
   /^.* {2}(?:warning|notice)\n(?:(?!.* {2}(?:ok|warning|notice|fatal)?$|\*Clusters are|Upgrade Complete|Performing ).*\n)*/gm;
 
 /** The text of each step that ends with "warning" or "notice", and each warning between the steps. */
-export function warningsOf(output: string, folder: string): readonly string[] {
+export function parseUpgradeWarnings(output: string, folder: string): readonly string[] {
   const steps = output.replace(serverWarning, '').match(warningStep) ?? [];
   const others = (output.match(serverWarning) ?? []).map((text) => text.replace(/^WARNING: /, ''));
   return [...new Set([...steps, ...others])].map((text) => `pg_upgrade warns: ${inOneLine(text, folder)}`);
 }
 
 /** The text after the last step that passed. */
-export function explanationOf(output: string, folder: string): string {
+export function extractFailure(output: string, folder: string): string {
   const lines = output.split('\n');
   const text = lines
     .slice(lines.findLastIndex((line) => / {2}ok$/.test(line)) + 1)
     .filter((line) => !/^(-*|Failure, exiting|Performing .*|\*failure\*)$/.test(line.trim()))
     .join('\n');
   const complaints = (_: string, file: string): string => {
-    const log = linesOf(resolve(folder, file));
+    const log = formatLines(resolve(folder, file));
     const errors = log.filter((line) => /\b(error|ERROR|FATAL|PANIC):/.test(line));
     return (errors.length > 0 ? errors : log).slice(-3).join('; ');
   };
   return inOneLine(text.replace(/Consult the last few lines of "(.*?)"[\s\S]*/, complaints), folder);
 }
 
-function linesOf(file: string): readonly string[] {
-  return textOf(file).trim().split('\n');
+function formatLines(file: string): readonly string[] {
+  return readFileOrEmpty(file).trim().split('\n');
 }
 
 /** Each file that the text names is quoted, because that file is removed, or is on another host than the reader. */
@@ -129,7 +129,7 @@ function inOneLine(text: string, folder: string): string {
   const quoted = (all: string, list: string | undefined, name: string): string => {
     const file = resolve(folder, name);
     if (!existsSync(file)) return all;
-    const lines = linesOf(file);
+    const lines = formatLines(file);
     const more = lines.length > shownLines ? [`and ${lines.length - shownLines} more lines`] : [];
     const contents = [...lines.slice(0, shownLines), ...more]
       .map((line) => line.replace(/;$/, ''))

@@ -10,7 +10,7 @@ import { withClient } from '../../postgres/client/connect.js';
 import { settingLine } from '../../process/configuration-change.js';
 import { makeFolder } from '../../process/copy/kept-files.js';
 import { readDataDirectory } from '../../process/data-directory.js';
-import { majorOfData } from '../../process/data-version.js';
+import { readDataMajor } from '../../process/data-version.js';
 import { replaceFile } from '../../process/files/durable.js';
 import { removeEntryAsync } from '../../process/files/durable-async.js';
 import { preloadSetting, withoutGate } from '../../process/gate-library.js';
@@ -23,8 +23,9 @@ import {
   scanServerProcesses,
   signalProcess,
 } from '../../process/processes.js';
-import { warningsIn } from '../../process/program-warnings.js';
+import { parseWarnings } from '../../process/program-warnings.js';
 import { bytesOfText } from '../../process/raw-text.js';
+import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
 import {
   type CommandOptions,
   type CommandResult,
@@ -33,7 +34,6 @@ import {
 } from '../../process/run-command.js';
 import { standbyLimits } from '../../process/standby-limits.js';
 import { commandLineSettings, serverEnvironment } from '../../process/start-configuration.js';
-import { textOf } from '../../process/text-of.js';
 import { parseBoolean, parseInteger } from '../../text/setting-values.js';
 import { newIn, oldIn, removeTree } from './folders.js';
 
@@ -98,7 +98,7 @@ const neededSettings: ReadonlySet<string> = new Set([
 
 /** A login trigger would write to tables. As an option of the session, this overrides roles and databases. */
 export const withoutTriggers = (cluster: string): string =>
-  majorOfData(cluster) >= since.loginTriggers ? '-c event_triggers=off' : '';
+  readDataMajor(cluster) >= since.loginTriggers ? '-c event_triggers=off' : '';
 
 /** More than twice the server's own processes. */
 const spareSlots = 64;
@@ -123,17 +123,17 @@ export function configure(dataDirectory: string, cluster: string, keepsWal: bool
     ['max_worker_processes', '0'],
     ['max_logical_replication_workers', '0'],
     ['huge_pages', 'off'],
-    ...(majorOfData(cluster) >= since.loginTriggers ? [['event_triggers', 'off'] as const] : []),
+    ...(readDataMajor(cluster) >= since.loginTriggers ? [['event_triggers', 'off'] as const] : []),
   ]);
   // From version 18 on, the origins of subscriptions have a limit of their own.
-  if (majorOfData(cluster) >= since.ownLimitOfOrigins && !settings.has('max_active_replication_origins'))
+  if (readDataMajor(cluster) >= since.ownLimitOfOrigins && !settings.has('max_active_replication_origins'))
     settings.set('max_active_replication_origins', real.get('max_replication_slots') ?? '10');
   // pg_upgrade needs the old version's room for locks. A higher max_locks_per_transaction would reach the standbys
   // through pg_control, so idle process slots enlarge the lock table instead.
-  if (majorOfData(cluster) >= since.halvedLockCapacity && settings.has('max_locks_per_transaction'))
+  if (readDataMajor(cluster) >= since.halvedLockCapacity && settings.has('max_locks_per_transaction'))
     settings.set(
       'autovacuum_worker_slots',
-      String(spareSlots + sessionSlots(settings, majorOfData(cluster))),
+      String(spareSlots + sessionSlots(settings, readDataMajor(cluster))),
     );
   const lines = [...settings].map(([name, value]) => settingLine(name, value));
   replaceFile(join(cluster, 'postgresql.conf'), bytesOfText(`${lines.join('\n')}\n`));
@@ -185,7 +185,7 @@ export async function createNewCluster(workspace: Workspace, format: ClusterForm
     { readsAll: true },
   );
   if (!result.ok) throw new Error(describeFailure(`initdb of PostgreSQL ${major}`, result, null));
-  for (const text of warningsIn(result.output))
+  for (const text of parseWarnings(result.output))
     workspace.onWarning?.(`initdb of PostgreSQL ${major}: ${text}`);
   configure(workspace.dataDirectory, newIn(workspace.folder), false);
   return major;
@@ -236,7 +236,7 @@ export function withPrivateServer<T>(
     const log: string[] = [];
     replaceFile(join(cluster, 'postgresql.auto.conf'), '');
     const server = new PrivateServer({
-      name: `the server of PostgreSQL ${majorOfData(cluster)}`,
+      name: `the server of PostgreSQL ${readDataMajor(cluster)}`,
       ...{ folder: cluster, sockets, binDirectory: bin, port: privatePort, args: options },
       run: (program, args, given) => runAt(workspace, program, args, given),
       ...(workspace.onWarning === undefined ? {} : { onLine: (line: string) => log.push(line) }),
@@ -247,7 +247,7 @@ export function withPrivateServer<T>(
     });
     const result = await withClient(conninfo, privateSession, (client) => work(client, conninfo));
     await server.shutDown();
-    for (const text of warningsIn(log.join('\n'))) workspace.onWarning?.(`the new server: ${text}`);
+    for (const text of parseWarnings(log.join('\n'))) workspace.onWarning?.(`the new server: ${text}`);
     return result;
   });
 }
@@ -268,7 +268,7 @@ export async function endProgramsIn(folder: string): Promise<void> {
     if (!(await endAllProcesses(cluster, 60_000))) throw new Error(`a server still runs in ${cluster}`);
     await removeEntryAsync(join(cluster, 'postmaster.pid'));
   }
-  const sockets = textOf(socketRecordIn(folder));
+  const sockets = readFileOrEmpty(socketRecordIn(folder));
   if (dirname(sockets) === tmpdir() && basename(sockets).startsWith('pgkeeper-upgrade-'))
     await removeEntryAsync(sockets);
 }
@@ -290,7 +290,7 @@ function programsIn(folder: string): readonly number[] {
   const isOurs = (pid: string): boolean => {
     try {
       const isProgram = /^(pg_\w+|initdb|psql|vacuumdb|postgres|sh|cp)$/.test(
-        textOf(`/proc/${pid}/comm`).trim(),
+        readFileOrEmpty(`/proc/${pid}/comm`).trim(),
       );
       return isProgram && readlinkSync(`/proc/${pid}/cwd`) === workspace;
     } catch {

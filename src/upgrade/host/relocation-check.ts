@@ -9,12 +9,13 @@ import {
   findDataDirectory,
   noDataDirectoryMessage,
 } from '../../process/data-directory.js';
-import { majorOfData } from '../../process/data-version.js';
+import { readDataMajor } from '../../process/data-version.js';
 import { hasCode } from '../../process/files/access.js';
-import { namesIn, realOf } from '../../process/files/lookup.js';
+import { listNames, realOf } from '../../process/files/lookup.js';
 import type { PostgresInstallation } from '../../process/find-postgres.js';
 import { knownNodes } from '../../process/known-nodes.js';
 import { readPidFile } from '../../process/pid-file.js';
+import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
 import { workerPid } from '../../process/single-worker.js';
 import { configuredSettings, lastBinDirectory } from '../../process/start-configuration.js';
 import {
@@ -27,7 +28,6 @@ import {
   unitFolder,
   unitInCgroup,
 } from '../../process/systemd/installed-units.js';
-import { textOf } from '../../process/text-of.js';
 import { shellWord } from '../../text/shell-word.js';
 import { isSetFile, obstacleTo } from './debian-move.js';
 import {
@@ -80,7 +80,7 @@ export function checkRelocation(dataDirectory: string, target: PostgresInstallat
 
 /** A folder such as /var/lib/pgsql/15 looks like a leftover of the old version. */
 function oldPathNote({ data, major }: RelocationPlan): string | null {
-  const version = String(majorOfData(data.from));
+  const version = String(readDataMajor(data.from));
   return data.to.split('/').some((part) => part.replace(/^(pg|postgres)[a-z]*[-_]?/, '') === version)
     ? `The data of PostgreSQL ${major} stay in ${data.to}, although that path names version ${version}. Do not remove that folder with the old version.`
     : null;
@@ -106,14 +106,14 @@ export function whyUnprepared(
   if (plan === null)
     return `The systemd units are not prepared for PostgreSQL ${major}. Run as root on this host: pgkeeper install-units -D ${shellWord(dataDirectory)} --new-bin ${shellWord(binDirectory)}`;
   const worker = `${plan.unit.worker}.service`;
-  return unitInCgroup(textOf('/proc/self/cgroup')) === worker
+  return unitInCgroup(readFileOrEmpty('/proc/self/cgroup')) === worker
     ? null
     : `The worker runs outside ${worker}. Stop it, and run as root: systemctl start ${worker}`;
 }
 
 /** The worker's command line. */
 function workerWords(dataDirectory: string): readonly string[] {
-  return textOf(`/proc/${workerPid(dataDirectory)}/cmdline`).split('\0');
+  return readFileOrEmpty(`/proc/${workerPid(dataDirectory)}/cmdline`).split('\0');
 }
 
 /** A setting that the worker got as a flag or from its environment. */
@@ -123,7 +123,7 @@ function givenToWorker(dataDirectory: string, name: string): string | undefined 
     word.startsWith(`${flag}=`) ? [flag, word.slice(flag.length + 1)] : [word],
   );
   const variable = `PGKEEPER_${name.toUpperCase()}=`;
-  const environment = textOf(`/proc/${workerPid(dataDirectory)}/environ`).split('\0');
+  const environment = readFileOrEmpty(`/proc/${workerPid(dataDirectory)}/environ`).split('\0');
   return words.includes(flag)
     ? words[words.indexOf(flag) + 1]
     : environment.find((one) => one.startsWith(variable))?.slice(variable.length);
@@ -139,7 +139,10 @@ export function namesVersion(command: string, version: string, binDirectory: str
 }
 
 function commandsReport({ data, major, config }: RelocationPlan): RelocationReport {
-  const [version, programs] = [textOf(join(data.from, 'PG_VERSION')).trim(), lastBinDirectory(data.from)];
+  const [version, programs] = [
+    readFileOrEmpty(join(data.from, 'PG_VERSION')).trim(),
+    lastBinDirectory(data.from),
+  ];
   const configured = configuredSettings(data.from);
   const commands = ['start_command', 'stop_command'].map((name) => {
     const text = givenToWorker(data.from, name) ?? configured(`pg_keeper.${name}`) ?? '';
@@ -175,7 +178,7 @@ function debianReport(plan: RelocationPlan, config: Change, needsRoot: boolean):
   const closed = [...new Set([...parents.filter(existsSync), ...treeOf(config.from)])].filter(
     (path) => !isUsable(path, needsRoot),
   );
-  const left = namesIn(dirname(data.from))
+  const left = listNames(dirname(data.from))
     .filter((entry) => entry === 'pgkeeper_lost_wal' || entry.startsWith(`${name}.old-`))
     .map((entry) => join(dirname(data.from), entry));
   return report(
@@ -208,7 +211,7 @@ function debianReport(plan: RelocationPlan, config: Change, needsRoot: boolean):
 
 function treeOf(path: string): readonly string[] {
   if (isLink(path)) return [];
-  return [path, ...namesIn(path).flatMap((name) => treeOf(join(path, name)))];
+  return [path, ...listNames(path).flatMap((name) => treeOf(join(path, name)))];
 }
 
 /** The upgrade unit does not have the read-only mounts of the worker's unit. */
@@ -256,7 +259,7 @@ function namesReport(plan: RelocationPlan, config: Change, { contents }: DataDir
 function unitNotes({ unit, binDirectory }: RelocationPlan): readonly string[] {
   if (unit === null) return [];
   if (unit.how === 'edited') return [`${unit.from} gets the programs in ${binDirectory}.`];
-  const isOperators = (path: string): boolean => markedDirectory(textOf(path)) === null;
+  const isOperators = (path: string): boolean => markedDirectory(readFileOrEmpty(path)) === null;
   const dropIns = dropInsOf(unit.from).filter(isOperators);
   const carried = dropIns.filter((path) => fitsNewUnit(unit, path));
   const left = dropIns.filter((path) => !carried.includes(path));
@@ -269,7 +272,7 @@ function unitNotes({ unit, binDirectory }: RelocationPlan): readonly string[] {
     (path) =>
       !corrected.includes(path) &&
       isOperators(path) &&
-      textOf(path)
+      readFileOrEmpty(path)
         .split(/[\s="']/)
         .some((word) => word === unit.from || (word === stem && stem !== 'postgresql')),
   );
@@ -299,7 +302,7 @@ function foreignUnitNote(
     return `pgkeeper does not manage the units of this host. After the upgrade, ${move}run as root: systemctl daemon-reload`;
   }
   const postmaster = readPidFile(path).pid;
-  const unit = unitInCgroup(textOf(`/proc/${postmaster}/cgroup`));
+  const unit = unitInCgroup(readFileOrEmpty(`/proc/${postmaster}/cgroup`));
   return unit?.startsWith('postgres') === true
     ? `pgkeeper does not manage ${unit}. After the upgrade, make it run the programs in ${binDirectory}.`
     : null;

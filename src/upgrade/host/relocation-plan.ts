@@ -3,8 +3,9 @@ import { existsSync, lstatSync, readlinkSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { isLink } from '../../process/copy/outside-paths.js';
 import type { DataDirectory } from '../../process/data-directory.js';
-import { namesIn, realOf } from '../../process/files/lookup.js';
+import { listNames, realOf } from '../../process/files/lookup.js';
 import type { PostgresInstallation } from '../../process/find-postgres.js';
+import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
 import {
   debianUnit,
   installedUnit,
@@ -12,7 +13,6 @@ import {
   systemdRuns,
   unitFolder,
 } from '../../process/systemd/installed-units.js';
-import { textOf } from '../../process/text-of.js';
 
 export interface Change {
   readonly from: string;
@@ -86,14 +86,14 @@ function isMovable(path: string, config: Change, major: number): boolean {
   const parents = [version, String(major)].map((one) => join(realOf(debianData), one));
   if ([path, ...parents].some(isLink)) return false;
   // The worker's unit has mounts of its own.
-  const mounts = textOf('/proc/1/mountinfo')
+  const mounts = readFileOrEmpty('/proc/1/mountinfo')
     .split('\n')
     .map((line) => line.split(' ')[4] ?? '');
   if (mounts.some((place) => parents.some((parent) => isWithin(place, parent)))) return false;
   const devices = [path, realOf(debianData), ...parents.filter(existsSync)].map((one) => lstatSync(one).dev);
   if (new Set(devices).size > 1) return false;
   const links = [path, join(path, 'pg_tblspc')]
-    .flatMap((folder) => namesIn(folder).map((entry) => join(folder, entry)))
+    .flatMap((folder) => listNames(folder).map((entry) => join(folder, entry)))
     .filter(isLink);
   return links.every((link) => {
     const target = readlinkSync(link);
@@ -113,7 +113,7 @@ function unitChange(
     return to === null ? null : { from, to, how: 'renamed', programs: [], worker };
   }
   const file = join(unitFolder, from);
-  const text = [file, ...dropInsOf(from)].map(textOf).join('\n');
+  const text = [file, ...dropInsOf(from)].map(readFileOrEmpty).join('\n');
   const named = programsIn(text);
   const programs = named.filter((one) => realOf(dirname(one)) !== realOf(binDirectory));
   if (named.length > 0 && programs.length === 0 && config === null) return null;
@@ -121,7 +121,7 @@ function unitChange(
   const rest = programs.reduce((left, one) => left.replaceAll(one, ''), execLines(text));
   const runsNothingElse = programs.every((one) => !rest.includes(`${dirname(one)}/`));
   const isEditable =
-    markedDirectory(textOf(file)) !== null ||
+    markedDirectory(readFileOrEmpty(file)) !== null ||
     (existsSync(file) && !isLink(file) && named.length > 0 && runsNothingElse);
   return isEditable
     ? { from, to: from, how: 'edited', programs, worker }
@@ -131,7 +131,7 @@ function unitChange(
 /** `systemctl set-property` writes into the second folder. */
 export function dropInsOf(unit: string): readonly string[] {
   return [unitFolder, `${unitFolder}.control`].flatMap((folder) =>
-    namesIn(join(folder, `${unit}.d`))
+    listNames(join(folder, `${unit}.d`))
       .filter((name) => name.endsWith('.conf'))
       .map((name) => join(folder, `${unit}.d`, name)),
   );
@@ -139,7 +139,9 @@ export function dropInsOf(unit: string): readonly string[] {
 
 /** A drop-in that says how the old unit runs the server does not fit a unit of pgkeeper's. */
 export function fitsNewUnit({ how }: UnitChange, dropIn: string): boolean {
-  return how !== 'replaced' || !/^\s*(Exec(Start|Stop|Reload)\w*|Type|PIDFile)\s*=/m.test(textOf(dropIn));
+  return (
+    how !== 'replaced' || !/^\s*(Exec(Start|Stop|Reload)\w*|Type|PIDFile)\s*=/m.test(readFileOrEmpty(dropIn))
+  );
 }
 
 function execLines(unitText: string): string {

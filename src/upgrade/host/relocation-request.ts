@@ -4,8 +4,8 @@
  * of the worker resumes a move that was interrupted. Root takes the plan only from its own unit file.
  */
 import { join } from 'node:path';
+import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
 import { markedFiles, unitFolder } from '../../process/systemd/installed-units.js';
-import { textOf } from '../../process/text-of.js';
 import type { RelocationPlan } from './relocation-plan.js';
 
 /** The worker's exit code that asks for the upgrade unit. */
@@ -45,7 +45,7 @@ const planStart = '# Plan: ';
 export const planLine = (plan: PreparedPlan): string => `${planStart}${JSON.stringify(plan)}`;
 
 export function planInUnit(file: string): PreparedPlan | null {
-  const lines = textOf(file).split('\n');
+  const lines = readFileOrEmpty(file).split('\n');
   const line = lines.find((one) => one.startsWith(planStart));
   return line === undefined ? null : (JSON.parse(line.slice(planStart.length)) as PreparedPlan);
 }

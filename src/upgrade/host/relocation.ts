@@ -3,7 +3,7 @@ import { basename } from 'node:path';
 import { readDataDirectory } from '../../process/data-directory.js';
 import { removeEntry, replaceFile } from '../../process/files/durable.js';
 import type { PostgresInstallation } from '../../process/find-postgres.js';
-import { textOf } from '../../process/text-of.js';
+import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
 import { moveCluster } from './debian-move.js';
 import { whyUnprepared } from './relocation-check.js';
 import { planRelocation, type RelocationPlan } from './relocation-plan.js';
@@ -33,7 +33,7 @@ export async function relocate(dataDirectory: string, target: PostgresInstallati
   if (plan.unit !== null) throw new Error(whyUnprepared(dataDirectory, target, null) ?? '');
   // Once postmaster.opts names the new configuration, only this file knows the old one.
   if (plan.config !== null) replaceFile(request, JSON.stringify(plan));
-  if (textOf(request) !== '') moveCluster(JSON.parse(textOf(request)) as RelocationPlan);
+  if (readFileOrEmpty(request) !== '') moveCluster(JSON.parse(readFileOrEmpty(request)) as RelocationPlan);
   removeEntry(request);
 }
 
@@ -43,7 +43,7 @@ function askRoot(dataDirectory: string, target: PostgresInstallation, plan: Prep
   const { service, failure } = upgradeUnitFiles(plan.unit.worker);
   const request = requestFileOf(dataDirectory);
   if (existsSync(request) && process.uptime() < reportSeconds) {
-    const reason = textOf(failure).trim() || `see journalctl -u ${basename(service)}`;
+    const reason = readFileOrEmpty(failure).trim() || `see journalctl -u ${basename(service)}`;
     throw new Error(`${basename(service)} has not finished: ${reason}`);
   }
   replaceFile(request, '');

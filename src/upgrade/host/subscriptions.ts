@@ -9,7 +9,7 @@ import { withKeywords } from '../../core/formats/conninfo.js';
 import { since } from '../../core/formats/postgres-versions.js';
 import { queryWithTimeout, withClient } from '../../postgres/client/connect.js';
 import { replaceFileAsync } from '../../process/files/durable-async.js';
-import { textOf } from '../../process/text-of.js';
+import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
 import { maskedMessageOf } from '../../text/error-text.js';
 import { oldIn } from './folders.js';
 import { privateSession, type Workspace, withPrivateServer } from './private-server.js';
@@ -73,7 +73,9 @@ export async function restoreSubscriptions(
   conninfo: string,
 ): Promise<readonly string[]> {
   const warnings: string[] = [];
-  for (const subscription of JSON.parse(textOf(savedIn(workspace)) || '[]') as readonly Subscription[]) {
+  for (const subscription of JSON.parse(
+    readFileOrEmpty(savedIn(workspace)) || '[]',
+  ) as readonly Subscription[]) {
     const { database, name } = subscription;
     const left = [...statementsFor(subscription)];
     await withClient(withKeywords(conninfo, { dbname: database }), privateSession, async (client) => {

@@ -1,6 +1,6 @@
 import type pg from 'pg';
 import { keywordOf } from '../../core/formats/conninfo.js';
-import { targetOf } from '../../postgres/client/connect.js';
+import { parseTarget } from '../../postgres/client/connect.js';
 import { resolveKeywords } from '../../postgres/client/connection-parameters.js';
 import { ask } from '../../postgres/registry/cluster-settings.js';
 import { localConninfo, readDataDirectory } from '../../process/data-directory.js';
@@ -28,7 +28,7 @@ export async function loginsOfSuperusers(
   const local = localConninfo(directory);
   const socket = { PGHOST: keywordOf(local, 'host') ?? '', PGPORT: keywordOf(local, 'port') ?? '' };
   const keywords = resolveKeywords(ownConninfo);
-  const { host, port } = targetOf(ownConninfo);
+  const { host, port } = parseTarget(ownConninfo);
   const secrets = Object.entries({
     PGPASSWORD: keywords.get('password'),
     PGPASSFILE: keywords.get('passfile'),

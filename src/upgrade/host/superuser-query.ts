@@ -1,7 +1,7 @@
 /** Reads from the running server as a superuser. psql runs as the server's user, which peer authentication needs. */
 import { join } from 'node:path';
 import { withoutLimits } from '../../postgres/client/session-settings.js';
-import { textOf } from '../../process/text-of.js';
+import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
 import { runAt, type Workspace } from './private-server.js';
 import type { Login } from './superuser-login.js';
 
@@ -23,7 +23,7 @@ export async function queryAsSuperuser<T>(
     const { ok } = await runAt({ ...place, environment }, join(place.newBin, 'psql'), args, {
       timeoutMs,
     });
-    if (ok) return JSON.parse(textOf(file)) as T;
+    if (ok) return JSON.parse(readFileOrEmpty(file)) as T;
   }
   return null;
 }

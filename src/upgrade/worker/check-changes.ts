@@ -3,7 +3,7 @@
  * them too, but it needs a superuser's login, and it stops at the first kind.
  */
 import type pg from 'pg';
-import { someOf } from '../../cluster/diagnosis/moves/loss.js';
+import { formatFirstItems } from '../../cluster/diagnosis/moves/loss.js';
 import { conflictSlot, since } from '../../core/formats/postgres-versions.js';
 import { ask } from '../../postgres/registry/cluster-settings.js';
 import type { Workspace } from '../host/private-server.js';
@@ -54,7 +54,7 @@ export async function refusedObjects(
   for (const { database, gistInetIndexes: indexes } of to >= since.upgradeRefusesGistInet ? uses : [])
     if (indexes.length > 0)
       problems.push(
-        `PostgreSQL ${to} refuses btree_gist's indexes on inet and cidr, and the database ${database} has ${someOf(indexes)}; create each again with the operator class inet_ops, and drop the old one`,
+        `PostgreSQL ${to} refuses btree_gist's indexes on inet and cidr, and the database ${database} has ${formatFirstItems(indexes)}; create each again with the operator class inet_ops, and drop the old one`,
       );
   return problems;
 }
@@ -80,7 +80,7 @@ export function functionWarnings(versions: Versions, uses: readonly Use[]): read
         .filter(({ bodies }) => bodies[kind].length > 0)
         .map(
           ({ database, bodies }) =>
-            `PostgreSQL ${versions.to} ${change}; in the database ${database}, review the body of ${someOf(bodies[kind])}`,
+            `PostgreSQL ${versions.to} ${change}; in the database ${database}, review the body of ${formatFirstItems(bodies[kind])}`,
         ),
     );
 }
@@ -96,6 +96,6 @@ export async function passwordWarnings(
   const roles = await queryAsSuperuser<string[]>(workspace, logins, { database: 'template1', sql: md5Sql });
   if (roles === null || roles.length === 0) return [];
   return [
-    `PostgreSQL ${versions.to} warns at each login with an MD5 password; set the password of ${someOf(roles)} again with password_encryption = scram-sha-256`,
+    `PostgreSQL ${versions.to} warns at each login with an MD5 password; set the password of ${formatFirstItems(roles)} again with password_encryption = scram-sha-256`,
   ];
 }

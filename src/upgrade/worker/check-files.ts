@@ -2,7 +2,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import pg from 'pg';
-import { someOf } from '../../cluster/diagnosis/moves/loss.js';
+import { formatFirstItems } from '../../cluster/diagnosis/moves/loss.js';
 import { serverMajorSql, since } from '../../core/formats/postgres-versions.js';
 import { withClient } from '../../postgres/client/connect.js';
 import { ask } from '../../postgres/registry/cluster-settings.js';
@@ -57,7 +57,7 @@ export async function functionProblems(
       }
       if (failed[0] !== undefined)
         problems.push(
-          `the database ${database} needs the library ${library} for ${someOf(failed.map(({ name }) => name))}; install it for PostgreSQL ${major}, or drop what needs it (${failed[0].error})`,
+          `the database ${database} needs the library ${library} for ${formatFirstItems(failed.map(({ name }) => name))}; install it for PostgreSQL ${major}, or drop what needs it (${failed[0].error})`,
         );
     }
   return problems;

@@ -9,14 +9,18 @@ import type pg from 'pg';
 import { withoutGuard } from '../../core/formats/restore-command.js';
 import { queryWithTimeout, withClient } from '../../postgres/client/connect.js';
 import { ask } from '../../postgres/registry/cluster-settings.js';
-import { isLink, isMountPoint, tablespacesOf } from '../../process/copy/outside-paths.js';
+import { isLink, isMountPoint, listTablespaces } from '../../process/copy/outside-paths.js';
 import { findSideFolder } from '../../process/copy/side-folder.js';
 import { type DataDirectory, readDataDirectory } from '../../process/data-directory.js';
-import { majorOfData } from '../../process/data-version.js';
+import { readDataMajor } from '../../process/data-version.js';
 import { freeBytes } from '../../process/disk/free-space.js';
 import { replaceFile } from '../../process/files/durable.js';
 import { realOf } from '../../process/files/lookup.js';
-import { anyInstallationIn, type PostgresInstallation, whyOutOfReach } from '../../process/find-postgres.js';
+import {
+  inspectAnyInstallation,
+  type PostgresInstallation,
+  whyOutOfReach,
+} from '../../process/find-postgres.js';
 import { commandLineSettings } from '../../process/start-configuration.js';
 import { type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
 import { formatBytes } from '../../text/bytes.js';
@@ -85,9 +89,9 @@ function targetOf({
   if (provesLinks !== true)
     return 'the worker still runs pgkeeper 0.4.0, and a later release is installed; restart the worker';
   const advice = 'install the new version there on every host';
-  const target = anyInstallationIn(newBin);
+  const target = inspectAnyInstallation(newBin);
   if (typeof target === 'string') return `${target}; ${advice}`;
-  const major = majorOfData(dataDirectory);
+  const major = readDataMajor(dataDirectory);
   const unknown =
     unknownVersionText(`${newBin} holds`, target.version) ?? unknownVersionText('the server runs', major);
   if (unknown !== null) return unknown;
@@ -132,10 +136,10 @@ function layoutProblems(dataDirectory: string, { major }: PostgresInstallation):
   const elsewhere = movedFolders
     .map((name) => join(dataDirectory, name))
     .filter((path) => isLink(path) || isMountPoint(path));
-  const relative = tablespacesOf(dataDirectory).filter(
+  const relative = listTablespaces(dataDirectory).filter(
     (link) => !isLink(link) || !isAbsolute(readlinkSync(link)),
   );
-  const enclosed = tablespacesOf(dataDirectory)
+  const enclosed = listTablespaces(dataDirectory)
     .filter((link) => !relative.includes(link))
     .map(realOf)
     .filter((workspace) =>

@@ -3,7 +3,7 @@ import { join, resolve } from 'node:path';
 import pg from 'pg';
 import { ask } from '../../postgres/registry/cluster-settings.js';
 import type { DataDirectory } from '../../process/data-directory.js';
-import { majorOfData } from '../../process/data-version.js';
+import { readDataMajor } from '../../process/data-version.js';
 import type { PostgresInstallation } from '../../process/find-postgres.js';
 import { lacksNamedGate, preloadSetting } from '../../process/gate-library.js';
 import { testStart } from '../../settings/cluster/test-start.js';
@@ -54,7 +54,7 @@ export async function checkNewVersion(
   const source = (isDelayed ? trial.masterConninfo : null) ?? trial.ownConninfo;
   const logins = source === trial.ownConninfo ? await loginsOfSuperusers(client, source, directory.path) : [];
   const { uses, unread } = await readUses(source, workspace, logins);
-  const versions = { from: majorOfData(directory.path), to: target.major };
+  const versions = { from: readDataMajor(directory.path), to: target.major };
   const rejected = await configurationProblems(workspace, directory, target.major, values);
   const found = await withNewServer(workspace, 'postgres', async (fresh) => {
     const stored = await storedSettingProblems(fresh, target.major, uses);

@@ -1,7 +1,7 @@
 /** Tries the settings of the server, and of its roles, databases and functions, with the new version. */
 import { join } from 'node:path';
 import pg from 'pg';
-import { someOf } from '../../cluster/diagnosis/moves/loss.js';
+import { formatFirstItems } from '../../cluster/diagnosis/moves/loss.js';
 import { since } from '../../core/formats/postgres-versions.js';
 import { ask } from '../../postgres/registry/cluster-settings.js';
 import { settingLine } from '../../process/configuration-change.js';
@@ -112,7 +112,7 @@ export async function storedSettingProblems(
     if (error === null) continue;
     const same = all.filter((one) => one.name === name && one.value === value);
     const [first, ...others] = new Set(same.flatMap(({ setters }) => setters));
-    const fact = `${first} sets ${name} to ${value}${others.length > 0 ? `, like ${someOf(others)}` : ''}`;
+    const fact = `${first} sets ${name} to ${value}${others.length > 0 ? `, like ${formatFirstItems(others)}` : ''}`;
     if (unknownName.test(error))
       problems.push(`PostgreSQL ${major} has no setting ${name}, and ${fact}; reset it`);
     else if (fileSettings.test(name))

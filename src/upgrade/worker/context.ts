@@ -1,7 +1,7 @@
 /** What the steps of a major upgrade need while the worker is out of the cluster. */
 import { join } from 'node:path';
 import type { Logger } from '../../logging.js';
-import { warningsIn } from '../../process/program-warnings.js';
+import { parseWarnings } from '../../process/program-warnings.js';
 import { describeFailure } from '../../process/run-command.js';
 import type { ServerControl } from '../../process/server-control.js';
 import { lastBinDirectory } from '../../process/start-configuration.js';
@@ -43,7 +43,7 @@ export async function hasChecksums(workspace: Workspace, cluster: string): Promi
   const program = join(oldBinOf(workspace.dataDirectory), 'pg_controldata');
   const result = await runAt(workspace, program, ['-D', cluster], { readsAll: true });
   const version = /^Data page checksum version:\s+(\d+)/m.exec(result.output)?.[1];
-  const [warning] = warningsIn(result.output);
+  const [warning] = parseWarnings(result.output);
   if (warning !== undefined) throw new Error(`pg_controldata: ${warning}`);
   if (version === undefined) throw new Error(describeFailure('pg_controldata', result, null));
   return version !== '0';

@@ -17,7 +17,7 @@ import {
   storeProblem,
   type UpgradeRow,
 } from '../../postgres/registry/upgrade.js';
-import { warningsIn } from '../../process/program-warnings.js';
+import { parseWarnings } from '../../process/program-warnings.js';
 import { type CommandResult, describeFailure, runShell } from '../../process/run-command.js';
 import { serverEnvironment } from '../../process/start-configuration.js';
 import type { Upgrade } from '../../process/upgrade-journal.js';
@@ -90,7 +90,7 @@ export class Finish {
     const result = await run((text) => {
       if (output.length < maxOutput) output += text;
     });
-    if (result.ok) for (const text of warningsIn(output)) this.#warnings.add(`${name}: ${text}`);
+    if (result.ok) for (const text of parseWarnings(output)) this.#warnings.add(`${name}: ${text}`);
     return result;
   }
 

@@ -24,8 +24,14 @@ import { type MasterState, type Message, openChannel } from '../host/channel.js'
 import { firstUsedBeyond } from '../host/cluster-files.js';
 import * as folders from '../host/folders.js';
 import { shortened } from '../host/host-report.js';
-import { shutdownOf } from '../host/links.js';
-import { contentsOf, describeUpgrade, type Manifest, type Stamps, stampRelations } from '../host/manifest.js';
+import { readShutdown } from '../host/links.js';
+import {
+  describeUpgrade,
+  type Manifest,
+  readFileContents,
+  type Stamps,
+  stampRelations,
+} from '../host/manifest.js';
 import { runPgUpgrade } from '../host/pg-upgrade.js';
 import {
   archiveOf,
@@ -97,7 +103,7 @@ export class MasterUpgrade {
         this.#state.stage === 'linking' && this.#manifest !== null
           ? {
               manifest: this.#manifest,
-              contents: contentsOf(fresh, this.#manifest),
+              contents: readFileContents(fresh, this.#manifest),
               firstUsedBeyond: (lengths) => firstUsedBeyond(fresh, lengths),
             }
           : null,
@@ -192,7 +198,7 @@ export class MasterUpgrade {
     const old = folders.oldIn(workspace.folder);
     const stamps = upgrade.plan.copy ? null : await stampRelations(old, upgrade.fromMajor);
     // pg_upgrade starts the old server, which writes later checkpoints that no standby gets.
-    this.#show('running pg_upgrade', { shutdown: shutdownOf(old, await hasChecksums(workspace, old)) });
+    this.#show('running pg_upgrade', { shutdown: readShutdown(old, await hasChecksums(workspace, old)) });
     for (const { name } of upgrade.members) this.#heardAt.set(name, performance.now());
     configure(dataDirectory, old, true);
     await saveSubscriptions(workspace, oldBinOf(dataDirectory), upgrade.fromMajor);

@@ -29,7 +29,7 @@ function askServer(member: Member): Promise<Answer | null> {
   })).catch(() => null);
 }
 
-export async function outcomeOf({ node, upgrade }: Journal): Promise<Outcome> {
+export async function pollOutcome({ node, upgrade }: Journal): Promise<Outcome> {
   const others = upgrade.members.filter(({ name, isReplica }) => name !== node && !isReplica);
   const answers = (await Promise.all(others.map(askServer))).filter((answer) => answer !== null);
   const upgraded = answers.filter(({ identifier }) => identifier === upgrade.newIdentifier);

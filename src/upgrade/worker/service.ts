@@ -37,7 +37,7 @@ import { type CheckInput, checkInputVariable, reportName } from '../host/host-re
 import { removeWorkspace } from '../host/private-server.js';
 import { announce } from './announce.js';
 import { Finish } from './finish.js';
-import { outcomeOf, upgradeSession } from './outcome.js';
+import { pollOutcome, upgradeSession } from './outcome.js';
 import { channelOf } from './standby.js';
 import { resumeArchiving } from './switch-configuration.js';
 
@@ -268,7 +268,7 @@ export class UpgradeService {
   async #isAborted(journal: Journal): Promise<boolean> {
     const { node, upgrade } = journal;
     // A server would log each attempt to reach the channel, so the servers are asked until the channel has answered.
-    const found = this.#hasChannel ? null : await outcomeOf(journal);
+    const found = this.#hasChannel ? null : await pollOutcome(journal);
     const mayListen = found === null || (found.kind === 'open' && !found.isMasterUp);
     const state = mayListen ? await sendToMaster(channelOf(journal), { node }) : null;
     const outcome = found?.kind ?? 'open';

@@ -29,7 +29,7 @@ import * as folders from '../host/folders.js';
 import { linkStandby, whyNotLinkable } from '../host/links.js';
 import { relocate } from '../host/relocation.js';
 import { hasChecksums, startTimeoutMs, stopTimeoutMs, type UpgradeContext, workspaceOf } from './context.js';
-import { outcomeOf, upgradeSession } from './outcome.js';
+import { pollOutcome, upgradeSession } from './outcome.js';
 import { stopOldServer } from './stop-old.js';
 import { archiveSettingsInAutoConf, switchConfiguration } from './switch-configuration.js';
 
@@ -66,7 +66,7 @@ export class StandbyUpgrade {
   /** The command cannot reach a worker whose server is down, so the failure goes into the new master's events. */
   async report(journal: Journal, reason: string): Promise<void> {
     if (performance.now() < this.#reportAt) return;
-    const outcome = await outcomeOf(journal);
+    const outcome = await pollOutcome(journal);
     if (outcome.kind !== 'committed') return;
     await withClient(outcome.source.conninfo, upgradeSession, async (client) => {
       await commitLocally(client);
@@ -143,7 +143,7 @@ export class StandbyUpgrade {
     const { node, upgrade, whyCopied = null } = journal;
     for (; ; await delay(pollMs)) {
       if ((await sendToMaster(channelOf(journal), { node, prepared: { whyCopied } })) !== null) continue;
-      const { kind } = await outcomeOf(journal);
+      const { kind } = await pollOutcome(journal);
       if (kind === 'committed') break;
       if (kind === 'aborted') return this.#goBack(journal, 'the master has aborted it');
       if (isAbortedLocally(dataDirectory, upgrade))
@@ -184,7 +184,7 @@ export class StandbyUpgrade {
     await reloadSettings();
     let followed = { name: '', since: 0 };
     for (; !(await this.#hasNewRegistry(journal)); await delay(pollMs)) {
-      const outcome = await outcomeOf(journal);
+      const outcome = await pollOutcome(journal);
       if (outcome.kind !== 'committed') followed.since = performance.now();
       else if (outcome.source.name !== followed.name || !hasServerProcess(dataDirectory)) {
         await this.#follow(journal, outcome.source);

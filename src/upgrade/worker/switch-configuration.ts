@@ -7,7 +7,7 @@ import { type DataDirectory, readDataDirectory } from '../../process/data-direct
 import { removeEntry, rewriteFile } from '../../process/files/durable.js';
 import { extendFileAsync } from '../../process/files/durable-async.js';
 import { readUsersFile } from '../../process/files/user-rights.js';
-import { textOf } from '../../process/text-of.js';
+import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
 import type { Journal, Upgrade } from '../../process/upgrade-journal.js';
 import {
   includeSetFile,
@@ -51,7 +51,7 @@ export async function switchConfiguration(dataDirectory: string, upgrade: Upgrad
   const program = join(plan.newBin, 'postgres');
   rewriteFile(
     options,
-    textOf(options).replace(/^.*?\/postgres(?= "|$)/m, () => program),
+    readFileOrEmpty(options).replace(/^.*?\/postgres(?= "|$)/m, () => program),
   );
   replaceLines(directory, droppedSetting, (line) => `#${line}`);
   replaceLines(directory, 'pg_keeper.bin_directory', () =>
@@ -83,7 +83,9 @@ function replaceLines({ contents }: DataDirectory, name: string, replace: (line:
 async function applyChanges({ path, configFile }: DataDirectory, { plan }: Upgrade): Promise<void> {
   const names = Object.keys(plan.changes);
   if (names.length === 0) return;
-  const others = parseSetFile(textOf(setFileOf(configFile))).filter(({ name }) => !names.includes(name));
+  const others = parseSetFile(readFileOrEmpty(setFileOf(configFile))).filter(
+    ({ name }) => !names.includes(name),
+  );
   const changed = Object.entries(plan.changes).map(([name, value]) => ({ name, value, setAt: '' }));
   await includeSetFile(configFile, true);
   await writeSetFile(path, configFile, [...others, ...changed]);

@@ -4,7 +4,7 @@ import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe } from 'node:test';
 import { archiveGuard, noArchiveFile } from '../../../src/core/formats/restore-command.js';
-import { textOf } from '../../../src/process/text-of.js';
+import { readFileOrEmpty } from '../../../src/process/read-file-or-empty.js';
 import { makeTestFolder, type TestNode } from '../../../src/testbed/cluster.js';
 import { freePort } from '../../../src/testbed/free-port.js';
 import { TestServer } from '../../../src/testbed/server.js';
@@ -44,7 +44,7 @@ for (const hasGate of [true, false]) {
       settings,
     });
     const hasRead = ({ dataDirectory }: TestServer, event = '') =>
-      textOf(calls).includes(`${dataDirectory} ${event}.`);
+      readFileOrEmpty(calls).includes(`${dataDirectory} ${event}.`);
     const assertNoNodeHasRead = () =>
       assert.deepEqual(
         cluster.nodes.filter(({ server }) => hasRead(server)).map(({ name }) => name),
@@ -71,7 +71,7 @@ for (const hasGate of [true, false]) {
           { restore_command: `${archiveGuard} ${command}` },
         ]);
         assert.equal(
-          textOf(join(server.dataDirectory, 'pgkeeper.private.conf')).includes(archiveGuard),
+          readFileOrEmpty(join(server.dataDirectory, 'pgkeeper.private.conf')).includes(archiveGuard),
           !hasGate,
         );
       }
@@ -174,7 +174,7 @@ for (const hasGate of [true, false]) {
       assert.match((await cluster.attempt(standby, 'rejoin', '--copy')).text, /made by clone_command/);
       standby.worker.start();
       await cluster.untilSettled(master.name);
-      assert.match(textOf(calls), / clone\./);
+      assert.match(readFileOrEmpty(calls), / clone\./);
       assertNoNodeHasRead();
     });
 

@@ -5,7 +5,7 @@ import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe } from 'node:test';
 import { archiveGuard, noArchiveFile } from '../../../src/core/formats/restore-command.js';
-import { textOf } from '../../../src/process/text-of.js';
+import { readFileOrEmpty } from '../../../src/process/read-file-or-empty.js';
 import type { TestNode } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import { program } from '../../support/command-line.js';
@@ -64,7 +64,7 @@ describe('a cluster of 0.5.0', { concurrency: false, skip: release === null && '
     assert.match(await cluster.run(master, 'hba'), /host all first/);
     await assertEverywhere('restore_command', command);
     for (const { server } of cluster.nodes) {
-      assert.equal(textOf(join(server.dataDirectory, 'pgkeeper.archive')), 'on\n');
+      assert.equal(readFileOrEmpty(join(server.dataDirectory, 'pgkeeper.archive')), 'on\n');
       assert.ok(!existsSync(join(server.dataDirectory, noArchiveFile)));
     }
   });
@@ -75,7 +75,7 @@ describe('a cluster of 0.5.0', { concurrency: false, skip: release === null && '
     master.worker.program = program;
     await assertEverywhere('work_mem', '9MB');
     for (const { server } of cluster.nodes)
-      assert.match(textOf(join(server.dataDirectory, 'pg_hba.conf')), /all second/);
+      assert.match(readFileOrEmpty(join(server.dataDirectory, 'pg_hba.conf')), /all second/);
   });
 
   cluster.step('the command that check prints ends the reading', async () => {

@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { chmodSync, cpSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe } from 'node:test';
-import { textOf } from '../../../src/process/text-of.js';
+import { readFileOrEmpty } from '../../../src/process/read-file-or-empty.js';
 import { freePort } from '../../../src/testbed/free-port.js';
 import { freshFolder } from '../../../src/testbed/owned-folder.js';
 import { until } from '../../../src/testbed/until.js';
@@ -152,15 +152,16 @@ describe('the scripts of the chart', { concurrency: false, skip: whyNoHelm() || 
       };
       const lockedOut = startContainer('backup', { ...variables, PGPASSWORD: 'wrong' });
       await untilLogged(lockedOut, /A backup is due since .* cannot take it: .*authentication failed/);
-      assert.equal(textOf(path('status')), '0 86400\n');
+      assert.equal(readFileOrEmpty(path('status')), '0 86400\n');
       const since = Math.floor(Date.now() / 1000);
       await untilLogged(startContainer('backup', variables), /The full backup is complete/);
-      await until('the end is recorded', () => Number.parseInt(textOf(path('status')), 10) >= since);
+      await until('the end is recorded', () => Number.parseInt(readFileOrEmpty(path('status')), 10) >= since);
     },
   );
 
   cluster.step('HAProxy listens on IPv4 and IPv6, and takes nodes with IPv6 addresses', async (context) => {
-    if (!/ lo$/m.test(textOf('/proc/net/if_inet6'))) return skipLoudly(context, 'loopback has no IPv6');
+    if (!/ lo$/m.test(readFileOrEmpty('/proc/net/if_inet6')))
+      return skipLoudly(context, 'loopback has no IPv6');
     const [master] = cluster.nodes;
     const ports: Record<string, number> = { 5432: master.port, 8008: master.httpPort };
     for (const port of [1, 5000, 5001, 8404]) ports[port] = await freePort(master.host);

@@ -4,7 +4,7 @@ import { spawn } from 'node:child_process';
 import { existsSync, readdirSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before } from 'node:test';
-import { textOf } from '../../../src/process/text-of.js';
+import { readFileOrEmpty } from '../../../src/process/read-file-or-empty.js';
 import type { TestNode } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import { program } from '../../support/command-line.js';
@@ -70,7 +70,7 @@ cluster.step('data that cannot be moved stay, until --remove-old', async () => {
   symlinkSync(wal, inData('pg_wal'));
   writeFileSync(inData('global/pg_control'), 'damaged');
   assert.match((await rejoin('--copy')).text, /cannot be moved aside.* --copy --remove-old/);
-  assert.equal(textOf(inData('global/pg_control')), 'damaged');
+  assert.equal(readFileOrEmpty(inData('global/pg_control')), 'damaged');
   const { code, text } = await rejoin('--copy', '--remove-old');
   assert.equal(code, 0, text);
   damaged.worker.start();
@@ -81,7 +81,7 @@ cluster.step('data that cannot be moved stay, until --remove-old', async () => {
 
 cluster.step('a switchover names the base backups that it ends', async () => {
   const source = `${master.server.conninfo('pgkeeper')} passfile=${join(cluster.folder, 'pgpass')}`;
-  writeFileSync(join(cluster.folder, 'pgpass'), textOf(cluster.passfile), { mode: 0o600 });
+  writeFileSync(join(cluster.folder, 'pgpass'), readFileOrEmpty(cluster.passfile), { mode: 0o600 });
   const args = ['-d', source, '-D', '-', '-Ft', '-Xnone', '-cfast', '--max-rate=32k'];
   const backup = spawn(join(installation.binDirectory, 'pg_basebackup'), args, { stdio: 'ignore' });
   const session = await master.server.connect();

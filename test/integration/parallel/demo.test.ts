@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { textOf } from '../../../src/process/text-of.js';
+import { readFileOrEmpty } from '../../../src/process/read-file-or-empty.js';
 import { until } from '../../../src/testbed/until.js';
 import { environment, type Running, start } from '../../support/command-line.js';
 import { installation } from '../../support/registry-servers.js';
@@ -20,16 +20,20 @@ const bin = ['--bin', installation.binDirectory];
 function memoryOf(folder: string): readonly string[] {
   if (!existsSync(folder)) return [];
   return readdirSync(folder).flatMap((node) => {
-    const [pid = '', , , , , , key = ''] = textOf(join(folder, node, 'data', 'postmaster.pid')).split('\n');
+    const [pid = '', , , , , , key = ''] = readFileOrEmpty(
+      join(folder, node, 'data', 'postmaster.pid'),
+    ).split('\n');
     const segment = key.trim().split(/\s+/)[1];
-    const files = [...textOf(`/proc/${pid}/maps`).matchAll(/\/dev\/shm\/\S+/g)].map(([file]) => file);
+    const files = [...readFileOrEmpty(`/proc/${pid}/maps`).matchAll(/\/dev\/shm\/\S+/g)].map(
+      ([file]) => file,
+    );
     return segment === undefined ? files : [`segment ${segment}`, ...files];
   });
 }
 
 function exists(memory: string): boolean {
   if (memory.startsWith('/')) return existsSync(memory);
-  const rows = textOf('/proc/sysvipc/shm').split('\n');
+  const rows = readFileOrEmpty('/proc/sysvipc/shm').split('\n');
   return rows.some((row) => `segment ${row.trim().split(/\s+/)[1]}` === memory);
 }
 

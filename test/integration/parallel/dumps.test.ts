@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process';
 import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { textOf } from '../../../src/process/text-of.js';
+import { readFileOrEmpty } from '../../../src/process/read-file-or-empty.js';
 import type { TestNode } from '../../../src/testbed/cluster.js';
 import type { TestServer } from '../../../src/testbed/server.js';
 import { until } from '../../../src/testbed/until.js';
@@ -38,13 +38,13 @@ function shell(script: string, target = master.server, user = 'postgres'): strin
 }
 
 function recipe(heading: string): string {
-  const [, section = ''] = textOf(join(packageFolder, 'docs/backups.md')).split(`### ${heading}\n`);
+  const [, section = ''] = readFileOrEmpty(join(packageFolder, 'docs/backups.md')).split(`### ${heading}\n`);
   return /(^ {4}.*\n)+/m.exec(section)?.[0] ?? assert.fail(heading);
 }
 
 async function assertNotInForce({ server }: TestNode): Promise<void> {
   assert.deepEqual(await server.query('show work_mem'), [{ work_mem: '4MB' }]);
-  assert.doesNotMatch(textOf(join(server.dataDirectory, 'pg_hba.conf')), /all app all/);
+  assert.doesNotMatch(readFileOrEmpty(join(server.dataDirectory, 'pg_hba.conf')), /all app all/);
 }
 
 async function withPlainServer(

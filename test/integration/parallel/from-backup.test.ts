@@ -4,7 +4,7 @@ import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, describe } from 'node:test';
 import { endCloneCommand } from '../../../src/process/copy/clone-command.js';
-import { textOf } from '../../../src/process/text-of.js';
+import { readFileOrEmpty } from '../../../src/process/read-file-or-empty.js';
 import { freePort } from '../../../src/testbed/free-port.js';
 import { freshFolder } from '../../../src/testbed/owned-folder.js';
 import { until } from '../../../src/testbed/until.js';
@@ -73,7 +73,7 @@ describe('init --from-backup', { concurrency: false, skip: whyNoPgBackRest() }, 
     await untilSynchronous(n1);
     await succeeds(cluster.run(n1, 'set', push, `pg_keeper.clone_command=${restore}`));
     oldPassword =
-      textOf(join(folder, 'secret', 'pgpass'))
+      readFileOrEmpty(join(folder, 'secret', 'pgpass'))
         .trim()
         .split(':')
         .at(-1) ?? '';
@@ -157,7 +157,7 @@ describe('init --from-backup', { concurrency: false, skip: whyNoPgBackRest() }, 
     const hangs = `restore_command=touch ${folder}/hangs; sleep 600`;
     const running = init(r1, `echo $PPID > ${pidFile}; ${restore}`, '--set', hangs);
     await until('recovery has begun', async () => existsSync(join(folder, 'hangs')), 30_000);
-    process.kill(Number(textOf(pidFile)), 'SIGKILL');
+    process.kill(Number(readFileOrEmpty(pidFile)), 'SIGKILL');
     await running;
     assert.ok(!existsSync(join(r1.data, 'PG_VERSION')));
   });
@@ -167,7 +167,7 @@ describe('init --from-backup', { concurrency: false, skip: whyNoPgBackRest() }, 
     async () => {
       const sourceState = `select (select to_jsonb(s) from pgkeeper.cluster_state s) as state,
       array(select pid from pg_stat_replication) as senders, array(select slot_name::text from pg_replication_slots) as slots`;
-      const before = [archive(), textOf(hookLog), await n2.query(sourceState)];
+      const before = [archive(), readFileOrEmpty(hookLog), await n2.query(sourceState)];
       const wanted = ['--target-time', times.wanted, '--zone', 'dc-r1', '--json'];
       const { out, err } = await succeeds(init(r1, restore, ...wanted));
       const result = JSON.parse(out);
@@ -221,7 +221,7 @@ describe('init --from-backup', { concurrency: false, skip: whyNoPgBackRest() }, 
       for (const host of [r1, r2])
         for (const [name, value] of Object.entries(expected))
           assert.equal(await firstValue(host, `select current_setting('${name}')`), value, name);
-      assert.deepEqual([archive(), textOf(hookLog), await n2.query(sourceState)], before);
+      assert.deepEqual([archive(), readFileOrEmpty(hookLog), await n2.query(sourceState)], before);
       assert.deepEqual(await rowsOf(n2), [1, 2, 3, 4, 5]);
 
       assert.equal(

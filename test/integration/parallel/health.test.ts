@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { after, before } from 'node:test';
-import { textOf } from '../../../src/process/text-of.js';
+import { readFileOrEmpty } from '../../../src/process/read-file-or-empty.js';
 import type { TestNode } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import { untilReplayed } from '../../support/advice.js';
@@ -40,7 +40,7 @@ async function noticesOf(sql: string) {
 before(async () => {
   await cluster.create();
   const grants =
-    /CREATE ROLE monitor.*?\n\n/s.exec(textOf(join(packageFolder, 'docs/monitoring.md')))?.[0] ?? '';
+    /CREATE ROLE monitor.*?\n\n/s.exec(readFileOrEmpty(join(packageFolder, 'docs/monitoring.md')))?.[0] ?? '';
   await onMaster(grants);
   await onMaster(
     grants.replace(/\bmonitor\b/g, 'old_monitor').replace('pgkeeper.health, pgkeeper.findings, ', ''),

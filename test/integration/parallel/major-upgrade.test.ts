@@ -4,8 +4,8 @@ import { appendFileSync, existsSync, readdirSync, statSync, writeFileSync } from
 import { join } from 'node:path';
 import { after, describe } from 'node:test';
 import { makeFolder } from '../../../src/process/copy/kept-files.js';
+import { readFileOrEmpty } from '../../../src/process/read-file-or-empty.js';
 import { runProgram } from '../../../src/process/run-command.js';
-import { textOf } from '../../../src/process/text-of.js';
 import { type Phase, readJournal } from '../../../src/process/upgrade-journal.js';
 import { until } from '../../../src/testbed/until.js';
 import { hardeningSql } from '../../support/hardening.js';
@@ -125,7 +125,7 @@ describe('a major upgrade by links', { concurrency: false, skip: whyNoUpgrade },
     const [standby] = standbys();
     const file = join(standby.data, 'postgresql.conf');
     const [before, removed] = [
-      textOf(file),
+      readFileOrEmpty(file),
       installation.major < 17 ? 'old_snapshot_threshold' : 'no_such_setting',
     ];
     appendFileSync(file, `${removed} = -1\n`);

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before } from 'node:test';
-import { textOf } from '../../../src/process/text-of.js';
+import { readFileOrEmpty } from '../../../src/process/read-file-or-empty.js';
 import type { TestNode } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import { untilReplayed } from '../../support/advice.js';
@@ -23,7 +23,9 @@ async function prepare(password: string): Promise<void> {
 const untilFileHas = (field: string) =>
   until(
     'the change has ended',
-    () => textOf(cluster.passfile) === `*:*:*:pgkeeper:${field}\n` && !existsSync(`${cluster.passfile}.next`),
+    () =>
+      readFileOrEmpty(cluster.passfile) === `*:*:*:pgkeeper:${field}\n` &&
+      !existsSync(`${cluster.passfile}.next`),
   );
 
 before(async () => {

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { after, before, describe } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
-import { hostNoticeOf } from '../../../src/postgres/reports/host-notices.js';
+import { formatHostNotice } from '../../../src/postgres/reports/host-notices.js';
 import type { TestNode } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import { pgkeeper, start } from '../../support/command-line.js';
@@ -144,7 +144,7 @@ describe('planned work on three servers', { concurrency: false }, () => {
         const asked = start(['switchover', name, '-d', master.server.conninfo()]);
         await until('the warming runs', () => asked.out().includes(`warming ${name}`));
         const notice = await master.server.connect();
-        await notice.query(`set application_name = '${hostNoticeOf('stopping', name)}'`);
+        await notice.query(`set application_name = '${formatHostNotice('stopping', name)}'`);
         assert.equal(await asked.ended, 0, asked.out());
         assert.match(asked.out(), new RegExp(`may be cold: ${name} is stopping`));
       });

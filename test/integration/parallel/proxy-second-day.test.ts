@@ -7,7 +7,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
-import { textOf } from '../../../src/process/text-of.js';
+import { readFileOrEmpty } from '../../../src/process/read-file-or-empty.js';
 import { haproxyCfg } from '../../../src/proxy/haproxy-cfg.js';
 import type { TestNode } from '../../../src/testbed/cluster.js';
 import { freePort } from '../../../src/testbed/free-port.js';
@@ -39,7 +39,7 @@ describe('the second day of a proxy', {
   let proxy: ConfiguredProxy;
   let master: TestNode;
 
-  const fileOf = (name: string, { folder } = proxy) => textOf(join(folder, name));
+  const fileOf = (name: string, { folder } = proxy) => readFileOrEmpty(join(folder, name));
   const succeed = async (...args: readonly string[]) => {
     const { code, text } = await cluster.attempt(master, ...args);
     assert.equal(code, 0, text);
@@ -84,7 +84,7 @@ describe('the second day of a proxy', {
     const written = fileOf('haproxy.cfg');
     assert.match(written, /lag=16777216.*maxconn 500/s);
     writeFileSync(join(proxy.folder, 'haproxy.cfg'), `${written}# mine\n`);
-    assert.match(textOf(/is kept as (\S+);/.exec(await repeat())?.[1] ?? ''), /# mine/);
+    assert.match(readFileOrEmpty(/is kept as (\S+);/.exec(await repeat())?.[1] ?? ''), /# mine/);
     assert.match(fileOf('pgbouncer.ini'), /default_pool_size = 25/);
     assert.equal(
       (await cluster.attempt(master, 'proxy-config', '--out', proxy.folder, '--haproxy', 'read: nonsense'))

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { existsSync, readFileSync, rmSync, statfsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe } from 'node:test';
+import { readFileOrEmpty } from '../../../src/process/read-file-or-empty.js';
 import { runProgram, runShell } from '../../../src/process/run-command.js';
-import { textOf } from '../../../src/process/text-of.js';
 import { freshFolder } from '../../../src/testbed/owned-folder.js';
 import { until } from '../../../src/testbed/until.js';
 import { writesTable } from '../../../src/testbed/writer.js';
@@ -87,7 +87,7 @@ describe('routine changes under pgkeeper run', { concurrency: false }, () => {
       for (const { server } of cluster.nodes)
         await until(
           'the rules are those of the operator',
-          () => !textOf(join(server.data, 'pg_hba.conf')).includes('superuser'),
+          () => !readFileOrEmpty(join(server.data, 'pg_hba.conf')).includes('superuser'),
         );
       const environment = {
         PGDATA: n1.server.data,
@@ -188,7 +188,7 @@ describe('routine changes under pgkeeper run', { concurrency: false }, () => {
     );
     await until(
       'the old password is forgotten',
-      () => textOf(`${former.server.data}.pgkeeper-password`) === 'the second\n',
+      () => readFileOrEmpty(`${former.server.data}.pgkeeper-password`) === 'the second\n',
     );
   });
 

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { after, before, describe } from 'node:test';
 import { withClient } from '../../../src/postgres/client/connect.js';
 import { readControlFile } from '../../../src/process/control-file.js';
-import { textOf } from '../../../src/process/text-of.js';
+import { readFileOrEmpty } from '../../../src/process/read-file-or-empty.js';
 import { freshFolder } from '../../../src/testbed/owned-folder.js';
 import { until } from '../../../src/testbed/until.js';
 import { writesTable } from '../../../src/testbed/writer.js';
@@ -84,7 +84,7 @@ describe('the life of a cluster of pgkeeper run', { concurrency: false, skip: wh
       // Release 0.4.0 wrote the byte order mark too, and the server did not start.
       const hbaFile = join(n1.server.data, 'pg_hba.conf');
       if (existsSync(hbaFile))
-        writeFileSync(hbaFile, textOf(hbaFile).replace('host all postgres all', '\ufeff$&'));
+        writeFileSync(hbaFile, readFileOrEmpty(hbaFile).replace('host all postgres all', '\ufeff$&'));
       void n1.start();
       await cluster.inService();
       cluster.writer.start();
@@ -267,7 +267,7 @@ describe('the life of a cluster of pgkeeper run', { concurrency: false, skip: wh
 
   cluster.step('pgkeeper upgrade takes the running nodes to a new major version', async () => {
     const [n1, , n3] = cluster.nodes;
-    const major = () => textOf(join(n3.server.data, 'PG_VERSION')).trim();
+    const major = () => readFileOrEmpty(join(n3.server.data, 'PG_VERSION')).trim();
     if (whyNoUpgrade) return console.error(`!! NOT TESTED: ${whyNoUpgrade}`);
     for (const database of ['postgres', 'app'])
       await withClient(`host=${n1.host} port=${n1.port} user=postgres dbname=${database}`, login, (client) =>

@@ -17,7 +17,7 @@ import { join } from 'node:path';
 import { after, describe } from 'node:test';
 import { withClient } from '../../../src/postgres/client/connect.js';
 import { makeFolder } from '../../../src/process/copy/kept-files.js';
-import { textOf } from '../../../src/process/text-of.js';
+import { readFileOrEmpty } from '../../../src/process/read-file-or-empty.js';
 import { ownerFor } from '../../../src/setup/host/owner.js';
 import { until } from '../../../src/testbed/until.js';
 import { workFolderOf } from '../../../src/upgrade/host/folders.js';
@@ -46,7 +46,7 @@ describe('a major upgrade that falls back to copies', { concurrency: false, skip
     const sql = `insert into public.spaced select max(id) + 1 from public.spaced
       having current_setting('server_version_num')::int / 10000 = ${installation.major}`;
     const write = async () => {
-      const host = textOf(join(workFolderOf(n1.data), 'socket-folder'));
+      const host = readFileOrEmpty(join(workFolderOf(n1.data), 'socket-folder'));
       if (host === '') return null;
       const conninfo = `host=${host} port=${privatePort} user=${ownerFor(n1.data).name} dbname=postgres`;
       const options = { applicationName: 'test', connectTimeoutMs: 10_000 };

@@ -17,7 +17,7 @@ import { type AddressInfo, createServer } from 'node:net';
 import { dirname, join } from 'node:path';
 import { after, describe } from 'node:test';
 import { makeFolder } from '../../../src/process/copy/kept-files.js';
-import { textOf } from '../../../src/process/text-of.js';
+import { readFileOrEmpty } from '../../../src/process/read-file-or-empty.js';
 import { ownerFor } from '../../../src/setup/host/owner.js';
 import { newIn, oldIn } from '../../../src/upgrade/host/folders.js';
 import { checkInputVariable, reportName } from '../../../src/upgrade/host/host-report.js';
@@ -373,7 +373,7 @@ describe('the rehearsal of a major upgrade', { concurrency: false, skip: whyNoUp
     const logs = join(/logs are in (\S+)$/.exec(reason)?.[1] ?? assert.fail(reason), 'log');
     assert.match(
       readdirSync(logs)
-        .map((name) => textOf(join(logs, name)))
+        .map((name) => readFileOrEmpty(join(logs, name)))
         .join(),
       /CREATE VIEW "public"\."late"/,
     );

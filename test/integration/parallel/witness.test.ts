@@ -8,7 +8,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe } from 'node:test';
 import { holdNames } from '../../../src/core/model/types.js';
-import { hostNoticeOf } from '../../../src/postgres/reports/host-notices.js';
+import { formatHostNotice } from '../../../src/postgres/reports/host-notices.js';
 import { NoticeSessions } from '../../../src/postgres/reports/notice-sessions.js';
 import { witnessLeftovers } from '../../../src/setup/uninstall/saved-registry.js';
 import type { TestNode } from '../../../src/testbed/cluster.js';
@@ -169,7 +169,7 @@ describe('two nodes and a witness', { concurrency: false }, () => {
       const notice = new NoticeSessions(() =>
         two.cluster.nodes.map(({ server }) => server.conninfo(keeperRole)),
       );
-      await notice.show(hostNoticeOf('stopping', name));
+      await notice.show(formatHostNotice('stopping', name));
       await switchOverAnd(async (next) => assert.notEqual(await namesOn(next), holdNames)).finally(() =>
         notice.show(null),
       );

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before } from 'node:test';
-import { textOf } from '../../../src/process/text-of.js';
+import { readFileOrEmpty } from '../../../src/process/read-file-or-empty.js';
 import type { TestNode } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import { untilReplayed } from '../../support/advice.js';
@@ -80,7 +80,7 @@ cluster.step('the returning master reports the commits that only it has', async 
 
 cluster.step('join prints the client rules that it lacks', async () => {
   const file = join(n3.server.dataDirectory, 'pg_hba.conf');
-  const rules = textOf(file);
+  const rules = readFileOrEmpty(file);
   const load = (text: string) =>
     Promise.resolve(writeFileSync(file, text)).then(() => n3.server.query('select pg_reload_conf()'));
   await load('host all postgres all trust\nlocal all all trust\n');

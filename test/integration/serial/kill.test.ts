@@ -8,13 +8,13 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, mock, test } from 'node:test';
 import { endAllProcesses, killServer, suspendServer } from '../../../src/process/kill.js';
 import { findServerProcess, serverProcesses } from '../../../src/process/processes.js';
-import { textOf } from '../../../src/process/text-of.js';
+import { readFileOrEmpty } from '../../../src/process/read-file-or-empty.js';
 import { endEverythingIn } from '../../../src/testbed/leftovers.js';
 import { until } from '../../../src/testbed/until.js';
 
 const kill = process.kill.bind(process);
 const block = (ms: number) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
-const stateOf = (pid: number) => /\) (\S)/.exec(textOf(`/proc/${pid}/stat`))?.[1];
+const stateOf = (pid: number) => /\) (\S)/.exec(readFileOrEmpty(`/proc/${pid}/stat`))?.[1];
 
 describe('killing a server', { skip: process.platform !== 'linux' && 'the test reads /proc' }, () => {
   let data: string;

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
-import { targetOf } from '../../../src/postgres/client/connect.js';
+import { parseTarget } from '../../../src/postgres/client/connect.js';
 import { pingPostmaster } from '../../../src/postgres/client/ping.js';
 import { PostmasterProgress } from '../../../src/process/postmaster-progress.js';
 import { freePort } from '../../../src/testbed/free-port.js';
@@ -70,7 +70,7 @@ test('check names the T that a stall would have needed, until its command has ru
 test('neither /proc nor a ping shows progress of a stopped postmaster', async () => {
   const { server } = cluster.node('n3');
   const progress = new PostmasterProgress(() => server.dataDirectory);
-  const ping = (timeoutMs: number) => pingPostmaster(targetOf(server.conninfo()), timeoutMs);
+  const ping = (timeoutMs: number) => pingPostmaster(parseTarget(server.conninfo()), timeoutMs);
   await until('both show progress', async () => (await ping(5000)) && progress.isEvident());
   server.signalPostmaster('SIGSTOP');
   assert.deepEqual([await ping(500), progress.isEvident()], [false, false]);

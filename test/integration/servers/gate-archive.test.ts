@@ -9,7 +9,7 @@ import {
   onlyForCopies,
   readsArchiveSql,
 } from '../../../src/core/formats/restore-command.js';
-import { textOf } from '../../../src/process/text-of.js';
+import { readFileOrEmpty } from '../../../src/process/read-file-or-empty.js';
 import { until } from '../../../src/testbed/until.js';
 import { gateFolder, gateSettings, whyNoGate } from '../../support/gate-module.js';
 import { ServerPair } from '../../support/server-pair.js';
@@ -65,7 +65,7 @@ describe('the guard of the gate', { concurrency: false, skip: folder === null &&
       await pair.standby.query('select pg_reload_conf()');
       await until(`"${expected}" is in force`, async () => (await shown())?.['command'] === expected);
       assert.equal((await shown())?.['reads'], false);
-      assert.ok(textOf(inData('postgresql.auto.conf')).includes(`restore_command = '${given}'`));
+      assert.ok(readFileOrEmpty(inData('postgresql.auto.conf')).includes(`restore_command = '${given}'`));
     }
   });
 

@@ -10,7 +10,7 @@ import { connect } from 'node:net';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { deadRowFindings } from '../../../src/cluster/diagnosis/prerequisites/dead-rows.js';
-import { factsOf } from '../../../src/cluster/polls/server-facts.js';
+import { readServerFacts } from '../../../src/cluster/polls/server-facts.js';
 import { since } from '../../../src/core/formats/postgres-versions.js';
 import { Disk } from '../../../src/process/disk/disk.js';
 import { LocalServer } from '../../../src/process/own-server.js';
@@ -61,7 +61,7 @@ test('pg_conflict_detection stays on a master, and check names it on a standby u
     master.query(`select from pg_replication_slots where slot_name = 'pg_conflict_detection'`);
   const advice = async () => {
     const client = await master.connect();
-    const facts = await factsOf(client, 'n1').finally(() => client.end());
+    const facts = await readServerFacts(client, 'n1').finally(() => client.end());
     return JSON.stringify(deadRowFindings(facts));
   };
   await master.query(

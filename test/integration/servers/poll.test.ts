@@ -9,7 +9,7 @@ import { after, before, describe, test } from 'node:test';
 import pg from 'pg';
 import { untilBack } from '../../../src/cli/commands/switchover/former-master.js';
 import { standbyFindings } from '../../../src/cluster/diagnosis/prerequisites/standby.js';
-import { factsOf } from '../../../src/cluster/polls/server-facts.js';
+import { readServerFacts } from '../../../src/cluster/polls/server-facts.js';
 import type { Observation } from '../../../src/core/model/types.js';
 import { runCommand } from '../../../src/postgres/voting/commands.js';
 import { operatorLock, operatorLockClass } from '../../../src/postgres/voting/operator-lock.js';
@@ -156,7 +156,7 @@ describe('polling a server', { concurrency: false }, () => {
       assert.ok(answer.kind === 'observed');
       assert.equal(answer.observation.walReceiver, null);
       const context = { programVersion: '', others: [], registered: false, hasPassword: false };
-      const facts = await factsOf(client, 'n2');
+      const facts = await readServerFacts(client, 'n2');
       assert.match(JSON.stringify(standbyFindings(facts, context)), /receives no WAL/);
       assert.deepEqual(await standby.query('select state from pgkeeper.repl_status'), [
         { state: 'disconnected' },

@@ -10,7 +10,7 @@ import type { Finding } from '../../../src/cluster/diagnosis/finding.js';
 import { withKeywords } from '../../../src/core/formats/conninfo.js';
 import { since } from '../../../src/core/formats/postgres-versions.js';
 import { classifyFailure } from '../../../src/postgres/client/failure.js';
-import { nameThatShows, shownNameSql } from '../../../src/postgres/voting/worker-settings.js';
+import { formatShownSettings, shownNameSql } from '../../../src/postgres/voting/worker-settings.js';
 import { until } from '../../../src/testbed/until.js';
 import { BrokenServer } from '../../support/broken-servers.js';
 import { byHand } from '../../support/by-hand.js';
@@ -241,7 +241,7 @@ test('an unprivileged session cannot pose as a worker by its application_name', 
   const seen = async (user: string) => {
     const [showing, voting] = [await servers.master.connect(user), await servers.master.connect(user)];
     try {
-      await showing.query(`set application_name = '${nameThatShows(settings)}'`);
+      await showing.query(`set application_name = '${formatShownSettings(settings)}'`);
       await voting.query(`set application_name = 'pgk master:connected n1';
         select pg_advisory_lock(system_identifier) from pg_control_system()`);
       return await servers.master.query(`select ${shownNameSql} as shown, pgkeeper.worker_beside('n1') as beside, state,
@@ -259,6 +259,6 @@ test('an unprivileged session cannot pose as a worker by its application_name', 
   ]);
   await servers.master.query('grant pg_signal_backend to watcher');
   assert.deepEqual(await seen('watcher'), [
-    { shown: nameThatShows(settings), beside: true, state: 'master:connected', lease: 'n1' },
+    { shown: formatShownSettings(settings), beside: true, state: 'master:connected', lease: 'n1' },
   ]);
 });

@@ -8,7 +8,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, type TestContext, test } from 'node:test';
 import pg from 'pg';
-import { rightsOf as examine } from '../../../src/cluster/polls/missing-rights.js';
+import { readRights as examine } from '../../../src/cluster/polls/missing-rights.js';
 import { holdNames } from '../../../src/core/model/types.js';
 import { grantsFile, grantsFor } from '../../../src/postgres/registry/grants.js';
 import { proveHold } from '../../../src/postgres/voting/hold-proof.js';
@@ -154,7 +154,7 @@ if (installation.major >= 15) {
   });
 
   /** Every privilege granted directly to a role, in the form that REVOKE takes. */
-  const rightsOf = (role: string) =>
+  const readRights = (role: string) =>
     servers.master.query<{ revoke: string }>(
       `select format('revoke %s from %I', what, $1) as revoke from (
          select a.privilege_type || ' on ' || o.object as what
@@ -177,7 +177,7 @@ if (installation.major >= 15) {
     try {
       assert.deepEqual(await ungranted(), []);
       // Only the commit gate and pgBackRest need these.
-      const rights = (await rightsOf('checked')).filter(
+      const rights = (await readRights('checked')).filter(
         ({ revoke }) => !/gate_order|switch_wal|restore_point/.test(revoke),
       );
       assert.ok(rights.length > 80, 'the rights were looked at');

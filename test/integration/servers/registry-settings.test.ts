@@ -7,7 +7,7 @@ import { after, before, test } from 'node:test';
 import fc from 'fast-check';
 import type pg from 'pg';
 import type { Finding } from '../../../src/cluster/diagnosis/finding.js';
-import { factsOf } from '../../../src/cluster/polls/server-facts.js';
+import { readServerFacts } from '../../../src/cluster/polls/server-facts.js';
 import { parseStandbyNames } from '../../../src/core/formats/standby-names.js';
 import { readDesiredSync } from '../../../src/postgres/voting/questions.js';
 import { readConfigurationFile } from '../../../src/process/configuration-file.js';
@@ -180,7 +180,7 @@ test('the last synchronous_standby_names in the files counts, in any letter case
   );
   const desiredSync = await readDesiredSync(contextOf(client));
   assert.equal(desiredSync.kind === 'wish' && desiredSync.file, 'ANY 2 (a, b)');
-  assert.equal((await factsOf(client, 'n1')).syncWish, 'ANY 2 (a, b)');
+  assert.equal((await readServerFacts(client, 'n1')).syncWish, 'ANY 2 (a, b)');
 });
 
 test('check names every misspelt line and variable, with the right spelling', async () => {

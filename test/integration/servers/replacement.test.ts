@@ -13,7 +13,7 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, type TestContext, test } from 'node:test';
-import { identityOf } from '../../../src/process/control-file.js';
+import { readIdentity } from '../../../src/process/control-file.js';
 import { type CopyRequest, copyFrom } from '../../../src/process/copy/base-copy.js';
 import { settleDataDirectory } from '../../../src/process/copy/kept-files.js';
 import { planReplacement } from '../../../src/process/copy/replacement.js';
@@ -172,7 +172,7 @@ describe('the replacement of a data directory', { concurrency: false }, () => {
     markUnfinished(data, { what: 'copy', source: 'n1:5432', since: 'yesterday' });
     await createServer(ownerFor(data), data, binDirectory, async () => undefined);
     assert.equal(readUnfinished(data), null);
-    assert.match(identityOf(data).systemIdentifier ?? '', /^\d+$/);
+    assert.match(readIdentity(data).systemIdentifier ?? '', /^\d+$/);
   });
 
   test("a folder of root's in the old data cannot be removed by the server's user", async (context) => {

@@ -7,8 +7,8 @@ import { type Lsn, parseLsn } from '../../../src/core/formats/lsn.js';
 import * as versions from '../../../src/core/formats/postgres-versions.js';
 import { UnknownFormat } from '../../../src/core/formats/unknown-format.js';
 import { abandonsRecord, formatOfPage, pageBytes } from '../../../src/postgres/voting/wal-page.js';
-import { bytesAt } from '../../../src/process/bytes-at.js';
-import { identityOf, readControlFile, readControlHead } from '../../../src/process/control-file.js';
+import { readBytesAt } from '../../../src/process/bytes-at.js';
+import { readControlFile, readControlHead, readIdentity } from '../../../src/process/control-file.js';
 import { postgresFolders } from '../../../src/process/copy/data-layout.js';
 import { segmentName, writtenSegments } from '../../../src/process/copy/wal-files.js';
 import { walContents } from '../../../src/process/copy/wal-records.js';
@@ -132,7 +132,7 @@ describe(`the facts of PostgreSQL ${major}`, { concurrency: false }, () => {
       copyControl(change);
       assert.throws(() => readControlFile(copy), UnknownFormat);
       assert.deepEqual(readControlHead(copy), head);
-      assert.equal(identityOf(copy).systemIdentifier, head.systemIdentifier);
+      assert.equal(readIdentity(copy).systemIdentifier, head.systemIdentifier);
     }
     writeFileSync(join(copy, 'global', 'pg_control'), Buffer.alloc(8192));
     assert.throws(() => readControlFile(copy), /is damaged/);
@@ -215,7 +215,7 @@ describe(`the facts of PostgreSQL ${major}`, { concurrency: false }, () => {
     rmSync(path);
     await startKilled(master);
     await master.query('insert into t values (1)');
-    const page = bytesAt(path, 0, pageBytes);
+    const page = readBytesAt(path, 0, pageBytes);
     assert.ok(abandonsRecord(page, formatOfPage(page, cut, major) ?? assert.fail('the page is not written')));
     assert.equal((await walContents(writtenSegments(master.dataDirectory), 1, from))?.commits, 1);
     await standby.start();

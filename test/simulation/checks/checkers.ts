@@ -14,7 +14,7 @@
  */
 
 import { isSameName } from '../../../src/core/formats/standby-names.js';
-import { ballotOf } from '../../../src/core/history/ballot.js';
+import { parseBallotEpoch } from '../../../src/core/history/ballot.js';
 import { compareRegistry, holdNames, type Registry } from '../../../src/core/model/types.js';
 import { namesOf } from '../model/configuration.js';
 import type { WalSender } from '../model/replication.js';
@@ -284,7 +284,10 @@ export class Checkers implements ServerWatcher {
   promoted(server: Server): void {
     this.promotions += 1;
     this.lastElectedAt = this.#world.now;
-    this.#elected.push({ epoch: ballotOf(server.configuration.primaryConninfo), branch: server.branch });
+    this.#elected.push({
+      epoch: parseBallotEpoch(server.configuration.primaryConninfo),
+      branch: server.branch,
+    });
     if (this.steady)
       this.#violateUnlessExempt('L2', `${server.name} was promoted although the master had not failed`);
   }

@@ -1,5 +1,5 @@
 /** The checkers of servers with the commit gate. */
-import { ballotOf } from '../../../src/core/history/ballot.js';
+import { parseBallotEpoch } from '../../../src/core/history/ballot.js';
 import type { Cluster } from '../model/cluster.js';
 import type { Host } from '../model/host.js';
 import type { Server } from '../model/server.js';
@@ -14,7 +14,7 @@ const openWithinMs = 2000;
 export function localCommitProblem(cluster: Cluster, server: Server): string | null {
   if (mayLeasesOverlap(cluster)) return null;
   const { hosts, row } = cluster;
-  const epoch = Math.max(server.row?.epoch ?? 0, ballotOf(server.configuration.primaryConninfo));
+  const epoch = Math.max(server.row?.epoch ?? 0, parseBallotEpoch(server.configuration.primaryConninfo));
   const what = `${server.name} acknowledged a commit with synchronous_commit = local`;
   if (row !== null && row.master !== server.name && row.epoch > epoch)
     return `${what} after ${row.master} had established epoch ${row.epoch}`;

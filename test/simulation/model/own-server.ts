@@ -1,7 +1,7 @@
 /** The local server as processes and files. This is the model of src/process/own-server.ts. */
 
 import { fencedConninfo } from '../../../src/core/detection/following.js';
-import { ballotOf } from '../../../src/core/history/ballot.js';
+import { parseBallotEpoch } from '../../../src/core/history/ballot.js';
 import { chooseCopySource } from '../../../src/core/history/copy-source.js';
 import type { RejoinMode } from '../../../src/core/model/effects.js';
 import type { Emit, OwnServer } from '../../../src/ports.js';
@@ -132,7 +132,7 @@ export class OwnServerModel implements OwnServer {
       if (other?.life !== 'up' || other.frozen || !this.#reaches(other) || other.row === null) return [];
       return { name, other, epoch: other.row.epoch, isMaster: other.writable && other.row.master === name };
     });
-    const ballot = ballotOf(server.configuration.primaryConninfo);
+    const ballot = parseBallotEpoch(server.configuration.primaryConninfo);
     const master = chooseCopySource(nodes.length, answers, Math.max(ballot, epoch));
     if (typeof master === 'string') return this.#startFailed(master, true);
     const copyMs = this.#host.copyMs ?? world.random.between(1000, 20_000);
@@ -181,7 +181,7 @@ export class OwnServerModel implements OwnServer {
     const fail = (detail: string) => this.#emit({ kind: 'server-rejoined', ok: false, detail });
     if (upstream === undefined) return fail('no such host');
     server.stop(() => {
-      const outvoted = ballotOf(server.configuration.primaryConninfo) > ballotOf(follow);
+      const outvoted = parseBallotEpoch(server.configuration.primaryConninfo) > parseBallotEpoch(follow);
       if (outvoted && !this.#host.mistakes.has('rejoin-blind')) {
         this.#startServer();
         return fail('an election has re-pointed this server in the meantime');
@@ -226,7 +226,7 @@ export class OwnServerModel implements OwnServer {
         }
         server.broken = true;
         const nodes = upstream.row?.nodes.filter(({ kind }) => kind === 'node').map(({ name }) => name) ?? [];
-        server.unfinished = { epoch: ballotOf(follow), nodes };
+        server.unfinished = { epoch: parseBallotEpoch(follow), nodes };
         this.#later(world.random.between(300, 6000), () => {
           if (!usable()) return copy('fresh copy, since pg_rewind was interrupted');
           takeDataOf(server, upstream);

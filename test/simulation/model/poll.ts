@@ -1,7 +1,7 @@
 /** One poll of a modelled server. This is the model of src/postgres/voting/observation.ts and witness.ts. */
 
 import type { Lsn } from '../../../src/core/formats/lsn.js';
-import { ballotOf } from '../../../src/core/history/ballot.js';
+import { parseBallotEpoch } from '../../../src/core/history/ballot.js';
 import type { Observation, Registry, WorkerTrace } from '../../../src/core/model/types.js';
 import { namesOf } from './configuration.js';
 import type { Host } from './host.js';
@@ -29,7 +29,7 @@ export function meetsLock({ server }: Session, { mistakes }: Host): boolean {
 export function pollServer(session: Session): Observation {
   const { server } = session;
   if (server.kind === 'node')
-    return observe(session, server.row, ballotOf(session.configuration.primaryConninfo), '');
+    return observe(session, server.row, parseBallotEpoch(session.configuration.primaryConninfo), '');
   const kept = server.kept.get(session.token);
   return observe(session, kept?.registry ?? null, kept?.ballot ?? 0, server.address);
 }

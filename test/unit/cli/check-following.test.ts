@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { explanationOf, linesOf } from '../../../src/cli/commands/explain.js';
+import { explanationOf, formatLines } from '../../../src/cli/commands/explain.js';
 import { diagnose } from '../../../src/cluster/diagnosis/diagnose.js';
 import { followingFindings } from '../../../src/cluster/diagnosis/subjects/following.js';
 import type { Refusal } from '../../../src/cluster/polls/following-probe.js';
@@ -67,7 +67,7 @@ test('a refusal that was seen only from this host is a warning', () => {
 
 test('explain names a node that refuses the others, and is silent if none does', () => {
   const output = (...changes: readonly Partial<Refusal>[]) =>
-    linesOf(explanationOf(diagnose({ cluster: clusterOf(), following: following(changes) })))
+    formatLines(explanationOf(diagnose({ cluster: clusterOf(), following: following(changes) })))
       .join('\n')
       .replace(/\s+/g, ' ');
   assert.match(output({}), /Warning: n2 refuses n3, .*it would not be promoted.*pgkeeper check/);

@@ -9,7 +9,11 @@ import { statusOf } from '../../../src/cluster/diagnosis/status.js';
 import { durabilityFindings } from '../../../src/cluster/diagnosis/subjects/durability.js';
 import { holdNames } from '../../../src/core/model/types.js';
 import { classifyFailure } from '../../../src/postgres/client/failure.js';
-import { type Durability, durabilityIn, noticeOf } from '../../../src/postgres/reports/durability-notice.js';
+import {
+  type Durability,
+  formatDurabilityNotice,
+  parseDurability,
+} from '../../../src/postgres/reports/durability-notice.js';
 import { validateSettingValues } from '../../../src/settings/check.js';
 import { mergeEntries } from '../../../src/settings/sources.js';
 import { clusterOf, type NodeChanges } from '../../support/cluster-polls.js';
@@ -26,8 +30,8 @@ const gone: NodeChanges = { failure: classifyFailure(new Error('gone')) };
 test('the notice carries every value within the 63 bytes of application_name', () => {
   const largest = { ...strict, maxFailoverLagBytes: 2 ** 50, blockingLag: { bytes: 2 ** 50 } };
   for (const durability of [strict, limited(null), limited({ bytes: null }), largest])
-    assert.deepEqual(durabilityIn(noticeOf(durability)?.slice(0, 63) ?? null), durability);
-  assert.equal(noticeOf({ ...strict, syncMode: 'auto' }), null);
+    assert.deepEqual(parseDurability(formatDurabilityNotice(durability)?.slice(0, 63) ?? null), durability);
+  assert.equal(formatDurabilityNotice({ ...strict, syncMode: 'auto' }), null);
 });
 
 test('max_failover_lag is off or a size above 0, and sync_mode is auto or strict', () => {

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Explanation } from '../../../src/cli/commands/explain.js';
-import { linesOf } from '../../../src/cli/commands/explain.js';
+import { formatLines } from '../../../src/cli/commands/explain.js';
 import { failoverJson } from '../../../src/cli/commands/failover.js';
 import { outageLines } from '../../../src/cluster/diagnosis/forecast/outage.js';
 import { predictFailover } from '../../../src/cluster/diagnosis/moves/failover.js';
@@ -61,7 +61,7 @@ test('one standby lost: no majority and missing commits both block', () => {
   assert.equal(forecast.would_promote, null);
   assert.match(forecast.blocked_by.join('\n'), /no majority: 1 of 3/);
   assert.match(forecast.blocked_by.join('\n'), /it would wait for n2, or for n1, the last master$/);
-  const text = linesOf(forecast).join('\n').replace(/\s+/g, ' ');
+  const text = formatLines(forecast).join('\n').replace(/\s+/g, ' ');
   assert.match(text, /Would be blocked: no majority/);
   assert.doesNotMatch(text, /\bBlocked:/, 'nothing is blocked while there is a master');
   assert.match(text, /Outage: until a node can be promoted/);
@@ -92,12 +92,12 @@ test('in degraded mode the election waits for the old master', () => {
   assert.equal(forecast.would_promote, null);
   assert.match(forecast.blocked_by.join(), /degraded.*n1/);
   assert.equal(forecast.master_alive, false);
-  assert.match(linesOf(forecast).join('\n').replace(/\s+/g, ' '), /Blocked: .*; waits for n1\./);
+  assert.match(formatLines(forecast).join('\n').replace(/\s+/g, ' '), /Blocked: .*; waits for n1\./);
 });
 
 test('the line about acknowledged commits depends on the replication mode', () => {
   const textFor = (of: Parameters<typeof clusterOf>[1]) =>
-    linesOf(explained(clusterOf({}, of)))
+    formatLines(explained(clusterOf({}, of)))
       .join('\n')
       .replace(/\s+/g, ' ');
   assert.match(
@@ -162,7 +162,7 @@ test('with two voters a crash is detected only by the timeout', () => {
 });
 
 const never = { observation: { priority: 0 } } as const;
-const textOf = (forecast: Explanation) => linesOf(forecast).join('\n').replace(/\s+/g, ' ');
+const textOf = (forecast: Explanation) => formatLines(forecast).join('\n').replace(/\s+/g, ' ');
 
 test('priority 0 on every standby is reported in advance, with the fix', () => {
   const forecast = explained(clusterOf({ n2: never, n3: never }));

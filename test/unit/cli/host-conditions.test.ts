@@ -9,12 +9,12 @@ import { statusOf } from '../../../src/cluster/diagnosis/status.js';
 import { hostFindings } from '../../../src/cluster/diagnosis/subjects/hosts.js';
 import type { ClusterPoll } from '../../../src/cluster/polls/cluster-poll.js';
 import { watchdogTimeMs } from '../../../src/daemon/watchdog-time.js';
-import { type HostCondition, hostNoticeOf } from '../../../src/postgres/reports/host-notices.js';
+import { formatHostNotice, type HostCondition } from '../../../src/postgres/reports/host-notices.js';
 import { clusterOf, registry } from '../../support/cluster-polls.js';
 import { explained } from '../../support/diagnosis.js';
 
 const shows = (condition: HostCondition, node: string) => ({
-  poll: { hostNotices: [hostNoticeOf(condition, node)] },
+  poll: { hostNotices: [formatHostNotice(condition, node)] },
 });
 const factsOf = (cluster: ClusterPoll) => ({ cluster, logical: null, rules: new Map() });
 

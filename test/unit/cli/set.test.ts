@@ -1,7 +1,7 @@
 /** The pure parts of `pgkeeper set`, and the comparison of settings in `pgkeeper check`. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { changesOf } from '../../../src/cli/commands/set/arguments.js';
+import { parseChanges } from '../../../src/cli/commands/set/arguments.js';
 import { bareNumberWarnings } from '../../../src/cli/commands/set/bare-numbers.js';
 import { driftFindings } from '../../../src/cluster/diagnosis/prerequisites/drift.js';
 import { outcomesOf } from '../../../src/cluster/requests/settings/outcome.js';
@@ -9,21 +9,21 @@ import { failoverMsOf, leaseName, timingSteps } from '../../../src/cluster/reque
 import type { SetReport, Timing } from '../../../src/settings/cluster/report.js';
 
 test('arguments become changes, with or without the quotes of postgresql.conf', () => {
-  assert.deepEqual(changesOf(['Work_Mem=8MB', "archive_command='a=''b'''", 'search_path='], ['jit']), {
+  assert.deepEqual(parseChanges(['Work_Mem=8MB', "archive_command='a=''b'''", 'search_path='], ['jit']), {
     work_mem: '8MB',
     archive_command: "a='b'",
     search_path: '',
     jit: null,
   });
-  assert.throws(() => changesOf(['work_mem'], []), /not of the form NAME=VALUE/);
-  assert.throws(() => changesOf(['jit=on'], ['JIT']), /given twice/);
-  assert.throws(() => changesOf(['port=1', 'wal_level=minimal'], []), /2 problems/);
+  assert.throws(() => parseChanges(['work_mem'], []), /not of the form NAME=VALUE/);
+  assert.throws(() => parseChanges(['jit=on'], ['JIT']), /given twice/);
+  assert.throws(() => parseChanges(['port=1', 'wal_level=minimal'], []), /2 problems/);
 });
 
 test('a setting of the worker without its prefix gets a suggestion', () => {
-  assert.throws(() => changesOf(['http_listen=*:8008'], []), /do you mean pg_keeper\.http_listen\?/);
-  assert.throws(() => changesOf(['cluster_name=shop'], []), /do you mean pg_keeper\.cluster_name\?/);
-  assert.throws(() => changesOf([], ['gate']), /do you mean pg_keeper\.gate\?/);
+  assert.throws(() => parseChanges(['http_listen=*:8008'], []), /do you mean pg_keeper\.http_listen\?/);
+  assert.throws(() => parseChanges(['cluster_name=shop'], []), /do you mean pg_keeper\.cluster_name\?/);
+  assert.throws(() => parseChanges([], ['gate']), /do you mean pg_keeper\.gate\?/);
 });
 
 test('a number without a unit is spelled out, if the setting has a unit', () => {

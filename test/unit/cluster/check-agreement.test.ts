@@ -8,9 +8,9 @@ import {
   ownWorkerFindings,
 } from '../../../src/cluster/diagnosis/prerequisites/agreement.js';
 import {
-  nameThatShows,
+  formatShownSettings,
+  parseShownSettings,
   type ShownSettings,
-  shownSettingsOf,
 } from '../../../src/postgres/voting/worker-settings.js';
 import { validateSettingValues } from '../../../src/settings/check.js';
 import { mergeEntries } from '../../../src/settings/sources.js';
@@ -33,13 +33,13 @@ function findingsFor(...requested: readonly (string | null)[]): readonly Finding
 test('a worker publishes its settings; truncated text and older releases give none', () => {
   const longest = { ...usual, keepaliveTimeMs: 60_000.5, leaseTtlMs: 120_000, quorum: 'strict' } as const;
   for (const settings of [usual, longest]) {
-    const name = nameThatShows(settings);
+    const name = formatShownSettings(settings);
     assert.ok(name.length <= 63, name);
-    assert.deepEqual(shownSettingsOf(name), settings);
+    assert.deepEqual(parseShownSettings(name), settings);
   }
-  assert.equal(shownSettingsOf(nameThatShows(longest).slice(0, -1)), null);
-  assert.equal(shownSettingsOf('pgkeeper upkeep'), null);
-  assert.equal(shownSettingsOf(null), null);
+  assert.equal(parseShownSettings(formatShownSettings(longest).slice(0, -1)), null);
+  assert.equal(parseShownSettings('pgkeeper upkeep'), null);
+  assert.equal(parseShownSettings(null), null);
 });
 
 test('the failover timeout of the worker counts, not that of its server', () => {

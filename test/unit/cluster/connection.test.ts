@@ -4,10 +4,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { conninfoOf, conninfoProblem } from '../../../src/cluster/connection/connection-options.js';
 import { failureText } from '../../../src/cluster/connection/failure-text.js';
-import { hostsOf } from '../../../src/cluster/connection/session.js';
+import { splitHosts } from '../../../src/cluster/connection/session.js';
 import { sqlFailure } from '../../../src/cluster/connection/sql-failure.js';
 import { parseConninfo } from '../../../src/core/formats/conninfo.js';
-import { targetOf } from '../../../src/postgres/client/connect.js';
+import { parseTarget } from '../../../src/postgres/client/connect.js';
 import { CommandFailure } from '../../../src/terminal/exit-codes.js';
 
 test("psql's flags become a conninfo", () => {
@@ -46,10 +46,10 @@ test('a misspelt keyword is shown unless it may be part of a password', () => {
 });
 
 test('several hosts are tried one by one, with their ports', () => {
-  assert.deepEqual(hostsOf('host=a,b port=1,2 user=u'), ['host=a port=1 user=u', 'host=b port=2 user=u']);
-  assert.deepEqual(hostsOf('host=a,b port=1'), ['host=a port=1', 'host=b port=1']);
-  assert.deepEqual(hostsOf('host=a'), ['host=a']);
-  assert.deepEqual(hostsOf('host=a,b hostaddr=1.1.1.1,2.2.2.2'), [
+  assert.deepEqual(splitHosts('host=a,b port=1,2 user=u'), ['host=a port=1 user=u', 'host=b port=2 user=u']);
+  assert.deepEqual(splitHosts('host=a,b port=1'), ['host=a port=1', 'host=b port=1']);
+  assert.deepEqual(splitHosts('host=a'), ['host=a']);
+  assert.deepEqual(splitHosts('host=a,b hostaddr=1.1.1.1,2.2.2.2'), [
     'host=a hostaddr=1.1.1.1',
     'host=b hostaddr=2.2.2.2',
   ]);
@@ -95,8 +95,8 @@ test('detail and hint of the server are kept, a missing registry is explained', 
 test('PGHOSTADDR counts for a conninfo that was typed, and never redirects a registered one', () => {
   process.env['PGHOSTADDR'] = '127.0.0.9';
   try {
-    assert.equal(targetOf(conninfoOf({ host: 'h' })).host, '127.0.0.9');
-    assert.equal(targetOf('host=h port=1').host, 'h');
+    assert.equal(parseTarget(conninfoOf({ host: 'h' })).host, '127.0.0.9');
+    assert.equal(parseTarget('host=h port=1').host, 'h');
   } finally {
     delete process.env['PGHOSTADDR'];
   }

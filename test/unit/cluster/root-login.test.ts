@@ -7,7 +7,7 @@ import { after, test } from 'node:test';
 import { accountOwning } from '../../../src/process/accounts.js';
 import { actingAs } from '../../../src/process/change-user.js';
 import { ownerOfServers } from '../../../src/process/default-owner.js';
-import { textOf } from '../../../src/process/text-of.js';
+import { readFileOrEmpty } from '../../../src/process/read-file-or-empty.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'pgkeeper-root-'));
 after(() => rmSync(folder, { recursive: true }));
@@ -26,6 +26,6 @@ test("root takes the owner's rights, but not through a link of another user", {
   lchownSync(link, uid - 1, gid);
   assert.equal(accountOwning(link), null);
   writeFileSync(secret, 'text', { mode: 0o640 });
-  assert.equal(await actingAs(account, () => textOf(secret)), '');
-  assert.equal(textOf(secret), 'text');
+  assert.equal(await actingAs(account, () => readFileOrEmpty(secret)), '');
+  assert.equal(readFileOrEmpty(secret), 'text');
 });

@@ -11,7 +11,7 @@ import {
 } from '../../../src/core/formats/conninfo.js';
 import { registeredConninfoProblem } from '../../../src/core/formats/conninfo-rules.js';
 import { formatLsn, parseLsn } from '../../../src/core/formats/lsn.js';
-import { ballotOf, ballotText, originOf, parseOrigins } from '../../../src/core/history/ballot.js';
+import { ballotText, originOf, parseBallotEpoch, parseOrigins } from '../../../src/core/history/ballot.js';
 
 function keywords(text: string): Readonly<Record<string, string>> {
   const parsed = parseConninfo(text);
@@ -170,17 +170,17 @@ test('a re-pointed standby keeps its own credentials and carries the ballot', ()
     keywords(followConninfo(voter('n2'), 'hostaddr=10.0.0.9', voter('n3'), ''))['hostaddr'],
     undefined,
   );
-  assert.equal(ballotOf(text), 7);
-  assert.equal(ballotOf(withKeywords(text, { fallback_application_name: 'psql' })), 0);
+  assert.equal(parseBallotEpoch(text), 7);
+  assert.equal(parseBallotEpoch(withKeywords(text, { fallback_application_name: 'psql' })), 0);
 });
 
 test('a ballot records which epoch created a timeline that the cluster state does not list', () => {
   const marked = `host=/x fallback_application_name=${ballotText(7, [{ timeline: 2, epoch: 5 }])}`;
-  assert.deepEqual([ballotOf(marked), originOf(marked, 1), originOf(marked, 2)], [7, 7, 5]);
+  assert.deepEqual([parseBallotEpoch(marked), originOf(marked, 1), originOf(marked, 2)], [7, 7, 5]);
   assert.equal(originOf(marked, 3), 0, 'the recorded promotion may have skipped a timeline number');
   const plain = `host=n3 fallback_application_name=${ballotText(7)}`;
-  assert.deepEqual([ballotOf(plain), originOf(plain, 2), originOf('host=n3', 2)], [7, 7, 0]);
-  assert.equal(ballotOf(fencedConninfo(marked)), 7);
+  assert.deepEqual([parseBallotEpoch(plain), originOf(plain, 2), originOf('host=n3', 2)], [7, 7, 0]);
+  assert.equal(parseBallotEpoch(fencedConninfo(marked)), 7);
   assert.equal(originOf(fencedConninfo(marked), 2), 5);
   const asked = [{ timeline: 2, epoch: 7, promisedBy: 1766600000000 }];
   const promised = `host=/x fallback_application_name=${ballotText(7, asked)}`;
@@ -204,7 +204,7 @@ test('a ballot records which epoch created a timeline that the cluster state doe
   assert.deepEqual([originOf(both, 2), originOf(both, 3)], [5, 7]);
   const twice = `host=/x fallback_application_name=${ballotText(7, [{ timeline: 2, epoch: 5 }, ...asked])}`;
   assert.equal(originOf(twice, 2), 0, 'unknown whether the timeline was followed or created here');
-  assert.deepEqual([ballotOf(fencedConninfo(both)), originOf(fencedConninfo(both), 2)], [7, 5]);
+  assert.deepEqual([parseBallotEpoch(fencedConninfo(both)), originOf(fencedConninfo(both), 2)], [7, 5]);
   assert.deepEqual(
     parseOrigins(fencedConninfo(both)),
     [{ timeline: 2, epoch: 5 }],

@@ -13,7 +13,7 @@ import {
   type AwaitedInput,
   awaitedSlots,
   isOperatorsSetting,
-  slotNamesIn,
+  parseSlotNames,
   trackStalls,
 } from '../../../src/core/replication/awaited-slots.js';
 import {
@@ -209,7 +209,11 @@ test('consumers wait for enough standbys for any election, and for no lost one',
 
 test("a synchronized_standby_slots is the operator's unless the worker could have written it", () => {
   const isOperators = (altered: string | null, isConfigured = false) =>
-    isOperatorsSetting({ names: [], altered: altered === null ? null : slotNamesIn(altered), isConfigured });
+    isOperatorsSetting({
+      names: [],
+      altered: altered === null ? null : parseSlotNames(altered),
+      isConfigured,
+    });
   assert.equal(isOperators(null), false);
   assert.equal(isOperators('pgkeeper_node_a, "pgkeeper_node_b"'), false);
   assert.equal(isOperators('pgkeeper_node_a, mine'), true);

@@ -5,7 +5,7 @@ import { answered } from '../../../src/cluster/polls/cluster-poll.js';
 import type { Observation } from '../../../src/core/model/types.js';
 import { ProbeSchedule, type WatchedView } from '../../../src/daemon/jobs/streaming-watch.js';
 import { probeReceiver } from '../../../src/postgres/client/receiver-probe.js';
-import { streamingErrorIn } from '../../../src/postgres/reports/streaming-error.js';
+import { parseStreamingError } from '../../../src/postgres/reports/streaming-error.js';
 import { freePort } from '../../../src/testbed/free-port.js';
 import { clusterOf } from '../../support/cluster-polls.js';
 
@@ -53,11 +53,11 @@ test('one poll that shows a stream does not withdraw the error', () => {
 });
 
 test('a reported error keeps its language, and loses passwords and control characters', () => {
-  const read = (text: string) => streamingErrorIn(Buffer.from(text).toString('base64'));
+  const read = (text: string) => parseStreamingError(Buffer.from(text).toString('base64'));
   assert.equal(read('слот репликации "a" не существует'), 'слот репликации "a" не существует');
   assert.equal(read('a\r\n\u001b[2Jb\u009b\u202ec password=secret'), 'a [2Jb c password=***');
   assert.equal(read('x'.repeat(600)), `${'x'.repeat(500)}...`);
-  assert.equal(streamingErrorIn(null), null);
+  assert.equal(parseStreamingError(null), null);
 });
 
 test('a malformed primary_conninfo is never quoted', async () => {

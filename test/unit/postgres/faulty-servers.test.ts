@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { clientConfigOf, openClient } from '../../../src/postgres/client/connect.js';
+import { openClient, resolveClientConfig } from '../../../src/postgres/client/connect.js';
 import { classifyFailure, type Failure, type FailureKind } from '../../../src/postgres/client/failure.js';
 import { migrateUp } from '../../../src/postgres/registry/migrations.js';
 import { examineConsole } from '../../../src/postgres/upkeep/pool-console.js';
@@ -84,7 +84,7 @@ for (const [name, bytes, kind, text] of answers) {
     await withServer(
       (socket, number) => (number === 1 ? beMaster(socket) : socket.write(bytes)),
       async (conninfo) => {
-        const connection = await clientConfigOf(conninfo, options);
+        const connection = await resolveClientConfig(conninfo, options);
         await assert.rejects(migrateUp({ connection }), text);
         const failure = await failureOf(conninfo);
         assert.equal(failure.kind, kind);

@@ -1,7 +1,7 @@
 /** Root takes all of another user's ids for a piece of work, and gets its own back whatever happens. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { accountOf, idsOf } from '../../../src/process/accounts.js';
+import { idsOf, lookUpAccount } from '../../../src/process/accounts.js';
 import { withOwnRights, withRightsOf, withRightsOfAsync } from '../../../src/process/change-user.js';
 
 const rights = () => ({ uid: process.geteuid?.(), gid: process.getegid?.(), groups: process.getgroups?.() });
@@ -9,9 +9,9 @@ const rights = () => ({ uid: process.geteuid?.(), gid: process.getegid?.(), grou
 test('an account is found by its name or by its uid', () => {
   const passwd = 'root:x:0:0::/:/bin/sh\n26:x:7:7::/:/bin/sh\npostgres:x:26:27::/var/lib/pgsql:/bin/sh\n';
   const postgres = { name: 'postgres', uid: 26, gid: 27, home: '/var/lib/pgsql' };
-  assert.deepEqual(accountOf('postgres', passwd), postgres);
-  assert.deepEqual(accountOf(26, passwd), postgres);
-  assert.equal(accountOf(27, passwd), null);
+  assert.deepEqual(lookUpAccount('postgres', passwd), postgres);
+  assert.deepEqual(lookUpAccount(26, passwd), postgres);
+  assert.equal(lookUpAccount(27, passwd), null);
 });
 
 test("borrowed rights include none of root's groups, and end with the work", async () => {

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { Disk } from '../../../src/process/disk/disk.js';
-import { textOf } from '../../../src/process/text-of.js';
+import { readFileOrEmpty } from '../../../src/process/read-file-or-empty.js';
 import { skipLoudly } from '../../support/skip.js';
 
 const top = mkdtempSync(join(tmpdir(), 'pgkeeper-shell-'));
@@ -34,7 +34,9 @@ test('one shell does all test writes, and a killed one is replaced', async (cont
   if (process.platform !== 'linux') return skipLoudly(context, 'finding the shell needs /proc');
   const data = dataDirectory('killed');
   const shells = () =>
-    readdirSync('/proc').filter((pid) => textOf(`/proc/${pid}/cmdline`).endsWith(`probe\0${data}\0`));
+    readdirSync('/proc').filter((pid) =>
+      readFileOrEmpty(`/proc/${pid}/cmdline`).endsWith(`probe\0${data}\0`),
+    );
   const disk = new Disk(data, true);
   await disk.write('data').done;
   const first = shells();

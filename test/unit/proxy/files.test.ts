@@ -10,8 +10,8 @@ import {
   ruleWarnings,
 } from '../../../src/proxy/client-rules.js';
 import { type HaproxyPlan, haproxyCfg } from '../../../src/proxy/haproxy-cfg.js';
-import { passwordInUserlist, tooOldPgBouncer, userlistOf } from '../../../src/proxy/pgbouncer-ini.js';
-import { sharedRulesOf } from '../../../src/settings/hba/rules.js';
+import { formatUserlist, passwordInUserlist, tooOldPgBouncer } from '../../../src/proxy/pgbouncer-ini.js';
+import { parseSharedRules } from '../../../src/settings/hba/rules.js';
 import { shippedConfig } from '../../support/shipped-config.js';
 
 const nodeAt = (name: string, host: string) => ({
@@ -53,7 +53,7 @@ test('a long T lengthens the wait for a master, and the silence that TCP allows'
 });
 
 test('the user list returns its password, and old versions are recognised', () => {
-  assert.equal(passwordInUserlist(userlistOf('a"b c')), 'a"b c');
+  assert.equal(passwordInUserlist(formatUserlist('a"b c')), 'a"b c');
   assert.deepEqual(
     ['PgBouncer 1.9.0', 'PgBouncer 1.21.0', 'PgBouncer 1.22.1', 'PgBouncer 2.0', ''].map(tooOldPgBouncer),
     ['1.9', '1.21', null, null, null],
@@ -61,7 +61,7 @@ test('the user list returns its password, and old versions are recognised', () =
 });
 
 const factsOf = (rules: string, hasTls = false): RuleFacts => ({
-  rules: sharedRulesOf(`hostssl all pgkeeper 10.0.0.0/8 scram-sha-256\nlocal all all peer\n${rules}`),
+  rules: parseSharedRules(`hostssl all pgkeeper 10.0.0.0/8 scram-sha-256\nlocal all all peer\n${rules}`),
   around: { major: 15, memberships: new Map(), interfaces: null },
   workerRoles: ['pgkeeper'],
   database: 'postgres',

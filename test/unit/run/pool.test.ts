@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parsePeers } from '../../../src/run/peer-list.js';
-import { iniOf } from '../../../src/run/pool/pool-options.js';
+import { formatIni } from '../../../src/run/pool/pool-options.js';
 import { poolPort, poolsIn, withPools } from '../../../src/run/pool/pool-setting.js';
 
 const flags = { target: '127.0.0.1:5000', listen: '*:6432', passwordFile: '/password' };
@@ -17,7 +17,7 @@ test('the list of pools changes, and the entries of other PgBouncers stay', () =
 });
 
 test('given settings come last in pgbouncer.ini, and wrong options are refused', () => {
-  const ini = iniOf({ ...flags, set: ['', 'max_client_conn=900\r\n Default_Pool_Size = 7'] }, '/tmp');
+  const ini = formatIni({ ...flags, set: ['', 'max_client_conn=900\r\n Default_Pool_Size = 7'] }, '/tmp');
   assert.match(ini, /\nmax_client_conn = 900\ndefault_pool_size = 7\n$/);
   for (const [wrong, reason] of [
     [{ set: ['Pool_Mode=session'] }, /decides Pool_Mode/],
@@ -27,5 +27,5 @@ test('given settings come last in pgbouncer.ini, and wrong options are refused',
     [{ target: 'a,b' }, /one address/],
     [{ listen: '6432' }, /ADDRESS:PORT/],
   ] as const)
-    assert.throws(() => iniOf({ ...flags, ...wrong }, '/tmp'), reason);
+    assert.throws(() => formatIni({ ...flags, ...wrong }, '/tmp'), reason);
 });

@@ -1,13 +1,13 @@
 /** The pure parts of `pgkeeper hba`: the block in the file, and whom a list of rules admits. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { addressOf } from '../../../src/settings/hba/addresses.js';
+import { parseAddress } from '../../../src/settings/hba/addresses.js';
 import { type KnownLogin, lockoutOf } from '../../../src/settings/hba/lockouts.js';
 import { rulesWithLostClients, unrevokedRules } from '../../../src/settings/hba/lost-clients.js';
 import type { Surroundings } from '../../../src/settings/hba/matching.js';
-import { type Rule, ruleLinesOf, ruleText, sharedRulesOf } from '../../../src/settings/hba/rules.js';
+import { parseRuleLines, parseSharedRules, type Rule, ruleText } from '../../../src/settings/hba/rules.js';
 import {
-  sharedBlockIn,
+  findSharedBlock,
   withoutSharedBlock,
   withoutSharedMarks,
   withSharedBlock,
@@ -18,7 +18,7 @@ const setAt = '2026-01-01T00:00:00.000000Z';
 const workers = '# heading\n# BEGIN pgkeeper\nhost all pgkeeper all md5\n# END pgkeeper\n';
 const own = 'local all own peer';
 const usersIn = (file: string): readonly string[] =>
-  sharedRulesOf(file).map(({ users }) => users[0]?.text ?? '');
+  parseSharedRules(file).map(({ users }) => users[0]?.text ?? '');
 
 test("the shared rules stand below the workers' block and above the node's own lines", () => {
   const shared = { text: 'local all shared peer\n', setAt };
@@ -40,7 +40,7 @@ test('no text can leave its block, and removing the block restores the file', ()
     const file = withSharedBlock(workers + own, { text, setAt });
     assert.deepEqual(usersIn(file), ['pgkeeper', 'a', 'own'], text);
     assert.doesNotMatch(file, /\ufeff|\\\r?\n# END/);
-    assert.equal(sharedBlockIn(file)?.setAt, setAt);
+    assert.equal(findSharedBlock(file)?.setAt, setAt);
     assert.equal(withSharedBlock(file, { text, setAt }), file);
     assert.equal(withSharedBlock(file, { text: '', setAt }), workers + own);
     assert.deepEqual(usersIn(withoutSharedBlock(withoutSharedMarks(file))), ['pgkeeper', 'a', 'own']);
@@ -49,12 +49,12 @@ test('no text can leave its block, and removing the block restores the file', ()
 
 test('damaged marks are an error, so that no line of the node is taken for a shared one', () => {
   const file = withSharedBlock(own, { text: '# nothing\n', setAt });
-  assert.throws(() => sharedBlockIn(file.replace('# END pgkeeper hba\n', '')), /repair these marks/);
-  assert.throws(() => sharedBlockIn(`${file}\n${file}`), /repair these marks/);
+  assert.throws(() => findSharedBlock(file.replace('# END pgkeeper hba\n', '')), /repair these marks/);
+  assert.throws(() => findSharedBlock(`${file}\n${file}`), /repair these marks/);
 });
 
 test('lines are split as PostgreSQL splits them', () => {
-  const [line] = ruleLinesOf('# a \\\nlocal hidden\nhost a, "b #""c" ,d \\\r\n x="1 2"# e');
+  const [line] = parseRuleLines('# a \\\nlocal hidden\nhost a, "b #""c" ,d \\\r\n x="1 2"# e');
   assert.equal(line?.number, 3);
   assert.deepEqual(
     line?.fields.map((field) => field.map(({ text }) => text)),
@@ -73,7 +73,7 @@ test('a text is refused if it is too large, is no plain text, or depends on anot
 
 const around: Surroundings = { major: 16, memberships: new Map([['keeper', ['staff']]]), interfaces: [] };
 const ownRules = (text: string): readonly Rule[] =>
-  sharedRulesOf(text).map((rule) => ({ ...rule, isShared: false }));
+  parseSharedRules(text).map((rule) => ({ ...rule, isShared: false }));
 
 test('a lockout is found by the first rule that matches', () => {
   const before = ownRules('host all,replication all all scram-sha-256');
@@ -81,9 +81,9 @@ test('a lockout is found by the first rule that matches', () => {
     const address = more.address ?? '10.0.0.7';
     const login = { transport: 'tls', user: 'keeper', database: 'db', refusesTrust: false } as const;
     return lockoutOf(
-      { ...login, address, from: addressOf(address), ...more },
+      { ...login, address, from: parseAddress(address), ...more },
       before,
-      [...sharedRulesOf(text), ...before],
+      [...parseSharedRules(text), ...before],
       around,
     );
   };
@@ -153,11 +153,11 @@ test('clients are lost by a missing rule, a narrower one, or an earlier reject',
 
 test("a removed rule is not revoked while one of the node's own lines admits its clients", () => {
   const [removed, wide] = [
-    sharedRulesOf('host shop app 10.0.0.0/16 md5'),
+    parseSharedRules('host shop app 10.0.0.0/16 md5'),
     ownRules('host all all 10.0.0.0/8 md5'),
   ];
   const unrevoked = (next: string): number =>
-    unrevokedRules([...removed, ...wide], [...sharedRulesOf(next), ...wide], around).length;
+    unrevokedRules([...removed, ...wide], [...parseSharedRules(next), ...wide], around).length;
   assert.equal(unrevoked(''), 1);
   assert.equal(unrevoked('host shop app 10.0.0.0/16 reject'), 0);
   assert.equal(unrevoked('host shop app 10.0.0.0/16 md5'), 0);
@@ -165,5 +165,5 @@ test("a removed rule is not revoked while one of the node's own lines admits its
 
 test('the text of a rule keeps the quotes that its names need', () => {
   const line = 'host "My Shop",all +"Former Staff","a,b","say ""x""",app 10.0.0.0/8 trust';
-  assert.deepEqual(sharedRulesOf(line).map(ruleText), [line]);
+  assert.deepEqual(parseSharedRules(line).map(ruleText), [line]);
 });

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { keepingGate } from '../../../src/cli/commands/set/keep-gate.js';
-import { senderTimeoutIn, senderTimeoutMs } from '../../../src/core/switchover/sender-timeout.js';
+import { parseSenderTimeout, senderTimeoutMs } from '../../../src/core/switchover/sender-timeout.js';
 import { gateProblems, unmetNeeds, useProblems } from '../../../src/settings/cluster/needs.js';
 import { riskWarnings } from '../../../src/settings/cluster/risks.js';
 import { handshakeFailure } from '../../../src/settings/cluster/tls-handshake.js';
@@ -44,8 +44,8 @@ test('wal_sender_shutdown_timeout is found in each spelling of a conninfo', () =
     '-cwal_sender_shutdown_timeout=-1 -cWAL_SENDER_SHUTDOWN_TIMEOUT=5000',
     '-c work_mem=1MB --wal-sender-shutdown-timeout=5\\\\ s',
   ])
-    assert.equal(senderTimeoutMs(senderTimeoutIn(`host=a options='${options}'`) ?? ''), 5000);
-  assert.equal(senderTimeoutIn(`options='-c wal_sender_timeout=0'`), undefined);
+    assert.equal(senderTimeoutMs(parseSenderTimeout(`host=a options='${options}'`) ?? ''), 5000);
+  assert.equal(parseSenderTimeout(`options='-c wal_sender_timeout=0'`), undefined);
 });
 
 test('a fault that the server has already blocks no change', () => {

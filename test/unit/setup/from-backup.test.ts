@@ -13,7 +13,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { readConfigurationFile } from '../../../src/process/configuration-file.js';
-import { runOptionsOf } from '../../../src/run/options.js';
+import { resolveRunOptions } from '../../../src/run/options.js';
 import { definitions } from '../../../src/settings/settings.js';
 import { outwardSettings, turnedOff } from '../../../src/setup/restore/isolation.js';
 import { partsCreated, refuseForeignParts } from '../../../src/setup/restore/outside-parts.js';
@@ -202,8 +202,8 @@ test('run takes --accept-data-loss, which an incomplete recovery advises', async
     passwordFile,
   };
   const variables = { PGKEEPER_ACCEPT_DATA_LOSS: 'on' };
-  await assert.rejects(runOptionsOf(flags, variables), /needs --from-backup/);
+  await assert.rejects(resolveRunOptions(flags, variables), /needs --from-backup/);
   const accepts = async (env: NodeJS.ProcessEnv) =>
-    (await runOptionsOf({ ...flags, fromBackup: 'true' }, env)).acceptDataLoss;
+    (await resolveRunOptions({ ...flags, fromBackup: 'true' }, env)).acceptDataLoss;
   assert.deepEqual([await accepts(variables), await accepts({})], [true, false]);
 });

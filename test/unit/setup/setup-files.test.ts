@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { neededForMinority } from '../../../src/core/replication/sync-plan.js';
 import { readDataDirectory } from '../../../src/process/data-directory.js';
-import { sharedBlockIn } from '../../../src/settings/hba/shared-block.js';
-import { isShownInFull, lineOf, textOfRules, withoutShared } from '../../../src/setup/host/hba-rules.js';
+import { findSharedBlock } from '../../../src/settings/hba/shared-block.js';
+import { formatLine, isShownInFull, textOfRules, withoutShared } from '../../../src/setup/host/hba-rules.js';
 import { withBlock, withoutBlock } from '../../../src/setup/host/marked-block.js';
 import { ownerFor } from '../../../src/setup/host/owner.js';
 import { storePassword } from '../../../src/setup/host/password.js';
@@ -34,8 +34,11 @@ const rule = (user: string, method: string, more = {}) => ({
 
 test('a rule is written as PostgreSQL reads it', () => {
   const mapped = { address: 'fd00::', netmask: 'ffff:ffc0::', options: ['map=a b'] };
-  assert.equal(lineOf(rule('a#b', 'ident', mapped)), 'host all "a#b" fd00::/26 ident map="a b"');
-  assert.equal(lineOf(rule('u', 'md5', { netmask: '255.0.255.0' })), 'host all u 10.0.0.0 255.0.255.0 md5');
+  assert.equal(formatLine(rule('a#b', 'ident', mapped)), 'host all "a#b" fd00::/26 ident map="a b"');
+  assert.equal(
+    formatLine(rule('u', 'md5', { netmask: '255.0.255.0' })),
+    'host all u 10.0.0.0 255.0.255.0 md5',
+  );
 });
 
 test('a rule is not rebuilt from a view that may hide a part of it', () => {
@@ -53,7 +56,7 @@ test("the master's shared rules stay shared on a node that joins", () => {
   );
   assert.deepEqual(own, [rule('pgkeeper', 'md5'), rule('all', 'reject')]);
   const text = textOfRules({ own, shared }, 'pgkeeper');
-  assert.equal(sharedBlockIn(text)?.text, shared.text);
+  assert.equal(findSharedBlock(text)?.text, shared.text);
   assert.deepEqual(text.match(/(?<=^\w+ all )\w+/gm), ['pgkeeper', 'guest', 'all']);
 });
 

@@ -1,7 +1,7 @@
 /** Merging the logs of a test cluster. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { storyOf } from '../../../src/testbed/story.js';
+import { formatLogs } from '../../../src/testbed/story.js';
 
 const at = (seconds: number) => Date.UTC(2026, 0, 2, 3, 4, seconds);
 const worker = [
@@ -16,7 +16,7 @@ const server = [
 ].join('\n');
 
 test('merges the logs by time, and shows a repeated line at most three times', () => {
-  const story = storyOf(
+  const story = formatLogs(
     [
       { who: 'n1 worker', text: worker },
       { who: 'n10 server', text: server },
@@ -37,14 +37,14 @@ test('merges the logs by time, and shows a repeated line at most three times', (
 });
 
 test('shows only the end of a long log', () => {
-  assert.equal(storyOf([{ who: 'n1', text: worker }], 1), '03:04:07.000 n1 [fenced] retired');
+  assert.equal(formatLogs([{ who: 'n1', text: worker }], 1), '03:04:07.000 n1 [fenced] retired');
 });
 
 test('a long statement does not crowd out the other lines', () => {
   const text =
     '2026-01-02 03:04:06.000 UTC STATEMENT:  select\n\t1,\n\t2\n2026-01-02 03:04:07.000 UTC LOG:  next';
   assert.equal(
-    storyOf([{ who: 'n1', text }], 2),
+    formatLogs([{ who: 'n1', text }], 2),
     '03:04:06.000 n1 STATEMENT:  select\n03:04:07.000 n1 LOG:  next',
   );
 });

@@ -16,15 +16,15 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { after, test } from 'node:test';
 import { postgresFolders } from '../../../src/process/copy/data-layout.js';
-import { warningsIn } from '../../../src/process/program-warnings.js';
-import { textOf } from '../../../src/process/text-of.js';
+import { parseWarnings } from '../../../src/process/program-warnings.js';
+import { readFileOrEmpty } from '../../../src/process/read-file-or-empty.js';
 import { firstUsedBeyond } from '../../../src/upgrade/host/cluster-files.js';
 import { discardWorkFolder, workFolderOf } from '../../../src/upgrade/host/folders.js';
 import { linkStandby, type MastersFiles } from '../../../src/upgrade/host/links.js';
 import {
-  contentsOf,
   describeUpgrade,
   type Manifest,
+  readFileContents,
   stampRelations,
 } from '../../../src/upgrade/host/manifest.js';
 
@@ -65,7 +65,7 @@ async function link(masters: Files, old: string, change = (manifest: Manifest) =
   assert.ok(found.kind === 'unchanged');
   const master: MastersFiles = {
     manifest: change(found.manifest),
-    contents: contentsOf(fresh, found.manifest),
+    contents: readFileContents(fresh, found.manifest),
     firstUsedBeyond: (lengths) => firstUsedBeyond(fresh, lengths),
   };
   await linkStandby({ old, fresh: join(old, 'new'), fromMajor: 14 }, master);
@@ -88,7 +88,7 @@ test('a standby links the forks and segments that it has, and takes only new fil
   const linked = await link({ ...masters, ...init }, cluster({ ...standbys, ...init }));
   const found = readdirSync(join(linked, 'base/5')).map((name) => [
     name,
-    textOf(join(linked, 'base/5', name)),
+    readFileOrEmpty(join(linked, 'base/5', name)),
   ]);
   assert.deepEqual(Object.fromEntries(found), {
     101: 's',
@@ -177,7 +177,7 @@ test('the work folder stays until the data directory holds the expected cluster'
 test("a program's warnings are found once each, with their details", () => {
   const mismatch = 'WARNING:  database "d" has a mismatch\nDETAIL:  It was 1.\nHINT:  Rebuild it.\n';
   assert.deepEqual(
-    warningsIn(`vacuumdb: processing "errors"\n${mismatch}${mismatch}initdb: warning: odd\nok`),
+    parseWarnings(`vacuumdb: processing "errors"\n${mismatch}${mismatch}initdb: warning: odd\nok`),
     ['WARNING: database "d" has a mismatch DETAIL: It was 1. HINT: Rebuild it.', 'warning: odd'],
   );
 });

@@ -13,7 +13,7 @@ import { planArchive, releaseProblems } from '../../../src/upgrade/command/inspe
 import { openChannel, sendToMaster } from '../../../src/upgrade/host/channel.js';
 import { isCausedByClients } from '../../../src/upgrade/host/dry-run.js';
 import { whyNotLinkable } from '../../../src/upgrade/host/links.js';
-import { explanationOf } from '../../../src/upgrade/host/pg-upgrade.js';
+import { extractFailure } from '../../../src/upgrade/host/pg-upgrade.js';
 import { lossesOf } from '../../../src/upgrade/worker/check-contents.js';
 
 function folderFor(context: TestContext): string {
@@ -171,7 +171,7 @@ test("pg_upgrade's explanation includes the list that it has written", (context)
   writeFileSync(join(folder, 'list.txt'), 'In database: d\n  public.t.c\n');
   const output = `Checking cluster versions      ok\nChecking for reg* data types      fatal\n\nDrop them.\nA list of the problem columns is in the file:\n    list.txt\nFailure, exiting\n`;
   assert.equal(
-    explanationOf(output, folder),
+    extractFailure(output, folder),
     'Checking for reg* data types: Drop them. A list of the problem columns is here: In database: d; public.t.c',
   );
 });

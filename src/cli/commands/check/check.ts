@@ -22,10 +22,10 @@ import { pollMoveFacts, searchTimeoutsMs } from '../../../cluster/polls/move-fac
 import { refuseOtherDatabase } from '../../../cluster/polls/registry-database.js';
 import { withStopHint } from '../../../cluster/polls/server-down.js';
 import type { ServerContext } from '../../../cluster/polls/server-facts.js';
-import { conninfoReaders, factsOf, type ServerFacts } from '../../../cluster/polls/server-facts.js';
+import { conninfoReaders, readServerFacts, type ServerFacts } from '../../../cluster/polls/server-facts.js';
 import { pollWriters } from '../../../cluster/polls/writers.js';
 import { keywordOf } from '../../../core/formats/conninfo.js';
-import { targetOf } from '../../../postgres/client/connect.js';
+import { parseTarget } from '../../../postgres/client/connect.js';
 import { readForeignRows } from '../../../postgres/registry/foreign-rows.js';
 import { type LoadedSettings, type LoadRequest, loadSettings } from '../../../settings/load.js';
 import { type ExitCode, exitCodes } from '../../../terminal/exit-codes.js';
@@ -79,8 +79,8 @@ interface Local {
 
 async function examine(session: Session, settings: LoadedSettings): Promise<Report> {
   const name = settings.values.get('node_name')?.text ?? 'this server';
-  const facts = await factsOf(session.client, name).catch((error: unknown) => {
-    const command = grantsCommand(targetOf(session.conninfo));
+  const facts = await readServerFacts(session.client, name).catch((error: unknown) => {
+    const command = grantsCommand(parseTarget(session.conninfo));
     throw sqlFailure(error, `Use a superuser. If this is the workers' role, run on the master: ${command}`);
   });
   const hasObjects = facts.schema.kind === 'extension' || facts.schema.kind === 'migration';

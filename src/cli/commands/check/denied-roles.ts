@@ -4,9 +4,9 @@ import type { Session } from '../../../cluster/connection/session.js';
 import type { Finding } from '../../../cluster/diagnosis/finding.js';
 import { missingRightFindings } from '../../../cluster/diagnosis/prerequisites/role.js';
 import type { ClusterPoll } from '../../../cluster/polls/cluster-poll.js';
-import { rightsOf } from '../../../cluster/polls/missing-rights.js';
+import { readRights } from '../../../cluster/polls/missing-rights.js';
 import { factsSession, type ServerFacts } from '../../../cluster/polls/server-facts.js';
-import { queryWithTimeout, targetOf } from '../../../postgres/client/connect.js';
+import { parseTarget, queryWithTimeout } from '../../../postgres/client/connect.js';
 
 /** Grants replicate, so the command's session can read them on any node. */
 export async function deniedRoleFindings(
@@ -19,8 +19,8 @@ export async function deniedRoleFindings(
   const ask = async (sql: string, values: readonly unknown[] = []): Promise<Record<string, unknown>[]> =>
     (await queryWithTimeout(client, sql, values, factsSession.connectTimeoutMs)).rows;
   try {
-    const grantee = targetOf(master.conninfo);
-    return missingRightFindings(null, grantee, (await rightsOf(ask, grantee.user, false)).missing);
+    const grantee = parseTarget(master.conninfo);
+    return missingRightFindings(null, grantee, (await readRights(ask, grantee.user, false)).missing);
   } catch {
     // Other findings name a conninfo or a role that cannot be used.
     return [];

@@ -6,7 +6,7 @@ import { about } from '../../../cluster/diagnosis/finding.js';
 import { isReplaced } from '../../../cluster/diagnosis/subjects/hosts.js';
 import type { ClusterPoll } from '../../../cluster/polls/cluster-poll.js';
 import type { Reach, ServerFacts } from '../../../cluster/polls/server-facts.js';
-import { factsOf, factsSession, reachFrom } from '../../../cluster/polls/server-facts.js';
+import { factsSession, reachFrom, readServerFacts } from '../../../cluster/polls/server-facts.js';
 import { classifyFailure } from '../../../postgres/client/failure.js';
 import { withReusedClient } from '../../../postgres/client/reused-sessions.js';
 
@@ -25,7 +25,7 @@ export async function askPeers(cluster: ClusterPoll): Promise<Peers> {
       .map(async ({ voter }): Promise<Peers> => {
         try {
           return await withReusedClient(voter.conninfo, factsSession, async (client) => {
-            const facts = await factsOf(client, voter.name);
+            const facts = await readServerFacts(client, voter.name);
             const others = nodes.map((node) => node.voter).filter((other) => other.name !== voter.name);
             // The test needs PL/pgSQL and dblink. If they do not load, it would blame the network.
             const reach =

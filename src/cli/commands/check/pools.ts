@@ -6,12 +6,12 @@ import { answerOf, type ClusterPoll, masterOf } from '../../../cluster/polls/clu
 import { consolesOf, pathProblem, pollEach } from '../../../cluster/polls/pool-poll.js';
 import { addressOf } from '../../../core/detection/suspicion.js';
 import { formatHostPort } from '../../../core/formats/conninfo.js';
-import { targetOf } from '../../../postgres/client/connect.js';
+import { parseTarget } from '../../../postgres/client/connect.js';
 import { targetsOfConsole } from '../../../postgres/upkeep/pool-console.js';
 import { isOwnPool } from '../../../postgres/upkeep/pool-login.js';
 import { localPlatform } from '../../../process/platform.js';
 import { type Capacity, capPerDatabase, maxSessionsOf, readCapacity } from '../../../proxy/pool-capacity.js';
-import { addressesOf } from '../../../settings/hba/known-logins.js';
+import { resolveAddresses } from '../../../settings/hba/known-logins.js';
 import type { LoadedSettings } from '../../../settings/load.js';
 import { poolPathFix } from '../../../text/proxy-advice.js';
 
@@ -41,7 +41,7 @@ export async function poolFindings(
         `${isStopped ? 'start' : 'a switchover would fail: fix'} this PgBouncer, or ${removal}`,
       );
     if (login !== undefined && isOwnPool(login) && cluster !== null && masterOf(cluster) !== null) {
-      const problem = await pathProblem(login, targetOf(server).database, cluster.registry.master);
+      const problem = await pathProblem(login, parseTarget(server).database, cluster.registry.master);
       return problem === null
         ? about('ok', node, 'pgbouncer', `${text}, and leads to the master`)
         : about('warning', null, 'pgbouncer', problem, poolPathFix);
@@ -81,7 +81,7 @@ async function capacityFindings(logins: readonly string[], capacity: Capacity): 
 /** Null if any of its databases leads to the master: the others may be meant for reads. */
 async function standbyBehind(conninfo: string, cluster: ClusterPoll): Promise<string | null> {
   const placesOf = async ({ host, port }: { host: string; port: number }): Promise<readonly string[]> =>
-    (await addressesOf(host)).flatMap((address) => (address === null ? [] : `${address} ${port}`));
+    (await resolveAddresses(host)).flatMap((address) => (address === null ? [] : `${address} ${port}`));
   const targets = new Set((await Promise.all((await targetsOfConsole(conninfo)).map(placesOf))).flat());
   let standby: string | null = null;
   for (const { name, conninfo: registered, kind } of cluster.registry.nodes) {

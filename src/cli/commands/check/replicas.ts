@@ -5,7 +5,12 @@ import { replicaLimitFindings } from '../../../cluster/diagnosis/prerequisites/l
 import { leftSlotFindings } from '../../../cluster/diagnosis/subjects/frozen-slots.js';
 import { answered, type ClusterPoll, type ReplicaPoll } from '../../../cluster/polls/cluster-poll.js';
 import { tryLogicalPoll } from '../../../cluster/polls/logical-poll.js';
-import { factsOf, openFor, type ServerFacts, settingOf } from '../../../cluster/polls/server-facts.js';
+import {
+  openFor,
+  readServerFacts,
+  type ServerFacts,
+  settingOf,
+} from '../../../cluster/polls/server-facts.js';
 import { applyDelaySetting } from '../../../process/apply-delay.js';
 import { offOnReplica } from '../../../settings/cluster/replica-values.js';
 
@@ -48,7 +53,7 @@ async function serverFindings(
   if (answered(replica)?.observation.inRecovery !== true) return [];
   const client = await openFor(replica.voter.conninfo).catch(() => null);
   if (client === null) return [];
-  const facts = await factsOf(client, replica.voter.name).catch(() => null);
+  const facts = await readServerFacts(client, replica.voter.name).catch(() => null);
   const logical = await tryLogicalPoll(client);
   client.end().catch(() => undefined);
   if (facts === null) return [];

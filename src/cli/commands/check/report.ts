@@ -59,16 +59,16 @@ export interface ReportStyle {
 
 export function reportLines(report: Report, { verbose = false, width }: ReportStyle = {}): readonly string[] {
   const at = (level: Level) => report.findings.filter((finding) => finding.level === level);
-  const linesOf = (level: Level) => byCause(at(level)).map((cause) => causeLines(cause, width));
+  const formatLines = (level: Level) => byCause(at(level)).map((cause) => causeLines(cause, width));
   const forecasts = merged(at('ok').filter(({ code }) => code === survivedLoss.code));
   const details = verbose
-    ? [linesOf('ok').flat(), settingLines(report.settings, width)]
+    ? [formatLines('ok').flat(), settingLines(report.settings, width)]
     : [forecasts.flatMap((one) => causeLines([one], width))];
-  const paragraphs = [...linesOf('problem'), ...linesOf('warning'), ...details];
+  const paragraphs = [...formatLines('problem'), ...formatLines('warning'), ...details];
   const passed = at('ok').length;
   const summary = [
-    counted(linesOf('problem').length, 'problem'),
-    counted(linesOf('warning').length, 'warning'),
+    counted(formatLines('problem').length, 'problem'),
+    counted(formatLines('warning').length, 'warning'),
     `${counted(passed, 'check')} passed${verbose || passed === 0 ? '' : ' (--verbose lists them)'}`,
   ];
   return [...paragraphs.flatMap((lines) => (lines.length === 0 ? [] : [...lines, ''])), summary.join(', ')];

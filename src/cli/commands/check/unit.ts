@@ -8,7 +8,8 @@ import { dirname } from 'node:path';
 import { about, type Finding } from '../../../cluster/diagnosis/finding.js';
 import type { Registry } from '../../../core/model/types.js';
 import { findDataDirectory } from '../../../process/data-directory.js';
-import { majorOfData } from '../../../process/data-version.js';
+import { readDataMajor } from '../../../process/data-version.js';
+import { readFileOrEmpty } from '../../../process/read-file-or-empty.js';
 import { runProgram } from '../../../process/run-command.js';
 import {
   debianUnit,
@@ -19,7 +20,6 @@ import {
   unitInCgroup,
 } from '../../../process/systemd/installed-units.js';
 import { type StartingUnit, secondUnits, unitsStarting } from '../../../process/systemd/starting-units.js';
-import { textOf } from '../../../process/text-of.js';
 import type { LoadedSettings } from '../../../settings/load.js';
 import { shippedFile } from '../../../terminal/version.js';
 
@@ -41,7 +41,7 @@ export async function unitFindings(
   const installed = installedUnit(dataDirectory)?.name;
   const server = installed ?? unit?.name;
   if (server === undefined) return [];
-  const others = secondUnits(unitsStarting(dataDirectory), server, majorOfData(dataDirectory));
+  const others = secondUnits(unitsStarting(dataDirectory), server, readDataMajor(dataDirectory));
   return [
     // Without D-Bus, only root can ask systemd. The installed files can still be read.
     ...(unit === null || others.some((other) => other.name === unit.name)
@@ -129,7 +129,7 @@ export interface ServerUnit {
  * to some other unit, which does not start it at boot. The installed unit, or Debian's, is used in that case.
  */
 async function unitOf(postmaster: number, dataDirectory: string): Promise<ServerUnit | null> {
-  const around = unitInCgroup(textOf(`/proc/${postmaster}/cgroup`));
+  const around = unitInCgroup(readFileOrEmpty(`/proc/${postmaster}/cgroup`));
   const own = around === null ? null : await show(around);
   if (own?.mainPid === postmaster) return own;
   const files = findDataDirectory(dataDirectory);

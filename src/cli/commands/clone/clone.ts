@@ -4,7 +4,7 @@
  */
 
 import { join } from 'node:path';
-import { targetOf } from '../../../postgres/client/connect.js';
+import { parseTarget } from '../../../postgres/client/connect.js';
 import type { CopyOutcome } from '../../../process/copy/base-copy.js';
 import { removeEntry } from '../../../process/files/durable.js';
 import { knownNodes } from '../../../process/known-nodes.js';
@@ -31,7 +31,7 @@ export async function runClone(options: CloneOptions): Promise<ExitCode> {
     : null;
   try {
     const display = new CopyDisplay();
-    const { host, port } = targetOf(source.conninfo);
+    const { host, port } = parseTarget(source.conninfo);
     printStderr(
       `copying ${host}:${port} (${formatBytes(source.bytes) ?? 'size unknown'}) to ${target.dataDirectory}`,
     );

@@ -3,7 +3,7 @@ import type pg from 'pg';
 import { withSession } from '../../../cluster/connection/session.js';
 import { leadsHere } from '../../../cluster/connection/this-host.js';
 import { withKeywords } from '../../../core/formats/conninfo.js';
-import { targetOf } from '../../../postgres/client/connect.js';
+import { parseTarget } from '../../../postgres/client/connect.js';
 import type { CommandFailure } from '../../../terminal/exit-codes.js';
 import { refused } from '../../../terminal/exit-codes.js';
 
@@ -57,8 +57,8 @@ export async function takenNameProblem(
     .catch(() => null);
   const registered = found?.rows[0]?.conninfo;
   if (registered === undefined) return null;
-  const place = targetOf(registered);
-  const said = conninfo === undefined ? null : targetOf(conninfo);
+  const place = parseTarget(registered);
+  const said = conninfo === undefined ? null : parseTarget(conninfo);
   if (said?.host === place.host && said.port === place.port) return null;
   const isSamePort = port === undefined || Number(port) === place.port;
   if (isSamePort && (await leadsHere(place.host)) !== false) return null;

@@ -30,7 +30,7 @@ import {
 import { refused, wrongUsage } from '../../../terminal/exit-codes.js';
 import { printStderr } from '../../../terminal/output.js';
 import { Refusals } from '../../../terminal/refusals.js';
-import { timeoutOf } from '../../../terminal/timeout-option.js';
+import { parseTimeout } from '../../../terminal/timeout-option.js';
 import { checkZone } from '../../../terminal/zone-option.js';
 import { falseNameProblem, takenNameProblem } from './name.js';
 import type { CloneOptions } from './options.js';
@@ -134,7 +134,7 @@ async function planOf(options: CloneOptions, found: Refusals): Promise<Plan> {
   }
   for (const text of tablespaces)
     if (!/^\/.*=\//.test(text)) wrong(`--tablespace-mapping "${text}": give OLD=NEW, both absolute paths`);
-  await found.gather(() => timeoutOf(options));
+  await found.gather(() => parseTimeout(options));
   return {
     checkpoint: checkpoint === 'spread' ? 'spread' : 'fast',
     slot: typeof slot === 'string' ? slot : null,

@@ -12,7 +12,7 @@ import { localCause } from '../../../cluster/polls/why-not-streaming.js';
 import { type Waited, waitForVote } from '../../../cluster/requests/vote-wait.js';
 import { refuseZone } from '../../../cluster/requests/zones.js';
 import { keywordOf, parseConninfo, withKeywords } from '../../../core/formats/conninfo.js';
-import { targetOf } from '../../../postgres/client/connect.js';
+import { parseTarget } from '../../../postgres/client/connect.js';
 import { KeptSession } from '../../../postgres/client/kept-session.js';
 import { changeConfiguration } from '../../../process/configuration-change.js';
 import { lastValue } from '../../../process/configuration-file.js';
@@ -20,7 +20,7 @@ import { conninfoOfServer, findDataDirectory, localConninfo } from '../../../pro
 import { createServerControl } from '../../../process/server-control.js';
 import { register } from '../../../setup/node/node-steps.js';
 import { type CloneSource, primaryConninfo, upstreamOf } from '../../../setup/standby/source.js';
-import { replayOf, streamOn, untilStreaming } from '../../../setup/standby/streaming.js';
+import { readReplayProgress, streamOn, untilStreaming } from '../../../setup/standby/streaming.js';
 import type { CloneTarget } from '../../../setup/standby/target.js';
 import {
   CommandFailure,
@@ -31,7 +31,7 @@ import {
 } from '../../../terminal/exit-codes.js';
 import { printStderr } from '../../../terminal/output.js';
 import type { Refusals } from '../../../terminal/refusals.js';
-import { timeoutOf } from '../../../terminal/timeout-option.js';
+import { parseTimeout } from '../../../terminal/timeout-option.js';
 import type { CloneOptions } from './options.js';
 
 export interface RegisterRequest {
@@ -73,7 +73,7 @@ export async function findRegistrationTrouble(
   if (conninfo !== undefined && registry.own !== null && conninfo !== registry.own)
     found.add(otherConninfo(name ?? ''));
   // Over a Unix socket the source cannot see this host's address.
-  const isLocal = targetOf(session.conninfo).host.startsWith('/');
+  const isLocal = parseTarget(session.conninfo).host.startsWith('/');
   if (conninfo === undefined && registry.own === null && isLocal) found.add(unknownAddress());
   if (source.inRecovery && registry.own === null && typeof options.slot === 'string')
     found.add(
@@ -107,7 +107,7 @@ const startTimeoutMs = 60_000;
 /** Opens new sessions, because the copy may have taken hours. */
 export async function registerClone(request: RegisterRequest): Promise<Registered> {
   const { name, source, options, target } = request;
-  const timeoutMs = timeoutOf(options);
+  const timeoutMs = parseTimeout(options);
   const upstream = await followPresentMaster(request);
   await start(request);
   const address = await addressOf(request, upstream, timeoutMs);
@@ -176,7 +176,7 @@ async function addressOf(
         );
       },
       hints: ['It was not registered. When it streams, register it with pgkeeper add-node.'],
-      progress: () => replayOf(target.dataDirectory),
+      progress: () => readReplayProgress(target.dataDirectory),
       timeoutMs,
     });
     return address;

@@ -16,12 +16,12 @@ import {
 import { replicasOf } from '../../../core/model/replicas.js';
 import { readStoredRules, type StoredRules } from '../../../postgres/registry/hba.js';
 import { bytesOfText, textOfBytes } from '../../../process/raw-text.js';
-import { sharedRulesOf } from '../../../settings/hba/rules.js';
+import { parseSharedRules } from '../../../settings/hba/rules.js';
 import { mask, maskRules, unmaskRules } from '../../../settings/hba/secrets.js';
 import { type ExitCode, exitCodes, wrongUsage } from '../../../terminal/exit-codes.js';
 import { print, printJson, printStderr } from '../../../terminal/output.js';
 import { refusal } from '../../../terminal/refusals.js';
-import { timeoutOf } from '../../../terminal/timeout-option.js';
+import { parseTimeout } from '../../../terminal/timeout-option.js';
 import { readRuleFile } from './rule-file.js';
 
 export interface HbaOptions extends ConnectionOptions {
@@ -39,7 +39,7 @@ interface Result {
 }
 
 export async function runHba(options: HbaOptions): Promise<ExitCode> {
-  const timeoutMs = timeoutOf(options);
+  const timeoutMs = parseTimeout(options);
   const isDry = options.dryRun === true;
   if (options.file === undefined && isDry)
     throw wrongUsage('--dry-run checks new rules; name them with --file');
@@ -123,7 +123,7 @@ async function withStoredPasswords({ client }: Session, given: Buffer): Promise<
 }
 
 function secretWarnings(rules: Buffer): readonly string[] {
-  return sharedRulesOf(textOfBytes(rules))
+  return parseSharedRules(textOfBytes(rules))
     .filter(({ options }) => options.some((option) => /^(ldapbindpasswd|radiussecrets)=/.test(option)))
     .map(
       ({ place }) => `${place} has a password, which members of pg_read_all_data can read in pgkeeper.hba`,

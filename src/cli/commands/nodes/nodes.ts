@@ -25,7 +25,7 @@ import { waitForVote } from '../../../cluster/requests/vote-wait.js';
 import { addVoter } from '../../../cluster/requests/zones.js';
 import { type ExitCode, wrongUsage } from '../../../terminal/exit-codes.js';
 import { printStderr } from '../../../terminal/output.js';
-import { timeoutOf } from '../../../terminal/timeout-option.js';
+import { parseTimeout } from '../../../terminal/timeout-option.js';
 import { checkZone } from '../../../terminal/zone-option.js';
 import { type PasswordOptions, registerWithPrompt, withPasswordOfFile } from './new-voter-password.js';
 
@@ -38,7 +38,7 @@ export async function runAdd(
   checkNewServer(kind, name, given);
   checkZone('--zone', options.zone);
   const conninfo = withPasswordOfFile(given, options);
-  const timeoutMs = timeoutOf(options);
+  const timeoutMs = parseTimeout(options);
   const add = async ({ client }: Session): Promise<ExitCode> => {
     await refuseUnknownServer(client, 'the master');
     showNotices(client);
@@ -61,7 +61,7 @@ export async function runDelNode(name: string | undefined, options: DelNodeOptio
     throw wrongUsage('give the name of the node, or its number with --seqno');
   if (options.seqno !== undefined && !/^\d{1,9}$/.test(options.seqno))
     throw wrongUsage(`--seqno ${options.seqno}: not a number`);
-  const timeoutMs = timeoutOf(options);
+  const timeoutMs = parseTimeout(options);
   return onMaster(conninfoOf(options), async (session) => {
     const { client } = session;
     const node = name ?? (await nameOf(client, Number(options.seqno)));
@@ -80,7 +80,7 @@ export async function runDelNode(name: string | undefined, options: DelNodeOptio
 }
 
 export async function runDelWitness(name: string, options: NodeOptions): Promise<ExitCode> {
-  const timeoutMs = timeoutOf(options);
+  const timeoutMs = parseTimeout(options);
   return onMaster(conninfoOf(options), async (session) => {
     const { client } = session;
     if (!(await call(client, 'select pgkeeper.del_witness($1) as done', [name])))

@@ -8,12 +8,17 @@ import { join } from 'node:path';
 import { createSecureContext } from 'node:tls';
 import { formatHostPort } from '../../../core/formats/conninfo.js';
 import { generatePassword } from '../../../postgres/client/new-password.js';
-import { type Account, accountOf } from '../../../process/accounts.js';
+import { type Account, lookUpAccount } from '../../../process/accounts.js';
 import { makeFolder, removeEntry, replaceFile } from '../../../process/files/durable.js';
-import { textOf } from '../../../process/text-of.js';
+import { readFileOrEmpty } from '../../../process/read-file-or-empty.js';
 import { requiresTls, takesMd5 } from '../../../proxy/client-rules.js';
 import { haproxyCfg } from '../../../proxy/haproxy-cfg.js';
-import { type PoolTls, passwordInUserlist, pgbouncerIni, userlistOf } from '../../../proxy/pgbouncer-ini.js';
+import {
+  formatUserlist,
+  type PoolTls,
+  passwordInUserlist,
+  pgbouncerIni,
+} from '../../../proxy/pgbouncer-ini.js';
 import { capPerDatabase } from '../../../proxy/pool-capacity.js';
 import { mildReset, newPoolSettings, settingLines } from '../../../proxy/pool-settings.js';
 import { splitConsoles } from '../../../settings/pgbouncer.js';
@@ -49,16 +54,16 @@ export function writeFiles(request: ProxyRequest, found: Inspection, saved: Save
   // PgBouncer does not run as root. Red Hat's package has a user of its own, and Debian's takes postgres.
   const owner =
     process.getuid?.() === 0
-      ? (accountOf('pgbouncer') ?? accountOf('postgres') ?? accountOf('nobody'))
+      ? (lookUpAccount('pgbouncer') ?? lookUpAccount('postgres') ?? lookUpAccount('nobody'))
       : null;
   let pool: Written['pool'] = null;
   if (poolPort !== null) {
     if (/\p{Cc}|^\s|\s$/u.test(facts.database))
       throw refused("pgbouncer.ini cannot hold the name of the registry's database; rename that database");
     const userlistFile = join(folder, 'userlist.txt');
-    const password = passwordFor(found, textOf(userlistFile));
+    const password = passwordFor(found, readFileOrEmpty(userlistFile));
     const tls = facts.hasTls || request.certificate !== null ? tlsOf(request, found, contents) : null;
-    contents.set('userlist.txt', userlistOf(password));
+    contents.set('userlist.txt', formatUserlist(password));
     contents.set(
       'pgbouncer.ini',
       pgbouncerIni({
@@ -78,7 +83,7 @@ export function writeFiles(request: ProxyRequest, found: Inspection, saved: Save
     name,
     text,
     path: join(folder, name),
-    before: textOf(join(folder, name)),
+    before: readFileOrEmpty(join(folder, name)),
   }));
   const foreign = files.find(
     ({ name, before }) =>
@@ -177,7 +182,9 @@ function tlsOf(
   const [certFile, keyFile] = [join(folder, 'pool.crt'), join(folder, 'pool.key')];
   const source = certificate ?? (existsSync(certFile) ? { certFile, keyFile } : null);
   const { cert, key } =
-    source === null ? selfSigned() : { cert: textOf(source.certFile), key: textOf(source.keyFile) };
+    source === null
+      ? selfSigned()
+      : { cert: readFileOrEmpty(source.certFile), key: readFileOrEmpty(source.keyFile) };
   try {
     if (cert === '' || key === '') throw new Error('one of them is empty or cannot be read');
     createSecureContext({ cert, key });

@@ -5,9 +5,9 @@
 
 import { Resolver } from 'node:dns/promises';
 import { isIP } from 'node:net';
-import { textOf } from '../../../process/text-of.js';
+import { readFileOrEmpty } from '../../../process/read-file-or-empty.js';
 import type { ProxyNode } from '../../../proxy/haproxy-cfg.js';
-import { addressesOf } from '../../../settings/hba/known-logins.js';
+import { resolveAddresses } from '../../../settings/hba/known-logins.js';
 
 export interface HostNames {
   readonly dnsNames: readonly string[];
@@ -15,7 +15,7 @@ export interface HostNames {
   readonly fixedNames: readonly string[];
 }
 
-export async function hostNamesOf(
+export async function resolveHostNames(
   nodes: readonly ProxyNode[],
   usesDns: boolean | undefined,
 ): Promise<HostNames> {
@@ -27,10 +27,12 @@ export async function hostNamesOf(
 }
 
 async function isDnsName(name: string): Promise<boolean> {
-  if (textOf('/etc/hosts').replace(/#.*/g, '').toLowerCase().split(/\s+/).includes(name.toLowerCase()))
+  if (
+    readFileOrEmpty('/etc/hosts').replace(/#.*/g, '').toLowerCase().split(/\s+/).includes(name.toLowerCase())
+  )
     return false;
   const resolver = new Resolver({ timeout: 1000, tries: 2 });
   if (await Promise.any([resolver.resolve4(name), resolver.resolve6(name)]).catch(() => false)) return true;
   // A full name without an address may get one later.
-  return name.includes('.') && (await addressesOf(name)).includes(name);
+  return name.includes('.') && (await resolveAddresses(name)).includes(name);
 }

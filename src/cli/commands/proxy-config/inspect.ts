@@ -8,15 +8,15 @@ import { answered, type ClusterPoll, pollWithReplicas } from '../../../cluster/p
 import { keywordOf } from '../../../core/formats/conninfo.js';
 import { readFileRules, readHbaServer, readMemberships } from '../../../postgres/registry/hba.js';
 import { isPoolLoginIntact, readPoolPassword } from '../../../postgres/upkeep/pool-login.js';
-import { textOf } from '../../../process/text-of.js';
+import { readFileOrEmpty } from '../../../process/read-file-or-empty.js';
 import type { RuleFacts } from '../../../proxy/client-rules.js';
 import type { Endpoint } from '../../../proxy/haproxy-cfg.js';
 import { type Capacity, readCapacity } from '../../../proxy/pool-capacity.js';
-import { addressOf, isLoopback } from '../../../settings/hba/addresses.js';
-import { addressesOf, interfacesOfHost } from '../../../settings/hba/known-logins.js';
+import { isLoopback, parseAddress } from '../../../settings/hba/addresses.js';
+import { interfacesOfHost, resolveAddresses } from '../../../settings/hba/known-logins.js';
 import { placeText, ruleOfRow } from '../../../settings/hba/rules.js';
 import { refused, wrongUsage } from '../../../terminal/exit-codes.js';
-import { type HostNames, hostNamesOf } from './host-names.js';
+import { type HostNames, resolveHostNames } from './host-names.js';
 import { type ProxyNodes, proxyNodesOf } from './nodes.js';
 import type { ProxyRequest } from './options.js';
 
@@ -67,7 +67,7 @@ export async function inspectCluster(session: Session, request: ProxyRequest): P
     kind === 'node' ? [conninfo] : [],
   );
   const verifying = conninfos.filter((one) => keywordOf(one, 'sslmode')?.startsWith('verify-'));
-  const authorities = new Set(verifying.map((one) => certificatesIn(keywordOf(one, 'sslrootcert') ?? '')));
+  const authorities = new Set(verifying.map((one) => parseCertificates(keywordOf(one, 'sslrootcert') ?? '')));
   const { client } = session;
   try {
     const { major, database, hasTls } = await readHbaServer(client);
@@ -86,7 +86,7 @@ export async function inspectCluster(session: Session, request: ProxyRequest): P
         : readPoolPassword(client);
     return {
       ...found,
-      ...(await hostNamesOf(found.nodes, request.usesDns)),
+      ...(await resolveHostNames(found.nodes, request.usesDns)),
       capacity: await readCapacity(client, cluster.nodes.length),
       isLoginBroken,
       ...place,
@@ -105,9 +105,9 @@ export async function inspectCluster(session: Session, request: ProxyRequest): P
 }
 
 /** The registry names the file and root may read it, so nothing but certificates is taken. */
-function certificatesIn(path: string): string {
+function parseCertificates(path: string): string {
   return (
-    textOf(path)
+    readFileOrEmpty(path)
       .match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g)
       ?.join('\n') ?? ''
   );
@@ -117,14 +117,14 @@ async function proxyAddress(
   bind: string | null,
   servers: readonly Endpoint[],
 ): Promise<Pick<Inspection, 'isHere' | 'poolHost'> & Pick<RuleFacts, 'sources'>> {
-  const bound = (bind === null ? [] : await addressesOf(bind)).flatMap((one) =>
+  const bound = (bind === null ? [] : await resolveAddresses(bind)).flatMap((one) =>
     one && isIP(one) ? [one] : [],
   );
   if (bind !== null && bound.length === 0) throw wrongUsage(`--bind: the name ${bind} has no address`);
-  const isLoopbackText = (text: string): boolean => isLoopback(addressOf(text) ?? { bits: 32, value: 0n });
+  const isLoopbackText = (text: string): boolean => isLoopback(parseAddress(text) ?? { bits: 32, value: 0n });
   const isLocal = (text: string): boolean =>
     isLoopbackText(text) ||
-    (interfacesOfHost() ?? []).some(({ address }) => address.value === addressOf(text)?.value);
+    (interfacesOfHost() ?? []).some(({ address }) => address.value === parseAddress(text)?.value);
   if (bind !== null && !bound.some(isLocal)) return { isHere: false, poolHost: bind, sources: bound };
   const sources = [...new Set(await Promise.all(servers.map(sourceToward)))].filter((one) => one !== null);
   const outward = sources.find((one) => !isLoopbackText(one));
@@ -138,7 +138,7 @@ async function proxyAddress(
 
 /** The address from which this host would connect. Connecting a UDP socket sends nothing. */
 async function sourceToward({ host, port }: Endpoint): Promise<string | null> {
-  const [address] = await addressesOf(host);
+  const [address] = await resolveAddresses(host);
   if (!address || isIP(address) === 0) return null;
   const socket = createSocket(isIP(address) === 4 ? 'udp4' : 'udp6');
   return new Promise<string | null>((resolve) => {

@@ -10,7 +10,7 @@ import { missingClientRules, missingPoolRules } from '../../../proxy/client-rule
 import { splitConsoles } from '../../../settings/pgbouncer.js';
 import { type ExitCode, exitCodes } from '../../../terminal/exit-codes.js';
 import { print, printJson, printStderr } from '../../../terminal/output.js';
-import { timeoutOf } from '../../../terminal/timeout-option.js';
+import { parseTimeout } from '../../../terminal/timeout-option.js';
 import { ClusterChanges, consoleAt } from './changes.js';
 import { type Written, writeFiles } from './files.js';
 import { type Inspection, inspectCluster } from './inspect.js';
@@ -31,7 +31,7 @@ export async function runProxyConfig(
   isGiven: (name: string) => boolean,
 ): Promise<ExitCode> {
   const { actsAs, removePool } = options;
-  const [conninfo, timeoutMs] = [conninfoOf(options), timeoutOf(options)];
+  const [conninfo, timeoutMs] = [conninfoOf(options), parseTimeout(options)];
   const asLogin = <T>(work: () => Promise<T>): Promise<T> => (actsAs ? actingAs(actsAs, work) : work());
   const changing = <T>(work: (changes: ClusterChanges) => Promise<T>): Promise<T> =>
     asLogin(() => onMaster(conninfo, async (master) => work(await ClusterChanges.begin(master, timeoutMs))));

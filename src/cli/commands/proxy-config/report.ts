@@ -105,7 +105,7 @@ export function report(result: Result, { json, apply }: ProxyOptions): void {
   const pool = request.poolPort === null ? null : at(request.poolPort);
   const { start, install } = commandsOf(result);
   const warnings = warningsOf(result);
-  const linesOf = ({ text, details }: Item): string => [text, ...details].join('\n      ');
+  const formatLines = ({ text, details }: Item): string => [text, ...details].join('\n      ');
   if (json === true) {
     const flat = ({ text, details }: Item): string =>
       details.length === 0 ? text : `${text}: ${details.join('; ')}`;
@@ -149,14 +149,14 @@ export function report(result: Result, { json, apply }: ProxyOptions): void {
       : 'The cluster still needs this; --apply does it:';
   section(
     again,
-    progress.open.map((item) => `- ${linesOf(item)}`),
+    progress.open.map((item) => `- ${formatLines(item)}`),
   );
   section(
     'This is left to you:',
-    progress.manual.map((item) => `- ${linesOf(item)}`),
+    progress.manual.map((item) => `- ${formatLines(item)}`),
   );
   if (warnings.length > 0) printStderr('');
-  for (const warning of warnings) printStderr(`warning: ${linesOf(warning)}`);
+  for (const warning of warnings) printStderr(`warning: ${formatLines(warning)}`);
 }
 
 function poolNotes({ request, written: { pool } }: Result): readonly string[] {

@@ -2,7 +2,7 @@
 
 import { join } from 'node:path';
 import { poolAuthQuery } from '../../../postgres/upkeep/pool-login.js';
-import { textOf } from '../../../process/text-of.js';
+import { readFileOrEmpty } from '../../../process/read-file-or-empty.js';
 import { settingLines } from '../../../proxy/pool-settings.js';
 import { refused, wrongUsage } from '../../../terminal/exit-codes.js';
 import { printStderr } from '../../../terminal/output.js';
@@ -36,7 +36,7 @@ export interface Saved {
 
 export function readSaved(folder: string): Saved {
   const path = join(folder, savedFileName);
-  const text = withoutByteOrderMark(textOf(path));
+  const text = withoutByteOrderMark(readFileOrEmpty(path));
   if (text === '') return fromOldFiles(folder);
   try {
     const { options, hashes, isOldPool } = JSON.parse(text);
@@ -50,7 +50,10 @@ export function readSaved(folder: string): Saved {
 
 /** Release 0.5.0 saved no options. */
 function fromOldFiles(folder: string): Saved {
-  const [cfg, ini] = [textOf(join(folder, 'haproxy.cfg')), textOf(join(folder, 'pgbouncer.ini'))];
+  const [cfg, ini] = [
+    readFileOrEmpty(join(folder, 'haproxy.cfg')),
+    readFileOrEmpty(join(folder, 'pgbouncer.ini')),
+  ];
   const [, bind, writePort] = /^listen write\s+bind (\S*):(\d+)/m.exec(cfg) ?? [];
   const found = {
     bind: bind === '' ? '*' : bind,

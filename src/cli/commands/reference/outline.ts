@@ -58,7 +58,7 @@ export function outlineOf(program: Command): Outline {
         name: argument.name(),
         isVariadic: argument.variadic,
         description: help.argumentDescription(argument),
-        values: wordsOf(argument, commands),
+        values: splitWords(argument, commands),
       })),
       options: optionsOf(command),
     })),
@@ -73,7 +73,7 @@ function takenValue({ flags, optional, argChoices }: Option): OptionOutline['val
 }
 
 /** An argument named like <on|off> lists its own words. In <number|default>, "number" is a placeholder. */
-function wordsOf(argument: Argument, commands: readonly Command[]): readonly string[] {
+function splitWords(argument: Argument, commands: readonly Command[]): readonly string[] {
   const name = argument.name();
   if (name === 'command') return commands.map((command) => command.name());
   return (

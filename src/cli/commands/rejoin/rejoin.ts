@@ -10,17 +10,17 @@ import { withSession } from '../../../cluster/connection/session.js';
 import { usableSettings } from '../../../cluster/connection/usable-settings.js';
 import { localCause } from '../../../cluster/polls/why-not-streaming.js';
 import { followConninfo } from '../../../core/detection/following.js';
-import { ballotOf, ballotText } from '../../../core/history/ballot.js';
+import { ballotText, parseBallotEpoch } from '../../../core/history/ballot.js';
 import { isOtherHistory } from '../../../core/history/ranking.js';
 import type { LostWal } from '../../../core/model/events.js';
 import { type Note, sentence } from '../../../core/model/reasons.js';
 import { replicaNamed } from '../../../core/model/replicas.js';
 import type { Observation, Voter } from '../../../core/model/types.js';
 import { lostWalEvent } from '../../../core/own-server/rejoin.js';
-import { targetOf } from '../../../postgres/client/connect.js';
+import { parseTarget } from '../../../postgres/client/connect.js';
 import { typedConninfo } from '../../../postgres/client/connection-parameters.js';
 import { recordEvents } from '../../../postgres/voting/registry-writes.js';
-import { identityOf } from '../../../process/control-file.js';
+import { readIdentity } from '../../../process/control-file.js';
 import { type DamagedData, NoSpaceBeside } from '../../../process/copy/replacement.js';
 import { readUnfinished } from '../../../process/copy/unfinished-data.js';
 import { conninfoOfServer, findDataDirectory } from '../../../process/data-directory.js';
@@ -35,7 +35,7 @@ import { createServerControl, type ServerControl } from '../../../process/server
 import { claimDataDirectory } from '../../../process/single-worker.js';
 import { type LoadRequest, loadSettings } from '../../../settings/load.js';
 import type { Settings } from '../../../settings/settings.js';
-import { replayOf } from '../../../setup/standby/streaming.js';
+import { readReplayProgress } from '../../../setup/standby/streaming.js';
 import {
   CommandFailure,
   type ExitCode,
@@ -44,7 +44,7 @@ import {
   wrongUsage,
 } from '../../../terminal/exit-codes.js';
 import { printJson, printStderr } from '../../../terminal/output.js';
-import { timeoutOf } from '../../../terminal/timeout-option.js';
+import { parseTimeout } from '../../../terminal/timeout-option.js';
 import { messageOf } from '../../../text/error-text.js';
 import { howTo } from '../../../text/platform-advice.js';
 import { copyHint, discardHint, planDamagedCopy } from './damaged-data.js';
@@ -90,7 +90,7 @@ export async function runRejoin(request: LoadRequest, options: RejoinOptions): P
       throw error;
     },
   );
-  const { host, port } = targetOf(source);
+  const { host, port } = parseTarget(source);
   const tookMs = Math.round(performance.now() - started);
   printStderr(`${settings.nodeName}: ${detail}`);
   if (lost !== null) printStderr(lostSentence(lost));
@@ -99,7 +99,7 @@ export async function runRejoin(request: LoadRequest, options: RejoinOptions): P
     ...(lost === null ? [] : [lostWalEvent(lost)]),
     { code: 'rejoined', details: { tookMs, detail } },
   ]);
-  const streams = await streamsUnder(source, settings.nodeName, timeoutOf(options));
+  const streams = await streamsUnder(source, settings.nodeName, parseTimeout(options));
   if (options.json === true)
     printJson({
       node: settings.nodeName,
@@ -158,7 +158,7 @@ async function streamingFrom(
 }
 
 function nothingToDo(node: string, source: string, options: RejoinOptions): ExitCode {
-  const { host, port } = targetOf(source);
+  const { host, port } = parseTarget(source);
   const detail = `streams from the master, ${host}:${port}, already: nothing to do`;
   printStderr(`${node} ${detail}; --copy would replace it with a fresh copy`);
   if (options.json === true)
@@ -224,7 +224,7 @@ function refuseForeign(dataDirectory: string, { observation, major }: Past, { co
   const own = readFileSync(join(dataDirectory, 'PG_VERSION'), 'utf8').trim();
   if (own !== String(major))
     throw refused(`the source runs PostgreSQL ${major}, but the local data directory is of version ${own}`);
-  const { systemIdentifier, fault } = identityOf(dataDirectory);
+  const { systemIdentifier, fault } = readIdentity(dataDirectory);
   if (fault !== null && readUnfinished(dataDirectory) === null && copy !== true)
     throw refused(fault, [copyHint]);
   const known = knownNodes(dataDirectory).map(({ conninfo }) => conninfo);
@@ -265,9 +265,9 @@ async function bringBack(
 ): Promise<{ readonly detail: string; readonly lost: LostWal | null }> {
   const present = control.followed();
   const epoch = theirs.observation.registry?.epoch ?? 0;
-  if (ballotOf(present) > epoch)
+  if (parseBallotEpoch(present) > epoch)
     throw refused(
-      `this node took part in an election for epoch ${ballotOf(present)}, and that server is master of epoch ${epoch}`,
+      `this node took part in an election for epoch ${parseBallotEpoch(present)}, and that server is master of epoch ${epoch}`,
       ['Start its worker instead: it waits for the outcome.'],
     );
   control.forbidWritableStart();
@@ -279,7 +279,7 @@ async function bringBack(
   try {
     const ours =
       control.unfinished() === null
-        ? await replayOwnWal(control, settings, timeoutOf(options)).catch(async (error: unknown) => {
+        ? await replayOwnWal(control, settings, parseTimeout(options)).catch(async (error: unknown) => {
             damaged = await planDamagedCopy(error, settings, source, options);
             return null;
           })
@@ -293,7 +293,7 @@ async function bringBack(
       follow: followConninfo(
         self,
         present,
-        { ...self, conninfo: withOwnPassword(source), database: targetOf(source).database },
+        { ...self, conninfo: withOwnPassword(source), database: parseTarget(source).database },
         ballotText(epoch),
       ),
       sameNumberTwice,
@@ -334,7 +334,7 @@ async function replayOwnWal(
   const { observation: ours } = await ownPast({
     // The server's address is certain only after it has started.
     conninfo: conninfoOfServer(findDataDirectory(dataDirectory), settings.ownConninfo),
-    progress: () => replayOf(dataDirectory),
+    progress: () => readReplayProgress(dataDirectory),
     timeoutMs,
     ...(isDelayed ? { onHeldUp: () => suspendDelay(dataDirectory) } : {}),
   });

@@ -9,7 +9,7 @@ import { verifyPools } from '../../../cluster/requests/verify-pools.js';
 import { agrees } from '../../../terminal/confirmation.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../../../terminal/exit-codes.js';
 import { counted, print, printJson, printStderr } from '../../../terminal/output.js';
-import { timeoutOf } from '../../../terminal/timeout-option.js';
+import { parseTimeout } from '../../../terminal/timeout-option.js';
 import { maskedMessageOf } from '../../../text/error-text.js';
 import type { Step } from './order.js';
 import { type Plan, planRestart } from './plan.js';
@@ -33,7 +33,7 @@ interface Outcome {
 }
 
 export async function runRestart(node: string | undefined, options: RestartOptions): Promise<ExitCode> {
-  const timeoutMs = timeoutOf(options);
+  const timeoutMs = parseTimeout(options);
   const selection = {
     node: node ?? null,
     onlyPending: options.pending === true,

@@ -5,7 +5,7 @@ import { canonicalName, changeProblems } from '../../../settings/cluster/names.j
 import { exitCodes, wrongUsage } from '../../../terminal/exit-codes.js';
 import { refusal } from '../../../terminal/refusals.js';
 
-export function changesOf(assignments: readonly string[], resets: readonly string[]): Changes {
+export function parseChanges(assignments: readonly string[], resets: readonly string[]): Changes {
   const changes = new Map<string, string | null>();
   const add = (given: string, value: string | null) => {
     const name = canonicalName(given);

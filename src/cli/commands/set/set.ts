@@ -23,8 +23,8 @@ import { readArchiveSetting } from '../../../process/archive/archive-access.js';
 import { riskWarnings } from '../../../settings/cluster/risks.js';
 import { type ExitCode, exitCodes } from '../../../terminal/exit-codes.js';
 import { print, printJson, printStderr } from '../../../terminal/output.js';
-import { timeoutOf } from '../../../terminal/timeout-option.js';
-import { changesOf } from './arguments.js';
+import { parseTimeout } from '../../../terminal/timeout-option.js';
+import { parseChanges } from './arguments.js';
 import { bareNumberWarnings } from './bare-numbers.js';
 import { keepingGate } from './keep-gate.js';
 import { archiveWarnings, isArchiveAccessApplied, withCommonCommand } from './restore-command.js';
@@ -41,8 +41,8 @@ interface Result {
 }
 
 export async function runSet(assignments: readonly string[], options: SetOptions): Promise<ExitCode> {
-  const changes = changesOf(assignments, options.reset ?? []);
-  const timeoutMs = timeoutOf(options);
+  const changes = parseChanges(assignments, options.reset ?? []);
+  const timeoutMs = parseTimeout(options);
   const isList = Object.keys(changes).length === 0;
   const conninfo = conninfoOf(options);
   const { settings, warnings } = await (isList

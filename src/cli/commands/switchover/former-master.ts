@@ -5,7 +5,7 @@ import { failureText } from '../../../cluster/connection/failure-text.js';
 import { queryWithTimeout } from '../../../postgres/client/connect.js';
 import { classifyFailure } from '../../../postgres/client/failure.js';
 import { withReusedClient } from '../../../postgres/client/reused-sessions.js';
-import { streamingErrorIn, streamingErrorSql } from '../../../postgres/reports/streaming-error.js';
+import { parseStreamingError, streamingErrorSql } from '../../../postgres/reports/streaming-error.js';
 import { messageOf } from '../../../text/error-text.js';
 
 export interface FormerMaster {
@@ -58,7 +58,7 @@ async function pollServer(conninfo: string): Promise<string | null> {
           | undefined;
         if (row?.standby !== true) return 'its server is not a standby';
         if (row.streams) return null;
-        const error = streamingErrorIn(row.error);
+        const error = parseStreamingError(row.error);
         return `its server is a standby that does not stream yet${error === null ? '' : ` (${error})`}`;
       },
     );

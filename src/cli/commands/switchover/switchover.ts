@@ -22,7 +22,7 @@ import { queryWithTimeout } from '../../../postgres/client/connect.js';
 import { wholeConninfo } from '../../../postgres/client/node-address.js';
 import { CommandFailure, type ExitCode, exitCodes, wrongUsage } from '../../../terminal/exit-codes.js';
 import { printJson, printStderr } from '../../../terminal/output.js';
-import { timeoutOf } from '../../../terminal/timeout-option.js';
+import { parseTimeout } from '../../../terminal/timeout-option.js';
 import { unknownNode } from '../../../terminal/unknown-node.js';
 import { dryRunSwitchover, type SwitchoverOptions } from './dry-run.js';
 import { backLine, type FormerMaster, untilBack } from './former-master.js';
@@ -45,7 +45,7 @@ export async function runSwitchover(
   options: SwitchoverOptions,
 ): Promise<ExitCode> {
   const target = requestedTarget(argument, options.candidate);
-  const timeoutMs = timeoutOf(options);
+  const timeoutMs = parseTimeout(options);
   if (options.dryRun === true) return dryRunSwitchover(target, options);
   const until = performance.now() + timeoutMs;
   const { id, nodes, master, warnings, pools } = await onMaster(conninfoOf(options), async (session) => {

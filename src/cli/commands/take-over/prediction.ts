@@ -193,7 +193,7 @@ function aheadOf(ours: Observation, others: readonly NodePoll[]): readonly strin
   return namesOf(ahead.sort((a, b) => compareWal(b.end, a.end)).map(({ server }) => server));
 }
 
-export function linesOf(prediction: Prediction): readonly string[] {
+export function formatLines(prediction: Prediction): readonly string[] {
   const { replica, ahead, unreachable } = prediction;
   const commit =
     prediction.last_commit === null ? '' : `; its last replayed commit is from ${prediction.last_commit}`;

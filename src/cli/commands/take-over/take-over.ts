@@ -16,11 +16,11 @@ import { requestPromotion, writeTakeOver } from '../../../postgres/voting/take-o
 import { confirm } from '../../../terminal/confirmation.js';
 import { CommandFailure, type ExitCode, exitCodes, refused } from '../../../terminal/exit-codes.js';
 import { printJson, printStderr } from '../../../terminal/output.js';
-import { timeoutOf } from '../../../terminal/timeout-option.js';
+import { parseTimeout } from '../../../terminal/timeout-option.js';
 import { howTo } from '../../../text/platform-advice.js';
 import { drillEndLines, drillLinesOf, refuseOutwardSettings } from './drill.js';
 import { type Inspection, inspectCluster } from './inspect.js';
-import { linesOf, masterAlready, type Prediction, predictTakeOver } from './prediction.js';
+import { formatLines, masterAlready, type Prediction, predictTakeOver } from './prediction.js';
 
 export interface TakeOverOptions extends ConnectionOptions {
   readonly acceptDataLoss?: boolean;
@@ -34,7 +34,7 @@ export interface TakeOverOptions extends ConnectionOptions {
 const pollMs = 100;
 
 export async function runTakeOver(options: TakeOverOptions): Promise<ExitCode> {
-  const timeoutMs = timeoutOf(options);
+  const timeoutMs = parseTimeout(options);
   const conninfo = conninfoOf(options);
   const inspection = await withSession(conninfo, inspectCluster);
   // Within a drill, a take-over follows the usual rules.
@@ -47,7 +47,7 @@ export async function runTakeOver(options: TakeOverOptions): Promise<ExitCode> {
     return exitCodes.done;
   }
   const prediction = predictTakeOver(inspection, drill);
-  for (const line of (drill ? drillLinesOf : linesOf)(prediction)) printStderr(line);
+  for (const line of (drill ? drillLinesOf : formatLines)(prediction)) printStderr(line);
   if (options.dryRun === true && options.json === true) printJson(prediction);
   refuseLoss(prediction, options);
   if (drill) await refuseOutwardSettings(inspection, prediction);

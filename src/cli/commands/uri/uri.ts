@@ -5,7 +5,7 @@ import { type Session, withSession } from '../../../cluster/connection/session.j
 import { sqlFailure } from '../../../cluster/connection/sql-failure.js';
 import { answered, pollWithReplicas } from '../../../cluster/polls/cluster-poll.js';
 import { parseConninfo } from '../../../core/formats/conninfo.js';
-import { targetOf } from '../../../postgres/client/connect.js';
+import { parseTarget } from '../../../postgres/client/connect.js';
 import {
   passwordIn,
   resolveKeywords,
@@ -90,7 +90,7 @@ async function partsFor(
   options: UriOptions,
   timeoutSeconds: number | null,
 ): Promise<UriParts> {
-  const target = targetOf(session.conninfo);
+  const target = parseTarget(session.conninfo);
   const user = options.clientUser ?? target.user;
   if (options.withPassword === true && user !== target.user)
     throw wrongUsage(

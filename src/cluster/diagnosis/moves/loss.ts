@@ -29,7 +29,7 @@ export function lossOf(kind: LossKind, node: string | null, { text, mend }: Advi
 const maxShown = 5;
 
 /** `count` is the number of all items, if `items` has only the first ones. */
-export function someOf(items: readonly string[], count = items.length): string {
+export function formatFirstItems(items: readonly string[], count = items.length): string {
   const shown = items.slice(0, maxShown);
   return shown.join(', ') + (count > shown.length ? ` and ${count - shown.length} more` : '');
 }

@@ -12,7 +12,7 @@ import type { EquippedNode } from '../../polls/node-equipment.js';
 import type { Finding } from '../finding.js';
 import { slotRisks } from '../subjects/logical-slots.js';
 import { proxyFindings } from '../subjects/proxies.js';
-import { type Loss, type LossKind, lossOf, someOf } from './loss.js';
+import { formatFirstItems, type Loss, type LossKind, lossOf } from './loss.js';
 import { commitLosses, unloggedLosses } from './lost-contents.js';
 import { equipmentLosses } from './lost-equipment.js';
 import { leftUserSlotFindings, userSlotLosses } from './lost-user-slots.js';
@@ -131,7 +131,7 @@ function uncomparedSlots(facts: MoveFacts, target: string): readonly Loss[] {
     .filter(([, isDoubtful]) => isDoubtful)
     .map(([kind, , names]) =>
       lossOf(lostSlot, target, {
-        text: `any ${kind} slot that users have made on the last master would be lost${names.length === 0 ? `, because ${target} has none` : `, except for ${someOf(names)}`}`,
+        text: `any ${kind} slot that users have made on the last master would be lost${names.length === 0 ? `, because ${target} has none` : `, except for ${formatFirstItems(names)}`}`,
         mend,
       }),
     )
@@ -152,7 +152,7 @@ function clientLosses({ cluster, rules }: MoveFacts, target: string): readonly L
     (rule) => `"${ruleText(rule)}"`,
   );
   if (lost.length === 0) return [];
-  const text = `pg_hba.conf of ${target} would refuse clients that ${master.voter.name} admits by ${someOf(lost)}`;
+  const text = `pg_hba.conf of ${target} would refuse clients that ${master.voter.name} admits by ${formatFirstItems(lost)}`;
   const mend = 'to give every node the same rules: pgkeeper hba --file FILE';
   return [lossOf(lostClients, target, { text, mend })];
 }

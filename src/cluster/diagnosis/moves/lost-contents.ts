@@ -3,7 +3,7 @@
 import type { Registry } from '../../../core/model/types.js';
 import type { CommitOverride, Contents, UnreadDatabase } from '../../polls/database-contents.js';
 import { waitsForNobody } from '../prerequisites/commits.js';
-import { type Loss, type LossKind, lossOf, someOf } from './loss.js';
+import { formatFirstItems, type Loss, type LossKind, lossOf } from './loss.js';
 
 const everywhere = (code: string, topic: string): LossKind => ({
   code,
@@ -23,7 +23,7 @@ export function unloggedLosses({ databases, unread }: Contents): readonly Loss[]
     .filter(({ unloggedCount }) => unloggedCount > 0)
     .map(({ name, unlogged, unloggedCount }) =>
       lossOf(lostUnlogged, null, {
-        text: `unlogged tables and sequences of database "${name}" would be reset by a change of master, because standbys do not get their contents: ${someOf(unlogged, unloggedCount)}`,
+        text: `unlogged tables and sequences of database "${name}" would be reset by a change of master, because standbys do not get their contents: ${formatFirstItems(unlogged, unloggedCount)}`,
         mend: 'to keep the contents: ALTER TABLE ... SET LOGGED, or ALTER SEQUENCE ... SET LOGGED',
       }),
     );
@@ -46,7 +46,7 @@ export function unloggedLosses({ databases, unread }: Contents): readonly Loss[]
 
 function unreadLosses(databases: readonly UnreadDatabase[], why: string, mend: string): readonly Loss[] {
   if (databases.length === 0) return [];
-  const names = someOf(databases.map(({ name }) => `"${name}"`));
+  const names = formatFirstItems(databases.map(({ name }) => `"${name}"`));
   const text = `these databases were not searched for unlogged tables and extensions, because ${why}: ${names}`;
   return [lossOf(unreadDatabase, null, { text, mend })];
 }

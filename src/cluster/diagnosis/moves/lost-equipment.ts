@@ -4,7 +4,7 @@ import { parseList } from '../../../text/setting-values.js';
 import type { Contents } from '../../polls/database-contents.js';
 import type { EquippedNode } from '../../polls/node-equipment.js';
 import { driftingNames } from '../prerequisites/drift.js';
-import { type Loss, type LossKind, lossOf, someOf } from './loss.js';
+import { formatFirstItems, type Loss, type LossKind, lossOf } from './loss.js';
 
 const curable = (code: string, topic: string): LossKind => ({
   code,
@@ -45,7 +45,7 @@ function extensionLosses(
     (one) => extensions?.includes(one) === false && master?.extensions?.includes(one) !== false,
   );
   if (missing.length === 0) return [];
-  const text = `${name} lacks the files of extensions that are in use, so their functions would fail after its promotion: ${someOf(missing)}`;
+  const text = `${name} lacks the files of extensions that are in use, so their functions would fail after its promotion: ${formatFirstItems(missing)}`;
   return [lossOf(lostExtension, name, { text, mend: `install their packages on ${name}` })];
 }
 
@@ -55,7 +55,7 @@ function collationLosses(master: EquippedNode, { name, collations }: EquippedNod
     return own === version ? [] : [`"${database}" (${own}, not ${version})`];
   });
   if (differing.length === 0) return [];
-  const text = `${name} has another version of the collation library than ${master.name}, so indexes on text may miss rows there, in these databases: ${someOf(differing)}`;
+  const text = `${name} has another version of the collation library than ${master.name}, so indexes on text may miss rows there, in these databases: ${formatFirstItems(differing)}`;
   const mend = 'give all nodes the same C library and ICU; or run REINDEX right after the change of master';
   return [lossOf(otherCollation, name, { text, mend })];
 }
@@ -94,8 +94,14 @@ function settingLosses(master: EquippedNode, target: EquippedNode): readonly Los
   if (stopsArchiving)
     add(lostArchiving, `WAL archiving would stop: ${master.name} archives, and ${name} is not set up for it`);
   if (libraries.length > 0)
-    add(lostLibrary, `${name} does not preload libraries that ${master.name} does: ${someOf(libraries)}`);
+    add(
+      lostLibrary,
+      `${name} does not preload libraries that ${master.name} does: ${formatFirstItems(libraries)}`,
+    );
   if (others.length > 0)
-    add(otherSettings, `these settings would change with a promotion of ${name}: ${someOf(others)}`);
+    add(
+      otherSettings,
+      `these settings would change with a promotion of ${name}: ${formatFirstItems(others)}`,
+    );
   return found;
 }

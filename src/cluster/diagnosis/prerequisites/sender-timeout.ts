@@ -1,8 +1,8 @@
 /** Finds a wal_sender_shutdown_timeout that can make a switchover fail. Pure. */
 
 import {
+  parseSenderTimeout,
   safeSenderTimeoutMs,
-  senderTimeoutIn,
   senderTimeoutMs,
   senderTimeoutSetting,
 } from '../../../core/switchover/sender-timeout.js';
@@ -17,7 +17,7 @@ export function senderTimeoutFindings(facts: ServerFacts): readonly Finding[] {
       fix: `pgkeeper set ${senderTimeoutSetting}=-1`,
     },
     {
-      value: senderTimeoutIn(settingOf(facts, 'primary_conninfo')) ?? '',
+      value: parseSenderTimeout(settingOf(facts, 'primary_conninfo')) ?? '',
       place: ' in the options of primary_conninfo',
       fix: 'remove it from the value of SHOW primary_conninfo, set that with ALTER SYSTEM, and reload; remove it from the registered conninfos too',
     },

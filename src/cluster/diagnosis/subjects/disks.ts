@@ -1,6 +1,6 @@
 /** Stalled and full disks, as the workers report them. Pure. */
 
-import { type DiskTrouble, troubleIn } from '../../../postgres/reports/disk-notices.js';
+import { type DiskTrouble, parseDiskNotice } from '../../../postgres/reports/disk-notices.js';
 import type { ClusterPoll } from '../../polls/cluster-poll.js';
 import { condition, type Finding, findingOf } from '../finding.js';
 
@@ -21,7 +21,7 @@ const texts: Readonly<Record<DiskTrouble['kind'], { readonly fact: string; reado
 
 export function diskTroubleOf({ nodes }: ClusterPoll, name: string): DiskTrouble | null {
   const notices = nodes.flatMap(({ poll }) => (poll.kind === 'answered' ? (poll.diskNotices ?? []) : []));
-  return troubleIn(notices, name);
+  return parseDiskNotice(notices, name);
 }
 
 export function diskFindings(cluster: ClusterPoll): readonly Finding[] {

@@ -1,6 +1,6 @@
 /** What the workers report about their servers' programs and systemd units. Pure. */
 
-import { conditionsIn, type HostCondition } from '../../../postgres/reports/host-notices.js';
+import { type HostCondition, parseHostConditions } from '../../../postgres/reports/host-notices.js';
 import { howTo } from '../../../text/platform-advice.js';
 import { answered, type ClusterPoll, masterOf } from '../../polls/cluster-poll.js';
 import type { Advice, Condition } from '../finding.js';
@@ -10,7 +10,7 @@ export function hostConditionsOf(cluster: ClusterPoll, name: string): readonly H
   const notices = [...cluster.nodes, ...(cluster.replicas ?? [])].flatMap(({ poll }) =>
     poll.kind === 'answered' ? (poll.hostNotices ?? []) : [],
   );
-  return conditionsIn(notices, name);
+  return parseHostConditions(notices, name);
 }
 
 /** Null unless the worker of that server reports a failed start. `text` continues the server's name. */

@@ -2,7 +2,7 @@
 
 import { keywordOf } from '../../../core/formats/conninfo.js';
 import type { Voter } from '../../../core/model/types.js';
-import { targetOf } from '../../../postgres/client/connect.js';
+import { parseTarget } from '../../../postgres/client/connect.js';
 import { type Failure, speaksProtocol } from '../../../postgres/client/failure.js';
 import { changedPasswordFix } from '../../../text/password-advice.js';
 import { failureText } from '../../connection/failure-text.js';
@@ -85,7 +85,7 @@ function silentFinding(
 function grantFix(cluster: ClusterPoll, { kind, conninfo }: Voter, { message }: Failure): string {
   const isWitness = kind === 'witness';
   const master = isWitness ? undefined : nodeOf(cluster, cluster.registry.master)?.voter.conninfo;
-  const target = targetOf(conninfo);
+  const target = parseTarget(conninfo);
   const grantee = { ...target, port: Number(keywordOf(master ?? '', 'port') || target.port), isWitness };
   return grantAdvice(grantee, deniedPrivileges(grantee.database, message)).join('\n');
 }

@@ -20,7 +20,7 @@ export function picture(cluster: Cluster): View {
         {},
         children.map((member) =>
           h(
-            `li.branch.${lineOf(member)}`,
+            `li.branch.${formatLine(member)}`,
             { key: member.name },
             h('div.link', {}, edge(member, parent?.name ?? cluster.master), card(member, cluster)),
             branches(member),
@@ -63,7 +63,7 @@ function cascadeRoot(member: Member, standbys: readonly Member[]): Member | null
   return null;
 }
 
-function lineOf({ upstream, syncState }: Member): 'sync' | 'async' | 'broken' {
+function formatLine({ upstream, syncState }: Member): 'sync' | 'async' | 'broken' {
   if (upstream === null) return 'broken';
   return syncState === 'sync' || syncState === 'quorum' ? 'sync' : 'async';
 }

@@ -2,7 +2,7 @@
  * Sync is switched off, and the second candidate wrongly assumes that the first one holds its commits (I8,
  * I19, I21).
  */
-import { ballotOf } from '../../../../src/core/history/ballot.js';
+import { parseBallotEpoch } from '../../../../src/core/history/ballot.js';
 import { pointsBeforeReplay } from '../6-no-lost-commit/slow-replay.js';
 import { one, type Scenario } from '../scenario.js';
 import type { Stage } from '../stage.js';
@@ -108,7 +108,7 @@ export const syncSwitchedOff: readonly Scenario[] = [
     setting: { nodes: 5, names: 'ANY 1 (n1, n2, n3, n4, n5)', neverMaster: lagging },
     script(stage) {
       const late = ['n3', ...lagging];
-      const ballotOn = (name: string) => ballotOf(stage.server(name).configuration.primaryConninfo);
+      const ballotOn = (name: string) => parseBallotEpoch(stage.server(name).configuration.primaryConninfo);
       acceptsNoSessions(stage, 'n1');
       acceptsNoSessions(stage, 'n2', ['n1']);
       stage.run(16_000);
@@ -161,7 +161,10 @@ export const syncSwitchedOff: readonly Scenario[] = [
       stage.cluster.network.setSlow(n5.machine, stage.server('n3').machine, 30);
       stage.cut('n2', three);
       seemsDead(stage, 'n1', three);
-      stage.until('n4 has a ballot', () => ballotOf(stage.server('n4').configuration.primaryConninfo) > 1);
+      stage.until(
+        'n4 has a ballot',
+        () => parseBallotEpoch(stage.server('n4').configuration.primaryConninfo) > 1,
+      );
       stage.endSessionOn('n5', 'n3');
       stage.cut('n3', 'n5');
       stage.run(100);

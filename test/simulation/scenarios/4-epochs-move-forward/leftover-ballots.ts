@@ -1,5 +1,5 @@
 /** Ballots left over from earlier elections can hide newer ballots, or be hidden by them (I1, I7, I17). */
-import { ballotOf, ballotText } from '../../../../src/core/history/ballot.js';
+import { ballotText, parseBallotEpoch } from '../../../../src/core/history/ballot.js';
 import { rowBelowBallot } from '../../mutations/mutation.js';
 import { one, type Scenario } from '../scenario.js';
 import type { Stage } from '../stage.js';
@@ -60,7 +60,10 @@ export const leftoverBallots: readonly Scenario[] = [
       stage.powerOff('n1');
       leftBehind(stage, 'n5', 'n1', 9);
       stage.untilDecision('n2', 'promoting');
-      stage.expect('no lower ballot has taken its place', ballotOf(slow.configuration.primaryConninfo) >= 9);
+      stage.expect(
+        'no lower ballot has taken its place',
+        parseBallotEpoch(slow.configuration.primaryConninfo) >= 9,
+      );
       stage.server('n4').filesAreBroken = false;
     },
     without: {

@@ -2,7 +2,7 @@
  * A standby's replay lags by whole WAL files, and its WAL receiver reaches the end of its timeline meanwhile
  * (I12, I13, P45).
  */
-import { ballotOf } from '../../../../src/core/history/ballot.js';
+import { parseBallotEpoch } from '../../../../src/core/history/ballot.js';
 import { targetOf } from '../../model/configuration.js';
 import { WalReceiver } from '../../model/replication.js';
 import { one, type Scenario } from '../scenario.js';
@@ -134,7 +134,10 @@ export const slowReplay: readonly Scenario[] = [
       stage.run(300);
       stage.powerOff('n1', 'n2');
       stage.expectOn(commit, ['n1', 'n2', 'n3']);
-      stage.expect('n3 has no ballot', ballotOf(slow.configuration.primaryConninfo) <= stage.row('n3').epoch);
+      stage.expect(
+        'n3 has no ballot',
+        parseBallotEpoch(slow.configuration.primaryConninfo) <= stage.row('n3').epoch,
+      );
       stage.run(30_000);
       stage.heal('n4');
       stage.untilMaster('n4', 120_000);
@@ -159,7 +162,10 @@ export const slowReplay: readonly Scenario[] = [
       stage.writeThrough('n1');
       stage.run(100);
       crashesForGood(stage, 'n1');
-      stage.until('n3 has a ballot', () => ballotOf(stage.server('n3').configuration.primaryConninfo) > 1);
+      stage.until(
+        'n3 has a ballot',
+        () => parseBallotEpoch(stage.server('n3').configuration.primaryConninfo) > 1,
+      );
       stage.endSessionOn('n3', 'n2');
       const namesIt = () =>
         stage

@@ -2,7 +2,7 @@
  * What an old decision or a lost epoch can still do: late statements (I5, I9), ballots (I7), cluster states
  * that reach nobody (I10), and lost timelines (I17).
  */
-import { ballotOf } from '../../../../src/core/history/ballot.js';
+import { parseBallotEpoch } from '../../../../src/core/history/ballot.js';
 import { one, type Scenario } from '../scenario.js';
 import type { Stage } from '../stage.js';
 import {
@@ -206,7 +206,7 @@ export const lostEpochs: readonly Scenario[] = [
     script(stage) {
       const others = ['n3', 'n4', 'n5'];
       promotedWithoutRecord(stage, others);
-      const ballot = (name: string) => ballotOf(stage.server(name).configuration.primaryConninfo);
+      const ballot = (name: string) => parseBallotEpoch(stage.server(name).configuration.primaryConninfo);
       const highest = new Map(others.map((name) => [name, ballot(name)]));
       stage.never('a ballot is overwritten by an older one', 20_000, () =>
         others.some((name) => {

@@ -2,7 +2,7 @@
 import { readUsersFile } from './files/user-rights.js';
 
 /** Returns '' if the file cannot be read. */
-export function textOf(path: string): string {
+export function readFileOrEmpty(path: string): string {
   try {
     return readUsersFile(path).toString('utf8');
   } catch {
