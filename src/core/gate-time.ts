@@ -4,7 +4,7 @@
  */
 import { mayHaveLeftRecovery } from './election/election-round.js';
 import { hasLease, leaseUntil } from './lease/lease.js';
-import { hasLastedInPause, mayGoOn } from './lease/pause.js';
+import { hasLastedInPause, mayCommitWithoutLease } from './lease/pause.js';
 import type { Election } from './model/election-state.js';
 import { isReplica } from './model/replicas.js';
 import type { Keeper } from './model/state.js';
@@ -51,7 +51,7 @@ function openUntil(k: Keeper): number | null {
   const { role } = k;
   switch (role.kind) {
     case 'master':
-      if (!mayGoOn(k)) return leaseUntil(k);
+      if (!mayCommitWithoutLease(k)) return leaseUntil(k);
       // A new session may hide a restart, during which another node was elected. The last order then stays in
       // force: it keeps the gate open only if the server did not restart.
       return hasLastedInPause(k) ? Number.POSITIVE_INFINITY : null;
@@ -82,7 +82,7 @@ function awaitsEpoch(k: Keeper, { cause, phase }: Election): boolean {
 
 /** A master keeps its lease while its server runs but refuses the worker a new session. */
 function leaseWithoutSession(k: Keeper): number | null {
-  return k.leads && hasLease(k) && !mayGoOn(k) ? leaseUntil(k) : null;
+  return k.leads && hasLease(k) && !mayCommitWithoutLease(k) ? leaseUntil(k) : null;
 }
 
 /**

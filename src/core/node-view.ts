@@ -4,7 +4,7 @@
  */
 import { mayHaveLeftRecovery } from './election/election-round.js';
 import { isSameName, parseStandbyNames } from './formats/standby-names.js';
-import { mayBeOf } from './formats/worker-names.js';
+import { matchesNodeName } from './formats/worker-names.js';
 import { heldVoters, leaseUntil, neededVotes } from './lease/lease.js';
 import { linkOf, masterLink, ownLink, votersOf } from './links/links.js';
 import type { Master } from './model/master-state.js';
@@ -116,7 +116,9 @@ function isWorking(k: Keeper, node: string): boolean {
   const link = linkOf(k, node);
   if (link?.session !== 'open' || link.observation === null) return false;
   const timeoutMs = failoverTimeMs(k.settings);
-  return link.observation.workers.some(({ name, silentMs }) => mayBeOf(name, node) && silentMs < timeoutMs);
+  return link.observation.workers.some(
+    ({ name, silentMs }) => matchesNodeName(name, node) && silentMs < timeoutMs,
+  );
 }
 
 function waitsStrictly({ strictProblem, zoneProblem }: Master): boolean {

@@ -9,7 +9,7 @@
 import { isMarkedAsCopy } from './detection/following.js';
 import { isUndecided, isUnderHold } from './election/election-round.js';
 import { isAskedToPromote } from './history/ranking.js';
-import { votesAnotherByItsName } from './history/same-voter.js';
+import { isNameTakenByVoter } from './history/same-voter.js';
 import { ownLink } from './links/links.js';
 import type { Keeper } from './model/state.js';
 import { failoverTimeMs } from './model/types.js';
@@ -18,7 +18,7 @@ import { failoverTimeMs } from './model/types.js';
 export function trackResignation(k: Keeper): void {
   k.isHarmless = isHarmless(k) ?? k.isHarmless;
   k.lastLocalClusterState = ownLink(k).observation?.registry ?? k.lastLocalClusterState;
-  k.resigns = k.isHarmless && mayBeWaitedFor(k) && !votesAnotherByItsName(k) && !isCopy(k);
+  k.resigns = k.isHarmless && mayBeWaitedFor(k) && !isNameTakenByVoter(k) && !isCopy(k);
 }
 
 /** A copy can promise nothing about the node whose name it has. */

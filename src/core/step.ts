@@ -9,9 +9,13 @@ import { ingestHearing, ingestIndirectAnswer } from './detection/suspicion.js';
 import { ingestWalComparison } from './detection/wal-comparison.js';
 import { decideElection, ingestElection } from './election/election.js';
 import { ingestMasterPosition } from './election/failover-lag.js';
-import { forgetForced, ingestFailoverRequest, outdateLossByHearing } from './election/failover-request.js';
+import {
+  forgetForced,
+  ingestFailoverRequest,
+  revokeAcceptedLossIfMasterHeard,
+} from './election/failover-request.js';
 import { trackLostWal } from './election/lost-wal.js';
-import { isPromisedInVain } from './history/ranking.js';
+import { hasObsoletePromotion } from './history/ranking.js';
 import { watchRenewals } from './lease/late-renewal.js';
 import { finishReleases, ingestVote, renewVotes, updateVoterSignals } from './lease/lease.js';
 import { ingestNotice } from './lease/notice.js';
@@ -49,7 +53,7 @@ import {
   forgetIfRemoved,
   ingestTakeOver,
   isLeftover,
-  livesAlone,
+  isStandalone,
 } from './roles/removal.js';
 import { decideReplica } from './roles/replica.js';
 import { fenceIfRestored } from './roles/restored-master.js';
@@ -124,7 +128,7 @@ function ingest(k: Keeper, turn: Turn, event: KeeperEvent): void {
     ingestFailoverRequest(k, arrived);
     ingestHearing(k, arrived);
     ingestMasterPosition(k, arrived);
-    outdateLossByHearing(k, arrived);
+    revokeAcceptedLossIfMasterHeard(k, arrived);
     forgetDroppedSchema(k, turn, arrived);
   }
   const { role } = k;
@@ -184,7 +188,7 @@ function endPromisedInVain(k: Keeper, turn: Turn): void {
     observation === null ||
     registry === null ||
     master === undefined ||
-    !isPromisedInVain(observation, registry)
+    !hasObsoletePromotion(observation, registry)
   )
     return;
   if (isInMaintenance(registry, k.settings.name)) return;
@@ -209,7 +213,7 @@ function decide(k: Keeper, turn: Turn): void {
     case 'idle':
       observe(k, turn, ownLink(k), Math.min(1000, heartbeatMs(k)));
       // A node that is registered again may never receive or replay that cluster state, so poll the others.
-      if (!livesAlone(k)) watchVoters(k, turn, ownLink(k));
+      if (!isStandalone(k)) watchVoters(k, turn, ownLink(k));
       if (isLeftover(k) && ownLink(k).session === 'open') return retire(k, turn);
       if ((isRegistered(k) || isReplica(k)) && hasAnswered(ownLink(k))) k.role = { kind: 'starting' };
       return;

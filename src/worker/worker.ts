@@ -7,7 +7,7 @@ import { type ClusterDigest, clusterDigest } from '../core/cluster-digest.js';
 import { standbysInDoubt } from '../core/detection/wal-comparison.js';
 import { gateOrder } from '../core/gate-time.js';
 import { guardOrder } from '../core/guard-deadline.js';
-import { lapseVotes } from '../core/lease/lease.js';
+import { expireVotes } from '../core/lease/lease.js';
 import { voterNamed, votersOf } from '../core/links/links.js';
 import { isStarvedMaster } from '../core/links/starvation.js';
 import type { KeeperEvent, Rebuild } from '../core/model/events.js';
@@ -267,7 +267,7 @@ export class Worker {
     // Other nodes wait T - lease_ttl beyond the lease. After a longer suspension, one of them may be master.
     const { settings } = this.#keeper;
     const spareMs = failoverTimeMs(settings) - settings.leaseTtlMs;
-    if (offset - this.#offsetMs > Math.min(longestJumpMs, spareMs)) lapseVotes(this.#keeper);
+    if (offset - this.#offsetMs > Math.min(longestJumpMs, spareMs)) expireVotes(this.#keeper);
     this.#offsetMs = offset;
   }
 

@@ -1,6 +1,6 @@
 /** Polls the voters at every heartbeat, and sooner when the master's worker is overdue. */
 
-import { leadsAnotherByItsName } from '../history/same-voter.js';
+import { isNameTakenByMaster } from '../history/same-voter.js';
 import { noticePollAt } from '../lease/notice.js';
 import { heartbeatMs, observe, ownLink } from '../links/links.js';
 import { due, type Turn } from '../links/turn.js';
@@ -9,7 +9,7 @@ import type { Keeper, Link } from '../model/state.js';
 /** Keeps polling while the local server is down or rejoining, because the master may change meanwhile. */
 export function watchWithoutServer(k: Keeper, turn: Turn): void {
   // Skip this if the master is another server with this node's name: these polls would pass for its worker's.
-  if (!leadsAnotherByItsName(k)) watchVoters(k, turn, ownLink(k));
+  if (!isNameTakenByMaster(k)) watchVoters(k, turn, ownLink(k));
 }
 
 /** `except`: the local link, when that server is polled in another way or not at all. */

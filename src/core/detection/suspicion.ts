@@ -4,9 +4,9 @@
  */
 
 import { parseConninfo } from '../formats/conninfo.js';
-import { remembering } from '../formats/memoize.js';
+import { memoize } from '../formats/memoize.js';
 import {
-  everybody,
+  allServers,
   isAwaited,
   linkOf,
   masterLink,
@@ -29,7 +29,7 @@ import {
 import { isReplicationHostOf } from './replication-host.js';
 
 /** Host and port a conninfo leads to, as pg_stat_wal_receiver would show them. */
-export const addressOf = remembering((conninfo): { readonly host: string; readonly port: number } | null => {
+export const addressOf = memoize((conninfo): { readonly host: string; readonly port: number } | null => {
   const parsed = parseConninfo(conninfo);
   if (parsed.kind !== 'parsed') return null;
   const host = parsed.keywords.get('host') || parsed.keywords.get('hostaddr') || '';
@@ -250,7 +250,7 @@ export function masterHeardAt(k: Keeper, arrived: Arrived): number {
   if (arrived.answer.kind !== 'observed') return Number.NEGATIVE_INFINITY;
   const { observation } = arrived.answer;
   // Include a master that a failover request has given up.
-  const master = everybody(k.forced?.before ?? k.registry).get(k.registry?.master ?? '');
+  const master = allServers(k.forced?.before ?? k.registry).get(k.registry?.master ?? '');
   const age = observation.walReceiver?.lastMessageAgeMs ?? Number.POSITIVE_INFINITY;
   if (master === undefined || age < -clockSlackMs || !streamsFrom(observation, master))
     return Number.NEGATIVE_INFINITY;

@@ -3,7 +3,7 @@
  */
 
 import { watchVoters } from '../detection/polling.js';
-import { mayBeOf } from '../formats/worker-names.js';
+import { matchesNodeName } from '../formats/worker-names.js';
 import {
   candidateOf,
   describeRanking,
@@ -14,7 +14,7 @@ import {
   rank,
 } from '../history/ranking.js';
 import { isSameVoter } from '../history/same-voter.js';
-import { neededVotes, ownYouthMs } from '../lease/lease.js';
+import { msUntilLocalServerMayVote, neededVotes } from '../lease/lease.js';
 import { isAwaited, linkOf, masterLink, observe, ownLink, seenSince, votersOf } from '../links/links.js';
 import { due, isIdle, note, randomBetween, send, type Turn } from '../links/turn.js';
 import type { Election } from '../model/election-state.js';
@@ -73,11 +73,11 @@ export function stepGather(k: Keeper, turn: Turn, e: Election): void {
     return abandon(k, turn, e, randomBetween(k, 200, 500));
   }
   // No election can be won without the local vote, so take no other votes until it can be granted.
-  const youthMs = ownYouthMs(k);
+  const youthMs = msUntilLocalServerMayVote(k);
   if (youthMs > 0) return abandon(k, turn, e, youthMs);
   if (e.cause === 'failover' && !e.byOperator && awaitsReplicas(k, registry))
     return abandon(k, turn, e, rankDelayMs);
-  if (standsAside(k, turn, e)) return;
+  if (withdrawIfIneligible(k, turn, e)) return;
   const other = writableElsewhere(k, e, registry);
   if (other !== null) return newerMaster(k, turn, e, other, registry);
   if (e.cause === 'failover' && forbidsPromotion(registry, k.settings.name, ownLink(k).observation)) {
@@ -116,7 +116,7 @@ function isAnotherByNow(k: Keeper): boolean {
  * Ends the election and returns true if this server has diverged, or another server votes under its name.
  * Called again when replay has finished.
  */
-export function standsAside(k: Keeper, turn: Turn, e: Election): boolean {
+export function withdrawIfIneligible(k: Keeper, turn: Turn, e: Election): boolean {
   const diverged = ownLink(k).observation?.diverged === true;
   if (!isAnotherByNow(k) && !diverged) return false;
   const why = diverged ? `this server ${divergedObjection}` : `another server votes as ${k.settings.name}`;
@@ -212,7 +212,9 @@ function isAtWork(k: Keeper, turn: Turn, link: Link): boolean {
   const { voter, observation } = link;
   if (!isAwaited(k, turn, link) || observation === null) return false;
   const recentMs = 2 * pollTimeoutMs(k.settings);
-  return observation.workers.some(({ name, silentMs }) => mayBeOf(name, voter) && silentMs < recentMs);
+  return observation.workers.some(
+    ({ name, silentMs }) => matchesNodeName(name, voter) && silentMs < recentMs,
+  );
 }
 
 /** The first member of R other than the master. This is how the original pg_keeper picks the next master. */

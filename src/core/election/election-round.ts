@@ -116,7 +116,7 @@ export function abandon(
  * Restarts the `freeze` phase with new polls, and keeps the votes. If they were freed, a slow voter would be
  * late again in every round.
  */
-export function chooseAnew(k: Keeper, turn: Turn, e: Election): void {
+export function restartRepoint(k: Keeper, turn: Turn, e: Election): void {
   forgetEpoch(e);
   e.startedAt = k.now;
   enterPhase(k, e, 'freeze');
@@ -142,7 +142,7 @@ export function isUnderHold(k: Keeper, e: Election): boolean {
  * Sets the commit hold for a claim that did not succeed at once, or that follows a lapse of the lease. The
  * server then acknowledges nothing until the claim succeeds.
  */
-export function holdMeanwhile(k: Keeper, turn: Turn, e: Election): void {
+export function holdCommitsDuringClaim(k: Keeper, turn: Turn, e: Election): void {
   const own = ownLink(k);
   if (own.observation === null || own.observation.inRecovery || isUnderHold(k, e)) return;
   // Spare a synchronous_standby_names that the operator has set and no cluster state records yet: the commit
@@ -197,7 +197,7 @@ export function claimUnderHold(k: Keeper, turn: Turn, since: number): void {
   if (k.role.kind !== 'electing') return;
   k.role.round = 1;
   k.role.mustHold = true;
-  holdMeanwhile(k, turn, k.role);
+  holdCommitsDuringClaim(k, turn, k.role);
 }
 
 /**

@@ -12,7 +12,7 @@
 
 import { watchVoters } from '../detection/polling.js';
 import { releaseVotes } from '../lease/lease.js';
-import { isPausedMaster, mayGoOn } from '../lease/pause.js';
+import { isPausedMaster, mayCommitWithoutLease } from '../lease/pause.js';
 import { ownLink } from '../links/links.js';
 import { due, note, send, type Turn } from '../links/turn.js';
 import { type Election, phases } from '../model/election-state.js';
@@ -25,7 +25,7 @@ import { stepCatchUp } from './catch-up.js';
 import {
   abandon,
   failClaim,
-  holdMeanwhile,
+  holdCommitsDuringClaim,
   isUndecided,
   isUnderHold,
   mayHaveLeftRecovery,
@@ -57,7 +57,7 @@ export function decideElection(k: Keeper, turn: Turn, e: Election): void {
     if (due(k, turn, e.giveUpAt)) return failClaim(k, turn, 'it did not get a majority of the votes in time');
   }
   if (e.cause === 'claim' && isUndecided(e) && isHopeless(k, turn)) return;
-  if (e.cause === 'claim' && e.round > 0 && isUndecided(e)) holdMeanwhile(k, turn, e);
+  if (e.cause === 'claim' && e.round > 0 && isUndecided(e)) holdCommitsDuringClaim(k, turn, e);
   if (e.giveUpAt !== null && isUndecided(e) && needsProof(k)) {
     // After a restart the guard counts from the stop, so its deadline comes before that of this claim.
     if (e.holdProven) return waitUnderHold(k, turn);
@@ -82,7 +82,7 @@ function pauseLeadMs(k: Keeper): number {
 
 /** Lets a paused master run on without a majority, if that is safe. Returns whether it does. */
 function outlastsClaim(k: Keeper, turn: Turn, e: Election): boolean {
-  if (mayGoOn(k)) {
+  if (mayCommitWithoutLease(k)) {
     releaseVotes(k, turn);
     k.role = newPausedMaster(k);
     return true;
@@ -98,7 +98,7 @@ function outlastsClaim(k: Keeper, turn: Turn, e: Election): boolean {
  * With k_r = 0, only the hold stops this server once its guard stands down (I4).
  */
 function needsProof(k: Keeper): boolean {
-  return isPausedMaster(k) && k.registry?.syncNeeded === 0 && !mayGoOn(k);
+  return isPausedMaster(k) && k.registry?.syncNeeded === 0 && !mayCommitWithoutLease(k);
 }
 
 function proveHoldMeanwhile(k: Keeper, turn: Turn, e: Election): void {

@@ -51,14 +51,14 @@ export function isLossAccepted(k: Keeper): boolean {
  * Called when there is a master again. The operator has not agreed to lose what that master acknowledges, so
  * no loss counts as accepted until the request has been seen to be cancelled.
  */
-export function outdateLoss(k: Keeper, turn: Turn): void {
+export function revokeAcceptedLoss(k: Keeper, turn: Turn): void {
   if (k.failoverRequest?.acceptLoss !== true) return;
   k.isLossOutdated = true;
   readFailoverRequest(k, turn);
 }
 
-/** Like `outdateLoss`, for an unreachable master that has sent to a WAL receiver since the request. */
-export function outdateLossByHearing(k: Keeper, arrived: Arrived): void {
+/** Like `revokeAcceptedLoss`, for an unreachable master that has sent to a WAL receiver since the request. */
+export function revokeAcceptedLossIfMasterHeard(k: Keeper, arrived: Arrived): void {
   const request = k.failoverRequest;
   if (request?.acceptLoss !== true || masterLink(k)?.session === 'open') return;
   const heardAt = masterHeardAt(k, arrived);

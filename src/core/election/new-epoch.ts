@@ -6,8 +6,8 @@
 
 import { streamsFrom } from '../detection/suspicion.js';
 import type { Lsn } from '../formats/lsn.js';
-import { mustBeRemade } from '../history/ranking.js';
-import { canSpare, heldVoters, letLeave, tryVotes } from '../lease/lease.js';
+import { needsRewindOrCopy } from '../history/ranking.js';
+import { canSpare, heldVoters, releaseVoteForRejoin, tryVotes } from '../lease/lease.js';
 import { outvotedBy } from '../lease/outvoted.js';
 import { clusterStateInForce, writeToWitnesses } from '../lease/witness.js';
 import { linkOf, observe, ownLink, seenSince, voterNamed, votersOf } from '../links/links.js';
@@ -38,7 +38,7 @@ import {
 } from '../replication/sync-plan.js';
 import { enterPhase, isUnderHold, waitUnderHold } from './election-round.js';
 import { bypassHeldSlots } from './held-slots.js';
-import { won } from './new-master.js';
+import { enterMaster } from './new-master.js';
 import { stopLostBranches } from './stopping.js';
 
 /** How long a promotion waits for its synchronous standbys before the epoch starts degraded. */
@@ -65,7 +65,7 @@ export function mayWait(k: Keeper, e: Election): boolean {
 }
 
 /** Frees the votes for a while, so that nodes that must be copied can take their own and begin. */
-export function letOthersLeave(k: Keeper, turn: Turn): void {
+export function releaseVotesForRejoins(k: Keeper, turn: Turn): void {
   keepWaiting(k, turn, 'less than a majority of the voters can replicate from this server', leaveMs);
 }
 
@@ -248,7 +248,7 @@ export function stepEstablish(k: Keeper, turn: Turn, e: Election): void {
     250,
   );
   stopLostBranches(k, turn, e);
-  letLeave(k, turn, (voter) => isFencedNode(k, voter));
+  releaseVoteForRejoin(k, turn, (voter) => isFencedNode(k, voter));
   watchArchiveReaders(k, turn, 3 + Math.min(250, (k.now - e.phaseAt) / 10));
   const isKept = keepsPromise(k, e.sync, e.writtenLsn);
   // A witness has no WAL, so it gets the cluster state only when k members have all WAL up to it.
@@ -263,7 +263,7 @@ export function stepEstablish(k: Keeper, turn: Turn, e: Election): void {
   const isUnable = !canEstablish(k) || outvotedBy(k) !== undefined;
   if (isUnable && (needsRejoinFirst(k, e.frozen) || due(k, turn, e.phaseAt + unableTimeoutMs(k)))) {
     if (!mayWait(k, e) && !isHoldProven(k, turn, e)) return;
-    return letOthersLeave(k, turn);
+    return releaseVotesForRejoins(k, turn);
   }
   if (!isKept && leaveOutUnproven(k, turn, e, e.sync, e.writtenLsn)) return;
   const late = !isKept && due(k, turn, membersAwaitedUntil(k, e, e.sync, e.writtenLsn));
@@ -333,7 +333,7 @@ function isFencedNode(k: Keeper, voter: Voter): boolean {
   const self = voterNamed(k, k.settings.name);
   const ours = ownLink(k).observation;
   if (voter.name === k.settings.name || !observation || ours === null || self === undefined) return false;
-  if (!mustBeRemade(observation, ours)) return false;
+  if (!needsRewindOrCopy(observation, ours)) return false;
   return !streamsFrom(observation, self) && canSpare(k, voter);
 }
 
@@ -349,6 +349,6 @@ export function stepNames(k: Keeper, turn: Turn, e: Election): void {
   // A claim that needed no commit hold has not changed the setting. The master will read any value that the
   // operator has set meanwhile.
   if (names === null && e.cause === 'claim' && ownLink(k).observation?.names !== holdNames)
-    return won(k, turn, e);
+    return enterMaster(k, turn, e);
   if (send(k, turn, ownLink(k), { kind: 'set-names', names })) e.sent.add('names');
 }

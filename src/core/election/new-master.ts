@@ -80,7 +80,7 @@ export function newPausedMaster(k: Keeper): Master {
  * Enters the master role with what the election has learned, and runs the hook after a promotion. The other
  * workers learn of it through the registry's notification.
  */
-export function won(k: Keeper, turn: Turn, e: Election): void {
+export function enterMaster(k: Keeper, turn: Turn, e: Election): void {
   const { registry } = k;
   if (registry === null) throw new Error('invariant: nobody wins an election without a registry');
   const promoted = e.cause === 'failover';

@@ -22,8 +22,8 @@ import { configuredNames } from '../replication/sync-plan.js';
 import { abandon, enterPhase, isRepointed, mayHaveLeftRecovery } from './election-round.js';
 import { isLossAccepted } from './failover-request.js';
 import { keepWaiting, mayWait, stepEpoch, stepEstablish, stepNames, willSync } from './new-epoch.js';
-import { won } from './new-master.js';
-import { hasLetGo } from './voting.js';
+import { enterMaster } from './new-master.js';
+import { hasFormerMasterSteppedDown } from './voting.js';
 
 /**
  * The limit is long although replay has finished. With a restore_command, PostgreSQL tries the archive a few
@@ -36,12 +36,14 @@ const promoteTimeoutMs = 300_000;
 const renewTimeoutMs = 3000;
 
 /** The phase that follows once no commit can be missing. */
-export function firstOfPromotion(k: Keeper, e: Election): PromotionPhase {
+export function firstPromotionPhase(k: Keeper, e: Election): PromotionPhase {
   if (e.cause === 'claim') return 'epoch';
   // In a switchover the old master's worker has stopped its server and freed the votes. Nothing needs
   // fencing.
   const given =
-    e.oldMaster !== null && isHandedTo(k.registry, k.settings.name) && hasLetGo(k, e, e.oldMaster);
+    e.oldMaster !== null &&
+    isHandedTo(k.registry, k.settings.name) &&
+    hasFormerMasterSteppedDown(k, e, e.oldMaster);
   const wantsHook = k.settings.fencingCommand && e.oldMaster !== k.settings.name && !given;
   return wantsHook ? 'fencing-command' : 'promote';
 }
@@ -307,5 +309,5 @@ export function ingestPromotion(
     // node has stood for an epoch.
     e.sent.delete('names');
     e.sent.delete('hold');
-  } else if (e.phase === 'names' && command.kind === 'set-names') won(k, turn, e);
+  } else if (e.phase === 'names' && command.kind === 'set-names') enterMaster(k, turn, e);
 }

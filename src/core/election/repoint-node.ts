@@ -22,7 +22,7 @@ import type { Election } from '../model/election-state.js';
 import type { Keeper, Link } from '../model/state.js';
 import { holdNames, type Observation, type Voter } from '../model/types.js';
 import { isRepointed } from './election-round.js';
-import { hasComeToRest, helpReplay, mayShowTooLittle, stopFirst } from './stopping.js';
+import { hasStreamStopped, helpReplay, mayUnderreportWal, stopFirst } from './stopping.js';
 
 export function repointNode(
   k: Keeper,
@@ -45,10 +45,10 @@ export function repointNode(
   if (!e.sentTo.pointed.has(voter.name)) {
     if (walVerdict(link, own) === 'asking') return;
     if (mustStopFirst(link.observation, e.epoch)) return stopFirst(k, turn, e, link, link.observation, voter);
-    if (mayShowTooLittle(link, link.observation, e.epoch)) return awaitReplay(k, turn, e, link);
+    if (mayUnderreportWal(link, link.observation, e.epoch)) return awaitReplay(k, turn, e, link);
     if (hasMoreUnreplayed(link.observation, own)) return awaitReplay(k, turn, e, link);
     if (mayTurnAtFork(link.observation, own)) return awaitReplay(k, turn, e, link);
-    if (pointing && hasComeToRest(k, turn, link))
+    if (pointing && hasStreamStopped(k, turn, link))
       pointAtSelf(k, turn, e, link, link.observation, own, voter, self);
     return;
   }

@@ -36,22 +36,22 @@ import { holdNames, type Observation, pollTimeoutMs, type Registry, type Voter }
 import { mayHaveMissedBranch } from '../replication/archive-readers.js';
 import { isKnownToFollow, isOnEarlierTimeline } from '../replication/earlier-timeline.js';
 import { isServed, waitsOnDeadStreams } from '../replication/established.js';
-import { standsAside } from './candidacy.js';
+import { withdrawIfIneligible } from './candidacy.js';
 import { yieldOrCatchUp } from './catch-up.js';
 import {
   abandon,
-  chooseAnew,
   enterPhase,
   failClaim,
   formerMasterIsHere,
-  holdMeanwhile,
+  holdCommitsDuringClaim,
   isFresh,
+  restartRepoint,
 } from './election-round.js';
 import { lagsTooFar } from './failover-lag.js';
 import { bypassHeldSlots } from './held-slots.js';
-import { won } from './new-master.js';
+import { enterMaster } from './new-master.js';
 import { hidesNewerClusterState, leadsNowhere, wouldShowLaterEpoch } from './overtaken.js';
-import { firstOfPromotion } from './promotion.js';
+import { firstPromotionPhase } from './promotion.js';
 import { repointNode } from './repoint-node.js';
 import { awaitLateRivals, awaitRivals, meetsLateBallot } from './rivals.js';
 import { followsUnfinished, mayPoint, resumeAfterMs, whyNoMajority, wouldAcknowledge } from './stopping.js';
@@ -61,7 +61,7 @@ import { awaitLease } from './voting.js';
 const freezeTimeoutMs = 1500;
 const catchUpTimeoutMs = 10_000;
 /** More epochs than the lost part of a cluster can use up before it meets the rest again. */
-export const epochsOfTheLost = 1_000_000;
+export const epochsOfLostNodes = 1_000_000;
 
 export function stepRepoint(k: Keeper, turn: Turn, e: Election): void {
   const self = voterNamed(k, k.settings.name);
@@ -74,10 +74,10 @@ export function stepRepoint(k: Keeper, turn: Turn, e: Election): void {
   }
   if (!pollHeld(k, turn, e, held)) return;
   if (k.registry?.epoch !== e.baseEpoch) return newerEpoch(k, turn, e);
-  if (e.epoch > 0 && meetsLateBallot(k, e)) return chooseAnew(k, turn, e);
+  if (e.epoch > 0 && meetsLateBallot(k, e)) return restartRepoint(k, turn, e);
   if (e.epoch === 0 && awaitRivals(k, turn, e)) return;
   if (e.epoch === 0 && chooseEpoch(k, e)) return keepMaster(k, turn, e, held.length);
-  if (e.cause === 'claim' && meetsSync(k)) holdMeanwhile(k, turn, e);
+  if (e.cause === 'claim' && meetsSync(k)) holdCommitsDuringClaim(k, turn, e);
   if (followsUnfinished(k, turn, e, self)) return;
   const others = held.filter((voter) => voter.kind === 'node' && voter.name !== k.settings.name);
   const pointing = mayPoint(k, turn, e, others);
@@ -146,7 +146,7 @@ function pollHeld(k: Keeper, turn: Turn, e: Election, held: readonly Voter[]): b
 function keepMaster(k: Keeper, turn: Turn, e: Election, held: number): void {
   const epoch = k.registry?.epoch ?? 0;
   note(k, turn, 'lease-kept', { held, voters: votersOf(k).length, epoch });
-  won(k, turn, e);
+  enterMaster(k, turn, e);
 }
 
 /**
@@ -159,7 +159,7 @@ function settle(k: Keeper, turn: Turn, e: Election, frozen: number): void {
   const { observation } = own;
   if (observation === null || observation.registry === null || !seenSince(own, e.phaseAt)) return;
   const registry = clusterStateInForce(k, observation.registry);
-  if (standsAside(k, turn, e)) return;
+  if (withdrawIfIneligible(k, turn, e)) return;
   // Check both cluster states: after a manual promotion, this node is ahead of one that has the pause.
   const rows = [registry, k.registry ?? registry];
   if (e.cause === 'failover' && rows.some((row) => forbidsPromotion(row, k.settings.name, observation))) {
@@ -213,7 +213,7 @@ function settle(k: Keeper, turn: Turn, e: Election, frozen: number): void {
     lsn: formatLsn(observation.received),
   });
   e.judgedBy = registry;
-  enterPhase(k, e, firstOfPromotion(k, e));
+  enterPhase(k, e, firstPromotionPhase(k, e));
 }
 
 /**
@@ -345,7 +345,7 @@ export function chooseEpoch(k: Keeper, e: Election): boolean {
   const known = registry?.epoch ?? 0;
   // The voters that were given up may be a majority of the old cluster and elect masters of their own. A far
   // higher epoch deposes those masters as soon as they see it.
-  e.epoch = Math.max(known, ...seen) + (isForced(k) ? epochsOfTheLost : 1);
+  e.epoch = Math.max(known, ...seen) + (isForced(k) ? epochsOfLostNodes : 1);
   const ours = ownLink(k).observation;
   e.keepEpoch =
     e.cause === 'claim' &&

@@ -12,12 +12,12 @@ import { watchVoters } from '../detection/polling.js';
 import { parseBallotEpoch } from '../history/ballot.js';
 import { hasUnrecordedPromotion, isAskedToPromote } from '../history/ranking.js';
 import { hasResigned, heldLinks, heldVoters, leaseOverAt } from '../lease/lease.js';
-import { everybody, linkOf, votersOf } from '../links/links.js';
+import { allServers, linkOf, votersOf } from '../links/links.js';
 import { due, note, type Turn } from '../links/turn.js';
 import type { Election } from '../model/election-state.js';
 import type { Arrived, Keeper, Link } from '../model/state.js';
 import type { Registry, Voter } from '../model/types.js';
-import { enterPhase, holdMeanwhile, isFresh } from './election-round.js';
+import { enterPhase, holdCommitsDuringClaim, isFresh } from './election-round.js';
 
 /** True while a rival may still have a lease. The candidate keeps its votes meanwhile. */
 export function awaitRivals(k: Keeper, turn: Turn, e: Election): boolean {
@@ -53,7 +53,7 @@ export function awaitLateRivals(k: Keeper, turn: Turn, e: Election, clusterState
 
 /** Keeps the votes and polls all voters until `until`. */
 function isWaiting(k: Keeper, turn: Turn, e: Election, until: number): boolean {
-  if (e.cause === 'claim') holdMeanwhile(k, turn, e);
+  if (e.cause === 'claim') holdCommitsDuringClaim(k, turn, e);
   watchVoters(k, turn);
   return !due(k, turn, until);
 }
@@ -108,7 +108,7 @@ function rivals(k: Keeper, e: Election): readonly Voter[] {
   const held = new Set(heldVoters(k).map(({ name }) => name));
   // The cluster state that removed or added a node's vote may not be on a majority.
   const before = foughtOver(k).flatMap(({ observation }) => [
-    ...everybody(observation?.registry ?? null).values(),
+    ...allServers(observation?.registry ?? null).values(),
   ]);
   const all = new Map([...before, ...votersOf(k)].map((voter) => [voter.name, voter]));
   return [...all.values()].filter(({ kind, name }) => {
@@ -129,7 +129,7 @@ function followsUnknown(k: Keeper, { observation }: Link): boolean {
   // A standby that has received the promotion leaves such a source by itself (leaving.ts). Nothing then shows
   // which node it followed.
   if (followsNobody(observation)) return hasUnrecordedPromotion(observation) && observation.inRecovery;
-  return ![...votersOf(k), ...everybody(observation.registry).values()].some((node) =>
+  return ![...votersOf(k), ...allServers(observation.registry).values()].some((node) =>
     isPointedAt(observation, node),
   );
 }

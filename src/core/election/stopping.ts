@@ -42,7 +42,7 @@ export function noteNotStopped(k: Keeper, link: Link): void {
 }
 
 /** For a node that was told to stop and shows no stream: true once that has lasted for `restMs`. */
-export function hasComeToRest(k: Keeper, turn: Turn, link: Link): boolean {
+export function hasStreamStopped(k: Keeper, turn: Turn, link: Link): boolean {
   const restsFrom = link.notStoppedAt + restMs;
   if (link.observedAt >= restsFrom) return true;
   if (due(k, turn, restsFrom)) observe(k, turn, link, 0);
@@ -57,7 +57,7 @@ export function hasComeToRest(k: Keeper, turn: Turn, link: Link): boolean {
  * So the node first replays all WAL on its disk, while it follows nobody. It must be seen waiting for
  * `restMs`, because it also waits briefly for a receiver that fails.
  */
-export function mayShowTooLittle(link: Link, observation: Observation, epoch: number): boolean {
+export function mayUnderreportWal(link: Link, observation: Observation, epoch: number): boolean {
   if (!hasOpenBallot(observation, epoch)) return false;
   if (!observation.waitsForWal) return true;
   const before = link.walWait;
@@ -168,7 +168,7 @@ export function followersStopped(k: Keeper, turn: Turn, e: Election): boolean {
     const isNew = seenSince(link, e.phaseAt);
     if (!isNew) observe(k, turn, link, 0);
     else if (!isStopped(link.observation)) stopFirst(k, turn, e, link, link.observation, voter);
-    else if (hasComeToRest(k, turn, link)) continue;
+    else if (hasStreamStopped(k, turn, link)) continue;
     stopped = false;
   }
   return stopped || due(k, turn, e.phaseAt + othersTimeoutMs);

@@ -4,7 +4,7 @@
 
 import { watchVoters } from '../detection/polling.js';
 import { streamsFrom } from '../detection/suspicion.js';
-import { isAskedToPromote, mustBeRemade, restriction } from '../history/ranking.js';
+import { isAskedToPromote, needsRewindOrCopy, restriction } from '../history/ranking.js';
 import {
   hasResigned,
   heldVoters,
@@ -14,7 +14,7 @@ import {
   resignationsOf,
   tryVotes,
 } from '../lease/lease.js';
-import { isNoticeGoing } from '../lease/notice.js';
+import { isNoticeEnding } from '../lease/notice.js';
 import { isAwaited, linkOf, masterLink, observe, ownLink, seenSince, votersOf } from '../links/links.js';
 import { due, note, randomBetween, type Turn, wake } from '../links/turn.js';
 import type { Election } from '../model/election-state.js';
@@ -41,7 +41,7 @@ export function stepVote(k: Keeper, turn: Turn, e: Election): void {
   const asked = voters.filter((voter) => !patient || !isLeftToItsWorker(k, voter));
   // With all votes a claim keeps its epoch.
   const wantsMore =
-    needsMoreVotes(k) || lacksMembers(k, e) || [...k.links.values()].some((link) => isNoticeGoing(k, link));
+    needsMoreVotes(k) || lacksMembers(k, e) || [...k.links.values()].some((link) => isNoticeEnding(k, link));
   const timeoutMs = voteTimeoutOf(k, e, wantsMore);
   if (!due(k, turn, e.phaseAt + timeoutMs))
     tryVotes(k, turn, asked, claim ? 50 : votePauseMs(k, e), claim ? 0 : voteWaitMs(k));
@@ -140,7 +140,7 @@ export function awaitLease(k: Keeper, turn: Turn, e: Election): boolean {
   const { oldMaster } = e;
   if (e.cause === 'claim' || oldMaster === null || oldMaster === k.settings.name) return false;
   if (k.registry === null || (k.registry.syncNeeded > 0 && !e.lossAccepted)) return false;
-  if (hasLetGo(k, e, oldMaster)) return false;
+  if (hasFormerMasterSteppedDown(k, e, oldMaster)) return false;
   return awaitSilence(k, turn, e, oldMaster) || awaitProof(k, turn, e, oldMaster);
 }
 
@@ -202,11 +202,11 @@ function isLeftToItsWorker(k: Keeper, { name }: Voter): boolean {
   const self = votersOf(k).find((voter) => voter.name === k.settings.name);
   const hasPromotion = observation.registry?.promotionId === ours.registry?.promotionId;
   if (hasPromotion && self !== undefined && streamsFrom(observation, self)) return false;
-  return mustBeRemade(observation, ours) && observation.ballot <= (ours.registry?.epoch ?? 0);
+  return needsRewindOrCopy(observation, ours) && observation.ballot <= (ours.registry?.epoch ?? 0);
 }
 
 /** True if the former master has resigned, or was seen as a standby that nobody has asked to promote. */
-export function hasLetGo(k: Keeper, e: Election, oldMaster: string): boolean {
+export function hasFormerMasterSteppedDown(k: Keeper, e: Election, oldMaster: string): boolean {
   // Use only an observation from this round, because the server may have been promoted since an older one.
   const link = masterLink(k);
   const observation = link !== undefined && seenSince(link, e.startedAt) ? link.observation : null;

@@ -2,7 +2,7 @@
  * libpq connection strings, both forms: `host=h port=5432` and `postgresql://user@h:5432/db?x=y`. Grammar only: no
  * defaults, no files, no environment. The one place where a conninfo is masked before it becomes text.
  */
-import { remembering } from './memoize.js';
+import { memoize } from './memoize.js';
 
 /** The keywords of the newest libpq. */
 const keywords: ReadonlySet<string> = new Set(
@@ -51,7 +51,7 @@ export function isUri(conninfo: string): boolean {
   return /^postgres(ql)?:\/\//.test(conninfo);
 }
 
-export const parseConninfo = remembering(parse);
+export const parseConninfo = memoize(parse);
 
 function parse(conninfo: string): ParsedConninfo {
   const parsed = isUri(conninfo) ? parseUri(conninfo) : parseKeyValue(conninfo);

@@ -7,6 +7,6 @@ export const cutMark = '...';
 export const shownNameLength = 40;
 
 /** A truncated name matches every node whose name begins with it. */
-export function mayBeOf(shown: string, node: string): boolean {
+export function matchesNodeName(shown: string, node: string): boolean {
   return shown === node || (shown.endsWith(cutMark) && node.startsWith(shown.slice(0, -cutMark.length)));
 }

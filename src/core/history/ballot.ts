@@ -13,7 +13,7 @@
  *     create timeline 3 at any moment. Zeros mark these parts, so that older workers can still parse them.
  */
 import { keywordOf } from '../formats/conninfo.js';
-import { remembering } from '../formats/memoize.js';
+import { memoize } from '../formats/memoize.js';
 
 /** The election that created a timeline which no cluster state records. */
 export interface Origin {
@@ -56,15 +56,15 @@ export function ballotTextOf(conninfo: string): string | null {
 export function ballotTextOfDead(conninfo: string): string | null {
   const { epoch, origins } = read(conninfo);
   if (epoch === 0) return null;
-  return ballotText(epoch, made(origins.filter((origin) => origin.epoch !== epoch)));
+  return ballotText(epoch, withoutPromises(origins.filter((origin) => origin.epoch !== epoch)));
 }
 
 /** The origins without their promises, for a server that is dead or for another server. */
-export function made(origins: readonly Origin[]): readonly Origin[] {
+export function withoutPromises(origins: readonly Origin[]): readonly Origin[] {
   return origins.map(({ timeline, epoch }) => ({ timeline, epoch }));
 }
 
-const read = remembering((conninfo: string): Ballot => {
+const read = memoize((conninfo: string): Ballot => {
   const [, epoch, told = ''] = pattern.exec(ballotTextOf(conninfo) ?? '') ?? [];
   if (epoch === undefined || !Number.isSafeInteger(Number(epoch))) return none;
   const promisedBy = Number(/@0:(\d+)/.exec(told)?.[1] ?? 0);

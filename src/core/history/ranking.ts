@@ -13,7 +13,7 @@ import {
   type Voter,
 } from '../model/types.js';
 import { isInHomeZone } from '../model/zones.js';
-import { made, type Origin, originOf, parseOrigins } from './ballot.js';
+import { type Origin, originOf, parseOrigins, withoutPromises } from './ballot.js';
 import { hasOwnWal } from './own-wal.js';
 import { isSameVoter } from './same-voter.js';
 
@@ -269,16 +269,16 @@ export function isLostBranch(observation: Observation, newest: Registry): boolea
 }
 
 /**
- * An unrecorded promotion is the same as `made` if both come from the same election, because epochs are
+ * An unrecorded promotion is the same as `withoutPromises` if both come from the same election, because epochs are
  * unique.
  */
 function isSameElection(
   observation: Observation,
-  made: { timeline: number; epoch?: number } | null,
+  withoutPromises: { timeline: number; epoch?: number } | null,
 ): boolean {
   const ours = unfinishedOf(observation);
-  if (ours === null || ours.epoch === 0 || made === null) return false;
-  return made.timeline === ours.timeline && made.epoch === ours.epoch;
+  if (ours === null || ours.epoch === 0 || withoutPromises === null) return false;
+  return withoutPromises.timeline === ours.timeline && withoutPromises.epoch === ours.epoch;
 }
 
 /** The timeline and election of the node's unrecorded promotion, or null if it has none. */
@@ -312,7 +312,7 @@ export function isAskedToPromote(observation: Observation): boolean {
 }
 
 /** True if the standby was asked to promote, but another master has been elected since. */
-export function isPromisedInVain(observation: Observation, newest: Registry): boolean {
+export function hasObsoletePromotion(observation: Observation, newest: Registry): boolean {
   return (
     observation.inRecovery &&
     promised(observation).some(
@@ -335,11 +335,14 @@ export function originsToKeep(observation: Observation): readonly Origin[] {
  * promotions.
  */
 export function originsFrom(source: Observation, observation: Observation): readonly Origin[] {
-  return [...made(originsToKeep(source)), ...(observation.inRecovery ? promised(observation) : [])];
+  return [
+    ...withoutPromises(originsToKeep(source)),
+    ...(observation.inRecovery ? promised(observation) : []),
+  ];
 }
 
 /** True if only the node's own worker can bring it back, by a rewind or a copy of `target`. */
-export function mustBeRemade(observation: Observation, target: Observation): boolean {
+export function needsRewindOrCopy(observation: Observation, target: Observation): boolean {
   return (
     observation.inRecovery &&
     (observation.fenced || (isSettled(observation) && isOtherHistory(observation, target)))

@@ -28,7 +28,7 @@ export function isReplaced({ voters, nodes, master }: Registry, name: string): b
 }
 
 /** True if this host was given up: its name votes at an address that the local server does not know. */
-export function votesAnotherByItsName({ registry, settings, lastLocalClusterState }: Keeper): boolean {
+export function isNameTakenByVoter({ registry, settings, lastLocalClusterState }: Keeper): boolean {
   const voter = registry?.voters.find(({ name }) => name === settings.name);
   if (voter === undefined || lastLocalClusterState === null) return false;
   return ![...lastLocalClusterState.nodes, ...lastLocalClusterState.voters].some((known) =>
@@ -37,6 +37,6 @@ export function votesAnotherByItsName({ registry, settings, lastLocalClusterStat
 }
 
 /** True if this host was given up, and the server that took its name is the master. */
-export function leadsAnotherByItsName(k: Keeper): boolean {
-  return k.registry?.master === k.settings.name && votesAnotherByItsName(k);
+export function isNameTakenByMaster(k: Keeper): boolean {
+  return k.registry?.master === k.settings.name && isNameTakenByVoter(k);
 }

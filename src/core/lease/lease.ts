@@ -3,8 +3,8 @@
  * last answered renewal was sent, by this worker's monotonic clock. The lease is a majority of valid votes.
  */
 
-import { endSession, everybody, linkOf, observe, seenSince, votersOf } from '../links/links.js';
-import { noticePollMs, runsOutAt } from '../links/renewal.js';
+import { allServers, endSession, linkOf, observe, seenSince, votersOf } from '../links/links.js';
+import { noticePollMs, voteExpiresAt } from '../links/renewal.js';
 import { due, isIdle, note, outlastsVote, send, type Turn, wake } from '../links/turn.js';
 import type { Arrived, Keeper, Link } from '../model/state.js';
 import { failoverTimeMs, type Registry, type Voter } from '../model/types.js';
@@ -37,7 +37,7 @@ export function neededOf({ voters, nodes }: Registry, quorum: 'auto' | 'strict')
 }
 
 function goodUntil(k: Keeper, link: Link): number {
-  return link.vote === null ? Number.NEGATIVE_INFINITY : runsOutAt(k, link.vote);
+  return link.vote === null ? Number.NEGATIVE_INFINITY : voteExpiresAt(k, link.vote);
 }
 
 export function isVoteGood(k: Keeper, link: Link): boolean {
@@ -96,7 +96,7 @@ export function hasLease(k: Keeper): boolean {
  * Invalidates every vote after the host was suspended, since the monotonic clock does not show for how long.
  * An answer that is still in flight renews nothing, because its command was sent before the suspension.
  */
-export function lapseVotes(k: Keeper): void {
+export function expireVotes(k: Keeper): void {
   for (const link of k.links.values()) {
     if (link.vote !== null) link.vote.renewedAt = Number.NEGATIVE_INFINITY;
     if (link.busy !== null) link.busy = { ...link.busy, sentAt: Number.NEGATIVE_INFINITY };
@@ -132,7 +132,7 @@ export function tryVotes(k: Keeper, turn: Turn, voters: readonly Voter[], everyM
       continue;
     }
     if (due(k, turn, link.refusedAt + everyMs) && isIdle(link))
-      send(k, turn, link, { kind: 'try-vote', nodes: [...everybody(k.registry).keys()], waitMs });
+      send(k, turn, link, { kind: 'try-vote', nodes: [...allServers(k.registry).keys()], waitMs });
   }
 }
 
@@ -152,7 +152,7 @@ function isTooYoung(k: Keeper, link: Link, shownAgeMs: number): boolean {
 }
 
 /** How much longer the local server is too young to vote, in ms; 0 = old enough, or not known. */
-export function ownYouthMs(k: Keeper): number {
+export function msUntilLocalServerMayVote(k: Keeper): number {
   const link = linkOf(k, k.settings.name);
   if (link?.observation === undefined || link.observation === null || link.session !== 'open') return 0;
   const ageMs = Math.max(link.observation.birthAgeMs + (k.now - link.observedAt), k.now - link.openedAt);
@@ -234,8 +234,8 @@ export function canSpare(k: Keeper, voter: Voter): boolean {
  * Releases the vote of one node that needs a rewind or a copy. That node's worker must take the vote first,
  * so no server leaves while a majority depends on it.
  */
-export function letLeave(k: Keeper, turn: Turn, leaves: (voter: Voter) => boolean): void {
-  for (const voter of everybody(k.registry).values()) {
+export function releaseVoteForRejoin(k: Keeper, turn: Turn, leaves: (voter: Voter) => boolean): void {
+  for (const voter of allServers(k.registry).values()) {
     const link = linkOf(k, voter.name);
     if (link === undefined || !leaves(voter) || !isVoteGood(k, link) || !sendRelease(k, turn, link)) continue;
     link.vote = null;

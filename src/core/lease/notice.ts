@@ -67,7 +67,7 @@ export function noticeSent(link: Link, to: string | null): void {
 }
 
 /** Whether the vote is refused because of a notice that will soon be withdrawn or terminated. */
-export function isNoticeGoing(k: Keeper, { underNoticeSince }: Link): boolean {
+export function isNoticeEnding(k: Keeper, { underNoticeSince }: Link): boolean {
   return underNoticeSince !== null && k.now - underNoticeSince < 3 * noticePollMs(k.settings);
 }
 

@@ -66,7 +66,7 @@ export function isLeftAlone(k: Keeper): boolean {
  * a successor. One may have been elected while the server was down: by a failover request, or before the
  * pause began. A session that has stayed open since this node last led proves that the server was not down.
  */
-export function mayGoOn(k: Keeper): boolean {
+export function mayCommitWithoutLease(k: Keeper): boolean {
   if (!isLeftAlone(k)) return false;
   const hasLasted = hasLastedInPause(k);
   return hasLasted || (k.registry?.syncNeeded ?? 0) > 0;
@@ -78,8 +78,8 @@ export function hasLastedInPause(k: Keeper): boolean {
 }
 
 /** Called when the lease is gone. Returns true if this master goes on anyway. */
-export function goesOnPaused(k: Keeper, turn: Turn, m: Master): boolean {
-  if (!mayGoOn(k)) return false;
+export function continueInPause(k: Keeper, turn: Turn, m: Master): boolean {
+  if (!mayCommitWithoutLease(k)) return false;
   if (m.lapsedAt === null) {
     m.lapsedAt = k.now;
     const held = heldVoters(k).length;
@@ -99,7 +99,7 @@ function isEndAskedFor({ registry, overruledIn }: Keeper): boolean {
 
 export function endPause(k: Keeper, turn: Turn): void {
   if (pauseOf(k.registry) === null || !hasLease(k)) return;
-  if (isEndAskedFor(k) && send(k, turn, ownLink(k), { kind: 'end-pause' })) doubtPause(k);
+  if (isEndAskedFor(k) && send(k, turn, ownLink(k), { kind: 'end-pause' })) markPauseUncertain(k);
 }
 
 /**
@@ -107,7 +107,7 @@ export function endPause(k: Keeper, turn: Turn): void {
  * version is unknown because operators write the cluster state too. So the master may not rely on the pause
  * until it has read the cluster state from the local server again.
  */
-export function doubtPause(k: Keeper): void {
+export function markPauseUncertain(k: Keeper): void {
   if (k.registry !== null && k.pausedAt !== null) k.pausedAt = inDoubt(k, k.registry.epoch);
 }
 

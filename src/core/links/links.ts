@@ -64,7 +64,7 @@ export function votersOf(k: Keeper): readonly Voter[] {
 const everybodyOf = new WeakMap<Registry, ReadonlyMap<string, Voter>>();
 
 /** Every server that this worker connects to: the voters, and registered nodes that do not vote yet. */
-export function everybody(registry: Registry | null): ReadonlyMap<string, Voter> {
+export function allServers(registry: Registry | null): ReadonlyMap<string, Voter> {
   const known = registry === null ? undefined : everybodyOf.get(registry);
   if (known !== undefined) return known;
   const all = new Map<string, Voter>();
@@ -75,7 +75,7 @@ export function everybody(registry: Registry | null): ReadonlyMap<string, Voter>
 }
 
 export function voterNamed(k: Keeper, name: string): Voter | undefined {
-  return everybody(k.registry).get(name);
+  return allServers(k.registry).get(name);
 }
 
 /** A voter, a registered node or a replica. */
@@ -86,7 +86,7 @@ export function serverNamed(k: Keeper, name: string): Voter | undefined {
 /** A replica needs only the master, its upstream, and the server that it asks for a newer master. */
 function serversToLink(k: Keeper): ReadonlyMap<string, Voter> {
   const { registry, settings, search } = k;
-  if (!isReplica(k)) return everybody(registry);
+  if (!isReplica(k)) return allServers(registry);
   const names = [
     settings.name,
     registry?.master,

@@ -8,7 +8,7 @@ import type { Keeper, Link, Vote } from '../model/state.js';
 import { type CoreSettings, leaseMarginMs } from '../model/types.js';
 
 /** The voter applies the lease_ttl that was set with the vote, even if the setting has changed since. */
-export function runsOutAt({ settings }: Keeper, vote: Vote): number {
+export function voteExpiresAt({ settings }: Keeper, vote: Vote): number {
   // If lease_ttl has been raised since, its margin could exceed the vote's whole lifetime.
   const leaseTtlMs = Math.min(vote.ttlMs, settings.leaseTtlMs);
   return vote.renewedAt + vote.ttlMs - leaseMarginMs({ leaseTtlMs });

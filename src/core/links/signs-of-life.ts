@@ -3,7 +3,7 @@
  * last contact with each voter. They never prove that a lease has ended; lease/notice.ts does that.
  */
 
-import { mayBeOf } from '../formats/worker-names.js';
+import { matchesNodeName } from '../formats/worker-names.js';
 import type { Keeper, Link } from '../model/state.js';
 import { compareRegistry, type Observation, type Registry } from '../model/types.js';
 
@@ -44,7 +44,8 @@ export function lastSeenOf(
 /** The shortest silence among that worker's sessions, by the voter's wall clock. Infinity = it has none. */
 function silenceMs({ workers }: Observation, worker: string): number {
   let minMs = Number.POSITIVE_INFINITY;
-  for (const { name, silentMs } of workers) if (mayBeOf(name, worker)) minMs = Math.min(minMs, silentMs);
+  for (const { name, silentMs } of workers)
+    if (matchesNodeName(name, worker)) minMs = Math.min(minMs, silentMs);
   return Math.max(0, minMs);
 }
 

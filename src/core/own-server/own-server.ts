@@ -5,10 +5,10 @@
 
 import { watchWithoutServer } from '../detection/polling.js';
 import { isAskedToPromote } from '../history/ranking.js';
-import { votesAnotherByItsName } from '../history/same-voter.js';
+import { isNameTakenByVoter } from '../history/same-voter.js';
 import { hasLease, heldVoters, neededVotes, releaseVotes } from '../lease/lease.js';
 import { isLeftAlone } from '../lease/pause.js';
-import { endSession, everybody, livingMaster, ownLink, votersOf } from '../links/links.js';
+import { allServers, endSession, livingMaster, ownLink, votersOf } from '../links/links.js';
 import { alignedMs, due, note, type Turn } from '../links/turn.js';
 import type { KeeperEvent } from '../model/events.js';
 import type { Keeper, Role } from '../model/state.js';
@@ -20,7 +20,7 @@ import {
   isHandingOver,
 } from '../switchover/switchover-stop.js';
 import { leaveAlone, whyNotStarted } from './left-alone.js';
-import { enterRejoin, growingPauseMs, restartPolling } from './rejoin.js';
+import { backoffMs, enterRejoin, restartPolling } from './rejoin.js';
 import { givesUpRecovery } from './slow-recovery.js';
 
 type Down = Extract<Role, { kind: 'down' }>;
@@ -175,7 +175,7 @@ export function mustFence(k: Keeper): boolean {
  * a cluster in which another node is alone.
  */
 export function isAlone({ registry, settings }: Keeper): boolean {
-  return registry !== null && [...everybody(registry).keys()].every((name) => name === settings.name);
+  return registry !== null && [...allServers(registry).keys()].every((name) => name === settings.name);
 }
 
 export function lapseWhileDown(k: Keeper, turn: Turn): void {
@@ -267,7 +267,7 @@ export function ingestDown(k: Keeper, turn: Turn, role: Down, event: KeeperEvent
       }
       note(k, turn, 'server-retired');
       // Resign first: a candidate that gets these votes a millisecond later must find the resignation.
-      k.resigns = !votesAnotherByItsName(k);
+      k.resigns = !isNameTakenByVoter(k);
       releaseVotes(k, turn);
       // The server is certainly dead, even if the socket has not reported that yet.
       endSession(k, turn, ownLink(k));
@@ -287,8 +287,8 @@ export function ingestDown(k: Keeper, turn: Turn, role: Down, event: KeeperEvent
       role.unfinished = event.unfinished === true;
       if (event.lacksSource === true) return awaitSource(k, turn, role, event.detail);
       role.tries += 1;
-      role.retryAt = k.now + growingPauseMs(role.tries);
-      note(k, turn, 'server-start-failed', { detail: event.detail, retryMs: growingPauseMs(role.tries) });
+      role.retryAt = k.now + backoffMs(role.tries);
+      note(k, turn, 'server-start-failed', { detail: event.detail, retryMs: backoffMs(role.tries) });
       return;
     default:
       return;
@@ -329,7 +329,7 @@ function ingestInspection(
       return leaveAlone(k, turn, role);
     if (role.wasMaster || !standby) return retire(k, turn);
     role.server = 'crashed';
-    role.retryAt = k.now + growingPauseMs(role.tries);
+    role.retryAt = k.now + backoffMs(role.tries);
     return;
   }
   if (server === 'stopped-clean' && role.server === 'unknown') {

@@ -17,7 +17,7 @@ type Rejoining = Extract<Role, { kind: 'rejoining' }>;
 const longestPauseMs = 60_000;
 
 /** 1, 2, 4 ... s, one minute at most. */
-export function growingPauseMs(tries: number): number {
+export function backoffMs(tries: number): number {
   return Math.min(longestPauseMs, 1000 * 2 ** Math.min(tries, 6));
 }
 
@@ -123,7 +123,7 @@ export function ingestRejoin(k: Keeper, turn: Turn, role: Rejoining, event: Keep
     return;
   }
   k.rejoinTries += 1;
-  const retryMs = growingPauseMs(k.rejoinTries);
+  const retryMs = backoffMs(k.rejoinTries);
   role.pausedUntil = k.now + retryMs;
   note(k, turn, 'rejoin-failed', { detail: event.detail, retryMs });
 }
@@ -151,7 +151,7 @@ export function lostWalEvent({
 /** True if another master has appeared or the source has come back, so that the next try may well succeed. */
 function hasNewSource(k: Keeper, role: Rejoining): boolean {
   const master = livingMaster(k);
-  const failedAt = role.pausedUntil - growingPauseMs(k.rejoinTries);
+  const failedAt = role.pausedUntil - backoffMs(k.rejoinTries);
   return master !== undefined && (master.voter !== role.source || master.openedAt > failedAt);
 }
 

@@ -3,7 +3,7 @@
  * fastest way back for a small database. A recovery that outlasts T is replaced, if that loses no commit (I34).
  */
 
-import { mayBeOf } from '../formats/worker-names.js';
+import { matchesNodeName } from '../formats/worker-names.js';
 import { isSettled, objectionTo } from '../history/ranking.js';
 import { isLeftAlone } from '../lease/pause.js';
 import { ownLink } from '../links/links.js';
@@ -34,7 +34,7 @@ function whyNotReplaced(k: Keeper): string | null {
   const ready = otherVoters(k).filter(({ observation }) => isSettled(observation) || observation.waitsForWal);
   const canStand = ({ voter, observation }: PolledVoter): boolean =>
     objectionTo(voter, observation, registry) === null &&
-    observation.workers.some(({ name }) => mayBeOf(name, voter.name));
+    observation.workers.some(({ name }) => matchesNodeName(name, voter.name));
   return hasSuccessor(k, registry, ready) && ready.some(canStand)
     ? null
     : 'no standby could take over safely';

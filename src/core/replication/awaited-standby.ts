@@ -3,7 +3,7 @@
  * as in strict mode, for a limited time. Otherwise some of them would be on one server only.
  */
 
-import { mayBeOf } from '../formats/worker-names.js';
+import { matchesNodeName } from '../formats/worker-names.js';
 import { due, type Turn } from '../links/turn.js';
 import { isInMaintenance } from '../model/plan.js';
 import type { Keeper } from '../model/state.js';
@@ -29,7 +29,8 @@ export function trackAwaitedStandby(k: Keeper, turn: Turn): void {
   if (k.awaitedStandby === null) return;
   const { name, until } = k.awaitedStandby;
   const staysDown =
-    isInMaintenance(k.registry, name) || k.own.observation?.stopping?.some((one) => mayBeOf(one, name));
+    isInMaintenance(k.registry, name) ||
+    k.own.observation?.stopping?.some((one) => matchesNodeName(one, name));
   if (staysDown === true || due(k, turn, until)) k.awaitedStandby = null;
 }
 

@@ -5,8 +5,8 @@
 
 import { streamsFrom } from '../detection/suspicion.js';
 import type { Lsn } from '../formats/lsn.js';
-import { mayBeOf } from '../formats/worker-names.js';
-import { mustBeRemade } from '../history/ranking.js';
+import { matchesNodeName } from '../formats/worker-names.js';
+import { needsRewindOrCopy } from '../history/ranking.js';
 import { heldVoters, neededVotes } from '../lease/lease.js';
 import { witnessesStoring } from '../lease/witness.js';
 import { linkOf, observe, ownLink, voterNamed, votersOf } from '../links/links.js';
@@ -52,7 +52,7 @@ export function isServed({ replication }: Observation, name: string): boolean {
  * sync off, a node considers itself left behind if a witness has a newer cluster state. So streaming nodes
  * get each cluster state before the witnesses do.
  */
-export function hadItsTime(k: Keeper, lsn: Lsn, since: number, timeoutMs: number): boolean {
+export function isFlushedOrTimedOut(k: Keeper, lsn: Lsn, since: number, timeoutMs: number): boolean {
   const nodes = new Set(votersOf(k).map(({ name }) => name));
   const rows = (ownLink(k).observation?.replication ?? []).filter(({ name }) => nodes.has(name));
   return rows.every((row) => row.state !== 'streaming' || hasFlushed(row, lsn)) || k.now - since >= timeoutMs;
@@ -118,13 +118,13 @@ export function needsRejoinFirst(k: Keeper, following: ReadonlySet<string>): boo
   const local = ownLink(k).observation;
   const needsRejoin = ({ name }: Voter): boolean => {
     const observation = linkOf(k, name)?.observation;
-    return !!observation && local !== null && !following.has(name) && mustBeRemade(observation, local);
+    return !!observation && local !== null && !following.has(name) && needsRewindOrCopy(observation, local);
   };
   const answering = votersOf(k).filter(({ name }) => linkOf(k, name)?.session === 'open');
   const able = answering.filter((voter) => !needsRejoin(voter));
   const willRejoin = ({ name }: Voter): boolean =>
     !isInMaintenance(k.registry, name) &&
-    (linkOf(k, name)?.observation?.workers ?? []).some((worker) => mayBeOf(worker.name, name));
+    (linkOf(k, name)?.observation?.workers ?? []).some((worker) => matchesNodeName(worker.name, name));
   return able.length < neededVotes(k) && heldVoters(k).filter(needsRejoin).some(willRejoin);
 }
 
@@ -161,8 +161,8 @@ export function trackEstablished(k: Keeper, turn: Turn, m: Master, observation: 
   observe(k, turn, own, 20);
 }
 
-/** May the witnesses be sent the master's local cluster state yet? See hadItsTime. */
+/** May the witnesses be sent the master's local cluster state yet? See isFlushedOrTimedOut. */
 export function mayWitnessesHave(k: Keeper, { pending }: Master): boolean {
   if (pending === null || (k.registry?.syncWished ?? 0) > 0) return true;
-  return hadItsTime(k, pending.lsn, pending.since, failoverTimeMs(k.settings));
+  return isFlushedOrTimedOut(k, pending.lsn, pending.since, failoverTimeMs(k.settings));
 }

@@ -10,7 +10,7 @@ import { isPointedAt } from '../detection/following.js';
 import { hasOtherWal, walVerdict } from '../detection/wal-comparison.js';
 import { slotNameOf } from '../formats/slot-names.js';
 import { isSameName } from '../formats/standby-names.js';
-import { mayBeOf } from '../formats/worker-names.js';
+import { matchesNodeName } from '../formats/worker-names.js';
 import { isOtherHistory } from '../history/ranking.js';
 import { isReplaced } from '../history/same-voter.js';
 import { linkOf, observe, ownLink, voterNamed } from '../links/links.js';
@@ -180,7 +180,7 @@ export function decideSenders(k: Keeper, turn: Turn, m: Master): void {
 export function mayEndStreams({ registry, settings, links }: Keeper): boolean {
   const ends = [settings.name, registry?.master ?? ''];
   const stopping = ends.flatMap((name) => links.get(name)?.observation?.stopping ?? []);
-  const isStopping = stopping.some((shown) => ends.some((name) => mayBeOf(shown, name)));
+  const isStopping = stopping.some((shown) => ends.some((name) => matchesNodeName(shown, name)));
   return openRequest(registry) === null && !isStopping;
 }
 

@@ -13,9 +13,9 @@ import {
   isSameKind,
   type LogicalPoll,
   type LogicalSlot,
-  lastingSlots,
   missingPrerequisites,
   needsSync,
+  persistentSlots,
   slotNamed,
   whyNeverCopied,
 } from './logical-slots.js';
@@ -57,7 +57,7 @@ export interface SlotMemory {
 export function planLogicalSlots(own: LogicalPoll, master: LogicalPoll, memory: SlotMemory): LogicalPlan {
   if (own.hasOtherCopier)
     return { drops: [], copied: [], actions: [], known: [], clashing: [], left: [], needsSnapshot: false };
-  const portable = lastingSlots(master).filter((slot) => whyNeverCopied(slot, master) === null);
+  const portable = persistentSlots(master).filter((slot) => whyNeverCopied(slot, master) === null);
   const isAble = missingPrerequisites(own).length === 0;
   const wanted = workersCopyLogicalSlots(own.major)
     ? portable.filter(({ name }) => !memory.givenUp?.includes(name))
@@ -109,7 +109,7 @@ function whyDropped(
   master: LogicalPoll,
   memory: SlotMemory,
 ): Drop['why'] | null {
-  const original = lastingSlots(master).find(({ name }) => name === slot.name);
+  const original = persistentSlots(master).find(({ name }) => name === slot.name);
   if (original === undefined) return memory.copied.includes(slot.name) ? 'unwanted' : null;
   if (memory.givenUp?.includes(slot.name)) return 'unwanted';
   if (workersCopyLogicalSlots(own.major) && !original.twoPhase) {

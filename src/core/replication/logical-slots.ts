@@ -47,7 +47,7 @@ export interface LogicalPoll {
 const tableSyncSlot = /^pg_\d+_sync_\d+_\d+$/;
 
 /** The master's slots that a consumer expects to find on the next master. */
-export function lastingSlots({ slots }: LogicalPoll): readonly LogicalSlot[] {
+export function persistentSlots({ slots }: LogicalPoll): readonly LogicalSlot[] {
   return slots.filter(
     ({ name, temporary, invalid, confirmed }) =>
       !temporary && !invalid && confirmed !== null && !tableSyncSlot.test(name),
@@ -97,7 +97,7 @@ export function whyNeverCopied(
  * consumer has moved on.
  */
 export function needsSync(standby: LogicalPoll, master: LogicalPoll): boolean {
-  return lastingSlots(master).some((slot) => {
+  return persistentSlots(master).some((slot) => {
     if (!slot.failover) return false;
     const own = slotNamed(standby, slot.name);
     if (own === undefined || own.temporary || own.invalid || !isSameKind(own, slot)) return true;

@@ -105,7 +105,7 @@ export function planSlots(
   master: SlotPoll | null,
   { name, manages, isEverywhere, isLeftAlone, isShort = false, inDoubt = [] }: SlotNode,
 ): readonly SlotAction[] {
-  const isMember = takesPart(own.nodes, { name, manages });
+  const isMember = managesOwnSlots(own.nodes, { name, manages });
   const others = isMember ? [...own.nodes.filter((node) => node !== name), ...(own.replicas ?? [])] : [];
   const wanted = new Set(others.map(slotNameOf));
   const writable = master !== null && !master.inRecovery ? master : null;
@@ -121,7 +121,7 @@ export function planSlots(
 }
 
 /** A node that was removed, or that manages no slots, only gives up its existing slots. */
-export function takesPart(nodes: readonly string[], node: Pick<SlotNode, 'name' | 'manages'>): boolean {
+export function managesOwnSlots(nodes: readonly string[], node: Pick<SlotNode, 'name' | 'manages'>): boolean {
   return node.manages && nodes.includes(node.name);
 }
 

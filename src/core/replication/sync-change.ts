@@ -16,8 +16,8 @@ import {
   awaitFlush,
   canEstablish,
   flushedBy,
-  hadItsTime,
   isEstablished,
+  isFlushedOrTimedOut,
   namesStreaming,
   unableTimeoutMs,
 } from './established.js';
@@ -149,7 +149,7 @@ function unprovenText({ phase, unproven }: SyncChange): string {
  * first, like every cluster state while sync is off.
  */
 function mayBeKept(k: Keeper, { target, since }: SyncChange, lsn: Lsn): boolean {
-  return target.wished > 0 || hadItsTime(k, lsn, since, holdTimeoutMs);
+  return target.wished > 0 || isFlushedOrTimedOut(k, lsn, since, holdTimeoutMs);
 }
 
 /**

@@ -3,7 +3,7 @@
 import { followsNobody, isPointedAt } from '../detection/following.js';
 import { streamsFrom } from '../detection/suspicion.js';
 import { isOtherHistory, isSettled } from '../history/ranking.js';
-import { ownYouthMs, releaseVotes } from '../lease/lease.js';
+import { msUntilLocalServerMayVote, releaseVotes } from '../lease/lease.js';
 import { ownLink, votersOf } from '../links/links.js';
 import { due, note, type Turn } from '../links/turn.js';
 import type { RejoinMode } from '../model/effects.js';
@@ -14,7 +14,7 @@ import { mayNeverSettle } from '../replication/archive-readers.js';
 import { isServed } from '../replication/established.js';
 import { endWrongReceiver, followsDeadEnd, hasLeftSource, leaveDeadEnd, mayLeave } from './leaving.js';
 import { findMissingWal } from './missing-wal.js';
-import { mustStay } from './rejoin-order.js';
+import { mustPostponeRejoin } from './rejoin-order.js';
 
 /** Each failed rejoin doubles the wait, up to this limit. A master that was long unreachable may be back. */
 const longestDetachedTimeoutMs = 120_000;
@@ -52,7 +52,7 @@ interface Returning {
 }
 
 /** Rejoins a standby that is fenced, diverged or stuck. True when nothing else is to be decided this turn. */
-export function comeBack(
+export function rejoinIfNeeded(
   k: Keeper,
   turn: Turn,
   role: Standby,
@@ -119,7 +119,8 @@ function returnToMaster(k: Keeper, turn: Turn, standby: Returning): boolean {
   const { role, master, masterVoter, ours, lacksPromotion, otherHistory } = standby;
   // A standby that has just started follows the server named in its files. That server may since have been
   // copied from another history with the same timeline number.
-  if (otherHistory && !followsNobody(ours) && ownYouthMs(k) > 0) leaveDeadEnd(k, turn, role, ours);
+  if (otherHistory && !followsNobody(ours) && msUntilLocalServerMayVote(k) > 0)
+    leaveDeadEnd(k, turn, role, ours);
   // A standby that the master keeps refusing shows as streaming in up to half of the polls (P34).
   const getsOn = !lacksPromotion || standby.moves || isServed(standby.theirs, k.settings.name);
   const streaming = streamsFrom(ours, masterVoter) && getsOn;
@@ -173,7 +174,7 @@ export const modeFor = (otherHistory: boolean): RejoinMode =>
 /** Starts the rejoin once the other voters are a majority and this worker holds the local vote. */
 function rejoin(k: Keeper, turn: Turn, standby: Returning, mode: RejoinMode, why: string): true {
   const { role, ours, masterVoter } = standby;
-  if (mustStay(k, turn, role, masterVoter, standby.theirs) || k.isRejoinRefused) {
+  if (mustPostponeRejoin(k, turn, role, masterVoter, standby.theirs) || k.isRejoinRefused) {
     // While this standby waits, the server that it follows may be copied before its turn comes.
     if (followsDeadEnd(k, turn, role, ours)) leaveDeadEnd(k, turn, role, ours);
     else if (ownLink(k).vote !== null) releaseVotes(k, turn);

@@ -4,11 +4,11 @@
 
 import { followsNobody, isPointedAt, nowhereConninfo } from '../detection/following.js';
 import { streamsFrom } from '../detection/suspicion.js';
-import { hasComeToRest, noteNotStopped, stoppedPollMs } from '../election/stopping.js';
+import { hasStreamStopped, noteNotStopped, stoppedPollMs } from '../election/stopping.js';
 import { withKeywords } from '../formats/conninfo.js';
 import { ballotText } from '../history/ballot.js';
 import { hasUnrecordedPromotion, isLostBranch, isSettled, originsToKeep } from '../history/ranking.js';
-import { isVoteGood, ownYouthMs, tryVotes } from '../lease/lease.js';
+import { isVoteGood, msUntilLocalServerMayVote, tryVotes } from '../lease/lease.js';
 import { linkOf, observe, ownLink, seenSince, serverNamed, votersOf } from '../links/links.js';
 import { due, send, type Turn } from '../links/turn.js';
 import type { Keeper, Standby } from '../model/state.js';
@@ -72,7 +72,7 @@ export function leaveDeadEnd(
  */
 export function hasLeftSource(k: Keeper, turn: Turn, role: Standby, ours: Observation): boolean {
   const own = ownLink(k);
-  if (!hasSource(ours) && ours.walReceiver === null) return hasComeToRest(k, turn, own);
+  if (!hasSource(ours) && ours.walReceiver === null) return hasStreamStopped(k, turn, own);
   noteNotStopped(k, own);
   if (hasSource(ours)) leaveDeadEnd(k, turn, role, ours);
   observe(k, turn, own, stoppedPollMs);
@@ -89,7 +89,7 @@ export function hasSource(observation: Observation): boolean {
  * too, since nobody has its vote.
  */
 export function mayLeave(k: Keeper, turn: Turn): boolean {
-  if (isVoteGood(k, ownLink(k)) || ownYouthMs(k) > 0) return isSeenWithVote(k, turn);
+  if (isVoteGood(k, ownLink(k)) || msUntilLocalServerMayVote(k) > 0) return isSeenWithVote(k, turn);
   const self = serverNamed(k, k.settings.name);
   if (self !== undefined) tryVotes(k, turn, [self], 250);
   return false;

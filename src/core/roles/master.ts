@@ -6,23 +6,23 @@
 import { isPointedAt } from '../detection/following.js';
 import { streamsFrom } from '../detection/suspicion.js';
 import { claimUnderHold, enterReclaim, startElection } from '../election/election-round.js';
-import { letOthersLeave } from '../election/new-epoch.js';
+import { releaseVotesForRejoins } from '../election/new-epoch.js';
 import { isOtherHistory, isSettled } from '../history/ranking.js';
 import {
   canSpare,
   heldVoters,
   isNewlyHeld,
   leaseUntil,
-  letLeave,
   neededVotes,
+  releaseVoteForRejoin,
   releaseVotes,
   tryVotes,
 } from '../lease/lease.js';
 import { isLeftOver, isOutvoted, outvotedBy } from '../lease/outvoted.js';
-import { endPause, goesOnPaused, isLeftAlone } from '../lease/pause.js';
+import { continueInPause, endPause, isLeftAlone } from '../lease/pause.js';
 import { writeToWitnesses } from '../lease/witness.js';
 import {
-  everybody,
+  allServers,
   heartbeatMs,
   linkOf,
   observe,
@@ -69,7 +69,7 @@ export function decideMaster(k: Keeper, turn: Turn, m: Master): void {
     return;
   }
   const until = leaseUntil(k);
-  if (until <= k.now && !goesOnPaused(k, turn, m)) return lapse(k, turn, m);
+  if (until <= k.now && !continueInPause(k, turn, m)) return lapse(k, turn, m);
   if (until > k.now) {
     // A gap in the lease is followed by a claim, even in a pause. The claim finds out whether a newer epoch
     // exists.
@@ -98,7 +98,7 @@ export function decideMaster(k: Keeper, turn: Turn, m: Master): void {
   probeLogins(k, turn, m);
   if (replaceIfUnusable(k, turn, m)) return;
   tryVotes(k, turn, unheld(k, turn, m), Math.min(500, k.settings.leaseTtlMs / 6));
-  letLeave(k, turn, (voter) => mayLeaveNow(k, turn, m, voter));
+  releaseVoteForRejoin(k, turn, (voter) => mayLeaveNow(k, turn, m, voter));
   const everyMs = isStarvedMaster(k) ? failoverTimeMs(k.settings) : heartbeatMs(k);
   const fought = m.lapsedAt === null ? outvotedBy(k) : undefined;
   const leftOver = fought === undefined || isLeftOver(k, turn, fought);
@@ -137,7 +137,7 @@ export function decideMaster(k: Keeper, turn: Turn, m: Master): void {
  * (P12).
  */
 function giveWay(k: Keeper, turn: Turn, m: Master, { names }: Observation): void {
-  if (m.holdProven || (k.registry?.syncNeeded ?? 0) > 0) return letOthersLeave(k, turn);
+  if (m.holdProven || (k.registry?.syncNeeded ?? 0) > 0) return releaseVotesForRejoins(k, turn);
   const isShown = names === holdNames;
   send(k, turn, ownLink(k), isShown ? { kind: 'prove-hold' } : { kind: 'set-names', names: holdNames });
 }
@@ -168,7 +168,7 @@ function isOverruled(k: Keeper, observation: Observation | null): boolean {
  */
 function unheld(k: Keeper, turn: Turn, m: Master): readonly Voter[] {
   const found: Voter[] = [];
-  for (const voter of everybody(k.registry).values()) {
+  for (const voter of allServers(k.registry).values()) {
     if (linkOf(k, voter.name)?.vote === null && !mayLeaveNow(k, turn, m, voter)) found.push(voter);
   }
   return found;

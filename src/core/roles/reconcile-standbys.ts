@@ -15,7 +15,7 @@ import {
 } from '../detection/following.js';
 import { streamsFrom } from '../detection/suspicion.js';
 import { hasOtherWal, walVerdict } from '../detection/wal-comparison.js';
-import { hasComeToRest, noteNotStopped, stoppedPollMs } from '../election/stopping.js';
+import { hasStreamStopped, noteNotStopped, stoppedPollMs } from '../election/stopping.js';
 import { keywordOf, withKeywords } from '../formats/conninfo.js';
 import { ballotText } from '../history/ballot.js';
 import { isAskedToPromote, isOtherHistory, isSettled, originsToKeep } from '../history/ranking.js';
@@ -207,7 +207,7 @@ function pointHere(
   const { registry } = k;
   if (registry === null || walVerdict(link, ours) === 'asking') return;
   if (mustStopFirst(observation, registry.epoch)) return stopFirst(k, turn, link, observation, voter);
-  if (!hasComeToRest(k, turn, link)) return;
+  if (!hasStreamStopped(k, turn, link)) return;
   if (isOtherHistory(observation, ours)) return keepAway(k, turn, link, observation, voter, registry.epoch);
   // Wait until the standby has left R, as any member does that has not streamed for T.
   if (!isPointedAt(observation, self) && mayConfirmFalsely(k, voter.name)) return;

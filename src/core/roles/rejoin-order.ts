@@ -7,8 +7,8 @@
  */
 
 import { streamsFrom } from '../detection/suspicion.js';
-import { mayBeOf } from '../formats/worker-names.js';
-import { mustBeRemade } from '../history/ranking.js';
+import { matchesNodeName } from '../formats/worker-names.js';
+import { needsRewindOrCopy } from '../history/ranking.js';
 import { neededVotes } from '../lease/lease.js';
 import { linkOf, observe, ownLink, seenSince, votersOf } from '../links/links.js';
 import { due, note, type Turn } from '../links/turn.js';
@@ -29,7 +29,13 @@ const pollMs = 250;
  * voters that answer are no majority. It waits for a node that rejoins first, and for a voter that has been
  * silent for less than T. A longer silence means a failed voter, and only this rejoin can end the outage then.
  */
-export function mustStay(k: Keeper, turn: Turn, role: Standby, source: Voter, theirs: Observation): boolean {
+export function mustPostponeRejoin(
+  k: Keeper,
+  turn: Turn,
+  role: Standby,
+  source: Voter,
+  theirs: Observation,
+): boolean {
   const voters = votersOf(k);
   const needed = neededVotes(k);
   if (theirs.names !== holdNames || voters.length - 1 < needed) {
@@ -84,7 +90,7 @@ function answers(k: Keeper, link: Link): boolean {
  */
 function rejoinsFirst(k: Keeper, link: Link, source: Voter, theirs: Observation): boolean {
   const sessions = [...theirs.workers, ...(ownLink(k).observation?.workers ?? [])].filter(
-    ({ name, silentMs }) => mayBeOf(name, link.voter) && silentMs < failoverTimeMs(k.settings),
+    ({ name, silentMs }) => matchesNodeName(name, link.voter) && silentMs < failoverTimeMs(k.settings),
   );
   if (link.voter === source.name || sessions.length === 0) return false;
   if (sessions.some(({ rejoining }) => rejoining)) return true;
@@ -93,5 +99,5 @@ function rejoinsFirst(k: Keeper, link: Link, source: Voter, theirs: Observation)
   if (link.session !== 'open' || !observation?.inRecovery || seqnoOf(link.voter) > seqnoOf(k.settings.name))
     return false;
   const lacksPromotion = observation.registry?.promotionId !== theirs.registry?.promotionId;
-  return mustBeRemade(observation, theirs) || (lacksPromotion && !streamsFrom(observation, source));
+  return needsRewindOrCopy(observation, theirs) || (lacksPromotion && !streamsFrom(observation, source));
 }

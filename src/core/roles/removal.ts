@@ -6,7 +6,7 @@ import { mayHaveLeftRecovery } from '../election/election-round.js';
 import { parseOrigins } from '../history/ballot.js';
 import { hasUnrecordedPromotion, promised } from '../history/ranking.js';
 import { neededVotes, releaseVotes } from '../lease/lease.js';
-import { everybody, linkOf, ownLink, votersOf } from '../links/links.js';
+import { allServers, linkOf, ownLink, votersOf } from '../links/links.js';
 import { adopt } from '../links/signs-of-life.js';
 import { note, type Turn } from '../links/turn.js';
 import { isReplica } from '../model/replicas.js';
@@ -43,9 +43,9 @@ export function forgetDroppedSchema(k: Keeper, turn: Turn, arrived: Arrived): vo
  * True if the server is writable and its own cluster state does not list it. It then runs standalone, and its
  * worker ignores the cluster.
  */
-export function livesAlone(k: Keeper): boolean {
+export function isStandalone(k: Keeper): boolean {
   const { observation } = ownLink(k);
-  return observation?.inRecovery === false && !everybody(observation.registry).has(k.settings.name);
+  return observation?.inRecovery === false && !allServers(observation.registry).has(k.settings.name);
 }
 
 /** True if the server is writable in a past epoch and unaware of its removal. It must not be left running. */
@@ -54,7 +54,7 @@ export function isLeftover(k: Keeper): boolean {
   if (observation === null || observation.inRecovery || observation.registry === null || k.registry === null)
     return false;
   return (
-    k.registry.epoch > observation.registry.epoch && k.registry.master !== k.settings.name && !livesAlone(k)
+    k.registry.epoch > observation.registry.epoch && k.registry.master !== k.settings.name && !isStandalone(k)
   );
 }
 
@@ -102,7 +102,7 @@ function mayBeMissed(k: Keeper): boolean {
 function isRemovalOnMajority(k: Keeper): boolean {
   const without = votersOf(k).filter(({ name }) => {
     const clusterState = linkOf(k, name)?.observation?.registry;
-    return clusterState != null && !everybody(clusterState).has(k.settings.name);
+    return clusterState != null && !allServers(clusterState).has(k.settings.name);
   });
   return without.length >= neededVotes(k);
 }
@@ -113,7 +113,7 @@ function isLostTooSoon(k: Keeper): boolean {
   const { observation } = ownLink(k);
   return (
     observation?.inRecovery === true &&
-    everybody(observation.registry).has(k.settings.name) &&
+    allServers(observation.registry).has(k.settings.name) &&
     !isRemovalOnMajority(k)
   );
 }

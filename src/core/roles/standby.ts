@@ -5,7 +5,7 @@ import { watchVoters } from '../detection/polling.js';
 import { isMyTurn, isOutOfTurn, yieldsUntil } from '../detection/succession.js';
 import { evaluateSuspicion, watchMaster } from '../detection/suspicion.js';
 import { startElection } from '../election/election-round.js';
-import { outdateLoss, pollFailoverRequest } from '../election/failover-request.js';
+import { pollFailoverRequest, revokeAcceptedLoss } from '../election/failover-request.js';
 import { isAskedToPromote } from '../history/ranking.js';
 import { releaseVotes } from '../lease/lease.js';
 import { isTwoNodeAuto } from '../lease/two-nodes.js';
@@ -28,7 +28,7 @@ import { enterDown } from '../own-server/own-server.js';
 import { awaitFormerMaster } from '../replication/awaited-standby.js';
 import { isVoter } from '../replication/membership.js';
 import { endStalledReceiver } from '../replication/stalled-receiver.js';
-import { comeBack } from './coming-back.js';
+import { rejoinIfNeeded } from './coming-back.js';
 import { endWrongReceiver, followsDeadEnd, leaveDeadEnd } from './leaving.js';
 import { avoidRestoredMaster } from './restored-master.js';
 import { isGone } from './starting.js';
@@ -62,10 +62,10 @@ export function decideStandby(k: Keeper, turn: Turn, role: Standby): void {
   const master = livingMaster(k);
   if (master?.observation) {
     role.blocked = null;
-    outdateLoss(k, turn);
+    revokeAcceptedLoss(k, turn);
     const leftAlone = isInMaintenance(k.registry, k.settings.name);
     if (!leftAlone && avoidRestoredMaster(k, turn, role, master)) return;
-    if (!leftAlone && comeBack(k, turn, role, master, master.observation, observation)) return;
+    if (!leftAlone && rejoinIfNeeded(k, turn, role, master, master.observation, observation)) return;
     if (!leftAlone) endStalledReceiver(k, turn, master);
     if (own.vote !== null) releaseVotes(k, turn);
   } else if (followsDeadEnd(k, turn, role, observation)) {

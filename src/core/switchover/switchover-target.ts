@@ -3,7 +3,7 @@
  * best eligible node is taken. switchover.ts carries the request out.
  */
 
-import { mayBeOf } from '../formats/worker-names.js';
+import { matchesNodeName } from '../formats/worker-names.js';
 import { heldVoters, isVoteGood } from '../lease/lease.js';
 import { linkOf, observe, ownLink, seenSince, votersOf } from '../links/links.js';
 import { due, send, type Turn, wake } from '../links/turn.js';
@@ -151,7 +151,7 @@ function factsOf(k: Keeper, registry: Registry, observation: Observation, target
     target,
     master: observation,
     standby: link?.session === 'open' ? link.observation : null,
-    workerSeen: observation.workers.some(({ name }) => mayBeOf(name, target)),
+    workerSeen: observation.workers.some(({ name }) => matchesNodeName(name, target)),
     held: new Set(heldVoters(k).map(({ name }) => name)),
     quorum: k.settings.quorum,
   };
@@ -161,7 +161,7 @@ function factsOf(k: Keeper, registry: Registry, observation: Observation, target
  * The nodes that a quick takeover needs and that have not replayed the cluster state naming the target. The
  * target stands only by what it has replayed, and a member of R follows it only after replaying its own WAL.
  */
-export function whoIsLate(k: Keeper, since: number, registry: Registry, target: string): readonly string[] {
+export function lateNodes(k: Keeper, since: number, registry: Registry, target: string): readonly string[] {
   const shows = (name: string) => {
     const link = linkOf(k, name);
     if (link === undefined || !seenSince(link, since) || !link.observation?.registry) return false;
@@ -177,7 +177,7 @@ export function whoIsLate(k: Keeper, since: number, registry: Registry, target: 
  * that hold them up, as an election does. That command goes first, because constant polls leave no room for
  * it.
  */
-export function hurry(k: Keeper, turn: Turn, h: Handover, names: readonly string[]): void {
+export function pollLateNodes(k: Keeper, turn: Turn, h: Handover, names: readonly string[]): void {
   const isSlow = due(k, turn, h.since + resumeAfterMs);
   for (const name of names) {
     const link = linkOf(k, name);

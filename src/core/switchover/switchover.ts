@@ -4,7 +4,7 @@
  * that. Up to there the switchover can be cancelled without any change. switchover-stop.ts does the rest.
  */
 
-import { doubtPause } from '../lease/pause.js';
+import { markPauseUncertain } from '../lease/pause.js';
 import { observe, ownLink, seenSince } from '../links/links.js';
 import { unanswered } from '../links/local-cluster-state.js';
 import { due, isIdle, note, send, type Turn } from '../links/turn.js';
@@ -18,7 +18,14 @@ import { isEstablished } from '../replication/established.js';
 import { namesPools, pausePools, resumePools } from './pools.js';
 import { streamOf } from './switchover-checks.js';
 import { enterHandover } from './switchover-stop.js';
-import { arePolled, evaluateRequest, hurry, isAtRest, problemOf, whoIsLate } from './switchover-target.js';
+import {
+  arePolled,
+  evaluateRequest,
+  isAtRest,
+  lateNodes,
+  pollLateNodes,
+  problemOf,
+} from './switchover-target.js';
 
 /** How long a request waits for other changes to end, and for the polls that it is judged by. */
 const checkTimeoutMs = 10_000;
@@ -259,7 +266,7 @@ function decideMark(
     return false;
   }
   h.sent = write(k, turn, h, 'handing-over', `${k.settings.name} is about to stop`);
-  if (h.sent) doubtPause(k);
+  if (h.sent) markPauseUncertain(k);
   return true;
 }
 
@@ -275,8 +282,8 @@ function decideReach(
   if (lsn === null || target === null) return false;
   const row = streamOf(observation, target);
   const reached = row?.flushLsn != null && row.flushLsn >= lsn && isEstablished(k, lsn, h.since, registry);
-  const late = whoIsLate(k, h.since, registry, target);
-  hurry(k, turn, h, late);
+  const late = lateNodes(k, h.since, registry, target);
+  pollLateNodes(k, turn, h, late);
   if (reached && late.length === 0) {
     if (k.poolsPaused === null && !due(k, turn, h.since + partingMs)) return true;
     note(k, turn, 'handing-over', {

@@ -23,7 +23,7 @@ import {
   frozenSlots,
   type LogicalPoll,
   type LogicalSlot,
-  lastingSlots,
+  persistentSlots,
 } from '../../core/replication/logical-slots.js';
 import type { Logger } from '../../logging.js';
 import { KeptSession } from '../../postgres/client/kept-session.js';
@@ -147,7 +147,7 @@ export class LogicalUpkeep {
     this.#seen = null;
     this.#sessionOnMaster.end();
     this.#keepCopies([]);
-    const present = lastingSlots(own).map(({ name }) => name);
+    const present = persistentSlots(own).map(({ name }) => name);
     for (const { name, database } of slots)
       if (!present.includes(name))
         this.#options.note({ code: 'logical-slot-lost', details: { slot: name, database, master } });
@@ -203,7 +203,7 @@ export class LogicalUpkeep {
     if (master.inRecovery) return 'busy';
     if (this.#seen !== null && this.#seen.master !== node.name) await this.#freeSlotSync(client);
     const known = this.#seen?.master === node.name ? this.#seen.copied : [];
-    this.#seen = { master: node.name, slots: lastingSlots(master), copied: known };
+    this.#seen = { master: node.name, slots: persistentSlots(master), copied: known };
     // The positions of a master from which this server does not stream may belong to another timeline.
     if (!master.streams.has(settings().nodeName) || !mayRun()) return 'busy';
     const plan = planLogicalSlots(own, master, { copied: known, asMaster: this.#asMaster, givenUp });

@@ -3,7 +3,7 @@
  * they are a majority of their own cluster, so they would otherwise elect a second master.
  */
 import { pollServer } from '../../cluster/polls/server-poll.js';
-import { everybody } from '../../core/links/links.js';
+import { allServers } from '../../core/links/links.js';
 import { replicasOf } from '../../core/model/replicas.js';
 import { isDrill, type Registry } from '../../core/model/types.js';
 import { queryWithTimeout, withClient } from '../../postgres/client/connect.js';
@@ -35,7 +35,7 @@ export class TakeOverWatch {
     const watch = this.#options;
     const ours = await registryAt(watch.ownConninfo);
     if (ours === undefined) return 'busy';
-    if (ours === null || !everybody(ours).has(watch.nodeName)) return 'asleep';
+    if (ours === null || !allServers(ours).has(watch.nodeName)) return 'asleep';
     const conninfos = replicasOf(ours).map(({ conninfo }) => conninfo);
     const ask = (conninfo: string): Promise<boolean> => askReplica(conninfo, ours, watch);
     if (!(await askRemaining(conninfos, this.#answered, ask))) return watch.isUrgent?.() ? 'busy' : 'idle';
@@ -69,7 +69,7 @@ async function askReplica(
 ): Promise<boolean> {
   const theirs = await registryAt(conninfo);
   if (theirs?.systemIdentifier !== ours.systemIdentifier) return false;
-  if (theirs.epoch <= ours.epoch || everybody(theirs).has(nodeName)) return true;
+  if (theirs.epoch <= ours.epoch || allServers(theirs).has(nodeName)) return true;
   if (isDrill(theirs) !== isDrill(ours) || isRestoredCopy(theirs, ours)) return true;
   const askedAt = performance.now();
   const ageMs = await numberAt(conninfo, takeOverAgeSql, [ours.epoch]);

@@ -11,14 +11,14 @@ import {
   type SecureContextOptions,
 } from 'node:tls';
 import { listOf, parseTlsVersion } from '../../core/formats/conninfo-rules.js';
-import { remembering } from '../../core/formats/memoize.js';
+import { memoize } from '../../core/formats/memoize.js';
 import { messageOf } from '../../text/error-text.js';
 import type { Keywords } from './connection-parameters.js';
 import { ConnectionError } from './failure.js';
 import { inHome } from './service-file.js';
 
 /** The files are read for each connection, so that a renewed certificate is used. Only parsing is cached. */
-const contextOf = remembering((json) => createSecureContext(JSON.parse(json) as SecureContextOptions));
+const contextOf = memoize((json) => createSecureContext(JSON.parse(json) as SecureContextOptions));
 
 /** Throws a ConnectionError of kind `local` that names the file at fault. */
 export function tlsOptions(found: Keywords): ConnectionOptions {

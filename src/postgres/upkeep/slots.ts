@@ -9,13 +9,13 @@ import { formatLsn, parseLsn } from '../../core/formats/lsn.js';
 import { isConflictSlotSql } from '../../core/formats/postgres-versions.js';
 import { isManagedSlot } from '../../core/formats/slot-names.js';
 import {
+  managesOwnSlots,
   type OwnSlotPoll,
   planSlots,
   type Slot,
   type SlotAction,
   type SlotNode,
   type SlotPoll,
-  takesPart,
 } from '../../core/replication/slot-plan.js';
 import { planUserSlots, type UserSlotMemory } from '../../core/replication/user-slot-plan.js';
 import { messageOf } from '../../text/error-text.js';
@@ -141,14 +141,14 @@ export async function reconcileSlots(
   const master = nodes.find(({ name, is_master }) => is_master && name !== node.name);
   let poll: SlotPoll | null = null;
   if (!own.inRecovery) toMaster.end();
-  else if (takesPart(own.nodes, node) && master !== undefined)
+  else if (managesOwnSlots(own.nodes, node) && master !== undefined)
     poll = await slotsOf(toMaster, wholeConninfo(master.conninfo), timeoutMs).catch((error: unknown) => {
       failures.push(`could not read the replication slots of ${master.name}: ${messageOf(error)}`);
       return null;
     });
   const done: DoneAction[] = [];
   const memory = await store.read();
-  const copies = planUserSlots(own, poll, takesPart(own.nodes, node), memory);
+  const copies = planUserSlots(own, poll, managesOwnSlots(own.nodes, node), memory);
   // A copy is noted before it is made, so that a crash leaves none that is unknown.
   await store
     .write(copies.memory)

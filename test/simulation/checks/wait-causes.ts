@@ -1,6 +1,6 @@
 /** Names the wait that keeps a sound majority from taking writes at this moment. */
 import type { ReasonCode } from '../../../src/core/model/reasons.js';
-import { growingPauseMs } from '../../../src/core/own-server/rejoin.js';
+import { backoffMs } from '../../../src/core/own-server/rejoin.js';
 import type { Cluster } from '../model/cluster.js';
 import type { Host } from '../model/host.js';
 import type { Majority } from './possible-master.js';
@@ -15,7 +15,7 @@ export const excusedCauses: ReadonlySet<string> = new Set([rewindOrCopy, startup
 
 /** L4 excuses one such delay after a fault. The start that follows it must succeed. */
 export const isExcusedOnce = (cause: string, ms: number): boolean =>
-  cause === failedStart && ms <= growingPauseMs(Number.POSITIVE_INFINITY);
+  cause === failedStart && ms <= backoffMs(Number.POSITIVE_INFINITY);
 
 /** The wait that begins with a decision. Other decisions are named by their reason code. */
 const waitsAfter: Partial<Record<ReasonCode, string>> = {

@@ -205,8 +205,8 @@ export const mutationsOfData: readonly Mutation[] = [
     schedule: 'A8',
     replacements: one(
       'core/history/ranking.js',
-      'return made.timeline === ours.timeline && made.epoch === ours.epoch;',
-      'return made.timeline === ours.timeline;',
+      'return withoutPromises.timeline === ours.timeline && withoutPromises.epoch === ours.epoch;',
+      'return withoutPromises.timeline === ours.timeline;',
     ),
     scenario: 'I17 two nodes are promoted one after the other',
     caughtBy: ['S5'],
@@ -215,7 +215,7 @@ export const mutationsOfData: readonly Mutation[] = [
     name: 'a node that followed an unrecorded promotion counts as diverged',
     replacements: one(
       'core/history/ranking.js',
-      'return made.timeline === ours.timeline && made.epoch === ours.epoch;',
+      'return withoutPromises.timeline === ours.timeline && withoutPromises.epoch === ours.epoch;',
       'return false;',
     ),
     scenario: 'I17 the worker dies as its node is promoted',

@@ -26,7 +26,7 @@ export const mutationsOfVotes: readonly Mutation[] = [
       },
       {
         file: 'core/roles/master.js',
-        find: 'if (until <= k.now && !goesOnPaused(k, turn, m))',
+        find: 'if (until <= k.now && !continueInPause(k, turn, m))',
         replace: 'if (false)',
       },
     ],
@@ -106,7 +106,7 @@ export const mutationsOfVotes: readonly Mutation[] = [
     name: 'a node starts a rejoin while the majority needs its vote',
     replacements: one(
       'core/roles/leaving.js',
-      'if (isVoteGood(k, ownLink(k)) || ownYouthMs(k) > 0)',
+      'if (isVoteGood(k, ownLink(k)) || msUntilLocalServerMayVote(k) > 0)',
       'if (true)',
     ),
     scenario: 'I17 a node needs a rejoin while',
@@ -114,7 +114,11 @@ export const mutationsOfVotes: readonly Mutation[] = [
   },
   {
     name: 'two of three nodes start a rejoin at once',
-    replacements: one('core/roles/coming-back.js', 'if (mustStay(', 'if (false && mustStay('),
+    replacements: one(
+      'core/roles/coming-back.js',
+      'if (mustPostponeRejoin(',
+      'if (false && mustPostponeRejoin(',
+    ),
     scenario: 'I17 two of three',
     caughtBy: ['L1'],
   },
@@ -199,8 +203,8 @@ export const mutationsOfVotes: readonly Mutation[] = [
     replacements: [
       ...one(
         'core/roles/master.js',
-        'if (until <= k.now && !goesOnPaused(k, turn, m))',
-        'if (until <= k.now && (k.registry?.syncWished ?? 0) === 0 && !goesOnPaused(k, turn, m))',
+        'if (until <= k.now && !continueInPause(k, turn, m))',
+        'if (until <= k.now && (k.registry?.syncWished ?? 0) === 0 && !continueInPause(k, turn, m))',
       ),
       ...one('core/roles/master.js', 'if (isOverruled(k, own.observation)) {', 'if (false) {'),
       ...one('core/roles/master.js', 'if (isStuck(k, turn, m))', 'if (false)'),

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { holdMeanwhile, startElection } from '../../../src/core/election/election-round.js';
+import { holdCommitsDuringClaim, startElection } from '../../../src/core/election/election-round.js';
 import { noLsn } from '../../../src/core/formats/lsn.js';
 import { newTurn } from '../../../src/core/links/turn.js';
 import { newKeeper } from '../../../src/core/model/new-keeper.js';
@@ -27,7 +27,7 @@ function namesSet(names: string, syncWish: string, since: number | null = 0): re
   const turn = newTurn();
   startElection(k, turn, 'claim', since, 0);
   assert.ok(k.role.kind === 'electing');
-  holdMeanwhile(k, turn, k.role);
+  holdCommitsDuringClaim(k, turn, k.role);
   return turn.effects.flatMap((effect) =>
     effect.kind === 'command' && effect.command.kind === 'set-names' ? [effect.command.names ?? ''] : [],
   );

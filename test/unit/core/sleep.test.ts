@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { newMaster } from '../../../src/core/election/new-master.js';
-import { hasLease, lapseVotes } from '../../../src/core/lease/lease.js';
+import { expireVotes, hasLease } from '../../../src/core/lease/lease.js';
 import { newTurn, send } from '../../../src/core/links/turn.js';
 import type { Answer } from '../../../src/core/model/events.js';
 import { newKeeper, newLink } from '../../../src/core/model/new-keeper.js';
@@ -44,7 +44,7 @@ for (const slept of [false, true]) {
       link.vote = { renewedAt: k.now, grantedAt: k.now, ttlMs: settingsOfN1.leaseTtlMs, resigned: [] };
       send(k, newTurn(), link, { kind: 'renew' });
     }
-    if (slept) lapseVotes(k);
+    if (slept) expireVotes(k);
     for (const name of names) answers(k, name, { kind: 'renewed' });
     assert.equal(hasLease(k), !slept);
   });
@@ -52,7 +52,7 @@ for (const slept of [false, true]) {
   test(`a vote that is granted ${slept ? 'after a sleep does not count' : 'at once is held'}`, () => {
     const k = master();
     for (const name of names) send(k, newTurn(), linkTo(k, name), { kind: 'try-vote', nodes: [] });
-    if (slept) lapseVotes(k);
+    if (slept) expireVotes(k);
     k.role = { kind: 'idle' };
     for (const name of names)
       answers(k, name, { kind: 'vote', granted: true, birthAgeMs: 1e9, resigned: [], ttlMs: 10_000 });

@@ -9,7 +9,7 @@ import type { Keeper, Link } from '../../../src/core/model/state.js';
 import type { ReplicationRow } from '../../../src/core/model/types.js';
 import { decideDown, enterStandby, ingestDown } from '../../../src/core/own-server/own-server.js';
 import { enterRejoin } from '../../../src/core/own-server/rejoin.js';
-import { comeBack } from '../../../src/core/roles/coming-back.js';
+import { rejoinIfNeeded } from '../../../src/core/roles/coming-back.js';
 import { step } from '../../../src/core/step.js';
 import { rejoinServer } from '../../../src/process/rejoin-server.js';
 import type { ServerControl } from '../../../src/process/server-control.js';
@@ -94,7 +94,7 @@ function secondsUntilReport(failedTries: number): number {
   for (let s = 0; s < 3600; s++) {
     const turn = newTurn();
     k.now = s * 1000;
-    comeBack(k, turn, role, master, master.observation, ours);
+    rejoinIfNeeded(k, turn, role, master, master.observation, ours);
     if (turn.reasons.some(({ code }) => code === 'not-streaming')) return s;
   }
   return Number.POSITIVE_INFINITY;

@@ -9,7 +9,7 @@ import { type Session, withSession } from '../../../cluster/connection/session.j
 import { sqlFailure } from '../../../cluster/connection/sql-failure.js';
 import { answered, isSameNode, pollAsked } from '../../../cluster/polls/cluster-poll.js';
 import type { Answered } from '../../../cluster/polls/server-poll.js';
-import { epochsOfTheLost } from '../../../core/election/repoint.js';
+import { epochsOfLostNodes } from '../../../core/election/repoint.js';
 import { holdNames, isDrill } from '../../../core/model/types.js';
 import { pollUntil } from '../../../poll-until.js';
 import { requestPromotion, writeTakeOver } from '../../../postgres/voting/take-over.js';
@@ -128,7 +128,7 @@ async function rewriteRegistry(
   try {
     const inspection = drill?.inspection ?? (await inspectCluster(session));
     const { replica, followers } = drill?.outlook ?? predictTakeOver(inspection);
-    const epoch = highestEpochOf(inspection) + epochsOfTheLost;
+    const epoch = highestEpochOf(inspection) + epochsOfLostNodes;
     await writeTakeOver(session.client, replica, epoch, followers);
     return epoch;
   } catch (error) {

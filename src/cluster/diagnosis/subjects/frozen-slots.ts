@@ -2,7 +2,7 @@
  * Tells of the logical slots that stay on a standby which is no longer a node. From PostgreSQL 17 on, slot
  * synchronization stops there, and a standby refuses to drop a synchronized slot.
  */
-import { frozenSlots, type LogicalPoll, lastingSlots } from '../../../core/replication/logical-slots.js';
+import { frozenSlots, type LogicalPoll, persistentSlots } from '../../../core/replication/logical-slots.js';
 import { about, type Finding } from '../finding.js';
 
 const harm = 'they keep WAL, and with hot_standby_feedback they hold back vacuum on the master';
@@ -22,7 +22,7 @@ export function frozenSlotsWarning(server: string, names: readonly string[]): st
 
 /** What stays on these standbys of `master` when they stop being nodes. They may be down, so they are not asked. */
 export function leavingWarnings(master: LogicalPoll | null, standbys: readonly string[]): readonly string[] {
-  const names = (master === null ? [] : lastingSlots(master))
+  const names = (master === null ? [] : persistentSlots(master))
     .filter(({ failover }) => failover)
     .map(({ name }) => name);
   return names.length === 0 ? [] : standbys.map((standby) => frozenSlotsWarning(standby, names));

@@ -1,6 +1,6 @@
 /** Why commits wait on the master, and how to make a majority stream from it again. Pure. */
 
-import { mustBeRemade } from '../../../core/history/ranking.js';
+import { needsRewindOrCopy } from '../../../core/history/ranking.js';
 import { holdNames, isOnThisHistory, type Observation } from '../../../core/model/types.js';
 import { areCommitsInTwoZones, isInOtherZone, zoneOf } from '../../../core/model/zones.js';
 import { resolveDesiredSync } from '../../../core/replication/sync-plan.js';
@@ -90,7 +90,7 @@ function awaitingRejoin({ nodes, registry }: ClusterPoll): readonly string[] {
     master !== undefined &&
     poll.kind === 'answered' &&
     voter.kind === 'node' &&
-    mustBeRemade(poll.observation, master)
+    needsRewindOrCopy(poll.observation, master)
       ? [voter.name]
       : [],
   );

@@ -7,9 +7,9 @@ import {
   isSameKind,
   type LogicalPoll,
   type LogicalSlot,
-  lastingSlots,
   missingPrerequisites,
   type Prerequisite,
+  persistentSlots,
   slotNamed,
   whyNeverCopied,
 } from '../../../core/replication/logical-slots.js';
@@ -26,7 +26,7 @@ export interface SlotRisk extends Advice {
 export function slotRisks(logical: LogicalCluster | null, target: string | null): readonly SlotRisk[] {
   const standby = logical?.standbys.find(({ name }) => name === target);
   if (logical === null || standby === undefined) return [];
-  return lastingSlots(logical.master.poll).flatMap(
+  return persistentSlots(logical.master.poll).flatMap(
     (slot) => riskOn(standby, slot, logical.master.poll) ?? [],
   );
 }
@@ -107,7 +107,7 @@ export function logicalFindings(logical: LogicalCluster | null): readonly Findin
   const { master, standbys } = logical;
   const warning = (node: string, { text, mend }: Advice) =>
     about('warning', node, 'logical slots', text, mend);
-  const slots = lastingSlots(master.poll);
+  const slots = persistentSlots(master.poll);
   const portable = slots.filter((slot) => whyNeverCopied(slot, master.poll) === null);
   const found = [
     ...slots

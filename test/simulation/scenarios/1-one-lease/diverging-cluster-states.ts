@@ -177,7 +177,7 @@ export const divergingClusterStates: readonly Scenario[] = [
       rule: 'a node that is registered in the cluster state beside a ballot may be a rival',
       replacements: one(
         'core/election/rivals.js',
-        '[...everybody(observation?.registry ?? null).values()]',
+        '[...allServers(observation?.registry ?? null).values()]',
         'observation?.registry?.voters ?? []',
       ),
       shows: /S1/,

@@ -72,7 +72,7 @@ export function stopOldWorker(stage: Stage, host: string, primaryConninfo: strin
 
 const resignsAnyway = {
   rule: 'a worker does not resign for another server of its name',
-  replacements: one('core/resignation.js', ' && !votesAnotherByItsName(k)', ''),
+  replacements: one('core/resignation.js', ' && !isNameTakenByVoter(k)', ''),
 };
 
 export const duplicateNodeNames: readonly Scenario[] = [
@@ -120,7 +120,7 @@ export const duplicateNodeNames: readonly Scenario[] = [
     },
     without: {
       rule: 'the worker of a dead server stays silent while another node leads under its name',
-      replacements: one('core/detection/polling.js', 'if (!leadsAnotherByItsName(k))', 'if (true)'),
+      replacements: one('core/detection/polling.js', 'if (!isNameTakenByMaster(k))', 'if (true)'),
       shows: /^L1: /,
     },
   },

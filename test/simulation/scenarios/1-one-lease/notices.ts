@@ -91,7 +91,7 @@ export const notices: readonly Scenario[] = [
     },
     without: {
       rule: 'a vote whose notice is about to go is waited for',
-      replacements: one('core/election/voting.js', '=> isNoticeGoing(k, link)', '=> false'),
+      replacements: one('core/election/voting.js', '=> isNoticeEnding(k, link)', '=> false'),
       shows: /in its epoch/,
     },
   },

@@ -38,8 +38,8 @@ const resignsUntilItLeads = {
   rule: 'a worker does not resign once another server votes under its name',
   replacements: one(
     'core/resignation.js',
-    '!votesAnotherByItsName(k)',
-    '!(k.registry?.master === k.settings.name && votesAnotherByItsName(k))',
+    '!isNameTakenByVoter(k)',
+    '!(k.registry?.master === k.settings.name && isNameTakenByVoter(k))',
   ),
 };
 

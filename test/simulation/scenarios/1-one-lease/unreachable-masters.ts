@@ -99,7 +99,7 @@ export const unreachableMasters: readonly Scenario[] = [
     },
     without: {
       rule: 'a truncated name may belong to any node whose name begins that way',
-      replacements: one('core/links/signs-of-life.js', 'mayBeOf(name, worker)', 'name === worker'),
+      replacements: one('core/links/signs-of-life.js', 'matchesNodeName(name, worker)', 'name === worker'),
       shows: /under-notice/,
     },
   },

@@ -23,7 +23,10 @@ const inGateTime = (find: string, replace: string) => one('core/gate-time.js', f
 
 const endlessLease: Without = {
   rule: "a master's gate closes with its lease",
-  replacements: inGateTime('if (!mayGoOn(k))', 'if (!mayGoOn(k)) return Infinity; if (false)'),
+  replacements: inGateTime(
+    'if (!mayCommitWithoutLease(k))',
+    'if (!mayCommitWithoutLease(k)) return Infinity; if (false)',
+  ),
   shows: /^S[13]: /,
 };
 
@@ -160,7 +163,7 @@ export const commitGate: readonly Scenario[] = [
     },
     without: {
       rule: 'a pause opens the gate without an end',
-      replacements: inGateTime('if (!mayGoOn(k))', 'if (true)'),
+      replacements: inGateTime('if (!mayCommitWithoutLease(k))', 'if (true)'),
       shows: /^L3: |n1 acknowledges a write/,
     },
   },

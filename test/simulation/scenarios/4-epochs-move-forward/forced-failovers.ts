@@ -146,7 +146,7 @@ export const forcedFailovers: readonly Scenario[] = [
     },
     without: {
       rule: 'a forced epoch is far above the epochs of the voters that were given up',
-      replacements: one('core/election/repoint.js', 'isForced(k) ? epochsOfTheLost : 1', '1'),
+      replacements: one('core/election/repoint.js', 'isForced(k) ? epochsOfLostNodes : 1', '1'),
       shows: /one of them takes writes/,
     },
   },

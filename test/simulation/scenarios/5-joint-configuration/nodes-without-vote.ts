@@ -267,7 +267,7 @@ export const nodesWithoutVote: readonly Scenario[] = [
     },
     without: {
       rule: 'a worker that is not registered asks the others whether it is',
-      replacements: one('core/step.js', 'if (!livesAlone(k))', 'if (false)'),
+      replacements: one('core/step.js', 'if (!isStandalone(k))', 'if (false)'),
       shows: /n2 is master/,
     },
   },

@@ -50,7 +50,7 @@ function lagsByFiles(stage: Stage, name: string, forMs: number): void {
 /** A core that re-points a standby with an open ballot, however much it has left to replay. */
 export const pointsBeforeReplay = one(
   'core/election/repoint-node.js',
-  'mayShowTooLittle(link, link.observation, e.epoch)',
+  'mayUnderreportWal(link, link.observation, e.epoch)',
   'false',
 );
 

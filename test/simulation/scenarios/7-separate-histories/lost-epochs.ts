@@ -263,7 +263,11 @@ export const lostEpochs: readonly Scenario[] = [
     },
     without: {
       rule: 'a node leaves for a rejoin only where the others are a majority, and one after the other',
-      replacements: one('core/roles/coming-back.js', 'if (mustStay(', 'if (false && mustStay('),
+      replacements: one(
+        'core/roles/coming-back.js',
+        'if (mustPostponeRejoin(',
+        'if (false && mustPostponeRejoin(',
+      ),
       shows: /^L1: |n2 stayed/,
     },
   },

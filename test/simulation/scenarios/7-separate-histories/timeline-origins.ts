@@ -123,7 +123,11 @@ export const timelineOrigins: readonly Scenario[] = [
           'if (mustStopFirst(link.observation, e.epoch))',
           'if (false)',
         ),
-        ...one('core/election/repoint-node.js', 'mayShowTooLittle(link, link.observation, e.epoch)', 'false'),
+        ...one(
+          'core/election/repoint-node.js',
+          'mayUnderreportWal(link, link.observation, e.epoch)',
+          'false',
+        ),
         ...one('core/election/stopping.js', 'return allStopped || ', 'return true || '),
         ...one('core/election/stopping.js', 'observation && isUnfinishedAhead(k, observation)', 'false'),
         ...one('core/election/catch-up.js', '!followersStopped(k, turn, e)', 'false'),

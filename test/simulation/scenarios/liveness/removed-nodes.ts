@@ -7,7 +7,7 @@ import { changeNodes, crashesForGood, mustServe, removeNode } from '../steps/clu
 
 const mustAsk: Without = {
   rule: 'the worker of a removed node polls the others, unless its server runs on its own',
-  replacements: one('core/step.js', 'if (!livesAlone(k))', 'if (false)'),
+  replacements: one('core/step.js', 'if (!isStandalone(k))', 'if (false)'),
   shows: /L1|rejoined/,
 };
 

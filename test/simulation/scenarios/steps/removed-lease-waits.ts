@@ -38,8 +38,8 @@ export const rivalsByOwnTtl = one(
 /** The candidate does not check again while re-pointing whether the former master has given up its lease. */
 export const remembersLetGo = one(
   'core/election/voting.js',
-  'if (hasLetGo(k, e, oldMaster))',
-  'if ((e.hasLetGo ||= hasLetGo(k, e, oldMaster)))',
+  'if (hasFormerMasterSteppedDown(k, e, oldMaster))',
+  'if ((e.hasFormerMasterSteppedDown ||= hasFormerMasterSteppedDown(k, e, oldMaster)))',
 );
 
 /** No worker gives notice. */
