@@ -68,7 +68,7 @@ export function warningLine(node: string, reason: string, msg: string, style: Li
  * Ignores errors on stdout and stderr. A closed pipe may end a command, but not a process that protects a
  * server.
  */
-export function goOnWithoutReader(): void {
+export function ignoreOutputErrors(): void {
   for (const stream of [process.stdout, process.stderr]) {
     stream.removeAllListeners('error');
     stream.on('error', () => undefined);

@@ -86,7 +86,7 @@ export async function runFile({ file, environment = {} }, { timeoutMs, inBackgro
   ];
   // Not a pipe: a server that outlives the file would keep it open.
   const output = openSync(outputPath, 'a');
-  const { endEverythingIn } = await import('../../build/src/testbed/leftovers.js');
+  const { killProcessesIn } = await import('../../build/src/testbed/leftovers.js');
   const temporary = mkdtempSync(join(tmpdir(), 'file-'));
   // Servers run as another user.
   chmodSync(temporary, 0o1777);
@@ -113,7 +113,7 @@ export async function runFile({ file, environment = {} }, { timeoutMs, inBackgro
   sharedMemory.sample();
   // A file that was killed has left its servers running.
   signalGroup(child, 'SIGKILL');
-  endEverythingIn(temporary);
+  killProcessesIn(temporary);
   sharedMemory.removeLeftovers();
   rmSync(temporary, { recursive: true, force: true, maxRetries: 3 });
   // Start no further file. The signal handler exits.

@@ -3,7 +3,7 @@
 import { type Command, Option } from 'commander';
 import type { Finish } from '../terminal/exit-codes.js';
 import { addConnectionOptions } from './connection-flags.js';
-import { collected } from './standby-commands.js';
+import { collectOption } from './standby-commands.js';
 
 export function addProxyConfig(program: Command, finish: Finish): void {
   const command = program
@@ -31,9 +31,9 @@ export function addProxyConfig(program: Command, finish: Finish): void {
     .option('--no-replicas', 'leave them out again')
     .option('--dns', 'HAProxy follows all host names in DNS (default: as they resolve here)')
     .option('--no-dns', 'it looks them up only at its start')
-    .option('--haproxy <SECTION:LINE>', 'a line for haproxy.cfg; may be repeated', collected)
-    .option('--set <NAME=VALUE>', 'setting of PgBouncer; may be repeated', collected)
-    .option('--unset <name>', 'forget a setting of --set, or a line of --haproxy', collected)
+    .option('--haproxy <SECTION:LINE>', 'a line for haproxy.cfg; may be repeated', collectOption)
+    .option('--set <NAME=VALUE>', 'setting of PgBouncer; may be repeated', collectOption)
+    .option('--unset <name>', 'forget a setting of --set, or a line of --haproxy', collectOption)
     .option('--pooler', 'add a PgBouncer, whose clients get no error in a switchover')
     .option('--no-pooler', 'stop writing its files')
     .option('--pool-port <port>', 'the port of that PgBouncer', '6432')

@@ -1,7 +1,7 @@
 /** Declares `pgkeeper run` and `run-pool`. Every flag of `run` is also an environment variable, as containers expect. */
 import { type Command, Option } from 'commander';
 import type { Finish } from '../terminal/exit-codes.js';
-import { collected } from './standby-commands.js';
+import { collectOption } from './standby-commands.js';
 
 export function addRun(program: Command, finish: Finish): void {
   program
@@ -24,8 +24,8 @@ export function addRun(program: Command, finish: Finish): void {
     .option('--from-backup <command>', 'create the cluster from the backup that this restores into %d')
     .option('--target-time <time>', 'recover that backup up to this time')
     .option('--accept-data-loss', 'keep a restore that has missed WAL of a damaged archive')
-    .option('--network <cidr>', 'network of nodes and clients; may be repeated (default: all)', collected)
-    .option('--set <NAME=VALUE>', 'setting of this node; may be repeated', collected)
+    .option('--network <cidr>', 'network of nodes and clients; may be repeated (default: all)', collectOption)
+    .option('--set <NAME=VALUE>', 'setting of this node; may be repeated', collectOption)
     .option('--settings-file <file>', 'settings in the syntax of postgresql.conf; reloaded on a change')
     .option('--hba-file <file>', 'client rules above the default ones; reloaded on a change')
     .option('--peer-ca-file <file>', "CA with which the nodes verify each other's certificates")
@@ -57,7 +57,7 @@ export function addRunPool(program: Command, finish: Finish): void {
     .option('--tls-key <file>', 'key of that certificate')
     .option('--require-tls', 'refuse clients and servers without TLS')
     .option('--server-ca-file <file>', "CA with which to verify the servers' certificates")
-    .option('--set <NAME=VALUE>', 'setting of PgBouncer; may be repeated', collected)
+    .option('--set <NAME=VALUE>', 'setting of PgBouncer; may be repeated', collectOption)
     .action(async (flags) => {
       const { runPool } = await import('../run/pool/run-pool.js');
       finish(await runPool(flags));

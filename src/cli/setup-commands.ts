@@ -2,7 +2,7 @@
 import type { Command } from 'commander';
 import type { Finish } from '../terminal/exit-codes.js';
 import { addRun, addRunPool, forwardedOption } from './run-command.js';
-import { collected } from './standby-commands.js';
+import { collectOption } from './standby-commands.js';
 
 const directoryHelp = "data directory, or Debian's /etc/postgresql/VERSION/NAME";
 
@@ -38,7 +38,7 @@ function addNodeOptions(command: Command, defaultHost: string): Command {
     .option('--password-file <file>', 'file with the password of the role pgkeeper')
     .option('-W, --password', 'prompt for that password')
     .option('-w, --no-password', 'never prompt for a password')
-    .option('--set <NAME=VALUE>', 'further setting for postgresql.conf; may be repeated', collected)
+    .option('--set <NAME=VALUE>', 'further setting for postgresql.conf; may be repeated', collectOption)
     .option('--bin-directory <dir>', 'directory of the PostgreSQL programs (default: detected)')
     .option('--restart', 'restart a running server, if a setting needs that, without asking')
     .option(
@@ -68,7 +68,7 @@ function addInit(program: Command, finish: Finish): void {
     .option(
       '--network <cidr>',
       'network of the nodes; may be repeated (default: that of the address)',
-      collected,
+      collectOption,
     )
     .option('--cluster <name>', 'name of the cluster')
     .option('--async', 'do not switch synchronous replication on as standbys join')

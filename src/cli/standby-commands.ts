@@ -5,7 +5,10 @@ import { addSettingsOptions, loadRequestOf } from '../cluster/connection/setting
 import { type Finish, wrongUsage } from '../terminal/exit-codes.js';
 import { addConnectionOptions } from './connection-flags.js';
 
-export const collected = (value: string, before: readonly string[] | undefined) => [...(before ?? []), value];
+export const collectOption = (value: string, before: readonly string[] | undefined) => [
+  ...(before ?? []),
+  value,
+];
 
 /** Refuses --slot together with --no-slot. commander treats them as one option and would keep the last. */
 function slotOrNone(value: string | false, before: string | false | undefined): string | false {
@@ -42,11 +45,11 @@ export function addClone(program: Command, finish: Finish): void {
     .option('--force', 'replace an existing data directory; its contents are moved aside')
     .option('--remove-old', 'with --force: delete the old contents once the copy is complete')
     .addOption(new Option('--checkpoint <how>', 'fast or spread').default('fast'))
-    .option('--tablespace-mapping <OLD=NEW>', 'relocate a tablespace; may be repeated', collected)
+    .option('--tablespace-mapping <OLD=NEW>', 'relocate a tablespace; may be repeated', collectOption)
     .option(
       '--set <NAME=VALUE>',
       'setting for postgresql.auto.conf, such as port; may be repeated',
-      collected,
+      collectOption,
     )
     .option('--register', 'start the server, wait until it streams, register it, wait for its vote')
     .option('--zone <name>', 'with --register: zone of this node, such as its data centre')

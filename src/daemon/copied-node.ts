@@ -56,7 +56,7 @@ export type Standing =
  * Stops the stream of a copy. `client` is a session on the local server, so both servers are known to run at
  * the same time. An unreachable server is no evidence, because the local one may be its replacement.
  */
-export async function findStanding(client: pg.Client, node: Node, isStarting: boolean): Promise<Standing> {
+export async function checkIfCopy(client: pg.Client, node: Node, isStarting: boolean): Promise<Standing> {
   const { nodeName } = node;
   const { rows } = await queryWithTimeout(client, addressSql, [nodeName], timeoutMs);
   const registered = rows[0] as { readonly conninfo: string } | undefined;
@@ -117,7 +117,7 @@ function refusalOf(nodeName: string, conninfo: string, outcome: string): Command
  */
 export async function lookForOriginal(node: Node, onCopy: (refusal: CommandFailure) => void): Promise<Next> {
   const standing = await withClient(node.ownConninfo, options, (client) =>
-    findStanding(client, node, false),
+    checkIfCopy(client, node, false),
   ).catch(() => null);
   if (standing === null) return 'busy';
   if (standing.kind === 'copy') onCopy(standing.refusal);

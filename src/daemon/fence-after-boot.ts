@@ -6,10 +6,10 @@
 
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { ownCall, strangersHint } from '../cluster/connection/server-owner.js';
+import { currentInvocation, otherOwnerHint } from '../cluster/connection/server-owner.js';
 import { holdNames } from '../core/model/types.js';
 import { bareControl } from '../process/bare-control.js';
-import { keptInBoot } from '../process/boot-mark.js';
+import { lastManagedBoot } from '../process/boot-mark.js';
 import { removeConflictSlot } from '../process/conflict-slot.js';
 import { readUnfinished } from '../process/copy/unfinished-data.js';
 import { findDataDirectory, noDataDirectoryMessage } from '../process/data-directory.js';
@@ -40,7 +40,7 @@ export async function runFenceAfterBoot(options: FenceAfterBootOptions): Promise
 function readableDirectory(given: string): string {
   const directory = findDataDirectory(given);
   if (directory !== null) return directory.path;
-  const stranger = strangersHint(given, ownCall());
+  const stranger = otherOwnerHint(given, currentInvocation());
   throw wrongUsage(stranger === null ? noDataDirectoryMessage(given) : `${given} cannot be read`, [
     stranger ?? "Name the data directory of the server, or Debian's folder /etc/postgresql/VERSION/NAME.",
   ]);
@@ -53,7 +53,7 @@ function fence(path: string): void {
     throw new CommandFailure(
       exitCodes.failed,
       `could not fence the server, so it may start as a master: ${messageOf(error)}`,
-      [strangersHint(path, ownCall()) ?? []].flat(),
+      [otherOwnerHint(path, currentInvocation()) ?? []].flat(),
     );
   }
 }
@@ -63,7 +63,7 @@ function whyUntouched(path: string): string | null {
   // A half-rewound directory has the other server's files, and may lack standby.signal (rewind.ts). Unless it
   // is fenced, it would start as a second master.
   if (!runs && readUnfinished(path) !== null) return null;
-  const boot = keptInBoot(path);
+  const boot = lastManagedBoot(path);
   if (boot === 'none') return 'no worker manages this server';
   if (boot === 'this') return 'its worker has managed this server since the last boot';
   for (const name of ['standby.signal', 'recovery.signal'])

@@ -1,6 +1,6 @@
 /** The parts of the worker's process that outlast a stop of the cluster: its log, systemd and the server's control. */
 import type { Note } from '../core/model/reasons.js';
-import { goOnWithoutReader, lineStyleOf } from '../log-lines.js';
+import { ignoreOutputErrors, lineStyleOf } from '../log-lines.js';
 import { createLogger, type Logger } from '../logging.js';
 import { logWriter } from '../process/disk/log-relay.js';
 import { createServerControl, type ServerControl } from '../process/server-control.js';
@@ -43,7 +43,7 @@ export function hostOf(settings: () => Settings, onNote: (note: Note) => void): 
     lostWalLimitBytes: () => settings().lostWalLimitBytes,
     onNote,
   });
-  goOnWithoutReader();
+  ignoreOutputErrors();
   const crash = (error: unknown): void => {
     const stack = error instanceof Error ? error.stack : String(error);
     logger.fatal({ error: stack }, 'worker crashes: an invariant is broken');

@@ -6,7 +6,7 @@ import { queryWithTimeout, withClient } from '../postgres/client/connect.js';
 import type { LoadedSettings } from '../settings/load.js';
 import type { Settings } from '../settings/settings.js';
 import { CommandFailure, refused } from '../terminal/exit-codes.js';
-import { findStanding } from './copied-node.js';
+import { checkIfCopy } from './copied-node.js';
 
 const timeoutMs = 2000;
 
@@ -34,7 +34,7 @@ export async function refuseWrongDirectory(loaded: LoadedSettings, settings: Set
 
 async function findRefusal(client: pg.Client, settings: Settings): Promise<CommandFailure | null> {
   if (!(await isSeen(client, settings.dataDirectory ?? ''))) return refused(whyUnseen, [howToSee]);
-  const standing = await findStanding(client, settings, true);
+  const standing = await checkIfCopy(client, settings, true);
   if (standing.kind === 'copy') return standing.refusal;
   if (standing.kind !== 'unregistered') return null;
   const { rows } = await queryWithTimeout(client, strangerSql, [], timeoutMs);

@@ -39,7 +39,7 @@ function keptBoot(dataDirectory: string): Boot | null {
 /** Whether rememberBoot (`isKept`) or forgetBoot would change nothing. */
 export function isBootRemembered(dataDirectory: string, isKept: boolean): boolean {
   if (!isKept) return !existsSync(pathOf(dataDirectory));
-  return existsSync(dataDirectory) && keptInBoot(dataDirectory) === 'this';
+  return existsSync(dataDirectory) && lastManagedBoot(dataDirectory) === 'this';
 }
 
 /** Writes the file once per boot. Throws if it cannot be written. */
@@ -55,7 +55,7 @@ export function forgetBoot(dataDirectory: string): void {
 }
 
 /** The boot in which a worker last managed the server at this path on this host. */
-export function keptInBoot(dataDirectory: string): 'none' | 'this' | 'earlier' {
+export function lastManagedBoot(dataDirectory: string): 'none' | 'this' | 'earlier' {
   const [present, kept] = [presentBoot(dataDirectory), keptBoot(dataDirectory)];
   if (present === null || kept === null) return 'none';
   if (kept.machine !== present.machine || kept.path !== present.path) return 'none';

@@ -91,7 +91,7 @@ export async function actingAs<T>(account: Account, work: () => Promise<T> | T):
 const keptVariables = /^(PG.*|PATH|LANG|LC_.*|TZ|TERM|COLUMNS|NO_COLOR)$/;
 
 /** Gives up root's rights for the rest of this process, as sudo -u does. */
-export function become(account: Account): void {
+export function switchUser(account: Account): void {
   takeGroups(account);
   process.setgid?.(account.gid);
   process.setuid?.(account.uid);

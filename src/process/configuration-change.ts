@@ -76,6 +76,6 @@ export async function tryToCreateFileInThread(path: string, timeoutMs: number): 
 const unwritable = new Set(['EROFS', 'EIO', 'ENOENT', 'ENODEV', 'ENXIO', 'ESTALE', 'ENOTCONN']);
 
 /** Does this error mean that no process can write there any more? */
-export function takesNoWrites(error: unknown): boolean {
+export function isUnwritableError(error: unknown): boolean {
   return unwritable.has((error as NodeJS.ErrnoException).code ?? '');
 }

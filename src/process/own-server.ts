@@ -11,7 +11,7 @@ import type { Emit, OwnServer } from '../ports.js';
 import { queryWithTimeout, withClient } from '../postgres/client/connect.js';
 import { maskedMessageOf } from '../text/error-text.js';
 import { type CleanStop, checkpointNow, fencedMeanwhile, startedByOthers } from './clean-stop.js';
-import { takesNoWrites } from './configuration-change.js';
+import { isUnwritableError } from './configuration-change.js';
 import type { Disk } from './disk/disk.js';
 import { markAfterThaw, markTimeoutMs } from './disk/frozen-fence.js';
 import { isKilled, killServer, suspendServer } from './kill.js';
@@ -138,7 +138,7 @@ export class LocalServer implements OwnServer {
       this.#control.markFenced(marks.names, marks.diverged);
       this.#unmarked = null;
     } catch (error) {
-      if (!takesNoWrites(error)) throw error;
+      if (!isUnwritableError(error)) throw error;
       this.#unmarked = marks;
     }
   }

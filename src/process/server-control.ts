@@ -42,7 +42,7 @@ import { inspectServer, type ServerCondition } from './server-condition.js';
 import { raiseLimits } from './standby-limits.js';
 import {
   configuredSettings,
-  keepToThisData,
+  correctDataPath,
   lastBinDirectory,
   serverEnvironment,
   voidRecoveryTarget,
@@ -264,7 +264,7 @@ class LocalServerControl implements ServerControl {
     endOrphanedRewind(this.#data);
     if (this.unfinished() !== null) throw new Error('the data are half rewound or half copied');
     restoreFromAside(this.#data);
-    keepToThisData(this.#data);
+    correctDataPath(this.#data);
     // Whatever state an earlier run left, pgkeeper starts only standbys, except after a failed handover.
     if (as === 'standby') {
       this.forbidWritableStart();
@@ -398,7 +398,7 @@ class LocalServerControl implements ServerControl {
   }
 
   async startAsItIs(timeoutMs: number): Promise<void> {
-    keepToThisData(this.#data);
+    correctDataPath(this.#data);
     const failure = await this.#startOnce(timeoutMs, await logFileForStart(this.#data));
     if (failure !== null) throw new Error(failure);
   }
@@ -415,7 +415,7 @@ class LocalServerControl implements ServerControl {
     await this.#refuseStoppedUnit();
     await learnLogFile(this.#data).catch(() => undefined);
     const logFile = await logFileForStart(this.#data);
-    keepToThisData(this.#data);
+    correctDataPath(this.#data);
     const isFenced = () => this.#fencings !== fencings;
     // pg_ctl may not notice that a fenced server was killed and started again, so fencing ends the wait.
     const stopped = this.stop('fast', timeoutMs).then(() => true);

@@ -35,7 +35,7 @@ export function voidRecoveryTarget(dataDirectory: string): void {
 /**
  * Keeps moved or copied data from starting the server at their old path. Throws if an operator must fix it.
  */
-export function keepToThisData(dataDirectory: string): void {
+export function correctDataPath(dataDirectory: string): void {
   const options = correctedOptions(dataDirectory);
   if (options !== null) replaceFile(join(dataDirectory, 'postmaster.opts'), options);
   const directory = findDataDirectory(dataDirectory);

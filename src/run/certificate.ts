@@ -12,8 +12,8 @@ import { handshakeFailure } from '../settings/cluster/tls-handshake.js';
 import { valuesWith } from '../setup/init/validate.js';
 import { isRunning } from '../setup/node/local-server.js';
 import type { Run } from './context.js';
-import type { Duty } from './duties.js';
 import { lastingConninfo } from './peer-verification.js';
+import type { PeriodicTask } from './tasks.js';
 import { programsForData } from './volume.js';
 
 const defaults = {
@@ -23,7 +23,7 @@ const defaults = {
   ssl_crl_file: '',
 };
 
-export function certificateDuty({ options, logger }: Run): Duty {
+export function certificateTask({ options, logger }: Run): PeriodicTask {
   const { dataDirectory } = options;
   let loaded: string | null = null;
   return {

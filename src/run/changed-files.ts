@@ -5,7 +5,6 @@ import { ownerFor } from '../setup/host/owner.js';
 import { isRunning } from '../setup/node/local-server.js';
 import { raisedLimits } from './boot.js';
 import type { Run } from './context.js';
-import type { Duty } from './duties.js';
 import {
   readRules,
   readSettings,
@@ -17,6 +16,7 @@ import {
 } from './given-files.js';
 import { type NodeFiles, settingWarnings, volumeBytes, writeNodeFiles } from './node-files.js';
 import { asSuperuser } from './superuser.js';
+import type { PeriodicTask } from './tasks.js';
 import { programsForData } from './volume.js';
 
 /** A trial starts programs, so a faulty file is tried again only this often. It may name a file that appears later. */
@@ -25,7 +25,7 @@ const retryMs = 30_000;
 const minGrowth = 1.05;
 
 /** Returns a function that runs `trial`, unless that has just failed on the same input. */
-function sparingly(): (input: unknown, trial: () => Promise<void>) => Promise<void> {
+function cacheFailures(): (input: unknown, trial: () => Promise<void>) => Promise<void> {
   let failed: { readonly input: unknown; readonly error: unknown; readonly until: number } | null = null;
   return async (input, trial) => {
     if (failed !== null && isDeepStrictEqual(failed.input, input) && performance.now() < failed.until)
@@ -37,7 +37,7 @@ function sparingly(): (input: unknown, trial: () => Promise<void>) => Promise<vo
   };
 }
 
-export function fileDuties(run: Run, { files, refusedOption }: StartFiles): readonly Duty[] {
+export function fileTasks(run: Run, { files, refusedOption }: StartFiles): readonly PeriodicTask[] {
   const { options, logger } = run;
   const { dataDirectory: folder } = options;
   let [applied, volume] = [files, volumeBytes(folder)];
@@ -53,8 +53,8 @@ export function fileDuties(run: Run, { files, refusedOption }: StartFiles): read
     logger.info(`the ${what} have changed: the server has reloaded them`);
     for (const warning of settingWarnings(folder, applied)) logger.warn(warning);
   };
-  const [onSettings, onRules] = [sparingly(), sparingly()];
-  const settings: Duty = {
+  const [onSettings, onRules] = [cacheFailures(), cacheFailures()];
+  const settings: PeriodicTask = {
     topic: 'settings',
     fix: 'correct the file (in the Helm chart, the value settings); the former settings stay in force',
     perform: async () => {
@@ -65,7 +65,7 @@ export function fileDuties(run: Run, { files, refusedOption }: StartFiles): read
         await onSettings(next, () => apply('settings', (place) => validateSettings(next, place)));
     },
   };
-  const rules: Duty = {
+  const rules: PeriodicTask = {
     topic: 'rules',
     fix: 'correct the file (in the Helm chart, the value hba); the former rules stay in force',
     perform: async () => {
@@ -77,7 +77,7 @@ export function fileDuties(run: Run, { files, refusedOption }: StartFiles): read
       );
     },
   };
-  const refused: Duty = {
+  const refused: PeriodicTask = {
     topic: 'options',
     fix: 'correct that, and start the node again; the former settings stay in force',
     perform: () => Promise.reject(refusedOption),

@@ -13,7 +13,6 @@ import { refuseBadSettings } from '../setup/host/server-settings.js';
 import { refuseHarmfulValues, startProblems } from '../setup/init/validate.js';
 import { exitCodes, wrongUsage } from '../terminal/exit-codes.js';
 import { refusal } from '../terminal/refusals.js';
-import { reasonOf } from './duties.js';
 import {
   type GivenSettings,
   lastValidFiles,
@@ -28,6 +27,7 @@ import {
 import { officialVariable } from './official-variables.js';
 import type { RunOptions } from './options.js';
 import { lastingConninfo } from './peer-verification.js';
+import { reasonOf } from './tasks.js';
 
 const methodVariable = 'POSTGRES_HOST_AUTH_METHOD';
 const fixedNames =

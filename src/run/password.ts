@@ -14,10 +14,10 @@ import { fileText } from '../setup/host/marked-block.js';
 import { mayWrite, ownerFor } from '../setup/host/owner.js';
 import { storedPassword, storePassword, workerRole } from '../setup/host/password.js';
 import { passwordInFile } from '../terminal/given-password.js';
-import { type Duty, reasonOf } from './duties.js';
 import type { RunOptions } from './options.js';
 import { peerText } from './peer-list.js';
 import { askPeers, type PeerAnswer, runningIn } from './peers.js';
+import { type PeriodicTask, reasonOf } from './tasks.js';
 
 interface ValidationRequest {
   readonly password: string;
@@ -137,7 +137,7 @@ export class NodePassword {
     }
   }
 
-  duty(): Duty {
+  duty(): PeriodicTask {
     const { passwordFile, peers } = this.#options;
     return {
       topic: 'password',

@@ -11,7 +11,7 @@ import { keywordOf, withKeywords } from '../core/formats/conninfo.js';
 import { parseTarget, withClient } from '../postgres/client/connect.js';
 import { classifyFailure } from '../postgres/client/failure.js';
 import { isWorkerSql } from '../postgres/client/worker-role.js';
-import { ask } from '../postgres/registry/cluster-settings.js';
+import { queryRows } from '../postgres/registry/cluster-settings.js';
 import { NoticeSessions } from '../postgres/reports/notice-sessions.js';
 import { changeConfiguration } from '../process/configuration-change.js';
 import { lastValue, readConfigurationFile } from '../process/configuration-file.js';
@@ -21,8 +21,8 @@ import { readFileOrEmpty } from '../process/read-file-or-empty.js';
 import { workerLogin } from '../process/worker-login.js';
 import { isRunning, isStandby } from '../setup/node/local-server.js';
 import type { Run } from './context.js';
-import type { Duty } from './duties.js';
 import type { RunOptions } from './options.js';
+import type { PeriodicTask } from './tasks.js';
 
 const session = { applicationName: 'pgkeeper run', connectTimeoutMs: 3000 } as const;
 /** Nodes join and restart one after another, so a missing one is reported only after this time. */
@@ -38,7 +38,7 @@ const verifiesWith = (conninfo: string, caFile: string): boolean =>
   keywordOf(conninfo, 'sslmode') === 'verify-full' && keywordOf(conninfo, 'sslrootcert') === caFile;
 
 const readNodes = (client: pg.Client): Promise<KnownNode[]> =>
-  ask(client, 'select name, conninfo from pgkeeper.node_info order by seqno');
+  queryRows(client, 'select name, conninfo from pgkeeper.node_info order by seqno');
 
 /** One statement changes all nodes. It does not wait for standbys, which may need the change to stream. */
 async function writeConninfos(
@@ -47,8 +47,8 @@ async function writeConninfos(
   change: (conninfo: string) => string,
 ): Promise<void> {
   const before = nodes.map(({ conninfo }) => conninfo);
-  await ask(client, 'set synchronous_commit = local');
-  await ask(
+  await queryRows(client, 'set synchronous_commit = local');
+  await queryRows(
     client,
     'update pgkeeper.node_info set conninfo = ($2::text[])[array_position($1::text[], conninfo)] where conninfo = any($1)',
     [before, before.map(change)],
@@ -73,7 +73,7 @@ export function lastingConninfo(options: RunOptions): string {
 async function endVerification({ options: { dataDirectory }, logger }: Run, former: string): Promise<void> {
   const endOn = ({ conninfo }: KnownNode): Promise<boolean> =>
     withClient(unverified(conninfo), session, async (client) => {
-      if ((await ask(client, 'select where pg_is_in_recovery()')).length > 0) return false;
+      if ((await queryRows(client, 'select where pg_is_in_recovery()')).length > 0) return false;
       const nodes = (await readNodes(client)).filter((node) => verifiesWith(node.conninfo, former));
       if (nodes.length === 0) return true;
       await writeConninfos(client, nodes, unverified);
@@ -112,7 +112,7 @@ async function proveLogins(local: pg.Client, nodes: readonly KnownNode[], caFile
   const logIn = (conninfo: string, how: { readonly replication?: true } = {}): Promise<void> =>
     withClient(conninfo, { ...session, ...how }, async () => undefined);
   const lacking: string[] = [];
-  const hosts = await ask<KnownNode & { replicationHost: string }>(local, replicationHostsSql);
+  const hosts = await queryRows<KnownNode & { replicationHost: string }>(local, replicationHostsSql);
   for (const node of [...nodes, ...hosts.map((one) => ({ ...one, conninfo: replicationConninfo(one) }))]) {
     const conninfo = verified(node.conninfo, caFile);
     const failure = await logIn(conninfo)
@@ -120,7 +120,7 @@ async function proveLogins(local: pg.Client, nodes: readonly KnownNode[], caFile
       .then(() => null, classifyFailure);
     if (failure === null) {
       const sql = `select pgkeeper.ask($1, 'select 1::text', 2000) ->> 'failure' as failure`;
-      const [answer] = await ask<{ failure: string | null }>(local, sql, [conninfo]);
+      const [answer] = await queryRows<{ failure: string | null }>(local, sql, [conninfo]);
       if (answer?.failure !== null)
         throw new Error(`this server cannot log in to ${node.name}: ${answer?.failure}`);
       continue;
@@ -140,14 +140,14 @@ async function refuseMissingProofs(nodes: readonly KnownNode[], notice: string):
   const sql = `select from pg_stat_activity a where a.application_name = $1 and ${isWorkerSql}`;
   const found = await Promise.all(
     nodes.map(({ conninfo }) =>
-      withClient(conninfo, session, (client) => ask(client, sql, [notice])).catch(() => []),
+      withClient(conninfo, session, (client) => queryRows(client, sql, [notice])).catch(() => []),
     ),
   );
   const missing = nodes.filter((_, i) => found[i]?.length === 0).map(({ name }) => name);
   if (missing.length > 0) throw new NotYet(`no verified logins are proven from ${missing.join(', ')}`);
 }
 
-export function verificationDuty(run: Run, ended: AbortSignal): Duty {
+export function verificationTask(run: Run, ended: AbortSignal): PeriodicTask {
   const { dataDirectory, peerCaFile, peers } = run.options;
   const proof = new NoticeSessions(() => [workerLogin(dataDirectory)]);
   ended.addEventListener('abort', () => void proof.show(null));
@@ -156,7 +156,7 @@ export function verificationDuty(run: Run, ended: AbortSignal): Duty {
     const nodes = await readNodes(local);
     if (nodes.every(({ conninfo }) => verifiesWith(conninfo, caFile))) return;
     if (nodes.length < peers.length) throw new NotYet('not every node of --peers has joined');
-    if ((await ask(local, 'select from pgkeeper.replica_info')).length > 0)
+    if ((await queryRows(local, 'select from pgkeeper.replica_info')).length > 0)
       throw new Error(
         'the cluster has replicas, whose logins cannot be proven; change the conninfos by hand (docs/connections.md)',
       );

@@ -9,7 +9,7 @@ import { isLoopback } from '../core/formats/conninfo-rules.js';
 import { withClient } from '../postgres/client/connect.js';
 import { classifyFailure, isSilence } from '../postgres/client/failure.js';
 import { refuseClient } from '../postgres/client/refuse-client.js';
-import { ask } from '../postgres/registry/cluster-settings.js';
+import { queryRows } from '../postgres/registry/cluster-settings.js';
 import { type UnappliedComments, unappliedSql } from '../postgres/reports/run-report.js';
 import { workerRole } from '../setup/host/password.js';
 import { portInUse } from '../setup/host/used-port.js';
@@ -57,7 +57,7 @@ function askPeer(peer: Peer, { password, peerCaFile }: RunOptions): Promise<Peer
   };
   const conninfo = formatConninfo(new Map(Object.entries({ ...keywords, hostaddr: '', sslmode: 'prefer' })));
   return withClient(conninfo, { applicationName: 'pgkeeper run', connectTimeoutMs }, async (client) => ({
-    ...((await ask(client, runningSql))[0] as Running),
+    ...((await queryRows(client, runningSql))[0] as Running),
     peer,
   })).catch((error: unknown): PeerAnswer => {
     const { kind, message } = classifyFailure(error);

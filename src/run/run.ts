@@ -16,25 +16,25 @@ import { isRunning, isStandby } from '../setup/node/local-server.js';
 import { type ExitCode, exitCodes, refused } from '../terminal/exit-codes.js';
 import { refusedOptionVariable } from '../terminal/supervisor.js';
 import { bootServer, correctMode, prepareNode, stopServer } from './boot.js';
-import { certificateDuty } from './certificate.js';
-import { fileDuties } from './changed-files.js';
+import { certificateTask } from './certificate.js';
+import { fileTasks } from './changed-files.js';
 import type { Run } from './context.js';
-import { reasonOf, repeatDuty } from './duties.js';
 import { filesForStart, type StartFiles } from './given-files.js';
 import { dropVariables, type RunFlags, type RunOptions, resolveRunOptions } from './options.js';
 import { NodePassword } from './password.js';
 import type { Peer } from './peer-list.js';
-import { prepareVerification, verificationDuty } from './peer-verification.js';
+import { prepareVerification, verificationTask } from './peer-verification.js';
 import { askPeers, othersOf, type PeerAnswer, runningIn } from './peers.js';
-import { poolListDuty } from './pool/list-duty.js';
-import { poolLoginDuty } from './pool/login-duty.js';
+import { poolListTask } from './pool/list-task.js';
+import { poolLoginTask } from './pool/login-task.js';
 import { ServerLogCopy } from './server-log.js';
 import { create, createOrJoin, joinAt } from './set-up.js';
-import { sqlObjectsDuty } from './sql-objects.js';
+import { sqlObjectsTask } from './sql-objects.js';
 import { admitSuperuser } from './superuser.js';
+import { reasonOf, repeatTask } from './tasks.js';
 import * as volume from './volume.js';
 import { endOrphanedWorker, WorkerProcess } from './worker-process.js';
-import { zoneDuty } from './zone-duty.js';
+import { zoneTask } from './zone-task.js';
 
 const watchMs = 2000;
 /** The share of --stop-timeout that the worker has for the handover and the stop. */
@@ -174,16 +174,16 @@ async function supervise(run: Run, node: StartedNode): Promise<Peer | null> {
   worker.start();
   const reload = (): void => void worker.reload();
   process.on('SIGHUP', reload);
-  const duties = [
-    ...fileDuties(run, node),
+  const tasks = [
+    ...fileTasks(run, node),
     node.password.duty(),
-    certificateDuty(run),
-    verificationDuty(run, ended.signal),
-    sqlObjectsDuty(run),
-    ...(options.zone === undefined ? [] : [zoneDuty(run, options.zone)]),
-    ...(options.pools.length > 0 ? [poolLoginDuty(run), poolListDuty(run, reload, ended.signal)] : []),
+    certificateTask(run),
+    verificationTask(run, ended.signal),
+    sqlObjectsTask(run),
+    ...(options.zone === undefined ? [] : [zoneTask(run, options.zone)]),
+    ...(options.pools.length > 0 ? [poolLoginTask(run), poolListTask(run, reload, ended.signal)] : []),
   ];
-  for (const duty of duties) void repeatDuty(run, duty, ended.signal);
+  for (const task of tasks) void repeatTask(run, task, ended.signal);
   try {
     const stopped = stop.aborted ? Promise.resolve(null) : once(stop, 'abort').then(() => null);
     const unknown = untilMasterAnswers(node.password, ended.signal).then((master) => master ?? stopped);

@@ -1,7 +1,7 @@
 /** Gives a cluster the SQL objects and grants of this release, when this node is master. Older workers can use them. */
 import type { Session } from '../cluster/connection/session.js';
 import { serverMajorSql, since } from '../core/formats/postgres-versions.js';
-import { ask } from '../postgres/registry/cluster-settings.js';
+import { queryRows } from '../postgres/registry/cluster-settings.js';
 import { grantsFor } from '../postgres/registry/grants.js';
 import { migrateUp } from '../postgres/registry/migrations.js';
 import { compareMinor, installedSchema } from '../postgres/registry/schema-version.js';
@@ -12,13 +12,13 @@ import { migrationAs } from '../setup/host/superuser.js';
 import { isRunning, isStandby } from '../setup/node/local-server.js';
 import { programVersion } from '../terminal/version.js';
 import type { Run } from './context.js';
-import type { Duty } from './duties.js';
 import { asSuperuser } from './superuser.js';
+import type { PeriodicTask } from './tasks.js';
 
 /** The workers queue behind a migration that waits for a client's lock, so it gives way soon. */
 const lockTimeoutMs = 100;
 
-export function sqlObjectsDuty(run: Run): Duty {
+export function sqlObjectsTask(run: Run): PeriodicTask {
   const { dataDirectory } = run.options;
   let state: 'standby' | 'due' | 'done' = 'standby';
   return {
@@ -39,7 +39,7 @@ export function sqlObjectsDuty(run: Run): Duty {
 
 async function install({ options, logger }: Run, session: Session): Promise<void> {
   const { client } = session;
-  const installed = await installedSchema((sql) => ask(client, sql));
+  const installed = await installedSchema((sql) => queryRows(client, sql));
   // A registry that was removed stays removed, and one of a newer release has its own grants.
   if (installed.kind === 'missing' || installed.kind === 'foreign') return;
   const order = compareMinor(installed.version, programVersion());
@@ -54,7 +54,10 @@ async function install({ options, logger }: Run, session: Session): Promise<void
     if (outcome.kind === 'refused') throw new Error(`${outcome.reason}; ${outcome.mend}`);
   }
   // Before PostgreSQL 15 the role is a superuser.
-  const takesGrants = await ask(client, `select where ${serverMajorSql} >= ${since.parameterPrivileges}`);
+  const takesGrants = await queryRows(
+    client,
+    `select where ${serverMajorSql} >= ${since.parameterPrivileges}`,
+  );
   if (takesGrants.length > 0) await client.query(grantsFor(workerRole, { withoutPassword: true }));
   if (order < 0)
     logger.info(`upgraded the SQL objects and grants from ${installed.version} to ${programVersion()}`);

@@ -4,7 +4,7 @@
  */
 import { join } from 'node:path';
 import { ConnectionFailure, type Session, withSession } from '../cluster/connection/session.js';
-import { ask } from '../postgres/registry/cluster-settings.js';
+import { queryRows } from '../postgres/registry/cluster-settings.js';
 import { reloadBySignal } from '../process/reload.js';
 import { workerLogin } from '../process/worker-login.js';
 import { editFile } from '../setup/host/marked-block.js';
@@ -36,7 +36,7 @@ export async function asSuperuser<T>(
 ): Promise<T> {
   const owner = ownerFor(dataDirectory);
   const [found] = await withSession(workerLogin(dataDirectory), ({ client }) =>
-    ask<{ name: string }>(client, superuserSql),
+    queryRows<{ name: string }>(client, superuserSql),
   ).catch(() => []);
   const username = found?.name ?? owner.name;
   const attempt = (): Promise<T> =>

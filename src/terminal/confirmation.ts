@@ -18,7 +18,7 @@ export async function confirm(node: string): Promise<void> {
 }
 
 /** Asks for a yes or no. Without a terminal, the answer is no. */
-export async function agrees(text: string): Promise<boolean> {
+export async function askYesNo(text: string): Promise<boolean> {
   if (!process.stdin.isTTY) return false;
   const question = createInterface({ input: process.stdin, output: process.stderr });
   const answer = await question.question(`${text} [y/N] `);

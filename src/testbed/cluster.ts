@@ -12,7 +12,7 @@ import { migrateUp } from '../postgres/registry/migrations.js';
 import { ownerOfServers } from '../process/default-owner.js';
 import type { PostgresInstallation } from '../process/find-postgres.js';
 import { freePort } from './free-port.js';
-import { endEverythingIn, releaseMemory } from './leftovers.js';
+import { killProcessesIn, releaseMemory } from './leftovers.js';
 import { freshFolder } from './owned-folder.js';
 import { TestServer } from './server.js';
 import { formatLogs } from './story.js';
@@ -270,7 +270,7 @@ export class TestCluster {
   async #remove(): Promise<void> {
     await Promise.all(this.nodes.map(({ worker }) => worker.kill()));
     await Promise.all(this.nodes.map(({ server }) => server.remove()));
-    endEverythingIn(this.folder);
+    killProcessesIn(this.folder);
     this.#releaseMemory();
     rmSync(this.folder, { recursive: true, force: true, maxRetries: 5, retryDelay: 100 });
   }
@@ -278,7 +278,7 @@ export class TestCluster {
   /** Synchronous `remove`, for signal handlers. */
   removeNow(): void {
     for (const { worker } of this.nodes) worker.killNow();
-    endEverythingIn(this.folder);
+    killProcessesIn(this.folder);
     this.#releaseMemory();
     rmSync(this.folder, { recursive: true, force: true });
   }

@@ -31,7 +31,7 @@ function pidsIn(folder: string): readonly number[] {
  * Sends SIGKILL until no process is left or `timeoutMs` has passed. Every process that a scan finds is signalled,
  * however long the scan took. Synchronous, because signal handlers call it.
  */
-export function endEverythingIn(folder: string, timeoutMs = 3000): void {
+export function killProcessesIn(folder: string, timeoutMs = 3000): void {
   const deadline = performance.now() + timeoutMs;
   for (let left = pidsIn(folder); left.length > 0; left = pidsIn(folder)) {
     for (const pid of left) {

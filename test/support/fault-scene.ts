@@ -8,7 +8,7 @@ import { basename, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Explanation } from '../../src/cli/commands/explain.js';
 import { type ClusterOptions, TestCluster, type TestNode } from '../../src/testbed/cluster.js';
-import { endEverythingIn } from '../../src/testbed/leftovers.js';
+import { killProcessesIn } from '../../src/testbed/leftovers.js';
 import { TestServer } from '../../src/testbed/server.js';
 import { until } from '../../src/testbed/until.js';
 import { type Acknowledged, auditRows, createWritesTable } from '../../src/testbed/writer.js';
@@ -165,7 +165,7 @@ export class FaultScene {
     for (const { worker } of this.cluster.nodes) worker.killNow();
     this.cluster.nodes.forEach(killGuards);
     // SIGKILL also ends frozen processes.
-    endEverythingIn(this.cluster.folder);
+    killProcessesIn(this.cluster.folder);
     this.options.dismantle?.(this.cluster.folder);
     this.cluster.removeNow();
     this.hosts.remove();
@@ -272,7 +272,7 @@ export class FaultScene {
   async powerOff(node: TestNode): Promise<void> {
     this.hosts.unplug(node.name);
     await losePower(node);
-    endEverythingIn(node.server.folder);
+    killProcessesIn(node.server.folder);
     this.hosts.forgetConnections(node.name);
   }
 

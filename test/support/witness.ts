@@ -4,7 +4,7 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { makeTestFolder } from '../../src/testbed/cluster.js';
 import { freePort } from '../../src/testbed/free-port.js';
-import { endEverythingIn } from '../../src/testbed/leftovers.js';
+import { killProcessesIn } from '../../src/testbed/leftovers.js';
 import { TestServer } from '../../src/testbed/server.js';
 import { installation } from './failover-cluster.js';
 
@@ -51,7 +51,7 @@ export class Witness {
 
   async remove(): Promise<void> {
     await this.server.remove();
-    endEverythingIn(this.folder);
+    killProcessesIn(this.folder);
     rmSync(join(this.folder), { recursive: true, force: true, maxRetries: 5, retryDelay: 100 });
   }
 }

@@ -3,7 +3,7 @@
  * `maintenance NODE on` also warns if the master lacks votes that it may need while that node is down.
  */
 
-import { call } from '../../cluster/connection/call.js';
+import { callSqlFunction } from '../../cluster/connection/call.js';
 import { type ConnectionOptions, conninfoOf } from '../../cluster/connection/connection-options.js';
 import type { Session } from '../../cluster/connection/session.js';
 import { missingVotes } from '../../cluster/diagnosis/moves/readiness.js';
@@ -31,7 +31,11 @@ export async function runMaintenance(
   const warnings: string[] = [];
   const changed = await onMaster(conninfoOf(options), async (session) => {
     session.client.on('notice', ({ message }) => warnings.push(message ?? ''));
-    const done = await call(session.client, 'select pgkeeper.set_maintenance($1, $2, $3) as done', values);
+    const done = await callSqlFunction(
+      session.client,
+      'select pgkeeper.set_maintenance($1, $2, $3) as done',
+      values,
+    );
     const ofVotes = wanted === 'on' ? await votesWarning(session, node) : null;
     if (ofVotes !== null) warnings.unshift(ofVotes);
     return done;
@@ -59,7 +63,7 @@ export async function runPriority(node: string, wanted: string, options: NodePla
   const warnings: string[] = [];
   const changed = await onMaster(conninfoOf(options), (session) => {
     session.client.on('notice', ({ message }) => warnings.push(message ?? ''));
-    return call(session.client, 'select pgkeeper.set_priority($1, $2) as done', [node, priority]);
+    return callSqlFunction(session.client, 'select pgkeeper.set_priority($1, $2) as done', [node, priority]);
   });
   if (options.json === true) printJson({ node, priority, changed, warnings });
   const text = priority === null ? 'taken from its settings' : String(priority);

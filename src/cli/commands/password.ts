@@ -10,7 +10,7 @@ import { parseTarget } from '../../postgres/client/connect.js';
 import { scramVerifier } from '../../postgres/client/new-password.js';
 import { passwordFromFile } from '../../postgres/client/passfile.js';
 import { accountOwning } from '../../process/accounts.js';
-import { become } from '../../process/change-user.js';
+import { switchUser } from '../../process/change-user.js';
 import { removeEntry, replaceFile } from '../../process/files/durable.js';
 import {
   type PreparedPassword,
@@ -59,7 +59,7 @@ export async function runPassword(step: PasswordStep, options: PasswordOptions):
   const place = resolve(options.dataDirectory);
   // The server's user chooses the path of the password file, so root must not write there.
   const owner = accountOwning(place);
-  if (isRoot() && owner !== null) become(owner);
+  if (isRoot() && owner !== null) switchUser(owner);
   const local = localAt(place);
   if (step !== 'restore' && localPlatform(directoryAt(place).path) === 'run')
     throw refused('pgkeeper run manages the password of this node', [

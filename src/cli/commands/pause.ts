@@ -4,7 +4,7 @@
  * cluster state has no pause.
  */
 
-import { call } from '../../cluster/connection/call.js';
+import { callSqlFunction } from '../../cluster/connection/call.js';
 import { type ConnectionOptions, conninfoOf } from '../../cluster/connection/connection-options.js';
 import { type Session, withReusedSession } from '../../cluster/connection/session.js';
 import { pollCluster } from '../../cluster/polls/cluster-poll.js';
@@ -44,7 +44,7 @@ export async function runPause(options: PauseOptions): Promise<ExitCode> {
 export async function runResume(options: ResumeOptions): Promise<ExitCode> {
   const timeoutMs = parseTimeout(options);
   const resume = async (session: Session): Promise<ExitCode> => {
-    const changed = await call(session.client, 'select pgkeeper.resume($1) as done', [
+    const changed = await callSqlFunction(session.client, 'select pgkeeper.resume($1) as done', [
       options.masterIsDown === true,
     ]);
     if (changed && !(await pollUntil({ everyMs: pollMs, timeoutMs }, () => isOver(session))))
@@ -66,7 +66,7 @@ export async function runResume(options: ResumeOptions): Promise<ExitCode> {
  * answer that there is no pause, even if the master has one.
  */
 function hasReplayedPause({ client }: Session): Promise<boolean> {
-  return call(client, "select pause <> 'off' as done from pgkeeper.cluster_plan");
+  return callSqlFunction(client, "select pause <> 'off' as done from pgkeeper.cluster_plan");
 }
 
 /**

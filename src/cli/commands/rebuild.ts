@@ -1,7 +1,7 @@
 /** `pgkeeper rebuild`: asks the worker of a standby or replica for a fresh copy, and shows the progress. */
 
 import { setTimeout as delay } from 'node:timers/promises';
-import { call } from '../../cluster/connection/call.js';
+import { callSqlFunction } from '../../cluster/connection/call.js';
 import { type ConnectionOptions, conninfoOf } from '../../cluster/connection/connection-options.js';
 import { type Session, withReusedSession } from '../../cluster/connection/session.js';
 import { forecastOf } from '../../cluster/diagnosis/forecast/forecast.js';
@@ -35,7 +35,7 @@ export async function runRebuild(node: string, options: RebuildOptions): Promise
   // The local server may be the one that cannot start.
   const conninfo = notes.length === 0 ? given : (nodeOf(cluster, master)?.voter.conninfo ?? given);
   const source = await onMaster(conninfo, async (session) => {
-    await call(session.client, 'select pgkeeper.check_rebuild($1)', [node]);
+    await callSqlFunction(session.client, 'select pgkeeper.check_rebuild($1)', [node]);
     const problem = rebuildProblem(cluster, node);
     if (problem !== null) throw refused(`${node} is not rebuilt: ${problem}`);
     printStderr(
@@ -48,7 +48,7 @@ export async function runRebuild(node: string, options: RebuildOptions): Promise
       printStderr(`warning: no other node can become master until ${node} is back`);
     if (options.dryRun === true) return null;
     if (options.yes !== true) await confirm(node);
-    await call(session.client, 'select pgkeeper.rebuild($1) as done', [node]);
+    await callSqlFunction(session.client, 'select pgkeeper.rebuild($1) as done', [node]);
     return session.conninfo;
   });
   const detail = source === null ? null : await follow(new MasterReader(source, cluster), node, timeoutMs);

@@ -3,7 +3,7 @@
  * registry's function. The conversions then wait until the master's worker has changed the voters.
  */
 
-import { call } from '../../cluster/connection/call.js';
+import { callSqlFunction } from '../../cluster/connection/call.js';
 import { type ConnectionOptions, conninfoOf } from '../../cluster/connection/connection-options.js';
 import { onMaster } from '../../cluster/polls/on-master.js';
 import { refuseUnknownServer } from '../../cluster/requests/known-version.js';
@@ -40,7 +40,11 @@ export async function runAddReplica(
     async ({ client }) => {
       await refuseUnknownServer(client, 'the master');
       showNotices(client);
-      return call(client, 'select pgkeeper.add_replica($1, $2, $3) as done', [name, conninfo, upstream]);
+      return callSqlFunction(client, 'select pgkeeper.add_replica($1, $2, $3) as done', [
+        name,
+        conninfo,
+        upstream,
+      ]);
     },
     { allowsUnregistered: true },
   );
@@ -51,7 +55,7 @@ export async function runAddReplica(
 
 export async function runDelReplica(name: string, options: ReplicaOptions): Promise<ExitCode> {
   await onMaster(conninfoOf(options), async ({ client }) => {
-    if (await call(client, 'select pgkeeper.del_replica($1) as done', [name])) return;
+    if (await callSqlFunction(client, 'select pgkeeper.del_replica($1) as done', [name])) return;
     throw wrongUsage(`no replica is registered as ${name}`, [await otherKindHint(client, name)]);
   });
   if (options.json === true) printJson({ replica: name, registered: false });
@@ -68,7 +72,7 @@ export async function runSetUpstream(
     throw wrongUsage('give either the name of the upstream or --master');
   const upstream = wanted ?? null;
   const changed = await onMaster(conninfoOf(options), ({ client }) =>
-    call(client, 'select pgkeeper.set_upstream($1, $2) as done', [name, upstream]),
+    callSqlFunction(client, 'select pgkeeper.set_upstream($1, $2) as done', [name, upstream]),
   );
   if (options.json === true) printJson({ replica: name, upstream, changed });
   printStderr(`the upstream of ${name} is ${upstream ?? 'the master'}${changed ? '' : ', as before'}`);
@@ -80,7 +84,7 @@ export function runMakeNode(name: string, options: NodeOptions): Promise<ExitCod
   return onMaster(conninfoOf(options), async ({ client }) => {
     await refuseUnknownServer(client, 'the master');
     showNotices(client);
-    await call(client, 'select pgkeeper.make_node($1) as done', [name]);
+    await callSqlFunction(client, 'select pgkeeper.make_node($1) as done', [name]);
     const waited = options.wait ? await waitForVote(client, name, true, timeoutMs) : 'not-waited';
     if (options.json !== true) printStderr(staleProxyAdvice(name));
     return finish({ node: name, registered: true, voting: waited === 'done' }, waited, options, 'a node');
@@ -91,7 +95,10 @@ export function runMakeReplica(name: string, options: NodeOptions & ReplicaOptio
   const timeoutMs = parseTimeout(options);
   return onMaster(conninfoOf(options), async (session) => {
     const { client } = session;
-    await call(client, 'select pgkeeper.make_replica($1, $2) as done', [name, options.upstream ?? null]);
+    await callSqlFunction(client, 'select pgkeeper.make_replica($1, $2) as done', [
+      name,
+      options.upstream ?? null,
+    ]);
     const waited = options.wait ? await waitForVote(client, name, false, timeoutMs) : 'not-waited';
     const code = finish(
       { node: name, registered: false, voting: waited !== 'done' },

@@ -3,7 +3,7 @@ import type pg from 'pg';
 import { sqlFailure } from './sql-failure.js';
 
 /** `sql` names its result `done`. */
-export async function call(
+export async function callSqlFunction(
   client: pg.Client,
   sql: string,
   values: readonly unknown[] = [],

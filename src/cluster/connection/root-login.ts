@@ -15,7 +15,7 @@ import { resolveKeywords } from '../../postgres/client/connection-parameters.js'
 import { classifyFailure, type FailureKind } from '../../postgres/client/failure.js';
 import { defaultPort } from '../../postgres/client/node-address.js';
 import { type Account, accountOwning } from '../../process/accounts.js';
-import { actingAs, become } from '../../process/change-user.js';
+import { actingAs, switchUser } from '../../process/change-user.js';
 import { lastValue } from '../../process/configuration-file.js';
 import { findDataDirectory, localConninfo } from '../../process/data-directory.js';
 import { localPlatform } from '../../process/platform.js';
@@ -53,7 +53,7 @@ export async function becomeOwnerIfNeeded(command: Command): Promise<void> {
   openGivenFiles(command.opts());
   // This command writes to a folder of root's choice, so it takes the owner's rights only while it asks the servers.
   if (command.name() === 'proxy-config') command.setOptionValue('actsAs', server.owner);
-  else become(server.owner);
+  else switchUser(server.owner);
   // The keywords of -d override the other flags.
   command.setOptionValue('dbname', login);
 }

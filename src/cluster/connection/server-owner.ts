@@ -52,7 +52,7 @@ export function ownerHint(
 }
 
 /** The hint for a data directory that another user owns. Null if the caller owns it or is root. */
-export function strangersHint(
+export function otherOwnerHint(
   dataDirectory: string | undefined,
   own: { readonly uid: number | undefined; readonly command: string },
 ): string | null {
@@ -63,13 +63,13 @@ export function strangersHint(
 }
 
 /** The uid of this process and the name of the command that it runs. */
-export function ownCall(): { readonly uid: number | undefined; readonly command: string } {
+export function currentInvocation(): { readonly uid: number | undefined; readonly command: string } {
   return { uid: process.getuid?.(), command: process.argv[2] ?? '' };
 }
 
 /** Reads the data directory that the operator has named. A failure says if another user could read it. */
 export function readGivenDirectory(given: string): DataDirectory {
   return readDataDirectory(given, (message) =>
-    wrongUsage(message, [strangersHint(given, ownCall()) ?? []].flat()),
+    wrongUsage(message, [otherOwnerHint(given, currentInvocation()) ?? []].flat()),
   );
 }

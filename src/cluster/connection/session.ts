@@ -17,7 +17,7 @@ import { oneLine } from '../../text/one-line.js';
 import { changedPasswordFix, isWrongPassword } from '../../text/password-advice.js';
 import { failureText } from './failure-text.js';
 import { deniedPrivileges, grantStatement, grantsCommand } from './grant-advice.js';
-import { ownCall, ownerHint } from './server-owner.js';
+import { currentInvocation, ownerHint } from './server-owner.js';
 
 /** Returns no keywords for an invalid conninfo. The connection attempt reports the problem. */
 function keywordsOf(conninfo: string): Keywords {
@@ -140,7 +140,7 @@ function passwordHint(conninfo: string, failure: Failure): string | null {
 }
 
 function rootsHint(conninfo: string, { kind }: Failure, dataDirectory: string | null): string | null {
-  return kind === 'auth' ? ownerHint(parseTarget(conninfo), dataDirectory, ownCall()) : null;
+  return kind === 'auth' ? ownerHint(parseTarget(conninfo), dataDirectory, currentInvocation()) : null;
 }
 
 export interface Session {

@@ -6,7 +6,7 @@ import { missingNodeName } from '../../settings/check.js';
 import { isLockedOut, type LoadedSettings } from '../../settings/load.js';
 import type { Settings } from '../../settings/settings.js';
 import { CommandFailure, exitCodes, wrongUsage } from '../../terminal/exit-codes.js';
-import { ownCall, strangersHint } from './server-owner.js';
+import { currentInvocation, otherOwnerHint } from './server-owner.js';
 import { unreachable } from './session.js';
 
 export function usableSettings(loaded: LoadedSettings): Settings {
@@ -16,7 +16,7 @@ export function usableSettings(loaded: LoadedSettings): Settings {
     server.kind === 'asked' ? loaded.problems : loaded.problems.filter((one) => one !== missingNodeName);
   if (mistakes.length > 0) {
     const given = loaded.values.get('data_directory')?.text ?? process.env['PGDATA'];
-    const hint = loaded.dataDirectory === null ? strangersHint(given, ownCall()) : null;
+    const hint = loaded.dataDirectory === null ? otherOwnerHint(given, currentInvocation()) : null;
     throw wrongUsage('settings that cannot be used:', [...mistakes, ...[hint ?? []].flat()]);
   }
   if (server.kind !== 'asked' && isLockedOut(server))
@@ -41,7 +41,7 @@ export function usableSettings(loaded: LoadedSettings): Settings {
       `the data directory ${settings.dataDirectory} is not here, or this user may not read it`,
       [
         'Run the worker on the host of its server, as the user that owns the data directory (or root).',
-        ...[strangersHint(settings.dataDirectory, ownCall()) ?? []].flat(),
+        ...[otherOwnerHint(settings.dataDirectory, currentInvocation()) ?? []].flat(),
       ],
     );
   return settings;

@@ -10,7 +10,7 @@ import { CommandFailure, exitCodes, refused } from '../../terminal/exit-codes.js
 import { printStderr } from '../../terminal/output.js';
 import { mayStillRun } from '../../text/forced-advice.js';
 import { failureText } from '../connection/failure-text.js';
-import { ownCall } from '../connection/server-owner.js';
+import { currentInvocation } from '../connection/server-owner.js';
 import {
   ConnectionFailure,
   connectTimeoutMs,
@@ -59,7 +59,7 @@ export function onMaster<T>(conninfo: string, run: Work<T>, options: OnMasterOpt
     const seen = answered(master)?.observation;
     if (cluster === null || master === undefined || seen?.inRecovery !== false) {
       if (refusal === null) return runOrExplain(session, run, cluster);
-      throw cluster === null ? refusal : notOnStandby(cluster, ownCall().command);
+      throw cluster === null ? refusal : notOnStandby(cluster, currentInvocation().command);
     }
     // From this host, a registered address such as localhost may lead to another cluster.
     if (seen.systemIdentifier !== identifier)
@@ -68,7 +68,7 @@ export function onMaster<T>(conninfo: string, run: Work<T>, options: OnMasterOpt
         ['Connect to the master with -h or -d, and run the command there.'],
       );
     if (options.allowsUnregistered !== true)
-      refuseUnregistered(cluster, await pollAsked(session), ownCall().command);
+      refuseUnregistered(cluster, await pollAsked(session), currentInvocation().command);
     const there = await loginOnMaster(session, master.voter.conninfo).catch((error: unknown) => {
       throw error instanceof ConnectionFailure ? loginFailure(cluster, error) : error;
     });
@@ -115,12 +115,12 @@ async function runOrExplain<T>(standby: Session, run: Work<T>, cluster: ClusterP
   try {
     return await run(standby);
   } catch (error) {
-    throw cluster !== null && isRefusal(error) ? notOnStandby(cluster, ownCall().command) : error;
+    throw cluster !== null && isRefusal(error) ? notOnStandby(cluster, currentInvocation().command) : error;
   }
 }
 
 function loginFailure(cluster: ClusterPoll, failure: ConnectionFailure): CommandFailure {
-  return notOnStandby(cluster, ownCall().command, [
+  return notOnStandby(cluster, currentInvocation().command, [
     `The login on the master failed: ${failure.message}`,
     ...failure.hints,
   ]);

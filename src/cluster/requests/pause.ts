@@ -3,7 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { pauseOf } from '../../core/model/plan.js';
 import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
 import { formatDuration } from '../../text/duration.js';
-import { call } from '../connection/call.js';
+import { callSqlFunction } from '../connection/call.js';
 import type { Session } from '../connection/session.js';
 import { answered, pollCluster } from '../polls/cluster-poll.js';
 import { readWorkerActivity, untilWorkerHasPolled } from '../polls/master-worker-polls.js';
@@ -35,7 +35,7 @@ export interface Paused {
 
 /** `session` is on the master. */
 export async function pauseCluster(session: Session, timeoutMs: number): Promise<Paused> {
-  const changed = await call(session.client, 'select pgkeeper.pause() as done');
+  const changed = await callSqlFunction(session.client, 'select pgkeeper.pause() as done');
   for (const until = performance.now() + timeoutMs; ; await delay(pollMs)) {
     const { knows, voters } = await knownTo(session);
     if (knows * 2 > voters) {

@@ -5,7 +5,7 @@
 
 import { refused } from '../../terminal/exit-codes.js';
 import { oneLine } from '../../text/one-line.js';
-import { call } from '../connection/call.js';
+import { callSqlFunction } from '../connection/call.js';
 import type { Session } from '../connection/session.js';
 import { pollCluster } from '../polls/cluster-poll.js';
 import { refusalsAt } from '../polls/following-probe.js';
@@ -23,5 +23,8 @@ export async function setReplicationHost(
       ...refusals.map(({ from, reason }) => `${from}: ${oneLine(reason)}`),
       `The address of ${node} was not changed.`,
     ]);
-  return call(session.client, 'select pgkeeper.set_replication_host($1, $2) as done', [node, host]);
+  return callSqlFunction(session.client, 'select pgkeeper.set_replication_host($1, $2) as done', [
+    node,
+    host,
+  ]);
 }

@@ -2,11 +2,11 @@
 import type pg from 'pg';
 import { refused, wrongUsage } from '../../terminal/exit-codes.js';
 import { printStderr } from '../../terminal/output.js';
-import { call } from '../connection/call.js';
+import { callSqlFunction } from '../connection/call.js';
 
 /** Returns false if nothing had to change. */
 export function setZone(client: pg.Client, name: string, zone: string | null): Promise<boolean> {
-  return call(client, 'select pgkeeper.set_zone($1, $2) as done', [name, zone]);
+  return callSqlFunction(client, 'select pgkeeper.set_zone($1, $2) as done', [name, zone]);
 }
 
 /** One transaction registers the voter and stores its zone, so that it never votes without it. */
@@ -19,7 +19,7 @@ export async function addVoter(
   await refuseZone(client, name, zone, kind === 'node');
   const add = `select pgkeeper.add_${kind}($1, $2) as done`;
   if (zone === undefined) {
-    await call(client, add, [name, conninfo]);
+    await callSqlFunction(client, add, [name, conninfo]);
     const sql = `select n ->> 'zone' as zone from pgkeeper.cluster_state, jsonb_array_elements(nodes) n where n ->> 'name' = $1`;
     const [kept] = (await client.query(sql, [name]).catch(() => ({ rows: [] }))).rows;
     if (kept?.zone)
@@ -28,7 +28,7 @@ export async function addVoter(
       );
     return;
   }
-  await call(client, `${add}, pgkeeper.set_zone($1, $3)`, [name, conninfo, zone]);
+  await callSqlFunction(client, `${add}, pgkeeper.set_zone($1, $3)`, [name, conninfo, zone]);
   await printZones(client);
 }
 
@@ -52,7 +52,7 @@ export async function refuseZone(
 ): Promise<void> {
   const hasTableSql = `select count(*) > 0 as done from pg_class c join pg_namespace n on n.oid = c.relnamespace
     where n.nspname = 'pgkeeper' and c.relname = 'zones'`;
-  if (!(await call(client, hasTableSql))) {
+  if (!(await callSqlFunction(client, hasTableSql))) {
     if (zone === undefined) return;
     throw refused('--zone needs the SQL objects of release 0.5.0', ['Upgrade them first: pgkeeper migrate']);
   }
@@ -65,5 +65,5 @@ export async function refuseZone(
   }
   // A server that joins again keeps its zone.
   const sql = `select pgkeeper.refuse_one_zone($1, coalesce($2, (select zone from pgkeeper.zones where name = $1)), true)`;
-  if (isNode) await call(client, sql, [name, zone ?? null]);
+  if (isNode) await callSqlFunction(client, sql, [name, zone ?? null]);
 }

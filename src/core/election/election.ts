@@ -56,7 +56,7 @@ export function decideElection(k: Keeper, turn: Turn, e: Election): void {
     if (isPausedMaster(k) && due(k, turn, e.giveUpAt - pauseLeadMs(k)) && outlastsClaim(k, turn, e)) return;
     if (due(k, turn, e.giveUpAt)) return failClaim(k, turn, 'it did not get a majority of the votes in time');
   }
-  if (e.cause === 'claim' && isUndecided(e) && isHopeless(k, turn)) return;
+  if (e.cause === 'claim' && isUndecided(e) && canNeverStream(k, turn)) return;
   if (e.cause === 'claim' && e.round > 0 && isUndecided(e)) holdCommitsDuringClaim(k, turn, e);
   if (e.giveUpAt !== null && isUndecided(e) && needsProof(k)) {
     // After a restart the guard counts from the stop, so its deadline comes before that of this claim.
@@ -142,7 +142,7 @@ function stepPhase(k: Keeper, turn: Turn, e: Election): void {
  * this server acknowledges commits beside that master until then. So the voters are polled all the time, also
  * between rounds.
  */
-function isHopeless(k: Keeper, turn: Turn): boolean {
+function canNeverStream(k: Keeper, turn: Turn): boolean {
   watchVoters(k, turn);
   const { registry } = k;
   if (registry === null || registry.master === k.settings.name) return false;

@@ -6,7 +6,7 @@ import type { NodeView } from '../../core/node-view.js';
 import { isStreaming } from '../../http/patroni-node.js';
 import { type Route, textAnswer } from '../../http/route.js';
 import { withClient } from '../../postgres/client/connect.js';
-import { ask } from '../../postgres/registry/cluster-settings.js';
+import { queryRows } from '../../postgres/registry/cluster-settings.js';
 import { refusedOptionVariable } from '../../terminal/supervisor.js';
 import type { RouteSources } from './route-sources.js';
 
@@ -30,7 +30,7 @@ async function whyNot(view: NodeView, sources: RouteSources): Promise<string | n
   if ((view.server?.birthAgeMs ?? 0) < leaseTtlMs)
     return 'its server votes once it has been up for lease_ttl';
   const [found] = await withClient(ownConninfo, session, (client) =>
-    ask<{ hasVote: boolean; lacksSync: boolean }>(client, countedSql, [view.name]),
+    queryRows<{ hasVote: boolean; lacksSync: boolean }>(client, countedSql, [view.name]),
   );
   if (found?.hasVote !== true) return 'the master does not hold its vote';
   return found.lacksSync ? 'it is not in the synchronous set' : null;

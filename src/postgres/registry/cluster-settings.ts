@@ -46,7 +46,7 @@ export interface StoredSettings {
 
 const timeoutMs = 5000;
 
-export async function ask<Row>(
+export async function queryRows<Row>(
   client: pg.Client,
   sql: string,
   values: readonly unknown[] = [],
@@ -62,7 +62,7 @@ export async function canReadSettings(client: pg.Client): Promise<boolean> {
   const sql = `select from pg_class c join pg_namespace n on n.oid = c.relnamespace
     where n.nspname = 'pgkeeper' and c.relname in ('settings', 'settings_trial')
       and has_schema_privilege(n.oid, 'usage') and has_table_privilege(c.oid, 'select')`;
-  return (await ask(client, sql)).length === 2;
+  return (await queryRows(client, sql)).length === 2;
 }
 
 /** Cheap enough for every poll, because it leaves out the rules. */
@@ -79,7 +79,7 @@ const storedSql = `select coalesce((select json_agg(json_build_object('name', na
 /** `withHba` needs the table pgkeeper.hba. It saves a worker's poll a second query. */
 export async function readStoredSettings(client: pg.Client, withHba = false): Promise<StoredSettings> {
   const sql = withHba ? `${storedSql}, ${hbaVersionSql} as "hbaVersion"` : storedSql;
-  return (await ask<StoredSettings>(client, sql))[0] as StoredSettings;
+  return (await queryRows<StoredSettings>(client, sql))[0] as StoredSettings;
 }
 
 /**
@@ -89,7 +89,7 @@ export async function readStoredSettings(client: pg.Client, withHba = false): Pr
 export async function beginSetting(client: pg.Client): Promise<boolean> {
   const sql = `select pg_try_advisory_lock('pgkeeper.settings'::regclass::oid::int, 0) as got,
     set_config('synchronous_commit', 'local', false)`;
-  return (await ask<{ got: boolean }>(client, sql))[0]?.got === true;
+  return (await queryRows<{ got: boolean }>(client, sql))[0]?.got === true;
 }
 
 /** Replaces the trial, or with null removes it. */
@@ -97,10 +97,10 @@ export async function storeValidationRequest(
   client: pg.Client,
   trial: ValidationRequest | null,
 ): Promise<void> {
-  await ask(client, 'delete from pgkeeper.settings_trial');
+  await queryRows(client, 'delete from pgkeeper.settings_trial');
   if (trial === null) return;
   const sql = 'insert into pgkeeper.settings_trial (id, changes) values ($1, $2)';
-  await ask(client, sql, [trial.id, JSON.stringify(trial.changes)]);
+  await queryRows(client, sql, [trial.id, JSON.stringify(trial.changes)]);
 }
 
 /** One statement, so that every node sees all of the changes or none. */
@@ -108,7 +108,7 @@ export async function storeChanges(client: pg.Client, changes: Changes): Promise
   const sql = `insert into pgkeeper.settings (name, value, set_at, set_by)
     select key, value, now(), session_user from json_each_text($1)
     on conflict (name) do update set value = excluded.value, set_at = excluded.set_at, set_by = excluded.set_by`;
-  await ask(client, sql, [JSON.stringify(changes)]);
+  await queryRows(client, sql, [JSON.stringify(changes)]);
 }
 
 export interface Parameter {
@@ -127,7 +127,7 @@ export async function readParameters(client: pg.Client): Promise<ReadonlyMap<str
   const sql = `select lower(name collate "C") as name, context, source, unit, pending_restart as "pendingRestart",
     decode(replace(coalesce(setting, ''), chr(92), repeat(chr(92), 2)), 'escape') as bytes
     from pg_settings`;
-  return new Map((await ask<Parameter>(client, sql)).map((row) => [row.name, row]));
+  return new Map((await queryRows<Parameter>(client, sql)).map((row) => [row.name, row]));
 }
 
 /** What a server has in use, and so needs room for at its next start. */
@@ -157,15 +157,15 @@ const useSql = `select ${ownUseSql},
    where backend_type = 'client backend' and application_name like 'pgk%') as "workerSessions"`;
 
 export async function readServerUse(client: pg.Client): Promise<ServerUse> {
-  return (await ask<ServerUse>(client, useSql))[0] as ServerUse;
+  return (await queryRows<ServerUse>(client, useSql))[0] as ServerUse;
 }
 
 /** Returns when this session has reloaded, or after a second. */
 export async function reloadServer(client: pg.Client): Promise<void> {
   const loadedAt = 'pg_conf_load_time()::text as at';
-  const [before] = await ask<{ at: string }>(client, `select ${loadedAt}, pg_reload_conf()`);
+  const [before] = await queryRows<{ at: string }>(client, `select ${loadedAt}, pg_reload_conf()`);
   for (let tries = 0; tries < 50; tries++) {
-    const [now] = await ask<{ at: string }>(client, `select ${loadedAt}, pg_sleep(0.02)`);
+    const [now] = await queryRows<{ at: string }>(client, `select ${loadedAt}, pg_sleep(0.02)`);
     if (now?.at !== before?.at) return;
   }
 }
@@ -173,5 +173,5 @@ export async function reloadServer(client: pg.Client): Promise<void> {
 /** Reads a file of the data directory. Null if it does not exist. */
 export async function readServerFile(client: pg.Client, name: string): Promise<string | null> {
   const sql = 'select pg_read_binary_file($1, 0, 1048576, true) as bytes';
-  return (await ask<{ bytes: Buffer | null }>(client, sql, [name]))[0]?.bytes?.toString('utf8') ?? null;
+  return (await queryRows<{ bytes: Buffer | null }>(client, sql, [name]))[0]?.bytes?.toString('utf8') ?? null;
 }

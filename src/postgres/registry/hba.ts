@@ -3,7 +3,7 @@
 import type pg from 'pg';
 import { serverMajorSql } from '../../core/formats/postgres-versions.js';
 import { isMonitorSql } from '../client/worker-role.js';
-import { ask, timeSql } from './cluster-settings.js';
+import { queryRows, timeSql } from './cluster-settings.js';
 import { isOwnRowSql } from './foreign-rows.js';
 
 export type Stage = 'current' | 'trial';
@@ -20,13 +20,13 @@ export async function canReadHba(client: pg.Client): Promise<boolean> {
   const sql = `select from pg_class c join pg_namespace n on n.oid = c.relnamespace
     where n.nspname = 'pgkeeper' and c.relname = 'hba'
       and has_schema_privilege(n.oid, 'usage') and has_table_privilege(c.oid, 'select')`;
-  return (await ask(client, sql)).length === 1;
+  return (await queryRows(client, sql)).length === 1;
 }
 
 export async function readStoredRules(client: pg.Client, stage: Stage): Promise<StoredRules | null> {
   const sql = `select rules, ${timeSql('set_at')} as "setAt", set_by as "setBy" from pgkeeper.hba r
     where stage = $1 and ${isOwnRowSql}`;
-  return (await ask<StoredRules>(client, sql, [stage]))[0] ?? null;
+  return (await queryRows<StoredRules>(client, sql, [stage]))[0] ?? null;
 }
 
 /** Returns the time of the change. */
@@ -34,11 +34,11 @@ export async function storeRules(client: pg.Client, stage: Stage, rules: Buffer)
   const sql = `insert into pgkeeper.hba (stage, rules, set_at, set_by) values ($1, $2, now(), session_user)
     on conflict (stage) do update set rules = excluded.rules, set_at = excluded.set_at, set_by = excluded.set_by
     returning ${timeSql('set_at')} as at`;
-  return ((await ask<{ at: string }>(client, sql, [stage, rules]))[0] as { at: string }).at;
+  return ((await queryRows<{ at: string }>(client, sql, [stage, rules]))[0] as { at: string }).at;
 }
 
 export async function removeProposedRules(client: pg.Client): Promise<void> {
-  await ask(client, "delete from pgkeeper.hba where stage = 'trial'");
+  await queryRows(client, "delete from pgkeeper.hba where stage = 'trial'");
 }
 
 /** A row of pg_hba_file_rules. */
@@ -70,7 +70,7 @@ export async function readFileRules(client: pg.Client): Promise<HbaFileRules> {
   // The column file_name exists since PostgreSQL 16.
   const sql = `select type, database, user_name, address, netmask, auth_method, options, error, line_number as line,
     nullif(to_jsonb(r) ->> 'file_name', current_setting('hba_file')) as included from pg_hba_file_rules r`;
-  const rows = await ask<HbaRule & HbaLocation & { error: string | null }>(client, sql);
+  const rows = await queryRows<HbaRule & HbaLocation & { error: string | null }>(client, sql);
   return {
     rules: rows.filter(({ type, error }) => type !== null && error === null),
     errors: rows
@@ -86,7 +86,7 @@ export async function readMemberships(client: pg.Client): Promise<ReadonlyMap<st
       select m.member, m.roleid from pg_auth_members m join pg_roles r on r.oid = m.member where r.rolcanlogin
       union select up.member, m.roleid from up join pg_auth_members m on m.member = up.roleid)
     select pg_get_userbyid(member) as name, array_agg(pg_get_userbyid(roleid)::text) as groups from up group by member`;
-  const rows = await ask<{ name: string; groups: string[] }>(client, sql);
+  const rows = await queryRows<{ name: string; groups: string[] }>(client, sql);
   return new Map(rows.map(({ name, groups }) => [name, groups]));
 }
 
@@ -137,5 +137,5 @@ const serverSql = `with members as (
       where a.backend_type in ('client backend', 'walsender') and a.usename is not null) as clients`;
 
 export async function readHbaServer(client: pg.Client): Promise<HbaServer> {
-  return (await ask<HbaServer>(client, serverSql))[0] as HbaServer;
+  return (await queryRows<HbaServer>(client, serverSql))[0] as HbaServer;
 }

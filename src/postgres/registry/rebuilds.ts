@@ -1,6 +1,6 @@
 /** The table pgkeeper.rebuilds. All of this runs on the master. */
 import type pg from 'pg';
-import { ask } from './cluster-settings.js';
+import { queryRows } from './cluster-settings.js';
 
 export interface RebuildReport {
   readonly state: 'asked' | 'running' | 'done' | 'failed' | 'refused' | 'expired';
@@ -17,7 +17,7 @@ const localCommitSql = `set_config('synchronous_commit', 'local', true)`;
 /** False with the objects of an older release, or without the grants. Asking logs no error in the server. */
 export async function canUseRebuilds(client: pg.Client): Promise<boolean> {
   const sql = `select where has_table_privilege(to_regclass('pgkeeper.rebuilds'), 'update')`;
-  return (await ask(client, sql)).length > 0;
+  return (await queryRows(client, sql)).length > 0;
 }
 
 /**
@@ -30,14 +30,14 @@ export async function claimRebuild(client: pg.Client, node: string): Promise<boo
         when r.${isRecentSql} and r.promotion_id = c.promotion_id then 'running' else 'expired' end,
       detail = case when state = 'running' then 'its worker was restarted' else '' end
     from pgkeeper.cluster_state c where name = $1 and state in ('asked', 'running') returning state, ${localCommitSql}`;
-  return (await ask<RebuildReport>(client, sql, [node]))[0]?.state === 'running';
+  return (await queryRows<RebuildReport>(client, sql, [node]))[0]?.state === 'running';
 }
 
 /** Throws on a standby. */
 export async function hasOpenRebuild(client: pg.Client, node: string): Promise<boolean> {
   const sql = `select pg_is_in_recovery() as "isStandby",
     exists (select from pgkeeper.rebuilds where name = $1 and state in ('asked', 'running')) as "isOpen"`;
-  const [row] = await ask<{ isStandby: boolean; isOpen: boolean }>(client, sql, [node]);
+  const [row] = await queryRows<{ isStandby: boolean; isOpen: boolean }>(client, sql, [node]);
   if (row?.isStandby !== false) throw new Error('that server is no longer the master');
   return row.isOpen;
 }
@@ -49,18 +49,18 @@ export async function reportRebuild(
 ): Promise<void> {
   const sql = `update pgkeeper.rebuilds set state = $2, detail = $3, changed_at = clock_timestamp()
     where name = $1 and state in ('running', 'expired') returning ${localCommitSql}`;
-  await ask(client, sql, [node, state, detail.replace(/[^ -~]/g, '?')]);
+  await queryRows(client, sql, [node, state, detail.replace(/[^ -~]/g, '?')]);
 }
 
 /** An open request that nobody works on reads as expired. */
 export async function readRebuild(client: pg.Client, node: string): Promise<RebuildReport | null> {
   const sql = `select case when state in ('asked', 'running') and not ${isRecentSql} then 'expired' else state end as state, detail
     from pgkeeper.rebuilds where name = $1`;
-  return (await ask<RebuildReport>(client, sql, [node]))[0] ?? null;
+  return (await queryRows<RebuildReport>(client, sql, [node]))[0] ?? null;
 }
 
 /** For readers of the table. A worker that was only cut off still stores its outcome. */
 export async function expireRebuilds(client: pg.Client): Promise<void> {
   const sql = `update pgkeeper.rebuilds set state = 'expired' where state in ('asked', 'running') and not ${isRecentSql} returning ${localCommitSql}`;
-  if (await canUseRebuilds(client)) await ask(client, sql);
+  if (await canUseRebuilds(client)) await queryRows(client, sql);
 }

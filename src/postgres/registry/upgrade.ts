@@ -1,6 +1,6 @@
 /** The table pgkeeper.upgrade, and the events of a major upgrade. */
 import type pg from 'pg';
-import { ask, type Changes } from './cluster-settings.js';
+import { type Changes, queryRows } from './cluster-settings.js';
 
 export interface UpgradePlan {
   readonly newBin: string;
@@ -31,38 +31,42 @@ export interface UpgradeRow {
 
 export async function readUpgrade(client: pg.Client): Promise<UpgradeRow | null> {
   return (
-    (await ask<UpgradeRow>(client, 'select id, plan, pending, problem from pgkeeper.upgrade'))[0] ?? null
+    (await queryRows<UpgradeRow>(client, 'select id, plan, pending, problem from pgkeeper.upgrade'))[0] ??
+    null
   );
 }
 
 /** The standbys may be down or being copied, so no write waits for them. */
 export async function commitLocally(client: pg.Client): Promise<void> {
-  await ask(client, 'set synchronous_commit = local');
+  await queryRows(client, 'set synchronous_commit = local');
 }
 
 /** Replaces the row that an interrupted command may have left. */
 export async function storeUpgrade(client: pg.Client, id: string, plan: UpgradePlan): Promise<void> {
-  await ask(client, 'delete from pgkeeper.upgrade');
-  await ask(client, 'insert into pgkeeper.upgrade (id, plan) values ($1, $2)', [id, JSON.stringify(plan)]);
+  await queryRows(client, 'delete from pgkeeper.upgrade');
+  await queryRows(client, 'insert into pgkeeper.upgrade (id, plan) values ($1, $2)', [
+    id,
+    JSON.stringify(plan),
+  ]);
 }
 
 export async function forgetUpgrade(client: pg.Client, id: string): Promise<void> {
-  await ask(client, 'delete from pgkeeper.upgrade where id = $1', [id]);
+  await queryRows(client, 'delete from pgkeeper.upgrade where id = $1', [id]);
 }
 
 export async function completeStep(client: pg.Client, id: string, step: PendingStep): Promise<void> {
   const sql = `update pgkeeper.upgrade set pending = array_remove(pending, $2),
     problem = case when $2 = 'statistics' then problem end where id = $1`;
-  await ask(client, sql, [id, step]);
+  await queryRows(client, sql, [id, step]);
 }
 
 /** Null makes the master's worker try the failed step again at once. */
 export async function storeProblem(client: pg.Client, id: string, problem: string | null): Promise<void> {
-  await ask(client, 'update pgkeeper.upgrade set problem = $2 where id = $1', [id, problem]);
+  await queryRows(client, 'update pgkeeper.upgrade set problem = $2 where id = $1', [id, problem]);
 }
 
 export async function replacePlan(client: pg.Client, id: string, plan: UpgradePlan): Promise<void> {
-  await ask(client, 'update pgkeeper.upgrade set plan = $2 where id = $1', [id, JSON.stringify(plan)]);
+  await queryRows(client, 'update pgkeeper.upgrade set plan = $2 where id = $1', [id, JSON.stringify(plan)]);
 }
 
 type NoticeCode = 'upgrade-warning' | 'upgrade-step-failed';
@@ -85,7 +89,7 @@ export async function recordEvent(
   const sql = `insert into pgkeeper.events (epoch, node, code, sentence, details)
     select epoch, $2, $3, $4, $5 from pgkeeper.cluster_state
     where not exists (select from pgkeeper.events where code = $3 and details ->> 'upgrade' = $1)`;
-  await ask(client, sql, [id, node, code, sentence, JSON.stringify({ ...details, upgrade: id })]);
+  await queryRows(client, sql, [id, node, code, sentence, JSON.stringify({ ...details, upgrade: id })]);
 }
 
 /** Writes each text once for one node and upgrade. */
@@ -99,11 +103,17 @@ export async function recordNotice(
   const sql = `insert into pgkeeper.events (epoch, node, code, sentence, details)
     select epoch, $2, $3, $4, $5 from pgkeeper.cluster_state
     where not exists (select from pgkeeper.events where code = $3 and sentence = $4 and details ->> 'upgrade' = $1)`;
-  await ask(client, sql, [id, node, code, `on ${node}: ${text}`, JSON.stringify({ node, upgrade: id })]);
+  await queryRows(client, sql, [
+    id,
+    node,
+    code,
+    `on ${node}: ${text}`,
+    JSON.stringify({ node, upgrade: id }),
+  ]);
 }
 
 export function readUpgradeEvents(client: pg.Client, id: string): Promise<readonly UpgradeEvent[]> {
   const sql = `select code, sentence, details from pgkeeper.events
     where code like 'upgrade%' and details ->> 'upgrade' = $1 order by id`;
-  return ask<UpgradeEvent>(client, sql, [id]);
+  return queryRows<UpgradeEvent>(client, sql, [id]);
 }

@@ -43,7 +43,7 @@ export function loginName({ server, login }: Pick<LoginFailure, 'server' | 'logi
 }
 
 /** One entry for the servers on which a login fails in the same way. */
-export function grouped(
+export function groupFailures(
   failures: readonly LoginFailure[],
 ): readonly (LoginFailure & { readonly servers: readonly string[] })[] {
   return failures.flatMap((one) => {
@@ -66,7 +66,7 @@ type Entry =
 /** Leaves out the entries that do not fit. The log and the metrics have all. */
 export function reportComment({ failures, endDates, listenerError, proxyGaps = [] }: LoginReport): string {
   const entries = [
-    ...grouped(failures).map(
+    ...groupFailures(failures).map(
       ({ login, isRejected, error, servers }): Entry => [
         'failure',
         login,

@@ -2,7 +2,7 @@
 
 import pg from 'pg';
 import type { Voter } from '../../core/model/types.js';
-import { ask, storeChanges } from '../registry/cluster-settings.js';
+import { queryRows, storeChanges } from '../registry/cluster-settings.js';
 import { markUpgradedRows } from '../registry/foreign-rows.js';
 import { grantsAfter } from '../registry/grants.js';
 import { grantPublicRights, workerRolesSql } from '../registry/public-rights.js';
@@ -66,32 +66,35 @@ const slotsSql = `select pg_create_physical_replication_slot(name, true) from un
 /** `client` is a superuser's. A second call changes nothing that matters. */
 export async function adoptUpgraded(client: pg.Client, adoption: Adoption): Promise<Adopted> {
   const { id, plan, master, fromMajor, toMajor, linked, stoppedAt } = adoption;
-  await ask(client, slotsSql, [adoption.slots]);
-  await ask(client, 'begin isolation level read committed; set local session_replication_role = origin');
-  const [before] = (await ask(client, quorumSql)) as [Quorum & Adopted];
+  await queryRows(client, slotsSql, [adoption.slots]);
+  await queryRows(
+    client,
+    'begin isolation level read committed; set local session_replication_role = origin',
+  );
+  const [before] = (await queryRows(client, quorumSql)) as [Quorum & Adopted];
   const { voters, syncMembers, syncNeeded } = quorumAfterUpgrade(before, master, linked);
   await markUpgradedRows(client);
-  await ask(client, identitySql, [JSON.stringify(voters), syncMembers, syncNeeded]);
+  await queryRows(client, identitySql, [JSON.stringify(voters), syncMembers, syncNeeded]);
   // Before version 17, only this keeps the users' event triggers from firing on a grant.
-  await ask(client, 'set local session_replication_role = replica');
-  for (const { name } of await ask<{ name: string }>(client, workerRolesSql))
+  await queryRows(client, 'set local session_replication_role = replica');
+  for (const { name } of await queryRows<{ name: string }>(client, workerRolesSql))
     for (const grant of grantsAfter(fromMajor, toMajor))
-      await ask(
+      await queryRows(
         client,
         grant.replaceAll('%1$s', () => pg.escapeIdentifier(name)),
       );
-  await grantPublicRights((sql, values) => ask(client, sql, values));
-  await ask(client, 'set local session_replication_role = origin');
+  await grantPublicRights((sql, values) => queryRows(client, sql, values));
+  await queryRows(client, 'set local session_replication_role = origin');
   await storeChanges(client, plan.changes);
-  await ask(client, 'update pgkeeper.upgrade set pending = $2 where id = $1', [id, stepsOf(plan)]);
+  await queryRows(client, 'update pgkeeper.upgrade set pending = $2 where id = $1', [id, stepsOf(plan)]);
   await recordEvent(client, id, master, {
     code: 'upgraded',
     sentence: `the cluster was upgraded from PostgreSQL ${fromMajor} to ${toMajor}`,
     details: { from: fromMajor, to: toMajor, linked, stoppedAt },
   });
-  await ask(client, 'commit');
+  await queryRows(client, 'commit');
   // The archiver gets a segment, which shows whether the archive works.
-  if (plan.archives) await ask(client, 'select pg_switch_wal()');
+  if (plan.archives) await queryRows(client, 'select pg_switch_wal()');
   return { syncMembers, syncNeeded, syncWished: before.syncWished };
 }
 

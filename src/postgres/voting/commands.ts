@@ -13,7 +13,7 @@ import { endSessions } from './end-sessions.js';
 import { proveHold } from './hold-proof.js';
 import { unlessLockTableIsFull } from './lock-table.js';
 import { shortRetryInterval } from './observation.js';
-import { together } from './pipeline.js';
+import { awaitPipeline } from './pipeline.js';
 import { endPause, writeRequest } from './planned-work.js';
 import { observe, observeWitness } from './poll.js';
 import { findWal, readDesiredSync, readFailoverRequest } from './questions.js';
@@ -45,7 +45,7 @@ export async function runCommand(
     case 'follow':
       return follow(session, command.conninfo, command.slots ?? null);
     case 'reset-retry':
-      await together([alterSystem(session, 'wal_retrieve_retry_interval', null), reload(session)]);
+      await awaitPipeline([alterSystem(session, 'wal_retrieve_retry_interval', null), reload(session)]);
       return done;
     case 'reload':
       return reload(session);
@@ -133,7 +133,7 @@ async function follow(
   conninfo: string,
   slots: readonly string[] | null,
 ): Promise<Answer> {
-  const [, , , reloaded] = await together([
+  const [, , , reloaded] = await awaitPipeline([
     requireRecovery(session),
     alterSystem(session, 'primary_conninfo', conninfo),
     alterSystem(session, 'wal_retrieve_retry_interval', shortRetryInterval),
@@ -141,7 +141,7 @@ async function follow(
   ]);
   // Slots are not replicated, so the new upstream server may lack the one that this standby uses.
   if (reloaded.rows.length === 0)
-    await together([alterSystem(session, 'primary_slot_name', ''), reload(session)]);
+    await awaitPipeline([alterSystem(session, 'primary_slot_name', ''), reload(session)]);
   return done;
 }
 
@@ -200,7 +200,7 @@ async function promptStandbys({ client }: SessionContext): Promise<void> {
 }
 
 async function resumeReplay(session: SessionContext): Promise<Answer> {
-  await together([
+  await awaitPipeline([
     requireRecovery(session),
     session.client.query('select pg_wal_replay_resume()'),
     endSessions(session),

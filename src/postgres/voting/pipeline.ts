@@ -5,7 +5,7 @@
  */
 
 /** Like Promise.all, but waits for all, and throws the failure of the earliest statement, which is the cause. */
-export async function together<T extends readonly unknown[] | []>(
+export async function awaitPipeline<T extends readonly unknown[] | []>(
   started: T,
 ): Promise<{ -readonly [I in keyof T]: Awaited<T[I]> }> {
   for (const outcome of await Promise.allSettled(started))

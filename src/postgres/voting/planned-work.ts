@@ -2,7 +2,7 @@
 import { sql } from 'kysely';
 import type { Command } from '../../core/model/effects.js';
 import type { Answer } from '../../core/model/events.js';
-import { writtenOrBusy } from './registry-writes.js';
+import { writeOrBusy } from './registry-writes.js';
 import type { SessionContext } from './session-context.js';
 
 /** Updates only an open request. A finished request never changes. */
@@ -10,7 +10,7 @@ export function writeRequest(
   session: SessionContext,
   { id, state, target, reason, epoch }: Extract<Command, { kind: 'write-request' }>,
 ): Promise<Answer> {
-  return writtenOrBusy(session, async (trx) => {
+  return writeOrBusy(session, async (trx) => {
     await trx
       .updateTable('requests')
       .set({
@@ -27,7 +27,7 @@ export function writeRequest(
 }
 
 export function endPause(session: SessionContext): Promise<Answer> {
-  return writtenOrBusy(session, async (trx) => {
+  return writeOrBusy(session, async (trx) => {
     await trx.updateTable('cluster_plan').set({ pause: 'off' }).where('pause', '<>', 'off').execute();
   });
 }

@@ -6,7 +6,7 @@ import type { Observation } from '../../core/model/types.js';
 import { queryWithTimeout } from '../client/connect.js';
 import { withForkPoint } from './fork-point.js';
 import { type ObservationRow, observationOf, observeSql, progressSql } from './observation.js';
-import { together } from './pipeline.js';
+import { awaitPipeline } from './pipeline.js';
 import {
   CommandError,
   lockTimeout,
@@ -102,7 +102,7 @@ async function progressOf({ client, isWritable }: SessionContext): Promise<Progr
 type Progress = Partial<Pick<ObservationRow, 'wal_receiver' | 'at_end' | 'received' | 'position'>>;
 
 async function observeOnce(session: SessionContext): Promise<Observation> {
-  const [progress, { rows }] = await together([
+  const [progress, { rows }] = await awaitPipeline([
     progressOf(session),
     // A named statement is planned once per session, which cuts the time of a poll to an eighth.
     session.client.query<ObservationRow>({

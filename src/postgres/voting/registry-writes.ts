@@ -56,7 +56,7 @@ const holdsRegistry = `a.pid <> pg_backend_pid() and a.pid = any (array(select l
  * transaction ends by itself (functions/give_way.sql). A second lock timeout is thrown, with the lock holders
  * in its message.
  */
-export async function written(session: Writer, change: Change): Promise<Answer> {
+export async function writeUrgently(session: Writer, change: Change): Promise<Answer> {
   try {
     return await writtenOnce(session, change);
   } catch (error) {
@@ -83,7 +83,7 @@ async function holdersOf({ client }: Writer): Promise<string> {
  * A write that can wait. Answers `busy` if the cluster state is locked or the lock table is full, and the core
  * retries later.
  */
-export async function writtenOrBusy(session: SessionContext, change: Change): Promise<Answer> {
+export async function writeOrBusy(session: SessionContext, change: Change): Promise<Answer> {
   try {
     return await unlessLockTableIsFull(session, () => writtenOnce(session, change));
   } catch (error) {
@@ -152,7 +152,7 @@ export const nextVersion = sql<string>`version + 1`;
  */
 export async function writeSync(session: SessionContext, sync: SyncState, canWait: boolean): Promise<Answer> {
   try {
-    return await written(session, async (trx) => {
+    return await writeUrgently(session, async (trx) => {
       await trx
         .updateTable('cluster_state')
         .set({ version: nextVersion, ...syncColumns(sync), changed_at: sql`clock_timestamp()` })
@@ -166,7 +166,7 @@ export async function writeSync(session: SessionContext, sync: SyncState, canWai
 }
 
 export function writeVoters(session: SessionContext, voters: readonly Voter[]): Promise<Answer> {
-  return writtenOrBusy(session, async (trx) => {
+  return writeOrBusy(session, async (trx) => {
     await trx
       .updateTable('cluster_state')
       .set({
@@ -184,7 +184,7 @@ export function writeFlags(
   nextMaster: string | null | undefined,
   syncNames: readonly string[],
 ): Promise<Answer> {
-  return writtenOrBusy(session, async (trx) => {
+  return writeOrBusy(session, async (trx) => {
     const flagged = trx.selectFrom('node_info').select('name').where('is_nextmaster', '=', true);
     const next = (nextMaster === undefined ? (await flagged.executeTakeFirst())?.name : nextMaster) ?? ''; // matches no node
     await trx

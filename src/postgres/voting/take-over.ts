@@ -4,7 +4,7 @@ import type pg from 'pg';
 import { replicaAsServer, replicasOf } from '../../core/model/replicas.js';
 import type { Registry, Voter } from '../../core/model/types.js';
 import { registryOf } from './observation.js';
-import { written } from './registry-writes.js';
+import { writeUrgently } from './registry-writes.js';
 import { beginEpoch } from './write-epoch.js';
 
 /**
@@ -57,7 +57,7 @@ export async function writeTakeOver(
   epoch: number,
   drill?: readonly string[],
 ): Promise<void> {
-  await written({ client }, async (trx, row) => {
+  await writeUrgently({ client }, async (trx, row) => {
     const before = registryOf(row);
     if (before === null) throw new Error('no node is registered');
     await sql`select set_config('pg_keeper.edit_promoted', 'on', true)`.execute(trx);

@@ -19,7 +19,7 @@ import { linkFailureOf } from './link-failure.js';
 import { LocalReports } from './local-reports.js';
 import { endNotices, hasNotice } from './notices.js';
 import { showOverload } from './overload-lock.js';
-import { together } from './pipeline.js';
+import { awaitPipeline } from './pipeline.js';
 import { CommandError, type SessionContext } from './session-context.js';
 import { type Backend, backendSql, type Connection } from './vote-transfer.js';
 import { witnessSessionPrefix } from './witness.js';
@@ -279,7 +279,7 @@ async function runHeeding(
   noticeCheck: NoticeCheck,
 ): Promise<Outcome> {
   if (noticeCheck === 'no') return { answer: await runCommand(session, command, timeoutMs) };
-  const [isFound, answer] = await together([
+  const [isFound, answer] = await awaitPipeline([
     hasNotice(session),
     // The check also renews the vote, so a renewal needs no other statement.
     command.kind === 'renew' ? ({ kind: 'renewed' } as const) : runCommand(session, command, timeoutMs),

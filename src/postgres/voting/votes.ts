@@ -4,7 +4,7 @@ import type { Command } from '../../core/model/effects.js';
 import type { Answer } from '../../core/model/events.js';
 import { fileSettingNameSql } from '../client/file-settings.js';
 import { activitySql } from './activity.js';
-import { together } from './pipeline.js';
+import { awaitPipeline } from './pipeline.js';
 import { CommandError, noRight, type SessionContext } from './session-context.js';
 import { stepsSql } from './sleeping.js';
 import { endForeignLockers } from './vote-lock.js';
@@ -50,7 +50,7 @@ export async function tryVote(session: SessionContext, request: VoteRequest): Pr
 async function askForVote(session: SessionContext, { nodes, waitMs = 0 }: VoteRequest): Promise<VoteAnswer> {
   const { client } = session;
   const ttlMs = Math.round(session.leaseTtlMs());
-  const [isLocked, [facts, isPending]] = await together([
+  const [isLocked, [facts, isPending]] = await awaitPipeline([
     tryLock(session, ttlMs, waitMs),
     readChecks(session),
   ]);
@@ -66,7 +66,7 @@ async function askForVote(session: SessionContext, { nodes, waitMs = 0 }: VoteRe
       ...(hasResigned ? [signalLockKeys(session, 'resigned', session.ownName)] : []),
       ...(session.noticeTo === null ? [] : [signalLockKeys(session, 'notice', session.noticeTo)]),
     ];
-    await together(signals.map((keys) => client.query(takeBackSql, keys)));
+    await awaitPipeline(signals.map((keys) => client.query(takeBackSql, keys)));
     session.noticeTo = null;
   }
   const resigned = nodes.filter((name) =>
@@ -92,7 +92,7 @@ const hasLockSql = `current_setting('idle_session_timeout') <> '0'`;
 
 /** The checks travel with the request for the lock. They read nothing unless the session has got it. */
 export function readChecks(session: SessionContext): Promise<[Facts | undefined, boolean]> {
-  return together([readFacts(session), session.witness === null && isConninfoPending(session)]);
+  return awaitPipeline([readFacts(session), session.witness === null && isConninfoPending(session)]);
 }
 
 async function readFacts(session: SessionContext): Promise<Facts | undefined> {
@@ -197,7 +197,7 @@ export async function release(
   const none: (number | null)[] = [null, null];
   const resignation = resigns ? signalLockKeys(session, 'resigned', session.ownName) : none;
   const notice = noticeTo === null ? none : signalLockKeys(session, 'notice', noticeTo);
-  const [freed, { rows }] = await together([
+  const [freed, { rows }] = await awaitPipeline([
     client.query<{ bridged: boolean | null; noticed: boolean | null }>(releaseSql, [
       ...resignation,
       ...notice,

@@ -5,7 +5,7 @@ import { formatLsn } from '../../core/formats/lsn.js';
 import type { Awaited } from '../../core/model/effects.js';
 import type { Answer } from '../../core/model/events.js';
 import { sqlStateOf } from '../client/failure.js';
-import { together } from './pipeline.js';
+import { awaitPipeline } from './pipeline.js';
 import { observe } from './poll.js';
 import { recoveryConflict, type SessionContext } from './session-context.js';
 import { stepMs, stepsSql } from './sleeping.js';
@@ -21,7 +21,7 @@ export async function observeAfter(session: SessionContext, wait: Awaited): Prom
   const waited = session.client.query(waitingQueryOf(wait, longestWaitMs)).catch((error: unknown) => {
     if (sqlStateOf(error) !== recoveryConflict) throw error;
   });
-  const [, answer] = await together([waited, observe(session)]);
+  const [, answer] = await awaitPipeline([waited, observe(session)]);
   return answer;
 }
 

@@ -12,13 +12,13 @@ import { zoneOf } from '../../core/model/zones.js';
 import type { Database } from '../registry/tables.js';
 
 import { type RegistryJson, registryOf } from './observation.js';
-import { jsonOf, nextVersion, syncColumns, written } from './registry-writes.js';
+import { jsonOf, nextVersion, syncColumns, writeUrgently } from './registry-writes.js';
 import { CommandError, type SessionContext } from './session-context.js';
 
 type WriteEpoch = Extract<Command, { kind: 'write-epoch' }>;
 
 export function writeEpoch(session: SessionContext, command: WriteEpoch): Promise<Answer> {
-  return written(session, (trx, row) => beginEpoch(trx, row, session.ownName, command));
+  return writeUrgently(session, (trx, row) => beginEpoch(trx, row, session.ownName, command));
 }
 
 /** `row` is the locked cluster state. Returns the new one. */

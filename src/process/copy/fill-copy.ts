@@ -14,7 +14,7 @@ import { copyThroughFunctions } from './backup-functions.js';
 import { fillByCommand } from './clone-command.js';
 import type { CloneCommand, FillOptions } from './fill-options.js';
 import { flushTree } from './flush-tree.js';
-import { whileAnswering } from './source-watch.js';
+import { withSourceWatch } from './source-watch.js';
 
 export function hasBaseBackup(binDirectory: string): boolean {
   return existsSync(join(binDirectory, 'pg_basebackup'));
@@ -25,9 +25,9 @@ export async function fillCopy(options: FillOptions, folder: string): Promise<st
   const { command } = options;
   if (command !== undefined && command.text.trim() !== '') {
     const clone = (signal: AbortSignal) => tryCommand({ ...options, signal }, command, folder);
-    if (await whileAnswering({ ...options, survivesRestart: true }, clone)) return 'clone_command';
+    if (await withSourceWatch({ ...options, survivesRestart: true }, clone)) return 'clone_command';
   }
-  return whileAnswering(options, (signal) => fillFromSource({ ...options, signal }, folder));
+  return withSourceWatch(options, (signal) => fillFromSource({ ...options, signal }, folder));
 }
 
 /** False if the command has failed, and the source is to be copied directly. */

@@ -33,8 +33,8 @@ import {
 } from './kept-files.js';
 import { moveOwnFilesAside, moveOwnFilesBack, removeLogs } from './own-files.js';
 import { logPaths } from './own-logs.js';
-import { hastenCheckpoint, unfitness } from './source-fitness.js';
-import { whileAnswering } from './source-watch.js';
+import { hastenCheckpoint, sourceProblem } from './source-fitness.js';
+import { withSourceWatch } from './source-watch.js';
 import { clearUnfinished, endOrphanedRewind, markUnfinished, readUnfinished } from './unfinished-data.js';
 import { unlockFiles } from './unlock-files.js';
 import { missingFrom } from './wal-files.js';
@@ -73,7 +73,7 @@ export async function rewindTo(request: RewindRequest): Promise<RewindOutcome> {
     return { kind: 'nothing-to-do' };
   }
   if (!existsSync(program)) return { kind: 'failed', reason: `${program} does not exist` };
-  const unfit = await unfitness(source);
+  const unfit = await sourceProblem(source);
   if (unfit !== null) return { kind: 'failed', reason: unfit };
   const { lockedFolders, relock } = await unlockFiles(dataDirectory);
   try {
@@ -179,7 +179,7 @@ async function run(request: RewindRequest, options: readonly string[]): Promise<
       if (ran.kind !== 'failed' || ran.changed || ran.passes) return ran;
       makeFolder(folder);
       // Throws if the source refuses the connection.
-      await unfitness(source);
+      await sourceProblem(source);
       if (tried === tries) return ran;
       await delay(retryPauseMs);
     }
@@ -210,7 +210,7 @@ async function runWith(
   const search = new AbortController();
   const timer = setTimeout(() => isChanged() || search.abort(), searchTimeoutMs);
   try {
-    const result = await whileAnswering(request, async (signal) => {
+    const result = await withSourceWatch(request, async (signal) => {
       const ran = await runProgram(program, args, {
         timeoutMs: null,
         asOwnerOf: dataDirectory,

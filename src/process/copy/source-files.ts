@@ -8,7 +8,7 @@ import { describeFailure, runProgram } from '../run-command.js';
 import { withProgramAccess } from '../secrets.js';
 import { hasBaseBackup } from './fill-copy.js';
 import type { FillOptions } from './fill-options.js';
-import { whileAnswering } from './source-watch.js';
+import { withSourceWatch } from './source-watch.js';
 
 const session = { applicationName: 'pgkeeper copy', connectTimeoutMs: 10_000 };
 const lookTimeoutMs = 60_000;
@@ -42,7 +42,7 @@ export async function refuseUnreadableSource(
 ): Promise<void> {
   const isStreamed = hasBaseBackup(options.binDirectory);
   try {
-    await whileAnswering(options, async (signal) => {
+    await withSourceWatch(options, async (signal) => {
       try {
         await withClient(options.source, session, async (client) => {
           const ask = (text: string) => queryWithTimeout(client, text, [], 2 * lookTimeoutMs);

@@ -9,7 +9,7 @@ import { postgresFolders } from './data-layout.js';
 const askTimeoutMs = 10_000;
 
 /** Returns why the server cannot be the source, or null if it can. */
-export async function unfitness(source: string): Promise<string | null> {
+export async function sourceProblem(source: string): Promise<string | null> {
   return withClient(
     source,
     {

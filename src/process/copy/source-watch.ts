@@ -97,7 +97,7 @@ async function untilLost(options: WatchOptions, first: Answer | null, ended: Abo
 }
 
 /** Runs `work` while watching the source. If the source was lost, the error says how. */
-export async function whileAnswering<T>(
+export async function withSourceWatch<T>(
   options: WatchOptions,
   work: (signal: AbortSignal) => Promise<T>,
 ): Promise<T> {

@@ -37,10 +37,10 @@ export function superuserOf(config: Section): { readonly user: string; readonly 
 }
 
 /** The later value wins, and null removes a key. */
-export function merged(earlier: Section, later: Section): Section {
+export function mergeSections(earlier: Section, later: Section): Section {
   const entries = Object.entries({ ...earlier, ...later }).map(([key, value]) => {
     const before = earlier[key];
-    return [key, isSection(value) ? merged(isSection(before) ? before : {}, value) : value] as const;
+    return [key, isSection(value) ? mergeSections(isSection(before) ? before : {}, value) : value] as const;
   });
   return Object.fromEntries(entries.filter(([, value]) => value !== null));
 }
@@ -77,7 +77,7 @@ export function readPatroniConfig(path: string | null, environment: ReadonlyMap<
     path === null
       ? [['PATRONI_CONFIGURATION', environment.get('PATRONI_CONFIGURATION') ?? ''] as const]
       : filesAt(path).map((file) => [file, readUsersFile(file).toString('utf8')] as const);
-  return [...texts.map(([source, text]) => sectionIn(source, text)), ...overrides].reduce(merged, {});
+  return [...texts.map(([source, text]) => sectionIn(source, text)), ...overrides].reduce(mergeSections, {});
 }
 
 /** Patroni's own files have a few kilobytes. */

@@ -104,7 +104,7 @@ export function changeProblems(changes: Readonly<Record<string, string | null>>)
 }
 
 /** True if nodes are expected to have different values. */
-export function differsByNature(name: string): boolean {
+export function isNodeSpecific(name: string): boolean {
   // check has a finding of its own for a gate that is off.
   return (
     name === standbyNames || name === gateSetting || oftenPerNode.test(name) || nameProblem(name) !== null

@@ -1,5 +1,12 @@
 /** Finds the logins that a change of pg_hba.conf would break. Pure. */
-import { admits, asksNoMore, demandOf, type Login, possibleRules, type Surroundings } from './matching.js';
+import {
+  acceptsSameCredentials,
+  admits,
+  demandOf,
+  type Login,
+  possibleRules,
+  type Surroundings,
+} from './matching.js';
 import type { Rule } from './rules.js';
 
 export interface KnownLogin extends Login {
@@ -33,7 +40,8 @@ export function lockoutOf(
   const passes = (rule: Rule | null): boolean =>
     working.some(
       (one) =>
-        asksNoMore(one, rule) && !(login.refusesTrust && rule?.method === 'trust' && one.method !== 'trust'),
+        acceptsSameCredentials(one, rule) &&
+        !(login.refusesTrust && rule?.method === 'trust' && one.method !== 'trust'),
     );
   const blocking = next.find((rule) => !passes(rule));
   if (blocking === undefined) return null;

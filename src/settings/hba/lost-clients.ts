@@ -2,7 +2,14 @@
 
 import type { Token } from '../../text/authentication-lines.js';
 import { contains, endsOf } from './addresses.js';
-import { admits, asksNoMore, decidingRule, type Login, type Surroundings, transportsOf } from './matching.js';
+import {
+  acceptsSameCredentials,
+  admits,
+  decidingRule,
+  type Login,
+  type Surroundings,
+  transportsOf,
+} from './matching.js';
 import type { Rule } from './rules.js';
 
 /** No role and no database has this name, so it stands for all that no rule names. */
@@ -51,7 +58,7 @@ function* samplesOf(rule: Rule, narrower: readonly Rule[], around: Surroundings)
 
 /** Nearly every password is stored for SCRAM, so a change from md5 is not worth a warning. */
 function stillAdmits(old: Rule, next: Rule | null): boolean {
-  return asksNoMore(old, next) || (old.method === 'md5' && next?.method === 'scram-sha-256');
+  return acceptsSameCredentials(old, next) || (old.method === 'md5' && next?.method === 'scram-sha-256');
 }
 
 /** The rules of `before` that admit a client whom `after` refuses, or asks for other credentials. */

@@ -126,7 +126,7 @@ export function demandOf(rule: Rule | null): string {
 }
 
 /** True if a client that passes the rule `old` passes `next` too, with the same credentials. */
-export function asksNoMore(old: Rule, next: Rule | null): boolean {
+export function acceptsSameCredentials(old: Rule, next: Rule | null): boolean {
   if (!admits(next)) return false;
   const [before, after] = [demandOf(old), demandOf(next)];
   // The methods md5 and password also accept a password that is stored for SCRAM.

@@ -13,7 +13,7 @@ import {
 } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname } from 'node:path';
-import { ownCall, strangersHint } from '../../cluster/connection/server-owner.js';
+import { currentInvocation, otherOwnerHint } from '../../cluster/connection/server-owner.js';
 import { type Account, lookUpAccount } from '../../process/accounts.js';
 import { type Owner, ownerOfServers } from '../../process/default-owner.js';
 import { nearestExisting } from '../../process/disk/free-space.js';
@@ -28,7 +28,7 @@ export const isRoot = (): boolean => process.getuid?.() === 0;
 
 /** For root, that is the owner of the directory or of its nearest parent, or else postgres. */
 export function ownerFor(dataDirectory: string): ServerOwner {
-  const stranger = strangersHint(dataDirectory, ownCall());
+  const stranger = otherOwnerHint(dataDirectory, currentInvocation());
   if (stranger !== null) throw refused(`${dataDirectory} cannot be used`, [stranger, 'Or run it as root.']);
   const unsafe = whyUnsafeForRoot(dataDirectory);
   if (unsafe !== null) throw refused(unsafe);

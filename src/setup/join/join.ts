@@ -12,7 +12,7 @@ import { canReplace } from '../../process/copy/replacement.js';
 import { claimDataDirectory, releaseDataDirectory } from '../../process/single-worker.js';
 import { parseSetting, settingsTable } from '../../settings/settings.js';
 import { shellWord } from '../../terminal/command-advice.js';
-import { agrees } from '../../terminal/confirmation.js';
+import { askYesNo } from '../../terminal/confirmation.js';
 import { CommandFailure, type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
 import { formatBytes, printJson, printStderr } from '../../terminal/output.js';
 import { isSupervised } from '../../terminal/supervisor.js';
@@ -36,7 +36,7 @@ import { copyStandby } from '../standby/standby-copy.js';
 import { readReplayProgress, streamOn, untilStreaming } from '../standby/streaming.js';
 import { configure } from './configuration.js';
 import { formerSlotSteps } from './former-slots.js';
-import { blameOwnData, forgetJoining, isHopeless, isUnusedCopy, markJoining } from './own-data.js';
+import { canNeverStream, forgetJoining, isUnusedCopy, markJoining, tagLocalDataError } from './own-data.js';
 import { type PreparedJoin, prepareJoin } from './preparation.js';
 import { replicaSteps } from './replica.js';
 import { type JoinOptions, onPresentMaster, withPassword } from './source.js';
@@ -65,7 +65,7 @@ export async function runJoin(options: JoinOptions): Promise<ExitCode> {
     ready.notes,
   );
   if (options.dryRun !== true) {
-    if (ready.replacesUnused && options.force !== true && !(await agrees('Replace that server?')))
+    if (ready.replacesUnused && options.force !== true && !(await askYesNo('Replace that server?')))
       throw refused(`${dataDirectory} is not empty: it holds an unused server; nothing was changed`, [
         'Add --force to replace it.',
       ]);
@@ -198,7 +198,7 @@ function registrySteps(ready: PreparedJoin, options: JoinOptions, outcome: Outco
   const { host, port } = parseTarget(conninfo);
   const isMaster = source.master.name === name;
   const withCause = async (error: unknown): Promise<never> =>
-    Promise.reject(await blameOwnData(error, ready));
+    Promise.reject(await tagLocalDataError(error, ready));
   return [
     ...(isMaster
       ? []
@@ -225,7 +225,7 @@ async function untilItStreams(ready: PreparedJoin, name: string): Promise<void> 
   await untilStreaming({
     name,
     poll: () => streamOn(session, origin.conninfo, name),
-    cannotStream: () => isHopeless(ready),
+    cannotStream: () => canNeverStream(ready),
     cause: () => localCause(server.dataDirectory, withPassword(conninfo, source.password)),
     progress: () => readReplayProgress(server.dataDirectory),
     timeoutMs: server.timeoutMs,

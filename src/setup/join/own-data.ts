@@ -18,7 +18,7 @@ import { withPassword } from './source.js';
 const timeoutMs = 10_000;
 
 /** Adds a code to the error if the data are proved to be its cause. */
-export async function blameOwnData(error: unknown, ready: PreparedJoin): Promise<unknown> {
+export async function tagLocalDataError(error: unknown, ready: PreparedJoin): Promise<unknown> {
   if (!(error instanceof CommandFailure)) return error;
   const why = await whyNeverStreams(ready);
   if (why === null) return error;
@@ -28,7 +28,7 @@ export async function blameOwnData(error: unknown, ready: PreparedJoin): Promise
 }
 
 /** Waiting is useless then. A registered node has a worker that repairs it, and an archive may have the WAL. */
-export async function isHopeless(ready: PreparedJoin): Promise<boolean> {
+export async function canNeverStream(ready: PreparedJoin): Promise<boolean> {
   const hasArchive = recoveryReadsArchive(ready.server.dataDirectory, (name) =>
     lastValue(ready.target.entries, name),
   );

@@ -1,7 +1,7 @@
 /** `pgkeeper join --replica`: what differs from the join of a node, in the checks and in the last steps. */
 
 import { join } from 'node:path';
-import { call } from '../../cluster/connection/call.js';
+import { callSqlFunction } from '../../cluster/connection/call.js';
 import type { Session } from '../../cluster/connection/session.js';
 import { localCause } from '../../cluster/polls/why-not-streaming.js';
 import { printZones, setZone } from '../../cluster/requests/zones.js';
@@ -146,7 +146,8 @@ export function replicaSteps(
   const register = async ({ client }: Session): Promise<void> => {
     const { rows } = await client.query('select from pgkeeper.replica_info where name = $1', [name]);
     const values = [name, conninfo, upstream?.name ?? null];
-    if (rows.length === 0) await call(client, 'select pgkeeper.add_replica($1, $2, $3) as done', values);
+    if (rows.length === 0)
+      await callSqlFunction(client, 'select pgkeeper.add_replica($1, $2, $3) as done', values);
     if (zone !== undefined && (await setZone(client, name, zone))) await printZones(client);
   };
   const setDelay: readonly Step[] =

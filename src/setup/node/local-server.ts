@@ -11,7 +11,7 @@ import { hasFinishedStartup } from '../../process/pid-file.js';
 import { hasServerProcess } from '../../process/processes.js';
 import { createServerControl, type ServerControl } from '../../process/server-control.js';
 import { commandLineSettings, commandLineWords } from '../../process/start-configuration.js';
-import { agrees } from '../../terminal/confirmation.js';
+import { askYesNo } from '../../terminal/confirmation.js';
 import { refused } from '../../terminal/exit-codes.js';
 import { refuseForeignFile } from '../host/foreign-file.js';
 import type { SetupOptions } from '../host/options.js';
@@ -118,7 +118,7 @@ export async function restartServer(server: LocalServer): Promise<void> {
 
 /** A restart ends the sessions of clients, so it needs --restart or a yes on the terminal. */
 export async function refuseRestartWithoutConsent(options: SetupOptions, why: string): Promise<void> {
-  if (options.restart === true || (await agrees('Restart the server now? Its sessions will end.'))) return;
+  if (options.restart === true || (await askYesNo('Restart the server now? Its sessions will end.'))) return;
   throw refused(`the server must be restarted, for ${why}; nothing was changed`, [
     'Run this again with --restart, at a time when the sessions of its clients may end.',
   ]);

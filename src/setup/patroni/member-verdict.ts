@@ -2,7 +2,13 @@
 import { isIPv6 } from 'node:net';
 import { resolve } from 'node:path';
 import { since } from '../../core/formats/postgres-versions.js';
-import { merged, type Section, sectionAt, textAt, valueAt } from '../../process/managers/patroni-config.js';
+import {
+  mergeSections,
+  type Section,
+  sectionAt,
+  textAt,
+  valueAt,
+} from '../../process/managers/patroni-config.js';
 import { parseBoolean, parseQuantity } from '../../text/setting-values.js';
 import type { SettingValues } from '../host/options.js';
 import type { ClusterFacts, Inspection } from './inspect.js';
@@ -44,12 +50,12 @@ export function memberVerdict(
       ? {}
       : carried(`the failover tags of ${name}`, { 'pg_keeper.priority': String(priority) }, given),
     listenerPart(local, folder, given),
-    recoveryPart(merged(dynamic, local), context),
+    recoveryPart(mergeSections(dynamic, local), context),
     carried('/metrics', { 'pg_keeper.patroni_metrics': 'on' }, given),
     {
       warnings: [
         ...surroundings(dynamic),
-        ...changedKeys(merged(dynamic, local)),
+        ...changedKeys(mergeSections(dynamic, local)),
         ...(context.hostWarnings ?? []),
       ],
     },

@@ -12,7 +12,7 @@ import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
 import { debianUnit } from '../../process/systemd/installed-units.js';
 import { isSamePath } from '../../process/systemd/starting-units.js';
 import { readUnit, unitSearchPath } from '../../process/systemd/unit-definitions.js';
-import { agrees } from '../../terminal/confirmation.js';
+import { askYesNo } from '../../terminal/confirmation.js';
 import { CommandFailure, exitCodes, refused, wrongUsage } from '../../terminal/exit-codes.js';
 import { printStderr } from '../../terminal/output.js';
 import { refusal } from '../../terminal/refusals.js';
@@ -146,7 +146,7 @@ export async function refuseLossesWithoutConsent(
   { acceptLosses }: MoveOptions<SetupOptions>,
 ): Promise<void> {
   if (lost.length + unknownKeys.length === 0 || acceptLosses === true) return;
-  if (await agrees('Go on without what is lost?')) return;
+  if (await askYesNo('Go on without what is lost?')) return;
   throw refused('the move would lose what is listed above; nothing was changed', [
     'Give the replacements that you need with --set, and run this again with --accept-losses.',
   ]);

@@ -4,7 +4,7 @@
  */
 
 import type pg from 'pg';
-import { call } from '../../cluster/connection/call.js';
+import { callSqlFunction } from '../../cluster/connection/call.js';
 import { sqlFailure } from '../../cluster/connection/sql-failure.js';
 import { checkNewServer } from '../../cluster/requests/membership.js';
 import { waitForVote } from '../../cluster/requests/vote-wait.js';
@@ -75,7 +75,8 @@ export async function planVoters(
   const loss = isStrict ? twoVotersLoss : pausedForGood;
   let isPaused = false;
   const pause = async (client: pg.Client): Promise<void> => {
-    if ((await votersOn(client)).voters === 1) await call(client, 'select pgkeeper.pause() as done');
+    if ((await votersOn(client)).voters === 1)
+      await callSqlFunction(client, 'select pgkeeper.pause() as done');
   };
   const resume = async (client: pg.Client): Promise<void> => {
     // The pause of a cluster that was safe already is an operator's.
@@ -117,7 +118,7 @@ async function refuseUnfitWitness(client: pg.Client, conninfo: string): Promise<
 }
 
 async function addWitness(client: pg.Client, conninfo: string, timeoutMs: number): Promise<void> {
-  await call(client, 'select pgkeeper.add_witness($1, $2) as done', [witnessName, conninfo]);
+  await callSqlFunction(client, 'select pgkeeper.add_witness($1, $2) as done', [witnessName, conninfo]);
   if ((await waitForVote(client, witnessName, true, timeoutMs)) === 'timeout')
     throw new CommandFailure(exitCodes.timeout, 'the witness has no vote yet', [
       'pgkeeper status shows why.',
@@ -134,7 +135,7 @@ async function isSafe(client: pg.Client, needsSyncSet: boolean): Promise<boolean
 }
 
 async function endPause(client: pg.Client, timeoutMs: number): Promise<void> {
-  if (!(await call(client, 'select pgkeeper.resume() as done'))) return;
+  if (!(await callSqlFunction(client, 'select pgkeeper.resume() as done'))) return;
   const hasEnded = async (): Promise<boolean> => !(await votersOn(client)).isPaused;
   if ((await pollUntil({ timeoutMs, everyMs: 50 }, hasEnded)) === null)
     throw new CommandFailure(exitCodes.timeout, 'the pause has not ended', ['pgkeeper status shows why.']);

@@ -9,7 +9,7 @@ import { localConninfo } from '../../process/data-directory.js';
 import { moveEntry } from '../../process/files/durable.js';
 import { lastBinDirectory } from '../../process/start-configuration.js';
 import { shellWord } from '../../terminal/command-advice.js';
-import { agrees } from '../../terminal/confirmation.js';
+import { askYesNo } from '../../terminal/confirmation.js';
 import { type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
 import { printJson, printStderr } from '../../terminal/output.js';
 import { messageOf } from '../../text/error-text.js';
@@ -53,7 +53,7 @@ export async function runInitFromBackup(options: BackupOptions): Promise<ExitCod
     ready.notes,
   );
   if (options.dryRun !== true) {
-    if (ready.replaces === 'unused' && options.force !== true && !(await agrees('Replace that server?')))
+    if (ready.replaces === 'unused' && options.force !== true && !(await askYesNo('Replace that server?')))
       throw refused(`${dataDirectory} is not empty: it holds an unused server; nothing was changed`, [
         'Add --force to replace it.',
       ]);

@@ -57,7 +57,7 @@ const everywhere: ReadonlySet<string> = new Set(['*', '0.0.0.0', '::']);
  * Refuses a listen_addresses under which the other nodes could not reach the copy. `address` is this host as
  * the source sees it, or null if unknown. Host names are accepted without being resolved.
  */
-export function refuseDeafCopy(
+export function checkListenAddresses(
   listening: SourceSetting<string>,
   address: string | null,
   copy: CopyConfiguration,

@@ -1,6 +1,6 @@
 /** `pgkeeper uninstall`: takes a node out of its cluster, and gives replication back to the operator. */
 
-import { call } from '../../cluster/connection/call.js';
+import { callSqlFunction } from '../../cluster/connection/call.js';
 import { type Session, withSession } from '../../cluster/connection/session.js';
 import { answered, nodeOf, pollCluster } from '../../cluster/polls/cluster-poll.js';
 import { waitForVote } from '../../cluster/requests/vote-wait.js';
@@ -113,7 +113,7 @@ export async function leavingSteps(leaving: Leaving): Promise<readonly Step[]> {
     );
   });
   const remove = async ({ client }: Session): Promise<void> => {
-    await call(client, 'select pgkeeper.del_node($1::text) as done', [name]);
+    await callSqlFunction(client, 'select pgkeeper.del_node($1::text) as done', [name]);
     if ((await waitForVote(client, name, false, leaving.timeoutMs)) === 'timeout')
       throw new CommandFailure(exitCodes.timeout, `${name} still has its vote`, [
         'pgkeeper status shows why.',
@@ -139,7 +139,7 @@ async function replicaSteps({ session, membership }: Leaving): Promise<readonly 
       isStandby ? 'Uninstall when there is a master again.' : 'If the cluster is lost, see docs/zones.md.',
     ]);
   const remove = ({ client }: Session): Promise<unknown> =>
-    call(client, 'select pgkeeper.del_replica($1::text) as done', [name]);
+    callSqlFunction(client, 'select pgkeeper.del_replica($1::text) as done', [name]);
   return [
     {
       text: `remove the replica ${name} from the registry on ${master.voter.name}`,

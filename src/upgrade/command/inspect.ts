@@ -9,7 +9,7 @@ import { isSocketHost } from '../../core/formats/conninfo-rules.js';
 import { serverMajorSql, since } from '../../core/formats/postgres-versions.js';
 import type { Voter } from '../../core/model/types.js';
 import { parseTarget, withClient } from '../../postgres/client/connect.js';
-import { ask, type Changes, readServerFile } from '../../postgres/registry/cluster-settings.js';
+import { type Changes, queryRows, readServerFile } from '../../postgres/registry/cluster-settings.js';
 import { storeUpgrade, type UpgradePlan } from '../../postgres/registry/upgrade.js';
 import { readAnswer, sendRequest } from '../../postgres/reports/restart-request.js';
 import { parseReport } from '../../settings/cluster/report.js';
@@ -41,7 +41,7 @@ export async function inspectCluster(
   options: UpgradeOptions & { readonly newBin: string },
 ): Promise<Inspection> {
   const master = cluster.registry.master ?? '';
-  const [facts] = (await ask(client, versionSql)) as [{ version: string; origins: string | null }];
+  const [facts] = (await queryRows(client, versionSql)) as [{ version: string; origins: string | null }];
   const { problems: _unknownYet, ...given } = planArchive([], options);
   const asked: UpgradePlan = { newBin: options.newBin, copy: options.copy === true, ...given };
   await storeUpgrade(client, id, asked);

@@ -14,7 +14,7 @@ import { serverMajorSql } from '../../core/formats/postgres-versions.js';
 import { pauseOf } from '../../core/model/plan.js';
 import { withClient } from '../../postgres/client/connect.js';
 import { unavailableBy } from '../../postgres/client/optional-objects.js';
-import { ask, storeChanges } from '../../postgres/registry/cluster-settings.js';
+import { queryRows, storeChanges } from '../../postgres/registry/cluster-settings.js';
 import * as table from '../../postgres/registry/upgrade.js';
 import { sendRequest } from '../../postgres/reports/restart-request.js';
 import { restartLockClass } from '../../postgres/voting/operator-lock.js';
@@ -26,7 +26,7 @@ import { confirm, refuseWithoutTerminal } from '../../terminal/confirmation.js';
 import { CommandFailure, type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
 import { counted, print, printJson, printStderr } from '../../terminal/output.js';
 import { parseTimeout } from '../../terminal/timeout-option.js';
-import { shortened } from '../host/host-report.js';
+import { truncateMessages } from '../host/host-report.js';
 import { abortHere, askMasterToAbort } from './abort.js';
 import { type Inspection, inspectCluster } from './inspect.js';
 import { newBinOf, refuseBadOptions, type UpgradeOptions } from './options.js';
@@ -82,7 +82,7 @@ async function begin(
     throw new CommandFailure(exitCodes.failed, unavailableBy(error, 'pgkeeper.upgrade').message);
   });
   await beginChange(session, cluster, 'upgrade');
-  if ((await ask(client, `select where pg_try_advisory_lock(${restartLockClass}, 0)`)).length === 0)
+  if ((await queryRows(client, `select where pg_try_advisory_lock(${restartLockClass}, 0)`)).length === 0)
     throw refused('pgkeeper restart is running in this cluster', ['Try again when it has ended.']);
   if (options.yes !== true && options.check !== true && options.dryRun !== true) refuseWithoutTerminal();
   const id = newToken();
@@ -95,7 +95,7 @@ async function begin(
       await table.replacePlan(client, id, {
         ...found.plan,
         isConfirmed: true,
-        warnings: shortened(found.warnings),
+        warnings: truncateMessages(found.warnings),
       });
       return await handToWorker(session, cluster, id);
     }
@@ -116,7 +116,7 @@ async function isCurrent(
   const target = inspectInstallation(options.newBin);
   const sql = `select from pgkeeper.events where code = 'upgraded' and details ->> 'to' = $1
     and ${serverMajorSql}::text = $1`;
-  if (typeof target === 'string' || (await ask(client, sql, [String(target.major)])).length === 0)
+  if (typeof target === 'string' || (await queryRows(client, sql, [String(target.major)])).length === 0)
     return false;
   if (options.json === true) printJson({ state: 'current', to: target.major });
   else print(`the cluster has been upgraded to PostgreSQL ${target.major} already`);
@@ -244,9 +244,9 @@ async function abort(
 ): Promise<ExitCode> {
   if (underWay === null) {
     const sql = `select ${serverMajorSql} as major`;
-    const [server] = await withSession(conninfo, ({ client }) => ask<{ major: number }>(client, sql)).catch(
-      withLocalHint,
-    );
+    const [server] = await withSession(conninfo, ({ client }) =>
+      queryRows<{ major: number }>(client, sql),
+    ).catch(withLocalHint);
     const target = options.newBin === undefined ? '' : inspectInstallation(options.newBin);
     if (typeof target !== 'string' && target.major === server?.major)
       throw refused(`it is too late to abort: the cluster runs PostgreSQL ${target.major}`);

@@ -6,7 +6,7 @@ import { masterProblem, standbyProblem } from '../../cluster/diagnosis/moves/rea
 import { answered, type ClusterPoll, pollWithReplicas, syncOf } from '../../cluster/polls/cluster-poll.js';
 import { pauseOf } from '../../core/model/plan.js';
 import { withReusedClient } from '../../postgres/client/reused-sessions.js';
-import { ask } from '../../postgres/registry/cluster-settings.js';
+import { queryRows } from '../../postgres/registry/cluster-settings.js';
 import {
   type PendingStep,
   readUpgrade,
@@ -132,7 +132,7 @@ export class Watch {
 
   /** Null on a standby. */
   async #ofServer(client: pg.Client, conninfo: string): Promise<ServerState | null> {
-    if ((await ask(client, 'select where pg_is_in_recovery()')).length > 0) return null;
+    if ((await queryRows(client, 'select where pg_is_in_recovery()')).length > 0) return null;
     const { id, master, toMajor, fromMajor } = this.#upgrade;
     const row = await readUpgrade(client);
     const events = await readUpgradeEvents(client, id);
@@ -155,7 +155,7 @@ export class Watch {
     }
     const failures = events.filter(({ code }) => code === 'upgrade-step-failed');
     for (const { sentence } of failures) this.#show(sentence);
-    const [copy] = await ask<{ percent: number | null }>(client, copiesSql);
+    const [copy] = await queryRows<{ percent: number | null }>(client, copiesSql);
     if (copy !== undefined)
       return waiting(`copying the master: ${10 * Math.floor((copy.percent ?? 0) / 10)} %`, true);
     const failure = failures.findLast(({ details }) => details['node'] === lack?.node);

@@ -5,7 +5,7 @@
 import { join } from 'node:path';
 import type pg from 'pg';
 import { withoutLimits } from '../../postgres/client/session-settings.js';
-import { ask } from '../../postgres/registry/cluster-settings.js';
+import { queryRows } from '../../postgres/registry/cluster-settings.js';
 import { freeBytes } from '../../process/disk/free-space.js';
 import { removeEntryAsync } from '../../process/files/durable-async.js';
 import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
@@ -70,7 +70,7 @@ export async function dryRunUpgrade(
   workspace: Workspace,
   logins: readonly Login[],
 ): Promise<Findings> {
-  const databases = await ask<{ name: string }>(client, databasesSql);
+  const databases = await queryRows<{ name: string }>(client, databasesSql);
   const found: Partial<Findings>[] = [];
   const { signal, end } = await watchLimits(workspace.folder);
   const server = { cluster: newIn(workspace.folder), bin: workspace.newBin, options: serverOptions };

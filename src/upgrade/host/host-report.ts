@@ -43,13 +43,14 @@ export interface HostReport extends Findings {
 const maxBytes = 200_000;
 
 /** Cuts the longest messages, if all of them together are too long. */
-export function shortened(messages: readonly string[]): readonly string[] {
+export function truncateMessages(messages: readonly string[]): readonly string[] {
   const ending = ' ... (cut short)';
   let result = messages;
   for (let max = maxBytes; Buffer.byteLength(JSON.stringify(result)) > maxBytes; max >>= 1) {
     // A command that is cut in the middle could do something else.
     const cut = (text: string): string => text.slice(0, max).replace(/\n.*$/, '\n --') + ending;
-    if (max < 500) return [...shortened(result.slice(0, result.length >> 1)), `more messages${ending}`];
+    if (max < 500)
+      return [...truncateMessages(result.slice(0, result.length >> 1)), `more messages${ending}`];
     result = messages.map((text) => (text.length > max ? cut(text) : text));
   }
   return result;

@@ -2,7 +2,7 @@ import type pg from 'pg';
 import { keywordOf } from '../../core/formats/conninfo.js';
 import { parseTarget } from '../../postgres/client/connect.js';
 import { resolveKeywords } from '../../postgres/client/connection-parameters.js';
-import { ask } from '../../postgres/registry/cluster-settings.js';
+import { queryRows } from '../../postgres/registry/cluster-settings.js';
 import { localConninfo, readDataDirectory } from '../../process/data-directory.js';
 
 /** The PG* variables of a login. */
@@ -38,6 +38,6 @@ export async function loginsOfSuperusers(
     PGPORT: String(port),
     ...Object.fromEntries(secrets.flatMap(([name, value]) => (value ? [[name, value]] : []))),
   };
-  const roles = await ask<{ name: string; isWorkers: boolean }>(client, rolesSql);
+  const roles = await queryRows<{ name: string; isWorkers: boolean }>(client, rolesSql);
   return roles.map(({ name, isWorkers }) => ({ ...(isWorkers ? workers : socket), PGUSER: name }));
 }

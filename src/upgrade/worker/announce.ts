@@ -12,7 +12,7 @@ import { replicasOf } from '../../core/model/replicas.js';
 import type { Registry } from '../../core/model/types.js';
 import { pollUntil } from '../../poll-until.js';
 import { withClient } from '../../postgres/client/connect.js';
-import { ask, readServerFile } from '../../postgres/registry/cluster-settings.js';
+import { queryRows, readServerFile } from '../../postgres/registry/cluster-settings.js';
 import { readUpgrade, type UpgradePlan } from '../../postgres/registry/upgrade.js';
 import { sendRequest } from '../../postgres/reports/restart-request.js';
 import { checkpointNow } from '../../process/clean-stop.js';
@@ -52,8 +52,8 @@ export function announce(id: string, { ownConninfo, nodeName, dataDirectory }: S
   return withClient(ownConninfo, upgradeSession, async (client) => {
     const session = { client, conninfo: ownConninfo };
     const plan = await planOf(client, id);
-    const [format] = (await ask(client, formatSql)) as [ClusterFormat];
-    const [facts] = (await ask(client, factsSql)) as [ServerFacts];
+    const [format] = (await queryRows(client, formatSql)) as [ClusterFormat];
+    const [facts] = (await queryRows(client, factsSql)) as [ServerFacts];
     const workspace = { dataDirectory: data, folder: spareFolderOf(data), newBin: plan.newBin, ...format };
     const toMajor = await createNewCluster(workspace, format);
     const { registry } = await fitCluster(session, nodeName);

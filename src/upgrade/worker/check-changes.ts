@@ -5,7 +5,7 @@
 import type pg from 'pg';
 import { formatFirstItems } from '../../cluster/diagnosis/moves/loss.js';
 import { conflictSlot, since } from '../../core/formats/postgres-versions.js';
-import { ask } from '../../postgres/registry/cluster-settings.js';
+import { queryRows } from '../../postgres/registry/cluster-settings.js';
 import type { Workspace } from '../host/private-server.js';
 import type { Login } from '../host/superuser-login.js';
 import { queryAsSuperuser } from '../host/superuser-query.js';
@@ -38,16 +38,16 @@ export async function refusedObjects(
   const { from, to } = versions;
   const problems: string[] = [];
   // No version of pg_upgrade can pass such a database to pg_dump.
-  for (const { kind, name } of await ask<{ kind: string; name: string }>(old, lineBreaksSql))
+  for (const { kind, name } of await queryRows<{ kind: string; name: string }>(old, lineBreaksSql))
     if (kind === 'database' || to >= since.namesWithoutLineBreaks)
       problems.push(`the name of the ${kind} ${JSON.stringify(name)} has a line break; rename the ${kind}`);
-  for (const { name, encoding } of await ask<{ name: string; encoding: string }>(old, encodingsSql))
-    if ((await ask(fresh, 'select where pg_char_to_encoding($1) < 0', [encoding])).length > 0)
+  for (const { name, encoding } of await queryRows<{ name: string; encoding: string }>(old, encodingsSql))
+    if ((await queryRows(fresh, 'select where pg_char_to_encoding($1) < 0', [encoding])).length > 0)
       problems.push(
         `PostgreSQL ${to} lacks the encoding ${encoding} of the database ${name}; dump that database, and restore it with another encoding`,
       );
   if (from >= since.upgradeKeepsLogicalSlots && crosses(versions, since.conflictDetectionSlot))
-    for (const { name } of await ask<{ name: string }>(old, reservedSlotSql))
+    for (const { name } of await queryRows<{ name: string }>(old, reservedSlotSql))
       problems.push(
         `PostgreSQL ${to} reserves the name of the slot "${name}"; give its consumer another slot, and drop this one`,
       );

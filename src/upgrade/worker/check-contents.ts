@@ -3,7 +3,7 @@ import type pg from 'pg';
 import { serverMajorSql, since } from '../../core/formats/postgres-versions.js';
 import { isManagedSlot } from '../../core/formats/slot-names.js';
 import { withClient } from '../../postgres/client/connect.js';
-import { ask } from '../../postgres/registry/cluster-settings.js';
+import { queryRows } from '../../postgres/registry/cluster-settings.js';
 import { dryRunUpgrade } from '../host/dry-run.js';
 import { type CheckInput, type Findings, joinFindings } from '../host/host-report.js';
 import { runPgUpgrade } from '../host/pg-upgrade.js';
@@ -41,7 +41,7 @@ export async function checkContents(
   workspace: Workspace,
   input: CheckInput & { readonly mayRunPgUpgrade: boolean },
 ): Promise<Partial<Findings>> {
-  const [facts] = (await ask(client, factsSql)) as [Contents];
+  const [facts] = (await queryRows(client, factsSql)) as [Contents];
   if (facts.isStandby) return { warnings: await lostOnStandby(facts, input.masterConninfo) };
   if (!input.mayRunPgUpgrade) return lossesOf(facts);
   const { dataDirectory } = workspace;
@@ -60,7 +60,7 @@ export async function checkContents(
 
 /** The workers copy the master's slots to the standbys again. */
 async function lostOnStandby({ slots }: Contents, masterConninfo: string | null): Promise<readonly string[]> {
-  const read = (master: pg.Client): Promise<Contents[]> => ask<Contents>(master, factsSql);
+  const read = (master: pg.Client): Promise<Contents[]> => queryRows<Contents>(master, factsSql);
   const [master] =
     masterConninfo === null ? [] : await withClient(masterConninfo, upgradeSession, read).catch(() => []);
   return slots

@@ -2,7 +2,7 @@
 import type pg from 'pg';
 import { obstaclesToCopy } from '../../cluster/file-obstacles.js';
 import { replicationConninfo } from '../../core/detection/replication-host.js';
-import { ask } from '../../postgres/registry/cluster-settings.js';
+import { queryRows } from '../../postgres/registry/cluster-settings.js';
 import { planReplacement } from '../../process/copy/replacement.js';
 import { maskedMessageOf } from '../../text/error-text.js';
 import type { CheckInput, Findings } from '../host/host-report.js';
@@ -21,7 +21,9 @@ const factsSql = `select pg_is_in_recovery() as "isStandby", current_setting('re
 
 export async function checkCopy(client: pg.Client, input: CheckInput): Promise<Partial<Findings>> {
   const { dataDirectory, plan, masterConninfo: conninfo } = input;
-  const [{ isStandby, isDelayed, hasStandbys, replicationHost }] = (await ask(client, factsSql)) as [Facts];
+  const [{ isStandby, isDelayed, hasStandbys, replicationHost }] = (await queryRows(client, factsSql)) as [
+    Facts,
+  ];
   if (!isStandby && !hasStandbys) return {};
   const why = plan.copy ? '' : ' (a standby that cannot link its files is copied)';
   const obstacles = await obstaclesToCopy(dataDirectory, isStandby ? 'target' : 'source');

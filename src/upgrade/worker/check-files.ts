@@ -5,7 +5,7 @@ import pg from 'pg';
 import { formatFirstItems } from '../../cluster/diagnosis/moves/loss.js';
 import { serverMajorSql, since } from '../../core/formats/postgres-versions.js';
 import { withClient } from '../../postgres/client/connect.js';
-import { ask } from '../../postgres/registry/cluster-settings.js';
+import { queryRows } from '../../postgres/registry/cluster-settings.js';
 import type { PostgresInstallation } from '../../process/find-postgres.js';
 import { runProgram } from '../../process/run-command.js';
 import { messageOf } from '../../text/error-text.js';
@@ -31,8 +31,8 @@ export async function checkFiles(fresh: pg.Client, host: Host, uses: readonly Us
 
 /** Returns the server's error, or null. The scratch cluster stays empty. */
 async function errorOf(fresh: pg.Client, sql: string): Promise<string | null> {
-  const error = await ask(fresh, `begin; ${sql}`).then(() => null, messageOf);
-  await ask(fresh, 'rollback');
+  const error = await queryRows(fresh, `begin; ${sql}`).then(() => null, messageOf);
+  await queryRows(fresh, 'rollback');
   return error;
 }
 
@@ -92,7 +92,7 @@ async function checkDictionaries(
   { oldBin, target, dataDirectory }: Host,
   uses: readonly Use[],
 ): Promise<Findings> {
-  const [{ share }] = (await ask(
+  const [{ share }] = (await queryRows(
     fresh,
     `select setting as share from pg_config where name = 'SHAREDIR'`,
   )) as [{ share: string }];
@@ -146,7 +146,7 @@ async function libraryProblems(
 }
 
 async function localeProblems(fresh: pg.Client, uses: readonly Use[]): Promise<readonly string[]> {
-  const hasIcu = (await ask(fresh, `select from pg_collation where collname = 'und-x-icu'`)).length > 0;
+  const hasIcu = (await queryRows(fresh, `select from pg_collation where collname = 'und-x-icu'`)).length > 0;
   const problems: string[] = [];
   for (const { database, collations } of uses)
     for (const { oid, name, provider, libcLocales } of collations) {
@@ -181,7 +181,7 @@ async function checkOutputPlugins(
   { ownConninfo, masterConninfo, target }: Host,
 ): Promise<Findings> {
   const slotsOn = (conninfo: string): Promise<readonly LogicalSlot[]> =>
-    withClient(conninfo, upgradeSession, (client) => ask<LogicalSlot>(client, slotsSql));
+    withClient(conninfo, upgradeSession, (client) => queryRows<LogicalSlot>(client, slotsSql));
   const masters = masterConninfo === null ? [] : await slotsOn(masterConninfo).catch(() => []);
   const slots = [...masters.map((slot) => ({ ...slot, isKept: false })), ...(await slotsOn(ownConninfo))];
   const [problems, warnings]: [string[], string[]] = [[], []];

@@ -8,7 +8,7 @@ import { dirname, isAbsolute, join } from 'node:path';
 import type pg from 'pg';
 import { withoutGuard } from '../../core/formats/restore-command.js';
 import { queryWithTimeout, withClient } from '../../postgres/client/connect.js';
-import { ask } from '../../postgres/registry/cluster-settings.js';
+import { queryRows } from '../../postgres/registry/cluster-settings.js';
 import { isLink, isMountPoint, listTablespaces } from '../../process/copy/outside-paths.js';
 import { findSideFolder } from '../../process/copy/side-folder.js';
 import { type DataDirectory, readDataDirectory } from '../../process/data-directory.js';
@@ -34,7 +34,7 @@ import {
   type HostReport,
   joinFindings,
   reportName,
-  shortened,
+  truncateMessages,
 } from '../host/host-report.js';
 import {
   archiveOf,
@@ -70,8 +70,8 @@ export async function runHostCheck(): Promise<ExitCode> {
   const report: HostReport = {
     id,
     node,
-    problems: shortened(findings.problems),
-    warnings: shortened(findings.warnings),
+    problems: truncateMessages(findings.problems),
+    warnings: truncateMessages(findings.warnings),
     ...version,
     readers: Object.fromEntries(readers),
     archive: archiveOf(dataDirectory),
@@ -118,7 +118,7 @@ async function checkHost(
     await checkCopy(client, input),
   ];
   if (space.problems !== undefined) return joinFindings(found);
-  const [format] = (await ask(client, formatSql)) as [ClusterFormat];
+  const [format] = (await queryRows(client, formatSql)) as [ClusterFormat];
   const workspace = { dataDirectory, folder: checkFolderOf(dataDirectory), newBin: plan.newBin, ...format };
   try {
     await createNewCluster({ ...workspace, onWarning: (text) => found.push({ warnings: [text] }) }, format);

@@ -9,7 +9,7 @@ import {
   versionChangeText,
 } from '../../cluster/polls/text-indexes.js';
 import { since } from '../../core/formats/postgres-versions.js';
-import { ask } from '../../postgres/registry/cluster-settings.js';
+import { queryRows } from '../../postgres/registry/cluster-settings.js';
 import type { PostgresInstallation } from '../../process/find-postgres.js';
 import type { Findings } from '../host/host-report.js';
 import type { Use } from './database-uses.js';
@@ -36,11 +36,11 @@ export async function checkIndexes(
 async function versionIn(fresh: pg.Client, { provider, locale }: Collation): Promise<string | null> {
   const template = `to_jsonb(c) || jsonb_build_object('oid', 4000000000, 'collname', 'trial', 'collprovider', $1::text,
     'collcollate', $2::text, 'colliculocale', $2::text, 'colllocale', $2::text)`;
-  await ask(fresh, 'begin');
+  await queryRows(fresh, 'begin');
   try {
     const sql = `insert into pg_collation select n.* from pg_collation c, jsonb_populate_record(c, ${template}) n where c.collname = 'C'`;
-    await ask(fresh, sql, [provider, locale]);
-    const [row] = await ask<{ version: string | null }>(
+    await queryRows(fresh, sql, [provider, locale]);
+    const [row] = await queryRows<{ version: string | null }>(
       fresh,
       'select pg_collation_actual_version(4000000000) as version',
     );
@@ -49,7 +49,7 @@ async function versionIn(fresh: pg.Client, { provider, locale }: Collation): Pro
     // The check of the files names a locale that this installation lacks.
     return null;
   } finally {
-    await ask(fresh, 'rollback');
+    await queryRows(fresh, 'rollback');
   }
 }
 

@@ -1,7 +1,7 @@
 /** Tests whether the new version on this host accepts the server's configuration and what its databases use. */
 import { join, resolve } from 'node:path';
 import pg from 'pg';
-import { ask } from '../../postgres/registry/cluster-settings.js';
+import { queryRows } from '../../postgres/registry/cluster-settings.js';
 import type { DataDirectory } from '../../process/data-directory.js';
 import { readDataMajor } from '../../process/data-version.js';
 import type { PostgresInstallation } from '../../process/find-postgres.js';
@@ -105,7 +105,7 @@ async function checkExtensions(
 ): Promise<Findings> {
   const sql = 'select name, default_version as version from pg_available_extensions';
   const available = new Map(
-    (await ask<Use['extensions'][number]>(fresh, sql)).map(({ name, version }) => [name, version]),
+    (await queryRows<Use['extensions'][number]>(fresh, sql)).map(({ name, version }) => [name, version]),
   );
   const [problems, warnings]: [string[], string[]] = [[], []];
   for (const { database, extensions } of uses)
@@ -134,12 +134,12 @@ async function optionProblems(
     const [name = '', value = ''] = option.split('=');
     const sql = `begin; create temp table t (c int);
       alter table t alter c set (${pg.escapeIdentifier(name)} = ${pg.escapeLiteral(value)})`;
-    await ask(fresh, sql).catch(() =>
+    await queryRows(fresh, sql).catch(() =>
       problems.push(
         `PostgreSQL ${target.version} rejects the column option ${name}, which this cluster stores; install the newest minor release of ${target.major}`,
       ),
     );
-    await ask(fresh, 'rollback');
+    await queryRows(fresh, 'rollback');
   }
   return [...new Set(problems)];
 }
@@ -169,7 +169,9 @@ async function hbaProblems(
   workspace: Workspace,
   { major }: PostgresInstallation,
 ): Promise<readonly string[]> {
-  const [{ file }] = (await ask(client, `select current_setting('hba_file') as file`)) as [{ file: string }];
+  const [{ file }] = (await queryRows(client, `select current_setting('hba_file') as file`)) as [
+    { file: string },
+  ];
   // A rule may be in an included file, and only some versions have a column for that.
   const sql =
     `select concat(coalesce(to_json(r) ->> 'file_name', current_setting('hba_file')), ', line ', line_number, ': ', error) as problem

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import pg from 'pg';
 import { formatFirstItems } from '../../cluster/diagnosis/moves/loss.js';
 import { since } from '../../core/formats/postgres-versions.js';
-import { ask } from '../../postgres/registry/cluster-settings.js';
+import { queryRows } from '../../postgres/registry/cluster-settings.js';
 import { settingLine } from '../../process/configuration-change.js';
 import type { FileEntry } from '../../process/configuration-file.js';
 import type { DataDirectory } from '../../process/data-directory.js';
@@ -103,12 +103,12 @@ export async function storedSettingProblems(
   const all = uses.flatMap(({ settings }) => settings);
   const problems: string[] = [];
   for (const { name, value } of new Map(all.map((one) => [`${one.name}=${one.value}`, one])).values()) {
-    await ask(fresh, 'begin');
-    const error = await ask(fresh, trialOf(name, value)).then(
+    await queryRows(fresh, 'begin');
+    const error = await queryRows(fresh, trialOf(name, value)).then(
       () => null,
       (failure: pg.DatabaseError) => (failure.code === untranslatable ? null : messageOf(failure)),
     );
-    await ask(fresh, 'rollback');
+    await queryRows(fresh, 'rollback');
     if (error === null) continue;
     const same = all.filter((one) => one.name === name && one.value === value);
     const [first, ...others] = new Set(same.flatMap(({ setters }) => setters));
@@ -154,8 +154,8 @@ export async function defaultWarnings(
   major: number,
   values: ReadonlyMap<string, string>,
 ): Promise<readonly string[]> {
-  const next = new Map((await ask<Default>(fresh, defaultsSql)).map((one) => [one.name, one]));
-  const changes = (await ask<Default>(old, defaultsSql))
+  const next = new Map((await queryRows<Default>(fresh, defaultsSql)).map((one) => [one.name, one]));
+  const changes = (await queryRows<Default>(old, defaultsSql))
     // The new default of the locks has the capacity of the old one.
     .filter(({ name }) => !values.has(name) && name !== locksSetting)
     .flatMap(({ name, type, value }) => {

@@ -9,7 +9,7 @@ import {
 import { withKeywords } from '../../core/formats/conninfo.js';
 import { serverMajorSql, since } from '../../core/formats/postgres-versions.js';
 import { queryWithTimeout, withClient } from '../../postgres/client/connect.js';
-import { ask } from '../../postgres/registry/cluster-settings.js';
+import { queryRows } from '../../postgres/registry/cluster-settings.js';
 import type { Workspace } from '../host/private-server.js';
 import { copiedTablesSql } from '../host/subscriptions.js';
 import type { Login } from '../host/superuser-login.js';
@@ -102,7 +102,7 @@ export async function readUses(
 ): Promise<{ readonly uses: readonly Use[]; readonly unread: readonly string[] }> {
   const sql = 'select datname as name from pg_database where datallowconn order by 1';
   const databases = await withClient(conninfo, upgradeSession, (client) =>
-    ask<{ name: string }>(client, sql),
+    queryRows<{ name: string }>(client, sql),
   );
   const read = async (client: pg.Client): Promise<Use> =>
     (await queryWithTimeout(client, useSql, [], timeoutMs)).rows[0].use;

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import type pg from 'pg';
 import { since } from '../../core/formats/postgres-versions.js';
 import { withClient } from '../../postgres/client/connect.js';
-import { ask, reloadServer } from '../../postgres/registry/cluster-settings.js';
+import { queryRows, reloadServer } from '../../postgres/registry/cluster-settings.js';
 import {
   commitLocally,
   completeStep,
@@ -115,7 +115,9 @@ export class Finish {
     const sql = `select archived_count > 0 or current_setting('archive_mode') = 'off'
         or current_setting('archive_command') || current_setting('archive_library') = '' as "isDone",
       failed_count::int as failures, last_failed_wal as segment from pg_stat_archiver`;
-    const [archiver] = (await ask(client, sql)) as [{ isDone: boolean; failures: number; segment: string }];
+    const [archiver] = (await queryRows(client, sql)) as [
+      { isDone: boolean; failures: number; segment: string },
+    ];
     if (archiver.isDone) return completeStep(client, this.#options.upgrade.id, 'verify-archive');
     if (problem !== null) {
       // The next failure is reported only if the operator's change has had time to apply.
@@ -163,7 +165,7 @@ export class Finish {
     const { upgrade, ownConninfo, dataDirectory, signal } = this.#options;
     const { logins, databases } = await withClient(ownConninfo, upgradeSession, async (client) => ({
       logins: await loginsOfSuperusers(client, ownConninfo, dataDirectory),
-      databases: await ask<{ name: string }>(
+      databases: await queryRows<{ name: string }>(
         client,
         'select datname as name from pg_database where datallowconn',
       ),
@@ -206,13 +208,13 @@ export class Finish {
     const { oldIdentifier } = this.#options.upgrade;
     this.#hasTidiedWitnesses = true;
     const sql = 'delete from pgkeeper_witness.kept where system_identifier = $1 and token = $2';
-    const witnesses = await ask<{ conninfo: string; token: string }>(
+    const witnesses = await queryRows<{ conninfo: string; token: string }>(
       client,
       'select conninfo, token from pgkeeper.witness_info',
     );
     for (const { conninfo, token } of witnesses)
       await withClient(conninfo, upgradeSession, (witness) =>
-        ask(witness, sql, [oldIdentifier, token]),
+        queryRows(witness, sql, [oldIdentifier, token]),
       ).catch(() => undefined);
   }
 }

@@ -11,7 +11,7 @@ import { slotNameOf } from '../../core/formats/slot-names.js';
 import { formatStandbyNames } from '../../core/formats/standby-names.js';
 import { holdNames } from '../../core/model/types.js';
 import { type Adopted, adoptUpgraded } from '../../postgres/upkeep/adopt-upgraded.js';
-import { keptInBoot, rememberBoot } from '../../process/boot-mark.js';
+import { lastManagedBoot, rememberBoot } from '../../process/boot-mark.js';
 import { changeConfiguration } from '../../process/configuration-change.js';
 import { readControlFile } from '../../process/control-file.js';
 import { moveEntry, removeEntry } from '../../process/files/durable.js';
@@ -23,7 +23,7 @@ import { maskedMessageOf } from '../../text/error-text.js';
 import { type MasterState, type Message, openChannel } from '../host/channel.js';
 import { firstUsedBeyond } from '../host/cluster-files.js';
 import * as folders from '../host/folders.js';
-import { shortened } from '../host/host-report.js';
+import { truncateMessages } from '../host/host-report.js';
 import { readShutdown } from '../host/links.js';
 import {
   describeUpgrade,
@@ -211,7 +211,7 @@ export class MasterUpgrade {
         onStep: (step) => this.#show(`pg_upgrade: ${step}`),
       },
     );
-    this.#warnings = shortened(warnings);
+    this.#warnings = truncateMessages(warnings);
     for (const warning of this.#warnings) this.#context.logger.warn(`upgrade: ${warning}`);
     if (failure !== null) throw new Error(`pg_upgrade failed: ${failure}`);
     if (stamps !== null) await this.#describe(stamps, folders.newIn(workspace.folder), upgrade.toMajor);
@@ -306,7 +306,7 @@ export class MasterUpgrade {
         'pg_keeper.fenced': null,
       });
       removeEntry(join(dataDirectory, 'standby.signal'));
-      if (keptInBoot(dataDirectory) === 'earlier') rememberBoot(dataDirectory);
+      if (lastManagedBoot(dataDirectory) === 'earlier') rememberBoot(dataDirectory);
       markResuming(dataDirectory, journal.endsPause === true);
       this.#stopListening();
       await folders.moveNewIn(dataDirectory, journal.upgrade);

@@ -1,6 +1,6 @@
 /** How a standby learns whether the master has committed or aborted a major upgrade: it asks the other servers. */
 import { withClient } from '../../postgres/client/connect.js';
-import { ask, readServerFile } from '../../postgres/registry/cluster-settings.js';
+import { queryRows, readServerFile } from '../../postgres/registry/cluster-settings.js';
 import { type Journal, journalName, type Member, parseJournal } from '../../process/upgrade-journal.js';
 
 export type Outcome =
@@ -23,7 +23,7 @@ const identitySql = `select system_identifier::text as identifier, not pg_is_in_
 
 function askServer(member: Member): Promise<Answer | null> {
   return withClient(member.conninfo, upgradeSession, async (client) => ({
-    ...((await ask(client, identitySql))[0] as Answer),
+    ...((await queryRows(client, identitySql))[0] as Answer),
     member,
     journal: parseJournal(await readServerFile(client, journalName)),
   })).catch(() => null);

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import type pg from 'pg';
 import type { Logger } from '../../logging.js';
 import { queryWithTimeout, withClient } from '../../postgres/client/connect.js';
-import { ask, readServerFile, reloadServer } from '../../postgres/registry/cluster-settings.js';
+import { queryRows, readServerFile, reloadServer } from '../../postgres/registry/cluster-settings.js';
 import {
   commitLocally,
   forgetUpgrade,
@@ -294,7 +294,7 @@ export class UpgradeService {
     const sql = `select pg_is_in_recovery() as "isStandby", pg_last_wal_replay_lsn() > $1::pg_lsn as "hasReplayed",
       pg_last_wal_receive_lsn() > $1::pg_lsn and current_setting('recovery_min_apply_delay') = '0' as "willReplay"`;
     return withClient(this.#options.settings().ownConninfo, upgradeSession, async (client) => {
-      const [found] = await ask<Record<string, boolean | null>>(client, sql, [
+      const [found] = await queryRows<Record<string, boolean | null>>(client, sql, [
         state?.shutdown?.checkpoint ?? null,
       ]);
       if (found?.['isStandby'] === false) return 'promoted';
@@ -332,7 +332,7 @@ export class UpgradeService {
       where c.system_identifier = $1 and s.system_identifier::text = $1
         and ($2 or exists (select from pgkeeper.events where code in ('master-ready', 'lease-kept')
           and id > (select max(id) from pgkeeper.events where code = 'upgraded')))`;
-    if ((await ask(client, sql, [newIdentifier, isOver])).length === 0) return;
+    if ((await queryRows(client, sql, [newIdentifier, isOver])).length === 0) return;
     const { settings, logger } = this.#options;
     const remove = async (): Promise<void> => {
       logger.info(`upgrade: removing the files of PostgreSQL ${fromMajor}`);

@@ -9,7 +9,7 @@ import { followConninfo } from '../../core/detection/following.js';
 import { ballotText } from '../../core/history/ballot.js';
 import type { Voter } from '../../core/model/types.js';
 import { withClient } from '../../postgres/client/connect.js';
-import { ask } from '../../postgres/registry/cluster-settings.js';
+import { queryRows } from '../../postgres/registry/cluster-settings.js';
 import { commitLocally, recordNotice } from '../../postgres/registry/upgrade.js';
 import { readControlFile } from '../../process/control-file.js';
 import { copyFrom } from '../../process/copy/base-copy.js';
@@ -201,7 +201,7 @@ export class StandbyUpgrade {
   async #copyIfWalIsGone(journal: Journal, from: Member): Promise<void> {
     const { dataDirectory, control } = this.#context;
     const [{ oldest, bytes }] = (await withClient(from.conninfo, upgradeSession, (client) =>
-      ask(client, oldestWalSql),
+      queryRows(client, oldestWalSql),
     )) as [{ oldest: string; bytes: number }];
     if (segmentStart(oldest.padStart(24, '0'), bytes) <= readControlFile(dataDirectory).checkpoint)
       throw new Error(`the new server has not streamed from ${from.name}; its log has the reason`);
@@ -257,7 +257,7 @@ export class StandbyUpgrade {
     return withClient(
       this.#context.settings().ownConninfo,
       upgradeSession,
-      async (client) => (await ask(client, sql, [upgrade.newIdentifier])).length > 0,
+      async (client) => (await queryRows(client, sql, [upgrade.newIdentifier])).length > 0,
     ).catch(() => false);
   }
 

@@ -9,7 +9,7 @@ import { afterEach, beforeEach, describe, mock, test } from 'node:test';
 import { endAllProcesses, killServer, suspendServer } from '../../../src/process/kill.js';
 import { findServerProcess, serverProcesses } from '../../../src/process/processes.js';
 import { readFileOrEmpty } from '../../../src/process/read-file-or-empty.js';
-import { endEverythingIn } from '../../../src/testbed/leftovers.js';
+import { killProcessesIn } from '../../../src/testbed/leftovers.js';
 import { until } from '../../../src/testbed/until.js';
 
 const kill = process.kill.bind(process);
@@ -28,7 +28,7 @@ describe('killing a server', { skip: process.platform !== 'linux' && 'the test r
 
   afterEach(() => {
     mock.restoreAll();
-    endEverythingIn(data);
+    killProcessesIn(data);
     rmSync(data, { recursive: true, force: true });
   });
 

@@ -17,7 +17,7 @@ import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import type pg from 'pg';
 import { copyFrom } from '../../../src/process/copy/base-copy.js';
-import { unfitness } from '../../../src/process/copy/source-fitness.js';
+import { sourceProblem } from '../../../src/process/copy/source-fitness.js';
 import { endOrphans } from '../../../src/process/copy/unfinished-data.js';
 import { findPostgres } from '../../../src/process/find-postgres.js';
 import { makeTestFolder } from '../../../src/testbed/cluster.js';
@@ -124,7 +124,7 @@ describe('a source that is lost while it is copied', { concurrency: false }, () 
     };
     try {
       await assert.rejects(taken, /too many clients|reserved for/);
-      await assert.rejects(unfitness(source.conninfo()), { code: '53300' }, 'a rewind waits instead');
+      await assert.rejects(sourceProblem(source.conninfo()), { code: '53300' }, 'a rewind waits instead');
       const dataDirectory = freshFolder(folder, 'full');
       await copyFrom({
         source: source.conninfo(),

@@ -6,7 +6,7 @@ import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { comesUpFenced, nextStep, ownPast } from '../../../src/cli/commands/rejoin/polls.js';
+import { comesUpFenced, nextStep, pollLocalHistory } from '../../../src/cli/commands/rejoin/polls.js';
 import { registry } from '../../support/cluster-polls.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'pgkeeper-rejoin-'));
@@ -46,7 +46,7 @@ test('rejoin waits for crash recovery only while it makes progress', async () =>
   await refusing([replaying], async (conninfo, connections) => {
     const progress = () => `startup recovering ${Math.min(connections(), 3)}`;
     const stuck = { exitCode: 5, message: /not ready: the database system is starting up/ };
-    await assert.rejects(ownPast({ conninfo, progress, timeoutMs }), stuck);
+    await assert.rejects(pollLocalHistory({ conninfo, progress, timeoutMs }), stuck);
     assert.ok(connections() > 3);
   });
 });

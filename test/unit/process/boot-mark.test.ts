@@ -7,7 +7,7 @@ import { test } from 'node:test';
 import { parseLsn } from '../../../src/core/formats/lsn.js';
 import { newKeeper } from '../../../src/core/model/new-keeper.js';
 import { comesBackFenced } from '../../../src/core/model/plan.js';
-import { forgetBoot, keptInBoot, rememberBoot } from '../../../src/process/boot-mark.js';
+import { forgetBoot, lastManagedBoot, rememberBoot } from '../../../src/process/boot-mark.js';
 import { poll, rowOf, settingsOfN1 } from '../../support/core-state.js';
 
 test('a node comes back fenced, unless it is in maintenance, has priority 0, was removed or is not yet polled', () => {
@@ -37,22 +37,22 @@ test('the boot marker applies only to this machine and this data directory path'
     const mark = join(data, 'pgkeeper.boot');
     const change = (changes: object) =>
       writeFileSync(mark, JSON.stringify({ ...JSON.parse(readFileSync(mark, 'utf8')), ...changes }));
-    assert.equal(keptInBoot(folder), 'none', 'there is no marker');
+    assert.equal(lastManagedBoot(folder), 'none', 'there is no marker');
     mkdirSync(data);
     rememberBoot(data);
-    assert.equal(keptInBoot(data), 'this');
+    assert.equal(lastManagedBoot(data), 'this');
     change({ boot: 'another' });
-    assert.equal(keptInBoot(data), 'earlier');
+    assert.equal(lastManagedBoot(data), 'earlier');
     cpSync(data, copy, { recursive: true });
-    assert.equal(keptInBoot(copy), 'none', 'a copy elsewhere is another server');
+    assert.equal(lastManagedBoot(copy), 'none', 'a copy elsewhere is another server');
     change({ machine: 'another' });
-    assert.equal(keptInBoot(data), 'none', 'the marker is from another machine');
+    assert.equal(lastManagedBoot(data), 'none', 'the marker is from another machine');
     writeFileSync(mark, 'half a ma');
-    assert.equal(keptInBoot(data), 'none', 'unreadable');
+    assert.equal(lastManagedBoot(data), 'none', 'unreadable');
     rememberBoot(data);
     forgetBoot(data);
     forgetBoot(data);
-    assert.equal(keptInBoot(data), 'none', 'forgotten');
+    assert.equal(lastManagedBoot(data), 'none', 'forgotten');
   } finally {
     rmSync(folder, { recursive: true });
   }

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, test } from 'node:test';
 import {
-  keepToThisData,
+  correctDataPath,
   serverEnvironment,
   withoutRecoveryTarget,
 } from '../../../src/process/start-configuration.js';
@@ -57,19 +57,19 @@ test('a copied data directory starts its own server, not the original', () => {
   writeFileSync(join(data, 'postmaster.opts'), options(data));
   writeFileSync(join(data, 'postgresql.conf'), '');
   cpSync(data, moved, { recursive: true });
-  keepToThisData(moved);
+  correctDataPath(moved);
   assert.equal(startOf(moved), options(moved));
-  keepToThisData(data);
+  correctDataPath(data);
   assert.equal(startOf(data), options(data));
   // data_directory in the configuration overrides the command line.
   writeFileSync(join(moved, 'postgresql.conf'), `data_directory = '${data}'\n`);
-  assert.throws(() => keepToThisData(moved), /says data_directory = '.*data'; make it '.*moved'/);
+  assert.throws(() => correctDataPath(moved), /says data_directory = '.*data'; make it '.*moved'/);
 });
 
 test('a configuration folder on the command line is kept', () => {
   const options = `/usr/bin/postgres "-D" "${configuration}"\n`;
   writeFileSync(join(data, 'postmaster.opts'), options);
   writeFileSync(join(configuration, 'postgresql.conf'), `data_directory = '${data}'\n`);
-  keepToThisData(data);
+  correctDataPath(data);
   assert.equal(readFileSync(join(data, 'postmaster.opts'), 'utf8'), options);
 });

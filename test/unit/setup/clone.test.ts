@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { markUnfinished } from '../../../src/process/copy/unfinished-data.js';
 import { ownerOfServers } from '../../../src/process/default-owner.js';
-import { type Limit, refuseDeafCopy, refuseLowLimits } from '../../../src/setup/standby/limits.js';
+import { checkListenAddresses, type Limit, refuseLowLimits } from '../../../src/setup/standby/limits.js';
 import { untilStreaming } from '../../../src/setup/standby/streaming.js';
 import { claimTarget, cloneTarget } from '../../../src/setup/standby/target.js';
 import { Refusals } from '../../../src/terminal/refusals.js';
@@ -78,7 +78,7 @@ test('a copy that the other nodes could not reach is refused', () => {
   const source = { name: 'listen_addresses', value: '10.0.0.1', initial: 'localhost', copied: false };
   const judge = (own: string | null, address: string | null = '10.0.0.4', keeps = true) => {
     const entries = own === null ? [] : [{ name: source.name, value: own, path: 'postgresql.conf', line: 1 }];
-    refuseDeafCopy(source, address, { target: { dataDirectory: '/nowhere', entries }, set: {}, keeps });
+    checkListenAddresses(source, address, { target: { dataDirectory: '/nowhere', entries }, set: {}, keeps });
   };
   for (const own of ['*', '0.0.0.0', 'localhost, 10.0.0.4', 'db4.example.net']) judge(own);
   judge('127.0.0.1', '127.0.0.1');

@@ -5,9 +5,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import {
+  otherOwnerHint,
   ownerHint,
   serverOwner,
-  strangersHint,
   userNameOf,
 } from '../../../src/cluster/connection/server-owner.js';
 import { unreachable } from '../../../src/cluster/connection/session.js';
@@ -32,10 +32,10 @@ test('the owner is taken from the data directory, unless that is missing or belo
     assert.equal(serverOwner(join(folder, 'gone'), nowhere), 'postgres');
     const own = { uid: uid + 1, command: 'rejoin' };
     const owner = uid === 0 ? 'postgres' : userNameOf(uid);
-    assert.ok(strangersHint(folder, own)?.includes(`sudo -u ${owner} pgkeeper rejoin`));
-    assert.equal(strangersHint(folder, { ...own, uid }), null, 'the caller owns the directory');
-    assert.equal(strangersHint(folder, { ...own, uid: 0 }), null, 'root may read it');
-    assert.equal(strangersHint(undefined, own), null);
+    assert.ok(otherOwnerHint(folder, own)?.includes(`sudo -u ${owner} pgkeeper rejoin`));
+    assert.equal(otherOwnerHint(folder, { ...own, uid }), null, 'the caller owns the directory');
+    assert.equal(otherOwnerHint(folder, { ...own, uid: 0 }), null, 'root may read it');
+    assert.equal(otherOwnerHint(undefined, own), null);
   } finally {
     rmSync(folder, { recursive: true });
   }

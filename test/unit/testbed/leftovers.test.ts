@@ -6,7 +6,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { endEverythingIn } from '../../../src/testbed/leftovers.js';
+import { killProcessesIn } from '../../../src/testbed/leftovers.js';
 
 const skip = process.platform !== 'linux' && 'it needs Linux';
 
@@ -15,6 +15,6 @@ test('a process is killed although the first scan outlasts the timeout', { skip 
   context.after(() => rmSync(folder, { recursive: true }));
   const child = spawn('sleep', ['10'], { cwd: folder });
   await once(child, 'spawn');
-  endEverythingIn(folder, 0);
+  killProcessesIn(folder, 0);
   assert.deepEqual(await once(child, 'exit'), [null, 'SIGKILL']);
 });

@@ -14,7 +14,7 @@ export type Cause = readonly [MergedFinding, ...MergedFinding[]];
 const outages: readonly string[] = [noMaster.code, 'second-writable', 'commits-wait', 'gate-closed'];
 
 /** Merges findings that differ only in their node. An outage comes first, and the rest about the whole cluster last. */
-export function merged(findings: readonly Finding[]): readonly MergedFinding[] {
+export function mergeFindings(findings: readonly Finding[]): readonly MergedFinding[] {
   const groups = new Map<string, MergedFinding>();
   for (const finding of findings) {
     const { node, text, mend } = finding;
@@ -29,7 +29,7 @@ export function merged(findings: readonly Finding[]): readonly MergedFinding[] {
 /** Findings with the same fix have one cause. Without a master, no standby can stream. */
 export function byCause(findings: readonly Finding[]): readonly Cause[] {
   const causes: [MergedFinding, ...MergedFinding[]][] = [];
-  for (const found of merged(findings)) {
+  for (const found of mergeFindings(findings)) {
     const cause = causes.find(
       ([{ mend, code }]) =>
         (mend !== null && mend === found.mend) || (code === noMaster.code && found.code === 'streaming'),

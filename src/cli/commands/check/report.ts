@@ -10,7 +10,7 @@ import { maskConsoles } from '../../../settings/pgbouncer.js';
 import { definitions, type SettingName } from '../../../settings/settings.js';
 import { describeSource } from '../../../settings/sources.js';
 import { counted, wrapped } from '../../../terminal/output.js';
-import { byCause, type Cause, merged } from './causes.js';
+import { byCause, type Cause, mergeFindings } from './causes.js';
 
 export interface Report {
   readonly settings: LoadedSettings;
@@ -60,7 +60,7 @@ export interface ReportStyle {
 export function reportLines(report: Report, { verbose = false, width }: ReportStyle = {}): readonly string[] {
   const at = (level: Level) => report.findings.filter((finding) => finding.level === level);
   const formatLines = (level: Level) => byCause(at(level)).map((cause) => causeLines(cause, width));
-  const forecasts = merged(at('ok').filter(({ code }) => code === survivedLoss.code));
+  const forecasts = mergeFindings(at('ok').filter(({ code }) => code === survivedLoss.code));
   const details = verbose
     ? [formatLines('ok').flat(), settingLines(report.settings, width)]
     : [forecasts.flatMap((one) => causeLines([one], width))];

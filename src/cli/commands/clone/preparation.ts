@@ -11,7 +11,11 @@ import { lastValue } from '../../../process/configuration-file.js';
 import { hasBaseBackup } from '../../../process/copy/fill-copy.js';
 import { nodeNameProblem } from '../../../settings/check.js';
 import { cloneCommandOf } from '../../../setup/standby/clone-command.js';
-import { type CopyConfiguration, refuseDeafCopy, refuseLowLimits } from '../../../setup/standby/limits.js';
+import {
+  type CopyConfiguration,
+  checkListenAddresses,
+  refuseLowLimits,
+} from '../../../setup/standby/limits.js';
 import {
   type CloneSource,
   cloneSource,
@@ -34,7 +38,7 @@ import { parseTimeout } from '../../../terminal/timeout-option.js';
 import { checkZone } from '../../../terminal/zone-option.js';
 import { falseNameProblem, takenNameProblem } from './name.js';
 import type { CloneOptions } from './options.js';
-import { findRegistrationTrouble } from './register.js';
+import { checkRegistration } from './register.js';
 
 export interface PreparedClone {
   readonly target: CloneTarget;
@@ -77,8 +81,8 @@ export async function prepareClone(options: CloneOptions): Promise<PreparedClone
       };
       await found.gather(() => refuseLowLimits(source.limits, copy));
       if (options.register === true) {
-        await found.gather(() => refuseDeafCopy(source.listening, source.ownAddress, copy));
-        await findRegistrationTrouble({ session, source, name, options }, found);
+        await found.gather(() => checkListenAddresses(source.listening, source.ownAddress, copy));
+        await checkRegistration({ session, source, name, options }, found);
       }
     }
     const command =

@@ -59,7 +59,7 @@ interface Intent {
 }
 
 /** Finds, before the copy, what would make the registration fail after it. */
-export async function findRegistrationTrouble(
+export async function checkRegistration(
   { session, source, name, options }: Intent,
   found: Refusals,
 ): Promise<void> {

@@ -5,7 +5,7 @@
  */
 
 import type pg from 'pg';
-import { call } from '../../../cluster/connection/call.js';
+import { callSqlFunction } from '../../../cluster/connection/call.js';
 import { conninfoOf } from '../../../cluster/connection/connection-options.js';
 import type { Session } from '../../../cluster/connection/session.js';
 import { sqlFailure } from '../../../cluster/connection/sql-failure.js';
@@ -66,7 +66,8 @@ export async function runDelNode(name: string | undefined, options: DelNodeOptio
     const { client } = session;
     const node = name ?? (await nameOf(client, Number(options.seqno)));
     const removed =
-      node !== undefined && (await call(client, 'select pgkeeper.del_node($1::text) as done', [node]));
+      node !== undefined &&
+      (await callSqlFunction(client, 'select pgkeeper.del_node($1::text) as done', [node]));
     if (!removed || node === undefined) {
       const wanted = name ?? `seqno ${options.seqno}`;
       throw wrongUsage(`no node is registered as ${wanted}`, [await otherKindHint(client, node)]);
@@ -83,7 +84,7 @@ export async function runDelWitness(name: string, options: NodeOptions): Promise
   const timeoutMs = parseTimeout(options);
   return onMaster(conninfoOf(options), async (session) => {
     const { client } = session;
-    if (!(await call(client, 'select pgkeeper.del_witness($1) as done', [name])))
+    if (!(await callSqlFunction(client, 'select pgkeeper.del_witness($1) as done', [name])))
       throw wrongUsage(`no witness is registered as ${name}`, [await otherKindHint(client, name)]);
     const waited = options.wait ? await waitForVote(client, name, false, timeoutMs) : 'not-waited';
     const code = finish({ node: name, registered: false, voting: waited !== 'done' }, waited, options);

@@ -18,7 +18,7 @@ import { lastValue, readConfigurationFile } from '../../../process/configuration
 import { CommandFailure, exitCodes } from '../../../terminal/exit-codes.js';
 import { formatDuration } from '../../../text/duration.js';
 
-export interface Past {
+export interface ServerHistory {
   readonly observation: Observation;
   readonly major: number;
 }
@@ -27,7 +27,7 @@ const askTimeoutMs = 5000;
 const pollMs = 200;
 const ownSession = { applicationName: 'pgkeeper rejoin', connectTimeoutMs: askTimeoutMs };
 
-async function poll(client: pg.Client): Promise<Past> {
+async function poll(client: pg.Client): Promise<ServerHistory> {
   const ask = (withRegistry: boolean) => observeBy(client, 'pgkeeper rejoin', withRegistry, askTimeoutMs);
   const observation = await ask(true).catch((error: unknown) => {
     // The registry is not installed, or this role may not read it.
@@ -41,7 +41,7 @@ async function poll(client: pg.Client): Promise<Past> {
 }
 
 /** Throws a CommandFailure with the matching exit code if the server does not answer. */
-export async function pollSource(source: string): Promise<Past> {
+export async function pollSource(source: string): Promise<ServerHistory> {
   const { client } = await connect(source);
   try {
     return await poll(client);
@@ -70,7 +70,11 @@ export interface OwnServer extends Omit<PollOptions, 'everyMs'> {
 }
 
 /** Polls the local server until it has replayed all its WAL, which may take hours. */
-export async function ownPast({ conninfo, onHeldUp, ...polling }: OwnServer): Promise<Past> {
+export async function pollLocalHistory({
+  conninfo,
+  onHeldUp,
+  ...polling
+}: OwnServer): Promise<ServerHistory> {
   let last = 'no answer';
   const past = await pollUntil({ ...polling, everyMs: pollMs }, async () => {
     try {

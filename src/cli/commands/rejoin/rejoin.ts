@@ -49,7 +49,15 @@ import { messageOf } from '../../../text/error-text.js';
 import { howTo } from '../../../text/platform-advice.js';
 import { copyHint, discardHint, planDamagedCopy } from './damaged-data.js';
 import { delayAt, suspendDelay } from './delay.js';
-import { comesUpFenced, isInPlace, nextStep, ownPast, type Past, pollSource, streamsUnder } from './polls.js';
+import {
+  comesUpFenced,
+  isInPlace,
+  nextStep,
+  pollLocalHistory,
+  pollSource,
+  type ServerHistory,
+  streamsUnder,
+} from './polls.js';
 
 export interface RejoinOptions {
   readonly from?: string;
@@ -170,7 +178,7 @@ function nothingToDo(node: string, source: string, options: RejoinOptions): Exit
 async function sendToMaster(
   source: string,
   node: string,
-  { observation }: Past,
+  { observation }: ServerHistory,
   records: readonly Note[],
 ): Promise<void> {
   const { registry } = observation;
@@ -218,7 +226,11 @@ async function sourceOf(settings: Settings, dataDirectory: string, options: Rejo
   }
 }
 
-function refuseForeign(dataDirectory: string, { observation, major }: Past, { copy }: RejoinOptions): void {
+function refuseForeign(
+  dataDirectory: string,
+  { observation, major }: ServerHistory,
+  { copy }: RejoinOptions,
+): void {
   if (observation.inRecovery)
     throw refused('the source is a standby itself', ['Give the master with --from.']);
   const own = readFileSync(join(dataDirectory, 'PG_VERSION'), 'utf8').trim();
@@ -260,7 +272,7 @@ async function bringBack(
   control: ServerControl,
   settings: Settings,
   source: string,
-  theirs: Past,
+  theirs: ServerHistory,
   options: RejoinOptions & { readonly onNote: (note: Note) => void },
 ): Promise<{ readonly detail: string; readonly lost: LostWal | null }> {
   const present = control.followed();
@@ -331,7 +343,7 @@ async function replayOwnWal(
     control.markFenced(null);
     await control.start(startTimeoutMs);
   }
-  const { observation: ours } = await ownPast({
+  const { observation: ours } = await pollLocalHistory({
     // The server's address is certain only after it has started.
     conninfo: conninfoOfServer(findDataDirectory(dataDirectory), settings.ownConninfo),
     progress: () => readReplayProgress(dataDirectory),

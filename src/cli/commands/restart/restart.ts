@@ -6,7 +6,7 @@ import { onMaster } from '../../../cluster/polls/on-master.js';
 import { pollPools } from '../../../cluster/polls/pool-poll.js';
 import { readConfiguration } from '../../../cluster/requests/pending-configuration.js';
 import { verifyPools } from '../../../cluster/requests/verify-pools.js';
-import { agrees } from '../../../terminal/confirmation.js';
+import { askYesNo } from '../../../terminal/confirmation.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../../../terminal/exit-codes.js';
 import { counted, print, printJson, printStderr } from '../../../terminal/output.js';
 import { parseTimeout } from '../../../terminal/timeout-option.js';
@@ -63,7 +63,9 @@ async function prefersInPlace({ losesData, master }: Plan, options: RestartOptio
     `With --in-place, ${master} stays master and keeps that. There are no writes during its restart, and a standby takes over if it is down for longer than the failover timeout.`,
   );
   const isWatched = process.stdout.isTTY && process.stderr.isTTY && options.json !== true;
-  return isWatched && options.dryRun !== true && agrees(`Restart ${master} in place, without a switchover?`);
+  return (
+    isWatched && options.dryRun !== true && askYesNo(`Restart ${master} in place, without a switchover?`)
+  );
 }
 
 async function carryOut(plan: Plan, conninfo: string, timeoutMs: number, isJson: boolean): Promise<ExitCode> {

@@ -2,7 +2,7 @@
 
 import { withoutGuard } from '../../../core/formats/restore-command.js';
 import { standbyLimits } from '../../../process/standby-limits.js';
-import { differsByNature, hasPassword } from '../../../settings/cluster/names.js';
+import { hasPassword, isNodeSpecific } from '../../../settings/cluster/names.js';
 import { shellWord } from '../../../terminal/command-advice.js';
 import { withUnit } from '../../../text/setting-units.js';
 import type { ValueInForce } from '../../polls/server-facts.js';
@@ -31,7 +31,7 @@ export function driftFindings(servers: readonly Server[]): readonly Finding[] {
 export function driftingNames(servers: readonly Omit<Server, 'inRecovery'>[]): readonly string[] {
   return Object.keys(servers[0]?.valuesInForce ?? {})
     .sort()
-    .filter((name) => !differsByNature(name) && !reportedElsewhere.includes(name))
+    .filter((name) => !isNodeSpecific(name) && !reportedElsewhere.includes(name))
     .filter((name) => driftOf(name, servers) !== null);
 }
 

@@ -8,7 +8,7 @@ import {
   endsSoon,
   firstOfEach,
 } from '../../../postgres/client/end-dates.js';
-import { grouped, type LoginFailure, loginName } from '../../../postgres/reports/login-report.js';
+import { groupFailures, type LoginFailure, loginName } from '../../../postgres/reports/login-report.js';
 import { changedPasswordFix, isWrongPassword } from '../../../text/password-advice.js';
 import { answered, type ClusterPoll, type NodePoll } from '../../polls/cluster-poll.js';
 import type { SeenEndDates } from '../../polls/login-poll.js';
@@ -41,7 +41,7 @@ function listenerFindings(node: NodePoll): readonly Finding[] {
 function failureFindings(node: NodePoll, isVoter: boolean): readonly Finding[] {
   const { name, conninfo } = node.voter;
   const usesPassfile = keywordOf(conninfo, 'passfile') !== undefined;
-  return grouped(answered(node)?.logins?.failures ?? []).map((one) => {
+  return groupFailures(answered(node)?.logins?.failures ?? []).map((one) => {
     const effect = isVoter ? 'a failover may fail' : 'it may not follow the next master';
     const text = `cannot open ${loginName({ ...one, server: one.servers.join(', ') })}, so ${effect}: ${one.error}`;
     return nodeFinding(

@@ -2,16 +2,16 @@
 import { withSession } from '../cluster/connection/session.js';
 import { onMaster } from '../cluster/polls/on-master.js';
 import { setZone } from '../cluster/requests/zones.js';
-import { ask } from '../postgres/registry/cluster-settings.js';
+import { queryRows } from '../postgres/registry/cluster-settings.js';
 import { workerLogin } from '../process/worker-login.js';
 import { isRunning } from '../setup/node/local-server.js';
 import type { Run } from './context.js';
-import type { Duty } from './duties.js';
+import type { PeriodicTask } from './tasks.js';
 
 const zoneSql = `select n ->> 'zone' as zone from pgkeeper.cluster_state c, jsonb_array_elements(c.nodes) n
   where n ->> 'name' = $1`;
 
-export function zoneDuty({ options: { dataDirectory, name }, logger }: Run, zone: string): Duty {
+export function zoneTask({ options: { dataDirectory, name }, logger }: Run, zone: string): PeriodicTask {
   let isDone = false;
   return {
     topic: 'zone',
@@ -22,7 +22,7 @@ export function zoneDuty({ options: { dataDirectory, name }, logger }: Run, zone
       const conninfo = workerLogin(dataDirectory);
       // A server that is starting has not failed to apply anything.
       const [stored] = await withSession(conninfo, ({ client }) =>
-        ask<{ zone: string | null }>(client, zoneSql, [name]),
+        queryRows<{ zone: string | null }>(client, zoneSql, [name]),
       ).catch(() => []);
       if (stored === undefined) return;
       if (stored.zone !== zone && (await onMaster(conninfo, ({ client }) => setZone(client, name, zone))))

@@ -6,9 +6,9 @@ import { workerLogin } from '../../process/worker-login.js';
 import { isRunning, isStandby } from '../../setup/node/local-server.js';
 import { passwordInFile } from '../../terminal/given-password.js';
 import type { Run } from '../context.js';
-import type { Duty } from '../duties.js';
 import type { RunOptions } from '../options.js';
 import { asSuperuser } from '../superuser.js';
+import type { PeriodicTask } from '../tasks.js';
 
 /** Null while the file is missing. A pool may write it at its first start. */
 export function givenPoolPassword({ poolPasswordFile: file }: RunOptions): string | null {
@@ -20,7 +20,7 @@ export function installedPoolPassword({ dataDirectory }: RunOptions): Promise<st
   return fetchPoolPassword(workerLogin(dataDirectory)).catch(() => null);
 }
 
-export function poolLoginDuty({ options, logger }: Run): Duty {
+export function poolLoginTask({ options, logger }: Run): PeriodicTask {
   const { dataDirectory } = options;
   let rounds = 0;
   let installed: string | null = null;

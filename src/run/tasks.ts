@@ -8,7 +8,7 @@ import { maskedMessageOf } from '../text/error-text.js';
 import { oneLine } from '../text/one-line.js';
 import type { Run } from './context.js';
 
-export interface Duty {
+export interface PeriodicTask {
   readonly topic: RunTopic;
   /** What the operator does about a failure. */
   readonly fix: string;
@@ -27,8 +27,12 @@ export function reasonOf(error: unknown): string {
 }
 
 /** Never rejects. */
-export async function repeatDuty({ options, logger }: Run, duty: Duty, ended: AbortSignal): Promise<void> {
-  const { topic, fix, retryMs = watchMs } = duty;
+export async function repeatTask(
+  { options, logger }: Run,
+  task: PeriodicTask,
+  ended: AbortSignal,
+): Promise<void> {
+  const { topic, fix, retryMs = watchMs } = task;
   const session = new KeptSession(unappliedSession(topic));
   const show = async (reason: string): Promise<void> =>
     session.run(workerLogin(options.dataDirectory), watchMs, (client) =>
@@ -39,7 +43,7 @@ export async function repeatDuty({ options, logger }: Run, duty: Duty, ended: Ab
     !ended.aborted;
     await delay(logged === '' ? watchMs : retryMs, null, { ref: false })
   ) {
-    const reason = await duty.perform().then(() => '', reasonOf);
+    const reason = await task.perform().then(() => '', reasonOf);
     if (ended.aborted) break;
     if (reason !== '' && reason !== logged)
       logger.warn(`this node has not applied ${runTopics[topic]}: ${reason}; ${fix}`);

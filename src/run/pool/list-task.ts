@@ -11,10 +11,10 @@ import { setFileName } from '../../settings/cluster/set-file.js';
 import { consolesSetting } from '../../settings/pgbouncer.js';
 import { isRunning, isStandby } from '../../setup/node/local-server.js';
 import type { Run } from '../context.js';
-import type { Duty } from '../duties.js';
 import { listedPools, writeListedPools } from '../node-files.js';
 import { peerText } from '../peer-list.js';
-import { givenPoolPassword, installedPoolPassword } from './login-duty.js';
+import type { PeriodicTask } from '../tasks.js';
+import { givenPoolPassword, installedPoolPassword } from './login-task.js';
 import { type PoolState, WatchedPool } from './watched-pool.js';
 
 /** The first failure may only be the end of the session. */
@@ -22,7 +22,7 @@ const roundsUntilLeftOut = 2;
 /** A pool that is being replaced is silent for a while. */
 const roundsUntilReported = 10;
 
-export function poolListDuty(run: Run, reloadWorker: () => void, ended: AbortSignal): Duty {
+export function poolListTask(run: Run, reloadWorker: () => void, ended: AbortSignal): PeriodicTask {
   const { options, logger } = run;
   const { dataDirectory, poolPasswordFile } = options;
   const pools = options.pools.map((address) => new WatchedPool(address));
