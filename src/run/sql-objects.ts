@@ -51,7 +51,7 @@ async function install({ options, logger }: Run, session: Session): Promise<void
       ...(await migrationAs(ownerFor(options.dataDirectory), session)),
       lockTimeoutMs,
     });
-    if (outcome.kind === 'refused') throw new Error(`${outcome.reason}; ${outcome.mend}`);
+    if (outcome.kind === 'refused') throw new Error(`${outcome.reason}; ${outcome.fix}`);
   }
   // Before PostgreSQL 15 the role is a superuser.
   const takesGrants = await queryRows(

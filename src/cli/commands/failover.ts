@@ -127,7 +127,7 @@ function refuseObstacles({ target, obstacles }: Prediction, { acceptDataLoss }: 
   if (blocking.length > 0)
     throw refused(
       `${target} is not promoted: ${blocking.map(({ text }) => text).join('; ')}`,
-      blocking.map(({ mend }) => mend),
+      blocking.map(({ fix }) => fix),
     );
 }
 
@@ -176,7 +176,7 @@ function formatLines(prediction: Prediction): readonly string[] {
     ...prediction.blockers.map(({ code, text }) =>
       code === 'paused' ? 'The cluster is paused. This failover ends the pause.' : `Blocked: ${text}.`,
     ),
-    ...prediction.obstacles.map(({ mend }) => `Fix: ${mend}`),
+    ...prediction.obstacles.map(({ fix }) => `Fix: ${fix}`),
   ];
   if (prediction.lacks_commits !== null)
     lines.push(`Warning: ${prediction.lacks_commits}. Those commits would be lost.`);

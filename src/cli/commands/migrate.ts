@@ -72,7 +72,7 @@ export function nextSteps(migrations: readonly string[]): readonly string[] {
 }
 
 function report(outcome: MigrationOutcome, granted: readonly string[], options: MigrateOptions): ExitCode {
-  if (outcome.kind === 'refused') throw refused(outcome.reason, [outcome.mend]);
+  if (outcome.kind === 'refused') throw refused(outcome.reason, [outcome.fix]);
   if (options.json === true) printJson(outcome);
   for (const role of granted) printStderr(`granted to ${role}: the rights for which it had relied on PUBLIC`);
   if (outcome.kind === 'nothing-to-do')

@@ -19,7 +19,7 @@ export interface Condition {
 export interface Advice {
   readonly text: string;
   /** The fix. Lines after the first are commands and are never wrapped. */
-  readonly mend: string;
+  readonly fix: string;
 }
 
 export interface Finding extends Condition {
@@ -30,7 +30,7 @@ export interface Finding extends Condition {
   /** The fact as a sentence that stands alone. */
   readonly sentence: string;
   /** As in `Advice`, or null if no fix is needed. */
-  readonly mend: string | null;
+  readonly fix: string | null;
 }
 
 /** By default, `status` and `check` show the condition. */
@@ -48,19 +48,14 @@ export function findingOf(
   kind: Condition,
   node: string | null,
   text: string,
-  mend: string | null = null,
+  fix: string | null = null,
 ): Finding {
-  return { ...kind, node, text, sentence: text, mend };
+  return { ...kind, node, text, sentence: text, fix };
 }
 
 /** `text` continues the node's name, as "has no running worker" does. `check` can then merge several nodes. */
-export function nodeFinding(
-  kind: Condition,
-  node: string,
-  text: string,
-  mend: string | null = null,
-): Finding {
-  return { ...kind, node, text, sentence: `${node} ${text}`, mend };
+export function nodeFinding(kind: Condition, node: string, text: string, fix: string | null = null): Finding {
+  return { ...kind, node, text, sentence: `${node} ${text}`, fix };
 }
 
 /** A finding that only `check` lists. Its topic serves as its code. */
@@ -69,10 +64,10 @@ export function about(
   node: string | null,
   topic: string,
   text: string,
-  mend: string | null = null,
+  fix: string | null = null,
 ): Finding {
   const sentence = node === null ? text : `${node}: ${text}`;
-  return { ...condition(topic, level, topic, ['check']), node, text, sentence, mend };
+  return { ...condition(topic, level, topic, ['check']), node, text, sentence, fix };
 }
 
 /** The same for one server. */
@@ -81,18 +76,18 @@ export function finding(
   server: { readonly name: string },
   topic: string,
   text: string,
-  mend: string | null = null,
+  fix: string | null = null,
 ): Finding {
-  return about(level, server.name, topic, text, mend);
+  return about(level, server.name, topic, text, fix);
 }
 
 /** The fix in one line. Only `check` has room for the commands of a longer one. */
-export function shortMend({ mend }: Finding): string | null {
-  return mend?.includes('\n') ? 'pgkeeper check shows how to fix it' : mend;
+export function shortFix({ fix }: Finding): string | null {
+  return fix?.includes('\n') ? 'pgkeeper check shows how to fix it' : fix;
 }
 
 /** The fact and its fix, as `status` and `explain` print them. */
 export function warningText(found: Finding): string {
-  const mend = shortMend(found);
-  return mend === null ? found.sentence : `${found.sentence}; ${mend}`;
+  const fix = shortFix(found);
+  return fix === null ? found.sentence : `${found.sentence}; ${fix}`;
 }

@@ -2,7 +2,7 @@
 import { maskConninfo } from '../../core/formats/conninfo.js';
 import type { PublishedDiagnosis, PublishedFinding } from '../../postgres/reports/diagnosis-file.js';
 import { type Diagnosis, troublesOf } from './diagnose.js';
-import { type Finding, shortMend } from './finding.js';
+import { type Finding, shortFix } from './finding.js';
 import { unknownText } from './forecast/forecast.js';
 import { verdictFindings } from './subjects/failover.js';
 import { notApplied } from './subjects/unapplied.js';
@@ -22,7 +22,7 @@ export function publishedFinding(found: Finding): PublishedFinding {
     node,
     topic,
     message,
-    fix: maskConninfo(shortMend(found) ?? 'run pgkeeper check'),
+    fix: maskConninfo(shortFix(found) ?? 'run pgkeeper check'),
   };
 }
 

@@ -120,7 +120,7 @@ export class Housekeeping {
     const verdict = checkSchemaVersion(schema, this.#programVersion);
     if (verdict.kind !== 'usable') {
       const effect = verdict.kind === 'differs' ? '; the worker continues to use them' : '';
-      warnings.warn('schema', `${verdict.reason}; ${verdict.mend}${effect}`);
+      warnings.warn('schema', `${verdict.reason}; ${verdict.fix}${effect}`);
     } else if (warnings.clear('schema'))
       logger.info(`the installed objects have version ${verdict.version} now`);
   }

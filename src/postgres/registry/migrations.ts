@@ -16,7 +16,7 @@ import { type InstalledSchema, installedSchema } from './schema-version.js';
 export type MigrationOutcome =
   | { readonly kind: 'done'; readonly migrations: readonly string[] }
   | { readonly kind: 'nothing-to-do' }
-  | { readonly kind: 'refused'; readonly reason: string; readonly mend: string };
+  | { readonly kind: 'refused'; readonly reason: string; readonly fix: string };
 
 export interface MigrationOptions {
   /** How to connect to the master. The caller sets any timeouts in it. */
@@ -144,8 +144,8 @@ export function migrateDown(
   });
 }
 
-function refused(reason: string, mend: string): MigrationOutcome {
-  return { kind: 'refused', reason, mend };
+function refused(reason: string, fix: string): MigrationOutcome {
+  return { kind: 'refused', reason, fix };
 }
 
 /** Connects, checks that the server is a master, and locks out other runs. Always disconnects. */

@@ -19,9 +19,9 @@ export type SchemaVerdict =
    * The objects are of another release. Every release has the cluster state, the nodes and the votes, so the
    * worker keeps managing its cluster. A feature that the objects lack is refused when it is requested.
    */
-  | { readonly kind: 'differs'; readonly version: string; readonly reason: string; readonly mend: string }
+  | { readonly kind: 'differs'; readonly version: string; readonly reason: string; readonly fix: string }
   /** `mend` is what the operator should do. */
-  | { readonly kind: 'unusable'; readonly reason: string; readonly mend: string };
+  | { readonly kind: 'unusable'; readonly reason: string; readonly fix: string };
 
 const catalogSql = `
   select (select e.extversion from pg_catalog.pg_extension e where e.extname = 'pg_keeper') as extension_version,
@@ -54,13 +54,13 @@ export function checkSchemaVersion(installed: InstalledSchema, programVersion: s
       return {
         kind: 'unusable',
         reason: 'the pgkeeper objects are not installed in this database',
-        mend: 'on the master: CREATE EXTENSION pg_keeper CASCADE; or, without access to its files: pgkeeper migrate',
+        fix: 'on the master: CREATE EXTENSION pg_keeper CASCADE; or, without access to its files: pgkeeper migrate',
       };
     case 'foreign':
       return {
         kind: 'unusable',
         reason: installed.detail,
-        mend: 'rename or drop that schema, or use another database',
+        fix: 'rename or drop that schema, or use another database',
       };
     case 'extension':
     case 'migration': {
@@ -69,12 +69,12 @@ export function checkSchemaVersion(installed: InstalledSchema, programVersion: s
       const { version } = installed;
       const reason = `the installed objects have version ${version}, this program is ${programVersion}`;
       if (order > 0)
-        return { kind: 'differs', version, reason, mend: 'install the newer pgkeeper on this host' };
+        return { kind: 'differs', version, reason, fix: 'install the newer pgkeeper on this host' };
       return {
         kind: 'differs',
         version,
         reason,
-        mend:
+        fix:
           installed.kind === 'extension'
             ? 'install the new extension files on every server, then on the master: ALTER EXTENSION pg_keeper UPDATE;'
             : 'on the master: pgkeeper migrate',

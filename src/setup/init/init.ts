@@ -180,7 +180,7 @@ export async function createRegistry(
   );
   const { version = 0, extension = false, role = false } = rows[0] ?? {};
   const outcome = extension ? null : await migrateUp(await migrationAs(login.owner, session));
-  if (outcome?.kind === 'refused') throw refused(outcome.reason, [outcome.mend]);
+  if (outcome?.kind === 'refused') throw refused(outcome.reason, [outcome.fix]);
   // PostgreSQL 14 cannot grant ALTER SYSTEM. With pg_read_server_files, `join` can read a pg_hba.conf under /etc.
   const rights =
     majorOfNumber(version) < since.parameterPrivileges

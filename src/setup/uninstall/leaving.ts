@@ -171,7 +171,7 @@ function masterSteps(leaving: Leaving, hasRegistry: boolean): readonly Step[] {
   const dropRegistry = async (): Promise<void> => {
     if (membership.schema === 'extension') await session.client.query('drop extension pg_keeper');
     const outcome = await migrateDown(await migrationAs(owner, session));
-    if (outcome.kind === 'refused') throw refused(outcome.reason, [outcome.mend]);
+    if (outcome.kind === 'refused') throw refused(outcome.reason, [outcome.fix]);
   };
   // The worker gives up its own server's vote in the same step in which it disarms the guard.
   const isReleased = async (): Promise<boolean> => {

@@ -133,7 +133,7 @@ test('a slow poll does not put the password into the log, and check warns of the
   await sql(`alter role secretive set ${name} = '1min'`);
   const [found] = await findings(name);
   assert.equal(found?.level, 'warning');
-  await sql(/ALTER ROLE .*;/.exec(found?.mend ?? '')?.[0] ?? '');
+  await sql(/ALTER ROLE .*;/.exec(found?.fix ?? '')?.[0] ?? '');
   assert.deepEqual(await findings(name), []);
 });
 

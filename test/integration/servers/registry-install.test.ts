@@ -226,7 +226,7 @@ describe('installing the registry', { concurrency: false }, () => {
     assert.deepEqual(await migrateUp(options), {
       kind: 'refused',
       reason: 'the objects belong to the extension pg_keeper',
-      mend: 'to upgrade them: ALTER EXTENSION pg_keeper UPDATE;',
+      fix: 'to upgrade them: ALTER EXTENSION pg_keeper UPDATE;',
     });
     assert.equal((await migrateDown(options)).kind, 'refused');
     const { text } = await refusal(sql('by_migration', 'create extension pg_keeper cascade'));

@@ -35,14 +35,14 @@ test('a pg_hba.conf that refuses the other nodes is one problem, with a line for
   assert.deepEqual(more, []);
   assert.deepEqual([found?.level, found?.node], ['problem', 'n2']);
   assert.match(found?.text ?? '', /refuses n3, n1,.* as replicator/);
-  assert.deepEqual(found?.mend?.split('\n').slice(1), [
+  assert.deepEqual(found?.fix?.split('\n').slice(1), [
     'host replication replicator 10.0.0.3/32 md5',
     'host replication replicator db1.example md5',
   ]);
 });
 
 test('the pg_hba.conf lines handle IPv6, sockets and names that need quotes', () => {
-  const lineOf = (change: Partial<Refusal>) => judged(change)[0]?.mend?.split('\n')[1];
+  const lineOf = (change: Partial<Refusal>) => judged(change)[0]?.fix?.split('\n')[1];
   assert.equal(lineOf({ fromHost: 'fd00::3' }), 'host replication replicator fd00::3/128 md5');
   assert.equal(lineOf({ fromHost: '/tmp' }), 'local replication replicator md5');
   assert.equal(lineOf({ user: 'Rep-1' }), 'host replication "Rep-1" 10.0.0.3/32 md5');
@@ -55,14 +55,14 @@ test('a password that is stored only for the current master is to be added where
   ]) {
     const [found] = judged({ reason });
     assert.equal(found?.level, 'problem');
-    assert.match(found?.mend ?? '', /^on n3: .*pgpass.*\n\*:\*:\*:replicator:PASSWORD$/);
+    assert.match(found?.fix ?? '', /^on n3: .*pgpass.*\n\*:\*:\*:replicator:PASSWORD$/);
   }
 });
 
 test('a refusal that was seen only from this host is a warning', () => {
   const [found] = judged({ isCertain: false });
   assert.equal(found?.level, 'warning');
-  assert.match(found?.mend ?? '', /pgkeeper check on the host of n3/);
+  assert.match(found?.fix ?? '', /pgkeeper check on the host of n3/);
 });
 
 test('explain names a node that refuses the others, and is silent if none does', () => {

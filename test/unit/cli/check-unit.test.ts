@@ -32,10 +32,10 @@ test('a unit that runs fence-after-boot passes, in ExecStartPre or in ExecStart'
 });
 
 test("Debian's unit without fence-after-boot is reported, with the commands that install the drop-in", () => {
-  const { level, text, mend } = evaluateUnit('n1', data, shown(debian, start));
+  const { level, text, fix } = evaluateUnit('n1', data, shown(debian, start));
   assert.equal(level, 'warning');
   assert.match(text, /postgresql@15-main\.service does not run pgkeeper fence-after-boot/);
-  const [, make, copy = '', reload] = mend?.split('\n') ?? [];
+  const [, make, copy = '', reload] = fix?.split('\n') ?? [];
   assert.equal(make, 'mkdir -p /etc/systemd/system/postgresql@.service.d');
   const [, from = '', to] = /^cp (\S+) (\S+)$/.exec(copy) ?? [];
   assert.ok(existsSync(from), from);
@@ -44,9 +44,9 @@ test("Debian's unit without fence-after-boot is reported, with the commands that
 });
 
 test('for any other unit, the fix gives the ExecStartPre line', () => {
-  const { level, mend } = evaluateUnit('n1', '/pg/data', shown('postgresql-16.service', other, start));
+  const { level, fix } = evaluateUnit('n1', '/pg/data', shown('postgresql-16.service', other, start));
   assert.equal(level, 'warning');
-  assert.match(mend ?? '', /postgresql-16\.service\.d\/pgkeeper\.conf.* fence-after-boot -D \/pg\/data;/);
+  assert.match(fix ?? '', /postgresql-16\.service\.d\/pgkeeper\.conf.* fence-after-boot -D \/pg\/data;/);
 });
 
 test('a fence-after-boot that failed is a warning', () => {
@@ -57,11 +57,11 @@ test('a fence-after-boot that failed is a warning', () => {
       shown(debian, fence.replace('code=(null) ; status=0/0', `code=exited ; status=${status}`), start),
     );
   assert.equal(ended('0').level, 'ok');
-  const { level, text, mend } = ended('127');
+  const { level, text, fix } = ended('127');
   assert.equal(level, 'warning');
   assert.match(text, /finds no pgkeeper in its PATH/);
-  assert.match(mend ?? '', /full path .*postgresql@\.service\.d\/pgkeeper\.conf.*\nsystemctl daemon-reload$/);
-  assert.match(ended('1').mend ?? '', /^journalctl -u postgresql@15-main\.service/);
+  assert.match(fix ?? '', /full path .*postgresql@\.service\.d\/pgkeeper\.conf.*\nsystemctl daemon-reload$/);
+  assert.match(ended('1').fix ?? '', /^journalctl -u postgresql@15-main\.service/);
 });
 
 test('the main pid of a unit is parsed, and a missing unit gives null', () => {

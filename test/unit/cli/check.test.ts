@@ -56,12 +56,12 @@ const prerequisites: readonly (readonly [string, string, RegExp])[] = [
   ['synchronous_commit', 'local', /ALTER SYSTEM SET synchronous_commit = on/],
   ['allow_alter_system', 'off', /allow_alter_system = on/],
 ];
-for (const [name, value, mend] of prerequisites) {
+for (const [name, value, fix] of prerequisites) {
   test(`${name} = ${value} is a problem, with the statement that fixes it`, () => {
     const finding = only(judged(withSetting(name, value)));
     assert.equal(finding.level, 'problem');
     assert.equal(finding.topic, name);
-    assert.match(finding.mend ?? '', mend);
+    assert.match(finding.fix ?? '', fix);
   });
 }
 
@@ -101,13 +101,13 @@ test('a standby that streams under another name than its own is a problem', () =
     judged({ receiver: { status: 'streaming', host: 'n1', port: 1, name: 'walreceiver' } }),
   );
   assert.equal(finding.topic, 'application_name');
-  assert.match(finding.mend ?? '', /ALTER SYSTEM SET primary_conninfo = .*application_name=n2/);
+  assert.match(finding.fix ?? '', /ALTER SYSTEM SET primary_conninfo = .*application_name=n2/);
 });
 
 test('a standby without WAL, and one with its replay paused, are problems', () => {
   assert.equal(only(judged({ receiver: null })).topic, 'streaming');
   const unregistered = judged({ replayPaused: true }, 'n2', { registered: false });
-  assert.match(only(unregistered).mend ?? '', /pg_wal_replay_resume/);
+  assert.match(only(unregistered).fix ?? '', /pg_wal_replay_resume/);
   const registered = only(across(clusterOf({ n2: { observation: { replayPaused: true } } })));
   assert.deepEqual([registered.level, registered.topic], ['problem', 'replay']);
 });
@@ -117,15 +117,15 @@ test('missing rights are listed, with the command that grants them all', () => {
   const finding = only(judged({ missingRights: rights }));
   assert.match(finding.text, /right 0, .*right 5 and 2 more$/);
   assert.match(
-    finding.mend ?? '',
+    finding.fix ?? '',
     /^GRANT right 7 TO "pgkeeper";\n.*psql -d \S+ -v role=pgkeeper -f .*deploy\/grants\.sql/m,
   );
-  assert.match(only(judged({ replication: false })).mend ?? '', /ALTER ROLE "pgkeeper" REPLICATION/);
+  assert.match(only(judged({ replication: false })).fix ?? '', /ALTER ROLE "pgkeeper" REPLICATION/);
 });
 
 test('before PostgreSQL 15 only a superuser will do', () => {
   const found = judged({ versionNum: 140_023, version: '14.23' });
-  assert.match(only(found).mend ?? '', /SUPERUSER/);
+  assert.match(only(found).fix ?? '', /SUPERUSER/);
   assert.deepEqual(judged({ versionNum: 140_023, version: '14.23', superuser: true }), []);
 });
 
@@ -135,15 +135,9 @@ test('a non-superuser needs a password in the conninfo, or the right to connect 
 });
 
 test('missing objects, a missing dblink and another version of the objects are problems', () => {
-  assert.match(
-    only(judged({ schema: { kind: 'missing' } })).mend ?? '',
-    /CREATE EXTENSION pg_keeper CASCADE/,
-  );
-  assert.match(only(judged({ dblink: false })).mend ?? '', /CREATE EXTENSION dblink/);
-  assert.match(
-    only(judged({ schema: { kind: 'extension', version: '0.2.0' } })).mend ?? '',
-    /newer pgkeeper/,
-  );
+  assert.match(only(judged({ schema: { kind: 'missing' } })).fix ?? '', /CREATE EXTENSION pg_keeper CASCADE/);
+  assert.match(only(judged({ dblink: false })).fix ?? '', /CREATE EXTENSION dblink/);
+  assert.match(only(judged({ schema: { kind: 'extension', version: '0.2.0' } })).fix ?? '', /newer pgkeeper/);
 });
 
 test('a setting given on the command line of the server cannot be changed, and that is a problem', () => {
@@ -157,18 +151,18 @@ test('an unknown major version is a problem, and an early minor version a warnin
     assert.equal(found?.level, 'problem');
     assert.match(found.text, new RegExp(`PostgreSQL ${major}, .* only ${oldestMajor} to ${newestMajor}`));
   }
-  assert.match(only(judged({ versionNum: 150_012, version: '15.12' })).mend ?? '', /install 15\.13 or newer/);
+  assert.match(only(judged({ versionNum: 150_012, version: '15.12' })).fix ?? '', /install 15\.13 or newer/);
 });
 
 test('if a limit is lower than on the master, the fix for paused replay is a restart', () => {
   const master = factsOfServer('n1', withSetting('max_connections', '200'));
-  const { text, mend } = only(judged({ replayPaused: true }, 'n2', { master, registered: false }));
+  const { text, fix } = only(judged({ replayPaused: true }, 'n2', { master, registered: false }));
   assert.match(text, /max_connections is lower than on the master n1/);
-  assert.equal(mend, 'on n2: ALTER SYSTEM SET max_connections = 200; then restart this standby');
+  assert.equal(fix, 'on n2: ALTER SYSTEM SET max_connections = 200; then restart this standby');
   const sameLimits = only(
     judged({ replayPaused: true }, 'n2', { master: factsOfServer('n1'), registered: false }),
   );
-  assert.equal(sameLimits.mend, 'SELECT pg_wal_replay_resume();');
+  assert.equal(sameLimits.fix, 'SELECT pg_wal_replay_resume();');
 });
 
 function reportOf(findings: readonly Finding[], ownConninfo = 'host=a'): Report {
@@ -258,7 +252,7 @@ test('a limit below that of the master is a problem, and one above it a warning'
   const less = factsOfServer('n2', withSetting('max_connections', '50'));
   const found = only(across(clusterOf(), [allFacts[0] ?? less, less]));
   assert.equal(found.level, 'problem');
-  assert.match(found.mend ?? '', /on n2: ALTER SYSTEM SET max_connections = 100/);
+  assert.match(found.fix ?? '', /on n2: ALTER SYSTEM SET max_connections = 100/);
   const more = factsOfServer('n2', withSetting('max_connections', '200'));
   assert.equal(only(across(clusterOf(), [allFacts[0] ?? more, more])).level, 'warning');
 });
@@ -270,10 +264,10 @@ test('a limit that is being lowered on every node needs a restart of the master 
     assert.ok(limit);
     return { ...facts, settings: { ...facts.settings, max_connections: { ...limit, afterRestart } } };
   };
-  const mendWith = (onMaster: string) =>
-    only(across(clusterOf(), [becoming('n1', onMaster), becoming('n2', '50')])).mend ?? '';
-  assert.match(mendWith('50'), /^restart n1 first, .*pgkeeper restart --pending$/);
-  assert.equal(mendWith('100'), 'on n2: ALTER SYSTEM SET max_connections = 100;');
+  const fixWith = (onMaster: string) =>
+    only(across(clusterOf(), [becoming('n1', onMaster), becoming('n2', '50')])).fix ?? '';
+  assert.match(fixWith('50'), /^restart n1 first, .*pgkeeper restart --pending$/);
+  assert.equal(fixWith('100'), 'on n2: ALTER SYSTEM SET max_connections = 100;');
 });
 
 test('a one-way network fault is a problem of the node that cannot connect', () => {
@@ -301,8 +295,8 @@ test('a server that refuses the password is not reported as down', () => {
   const refused = { kind: 'auth' as const, message: 'password authentication failed for user "pgkeeper"' };
   const cluster = clusterOf({ n3: { failure: refused } });
   const found = across(cluster, allFacts.slice(0, 2), []).filter((one) => one.topic === 'reachability');
-  assert.match(only(found).mend ?? '', /rejects the login: correct its conninfo in pgkeeper\.node_info/);
-  assert.doesNotMatch(only(found).mend ?? '', /if it is down/);
+  assert.match(only(found).fix ?? '', /rejects the login: correct its conninfo in pgkeeper\.node_info/);
+  assert.doesNotMatch(only(found).fix ?? '', /if it is down/);
 });
 
 test('the longest lease_ttl must be shorter than the shortest failover timeout', () => {
@@ -320,9 +314,9 @@ test('an invalid setting on one node is a problem of that node', () => {
 
 test('a server registered under another name than its own is a problem', () => {
   const found = across(clusterOf({ n2: { observation: { nodeName: 'nx' } } }));
-  assert.match(only(found).mend ?? '', /^in postgresql.conf of n2: pg_keeper\.node_name = 'n2'/);
+  assert.match(only(found).fix ?? '', /^in postgresql.conf of n2: pg_keeper\.node_name = 'n2'/);
   const swapped = across(clusterOf({ n2: { observation: { nodeName: 'n3' } } }));
-  assert.match(only(swapped).mend ?? '', /^its conninfo leads to the server of n3/);
+  assert.match(only(swapped).fix ?? '', /^its conninfo leads to the server of n3/);
 });
 
 test('a clock offset is a warning, unless the round trip time explains it', () => {
@@ -357,7 +351,7 @@ test('priority 0 on every standby is a problem, with the command that fixes it',
   const [failover] = verdictFindings(forecastOf(clusterOf({ n2: never, n3: never })), []);
   assert.equal(failover?.level, 'problem');
   assert.match(failover?.text ?? '', /no node may be promoted: .*priority/);
-  assert.match(failover?.mend ?? '', /pgkeeper priority n2 100/);
+  assert.match(failover?.fix ?? '', /pgkeeper priority n2 100/);
 });
 
 test('no successor is announced if it, or the cluster, has a problem', () => {
@@ -415,7 +409,7 @@ test('unbounded, too few or lost slots are warnings, unless manage_slots is off'
   const finding = only(across(clusterOf(), unbounded));
   assert.equal(finding.level, 'warning');
   assert.match(finding.text, /until the disk is full/);
-  assert.match(finding.mend ?? '', /ALTER SYSTEM SET max_slot_wal_keep_size = '10GB'.*manage_slots = off/);
+  assert.match(finding.fix ?? '', /ALTER SYSTEM SET max_slot_wal_keep_size = '10GB'.*manage_slots = off/);
   const off = clusterOf({ n2: { poll: { keeperSettings: { manage_slots: 'off' } } } });
   assert.deepEqual(across(off, unbounded), []);
   assert.match(

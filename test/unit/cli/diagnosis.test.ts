@@ -135,7 +135,7 @@ test('the advice on priority 0 claims nothing about silent nodes, and starts no 
   const cluster = clusterOf({ n1: { observation: { inRecovery: true, priority: 0 } }, n2: lost, n3: lost });
   const found = diagnose({ cluster }).findings.find(({ code }) => code === 'no-candidate');
   assert.match(found?.text ?? '', /every standby that answers has priority 0/);
-  assert.match(found?.mend ?? '', /^pgkeeper failover n1 /);
+  assert.match(found?.fix ?? '', /^pgkeeper failover n1 /);
 });
 
 const warningsOf = (view: 'status' | 'explain', cluster: ClusterPoll) =>

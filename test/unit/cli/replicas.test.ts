@@ -73,7 +73,7 @@ test('each trouble of a replica is named, and only a promotion is a problem', ()
       found.map((one) => one.level),
       [level],
     );
-    assert.match(`${found[0]?.text} ${found[0]?.mend}`, text);
+    assert.match(`${found[0]?.text} ${found[0]?.fix}`, text);
   }
 });
 

@@ -133,7 +133,7 @@ test("check names a setting that differs, and proposes the master's value", () =
     [['warning', 'shared_buffers']],
   );
   assert.match(found[0]?.text ?? '', /'1GB' on n1; '128MB' on n2$/);
-  assert.match(found[0]?.mend ?? '', /\npgkeeper set '?shared_buffers=1GB'?$/);
+  assert.match(found[0]?.fix ?? '', /\npgkeeper set '?shared_buffers=1GB'?$/);
 });
 
 test('check proposes the restart if a new value waits for one', () => {
@@ -142,7 +142,7 @@ test('check proposes the restart if a new value waits for one', () => {
     { name: 'n1', inRecovery: false, valuesInForce: { shared_buffers: waiting } },
     server('n2', { shared_buffers: '131072' }),
   ]);
-  assert.match(found?.mend ?? '', /restart of n1:\npgkeeper restart --pending$/);
+  assert.match(found?.fix ?? '', /restart of n1:\npgkeeper restart --pending$/);
 });
 
 test('check ignores what differs by nature, what pgkeeper manages, and defaults', () => {

@@ -48,7 +48,7 @@ test('the failover timeout of the worker counts, not that of its server', () => 
   const [found] = findingsOfAgreement(cluster, []);
   assert.equal(found?.level, 'problem');
   assert.match(found?.text ?? '', /lease_ttl is 10s on n1, but the failover timeout \(.*\) is only 3s on n2/);
-  assert.match(found?.mend ?? '', /a flag, the environment or a --config file/);
+  assert.match(found?.fix ?? '', /a flag, the environment or a --config file/);
   assert.equal(forecastOf(cluster).outage?.failover_time_ms, 3000);
 });
 
@@ -73,7 +73,7 @@ test('a standby configured with other synchronous standbys than the master is a 
   assert.deepEqual(others, []);
   assert.equal(found?.level, 'problem');
   assert.equal(found?.node, 'n2');
-  assert.match(found?.mend ?? '', /of n2: synchronous_standby_names = 'ANY 1 \(n1, n2, n3\)'/);
+  assert.match(found?.fix ?? '', /of n2: synchronous_standby_names = 'ANY 1 \(n1, n2, n3\)'/);
   assert.equal(findingsFor('ANY 2 (n1, n2, n3)', 'ANY 1 (n1, n2, n3)', null).length, 1, 'another number');
   assert.equal(findingsFor('ANY 1 (n1, n2, n3)', 'ANY 1 (n1, n2)', null).length, 1, 'a name less');
 });
@@ -116,8 +116,8 @@ test('client rules that only the master has are a warning that lists the missing
   const [found, ...others] = say([app, office], [app, office], [office]);
   assert.deepEqual(others, []);
   assert.deepEqual([found?.level, found?.node], ['warning', 'n3']);
-  assert.deepEqual(found?.mend?.split('\n').slice(1), [app]);
+  assert.deepEqual(found?.fix?.split('\n').slice(1), [app]);
   const ldap = 'host all all all ldap ldapbindpasswd="two words" ldapport=389';
   const [masked] = say([ldap], [ldap.replace('two', 'other')]);
-  assert.equal(masked?.mend?.split('\n')[1], 'host all all all ldap ldapbindpasswd=******** ldapport=389');
+  assert.equal(masked?.fix?.split('\n')[1], 'host all all all ldap ldapbindpasswd=******** ldapport=389');
 });

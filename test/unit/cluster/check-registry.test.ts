@@ -36,7 +36,7 @@ test('a wrong is_master is a problem, with the two statements that fix it', () =
   const wrong = only(withMaster('n2'));
   assert.match(wrong.text, /is_master at n2, but the master of epoch 4 is n1/);
   assert.match(
-    wrong.mend ?? '',
+    wrong.fix ?? '',
     /SET pg_keeper\.edit_node_info = on; UPDATE .* is_master = false .* name <> 'n1'; UPDATE .* is_master = true WHERE name = 'n1';$/,
   );
   assert.match(only(withMaster(null)).text, /is_master at no node/);
@@ -46,7 +46,7 @@ test('a node in only one of the two is a problem, and a renamed node is reported
   assert.match(only((rows) => rows.slice(0, 2)).text, /n3 in cluster_state only/);
   const renamed = only((rows) => rows.map((row) => (row.name === 'n3' ? { ...row, name: 'n9' } : row)));
   assert.match(renamed.text, /n9 in node_info only; n3 in cluster_state only/);
-  assert.match(renamed.mend ?? '', /SET nodes = pgkeeper\.registry_json\(\)/);
+  assert.match(renamed.fix ?? '', /SET nodes = pgkeeper\.registry_json\(\)/);
   const renumbered = only((rows) => rows.map((row) => (row.name === 'n3' ? { ...row, seqno: 33 } : row)));
   assert.match(renumbered.text, /n3 in node_info only; n3 in cluster_state only/);
 });

@@ -8,7 +8,7 @@ import { clusterOf, gone, type NodeChanges, noObstacles, voterOf } from '../../s
 
 function found(of: Partial<Registry>, changes: Readonly<Record<string, NodeChanges>> = {}): string {
   const lines = syncFindings(clusterOf(changes, of));
-  return lines.map(({ level, text, mend }) => `${level}: ${text} -> ${mend}`).join('\n');
+  return lines.map(({ level, text, fix }) => `${level}: ${text} -> ${fix}`).join('\n');
 }
 
 test('a complete synchronous set is not reported', () => {

@@ -105,8 +105,8 @@ test("an operator's list is judged for the present master, and for one in each o
     /too few synchronous standbys.*commits can be lost/,
   );
   const warningsOf = (names: string) =>
-    zoneFindings(layout(names, { state })).flatMap(({ level, text, mend }) =>
-      level === 'ok' ? [] : `${text} => ${mend}`,
+    zoneFindings(layout(names, { state })).flatMap(({ level, text, fix }) =>
+      level === 'ok' ? [] : `${text} => ${fix}`,
     );
   assert.match(warningsOf('a1 a2 b1')[0] ?? '', /commits may be in zone a only.*ANY 2 \(a1, a2, b1\)/);
   assert.match(warningsOf('b1 a1 a2')[0] ?? '', /with a1 or a2 as master, commits would be in one zone only/);

@@ -139,19 +139,19 @@ test("on 16 a different slot with the name of the master's is dropped only if it
 
 test('the slots that stay on a former node are named, with the way to remove them', () => {
   const synced = slot(40, { failover: true, synced: true });
-  const mends = (own: LogicalPoll, ofMaster = ['s']) =>
+  const fixes = (own: LogicalPoll, ofMaster = ['s']) =>
     leftSlotFindings('r1', own, ofMaster)
-      .map(({ mend }) => mend)
+      .map(({ fix }) => fix)
       .join('\n');
   const removal = /stop that PostgreSQL server, run "rm -rf pg_replslot\/s"/;
   const drop = /SELECT pg_drop_replication_slot\('s'\);/;
-  assert.match(mends(server(17, [synced], { lacks: ['primary_slot_name'] }), []), removal);
-  assert.match(mends(server(17, [synced], { lacks: ['sync_replication_slots'] })), removal);
-  assert.equal(mends(server(17, [synced])), '', 'it is still synchronized');
-  assert.equal(mends(server(17, [synced], { lacks: ['primary_slot_name'], inRecovery: false })), '');
-  assert.match(mends(server(16, [slot(40)])), drop);
-  assert.equal(mends(server(16, [slot(40)]), ['other']), '');
-  assert.equal(mends(server(16, [slot(40, { active: true })])), '');
+  assert.match(fixes(server(17, [synced], { lacks: ['primary_slot_name'] }), []), removal);
+  assert.match(fixes(server(17, [synced], { lacks: ['sync_replication_slots'] })), removal);
+  assert.equal(fixes(server(17, [synced])), '', 'it is still synchronized');
+  assert.equal(fixes(server(17, [synced], { lacks: ['primary_slot_name'], inRecovery: false })), '');
+  assert.match(fixes(server(16, [slot(40)])), drop);
+  assert.equal(fixes(server(16, [slot(40)]), ['other']), '');
+  assert.equal(fixes(server(16, [slot(40, { active: true })])), '');
   assert.match(uninstallWarnings(server(17, [synced])).join(), removal);
   assert.match(uninstallWarnings(server(16, [slot(40)])).join(), drop);
   assert.match(leavingWarnings(server(17, [slot(50, { failover: true })]), ['n2']).join(), removal);
@@ -257,7 +257,7 @@ test('check names each missing prerequisite of the version, and a switchover doe
     'n2 primary_slot_name',
   ]);
   assert.deepEqual(subjects(15), ['n1 the']);
-  assert.match(slotRisks(cluster(17), 'n2')[0]?.mend ?? '', /^correct that on n2;/);
+  assert.match(slotRisks(cluster(17), 'n2')[0]?.fix ?? '', /^correct that on n2;/);
   assert.deepEqual(
     slotRisks(cluster(17), 'n2').map(({ isPassing }) => isPassing),
     [false],

@@ -17,8 +17,8 @@ const outages: readonly string[] = [noMaster.code, 'second-writable', 'commits-w
 export function mergeFindings(findings: readonly Finding[]): readonly MergedFinding[] {
   const groups = new Map<string, MergedFinding>();
   for (const finding of findings) {
-    const { node, text, mend } = finding;
-    const key = JSON.stringify([node === null, text, mend]);
+    const { node, text, fix } = finding;
+    const key = JSON.stringify([node === null, text, fix]);
     const nodes = new Set([...(groups.get(key)?.nodes ?? []), ...(node === null ? [] : [node])]);
     groups.set(key, { ...finding, nodes: [...nodes] });
   }
@@ -31,8 +31,8 @@ export function byCause(findings: readonly Finding[]): readonly Cause[] {
   const causes: [MergedFinding, ...MergedFinding[]][] = [];
   for (const found of mergeFindings(findings)) {
     const cause = causes.find(
-      ([{ mend, code }]) =>
-        (mend !== null && mend === found.mend) || (code === noMaster.code && found.code === 'streaming'),
+      ([{ fix, code }]) =>
+        (fix !== null && fix === found.fix) || (code === noMaster.code && found.code === 'streaming'),
     );
     if (cause === undefined) causes.push([found]);
     else cause.push(found);

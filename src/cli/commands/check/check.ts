@@ -240,21 +240,21 @@ function contextOf(
 
 function unregistered(hasObjects: boolean, own: ServerFacts): readonly Finding[] {
   if (!hasObjects) return [];
-  const mend = own.inRecovery
+  const fix = own.inRecovery
     ? 'register the master first: pgkeeper add-node NAME CONNINFO, on the master'
     : `pgkeeper add-node ${own.name === 'this server' ? 'NAME' : own.name} CONNINFO; then each standby`;
-  return [about('problem', null, 'registry', 'no node is registered', mend)];
+  return [about('problem', null, 'registry', 'no node is registered', fix)];
 }
 
 function jsonOf(report: Report, healthy: boolean): object {
   return {
     ok: healthy,
-    findings: report.findings.map(({ level, node, topic, text, mend }) => ({
+    findings: report.findings.map(({ level, node, topic, text, fix }) => ({
       level,
       node,
       topic,
       text,
-      mend,
+      fix,
     })),
     settings: settingRows(report.settings),
     servers: report.servers.map(({ name, version, inRecovery }) => ({

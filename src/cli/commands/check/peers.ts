@@ -37,7 +37,7 @@ export async function askPeers(cluster: ClusterPoll): Promise<Peers> {
         } catch (error) {
           const { kind, message } = classifyFailure(error);
           const text = `could not be examined: ${message}`;
-          const mend = kind === 'privilege' ? grantsHint : null;
+          const fix = kind === 'privilege' ? grantsHint : null;
           return {
             facts: [],
             reach: [],
@@ -47,7 +47,7 @@ export async function askPeers(cluster: ClusterPoll): Promise<Peers> {
                 voter.name,
                 'reachability',
                 text,
-                mend,
+                fix,
               ),
             ],
           };

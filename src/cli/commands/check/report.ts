@@ -75,15 +75,15 @@ export function reportLines(report: Report, { verbose = false, width }: ReportSt
 }
 
 function causeLines(cause: Cause, width?: number): readonly string[] {
-  const [{ level, mend }] = cause;
+  const [{ level, fix }] = cause;
   const indent = ' '.repeat(labels[level].length);
   const facts = cause.map(({ nodes, text }, i) => {
     const subject = nodes.length === 0 ? '' : `${nodes.join(', ')}: `;
     return (i === 0 ? labels[level] : indent) + wrapped(subject + text, indent, width);
   });
-  if (level === 'ok' || mend === null) return facts;
+  if (level === 'ok' || fix === null) return facts;
   // The lines after the first are commands or file contents. Wrapping would break them.
-  const [advice = '', ...commands] = mend.split('\n');
+  const [advice = '', ...commands] = fix.split('\n');
   const fixIndent = `${indent}   `;
   return [
     ...facts,

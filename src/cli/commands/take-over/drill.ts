@@ -60,7 +60,7 @@ export async function drillEndLines(
   const verdict = checkSchemaVersion(schema, programVersion());
   return [
     ...(verdict.kind === 'differs'
-      ? [`warning: SQL objects older than 0.5.0 accept no new node in a drill; ${verdict.mend}`]
+      ? [`warning: SQL objects older than 0.5.0 accept no new node in a drill; ${verdict.fix}`]
       : []),
     'After the drill, run at the first site:',
     ...[...followers.toReversed(), replica].map((name) => `  pgkeeper del-replica ${shellWord(name)}`),

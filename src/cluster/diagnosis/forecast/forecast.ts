@@ -122,9 +122,9 @@ export function forecastOf(
   const unknown = mayHaveVotes && blockers.length > 0 && blockers.every(isOfAbsence) ? unpolled : [];
   const waitsForLost = !masterAlive && (lacksVotes(cleared) || !cleared.commits.satisfied);
   const waysOut = [
-    ...blocking.map(({ mend }) => mend),
+    ...blocking.map(({ fix }) => fix),
     wayOutOf(cluster, cleared.active[0]?.name, waitsForLost) ?? [],
-    lagging?.mend ?? [],
+    lagging?.fix ?? [],
   ].flat();
   return {
     epoch: registry.epoch,
@@ -163,10 +163,10 @@ function laggingOf(
 ): Forecast['lagging'] {
   const text = first === undefined ? null : lagBlockOf(cluster, first);
   if (text === null) return null;
-  const mend = masterAlive
+  const fix = masterAlive
     ? 'let a standby catch up, or raise pg_keeper.max_failover_lag'
     : `bring back ${cluster.registry.master}, or give up the WAL that only it has: pgkeeper failover ${first}`;
-  return { text, mend };
+  return { text, fix };
 }
 
 interface Election extends Pick<Forecast, 'votes' | 'commits'> {

@@ -36,6 +36,6 @@ export function neverPromoted(cluster: ClusterPoll): Advice | null {
   const standbys = priorities.length < others.length ? 'every standby that answers' : 'every standby';
   return {
     text: `no node may be promoted: ${standbys} has priority 0`,
-    mend: missing === null ? advice : `${advice} (${missing})`,
+    fix: missing === null ? advice : `${advice} (${missing})`,
   };
 }

@@ -72,7 +72,7 @@ function applyDelay(node: string, poll: Answered, isMasterAlive: boolean): Obsta
     cause: 'apply-delay',
     lasting: hasToWait && applyDelayMs > shortWaitMs,
     text: `${node} has recovery_min_apply_delay = ${formatDuration(applyDelayMs)}, so it may take that long before it can be promoted or follow a new master`,
-    mend: `on ${node}: ${endApplyDelay}`,
+    fix: `on ${node}: ${endApplyDelay}`,
   };
 }
 
@@ -85,7 +85,7 @@ function archiveWait(node: string, { obstacleFacts }: Answered, isMasterAlive: b
     cause: 'archive',
     lasting: !isMasterAlive,
     text: `replay on ${node} waits for the archive, in restore_command`,
-    mend: `if that lasts, on ${node}, as a superuser: ALTER SYSTEM SET restore_command = ''; SELECT pg_reload_conf(); If the running call hangs, end it with pkill -KILL -P ${pid}, and the worker restarts that server`,
+    fix: `if that lasts, on ${node}, as a superuser: ALTER SYSTEM SET restore_command = ''; SELECT pg_reload_conf(); If the running call hangs, end it with pkill -KILL -P ${pid}, and the worker restarts that server`,
   };
 }
 
@@ -107,7 +107,7 @@ function recoveryConflict(node: string, { obstacleFacts }: Answered): Obstacle |
     cause: 'recovery-conflict',
     lasting: conflictDelayMs < 0 || conflictDelayMs > shortWaitMs,
     text: `replay on ${node} waits for ${conflictTexts[conflict]} (max_standby_streaming_delay = ${delay}), ${isCertain ? '' : 'probably '}held by ${sessionsText(sessions)}, which the workers may not terminate`,
-    mend: terminate(node, sessions),
+    fix: terminate(node, sessions),
   };
 }
 
@@ -130,13 +130,13 @@ function pausedReplay(node: string, standby: Answered, master: Answered | null):
     return {
       ...obstacle,
       text: `replay on ${node} is paused because ${values.join(', and ')}`,
-      mend: `raise the ${tooLow.length === 1 ? 'setting' : 'settings'} and restart the standby. Before the restart, on ${node}: ${statements.join(' ')}`,
+      fix: `raise the ${tooLow.length === 1 ? 'setting' : 'settings'} and restart the standby. Before the restart, on ${node}: ${statements.join(' ')}`,
     };
   }
   return {
     ...obstacle,
     text: `replay on ${node} is paused, and ${mayResumeReplay ? 'an election has to resume it first' : "the workers' role may not resume it"} (if its log says "insufficient parameter settings", resuming shuts it down: raise that setting and restart the standby instead)`,
-    mend: `on ${node}: SELECT pg_wal_replay_resume();`,
+    fix: `on ${node}: SELECT pg_wal_replay_resume();`,
   };
 }
 
@@ -153,7 +153,7 @@ function voteLock(
     cause: 'vote-lock',
     lasting,
     text: `${node} ${lasting ? 'cannot vote' : 'votes for a new master only after a worker has terminated sessions'}, because its vote lock (the advisory lock on the system identifier) is held or awaited by ${sessionsText(sessions)}`,
-    mend: terminate(node, sessions),
+    fix: terminate(node, sessions),
   };
 }
 
@@ -166,7 +166,7 @@ function otherHistory(cluster: ClusterPoll, node: string, { observation }: Answe
     cause: 'other-history',
     lasting: true,
     text: `${node} ${observation.inRecovery ? "has left the master's history" : 'is writable and is not the master'}, and no worker runs there to make it follow a master`,
-    mend: `start the worker of ${node} (${howTo('start-worker')}): it rewinds that server`,
+    fix: `start the worker of ${node} (${howTo('start-worker')}): it rewinds that server`,
   };
 }
 

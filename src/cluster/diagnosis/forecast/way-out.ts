@@ -15,7 +15,7 @@ export function wayOutOf(
   first: string | undefined,
   waitsForLost: boolean,
 ): string | null {
-  if (first === undefined) return neverPromoted(cluster)?.mend ?? null;
+  if (first === undefined) return neverPromoted(cluster)?.fix ?? null;
   if (!waitsForLost) return null;
   const missing = missingCommitsText(cluster, first);
   const warning = silentMasterWarning(cluster);

@@ -19,9 +19,9 @@ export interface LossKind {
 export interface Loss extends Finding, LossKind {}
 
 /** `node` is null if the loss is the same at every target. */
-export function lossOf(kind: LossKind, node: string | null, { text, mend }: Advice): Loss {
+export function lossOf(kind: LossKind, node: string | null, { text, fix }: Advice): Loss {
   return {
-    ...findingOf(condition(kind.code, 'warning', kind.topic, ['explain']), node, text, mend),
+    ...findingOf(condition(kind.code, 'warning', kind.topic, ['explain']), node, text, fix),
     ...kind,
   };
 }

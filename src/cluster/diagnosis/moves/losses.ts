@@ -47,7 +47,7 @@ function backupLosses({ name, backups = [] }: EquippedNode): readonly Loss[] {
   return backups.map(({ pid, application }) =>
     lossOf(endedBackup, name, {
       text: `a base backup of ${name} is running, and would fail (pid ${pid}, application ${JSON.stringify(application)})`,
-      mend: 'wait for its end, or repeat it afterwards',
+      fix: 'wait for its end, or repeat it afterwards',
     }),
   );
 }
@@ -64,7 +64,7 @@ export function lossesOf(facts: MoveFacts, target: string | null): readonly Loss
     ...clientLosses(facts, target),
     ...proxyFindings(cluster)
       .filter(({ node }) => node === target)
-      .map(({ sentence, mend }) => lossOf(lostProxy, target, { text: sentence, mend: mend ?? '' })),
+      .map(({ sentence, fix }) => lossOf(lostProxy, target, { text: sentence, fix: fix ?? '' })),
     ...slots,
     ...[master, standby].flatMap((node) => (node === null ? [] : backupLosses(node))),
     ...(master === null || standby === null ? [] : userSlotLosses(master, standby, cluster.registry)),
@@ -118,13 +118,13 @@ function uncomparedSlots(facts: MoveFacts, target: string): readonly Loss[] {
     ['logical', node.isLogical, node.logicalSlots],
     ['physical', !node.isBounded || !node.managesSlots, node.userSlots.map(({ name }) => name)],
   ] as const;
-  const mend = 'afterwards, create each missing slot again and resynchronize its consumer';
+  const fix = 'afterwards, create each missing slot again and resynchronize its consumer';
   const givenUp = (node.givenUp ?? [])
     .filter((name) => !isManagedSlot(name))
     .map((name) =>
       lossOf(lostSlot, target, {
         text: `the slot "${name}" would be lost, because ${target} has given up its copy for lack of room`,
-        mend,
+        fix,
       }),
     );
   return doubts
@@ -132,7 +132,7 @@ function uncomparedSlots(facts: MoveFacts, target: string): readonly Loss[] {
     .map(([kind, , names]) =>
       lossOf(lostSlot, target, {
         text: `any ${kind} slot that users have made on the last master would be lost${names.length === 0 ? `, because ${target} has none` : `, except for ${formatFirstItems(names)}`}`,
-        mend,
+        fix,
       }),
     )
     .concat(givenUp);
@@ -153,6 +153,6 @@ function clientLosses({ cluster, rules }: MoveFacts, target: string): readonly L
   );
   if (lost.length === 0) return [];
   const text = `pg_hba.conf of ${target} would refuse clients that ${master.voter.name} admits by ${formatFirstItems(lost)}`;
-  const mend = 'to give every node the same rules: pgkeeper hba --file FILE';
-  return [lossOf(lostClients, target, { text, mend })];
+  const fix = 'to give every node the same rules: pgkeeper hba --file FILE';
+  return [lossOf(lostClients, target, { text, fix })];
 }

@@ -24,7 +24,7 @@ export function unloggedLosses({ databases, unread }: Contents): readonly Loss[]
     .map(({ name, unlogged, unloggedCount }) =>
       lossOf(lostUnlogged, null, {
         text: `unlogged tables and sequences of database "${name}" would be reset by a change of master, because standbys do not get their contents: ${formatFirstItems(unlogged, unloggedCount)}`,
-        mend: 'to keep the contents: ALTER TABLE ... SET LOGGED, or ALTER SEQUENCE ... SET LOGGED',
+        fix: 'to keep the contents: ALTER TABLE ... SET LOGGED, or ALTER SEQUENCE ... SET LOGGED',
       }),
     );
   const refused = unread.filter(({ isRefused }) => isRefused);
@@ -44,11 +44,11 @@ export function unloggedLosses({ databases, unread }: Contents): readonly Loss[]
   ];
 }
 
-function unreadLosses(databases: readonly UnreadDatabase[], why: string, mend: string): readonly Loss[] {
+function unreadLosses(databases: readonly UnreadDatabase[], why: string, fix: string): readonly Loss[] {
   if (databases.length === 0) return [];
   const names = formatFirstItems(databases.map(({ name }) => `"${name}"`));
   const text = `these databases were not searched for unlogged tables and extensions, because ${why}: ${names}`;
-  return [lossOf(unreadDatabase, null, { text, mend })];
+  return [lossOf(unreadDatabase, null, { text, fix })];
 }
 
 /** Lost only in a failover. A master that stops cleanly first sends all its WAL. */
@@ -67,7 +67,7 @@ export function commitLosses({ subscriptions, overrides }: Contents, registry: R
         : []),
     ];
     const text = `the subscription ${name} of database "${database}" can lose rows in a failover, because ${causes.join(' and ')}: the master confirms rows that no standby has, and the publisher does not send them again`;
-    return [lossOf(lostSubscribed, null, { text, mend: fixes.join('; ') })];
+    return [lossOf(lostSubscribed, null, { text, fix: fixes.join('; ') })];
   });
   // Without synchronous replication, no commit waits for a standby anyway.
   return [...subscribed, ...(isSync ? overrides.flatMap(overrideLosses) : [])];
@@ -86,7 +86,7 @@ function overrideLosses({ role, database, value }: CommitOverride): readonly Los
   return [
     lossOf(lostCommits, null, {
       text: `synchronous_commit is ${value} for ${who}: those commits ${effect}, so a failover can lose them`,
-      mend: `unless that is intended: ALTER ${object} RESET synchronous_commit;`,
+      fix: `unless that is intended: ALTER ${object} RESET synchronous_commit;`,
     }),
   ];
 }

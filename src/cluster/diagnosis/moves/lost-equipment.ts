@@ -46,7 +46,7 @@ function extensionLosses(
   );
   if (missing.length === 0) return [];
   const text = `${name} lacks the files of extensions that are in use, so their functions would fail after its promotion: ${formatFirstItems(missing)}`;
-  return [lossOf(lostExtension, name, { text, mend: `install their packages on ${name}` })];
+  return [lossOf(lostExtension, name, { text, fix: `install their packages on ${name}` })];
 }
 
 function collationLosses(master: EquippedNode, { name, collations }: EquippedNode): readonly Loss[] {
@@ -56,8 +56,8 @@ function collationLosses(master: EquippedNode, { name, collations }: EquippedNod
   });
   if (differing.length === 0) return [];
   const text = `${name} has another version of the collation library than ${master.name}, so indexes on text may miss rows there, in these databases: ${formatFirstItems(differing)}`;
-  const mend = 'give all nodes the same C library and ICU; or run REINDEX right after the change of master';
-  return [lossOf(otherCollation, name, { text, mend })];
+  const fix = 'give all nodes the same C library and ICU; or run REINDEX right after the change of master';
+  return [lossOf(otherCollation, name, { text, fix })];
 }
 
 function valueIn({ values }: EquippedNode, name: string): string {
@@ -78,7 +78,7 @@ function librariesOf(node: EquippedNode): readonly string[] {
 
 function settingLosses(master: EquippedNode, target: EquippedNode): readonly Loss[] {
   const { name } = target;
-  const mend = 'pgkeeper check shows the values, and how to give every node the same';
+  const fix = 'pgkeeper check shows the values, and how to give every node the same';
   const stopsArchiving = archives(master) && !archives(target);
   const libraries = librariesOf(master).filter((library) => !librariesOf(target).includes(library));
   const isNamedAbove = (setting: string): boolean =>
@@ -90,7 +90,7 @@ function settingLosses(master: EquippedNode, target: EquippedNode): readonly Los
     [master, target].map((node) => ({ name: node.name, valuesInForce: node.values })),
   ).filter((setting) => !isNamedAbove(setting) && !isPending(setting));
   const found: Loss[] = [];
-  const add = (kind: LossKind, text: string): void => void found.push(lossOf(kind, name, { text, mend }));
+  const add = (kind: LossKind, text: string): void => void found.push(lossOf(kind, name, { text, fix }));
   if (stopsArchiving)
     add(lostArchiving, `WAL archiving would stop: ${master.name} archives, and ${name} is not set up for it`);
   if (libraries.length > 0)

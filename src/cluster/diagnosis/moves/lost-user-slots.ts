@@ -30,10 +30,10 @@ export function userSlotLosses(
 
 function lossAt(target: EquippedNode, original: Slot): Loss | null {
   const { name, segmentBytes } = target;
-  const loss = (kind: LossKind, why: string, mend: string): Loss =>
+  const loss = (kind: LossKind, why: string, fix: string): Loss =>
     lossOf(kind, name, {
       text: `the physical slot "${original.name}" would not survive a promotion of ${name}: ${why}`,
-      mend,
+      fix,
     });
   const copy = target.userSlots.find((slot) => slot.name === original.name && !slot.lost);
   if (copy?.active === true)

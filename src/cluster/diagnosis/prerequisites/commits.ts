@@ -13,7 +13,7 @@ export function commitFindings(facts: ServerFacts): readonly Finding[] {
 }
 
 const topic = 'synchronous_commit';
-const mend = 'ALTER SYSTEM SET synchronous_commit = on; SELECT pg_reload_conf();';
+const fix = 'ALTER SYSTEM SET synchronous_commit = on; SELECT pg_reload_conf();';
 
 /** `value` is a synchronous_commit. For a role or a subscription, PostgreSQL stores it as it was written. */
 export function waitsForNobody(value: string | null): boolean {
@@ -28,16 +28,16 @@ function holdFindings(facts: ServerFacts): readonly Finding[] {
   const value = settingOf(facts, topic);
   if (!waitsForNobody(value)) return [];
   const text = `${topic} is ${value}: the worker cannot block such commits, so after several faults at once two servers may acknowledge them (docs/limits.md)`;
-  return [finding('warning', facts, topic, text, mend)];
+  return [finding('warning', facts, topic, text, fix)];
 }
 
 function waitFindings(facts: ServerFacts): readonly Finding[] {
   const value = settingOf(facts, topic);
   if (value === 'remote_write') {
     const text = `${topic} is ${value}: a standby confirms a commit before it is on its disk, and a power cut there can lose it`;
-    return [finding('warning', facts, topic, text, mend)];
+    return [finding('warning', facts, topic, text, fix)];
   }
   if (!waitsForNobody(value)) return [];
   const text = `${topic} is ${value}: commits do not wait for the standbys in synchronous_standby_names`;
-  return [finding('problem', facts, topic, text, mend)];
+  return [finding('problem', facts, topic, text, fix)];
 }

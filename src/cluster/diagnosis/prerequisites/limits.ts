@@ -33,7 +33,7 @@ export function replicaLimitFindings(master: ServerFacts, replica: ServerFacts):
 export function pausedByLimit(
   standby: ServerFacts,
   master: ServerFacts,
-): { readonly text: string; readonly mend: string } | null {
+): { readonly text: string; readonly fix: string } | null {
   const low = standbyLimits.filter((name) => valuesOf(standby, name).now < valuesOf(master, name).now);
   if (!standby.replayPaused || low.length === 0) return null;
   const statements = low.map((name) => {
@@ -42,7 +42,7 @@ export function pausedByLimit(
   });
   return {
     text: `replay is paused, and ${low.join(', ')} ${low.length === 1 ? 'is' : 'are'} lower than on the master ${master.name}: resuming replay would shut this standby down`,
-    mend: `on ${standby.name}: ${statements.join(' ')} then restart this standby`,
+    fix: `on ${standby.name}: ${statements.join(' ')} then restart this standby`,
   };
 }
 
@@ -67,11 +67,11 @@ function limitFinding(name: string, master: ServerFacts, standby: ServerFacts): 
   }
   if (theirs.next < wanted) {
     const text = `${name} becomes ${theirs.next} here at the next restart, and ${master.name} needs ${wanted}: ${rule}`;
-    const mend =
+    const fix =
       ours.next <= theirs.next
         ? `restart ${master.name} first, whose configuration already has ${name} = ${ours.next}: pgkeeper restart --pending`
         : `on ${standby.name}: ALTER SYSTEM SET ${name} = ${wanted};`;
-    return about('warning', standby.name, name, text, mend);
+    return about('warning', standby.name, name, text, fix);
   }
   if (!(theirs.now > ours.now)) return null;
   return about(

@@ -80,8 +80,8 @@ function walFindings(facts: ServerFacts): readonly Finding[] {
   const found = walSettings.flatMap(({ name, needs, or, reloads, harm }) => {
     const value = settingOf(facts, name);
     if (needs.includes(value) || (or !== undefined && settingOf(facts, or) === 'on')) return [];
-    const mend = `ALTER SYSTEM SET ${name} = ${needs[0]}; ${reloads ? 'SELECT pg_reload_conf();' : 'then restart the server'}`;
-    return [finding('problem', facts, name, `${name} is ${value}: ${harm}`, mend)];
+    const fix = `ALTER SYSTEM SET ${name} = ${needs[0]}; ${reloads ? 'SELECT pg_reload_conf();' : 'then restart the server'}`;
+    return [finding('problem', facts, name, `${name} is ${value}: ${harm}`, fix)];
   });
   return found.length > 0
     ? found
@@ -100,7 +100,7 @@ function senderFindings(facts: ServerFacts, context: ServerContext): readonly Fi
   const wanted = needed + spareSenders + reserve;
   if (senders >= wanted)
     return [finding('ok', facts, 'max_wal_senders', `max_wal_senders is ${senders}, which is enough`)];
-  const mend = `ALTER SYSTEM SET max_wal_senders = ${Math.max(10, wanted)}; then restart the server, the master last`;
+  const fix = `ALTER SYSTEM SET max_wal_senders = ${Math.max(10, wanted)}; then restart the server, the master last`;
   if (senders < needed)
     return [
       finding(
@@ -108,7 +108,7 @@ function senderFindings(facts: ServerFacts, context: ServerContext): readonly Fi
         facts,
         'max_wal_senders',
         `max_wal_senders is ${senders}, but ${counted(needed, 'other server')} must stream from it as master`,
-        mend,
+        fix,
       ),
     ];
   return [
@@ -119,7 +119,7 @@ function senderFindings(facts: ServerFacts, context: ServerContext): readonly Fi
       senders < needed + spareSenders
         ? `max_wal_senders is ${senders}: none to spare for a fresh copy of a node`
         : `max_wal_senders is ${senders}: too few to spare for the workers when clients have used up max_connections`,
-      mend,
+      fix,
     ),
   ];
 }
@@ -163,10 +163,10 @@ function schemaFindings(facts: ServerFacts, context: ServerContext): readonly Fi
   const found: Finding[] = [];
   const verdict = checkSchemaVersion(facts.schema, context.programVersion);
   if (verdict.kind === 'unusable')
-    found.push(finding('problem', facts, 'objects', verdict.reason, verdict.mend));
+    found.push(finding('problem', facts, 'objects', verdict.reason, verdict.fix));
   else if (verdict.kind === 'differs')
     found.push(
-      finding('warning', facts, 'objects', `${verdict.reason}; automatic failover still works`, verdict.mend),
+      finding('warning', facts, 'objects', `${verdict.reason}; automatic failover still works`, verdict.fix),
     );
   else found.push(finding('ok', facts, 'objects', `objects of version ${verdict.version}`));
   if (!facts.dblink)

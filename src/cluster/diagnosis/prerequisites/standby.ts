@@ -11,12 +11,12 @@ export function standbyFindings(facts: ServerFacts, context: ServerContext): rea
   const set = `ALTER SYSTEM SET primary_conninfo = 'host=MASTER ... application_name=${facts.name}'; SELECT pg_reload_conf();`;
   const { receiver } = facts;
   if (receiver === null) {
-    const mend = context.registered
+    const fix = context.registered
       ? 'without a master, its worker re-points it as soon as one is elected'
       : `see its log; ${set}`;
     // With a master, subjects/streaming.ts reports a registered node, and has PostgreSQL's error.
     if (!context.registered || context.master === undefined)
-      found.push(finding('problem', facts, 'streaming', 'the standby receives no WAL', mend));
+      found.push(finding('problem', facts, 'streaming', 'the standby receives no WAL', fix));
   } else if (receiver.status === null)
     found.push(
       finding(
@@ -67,7 +67,7 @@ export function standbyFindings(facts: ServerFacts, context: ServerContext): rea
 
 function pausedReplayFinding(facts: ServerFacts, master: ServerFacts | undefined): Finding {
   const byLimit = master === undefined ? null : pausedByLimit(facts, master);
-  if (byLimit !== null) return finding('problem', facts, 'replay', byLimit.text, byLimit.mend);
+  if (byLimit !== null) return finding('problem', facts, 'replay', byLimit.text, byLimit.fix);
   const text = 'replay is paused: an election has to resume it, and to wait until all WAL is replayed';
   const resume = 'SELECT pg_wal_replay_resume();';
   // Without the master, the limits cannot be compared.

@@ -10,15 +10,15 @@ const writersUnknown: Condition = condition('writers-unknown', 'warning', 'write
 const ways: Readonly<Record<Writer['way'], Advice>> = {
   grant: {
     text: 'by a grant, a membership or ownership',
-    mend: 'unless that is intended, revoke it on the master; in psql, \\dp pgkeeper.*, \\dn+ pgkeeper and \\du show the rights',
+    fix: 'unless that is intended, revoke it on the master; in psql, \\dp pgkeeper.*, \\dn+ pgkeeper and \\du show the rights',
   },
   'no-guard': {
     text: 'through pg_write_all_data or a grant to PUBLIC, because no trigger guards the table',
-    mend: 'on the master: pgkeeper migrate, or ALTER EXTENSION pg_keeper UPDATE; enable a trigger that was disabled (ENABLE ALWAYS TRIGGER guard)',
+    fix: 'on the master: pgkeeper migrate, or ALTER EXTENSION pg_keeper UPDATE; enable a trigger that was disabled (ENABLE ALWAYS TRIGGER guard)',
   },
   'skips-triggers': {
     text: 'through pg_write_all_data or a grant to PUBLIC, because session_replication_role = replica skips its trigger',
-    mend: 'grant that role the tables that it needs instead, or take session_replication_role from it',
+    fix: 'grant that role the tables that it needs instead, or take session_replication_role from it',
   },
 };
 
@@ -52,6 +52,6 @@ export function writerFindings(
     const who = `${roles.length === 1 ? 'role' : 'roles'} ${roles.join(', ')}`;
     const what = tables.map((table) => `pgkeeper.${table}`).join(', ');
     const text = `${who} can change ${what} ${ways[way].text}, and so ${powerOf(tables)}`;
-    return findingOf(otherWriters, null, text, ways[way].mend);
+    return findingOf(otherWriters, null, text, ways[way].fix);
   });
 }

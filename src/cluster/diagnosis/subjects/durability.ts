@@ -34,13 +34,13 @@ function disagreement(
   if (new Set(values.map(({ value }) => value)).size < 2) return [];
   const list = values.map(({ name, value }) => `${name} has ${value}`).join(', ');
   const text = `pg_keeper.${setting} differs between the nodes: ${list}; ${consequence}`;
-  const mend = `pgkeeper set pg_keeper.${setting}=VALUE; a flag or the environment of a worker overrides that`;
-  return [about('warning', null, setting, text, mend)];
+  const fix = `pgkeeper set pg_keeper.${setting}=VALUE; a flag or the environment of a worker overrides that`;
+  return [about('warning', null, setting, text, fix)];
 }
 
 function modeFindings(cluster: ClusterPoll): readonly Finding[] {
   const idle = strictWithoutSync(cluster);
-  if (idle !== null) return [findingOf(idleStrictMode, null, idle.text, idle.mend)];
+  if (idle !== null) return [findingOf(idleStrictMode, null, idle.text, idle.fix)];
   if (syncModeOf(cluster) !== 'strict') return [];
   return [about('ok', null, 'sync_mode', 'sync_mode is strict: without a synchronous standby, commits wait')];
 }
@@ -54,6 +54,6 @@ function strictWithoutSync(cluster: ClusterPoll): Advice | null {
   if (syncWished > 0 || isNamed || syncModeOf(cluster) !== 'strict') return null;
   return {
     text: 'sync_mode = strict has no effect: synchronous replication is off, so commits wait for no standby',
-    mend: 'add a standby if there is none, and set synchronous_standby_names or pg_keeper.auto_sync = on',
+    fix: 'add a standby if there is none, and set synchronous_standby_names or pg_keeper.auto_sync = on',
   };
 }

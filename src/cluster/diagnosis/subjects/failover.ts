@@ -34,30 +34,30 @@ export function failoverFindings(cluster: ClusterPoll, forecast: Forecast): read
     ...obstacles.map(obstacleFinding),
     ...(lagging === null
       ? []
-      : [findingOf(lagLimit, null, `failover is blocked: ${lagging.text}`, lagging.mend)]),
-    ...(never === null ? [] : [findingOf(noCandidate, null, never.text, never.mend)]),
+      : [findingOf(lagLimit, null, `failover is blocked: ${lagging.text}`, lagging.fix)]),
+    ...(never === null ? [] : [findingOf(noCandidate, null, never.text, never.fix)]),
     ...delayFindings(cluster, forecast),
     ...(forecast.would_promote === null ? [] : startupGraceFindings(cluster, forecast.would_promote)),
   ];
 }
 
-function obstacleFinding({ blocks, node, cause, text, mend }: Forecast['obstacles'][number]): Finding {
+function obstacleFinding({ blocks, node, cause, text, fix }: Forecast['obstacles'][number]): Finding {
   if (blocks) {
-    const blocking = findingOf(condition(cause, 'problem', topics[cause]), node, text, mend);
+    const blocking = findingOf(condition(cause, 'problem', topics[cause]), node, text, fix);
     return { ...blocking, sentence: `failover is blocked: ${text}` };
   }
   const isPaused = cause === 'replay-paused';
   const level = isPaused || cause === 'vote-lock' ? 'problem' : 'warning';
   const views: readonly View[] =
     isPaused || cause === 'archive' ? ['status', 'check', 'explain'] : ['check', 'explain'];
-  return findingOf(condition(cause, level, topics[cause], views), node, text, mend);
+  return findingOf(condition(cause, level, topics[cause], views), node, text, fix);
 }
 
 function missingCommitFindings(cluster: ClusterPoll): readonly Finding[] {
   return answeringNodes(cluster).flatMap(({ voter: { name } }) => {
     const text = missingCommitsText(cluster, name);
-    const mend = `do not fail over to ${name}; its worker rewinds or copies it from the master`;
-    return text === null ? [] : [findingOf(lacksCommits, name, text, mend)];
+    const fix = `do not fail over to ${name}; its worker rewinds or copies it from the master`;
+    return text === null ? [] : [findingOf(lacksCommits, name, text, fix)];
   });
 }
 
@@ -77,9 +77,9 @@ function delayFindings(cluster: ClusterPoll, forecast: Forecast): readonly Findi
   }
   const state = heldUp[workerStateOf(cluster, next)?.name ?? 'unknown'];
   if (isAlive || obstacles.length > 0 || state === undefined) return [];
-  const mend =
+  const fix =
     "if that lasts, search its worker's log for election-blocked (the other nodes cannot stream from it) or fencing-command-failed (its fencing_command fails)";
-  return [nodeFinding(slowElection, next, state, mend)];
+  return [nodeFinding(slowElection, next, state, fix)];
 }
 
 /**

@@ -11,13 +11,13 @@ function frozenText(server: string, names: readonly string[]): string {
   return `${server} keeps logical slots that PostgreSQL neither synchronizes nor lets you drop: ${names.join(', ')}; ${harm}`;
 }
 
-function frozenMend(names: readonly string[]): string {
+function frozenFix(names: readonly string[]): string {
   const folders = names.map((name) => `pg_replslot/${name}`).join(' ');
   return `stop that PostgreSQL server, run "rm -rf ${folders}" in its data directory, and start it with sync_replication_slots off`;
 }
 
 export function frozenSlotsWarning(server: string, names: readonly string[]): string {
-  return `${frozenText(server, names)}. To remove them, ${frozenMend(names)}`;
+  return `${frozenText(server, names)}. To remove them, ${frozenFix(names)}`;
 }
 
 /** What stays on these standbys of `master` when they stop being nodes. They may be down, so they are not asked. */
@@ -37,12 +37,12 @@ export function uninstallWarnings(own: LogicalPoll | null): readonly string[] {
     ...(synced.length === 0 ? [] : [frozenSlotsWarning('this server', synced)]),
     ...(unused.length === 0
       ? []
-      : [`no worker will advance these logical slots: ${unused.join(', ')}; ${harm}. ${dropMend(unused)}`]),
+      : [`no worker will advance these logical slots: ${unused.join(', ')}; ${harm}. ${dropFix(unused)}`]),
   ];
 }
 
 /** PostgreSQL allows only letters, digits and underscores in the name of a slot. */
-function dropMend(names: readonly string[]): string {
+function dropFix(names: readonly string[]): string {
   const calls = names.map((name) => `pg_drop_replication_slot('${name}')`).join(', ');
   return `Unless a consumer reads them on that server, run there: SELECT ${calls};`;
 }
@@ -60,10 +60,10 @@ export function leftSlotFindings(
       ({ name, active, temporary, synced }) => !active && !temporary && !synced && ofMaster.includes(name),
     )
     .map(({ name }) => name);
-  const warning = (text: string, mend: string) => about('warning', server, 'logical slots', text, mend);
+  const warning = (text: string, fix: string) => about('warning', server, 'logical slots', text, fix);
   const copiesText = `no worker advances these copies of the master's logical slots: ${copies.join(', ')}; ${harm}`;
   return [
-    ...(frozen.length === 0 ? [] : [warning(frozenText('this server', frozen), frozenMend(frozen))]),
-    ...(copies.length === 0 || own.hasOtherCopier ? [] : [warning(copiesText, dropMend(copies))]),
+    ...(frozen.length === 0 ? [] : [warning(frozenText('this server', frozen), frozenFix(frozen))]),
+    ...(copies.length === 0 || own.hasOtherCopier ? [] : [warning(copiesText, dropFix(copies))]),
   ];
 }

@@ -19,12 +19,12 @@ function nodesOf({ nodes }: ClusterPoll): readonly (readonly [name: string, seen
 function gateTroubles(cluster: ClusterPoll): readonly Finding[] {
   const { voters } = cluster.registry;
   return nodesOf(cluster).flatMap(([name, { gate, inRecovery }]) => {
-    const trouble = (level: Finding['level'], text: string, mend: string): readonly Finding[] => [
+    const trouble = (level: Finding['level'], text: string, fix: string): readonly Finding[] => [
       findingOf(
         condition(`gate-${gate?.state}`, level, topic),
         name,
         `the commit gate of ${name} is ${text}`,
-        mend,
+        fix,
       ),
     ];
     if (gate?.state === 'closed' && !inRecovery)
@@ -92,6 +92,6 @@ export function gateFindings(cluster: ClusterPoll): readonly Finding[] {
       ? troubles
       : [about('ok', null, topic, `${having.join(', ')}: the commit gate is loaded`)];
   const text = `the commit gate is loaded on ${having.join(', ')}, but not on ${lacking.join(', ')}; it protects only while a node that has it is the master`;
-  const mend = `on ${lacking.join(', ')}: install pg_keeper.so, add pg_keeper to shared_preload_libraries, and restart the server`;
-  return [...troubles, about('warning', null, topic, text, mend)];
+  const fix = `on ${lacking.join(', ')}: install pg_keeper.so, add pg_keeper to shared_preload_libraries, and restart the server`;
+  return [...troubles, about('warning', null, topic, text, fix)];
 }

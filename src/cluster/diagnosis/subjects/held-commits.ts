@@ -43,35 +43,35 @@ export function heldCommitsOf(cluster: ClusterPoll): readonly Advice[] {
     ...replayObstacles(cluster),
     ...rejoining.map((name) => ({
       text: `${name} is being rewound or copied`,
-      mend: `wait until it streams; the log of its worker shows the progress`,
+      fix: `wait until it streams; the log of its worker shows the progress`,
     })),
     ...awaitingRejoin(cluster).map((name) => ({
       text: `${name} has to be rewound or copied before it can stream`,
-      mend: `the worker of ${name} does that: check its log, and start it if it is not running`,
+      fix: `the worker of ${name} does that: check its log, and start it if it is not running`,
     })),
     ...(unreachable.length === 0
       ? []
       : [
           {
             text: `${unreachable.join(', ')} cannot be reached`,
-            mend: 'bring back the missing servers',
+            fix: 'bring back the missing servers',
           },
         ]),
   ];
-  if (causes.length > 0) return causes.map((cause) => ({ text: `${text}; ${cause.text}`, mend: cause.mend }));
+  if (causes.length > 0) return causes.map((cause) => ({ text: `${text}; ${cause.text}`, fix: cause.fix }));
   const errors = answeringNodes(cluster).flatMap(({ voter, poll }) =>
     poll.streamingError ? [`${voter.name}: ${poll.streamingError}`] : [],
   );
   if (isFollowed && errors.length === 0)
-    return [{ text, mend: `that takes a moment; if it lasts, see the log of the worker of ${master}` }];
-  const mend = `restore replication (${errors.join('; ') || 'no worker reports an error: see the PostgreSQL logs of the standbys'})`;
-  return [{ text, mend }];
+    return [{ text, fix: `that takes a moment; if it lasts, see the log of the worker of ${master}` }];
+  const fix = `restore replication (${errors.join('; ') || 'no worker reports an error: see the PostgreSQL logs of the standbys'})`;
+  return [{ text, fix }];
 }
 
 function otherWalCause({ otherWal, registry }: ClusterPoll): readonly Advice[] {
   const names = [...(otherWal?.keys() ?? [])].join(' and ');
   const text = `${registry.master} lacks WAL of ${names}`;
-  return names === '' ? [] : [{ text, mend: `rescue the commits on ${names} first, and clone afterwards` }];
+  return names === '' ? [] : [{ text, fix: `rescue the commits on ${names} first, and clone afterwards` }];
 }
 
 /** The master counts itself. It lists a host that has vanished until wal_sender_timeout, so a standby must answer. */
@@ -142,7 +142,7 @@ export function zoneWaitOf(cluster: ClusterPoll): Advice | null {
   const also = isAlone && syncModeOf(cluster) === 'strict' ? ' pg_keeper.sync_mode=auto' : '';
   return {
     text: `commits on ${master} wait: zone_mode is strict, and no standby in another zone confirms them`,
-    mend: canShrinkSet(cluster, observation)
+    fix: canShrinkSet(cluster, observation)
       ? `${remedy}, or go on in one zone: pgkeeper set pg_keeper.zone_mode=auto${also}`
       : remedy,
   };
@@ -164,7 +164,7 @@ function standbyWaitOf(cluster: ClusterPoll): Advice | null {
       : `restore replication to ${listed.join(' or ')}`;
   return {
     text: `commits on ${master} wait: sync_mode is strict, and no synchronous standby is available`,
-    mend: canShrinkSet(cluster, observation)
+    fix: canShrinkSet(cluster, observation)
       ? `${remedy}, or go on without one: pgkeeper set pg_keeper.sync_mode=auto`
       : remedy,
   };
@@ -178,6 +178,6 @@ function degradeWaitOf(cluster: ClusterPoll): Advice | null {
   if (observation.names === '' || observation.names === holdNames) return null;
   return {
     text: `commits on ${master} wait: it can go on without a synchronous standby only when a majority has stored that change`,
-    mend: 'restore replication to a standby',
+    fix: 'restore replication to a standby',
   };
 }

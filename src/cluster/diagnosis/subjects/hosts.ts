@@ -22,7 +22,7 @@ export function startFailureOf(cluster: ClusterPoll, name: string): Advice | nul
   const repair = masterOf(cluster) === null ? '' : `. If its data are damaged, ${failure.repair}`;
   return {
     text: `does not start: ${failure.error}`,
-    mend: `correct what the error names, and its worker starts it${repair}`,
+    fix: `correct what the error names, and its worker starts it${repair}`,
   };
 }
 

@@ -28,10 +28,10 @@ function writableFindings(cluster: ClusterPoll): readonly Finding[] {
   // Without a master, this is how every promotion looks until its epoch is written.
   const kind = masterOf(cluster) === null ? { ...secondWritable, level: 'warning' as const } : secondWritable;
   const text = `is writable, but ${master} is the master of epoch ${epoch}`;
-  const mend = 'if this lasts, keep clients away from that server and read the log of its worker';
+  const fix = 'if this lasts, keep clients away from that server and read the log of its worker';
   return answeringNodes(cluster)
     .filter(({ voter, poll }) => voter.name !== master && !poll.observation.inRecovery)
-    .map(({ voter }) => nodeFinding(kind, voter.name, text, mend));
+    .map(({ voter }) => nodeFinding(kind, voter.name, text, fix));
 }
 
 /** pg_keeper.node_name of each server must be its registered name. */
@@ -40,7 +40,7 @@ function nameFindings(cluster: ClusterPoll): readonly Finding[] {
     const poll = answered(node);
     const { name, kind } = node.voter;
     if (poll === null || kind !== 'node' || poll.observation.nodeName === name) return [];
-    const mend = `in postgresql.conf of ${name}: pg_keeper.node_name = '${name.replaceAll("'", "''")}'; then SELECT pg_reload_conf();`;
+    const fix = `in postgresql.conf of ${name}: pg_keeper.node_name = '${name.replaceAll("'", "''")}'; then SELECT pg_reload_conf();`;
     return poll.observation.nodeName === null
       ? [
           about(
@@ -48,7 +48,7 @@ function nameFindings(cluster: ClusterPoll): readonly Finding[] {
             name,
             'node_name',
             'pg_keeper.node_name is not set in its configuration files; its worker must get it as --node-name',
-            mend,
+            fix,
           ),
         ]
       : [
@@ -58,8 +58,8 @@ function nameFindings(cluster: ClusterPoll): readonly Finding[] {
             'node_name',
             `pg_keeper.node_name is '${poll.observation.nodeName}' there, but it is registered as "${name}"`,
             cluster.nodes.some(({ voter }) => voter.name === poll.observation.nodeName)
-              ? `its conninfo leads to the server of ${poll.observation.nodeName}: ${newAddressAdvice(cluster, kind)}; if it does not, ${mend}`
-              : mend,
+              ? `its conninfo leads to the server of ${poll.observation.nodeName}: ${newAddressAdvice(cluster, kind)}; if it does not, ${fix}`
+              : fix,
           ),
         ];
   });

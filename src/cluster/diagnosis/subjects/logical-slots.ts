@@ -35,7 +35,7 @@ function riskEverywhere(slot: LogicalSlot, master: LogicalPoll): SlotRisk | null
   const never = whyNeverCopied(slot, master);
   if (never === null) return null;
   const anew = 'after a change of master, create the slot again and resynchronize its consumer';
-  const [why, mend] = {
+  const [why, fix] = {
     version: [
       `a standby of PostgreSQL ${master.major} cannot keep it`,
       `upgrade to PostgreSQL 17 or newer; or, ${anew}`,
@@ -50,15 +50,15 @@ function riskEverywhere(slot: LogicalSlot, master: LogicalPoll): SlotRisk | null
     ],
   }[never] as [string, string];
   const text = `the logical slot "${slot.name}" would not survive a change of master: ${why}`;
-  return { text, mend, isPassing: false };
+  return { text, fix, isPassing: false };
 }
 
 function riskOn(standby: LogicalNode, slot: LogicalSlot, master: LogicalPoll): SlotRisk | null {
   const everywhere = riskEverywhere(slot, master);
   if (everywhere !== null || isReady(slot, standby.poll, master)) return everywhere;
-  const risk = (why: string, mend: string, isPassing = false): SlotRisk => ({
+  const risk = (why: string, fix: string, isPassing = false): SlotRisk => ({
     text: `the logical slot "${slot.name}" would not survive a promotion of ${standby.name}: ${why}`,
-    mend,
+    fix,
     isPassing,
   });
   if (standby.givenUp?.includes(slot.name))
@@ -87,7 +87,7 @@ function riskOn(standby: LogicalNode, slot: LogicalSlot, master: LogicalPoll): S
     : risk('its copy is not ready, and no consumer is connected', 'let the consumer run and catch up');
 }
 
-const prerequisites: Readonly<Record<Prerequisite, readonly [text: string, mend: string]>> = {
+const prerequisites: Readonly<Record<Prerequisite, readonly [text: string, fix: string]>> = {
   wal_level: ['wal_level is not logical', 'pgkeeper set wal_level=logical; then pgkeeper restart --pending'],
   hot_standby_feedback: ['hot_standby_feedback is off', 'pgkeeper set hot_standby_feedback=on'],
   sync_replication_slots: ['sync_replication_slots is off', 'pgkeeper set sync_replication_slots=on'],
@@ -105,8 +105,7 @@ const prerequisites: Readonly<Record<Prerequisite, readonly [text: string, mend:
 export function logicalFindings(logical: LogicalCluster | null): readonly Finding[] {
   if (logical === null) return [];
   const { master, standbys } = logical;
-  const warning = (node: string, { text, mend }: Advice) =>
-    about('warning', node, 'logical slots', text, mend);
+  const warning = (node: string, { text, fix }: Advice) => about('warning', node, 'logical slots', text, fix);
   const slots = persistentSlots(master.poll);
   const portable = slots.filter((slot) => whyNeverCopied(slot, master.poll) === null);
   const found = [
@@ -133,7 +132,7 @@ function settingRisks({ poll, awaited, managesSlots }: LogicalNode): readonly Ad
   const afterRestart = poll.lacks.includes('wal_level') ? 'once wal_level = logical is in force: ' : '';
   const missing = missingPrerequisites(poll).map((name) => ({
     text: `${prerequisites[name][0]}: as a standby, this node cannot keep the master's logical slots`,
-    mend: (name === 'sync_replication_slots' ? afterRestart : '') + prerequisites[name][1],
+    fix: (name === 'sync_replication_slots' ? afterRestart : '') + prerequisites[name][1],
   }));
   if (awaited === null || (managesSlots && !isOperatorsSetting(awaited))) return missing;
   const effect =
@@ -144,7 +143,7 @@ function settingRisks({ poll, awaited, managesSlots }: LogicalNode): readonly Ad
     ...missing,
     {
       text: `synchronized_standby_slots is '${awaited.names.join(', ')}', and pgkeeper does not adjust it because ${managesSlots ? 'it was set by hand' : 'manage_slots is off'}: while this node is master, ${effect}`,
-      mend: managesSlots
+      fix: managesSlots
         ? 'remove it from the configuration files, run ALTER SYSTEM RESET synchronized_standby_slots, and reload'
         : 'pgkeeper set pg_keeper.manage_slots=on',
     },

@@ -15,11 +15,11 @@ const requestOpen = condition('request-open', 'warning', 'request', ['status']);
 const pauses: Readonly<Record<'on' | 'ending', Advice>> = {
   on: {
     text: 'the cluster is paused: no node is promoted or fenced automatically',
-    mend: 'when the work is done: pgkeeper resume',
+    fix: 'when the work is done: pgkeeper resume',
   },
   ending: {
     text: "the cluster is paused until the master's worker holds its votes: pgkeeper resume has been run",
-    mend: "if this lasts, check that the master's worker runs",
+    fix: "if this lasts, check that the master's worker runs",
   },
 };
 
@@ -27,7 +27,7 @@ export function plannedFindings(cluster: ClusterPoll): readonly Finding[] {
   const { registry } = cluster;
   const found: Finding[] = [];
   const pause = pauseOf(registry);
-  if (pause !== null) found.push(findingOf(paused, null, pauses[pause].text, pauses[pause].mend));
+  if (pause !== null) found.push(findingOf(paused, null, pauses[pause].text, pauses[pause].fix));
   for (const { name } of registry.nodes.filter(({ maintenance }) => maintenance === true)) {
     const text = 'is in maintenance: it will not be promoted, and its worker leaves its server alone';
     found.push(

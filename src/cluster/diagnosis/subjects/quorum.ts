@@ -35,8 +35,8 @@ function modeFindings(cluster: ClusterPoll): readonly Finding[] {
 
 function sizeFindings(cluster: ClusterPoll): readonly Finding[] {
   const { voters, needed } = votesOfMaster(cluster);
-  const report = (level: Level, text: string, mend: string): readonly Finding[] => [
-    about(level, null, 'quorum', text, mend),
+  const report = (level: Level, text: string, fix: string): readonly Finding[] => [
+    about(level, null, 'quorum', text, fix),
   ];
   if (voters === 1)
     return report(

@@ -65,7 +65,7 @@ function silentFinding(
       freeConnections,
     );
   const failedStart = startFailureOf(cluster, name);
-  if (failedStart !== null) return nodeFinding(unreachable, name, failedStart.text, failedStart.mend);
+  if (failedStart !== null) return nodeFinding(unreachable, name, failedStart.text, failedStart.fix);
   const asked = reach.filter(({ to }) => to === name);
   const failed = asked.filter(({ reached }) => !reached);
   const names = (list: readonly Reach[]): string => list.map(({ from }) => from).join(', ');

@@ -21,16 +21,16 @@ export function replicaTroubles(cluster: ClusterPoll): readonly Finding[] {
 
 function findingsOf(cluster: ClusterPoll, replica: ReplicaStatus, poll: Answered | null): readonly Finding[] {
   const { name, state, upstream, streams_from: sender, pending_restart: pending } = replica;
-  const one = (text: string, mend: string, level: Level = 'warning'): readonly Finding[] => [
+  const one = (text: string, fix: string, level: Level = 'warning'): readonly Finding[] => [
     {
-      ...nodeFinding(condition('replica', level, 'replica'), name, text, mend),
+      ...nodeFinding(condition('replica', level, 'replica'), name, text, fix),
       sentence: `replica ${name} ${text}`,
     },
   ];
   const remove = `pgkeeper del-replica ${name}`;
   const rejoin = 'stop its worker, run pgkeeper rejoin on its host, and start the worker again';
   const failedStart = poll === null ? startFailureOf(cluster, name) : null;
-  if (failedStart !== null) return one(failedStart.text, failedStart.mend);
+  if (failedStart !== null) return one(failedStart.text, failedStart.fix);
   if (poll === null)
     return one(`cannot be reached (${replica.error})`, `start it, or if it is gone for good: ${remove}`);
   if (replica.role === 'promoted')
@@ -51,7 +51,7 @@ function findingsOf(cluster: ClusterPoll, replica: ReplicaStatus, poll: Answered
         `does not stream${failure.text}`,
         replica.delay_ms && !poll.streamingError
           ? 'a delayed replica streams again when it has replayed the WAL that it has; if this lasts longer than its delay, see the log of its server'
-          : failure.mend,
+          : failure.fix,
       );
     return upstream === null || upstream === sender
       ? []

@@ -69,11 +69,11 @@ function streamFindings(
     ];
   }
   if (stream?.state === 'streaming') return [];
-  const report = (detail: string, mend: string): readonly Finding[] => [
-    nodeFinding(notStreaming, name, `does not stream from ${source}${detail}`, mend),
+  const report = (detail: string, fix: string): readonly Finding[] => [
+    nodeFinding(notStreaming, name, `does not stream from ${source}${detail}`, fix),
   ];
   const obstacle = replayObstacles(cluster).find(({ node }) => node === name);
-  if (obstacle !== undefined) return report('', obstacle.mend);
+  if (obstacle !== undefined) return report('', obstacle.fix);
   if (stream !== undefined)
     return report(` yet (${stream.state ?? 'state hidden'})`, 'it is connected: wait until it has caught up');
   if (poll.observation.walReceiver?.status === 'streaming')
@@ -81,8 +81,8 @@ function streamFindings(
       ' under its name',
       `on ${name}, primary_conninfo must lead to ${source} and have application_name=${name}`,
     );
-  const { text, mend } = streamingFailure(name, poll);
-  return report(text, mend);
+  const { text, fix } = streamingFailure(name, poll);
+  return report(text, fix);
 }
 
 function stopCopy(name: string): string {
@@ -94,11 +94,11 @@ export function streamingFailure(name: string, { streamingError: error, observat
   if (followsNobody(observation))
     return {
       text: ': the workers have stopped its stream',
-      mend: `they start it again when that is safe, so leave its primary_conninfo alone; if it lasts, see the workers' logs, and where they have wal-differs, rescue the commits on ${name} before you restart or clone it`,
+      fix: `they start it again when that is safe, so leave its primary_conninfo alone; if it lasts, see the workers' logs, and where they have wal-differs, rescue the commits on ${name} before you restart or clone it`,
     };
   return error
-    ? { text: `: ${error}`, mend: `correct that, and ${name} streams again by itself` }
-    : { text: '', mend: `its worker reports no error: see the PostgreSQL log of ${name}` };
+    ? { text: `: ${error}`, fix: `correct that, and ${name} streams again by itself` }
+    : { text: '', fix: `its worker reports no error: see the PostgreSQL log of ${name}` };
 }
 
 function contactFinding(registry: Registry, name: string, poll: Answered): Finding {

@@ -18,7 +18,7 @@ const tooFewStandbys = condition('too-few-standbys', 'warning', 'sync');
 export function syncFindings(cluster: ClusterPoll): readonly Finding[] {
   const { registry } = cluster;
   const held = heldCommitsOf(cluster);
-  if (held.length > 0) return held.map(({ text, mend }) => findingOf(commitsWait, null, text, mend));
+  if (held.length > 0) return held.map(({ text, fix }) => findingOf(commitsWait, null, text, fix));
   if (syncOf(registry) === 'degraded')
     return [
       findingOf(
@@ -29,7 +29,7 @@ export function syncFindings(cluster: ClusterPoll): readonly Finding[] {
       ),
     ];
   const tooFew = tooFewSync(registry);
-  if (tooFew !== null) return [findingOf(tooFewStandbys, null, tooFew.text, tooFew.mend)];
+  if (tooFew !== null) return [findingOf(tooFewStandbys, null, tooFew.text, tooFew.fix)];
   if (!isLeftOff(cluster)) return minorityFindings(registry);
   return [
     about(
@@ -93,7 +93,7 @@ function tooFewSync(registry: Registry): Advice | null {
   const text = `commits wait for ${counted(needed, 'standby', 'standbys')}, but synchronous_standby_names asks for ${wished}`;
   return {
     text,
-    mend:
+    fix:
       named.length < wished
         ? `it names ${counted(named.length, 'other registered node')}: correct the names, or ask for fewer`
         : `restore replication to ${missing.join(', ') || 'every standby that it names'}`,

@@ -65,14 +65,14 @@ function neighbourFindings(
       places > 1 ? `${name} from ${places} addresses` : name,
     );
     const text = `workers that are not of this cluster use it under the same system identifier (${who.join(', ')}): they belong to a removed node, or to a copy of this cluster, which competes for its vote`;
-    const mend = `on the host of a removed node: ${howTo('disable-worker')}; a copy needs a witness of its own: on its master pgkeeper del-witness ${witness}`;
-    found.push(about('warning', witness, 'witness', text, mend));
+    const fix = `on the host of a removed node: ${howTo('disable-worker')}; a copy needs a witness of its own: on its master pgkeeper del-witness ${witness}`;
+    found.push(about('warning', witness, 'witness', text, fix));
   }
   const ownName = neighbours?.ownName ?? null;
   if (ownName !== null) {
     const text = `its server is a node of a cluster of its own (${ownName}): when another node is master there, it is a standby and its vote does not count`;
-    const mend = 'use a server that is not part of another failover cluster';
-    found.push(about('warning', witness, 'witness', text, mend));
+    const fix = 'use a server that is not part of another failover cluster';
+    found.push(about('warning', witness, 'witness', text, fix));
   }
   const clusters = neighbours?.clusters ?? 0;
   if (clusters > 0)
