@@ -86,7 +86,7 @@ export class JobList {
   #upkeepSoon(): void {
     const { scheduler, situation } = this.#options;
     const inMs = situation().isMaster ? soonMs : (1.5 + Math.random()) * soonMs;
-    for (const name of ['housekeeping', 'slots', 'archive', 'rehearsal'] as const) scheduler.wake(name, inMs);
+    for (const name of ['housekeeping', 'slots', 'archive', 'dry-run'] as const) scheduler.wake(name, inMs);
   }
 }
 
@@ -171,7 +171,7 @@ function jobsOf(options: JobOptions, parts: Parts): readonly Job<JobName>[] {
     // A segment that is completed after the last poll cannot be judged, so the master is polled often.
     { name: 'master-archiver', first: 'asleep', everyMs: 500, run: () => archive.watchMaster() },
     {
-      name: 'rehearsal',
+      name: 'dry-run',
       everyMs: upkeepMs,
       when: () => slots.keepsSlots() && !situation().isMaster,
       run: async (): Promise<Next> => {

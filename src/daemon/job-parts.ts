@@ -60,7 +60,7 @@ export type JobName =
   | 'archive'
   | 'archive-access'
   | 'master-archiver'
-  | 'rehearsal'
+  | 'dry-run'
   | 'requests'
   | 'settings'
   | 'lag'

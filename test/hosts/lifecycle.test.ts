@@ -31,8 +31,7 @@ cluster.step("the README's lines work as root", async () => {
   for (const command of ['status', 'explain', 'events']) await first.run(`pgkeeper ${command}`);
   await until(
     'check is content',
-    async () =>
-      assert.match(await first.run('pgkeeper check'), /docs\/gate.md\s+0 problems, 1 warning\b/) ?? true,
+    async () => assert.match(await first.run('pgkeeper check'), /0 problems, 0 warnings/) ?? true,
   );
   assert.doesNotMatch(await first.run('journalctl -u pgkeeper'), /WatchdogSec/);
 });

@@ -6,7 +6,7 @@
 import { type ConnectionOptions, conninfoOf } from '../../cluster/connection/connection-options.js';
 import type { Diagnosis } from '../../cluster/diagnosis/diagnose.js';
 import { diagnose, findingsFor } from '../../cluster/diagnosis/diagnose.js';
-import { warningText } from '../../cluster/diagnosis/finding.js';
+import { type Advice, type WithMendKey, warningText, withMendKey } from '../../cluster/diagnosis/finding.js';
 import { type Forecast, unknownText } from '../../cluster/diagnosis/forecast/forecast.js';
 import { outageLines } from '../../cluster/diagnosis/forecast/outage.js';
 import { pollFollowing } from '../../cluster/polls/following-probe.js';
@@ -35,7 +35,10 @@ export async function runExplain(options: ExplainOptions): Promise<ExitCode> {
 }
 
 /** The shape of `pgkeeper explain --json`. Users rely on it: never rename or remove a key. */
-export interface Explanation extends Omit<Forecast, 'blockers' | 'firstWithoutObstacles'> {
+export interface Explanation
+  extends Omit<Forecast, 'blockers' | 'firstWithoutObstacles' | 'obstacles' | 'lagging'> {
+  readonly obstacles: readonly WithMendKey<Forecast['obstacles'][number]>[];
+  readonly lagging: WithMendKey<Advice> | null;
   readonly blocked_by: readonly string[];
   readonly warnings: readonly string[];
 }
@@ -51,8 +54,8 @@ export function explanationOf(diagnosis: Diagnosis): Explanation {
     places: forecast.places,
     blocked_by: forecast.blockers.map(({ text }) => text),
     way_out: forecast.way_out,
-    obstacles: forecast.obstacles,
-    lagging: forecast.lagging,
+    obstacles: forecast.obstacles.map(withMendKey),
+    lagging: forecast.lagging && withMendKey(forecast.lagging),
     votes: forecast.votes,
     commits: forecast.commits,
     outage: forecast.outage,

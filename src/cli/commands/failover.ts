@@ -9,7 +9,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type pg from 'pg';
 import { type ConnectionOptions, conninfoOf } from '../../cluster/connection/connection-options.js';
 import { answerTimeoutMs, connect, withSession } from '../../cluster/connection/session.js';
-import { warningText } from '../../cluster/diagnosis/finding.js';
+import { type WithMendKey, warningText, withMendKey } from '../../cluster/diagnosis/finding.js';
 import { forecastOf } from '../../cluster/diagnosis/forecast/forecast.js';
 import { silentMasterWarning } from '../../cluster/diagnosis/forecast/way-out.js';
 import type { Prediction } from '../../cluster/diagnosis/moves/failover.js';
@@ -100,8 +100,15 @@ export async function runFailover(target: string, options: FailoverOptions): Pro
 export function failoverJson({
   blockers,
   ...prediction
-}: Prediction): Omit<Prediction, 'blockers'> & { blocked_by: string[] } {
-  return { ...prediction, blocked_by: blockers.map(({ text }) => text) };
+}: Prediction): Omit<Prediction, 'blockers' | 'obstacles'> & {
+  obstacles: WithMendKey<Prediction['obstacles'][number]>[];
+  blocked_by: string[];
+} {
+  return {
+    ...prediction,
+    obstacles: prediction.obstacles.map(withMendKey),
+    blocked_by: blockers.map(({ text }) => text),
+  };
 }
 
 function isBlockedByMaintenance({ blockers }: Prediction): boolean {

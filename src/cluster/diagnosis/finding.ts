@@ -91,3 +91,10 @@ export function warningText(found: Finding): string {
   const fix = shortFix(found);
   return fix === null ? found.sentence : `${found.sentence}; ${fix}`;
 }
+
+/** In the commands' JSON, the fix has the released key `mend`. */
+export type WithMendKey<T extends Pick<Finding, 'fix'>> = Omit<T, 'fix'> & { readonly mend: T['fix'] };
+
+export function withMendKey<T extends Pick<Finding, 'fix'>>({ fix, ...rest }: T): WithMendKey<T> {
+  return { ...rest, mend: fix };
+}

@@ -42,7 +42,7 @@ export async function untilFinished(
   const until = performance.now() + timeoutMs;
   let session: pg.Client | null = null;
   let place = 0;
-  let said = '';
+  let shownState = '';
   try {
     while (performance.now() < until) {
       try {
@@ -54,12 +54,13 @@ export async function untilFinished(
         // The outcome of the warming is told after `running` and before any later state.
         if (
           request?.target != null &&
-          (said === 'running' || !/^(asked|running|refused)$/.test(request.state))
+          (shownState === 'running' || !/^(asked|running|refused)$/.test(request.state))
         )
           await warming?.poll(session, id, request.target, Math.min(silentMs, answerTimeoutMs(until)));
-        if (request !== null && request.state !== said) {
-          said = request.state;
-          if (!isFinished(said)) tell(`${said}: ${request.reason || 'the worker has not started on it yet'}`);
+        if (request !== null && request.state !== shownState) {
+          shownState = request.state;
+          if (!isFinished(shownState))
+            tell(`${shownState}: ${request.reason || 'the worker has not started on it yet'}`);
         }
         if (request !== null && isFinished(request.state)) return request;
         if (request !== null) {

@@ -226,7 +226,7 @@ function originsOfPromotion(e: Election, observation: Observation | null): reado
 function prepareOwnServer(k: Keeper, turn: Turn, e: Election): void {
   const own = ownLink(k);
   const mustHold = willSync(k, e) && own.observation?.names !== holdNames && !e.sent.has('hold');
-  if (!e.desiredSyncRead) send(k, turn, own, { kind: 'read-wish' });
+  if (!e.desiredSyncRead) send(k, turn, own, { kind: 'read-desired-sync' });
   else if (mustHold) {
     if (send(k, turn, own, { kind: 'set-names', names: holdNames })) e.sent.add('hold');
   } else if (
@@ -280,7 +280,7 @@ export function ingestPromotion(
   }
   if (arrived === null || arrived.voter !== k.settings.name) return;
   const { answer, command } = arrived;
-  if (answer.kind === 'wish') {
+  if (answer.kind === 'desired-sync') {
     e.file = configuredNames(k, answer.file);
     e.desiredSyncRead = true;
     // With an error in the files, the commit hold could never be lifted, and nobody could see that this

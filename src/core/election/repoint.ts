@@ -58,7 +58,7 @@ import { followsUnfinished, mayPoint, resumeAfterMs, whyNoMajority, wouldAcknowl
 import { awaitLease } from './voting.js';
 
 /** After this long, nodes that are not re-pointed yet are left out if the others are enough. */
-const freezeTimeoutMs = 1500;
+const repointTimeoutMs = 1500;
 const catchUpTimeoutMs = 10_000;
 /** More epochs than the lost part of a cluster can use up before it meets the rest again. */
 export const epochsOfLostNodes = 1_000_000;
@@ -85,14 +85,14 @@ export function stepRepoint(k: Keeper, turn: Turn, e: Election): void {
   for (const voter of others) repointNode(k, turn, e, voter, self, pointing);
   for (const witness of ballotWitnesses(k, turn, e.epoch)) e.balloted.add(witness);
   // While the other nodes switch over, read the desired configuration, which the promotion needs.
-  if (e.cause === 'failover' && !e.desiredSyncRead) send(k, turn, own, { kind: 'read-wish' });
+  if (e.cause === 'failover' && !e.desiredSyncRead) send(k, turn, own, { kind: 'read-desired-sync' });
   // Until local replay has finished, a newer cluster state may still be in the WAL.
   if (own.observation === null || !isSettled(own.observation)) return waitForReplay(k, turn, e);
   const ahead = nodeAhead(k, e);
   if (ahead !== null) return yieldOrCatchUp(k, turn, e, ahead);
   const missing = others.filter((voter) => !e.frozen.has(voter.name));
   const awaited = missing.map(({ name }) => name).filter((name) => !hasOnlyBallot(k, e, name));
-  if (awaitsStreams(k, turn, e, awaited, freezeTimeoutMs)) return;
+  if (awaitsStreams(k, turn, e, awaited, repointTimeoutMs)) return;
   settle(k, turn, e, others.length - missing.length);
 }
 
@@ -111,7 +111,7 @@ function awaitsStreams(
   timeoutMs: number,
 ): boolean {
   const isShort = names.every((name) => mayNeedRewind(k, e, name));
-  return names.length > 0 && !due(k, turn, e.phaseAt + (isShort ? freezeTimeoutMs / 3 : timeoutMs));
+  return names.length > 0 && !due(k, turn, e.phaseAt + (isShort ? repointTimeoutMs / 3 : timeoutMs));
 }
 
 /**
@@ -186,7 +186,7 @@ function settle(k: Keeper, turn: Turn, e: Election, frozen: number): void {
       ? !isKnownToFollow(k, name)
       : hasUnrecordedPromotion(observation) && !isServed(observation, name),
   );
-  if (awaitsStreams(k, turn, e, unserved, 2 * freezeTimeoutMs)) return;
+  if (awaitsStreams(k, turn, e, unserved, 2 * repointTimeoutMs)) return;
   // A node whose WAL cannot be compared with this one's may have anything, so it does not count.
   const isKnown = (name: string) => {
     const theirs = linkOf(k, name)?.observation;

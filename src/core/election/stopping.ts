@@ -30,7 +30,7 @@ export const stoppedPollMs = 100;
 const ownStopTimeoutMs = 3000;
 /**
  * The election stops waiting for other nodes' streams to end after this long. It must be below
- * `freezeTimeoutMs`, or a node that is re-pointed afterwards could not follow in time.
+ * `repointTimeoutMs`, or a node that is re-pointed afterwards could not follow in time.
  */
 const othersTimeoutMs = 1000;
 

@@ -22,8 +22,8 @@ export function warnOfTwoNodes(k: Keeper, turn: Turn): void {
     return;
   }
   k.twoNodesSince ??= k.now;
-  if (k.twoNodesSince === 'said') return;
+  if (k.twoNodesSince === 'logged') return;
   if (!due(k, turn, k.twoNodesSince + failoverTimeMs(k.settings))) return;
-  k.twoNodesSince = 'said';
+  k.twoNodesSince = 'logged';
   note(k, turn, 'two-nodes');
 }

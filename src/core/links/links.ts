@@ -299,9 +299,9 @@ function noteFailure(k: Keeper, turn: Turn, link: Link, failure: LinkFailure): v
 
 function leaveForeign(k: Keeper, turn: Turn, link: Link, observation: Observation): void {
   const { code, details } = foreignReason(link.voter, link.witness !== null, observation);
-  const said = JSON.stringify(details);
-  if (link.loggedForeign !== said) note(k, turn, code, details);
-  link.loggedForeign = said;
+  const key = JSON.stringify(details);
+  if (link.loggedForeign !== key) note(k, turn, code, details);
+  link.loggedForeign = key;
   endSession(k, turn, link);
   link.failure = 'foreign';
   link.observation = null;

@@ -57,6 +57,6 @@ export function adopt(k: Keeper, registry: Registry): void {
   if (k.registry !== null && compareRegistry(registry, k.registry) <= 0) return;
   if (k.registry !== null && registry.epoch > k.registry.epoch) k.seenByPeerAt = k.now;
   // The next outage is another one, so its first rounds are logged in full again.
-  if (registry.epoch !== k.registry?.epoch) k.said.clear();
+  if (registry.epoch !== k.registry?.epoch) k.logged.clear();
   k.registry = registry;
 }

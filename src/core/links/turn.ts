@@ -118,7 +118,7 @@ const slowCommands: ReadonlySet<Command['kind']> = new Set<Command['kind']>([
   'write-witness',
   'write-request',
   'end-pause',
-  'read-wish',
+  'read-desired-sync',
   'report',
 ]);
 
@@ -175,7 +175,7 @@ const harmlessCommands: ReadonlySet<Command['kind']> = new Set([
   'renew',
   'release',
   'try-vote',
-  'read-wish',
+  'read-desired-sync',
   'report',
 ]);
 

@@ -77,7 +77,7 @@ export type Command =
     }
   /** Asks whether the master still has the WAL from this position on. */
   | { readonly kind: 'find-wal'; readonly from: Lsn }
-  | { readonly kind: 'read-wish' }
+  | { readonly kind: 'read-desired-sync' }
   /** Reads whether an operator has sent this node a failover request. */
   | { readonly kind: 'read-failover-request' }
   /** Updates the state of an open request. `target` is the node that the worker has chosen. */

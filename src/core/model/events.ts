@@ -34,7 +34,7 @@ export type Answer =
    * false if the files contain an error, so that PostgreSQL would apply none of them.
    */
   | {
-      readonly kind: 'wish';
+      readonly kind: 'desired-sync';
       readonly file: string | null;
       readonly readable: boolean;
       readonly effective: string;

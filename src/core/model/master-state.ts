@@ -176,7 +176,7 @@ export interface Handover {
 
 /** The user's desired synchronous configuration, resolved for one master. */
 export interface DesiredSync {
-  readonly kind: 'wish';
+  readonly kind: 'desired-sync';
   readonly text: string;
   readonly method: 'priority' | 'quorum';
   /** 0 = sync off. */

@@ -354,8 +354,8 @@ export interface Keeper {
    * often in a row.
    */
   readonly logged: Map<ReasonCode, { readonly at: number; readonly toldAt: number; readonly count: number }>;
-  /** Since when the cluster has had only two nodes with quorum = auto; 'said' = the warning was logged. */
-  twoNodesSince: number | 'said' | null;
+  /** Since when the cluster has had only two nodes with quorum = auto; 'logged' = the warning was logged. */
+  twoNodesSince: number | 'logged' | null;
   /** Decisions not yet written to the events table. */
   readonly journal: ReasonRecord[];
   reportedState: string;

@@ -27,7 +27,7 @@ export function takeAsDesiredSync(k: Keeper, turn: Turn, m: Master, { names }: O
   if (names === m.appliedNames || names === holdNames || names === m.desiredSyncText) return;
   m.desiredSyncText = names;
   m.oldMaster = null;
-  note(k, turn, 'sync-wish', { desiredSync: names });
+  note(k, turn, 'sync-wish', { wish: names });
 }
 
 /**

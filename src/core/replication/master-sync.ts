@@ -51,7 +51,7 @@ export function decideSync(k: Keeper, turn: Turn, m: Master, observation: Observ
     isDesiredSyncStale ||
     due(k, turn, m.desiredSyncReadAt + desiredSyncEveryMs)
   ) {
-    if (m.change === null && send(k, turn, local, { kind: 'read-wish' })) m.desiredSyncReadAt = k.now;
+    if (m.change === null && send(k, turn, local, { kind: 'read-desired-sync' })) m.desiredSyncReadAt = k.now;
   }
   // First finish a change that is under way, and lift a commit hold that it left.
   const desiredSync =
@@ -260,19 +260,19 @@ function resolved(
 function desiredSyncOf(k: Keeper, turn: Turn, m: Master, registry: Registry): DesiredSync | null {
   if (m.desiredSyncText === null) return null;
   const desiredSync = resolved(k, m, m.desiredSyncText, registry);
-  if (desiredSync.kind === 'wish' && !namesNobody(desiredSync)) return desiredSync;
+  if (desiredSync.kind === 'desired-sync' && !namesNobody(desiredSync)) return desiredSync;
   const kept = resolveDesiredSync(registry.syncWish, k.settings.name, m.oldMaster, registry.nodes);
-  const isKept = kept.kind === 'wish' && kept.members.length > 0;
+  const isKept = kept.kind === 'desired-sync' && kept.members.length > 0;
   // Every node that the setting named was removed. Sync is then off, and any node may become master. In strict
   // mode commits wait for a new standby instead.
-  if (desiredSync.kind === 'wish' && isManaged(registry) && !isKept)
+  if (desiredSync.kind === 'desired-sync' && isManaged(registry) && !isKept)
     return neverCommitsAlone(k) ? desiredSync : { ...noDesiredSync, text: desiredSync.text };
   if (m.refusedDesiredSync !== m.desiredSyncText) {
     m.refusedDesiredSync = m.desiredSyncText;
     const why = desiredSync.kind === 'refused' ? desiredSync.why : 'it names no registered node';
     if (isKept || desiredSync.kind === 'refused')
-      note(k, turn, 'sync-wish-refused', { desiredSync: m.desiredSyncText, why, kept: registry.syncWish });
-    else note(k, turn, 'sync-wish-unknown', { desiredSync: m.desiredSyncText });
+      note(k, turn, 'sync-wish-refused', { wish: m.desiredSyncText, why, kept: registry.syncWish });
+    else note(k, turn, 'sync-wish-unknown', { wish: m.desiredSyncText });
   }
   return isKept ? kept : null;
 }
@@ -303,10 +303,10 @@ function noteAsync(k: Keeper, turn: Turn, m: Master, registry: Registry): void {
 export function ingestSync(k: Keeper, turn: Turn, m: Master, arrived: Arrived): void {
   if (arrived.voter !== k.settings.name) return;
   const { answer } = arrived;
-  if (answer.kind === 'wish') m.filesWork = answer.readable;
-  if (answer.kind === 'wish' && k.registry !== null)
+  if (answer.kind === 'desired-sync') m.filesWork = answer.readable;
+  if (answer.kind === 'desired-sync' && k.registry !== null)
     m.neededByZones = neededForTwoZones(k.registry, k.settings.name);
-  if (answer.kind === 'wish' && (answer.readable || m.desiredSyncText === null))
+  if (answer.kind === 'desired-sync' && (answer.readable || m.desiredSyncText === null))
     ingestDesiredSync(k, turn, m, answer);
   if (arrived.command.kind === 'set-names' && answer.kind !== 'busy' && isManaged(k.registry)) {
     const { names } = arrived.command;
@@ -341,7 +341,7 @@ function ingestDesiredSync(
   k: Keeper,
   turn: Turn,
   m: Master,
-  answer: Extract<Answer, { kind: 'wish' }>,
+  answer: Extract<Answer, { kind: 'desired-sync' }>,
 ): void {
   const { effective } = answer;
   const file = configuredNames(k, answer.file);
@@ -361,5 +361,5 @@ function ingestDesiredSync(
   m.desiredSyncText = text;
   // The value was written while this node was master, so no name in it stands for the former master.
   if (changed) m.oldMaster = null;
-  if (text !== known) note(k, turn, 'sync-wish', { desiredSync: text });
+  if (text !== known) note(k, turn, 'sync-wish', { wish: text });
 }

@@ -21,7 +21,7 @@ import { holdsWhenAlone } from './awaited-standby.js';
 import { neverCommitsAlone, waitsForOtherZone } from './strict-mode.js';
 
 export const noDesiredSync: DesiredSync = {
-  kind: 'wish',
+  kind: 'desired-sync',
   text: '',
   method: 'priority',
   needed: 0,
@@ -85,7 +85,7 @@ export function resolveDesiredSync(
   }
   const value = { ...parsed.value, names: swapped };
   return {
-    kind: 'wish',
+    kind: 'desired-sync',
     text: formatStandbyNames(value),
     method: value.method,
     needed: value.needed,

@@ -20,7 +20,7 @@ export type SchemaVerdict =
    * worker keeps managing its cluster. A feature that the objects lack is refused when it is requested.
    */
   | { readonly kind: 'differs'; readonly version: string; readonly reason: string; readonly fix: string }
-  /** `mend` is what the operator should do. */
+  /** `fix` is what the operator should do. */
   | { readonly kind: 'unusable'; readonly reason: string; readonly fix: string };
 
 const catalogSql = `

@@ -78,7 +78,7 @@ export async function runCommand(
       return endPause(session);
     case 'find-wal':
       return findWal(session, command.from);
-    case 'read-wish':
+    case 'read-desired-sync':
       return unlessLockTableIsFull(session, () => readDesiredSync(session));
     case 'read-failover-request':
       return readFailoverRequest(session);

@@ -113,11 +113,11 @@ export async function pollThrough(
   client: pg.Client,
   conninfo: string,
   timeoutMs: number,
-  deadlineMs: number,
+  totalTimeoutMs: number,
 ): Promise<boolean> {
-  const until = performance.now() + deadlineMs;
+  const until = performance.now() + totalTimeoutMs;
   const store = `select set_config('pg_keeper.asked_conninfo', $1, false) is not null`;
-  await queryWithTimeout(client, store, [conninfo], deadlineMs);
+  await queryWithTimeout(client, store, [conninfo], totalTimeoutMs);
   const leftMs = Math.max(1, Math.round(until - performance.now()));
   const { rows } = await queryWithTimeout(
     client,

@@ -52,5 +52,5 @@ export async function readDesiredSync(session: SessionContext): Promise<Answer> 
       exists (select from f where applied) or not exists (select from f) as readable,
       current_setting('synchronous_standby_names') as effective`);
   const { file = null, readable = true, effective = '' } = rows[0] ?? {};
-  return { kind: 'wish', file, readable, effective };
+  return { kind: 'desired-sync', file, readable, effective };
 }

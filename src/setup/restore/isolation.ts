@@ -29,7 +29,7 @@ export const reachesOutside = (name: string): boolean => outward.includes(name);
 export const offValueOf = (name: string): string =>
   ['archive_mode', 'pg_keeper.http_listen', cronSwitch].includes(name) ? 'off' : '';
 
-/** The worker reads its wish for these from the files, so an empty value would count as a choice. */
+/** The worker reads the desired values of these from the files, so an empty value would count as a choice. */
 export const mustBeUnset = (name: string): boolean => name.startsWith('synchron') && reachesOutside(name);
 
 const ofOneNode =

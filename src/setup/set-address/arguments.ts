@@ -59,7 +59,7 @@ export function namesIn({ places, replicationHosts }: RequestedAddresses): reado
   return [...new Set([...places.keys(), ...replicationHosts.keys()])];
 }
 
-/** Leaves out the servers that are registered as wished. */
+/** Leaves out the servers that are registered as requested. */
 export function changesFor(requested: RequestedAddresses, registry: Registry): readonly AddressChange[] {
   const servers = serversOf(registry);
   const changes = namesIn(requested).flatMap((name) => {

@@ -21,7 +21,7 @@ import { queryAsSuperuser } from './superuser-query.js';
 
 /** The command waits an hour for the whole check. */
 const timeoutMs = 45 * 60_000;
-/** The rehearsal leaves the master this much of its disk, or half of what was free if that is less. */
+/** The dry run leaves the master this much of its disk, or half of what was free if that is less. */
 const spareBytes = 2 ** 30;
 
 /** With -b, no background worker and no subscription starts. The configuration has no archive and no TCP port. */

@@ -1,4 +1,4 @@
-/** Tests the cluster's contents for a major upgrade: pg_upgrade's own check, a rehearsal, the archive, and what will be lost. */
+/** Tests the cluster's contents for a major upgrade: pg_upgrade's own check, a dry run, the archive, and what will be lost. */
 import type pg from 'pg';
 import { serverMajorSql, since } from '../../core/formats/postgres-versions.js';
 import { isManagedSlot } from '../../core/formats/slot-names.js';

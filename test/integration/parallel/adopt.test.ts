@@ -2,11 +2,13 @@
  * Adopts a running replication cluster with Debian's layout, without a restart or a change to its
  * configuration files. The master then crashes, one node is rejoined by hand, and another is added.
  */
+
 import assert from 'node:assert/strict';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import type { Finding } from '../../../src/cluster/diagnosis/finding.js';
+import { type WithMendKey } from '../../../src/cluster/diagnosis/finding.js';
 import { grantsFor } from '../../../src/postgres/registry/grants.js';
 import { migrateUp } from '../../../src/postgres/registry/migrations.js';
 import { changeConfiguration } from '../../../src/process/configuration-change.js';
@@ -135,7 +137,7 @@ describe('an existing replication cluster on Debian', { concurrency: false, skip
           '-d',
           cluster.node('n1').server.conninfo(keeperRole),
         ]);
-        const { findings } = JSON.parse(out) as { readonly findings: readonly Finding[] };
+        const { findings } = JSON.parse(out) as { readonly findings: readonly WithMendKey<Finding>[] };
         const ours = findings.filter(({ topic }) => topic === about);
         return ours.length > 0 ? ours : null;
       });

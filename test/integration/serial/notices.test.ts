@@ -33,8 +33,8 @@ test('only the addressed node sees a notice, with any command, until it is withd
   assert.equal(await releaseWithNotice(sender, 'n1'), true);
   assert.equal(await isUnderNotice(master, 'ask', { kind: 'try-vote', nodes: [] }), true);
   assert.equal(await isUnderNotice(master), true);
-  assert.equal(await isUnderNotice(master, 'ask', { kind: 'read-wish' }), true);
-  assert.equal(await isUnderNotice(master, 'no', { kind: 'read-wish' }), undefined);
+  assert.equal(await isUnderNotice(master, 'ask', { kind: 'read-desired-sync' }), true);
+  assert.equal(await isUnderNotice(master, 'no', { kind: 'read-desired-sync' }), undefined);
   assert.equal(await isUnderNotice(other), false);
   assert.equal(await releaseWithNotice(sender, null), false);
   assert.equal(await isUnderNotice(master), false);

@@ -52,12 +52,22 @@ describe('polling a server', { concurrency: false }, () => {
     const session = await workerSession();
     const file = join(servers.master.dataDirectory, 'postgresql.conf');
     const whole = readFileSync(file, 'utf8');
-    const desiredSync = async () => runCommand(session, { kind: 'read-wish' }, 5000);
+    const desiredSync = async () => runCommand(session, { kind: 'read-desired-sync' }, 5000);
     try {
       writeFileSync(file, `${whole}\nsynchronous_standby_names = 'n2'\n`);
-      assert.deepEqual(await desiredSync(), { kind: 'wish', file: 'n2', readable: true, effective: '' });
+      assert.deepEqual(await desiredSync(), {
+        kind: 'desired-sync',
+        file: 'n2',
+        readable: true,
+        effective: '',
+      });
       writeFileSync(file, `a line = = like this\n${whole}\nsynchronous_standby_names = 'n2'\n`);
-      assert.deepEqual(await desiredSync(), { kind: 'wish', file: null, readable: false, effective: '' });
+      assert.deepEqual(await desiredSync(), {
+        kind: 'desired-sync',
+        file: null,
+        readable: false,
+        effective: '',
+      });
     } finally {
       writeFileSync(file, whole);
       await session.client.end();

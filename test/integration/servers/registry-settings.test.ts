@@ -179,7 +179,7 @@ test('the last synchronous_standby_names in the files counts, in any letter case
     "synchronous_standby_names = 'ANY 1 (a, b)'\nSynchronous_Standby_Names = 'ANY 2 (a, b)'\n",
   );
   const desiredSync = await readDesiredSync(contextOf(client));
-  assert.equal(desiredSync.kind === 'wish' && desiredSync.file, 'ANY 2 (a, b)');
+  assert.equal(desiredSync.kind === 'desired-sync' && desiredSync.file, 'ANY 2 (a, b)');
   assert.equal((await readServerFacts(client, 'n1')).syncWish, 'ANY 2 (a, b)');
 });
 

@@ -124,10 +124,10 @@ export function* runCommand(session: Session, command: Command, context: Backend
       requireRecovery(server, false);
       yield null;
       return { kind: 'wal-found', isThere: command.from >= toLsn(server.recovery.walFrom) };
-    case 'read-wish': {
+    case 'read-desired-sync': {
       const { userNames } = server.configuration;
       return {
-        kind: 'wish',
+        kind: 'desired-sync',
         file: (userNames === '' && !server.filesSayEmpty) || server.filesAreBroken ? null : userNames,
         readable: !server.filesAreBroken,
         effective: namesOf(session.configuration),

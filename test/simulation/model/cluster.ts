@@ -76,6 +76,8 @@ export class Cluster implements Surroundings {
   healed = false;
   /** Called for every decision of a worker. */
   onDecision: ((host: Host, code: string, record: ReasonRecord) => void) | null = null;
+  /** For a test that only watches. Faults and scenarios use onDecision. */
+  onRecord: ((record: ReasonRecord) => void) | null = null;
   /** The number of decisions for each reason code, summed over all hosts. */
   readonly decisions = new Map<string, number>();
   readonly #servers = new Map<string, Server>();
@@ -111,6 +113,7 @@ export class Cluster implements Surroundings {
         if (record.code === 'handed-over')
           this.watcher.handedOver(host.server, this.#servers.get(String(record.details['target'])));
         checkReplicaDecision(this, host, record.code);
+        this.onRecord?.(record);
         this.onDecision?.(host, record.code, record);
       },
       ran: (host: Host) => {

@@ -155,7 +155,12 @@ const events: readonly KeeperEvent[] = [
     { kind: 'answer', voter, id: 2, answer: { kind: 'done' } },
     { kind: 'answer', voter, id: 3, answer: { kind: 'vote', granted: true, birthAgeMs: 1e9, resigned: [] } },
     { kind: 'answer', voter, id: 4, answer: { kind: 'observed', observation: observation(true, null) } },
-    { kind: 'answer', voter, id: 5, answer: { kind: 'wish', file: null, readable: true, effective: '' } },
+    {
+      kind: 'answer',
+      voter,
+      id: 5,
+      answer: { kind: 'desired-sync', file: null, readable: true, effective: '' },
+    },
   ]),
   ...[true, false, null].map((sees): KeeperEvent => ({ kind: 'indirect-answer', via: 'n3', round: 1, sees })),
   ...[true, false].flatMap((ok): KeeperEvent[] => [

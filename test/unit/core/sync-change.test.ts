@@ -18,7 +18,7 @@ import { poll, rowOf, settingsOfN1 } from '../../support/core-state.js';
 
 const sync = { desiredSync: 'ANY 1 (n2, n3)', members: ['n2'], needed: 1, wished: 1 };
 const desiredSync: DesiredSync = {
-  kind: 'wish',
+  kind: 'desired-sync',
   text: sync.desiredSync,
   method: 'quorum',
   needed: 1,

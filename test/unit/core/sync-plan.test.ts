@@ -88,7 +88,7 @@ test('a change to the current state has no steps', () => {
 
 test('lost members leave R and returning ones rejoin it; with none left, R stays recorded', () => {
   const desiredSync: DesiredSync = {
-    kind: 'wish',
+    kind: 'desired-sync',
     text: 'ANY 1 (n2, n3)',
     method: 'quorum',
     needed: 1,
@@ -112,9 +112,9 @@ test('lost members leave R and returning ones rejoin it; with none left, R stays
 
 test('in the desired configuration, the master’s name stands for the former master, and `*` for all others', () => {
   const desiredSync = resolveDesiredSync('FIRST 1 (n2, n3)', 'n2', 'n1', voters);
-  assert.equal(desiredSync.kind, 'wish');
-  assert.deepEqual(desiredSync.kind === 'wish' ? desiredSync.members : [], ['n1', 'n3']);
+  assert.equal(desiredSync.kind, 'desired-sync');
+  assert.deepEqual(desiredSync.kind === 'desired-sync' ? desiredSync.members : [], ['n1', 'n3']);
   const everybody = resolveDesiredSync('ANY 1 (*)', 'n1', null, voters);
-  assert.deepEqual(everybody.kind === 'wish' ? everybody.members : [], nodes.slice(1));
+  assert.deepEqual(everybody.kind === 'desired-sync' ? everybody.members : [], nodes.slice(1));
   assert.equal(resolveDesiredSync('ANY 1 (n2', 'n1', null, voters).kind, 'refused');
 });

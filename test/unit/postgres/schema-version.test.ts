@@ -18,7 +18,7 @@ test('older objects are accepted, with upgrade advice that matches how they were
     assert.ok(verdict.kind === 'differs');
     assert.match(verdict.reason, /objects have version 0\.1\.0, this program is 0\.2\.0/);
   }
-  const [extension, migration] = found.map((verdict) => ('mend' in verdict ? verdict.fix : ''));
+  const [extension, migration] = found.map((verdict) => ('fix' in verdict ? verdict.fix : ''));
   assert.match(extension ?? '', /ALTER EXTENSION pg_keeper UPDATE/);
   assert.match(migration ?? '', /pgkeeper migrate/);
 });

@@ -55,7 +55,7 @@ test('decisions keep the keys of their details, which logs and events show', () 
       seed,
       workerClass: Worker,
       prepare: (cluster) => {
-        cluster.onDecision = (_host, code, { details }) => {
+        cluster.onRecord = ({ code, details }) => {
           seen.add(code);
           assertKept(`details ${code}`, Object.keys(details));
         };

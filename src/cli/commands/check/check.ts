@@ -254,7 +254,7 @@ function jsonOf(report: Report, healthy: boolean): object {
       node,
       topic,
       text,
-      fix,
+      mend: fix,
     })),
     settings: settingRows(report.settings),
     servers: report.servers.map(({ name, version, inRecovery }) => ({

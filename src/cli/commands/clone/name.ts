@@ -58,8 +58,8 @@ export async function takenNameProblem(
   const registered = found?.rows[0]?.conninfo;
   if (registered === undefined) return null;
   const place = parseTarget(registered);
-  const said = conninfo === undefined ? null : parseTarget(conninfo);
-  if (said?.host === place.host && said.port === place.port) return null;
+  const given = conninfo === undefined ? null : parseTarget(conninfo);
+  if (given?.host === place.host && given.port === place.port) return null;
   const isSamePort = port === undefined || Number(port) === place.port;
   if (isSamePort && (await leadsHere(place.host)) !== false) return null;
   return refused(`${name} is a node at ${place.host}:${place.port}, and this copy would be elsewhere`, [

@@ -9,8 +9,8 @@ import {
   withAnswers,
 } from '../../../cluster/requests/node-answers.js';
 import { applyRules } from '../../../cluster/requests/rules/apply-rules.js';
-import { validateRulesOnNodes as checkRules } from '../../../cluster/requests/rules/check-on-nodes.js';
-import { makeChange, validateRulesOnNodes } from '../../../cluster/requests/settings/change.js';
+import { validateRulesOnNodes } from '../../../cluster/requests/rules/check-on-nodes.js';
+import { makeChange, validateSettingsOnNodes } from '../../../cluster/requests/settings/change.js';
 import { outcomesOf } from '../../../cluster/requests/settings/outcome.js';
 import { formatConninfo, formatHostPort } from '../../../core/formats/conninfo.js';
 import { readUntil } from '../../../poll-until.js';
@@ -89,7 +89,7 @@ export class ClusterChanges {
     return withAnswers(this.#master, 'hba', async (answers) => {
       const stored = (await readStoredRules(this.#master.client, 'current'))?.rules ?? Buffer.alloc(0);
       const rules = bytesOfText(`${lines.join('\n')}\n${withoutByteOrderMark(textOfBytes(stored))}`);
-      await checkRules(this.#master, answers, rules, this.#timeoutMs);
+      await validateRulesOnNodes(this.#master, answers, rules, this.#timeoutMs);
       requireApplied('the client rule', await applyRules(this.#master, answers, rules, this.#timeoutMs));
     });
   }
@@ -102,7 +102,7 @@ export class ClusterChanges {
     );
     const value = [...others, conninfo].join('; ');
     const { nodes } = await withAnswers(this.#master, 'set', (answers) =>
-      validateRulesOnNodes(this.#change(answers, consolesSetting, value)),
+      validateSettingsOnNodes(this.#change(answers, consolesSetting, value)),
     );
     const obstacles = byMessage(nodes, ({ away, report }) => {
       if (away !== null) return [`the node ${away}`];

@@ -1,4 +1,4 @@
-/** Decides from a survey whether the connected replica may take over, and describes what would happen. */
+/** Decides from an inspection whether the connected replica may take over, and describes what would happen. */
 
 import { failureText } from '../../../cluster/connection/failure-text.js';
 import { answered, type NodePoll, settingsOfNode } from '../../../cluster/polls/cluster-poll.js';

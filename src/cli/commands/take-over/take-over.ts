@@ -117,7 +117,7 @@ async function promote(session: Session, endsAt: number, options: TakeOverOption
 }
 
 /**
- * Surveys again, because the promotion has replayed the rest of the WAL, and because somebody may have
+ * Inspects the cluster again, because the promotion has replayed the rest of the WAL, and because somebody may have
  * promoted another replica at the same time. A drill does not wait for that: its followers return to the first site
  * after a few seconds without the new cluster state.
  */

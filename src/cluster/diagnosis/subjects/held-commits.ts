@@ -157,7 +157,7 @@ function standbyWaitOf(cluster: ClusterPoll): Advice | null {
   if (syncWished === 0 && observation.replication.some(({ priority }) => priority > 0)) return null;
   if (syncNeeded === 0 ? observation.names === '' : syncMembers.some(confirms)) return null;
   const desiredSync = resolveDesiredSync(syncWish, master ?? '', null, nodes);
-  const listed = desiredSync.kind === 'wish' ? desiredSync.members : [];
+  const listed = desiredSync.kind === 'desired-sync' ? desiredSync.members : [];
   const remedy =
     listed.length === 0
       ? 'add a standby that synchronous_standby_names lists'

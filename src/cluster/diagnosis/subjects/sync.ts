@@ -88,7 +88,7 @@ function tooFewSync(registry: Registry): Advice | null {
   const { needed, wished, members } = syncSetOf(registry);
   if (needed === 0 || needed >= wished) return null;
   const desiredSync = resolveDesiredSync(registry.syncWish, registry.master ?? '', null, registry.nodes);
-  const named = desiredSync.kind === 'wish' ? desiredSync.members : [];
+  const named = desiredSync.kind === 'desired-sync' ? desiredSync.members : [];
   const missing = named.filter((name) => !members.includes(name));
   const text = `commits wait for ${counted(needed, 'standby', 'standbys')}, but synchronous_standby_names asks for ${wished}`;
   return {

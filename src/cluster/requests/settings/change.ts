@@ -164,7 +164,7 @@ async function followStandbyNames({ answers, changes, timeoutMs }: Change): Prom
   if (value.trim() === '')
     return ['synchronous replication is off: a failover can lose acknowledged commits'];
   const desiredSync = resolveDesiredSync(value, master ?? '', null, nodes);
-  return desiredSync.kind === 'wish' && namesNobody(desiredSync)
+  return desiredSync.kind === 'desired-sync' && namesNobody(desiredSync)
     ? [`${standbyNames} names no standby of this cluster: a failover can lose acknowledged commits`]
     : [];
 }

@@ -287,7 +287,7 @@ export const changedSettings: readonly Scenario[] = [
       replacements: one(
         'core/replication/master-sync.js',
         '{ ...noDesiredSync, text: desiredSync.text }',
-        'wish',
+        'desired-sync',
       ),
       shows: /^L1: /,
     },
