@@ -229,7 +229,7 @@ test('a member whose configuration lies outside its data starts in its new unit'
     },
   };
   const psql = (sql: string) => host.run(`${asPostgres} psql -p 5440 -Atc '${sql}'`);
-  await host.run(`echo '${JSON.stringify(config)}' > /etc/apart.yml && cd ~postgres && ${asPostgres} mkdir conf && ${asPostgres} touch conf/postgresql.conf conf/pg_hba.conf conf/pg_ident.conf &&
+  await host.run(`echo '${JSON.stringify(config)}' > /etc/apart.yml && ${asPostgres} sh -c 'cd ~postgres && mkdir conf && cd conf && touch postgresql.conf pg_hba.conf pg_ident.conf' &&
     printf '[Service]\\nUser=postgres\\nKillMode=process\\nExecStart=/usr/bin/patroni /etc/apart.yml\\n' > /etc/systemd/system/apart.service && systemctl start apart`);
   await until('Patroni leads', async () => (await fetch(`http://${host.host}:8009/primary`)).ok, 60_000, 500);
   await psql('alter system set max_connections = 40');

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import type pg from 'pg';
 import type { Explanation } from '../../src/cli/commands/explain.js';
-import type { Finding } from '../../src/cluster/diagnosis/finding.js';
+import type { Finding, WithMendKey } from '../../src/cluster/diagnosis/finding.js';
 import { keeperRole, type TestCluster, type TestNode } from '../../src/testbed/cluster.js';
 import { until } from '../../src/testbed/until.js';
 import { pgkeeper } from './command-line.js';
@@ -13,10 +13,10 @@ export async function forecastOn({ server }: TestNode): Promise<Explanation> {
   return parsed<Explanation>(await pgkeeper(['explain', '--json', '-d', server.conninfo(keeperRole)]));
 }
 
-export async function findingsOn({ server }: TestNode): Promise<readonly Finding[]> {
+export async function findingsOn({ server }: TestNode): Promise<readonly WithMendKey<Finding>[]> {
   const { out, err } = await pgkeeper(['check', '--json', '-d', server.conninfo(keeperRole)]);
   assert.notEqual(out, '', err);
-  return (JSON.parse(out) as { findings: Finding[] }).findings;
+  return (JSON.parse(out) as { findings: WithMendKey<Finding>[] }).findings;
 }
 
 /** Runs the statements of each line of `advice` on the node that the line names, as an operator would. */

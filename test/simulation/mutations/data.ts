@@ -44,7 +44,7 @@ export const mutationsOfData: readonly Mutation[] = [
     replacements: [
       ...one(
         'core/replication/sync-change.js',
-        'if (!isEstablished(k, change.lsn, change.since, row))',
+        'if (!isEstablished(k, change.lsn, change.since, clusterState))',
         'if (false)',
       ),
       ...unconfirmed,
@@ -136,7 +136,7 @@ export const mutationsOfData: readonly Mutation[] = [
       {
         file: 'core/election/new-epoch.js',
         find: 'if (isFlushed && isConfirmed(k, turn, e))',
-        replace: 'if (isEstablished(k, e.writtenLsn, e.phaseAt, row))',
+        replace: 'if (isEstablished(k, e.writtenLsn, e.phaseAt, clusterState))',
       },
     ],
     hiddenBy:

@@ -58,7 +58,7 @@ export const unconfirmed = one('core/replication/confirmation.js', 'answered >= 
 /** A witness gets a cluster state regardless of its ballot. */
 export const rowBelowBallot = one(
   'core/lease/witness.js',
-  '(link.observation?.ballot ?? 0) <= row.epoch',
+  '(link.observation?.ballot ?? 0) <= clusterState.epoch',
   'true',
 );
 

@@ -177,7 +177,7 @@ export const divergingClusterStates: readonly Scenario[] = [
       rule: 'a node that is registered in the cluster state beside a ballot may be a rival',
       replacements: one(
         'core/election/rivals.js',
-        '[...allServers(observation?.registry ?? null).values()]',
+        '[\n        ...allServers(observation?.registry ?? null).values(),\n    ]',
         'observation?.registry?.voters ?? []',
       ),
       shows: /S1/,

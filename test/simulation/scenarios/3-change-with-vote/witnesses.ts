@@ -69,7 +69,7 @@ export const witnesses: readonly Scenario[] = [
         ...one(
           'core/election/new-epoch.js',
           'if (isFlushed && isConfirmed(k, turn, e))',
-          'if (isEstablished(k, e.writtenLsn, e.phaseAt, row))',
+          'if (isEstablished(k, e.writtenLsn, e.phaseAt, clusterState))',
         ),
       ],
       shows: /^S[24]: |becomes master/,

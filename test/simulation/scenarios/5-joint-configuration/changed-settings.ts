@@ -110,8 +110,8 @@ export const changedSettings: readonly Scenario[] = [
       rule: 'the worker leaves standby names alone that include no node',
       replacements: one(
         'core/replication/master-sync.js',
-        "desiredSync.kind === 'desiredSync' && !namesNobody(desiredSync)",
-        "desiredSync.kind === 'desiredSync'",
+        "desiredSync.kind === 'desired-sync' && !namesNobody(desiredSync)",
+        "desiredSync.kind === 'desired-sync'",
       ),
       shows: /is master/,
     },
@@ -287,7 +287,7 @@ export const changedSettings: readonly Scenario[] = [
       replacements: one(
         'core/replication/master-sync.js',
         '{ ...noDesiredSync, text: desiredSync.text }',
-        'desired-sync',
+        'desiredSync',
       ),
       shows: /^L1: /,
     },

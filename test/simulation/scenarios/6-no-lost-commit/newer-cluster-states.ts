@@ -5,7 +5,7 @@ import type { Stage } from '../stage.js';
 import { changeNodes, mustServe, promotedWithOneFollower, removeNodes, writesOn } from '../steps/cluster.js';
 import { forkUnknown } from './manual-promotions.js';
 
-const ignoresNewerState = one('core/election/overtaken.js', 'hasNewerQuorums(theirs, row)', 'false');
+const ignoresNewerState = one('core/election/overtaken.js', 'hasNewerQuorums(theirs, clusterState)', 'false');
 
 /** n2 is cut off and promoted in psql. It has the longest log when its worker fences it. */
 function promotedInPsql(stage: Stage): void {
@@ -87,7 +87,7 @@ export const newerClusterStates: readonly Scenario[] = [
     without: {
       rule: 'a voter with a newer set of voters does not count for a candidate with an unrecorded promotion',
       replacements: [
-        ...one('core/history/ranking.js', 'hasOtherVoters(registry, row)', 'false'),
+        ...one('core/history/ranking.js', 'hasOtherVoters(registry, clusterState)', 'false'),
         ...forkUnknown,
       ],
       shows: /S1|S3/,

@@ -103,7 +103,7 @@ export const strictMode: readonly Scenario[] = [
       replacements: one(
         'core/replication/master-sync.js',
         'neverCommitsAlone(k) ? desiredSync :',
-        'false ? wish :',
+        'false ? desiredSync :',
       ),
       shows: /the commit is acknowledged/,
     },

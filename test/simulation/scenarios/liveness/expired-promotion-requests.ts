@@ -84,7 +84,10 @@ export const expiredPromotionRequests: readonly Scenario[] = [
     },
     without: {
       rule: 'a promotion that came after the cluster state of a later master does not go first',
-      replacements: [...one('core/history/ranking.js', ' && !isTooLate(observation)', ''), ...forkUnknown],
+      replacements: [
+        ...one('core/history/ranking.js', '&&\n        !isTooLate(observation)', ''),
+        ...forkUnknown,
+      ],
       shows: /the new master has|^L1/,
     },
   },

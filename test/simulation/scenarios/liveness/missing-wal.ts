@@ -50,7 +50,7 @@ export const missingWal: readonly Scenario[] = [
     },
     without: {
       rule: 'the master clears the ballot of a failed election even on a node that points at it',
-      replacements: one('core/roles/reconcile-standbys.js', ' || isOutvoted(k, observation));', ');'),
+      replacements: one('core/roles/reconcile-standbys.js', 'self) || isOutvoted(k, observation)', 'self)'),
       shows: /n3 decides rejoined/,
     },
   },
@@ -140,7 +140,7 @@ export const missingWal: readonly Scenario[] = [
         ...one('core/roles/coming-back.js', '!isSettled(ours) && !ours.waitsForWal', 'false'),
         ...one('core/roles/missing-wal.js', 'if (ours.replayHeldUp)', 'if (false)'),
         ...one('core/roles/missing-wal.js', 'if (!ours.waitsForWal)', 'if (false)'),
-        ...one('core/roles/master.js', '!observation.fenced && !isSettled(observation)', 'false'),
+        ...one('core/roles/master.js', '!observation.fenced &&\n        !isSettled(observation)', 'false'),
       ],
       shows: /n3 decided rejoin-started/,
     },
@@ -167,7 +167,7 @@ export const missingWal: readonly Scenario[] = [
     without: {
       rule: 'a node votes for its master unless it is about to be copied',
       replacements: [
-        ...one('core/roles/master.js', '!observation.fenced && !isSettled(observation)', 'false'),
+        ...one('core/roles/master.js', '!observation.fenced &&\n        !isSettled(observation)', 'false'),
         ...one('core/roles/master.js', 'return !due(k, turn, round + leaveMs)', 'return true'),
       ],
       shows: /n1 decided lease-lapsed/,
