@@ -12,7 +12,7 @@ import { wholeConninfo } from '../postgres/client/node-address.js';
 import { isWorkerSql } from '../postgres/client/worker-role.js';
 import { endWalReceiver } from '../process/terminate.js';
 import type { Settings } from '../settings/settings.js';
-import { CommandFailure, refused } from '../terminal/exit-codes.js';
+import { type CommandFailure, refused } from '../terminal/exit-codes.js';
 import { maskedMessageOf } from '../text/error-text.js';
 import type { Next } from './jobs/scheduler.js';
 

@@ -5,7 +5,7 @@ import { howToSee, isSeen, whyUnseen } from '../cluster/connection/unseen-server
 import { queryWithTimeout, withClient } from '../postgres/client/connect.js';
 import type { LoadedSettings } from '../settings/load.js';
 import type { Settings } from '../settings/settings.js';
-import { CommandFailure, refused } from '../terminal/exit-codes.js';
+import { type CommandFailure, refused } from '../terminal/exit-codes.js';
 import { checkIfCopy } from './copied-node.js';
 
 const timeoutMs = 2000;

@@ -1,3 +1,5 @@
+/** How the worker logs in to the server of a data directory that `init` or `join` has set up. */
+
 import { keywordOf, withKeywords } from '../core/formats/conninfo.js';
 import { lastValue } from './configuration-file.js';
 import { localConninfo, readDataDirectory } from './data-directory.js';

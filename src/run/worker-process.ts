@@ -1,3 +1,5 @@
+/** Keeps the worker of `pgkeeper run` running. The guard and the server outlive a worker that dies. */
+
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { setTimeout as delay } from 'node:timers/promises';

@@ -3,7 +3,7 @@
 import { replicaNamed } from '../core/model/replicas.js';
 import type { Registry } from '../core/model/types.js';
 import { shellWord } from './command-advice.js';
-import { CommandFailure, wrongUsage } from './exit-codes.js';
+import { type CommandFailure, wrongUsage } from './exit-codes.js';
 
 /** `registry` is null if no node is registered. */
 export function unknownNode(registry: Registry | null, name: string): CommandFailure {

@@ -1,3 +1,5 @@
+/** Runs `pgkeeper upgrade` and SQL on a small cluster, as the operator who follows the printed advice. */
+
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { keywordOf } from '../../src/core/formats/conninfo.js';

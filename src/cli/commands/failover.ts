@@ -97,10 +97,10 @@ export async function runFailover(target: string, options: FailoverOptions): Pro
   return exitCodes.done;
 }
 
-export function failoverJson({
-  blockers,
-  ...prediction
-}: Prediction): Omit<Prediction, 'blockers' | 'obstacles'> & {
+export function failoverJson({ blockers, ...prediction }: Prediction): Omit<
+  Prediction,
+  'blockers' | 'obstacles'
+> & {
   obstacles: WithMendKey<Prediction['obstacles'][number]>[];
   blocked_by: string[];
 } {

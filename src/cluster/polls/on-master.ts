@@ -6,7 +6,7 @@
 import { secretKeywords, withKeywords } from '../../core/formats/conninfo.js';
 import { queryWithTimeout } from '../../postgres/client/connect.js';
 import { shellWord } from '../../terminal/command-advice.js';
-import { CommandFailure, exitCodes, refused } from '../../terminal/exit-codes.js';
+import { type CommandFailure, exitCodes, refused } from '../../terminal/exit-codes.js';
 import { printStderr } from '../../terminal/output.js';
 import { mayStillRun } from '../../text/forced-advice.js';
 import { failureText } from '../connection/failure-text.js';

@@ -1,3 +1,9 @@
+/**
+ * Checks whether a server can be the source of a rewind. Only permanent obstacles count, because the fallback
+ * is a full copy. Transient ones (no connection, too many connections, a slow checkpoint) are thrown, and the
+ * rejoin is retried.
+ */
+
 import type pg from 'pg';
 import { serverMajorSql, since } from '../../core/formats/postgres-versions.js';
 import { pollUntil } from '../../poll-until.js';

@@ -1,3 +1,11 @@
+/**
+ * Starts the server in its systemd unit, and knows whether root has stopped that unit.
+ *
+ * The server's user has no right to call systemctl. It connects to a socket, for which systemd starts that one
+ * unit. The socket is PartOf= the unit, so every stop job removes it, even if the server is down at that time.
+ * A crash does not remove it, and neither does a stop by the worker.
+ */
+
 import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';

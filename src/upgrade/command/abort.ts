@@ -1,3 +1,5 @@
+/** `pgkeeper upgrade --abort`: goes back to the old version, unless the master has committed the upgrade. */
+
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { pollUntil } from '../../poll-until.js';

@@ -1,3 +1,9 @@
+/**
+ * Turns Debian's cluster OLD/NAME into NEW/NAME. It runs with the rights of the server's user, and can be
+ * repeated after an interruption. The configuration is copied, not renamed, so that postmaster.opts always names
+ * a complete one.
+ */
+
 import { existsSync, lstatSync, readFileSync, readlinkSync, statSync, symlinkSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { isLink, listTablespaces } from '../../process/copy/outside-paths.js';

@@ -1,3 +1,8 @@
+/**
+ * The servers that a major upgrade runs in a work folder. Each has a configuration of its own, and listens only on
+ * a socket that no other user can reach. None archives, and none waits for a standby.
+ */
+
 import { existsSync, readdirSync, readlinkSync, realpathSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';

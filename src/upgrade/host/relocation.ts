@@ -1,3 +1,5 @@
+/** The worker's part in what a major upgrade changes outside the data directory: the units, and Debian's folders. */
+
 import { existsSync } from 'node:fs';
 import { basename } from 'node:path';
 import { readDataDirectory } from '../../process/data-directory.js';

@@ -1,3 +1,5 @@
+/** How a program of PostgreSQL can log in to the local server as a superuser, without asking anybody. */
+
 import type pg from 'pg';
 import { keywordOf } from '../../core/formats/conninfo.js';
 import { parseTarget } from '../../postgres/client/connect.js';

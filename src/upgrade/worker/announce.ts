@@ -1,3 +1,8 @@
+/**
+ * What the master's worker does for a major upgrade while clients still write. It creates the new cluster, tells
+ * the other workers, and pauses the cluster.
+ */
+
 import { randomBytes } from 'node:crypto';
 import type pg from 'pg';
 import type { Session } from '../../cluster/connection/session.js';

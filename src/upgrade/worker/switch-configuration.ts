@@ -1,3 +1,5 @@
+/** Changes a server's configuration for its first start with the new version. It can be repeated after a crash. */
+
 import { join } from 'node:path';
 import { withKeywords } from '../../core/formats/conninfo.js';
 import { ballotText } from '../../core/history/ballot.js';

@@ -1,3 +1,5 @@
+/** `explain`, `check` and `failover` name what keeps a node out of an election, and their advice works. */
+
 import assert from 'node:assert/strict';
 import { after, before, describe } from 'node:test';
 import type { TestNode } from '../../../src/testbed/cluster.js';

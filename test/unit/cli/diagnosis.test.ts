@@ -42,7 +42,7 @@ test('what a server without a free connection would show is unknown, and no prob
   const unknown = findingsOf(clusterOf({ n2: full, n3: full })).filter(({ level }) => level !== 'ok');
   assert.deepEqual(
     unknown.map(({ level, topic, text }) => `${level} ${topic} ${/is unknown/.test(text)}`),
-    ['reachability', 'reachability', 'lease', 'commit gate', 'failover'].map(
+    ['reachability', 'reachability', 'commit gate', 'lease', 'failover'].map(
       (topic) => `warning ${topic} ${topic !== 'commit gate'}`,
     ),
   );

@@ -1,3 +1,8 @@
+/**
+ * How a copy handles the surroundings of a data directory: leftovers, symlinks, shared folders and free
+ * space.
+ */
+
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import {

@@ -1,3 +1,5 @@
+/** The texts that `init` and `join` write: marked blocks, rules of pg_hba.conf, units and settings. */
+
 import assert from 'node:assert/strict';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

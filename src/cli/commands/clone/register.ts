@@ -23,7 +23,7 @@ import { type CloneSource, primaryConninfo, upstreamOf } from '../../../setup/st
 import { readReplayProgress, streamOn, untilStreaming } from '../../../setup/standby/streaming.js';
 import type { CloneTarget } from '../../../setup/standby/target.js';
 import {
-  CommandFailure,
+  type CommandFailure,
   type ExitCode,
   exitCodes,
   refused,

@@ -1,4 +1,6 @@
-import { type PoolPoll } from '../../../cluster/polls/pool-poll.js';
+/** What a switchover says about the pools, before and after the move. `master` is the conninfo of the present master. */
+
+import type { PoolPoll } from '../../../cluster/polls/pool-poll.js';
 import { formatHostPort } from '../../../core/formats/conninfo.js';
 import { oldTransactions } from '../../../postgres/upkeep/pool-console.js';
 

@@ -9,7 +9,7 @@ import { replicaNamed } from '../../../core/model/replicas.js';
 import { isDrill, isSignOfLife, type Observation } from '../../../core/model/types.js';
 import { linkFailureOf } from '../../../postgres/voting/link-failure.js';
 import { shellWord } from '../../../terminal/command-advice.js';
-import { CommandFailure, refused } from '../../../terminal/exit-codes.js';
+import { type CommandFailure, refused } from '../../../terminal/exit-codes.js';
 import { mayStillRun } from '../../../text/forced-advice.js';
 import { strictAfterNewStart } from '../../../text/zone-advice.js';
 import type { Inspection } from './inspect.js';
