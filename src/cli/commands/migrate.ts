@@ -52,13 +52,13 @@ function confirmed({ yes }: MigrateOptions): (nodes: readonly string[]) => Promi
   };
 }
 
-/** The steps that follow in docs/manual-install.md, or in docs/planned-work.md after an upgrade. */
+/** The steps that follow in docs/manual-install.md, or in docs/upgrade.md after an upgrade. */
 export function nextSteps(migrations: readonly string[]): readonly string[] {
   const grants = shellWord(shippedFile('deploy/grants.sql'));
   const isFirstInstall = migrations.some((name) => name.startsWith('0001_'));
   if (!isFirstInstall)
     return [
-      'next (see docs/planned-work.md):',
+      'next (see docs/upgrade.md):',
       `  1. Unless the workers' role is a superuser: psql -v role=ROLE -f ${grants}`,
       '  2. Run pgkeeper check on each host.',
       '  3. Restart the workers, standbys first.',

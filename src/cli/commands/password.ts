@@ -79,7 +79,7 @@ function localAt(place: string): Local {
   const password = passfile && passwordFromFile(passfile, { ...target, calledHost: '' });
   if (!passfile || !password)
     throw refused(`the worker of ${place} has no password file of pgkeeper init or join`, [
-      'docs/planned-work.md, "Changing a password or an address", has the steps for a password in the conninfos.',
+      'docs/manual-install.md, "Change a password in the registry", has the steps.',
     ]);
   return { place, login, role: target.user, passfile, password };
 }
