@@ -10,6 +10,7 @@ import { logicalConsumers } from '../process/clean-stop.js';
 import type { KnownNode } from '../process/known-nodes.js';
 import type { LocalServer } from '../process/own-server.js';
 import { SlotMemoryFile } from '../process/slot-memory.js';
+import { missingStartFile } from '../settings/cluster/missing-start-file.js';
 import type { WorkerSources } from '../settings/cluster/validate.js';
 import type { Settings } from '../settings/settings.js';
 import type { CommandFailure } from '../terminal/exit-codes.js';
@@ -194,6 +195,12 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
       view: () => situation().view,
       restart: async () => control.restart(restartTimeoutMs, await logicalConsumers(ownConninfo)),
       whyNoRestart: () => control.whyNoRestart(),
+      missingStartFile: async () => {
+        const { dataDirectory, binDirectory, startCommand } = common.settings();
+        return dataDirectory === null || startCommand !== ''
+          ? null
+          : missingStartFile(dataDirectory, binDirectory);
+      },
       stop: options.stopForCluster,
       upgrade: (requests) => parts.upgrades.take(requests),
       isReplaced: () => parts.hostWatch.conditions.includes('replaced'),

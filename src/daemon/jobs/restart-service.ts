@@ -18,6 +18,8 @@ export interface RestartServiceOptions {
   readonly view: () => WorkerView;
   readonly isReplaced: () => boolean;
   readonly whyNoRestart: () => string | null;
+  /** Runs the server's program, so only the probe before the first restart asks. Never rejects. */
+  readonly missingStartFile: () => Promise<string | null>;
   readonly restart: () => Promise<void>;
   /** Leaves the cluster and stops the server. Throws if it cannot. */
   readonly stop: (endsPause: boolean) => void;
@@ -82,13 +84,22 @@ export class RestartService {
         ? (problem ?? restartRefusal(kind, view(), isReplaced()))
         : 'it is restarting already';
     if (refusal !== null) this.#answer([ownConninfo()], token, { verdict: 'refused', detail: refusal });
-    else if (kind === 'probe' || kind === 'probe-stop')
+    else if (kind === 'probe') void this.#probe(token);
+    else if (kind === 'probe-stop')
       this.#answer([ownConninfo()], token, { verdict: 'ready', detail: 'ready' });
     else if (kind === 'stop' || kind === 'stop-resume') this.#stop(token, kind === 'stop-resume');
     else
       this.#running = this.#restart(token).finally(() => {
         this.#running = null;
       });
+  }
+
+  async #probe(token: string): Promise<void> {
+    const problem = await this.#options.missingStartFile();
+    this.#answer([this.#options.ownConninfo()], token, {
+      verdict: problem === null ? 'ready' : 'refused',
+      detail: problem ?? 'ready',
+    });
   }
 
   #stop(token: string, endsPause: boolean): void {

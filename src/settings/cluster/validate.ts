@@ -100,7 +100,10 @@ function commandLineOf({ parameters, directory }: ValidatingNode, now: Values): 
 export async function findPostgresProgram({
   settings,
   directory,
-}: Pick<ValidatingNode, 'settings' | 'directory'>): Promise<string> {
+}: {
+  readonly settings: Pick<Settings, 'binDirectory'>;
+  readonly directory: DataDirectory;
+}): Promise<string> {
   if (settings.binDirectory !== null) return join(settings.binDirectory, 'postgres');
   const [program = ''] = (await readFile(join(directory.path, 'postmaster.opts'), 'utf8')).split(' "');
   return program.trim();

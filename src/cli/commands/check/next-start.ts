@@ -3,6 +3,7 @@
 import { about, type Finding } from '../../../cluster/diagnosis/finding.js';
 import { installedUnit } from '../../../process/systemd/installed-units.js';
 import { startDifference, startProblem } from '../../../process/systemd/next-start.js';
+import { missingStartFile } from '../../../settings/cluster/missing-start-file.js';
 
 export async function nextStartFindings(
   node: string,
@@ -13,6 +14,17 @@ export async function nextStartFindings(
   if (problem !== null)
     return [
       about('warning', node, 'next start', `the server would not start again: ${problem.text}`, problem.fix),
+    ];
+  const missing = startCommand === '' ? await missingStartFile(dataDirectory, null) : null;
+  if (missing !== null)
+    return [
+      about(
+        'warning',
+        node,
+        'next start',
+        missing,
+        'restore that file, or correct the setting that names it',
+      ),
     ];
   const unit = installedUnit(dataDirectory);
   const difference = unit && (await startDifference(dataDirectory, unit.name));

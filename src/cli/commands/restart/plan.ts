@@ -176,8 +176,8 @@ function orderOf(
   );
   // Rank as a switchover does, but prefer a standby that works. The sort is stable, so seqno breaks a tie.
   const works = (name: string) => Number(standbyProblem(cluster, name) === null);
-  const isProxied = (name: string): number =>
-    Number(proxyFindings(cluster).every(({ node }) => node !== name));
+  const unproxied = proxyFindings(cluster).map(({ node }) => node);
+  const isProxied = (name: string): number => Number(!unproxied.includes(name));
   const standbys = facts
     .filter(({ name }) => name !== registry.master)
     .sort(
@@ -198,9 +198,10 @@ async function refuseUnfitSteps(cluster: ClusterPoll, steps: readonly Step[], no
     if (step.action === 'switchover') {
       for (const { ok, text } of predictSwitchover(cluster, step.target).checks)
         if (!ok) refusals.add(refused(`no switchover to ${step.target} is possible: ${text}`));
-      return;
     }
     const answer = await nodes.probe(step.node);
+    // A switchover works without an answer.
+    if (answer === null && step.action === 'switchover') return;
     if (answer === null)
       refusals.add(
         refused(
