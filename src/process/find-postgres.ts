@@ -16,25 +16,36 @@ export interface PostgresInstallation {
 
 const answerTimeoutMs = 60_000;
 
-/** The installation in that folder, or why no new node can use it. */
-export function inspectInstallation(binDirectory: string): PostgresInstallation | string {
-  const found = inspectAnyInstallation(binDirectory);
-  return typeof found === 'string'
-    ? found
-    : (unknownVersionText(`${binDirectory} holds`, found.version) ?? found);
+type ToError = (message: string) => Error;
+
+/** The installation in that folder. Throws if no new node can use it. */
+export function readInstallation(binDirectory: string, toError: ToError = Error): PostgresInstallation {
+  const found = readAnyInstallation(binDirectory, toError);
+  const unknown = unknownVersionText(`${binDirectory} holds`, found.version);
+  if (unknown !== null) throw toError(unknown);
+  return found;
 }
 
 /** Also accepts an unknown major version, because a registered node must keep running. */
-export function inspectAnyInstallation(binDirectory: string): PostgresInstallation | string {
+export function readAnyInstallation(binDirectory: string, toError: ToError = Error): PostgresInstallation {
   for (const program of ['postgres', 'initdb', 'pg_ctl']) {
-    if (!existsSync(join(binDirectory, program))) return `${binDirectory} holds no ${program}`;
+    if (!existsSync(join(binDirectory, program))) throw toError(`${binDirectory} holds no ${program}`);
   }
   const text = askProgram(join(binDirectory, 'postgres'), ['--version'], answerTimeoutMs);
-  if (text === null) return whyOutOfReach(binDirectory) ?? `${binDirectory}/postgres --version fails`;
+  if (text === null) throw toError(whyOutOfReach(binDirectory) ?? `${binDirectory}/postgres --version fails`);
   const version = /\)\s+(\S+)/.exec(text)?.[1] ?? '';
   const major = Number.parseInt(version, 10);
-  if (Number.isNaN(major)) return `${binDirectory}/postgres --version prints no version`;
+  if (Number.isNaN(major)) throw toError(`${binDirectory}/postgres --version prints no version`);
   return { binDirectory, major, version };
+}
+
+/** Like readAnyInstallation, but null if none works there. */
+export function findInstallation(binDirectory: string): PostgresInstallation | null {
+  try {
+    return readAnyInstallation(binDirectory);
+  } catch {
+    return null;
+  }
 }
 
 function systemFolders(): readonly string[] {
@@ -58,11 +69,7 @@ function systemFolders(): readonly string[] {
 
 /** Those of any version. Packaged installations come first, newest first, and then those on PATH. */
 export function allSystemInstallations(): readonly PostgresInstallation[] {
-  return [...new Set(systemFolders())].flatMap((folder) => {
-    if (!existsSync(join(folder, 'initdb'))) return [];
-    const found = inspectAnyInstallation(folder);
-    return typeof found === 'string' ? [] : [found];
-  });
+  return [...new Set(systemFolders())].flatMap((folder) => findInstallation(folder) ?? []);
 }
 
 /** Those of a known version. */
@@ -86,21 +93,20 @@ export function whyOutOfReach(binDirectory: string): string | null {
 
 /** Throws a message for the operator if there is no installation, or if the given folder is unusable. */
 export function findPostgres(given: string | null, flag = '--bin'): PostgresInstallation {
-  const found = given === null ? firstInstallation(flag) : inspectInstallation(given);
-  if (typeof found === 'string') throw new Error(found);
+  const found = given === null ? firstInstallation(flag) : readInstallation(given);
   const problem = whyOutOfReach(found.binDirectory);
   if (problem !== null) throw new Error(problem);
   return found;
 }
 
-function firstInstallation(flag: string): PostgresInstallation | string {
-  const found = [...new Set(systemFolders())]
-    .filter((folder) => existsSync(join(folder, 'initdb')))
-    .map(inspectInstallation);
-  return (
-    found.find((one) => typeof one !== 'string') ??
-    found[0] ??
+function firstInstallation(flag: string): PostgresInstallation {
+  const [usable] = systemInstallations();
+  if (usable !== undefined) return usable;
+  const unusable = systemFolders().find((folder) => existsSync(join(folder, 'initdb')));
+  // This throws the reason.
+  if (unusable !== undefined) return readInstallation(unusable);
+  throw new Error(
     `no PostgreSQL ${oldestMajor} to ${newestMajor} found: install one (Debian: apt-get install postgresql), ` +
-      `or give the folder of its initdb with ${flag}`
+      `or give the folder of its initdb with ${flag}`,
   );
 }

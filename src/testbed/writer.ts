@@ -135,7 +135,7 @@ export class Writer {
     while (!this.#stopped) {
       const id = this.#next++;
       const sentAt = performance.now();
-      await withBound(
+      await withTimeout(
         client.query(`insert into ${writesTable} (id) values ($1)`, [id]),
         this.#options.maxWaitMs,
       );
@@ -170,7 +170,7 @@ export class Writer {
       try {
         await client.connect();
         while (!isOver()) {
-          const { rows } = await withBound(
+          const { rows } = await withTimeout(
             client.query<{ writable: boolean; start: string }>(
               'select not pg_is_in_recovery() as writable, pg_postmaster_start_time()::text as start',
             ),
@@ -208,7 +208,7 @@ export class Writer {
   }
 }
 
-function withBound<T>(promise: Promise<T>, timeoutMs: number): Promise<T> {
+function withTimeout<T>(promise: Promise<T>, timeoutMs: number): Promise<T> {
   return new Promise((resolve, reject) => {
     const timer = setTimeout(() => reject(new Error(`no answer in ${timeoutMs} ms`)), timeoutMs);
     void promise.then(resolve, reject).then(() => clearTimeout(timer));

@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { dataDirectoryNamedIn } from '../data-directory.js';
 import { listNames, realOf } from '../files/lookup.js';
-import { inspectAnyInstallation, type PostgresInstallation } from '../find-postgres.js';
+import { findInstallation, type PostgresInstallation } from '../find-postgres.js';
 import { readFileOrEmpty } from '../read-file-or-empty.js';
 import { debianUnit, isLeftStoppedByApt, markedDirectory } from './installed-units.js';
 import {
@@ -79,8 +79,7 @@ export const canRun = (unit: StartingUnit, major: number): boolean =>
   (installationOf(unit)?.major ?? major) === major;
 
 function installationOf({ binDirectory }: StartingUnit): PostgresInstallation | null {
-  const found = binDirectory === null ? null : inspectAnyInstallation(binDirectory);
-  return typeof found === 'string' ? null : found;
+  return binDirectory === null ? null : findInstallation(binDirectory);
 }
 
 /** The programs that the units of this directory run. A new server there should be made with them. */

@@ -7,7 +7,7 @@ import type { ServerUse } from '../../postgres/registry/cluster-settings.js';
 import { withRightsOfAsync } from '../../process/change-user.js';
 import { type DataDirectory, findDataDirectory } from '../../process/data-directory.js';
 import { readDataMajor } from '../../process/data-version.js';
-import { inspectInstallation } from '../../process/find-postgres.js';
+import { findInstallation } from '../../process/find-postgres.js';
 import { commandLineSettings, configuredSettings } from '../../process/start-configuration.js';
 import { hostProblems } from '../../settings/cluster/host-problems.js';
 import { reservedNameProblem } from '../../settings/cluster/names.js';
@@ -117,8 +117,7 @@ export async function refuseHarmfulValues(
   const changed = Object.keys(given);
   const current = (name: string): string | undefined => facts?.settings[name]?.setting;
   const walLevel = starts ? next.get('wal_level') : current('wal_level');
-  const installed = facts?.use ?? inspectInstallation(binDirectory);
-  const major = typeof installed === 'string' ? 0 : installed.major;
+  const major = (facts?.use ?? findInstallation(binDirectory))?.major ?? 0;
   const server = {
     major,
     hasChecksums: current('data_checksums') !== 'off',

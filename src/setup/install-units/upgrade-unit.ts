@@ -1,7 +1,7 @@
 /** The files of `install-units --new-bin`. They do nothing until the worker asks for the change of version. */
 import { existsSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { inspectInstallation, type PostgresInstallation } from '../../process/find-postgres.js';
+import { type PostgresInstallation, readInstallation } from '../../process/find-postgres.js';
 import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
 import { markedDirectory, unitFolder, unitMark } from '../../process/systemd/installed-units.js';
 import { refused, wrongUsage } from '../../terminal/exit-codes.js';
@@ -19,8 +19,7 @@ import { refuseLostOptions, type Services } from '../units/services.js';
 import { command, oneLine, serverUnit, unitPath } from '../units/unit-files.js';
 
 export function newInstallation(binDirectory: string): PostgresInstallation {
-  const target = inspectInstallation(binDirectory);
-  if (typeof target === 'string') throw wrongUsage(`--new-bin: ${target}`);
+  const target = readInstallation(binDirectory, (message) => wrongUsage(`--new-bin: ${message}`));
   // The path also goes into units that an operator has written, with whatever quoting they have.
   if (!/^[\w./+@,=~-]+$/.test(binDirectory))
     throw refused(`${JSON.stringify(binDirectory)} has a character that needs quoting in a unit`, [

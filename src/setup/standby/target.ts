@@ -14,7 +14,7 @@ import { copyFolderOf, finishSwap, readUnfinished } from '../../process/copy/unf
 import { dataDirectoryNamedIn, findDataDirectory } from '../../process/data-directory.js';
 import { whyUnsafeForRoot } from '../../process/files/foreign-links.js';
 import { resolveRoute } from '../../process/files/route.js';
-import { allSystemInstallations, inspectInstallation } from '../../process/find-postgres.js';
+import { allSystemInstallations, readInstallation } from '../../process/find-postgres.js';
 import { localPlatform } from '../../process/platform.js';
 import { hasServerProcess } from '../../process/processes.js';
 import { claimDataDirectory } from '../../process/single-worker.js';
@@ -165,8 +165,7 @@ function refuseOwner(dataDirectory: string): true {
 export function programsFor(target: CloneTarget, given: string | undefined, major: number): string {
   const asked = given ?? lastValue(target.entries, 'pg_keeper.bin_directory');
   if (asked !== undefined && asked !== '') {
-    const found = inspectInstallation(asked);
-    if (typeof found === 'string') throw refused(found);
+    const found = readInstallation(asked, refused);
     if (found.major !== major)
       throw refused(`${asked} holds PostgreSQL ${found.version}, and the source runs ${major}`, [
         `A standby needs the same major version: install PostgreSQL ${major} here.`,

@@ -5,7 +5,7 @@ import { basename, dirname, join } from 'node:path';
 import { findDataDirectory } from '../../process/data-directory.js';
 import { flush, makeFolder, removeEntry, replaceFile, rewriteFile } from '../../process/files/durable.js';
 import { realOf } from '../../process/files/lookup.js';
-import { inspectAnyInstallation } from '../../process/find-postgres.js';
+import { readAnyInstallation } from '../../process/find-postgres.js';
 import { runningPostmaster } from '../../process/postmaster.js';
 import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
 import { describeFailure, runProgram } from '../../process/run-command.js';
@@ -154,8 +154,7 @@ export async function planServices(
     freeName('postgresql-pgkeeper'),
     debianUnit(configFile),
   ];
-  const installation = inspectAnyInstallation(server.binDirectory);
-  if (typeof installation === 'string') throw refused(installation);
+  const installation = readAnyInstallation(server.binDirectory, refused);
   const units = unitsStarting(dataDirectory);
   // The data may be about to be replaced by those of another major version.
   const ifUsable = (name: string | null): string | null =>

@@ -19,7 +19,7 @@ import * as table from '../../postgres/registry/upgrade.js';
 import { sendRequest } from '../../postgres/reports/restart-request.js';
 import { restartLockClass } from '../../postgres/voting/operator-lock.js';
 import { conninfoOfServer, findDataDirectory } from '../../process/data-directory.js';
-import { inspectInstallation } from '../../process/find-postgres.js';
+import { findInstallation } from '../../process/find-postgres.js';
 import type { Upgrade } from '../../process/upgrade-journal.js';
 import { shellWord } from '../../terminal/command-advice.js';
 import { confirm, refuseWithoutTerminal } from '../../terminal/confirmation.js';
@@ -113,11 +113,10 @@ async function isCurrent(
   { client }: Session,
   options: UpgradeOptions & { readonly newBin: string },
 ): Promise<boolean> {
-  const target = inspectInstallation(options.newBin);
+  const target = findInstallation(options.newBin);
   const sql = `select from pgkeeper.events where code = 'upgraded' and details ->> 'to' = $1
     and ${serverMajorSql}::text = $1`;
-  if (typeof target === 'string' || (await queryRows(client, sql, [String(target.major)])).length === 0)
-    return false;
+  if (target === null || (await queryRows(client, sql, [String(target.major)])).length === 0) return false;
   if (options.json === true) printJson({ state: 'current', to: target.major });
   else print(`the cluster has been upgraded to PostgreSQL ${target.major} already`);
   return true;
@@ -247,8 +246,8 @@ async function abort(
     const [server] = await withSession(conninfo, ({ client }) =>
       queryRows<{ major: number }>(client, sql),
     ).catch(withLocalHint);
-    const target = options.newBin === undefined ? '' : inspectInstallation(options.newBin);
-    if (typeof target !== 'string' && target.major === server?.major)
+    const target = options.newBin === undefined ? null : findInstallation(options.newBin);
+    if (target !== null && target.major === server?.major)
       throw refused(`it is too late to abort: the cluster runs PostgreSQL ${target.major}`);
     if (options.json === true) printJson({ state: 'current', to: server?.major });
     else print(`no upgrade is under way; the cluster runs PostgreSQL ${server?.major}`);

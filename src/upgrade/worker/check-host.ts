@@ -17,14 +17,14 @@ import { freeBytes } from '../../process/disk/free-space.js';
 import { replaceFile } from '../../process/files/durable.js';
 import { realOf } from '../../process/files/lookup.js';
 import {
-  inspectAnyInstallation,
   type PostgresInstallation,
+  readAnyInstallation,
   whyOutOfReach,
 } from '../../process/find-postgres.js';
 import { commandLineSettings } from '../../process/start-configuration.js';
 import { type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
 import { formatBytes } from '../../text/bytes.js';
-import { maskedMessageOf } from '../../text/error-text.js';
+import { maskedMessageOf, messageOf } from '../../text/error-text.js';
 import { unknownVersionText } from '../../text/unknown-version.js';
 import { checkFolderOf, movedFolders, tablespaceFolders, workFolderOf } from '../host/folders.js';
 import {
@@ -56,23 +56,18 @@ const neededPrograms = ['pg_upgrade', 'pg_dump', 'pg_restore', 'psql', 'vacuumdb
 
 export async function runHostCheck(): Promise<ExitCode> {
   const input = JSON.parse(process.env[checkInputVariable] ?? '') as CheckInput;
-  const { id, node, dataDirectory, ownConninfo, cloneCommand } = input;
+  const { id, node, dataDirectory, cloneCommand } = input;
   const readers = Object.entries({
     'pg_keeper.clone_command': cloneCommand,
     restore_command: withoutGuard(settingsOfServer(dataDirectory).get('restore_command') ?? ''),
   }).filter(([, value]) => value.trim() !== '');
-  const target = targetOf(input);
-  const findings =
-    typeof target === 'string'
-      ? { problems: [target], warnings: [] }
-      : await withClient(ownConninfo, upgradeSession, (client) => checkHost(client, input, target));
-  const version = typeof target === 'string' ? {} : { version: target.version };
+  const findings = await checkTarget(input);
   const report: HostReport = {
     id,
     node,
+    ...findings,
     problems: truncateMessages(findings.problems),
     warnings: truncateMessages(findings.warnings),
-    ...version,
     readers: Object.fromEntries(readers),
     archive: archiveOf(dataDirectory),
     provesLinks: true,
@@ -81,25 +76,40 @@ export async function runHostCheck(): Promise<ExitCode> {
   return exitCodes.done;
 }
 
-function targetOf({
-  plan: { newBin },
-  dataDirectory,
-  provesLinks,
-}: CheckInput): PostgresInstallation | string {
+/** Throws if this host cannot be upgraded to it. */
+function readTarget({ plan: { newBin }, dataDirectory, provesLinks }: CheckInput): PostgresInstallation {
   if (provesLinks !== true)
-    return 'the worker still runs pgkeeper 0.4.0, and a later release is installed; restart the worker';
+    throw new Error(
+      'the worker still runs pgkeeper 0.4.0, and a later release is installed; restart the worker',
+    );
   const advice = 'install the new version there on every host';
-  const target = inspectAnyInstallation(newBin);
-  if (typeof target === 'string') return `${target}; ${advice}`;
+  const target = readAnyInstallation(newBin, (message) => new Error(`${message}; ${advice}`));
   const major = readDataMajor(dataDirectory);
   const unknown =
     unknownVersionText(`${newBin} holds`, target.version) ?? unknownVersionText('the server runs', major);
-  if (unknown !== null) return unknown;
+  if (unknown !== null) throw new Error(unknown);
   if (target.major <= major)
-    return `${newBin} has PostgreSQL ${target.version}, and the server is of version ${major}; --new-bin must name a later major version`;
+    throw new Error(
+      `${newBin} has PostgreSQL ${target.version}, and the server is of version ${major}; --new-bin must name a later major version`,
+    );
   const missing = neededPrograms.filter((name) => !existsSync(join(newBin, name)));
-  if (missing.length > 0) return `${newBin} lacks ${missing.join(', ')}; ${advice}`;
-  return whyOutOfReach(newBin) ?? target;
+  if (missing.length > 0) throw new Error(`${newBin} lacks ${missing.join(', ')}; ${advice}`);
+  const problem = whyOutOfReach(newBin);
+  if (problem !== null) throw new Error(problem);
+  return target;
+}
+
+async function checkTarget(input: CheckInput): Promise<Findings & Pick<HostReport, 'version'>> {
+  let target: PostgresInstallation;
+  try {
+    target = readTarget(input);
+  } catch (error) {
+    return { problems: [messageOf(error)], warnings: [] };
+  }
+  const { problems, warnings } = await withClient(input.ownConninfo, upgradeSession, (client) =>
+    checkHost(client, input, target),
+  );
+  return { problems, warnings, version: target.version };
 }
 
 async function checkHost(

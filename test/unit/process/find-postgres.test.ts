@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { newestMajor, oldestMajor } from '../../../src/core/formats/postgres-versions.js';
-import { findPostgres, inspectAnyInstallation } from '../../../src/process/find-postgres.js';
+import { findPostgres, readAnyInstallation } from '../../../src/process/find-postgres.js';
 
 test('root gets advice if the programs are in a folder that other users cannot enter', (context) => {
   if (process.getuid?.() !== 0) return context.skip('needs root: other users run PostgreSQL as themselves');
@@ -39,7 +39,7 @@ test('an unknown version is refused with the supported range and advice, and is 
       () => findPostgres(folder),
       new RegExp(`${version}, .* ${oldestMajor} to ${newestMajor}; .*${advice}`),
     );
-    assert.deepEqual(inspectAnyInstallation(folder), {
+    assert.deepEqual(readAnyInstallation(folder), {
       binDirectory: folder,
       major: Number.parseInt(version, 10),
       version,

@@ -34,7 +34,7 @@ export function slotFindings(cluster: ClusterPoll, facts: readonly ServerFacts[]
     const others = names.filter((name) => name !== server.name);
     const found = [
       ...stranded,
-      ...boundFindings(server, space),
+      ...walLimitFindings(server, space),
       ...spaceFindings(server, others),
       ...lostFindings(server, others),
     ];
@@ -119,7 +119,7 @@ function unusedFindings(
   });
 }
 
-function boundFindings(server: ServerFacts, space: WalSpace | null): readonly Finding[] {
+function walLimitFindings(server: ServerFacts, space: WalSpace | null): readonly Finding[] {
   const limit = settingOf(server, 'max_slot_wal_keep_size');
   if (space !== null && limitOf(server) > space.capacityBytes) {
     const fitting = Math.max(64, Math.min(10_240, Math.floor(space.capacityBytes / 2 / megabyte)));
