@@ -1,0 +1,54 @@
+/** Follows docs/upgrade.md from the .deb of release 0.5.0, and then uses what is new. */
+import assert from 'node:assert/strict';
+import { after } from 'node:test';
+import { until } from '../../src/testbed/until.js';
+import { asPostgres, debian, PackagedCluster } from '../support/packaged-cluster.js';
+
+const cluster = new PackagedCluster();
+after(() => cluster.end());
+
+cluster.step('init and join of release 0.5.0', () => cluster.install('0.5.0', [debian, debian, debian]));
+
+cluster.step('the upgrade restarts no server, and health then answers on every node', async () => {
+  const { master, standbys, epoch } = await cluster.untilWhole();
+  const servers = await cluster.onAll((host) => cluster.postmaster(host));
+  for (const host of [...standbys, master]) {
+    await host.run('apt-get -y install /srv/share/new.deb');
+    await cluster.untilWhole();
+  }
+  await master.run(
+    `pgkeeper migrate && ${asPostgres} psql -v role=pgkeeper -f /usr/share/pgkeeper/grants.sql`,
+  );
+  assert.equal((await cluster.untilWhole()).epoch, epoch);
+  assert.deepEqual(await cluster.onAll((host) => cluster.postmaster(host)), servers);
+  await cluster.onAll((host) =>
+    until(
+      'a failover would work',
+      async () => (await cluster.query(host, 'table pgkeeper.health'))[0].can_fail_over,
+    ),
+  );
+});
+
+cluster.step('restart refuses a master whose unit is masked, and then loads the new gate', async () => {
+  const { master } = await cluster.untilWhole();
+  await master.run(`systemctl mask ${debian.unit}`);
+  assert.match((await master.attempt('pgkeeper restart')).text, /would not start again: .* is masked/);
+  await master.run(`systemctl unmask ${debian.unit} && pgkeeper restart`);
+  await cluster.untilWhole();
+  assert.match(await master.run('pgkeeper check'), /^0 problems/m);
+});
+
+cluster.step('a rebuilt standby runs in its unit', async () => {
+  const { master, standbys } = await cluster.untilWhole();
+  const before = await cluster.postmaster(standbys[0]);
+  await master.run(`pgkeeper rebuild ${standbys[0].name} --yes`);
+  assert.notEqual(await cluster.postmaster(standbys[0]), before);
+});
+
+cluster.step('the upgraded units hand over at a stop of the worker, once that is set', async () => {
+  const { master } = await cluster.untilWhole();
+  await master.run('pgkeeper set pg_keeper.handover_on_worker_stop=on && systemctl stop pgkeeper');
+  await cluster.untilWrites(master);
+  await master.run('systemctl start pgkeeper');
+  assert.equal(await cluster.lastReason(), 'switchover');
+});
