@@ -7,7 +7,7 @@ import { readIdentity } from '../process/control-file.js';
 import { readUnfinished } from '../process/copy/unfinished-data.js';
 import { findDataDirectory } from '../process/data-directory.js';
 import { removeEntry, replaceFile } from '../process/files/durable.js';
-import { allSystemInstallations, inspectAnyInstallation } from '../process/find-postgres.js';
+import { allSystemInstallations, findInstallation, readAnyInstallation } from '../process/find-postgres.js';
 import { knownNodes } from '../process/known-nodes.js';
 import { readFileOrEmpty } from '../process/read-file-or-empty.js';
 import { lastBinDirectory } from '../process/start-configuration.js';
@@ -60,12 +60,14 @@ export function contentsOf(options: RunOptions): Contents {
 /** The folder of the programs that can run these data, also if their version is unknown. */
 export function programsForData({ dataDirectory, binDirectory }: RunOptions): string {
   const major = Number.parseInt(readFileOrEmpty(join(dataDirectory, 'PG_VERSION')), 10);
-  const named = [binDirectory ?? lastBinDirectory(dataDirectory) ?? []].flat().map(inspectAnyInstallation);
-  const [first] = named;
-  if (typeof first === 'string' && binDirectory !== undefined) throw refused(`--bin-directory: ${first}`);
-  if (typeof first === 'object' && first.major === major) return first.binDirectory;
-  const found =
-    binDirectory === undefined ? allSystemInstallations() : named.filter((one) => typeof one !== 'string');
+  const given =
+    binDirectory === undefined
+      ? null
+      : readAnyInstallation(binDirectory, (message) => refused(`--bin-directory: ${message}`));
+  const last = lastBinDirectory(dataDirectory);
+  const first = given ?? (last ? findInstallation(last) : null);
+  if (first?.major === major) return first.binDirectory;
+  const found = given === null ? allSystemInstallations() : [given];
   const fit = found.find((one) => one.major === major);
   if (fit !== undefined) return fit.binDirectory;
   const here = found.map(({ version }) => version).join(', ') || 'none';
