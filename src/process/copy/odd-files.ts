@@ -39,6 +39,8 @@ export async function oddFiles(dataDirectory: string, followsLinks = false): Pro
     for (const entry of entries) {
       // A database may have millions of these, and the server has made them itself.
       if (entry.isFile() && /^(base|pg_tblspc)\//.test(folder) && relationNames.test(entry.name)) continue;
+      // Neither program opens these. A killed worker may have left one that belongs to root.
+      if (entry.isFile() && folder === 'pg_stat_tmp') continue;
       await visit(join(folder, entry.name), isBehindLink);
     }
   }
