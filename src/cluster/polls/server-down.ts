@@ -44,16 +44,20 @@ export async function pollFromAnywhere(conninfo: string): Promise<PollFrom> {
   try {
     return { cluster: await withReusedSession(conninfo, pollWithReplicas), notes: [] };
   } catch (error) {
-    // A server that rejects the login is not down.
-    if (!(error instanceof ConnectionFailure) || !isSilence(error.kind)) throw error;
+    if (!(error instanceof ConnectionFailure)) throw error;
+    // A server that cannot start is "starting up" during each attempt. One that rejects the login is not down.
+    const isStarting = error.kind === 'starting-up';
+    if (!isStarting && !isSilence(error.kind)) throw error;
     if (splitHosts(conninfo).length > 1 || !isThisHost(conninfo)) throw error;
     const directory = localDirectory(conninfo);
     if (directory === null)
-      throw new CommandFailure(error.exitCode, error.message, [...error.hints, unknownDirectory]);
-    if (!hasServerProcess(directory.path)) return await pollFromElsewhere(directory, error);
-    // A server that cannot start has processes during each attempt.
-    const isUp = hasFinishedStartup(directory.path);
-    if (error.kind !== 'timeout' && isUp) throw error;
+      throw isStarting
+        ? error
+        : new CommandFailure(error.exitCode, error.message, [...error.hints, unknownDirectory]);
+    if (!isStarting) {
+      if (!hasServerProcess(directory.path)) return await pollFromElsewhere(directory, error);
+      if (error.kind !== 'timeout' && hasFinishedStartup(directory.path)) throw error;
+    }
     const others = knownNodes(directory.path).filter(({ name }) => name !== nodeNameOf(directory));
     return await pollThroughOthers(others, error);
   }

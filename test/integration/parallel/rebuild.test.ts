@@ -1,8 +1,10 @@
 /** `pgkeeper rebuild` and `pgkeeper.rebuild()` on a cluster from `init` and `join`, after a failover. */
+
 import assert from 'node:assert/strict';
-import { existsSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before } from 'node:test';
+import { bareControl } from '../../../src/process/bare-control.js';
 import type { TestNode } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import { program } from '../../support/command-line.js';
@@ -77,6 +79,18 @@ cluster.step('one request is open at a time; it blocks no switchover, and expire
   await untilState('expired');
   assert.ok(isMarked());
   await cluster.untilSettled(master.name);
+});
+
+cluster.step('beside a server that accepts no sessions yet, the command asks another node', async () => {
+  await cluster.switchOff(standby);
+  const file = inData('postgresql.auto.conf');
+  const settings = readFileSync(file, 'utf8');
+  writeFileSync(file, `${settings}hot_standby = off\n`);
+  await bareControl(() => standby.server.dataDirectory).start(30_000, 'standby');
+  const { code, text } = await cluster.attempt(standby, 'status');
+  assert.match(text, /not accepting connections.*Showing the view of/);
+  assert.equal(code, 3);
+  writeFileSync(file, settings);
 });
 
 cluster.step('data that cannot start are replaced, and kept', async () => {
