@@ -150,7 +150,7 @@ describe('clone_command', { concurrency: false, skip }, () => {
     const { how } = await copyBy(`${restore('old')} && ${fromArchive} && ${said}`);
     assert.equal(how, 'clone_command');
     const text = (name: string): string => readFileSync(join(target, name), 'utf8');
-    assert.equal(text('logged'), `clone n3 127.0.0.1:${pair.master.port} n3\n`);
+    assert.equal(text('said'), `clone n3 127.0.0.1:${pair.master.port} n3\n`);
     assert.match(text('postgresql.auto.conf'), /work_mem = '7MB'/);
     assert.doesNotMatch(text('postgresql.auto.conf'), /restore_command/);
   });

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import fc from 'fast-check';
-import type { Finding } from '../../../src/cluster/diagnosis/finding.js';
+import type { Finding, WithMendKey } from '../../../src/cluster/diagnosis/finding.js';
 import { receiverName } from '../../../src/cluster/polls/server-facts.js';
 import { registeredConninfoProblem } from '../../../src/core/formats/conninfo-rules.js';
 import { pollThrough } from '../../../src/postgres/voting/probe.js';
@@ -24,10 +24,12 @@ before(async () => {
 });
 after(() => servers.remove());
 
-async function findings(topic: string): Promise<readonly Finding[]> {
+async function findings(topic: string): Promise<readonly WithMendKey<Finding>[]> {
   const { out } = await pgkeeper(['check', '--json', '-d', servers.master.conninfo()]);
   assert.doesNotMatch(out, /hush/);
-  return (JSON.parse(out) as { findings: Finding[] }).findings.filter((found) => found.topic === topic);
+  return (JSON.parse(out) as { findings: WithMendKey<Finding>[] }).findings.filter(
+    (found) => found.topic === topic,
+  );
 }
 
 const keywords =
@@ -133,7 +135,7 @@ test('a slow poll does not put the password into the log, and check warns of the
   await sql(`alter role secretive set ${name} = '1min'`);
   const [found] = await findings(name);
   assert.equal(found?.level, 'warning');
-  await sql(/ALTER ROLE .*;/.exec(found?.fix ?? '')?.[0] ?? '');
+  await sql(/ALTER ROLE .*;/.exec(found?.mend ?? '')?.[0] ?? '');
   assert.deepEqual(await findings(name), []);
 });
 
