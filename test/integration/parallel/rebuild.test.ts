@@ -8,6 +8,7 @@ import { bareControl } from '../../../src/process/bare-control.js';
 import type { TestNode } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import { program } from '../../support/command-line.js';
+import { untilAllVote } from '../../support/failover-cluster.js';
 import { InstalledCluster } from '../../support/installed-cluster.js';
 import { installation } from '../../support/setup-host.js';
 
@@ -29,6 +30,7 @@ const untilState = (state: string) =>
 
 before(async () => {
   await cluster.create();
+  await untilAllVote(cluster, 'n1');
   cluster.node('n1').server.kill();
   master = await cluster.untilMaster(cluster.node('n1'));
   await cluster.untilSettled(master.name);
