@@ -20,9 +20,14 @@ export async function unlessLockTableIsFull(
     return await work();
   } catch (error) {
     if (!isLockTableFull(error)) throw error;
-    // The core sends the command again at once, and the server logs each failure.
-    await delay(Math.min(250, session.leaseTtlMs() / 20));
-    await renew(session);
-    return { kind: 'busy', detail: classifyFailure(error).message };
+    return answerBusy(session, error);
   }
+}
+
+/** Keeps the session and its vote after a failure that has changed nothing. */
+export async function answerBusy(session: SessionContext, error: unknown): Promise<Answer> {
+  // The core sends the command again at once, and the server logs each failure.
+  await delay(Math.min(250, session.leaseTtlMs() / 20));
+  await renew(session);
+  return { kind: 'busy', detail: classifyFailure(error).message };
 }

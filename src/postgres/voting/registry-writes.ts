@@ -3,6 +3,7 @@
  * vote. It uses synchronous_commit = local, because a wait for standbys has no timeout. It locks the cluster
  * state before it reads it. Commands write events too.
  */
+
 import {
   Kysely,
   PostgresDialect,
@@ -17,11 +18,11 @@ import type { Answer } from '../../core/model/events.js';
 import { isWarning, type ReasonCode, type ReasonRecord, sentence } from '../../core/model/reasons.js';
 import type { Voter } from '../../core/model/types.js';
 import { messageOf } from '../../text/error-text.js';
-import { classifyFailure, isLockTableFull } from '../client/failure.js';
+import { classifyFailure, isLockTableFull, sqlStateOf } from '../client/failure.js';
 import type { Database } from '../registry/tables.js';
-import { unlessLockTableIsFull } from './lock-table.js';
+import { answerBusy, unlessLockTableIsFull } from './lock-table.js';
 import { type RegistryJson, registryOf } from './observation.js';
-import { CommandError, lockTimeout, type SessionContext } from './session-context.js';
+import { CommandError, lockTimeout, noRight, type SessionContext } from './session-context.js';
 
 type Writer = Pick<SessionContext, 'client'>;
 
@@ -79,15 +80,19 @@ async function holdersOf({ client }: Writer): Promise<string> {
   return `; the registry is locked by ${rows[0]?.holders ?? 'a transaction that has since finished'}`;
 }
 
+/** A privilege was revoked, or the table or schema was dropped. */
+const inaccessible: readonly string[] = [noRight, '42P01', '3F000'];
+
 /**
- * A write that can wait. Answers `busy` if the cluster state is locked or the lock table is full, and the core
- * retries later.
+ * A write that can wait. Answers `busy` if the cluster state is locked or inaccessible, or if the lock table is
+ * full. The core retries later. An error would end the session, and the master would pass for lost.
  */
 export async function writeOrBusy(session: SessionContext, change: Change): Promise<Answer> {
   try {
     return await unlessLockTableIsFull(session, () => writtenOnce(session, change));
   } catch (error) {
     if (isLockTimeout(error)) return { kind: 'busy' };
+    if (inaccessible.includes(sqlStateOf(error))) return answerBusy(session, error);
     throw error;
   }
 }
@@ -106,7 +111,9 @@ async function writtenOnce(session: Writer, change: Change): Promise<Answer> {
     .query<{ lsn: string }>('select pg_current_wal_flush_lsn()::text as lsn')
     .catch((error: unknown) => {
       // The change is committed, so no caller may answer `busy`.
-      throw isLockTableFull(error) ? new CommandError('speaks', messageOf(error)) : error;
+      throw isLockTableFull(error) || sqlStateOf(error) === noRight
+        ? new CommandError('speaks', messageOf(error))
+        : error;
     });
   const registry = registryOf(json);
   if (registry === null) throw new CommandError('speaks', 'the cluster state has no registered node');

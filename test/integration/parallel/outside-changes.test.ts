@@ -99,6 +99,34 @@ for (const [title, syncNames] of syncModes) {
         },
       );
 
+    if (installation.major >= 15)
+      step('commits go on if the privilege is revoked while the next master is being written', async () => {
+        const { master } = await masterAndStandby();
+        const flagged = async () =>
+          (
+            await master.server.query<{ name: string }>(
+              'select name from pgkeeper.node_info where is_nextmaster',
+            )
+          )[0]?.name;
+        const { worker } = three.node(await until('a next master is named', flagged));
+        const client = await master.server.connect();
+        await client.query('begin; select from pgkeeper.cluster_state for update');
+        const wall = Date.now();
+        await worker.stop();
+        await master.worker.untilDecision('next-master', wall);
+        await client.query(`revoke usage on schema pgkeeper from ${keeperRole}; commit`);
+        const since = performance.now();
+        await until('clients keep writing', () => three.writer.firstSince(since + 3000));
+        assert.deepEqual(
+          master.worker.decisions(wall).filter(({ reason }) => reason === 'server-lost'),
+          [],
+        );
+        await client.query(`grant usage on schema pgkeeper to ${keeperRole}`);
+        await client.end();
+        worker.start();
+        await three.untilAllVote(master.name);
+      });
+
     step(
       'an exclusive lock on the registry, awaited or held for longer than T, causes no failover',
       async () => {
