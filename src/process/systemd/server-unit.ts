@@ -12,7 +12,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { pollUntil } from '../../poll-until.js';
 import { messageOf } from '../../text/error-text.js';
 import { findDataDirectory } from '../data-directory.js';
-import { hasFinishedStartup } from '../pid-file.js';
+import { hasFinishedStartup, readPidFile } from '../pid-file.js';
 import { runningPostmaster } from '../postmaster.js';
 import { hasServerProcess } from '../processes.js';
 import { readFileOrEmpty } from '../read-file-or-empty.js';
@@ -187,11 +187,14 @@ export class ServerUnit {
     if (unit === null) return 'the server has no unit';
     const data = this.#options.dataDirectory();
     const job = { output: '', endedAt: Number.POSITIVE_INFINITY };
-    void (this.hasStopJob() ? startAsRoot(unit, timeoutMs) : startBySocket(unit)).then((output) => {
-      Object.assign(job, { output, endedAt: performance.now() });
-    });
+    // Root's own start job may have been faster. The request is a restart, and would interrupt that job.
+    const isStarted = (await this.#runs()) && readPidFile(data).status !== 'stopping';
+    if (!isStarted)
+      void (this.hasStopJob() ? startAsRoot(unit, timeoutMs) : startBySocket(unit)).then((output) => {
+        Object.assign(job, { output, endedAt: performance.now() });
+      });
     const until = performance.now() + timeoutMs;
-    for (let hasRun = false; ; await delay(readyPollMs)) {
+    for (let hasRun = isStarted; ; await delay(readyPollMs)) {
       const runs = await this.#runs();
       if (runs && hasFinishedStartup(data)) return null;
       hasRun ||= runs;

@@ -71,6 +71,12 @@ test('a restart goes through the socket', async () => {
   assert.deepEqual([starts, await servers.master.query('select 1 as up')], [1, [{ up: 1 }]]);
 });
 
+test("no start is requested for a server that root's job has just started", async () => {
+  assert.equal(await unit.start(timeoutMs), null);
+  await delay(200);
+  assert.equal(starts, 1);
+});
+
 /** Tells the worker to stop, and lists what it then does. */
 function stopWorker(preparesUnitStop: () => boolean) {
   const steps: string[] = [];
