@@ -225,6 +225,7 @@ async function untilItStreams(ready: PreparedJoin, name: string): Promise<void> 
   await untilStreaming({
     name,
     poll: () => streamOn(session, origin.conninfo, name),
+    hints: [],
     cannotStream: () => canNeverStream(ready),
     cause: () => localCause(server.dataDirectory, withPassword(conninfo, source.password)),
     progress: () => readReplayProgress(server.dataDirectory),

@@ -24,7 +24,7 @@ export interface Streaming extends Omit<PollOptions, 'everyMs'> {
   readonly cause: () => Promise<string>;
   /** Ends the wait early. It is asked less often than `poll`. */
   readonly cannotStream?: () => Promise<boolean>;
-  /** What the operator does after a failure. */
+  /** What the operator does after a failure. The default is for `clone`. */
   readonly hints?: readonly string[];
 }
 
@@ -33,7 +33,7 @@ export async function untilStreaming({
   poll,
   cause,
   cannotStream,
-  hints = [],
+  hints = ['When it streams, register it with pgkeeper add-node.'],
   ...polling
 }: Streaming): Promise<Stream> {
   let polls = 0;

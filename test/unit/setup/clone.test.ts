@@ -30,7 +30,6 @@ test('clone waits for a standby only while it makes progress', async () => {
     untilStreaming({
       ...stuck,
       cause: async () => 'No slot.',
-      hints: ['When it streams, register it with pgkeeper add-node.'],
     }),
     {
       message: /n3 runs, but does not stream/,

@@ -175,7 +175,6 @@ async function addressOf(
           conninfoOfServer(findDataDirectory(target.dataDirectory), login),
         );
       },
-      hints: ['It was not registered. When it streams, register it with pgkeeper add-node.'],
       progress: () => readReplayProgress(target.dataDirectory),
       timeoutMs,
     });
