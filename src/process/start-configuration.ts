@@ -3,7 +3,12 @@
 import { dirname, join } from 'node:path';
 import { changeConfiguration } from './configuration-change.js';
 import { type FileEntry, lastValue } from './configuration-file.js';
-import { correctedOptions, findDataDirectory, otherDataNamedBy } from './data-directory.js';
+import {
+  correctedOptions,
+  findDataDirectory,
+  otherDataNamedBy,
+  readDataDirectory,
+} from './data-directory.js';
 import { replaceFile } from './files/durable.js';
 import { readFileOrEmpty } from './read-file-or-empty.js';
 
@@ -120,4 +125,11 @@ export function writeFirstOptions(
 /** The folder of the program with which the server was last started. */
 export function lastBinDirectory(dataDirectory: string): string | undefined {
   return /^(\/.*?)\/postgres(?: "|$)/m.exec(readFileOrEmpty(join(dataDirectory, 'postmaster.opts')))?.[1];
+}
+
+/** The settings with which the real server starts. */
+export function settingsOfServer(dataDirectory: string): ReadonlyMap<string, string> {
+  const directory = readDataDirectory(dataDirectory);
+  const inFiles = directory.contents.entries.map(({ name, value }) => [name, value] as const);
+  return new Map([...inFiles, ...commandLineSettings(dataDirectory)]);
 }

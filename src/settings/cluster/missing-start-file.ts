@@ -4,7 +4,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { readDataDirectory } from '../../process/data-directory.js';
 import { readDataMajor } from '../../process/data-version.js';
 import { preloadSetting, withoutGate } from '../../process/gate-library.js';
-import { commandLineSettings } from '../../process/start-configuration.js';
+import { settingsOfServer } from '../../process/start-configuration.js';
 import { testStart } from './test-start.js';
 import { findPostgresProgram } from './validate.js';
 
@@ -23,10 +23,7 @@ export function missingStartFile(dataDirectory: string, binDirectory: string | n
 
 async function runTest(dataDirectory: string, binDirectory: string | null): Promise<string | null> {
   const directory = readDataDirectory(dataDirectory);
-  const values = new Map([
-    ...directory.contents.entries.map(({ name, value }) => [name, value] as const),
-    ...commandLineSettings(dataDirectory),
-  ]);
+  const values = new Map(settingsOfServer(dataDirectory));
   // The worker leaves out a missing gate, and the postmaster does not load the others.
   values.set(preloadSetting, withoutGate(values.get(preloadSetting) ?? ''));
   for (const name of ['session_preload_libraries', 'local_preload_libraries', 'archive_library'])

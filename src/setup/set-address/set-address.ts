@@ -97,7 +97,7 @@ export async function runSetAddress(
   const changes = changesFor(requested, registry);
   await refuseWrongServers(local, sight, changes);
   const edits = await editsFor(
-    { ...local, directory: directoryIn(path) },
+    { ...local, directory: readGivenDirectory(path) },
     registry,
     changes,
     namesIn(requested),
@@ -111,7 +111,7 @@ export async function runSetAddress(
   await writeGivenChanges(path, [...others, ...changes.map((one) => ({ ...one, givenAt: Date.now() }))]);
   const servers = serversOf(registry).map((server) => moved(server, changes));
   const mentions = oldMentions(
-    directoryIn(path),
+    readGivenDirectory(path),
     servers.map(({ conninfo }) => conninfo),
     changes.flatMap(({ from }) => hostsIn(from)),
     servers.flatMap((server) => hostsIn(addressIn(server))),
@@ -123,15 +123,11 @@ export async function runSetAddress(
   return exitCodes.done;
 }
 
-function directoryIn(given: string): DataDirectory {
-  return readGivenDirectory(given);
-}
-
 function localOf(options: SetAddressOptions): Local {
   const until = performance.now() + parseTimeout(options);
   const given = conninfoOf(options);
   const directory =
-    options.dataDirectory === undefined ? localDirectory(given) : directoryIn(options.dataDirectory);
+    options.dataDirectory === undefined ? localDirectory(given) : readGivenDirectory(options.dataDirectory);
   if (directory === null)
     throw wrongUsage('found no data directory of that server on this host', [
       'Run this on the host of each node and replica, as root or as the owner of the server; -D names its data directory.',

@@ -14,7 +14,6 @@ import { pollUntil } from '../../poll-until.js';
 import { withClient } from '../../postgres/client/connect.js';
 import { settingLine } from '../../process/configuration-change.js';
 import { makeFolder } from '../../process/copy/kept-files.js';
-import { readDataDirectory } from '../../process/data-directory.js';
 import { readDataMajor } from '../../process/data-version.js';
 import { replaceFile } from '../../process/files/durable.js';
 import { removeEntryAsync } from '../../process/files/durable-async.js';
@@ -38,7 +37,7 @@ import {
   runProgram,
 } from '../../process/run-command.js';
 import { standbyLimits } from '../../process/standby-limits.js';
-import { commandLineSettings, serverEnvironment } from '../../process/start-configuration.js';
+import { serverEnvironment, settingsOfServer } from '../../process/start-configuration.js';
 import { parseBoolean, parseInteger } from '../../text/setting-values.js';
 import { newIn, oldIn, removeTree } from './folders.js';
 
@@ -71,13 +70,6 @@ export const formatSql = `select pg_get_userbyid(10) as superuser, pg_encoding_t
 
 /** It only names the socket. */
 export const privatePort = 50432;
-
-/** The settings with which the real server starts. */
-export function settingsOfServer(dataDirectory: string): ReadonlyMap<string, string> {
-  const directory = readDataDirectory(dataDirectory);
-  const inFiles = directory.contents.entries.map(({ name, value }) => [name, value] as const);
-  return new Map([...inFiles, ...commandLineSettings(dataDirectory)]);
-}
 
 export interface Archive {
   readonly isOn: boolean;

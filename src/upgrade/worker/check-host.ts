@@ -21,7 +21,7 @@ import {
   readAnyInstallation,
   whyOutOfReach,
 } from '../../process/find-postgres.js';
-import { commandLineSettings } from '../../process/start-configuration.js';
+import { commandLineSettings, settingsOfServer } from '../../process/start-configuration.js';
 import { type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
 import { formatBytes } from '../../text/bytes.js';
 import { maskedMessageOf, messageOf } from '../../text/error-text.js';
@@ -42,7 +42,6 @@ import {
   createNewCluster,
   formatSql,
   removeWorkspace,
-  settingsOfServer,
 } from '../host/private-server.js';
 import { checkRelocation } from '../host/relocation.js';
 import { isWithin } from '../host/relocation-plan.js';

@@ -1,4 +1,5 @@
 /** Tests whether the new version on this host accepts the server's configuration and what its databases use. */
+
 import { join, resolve } from 'node:path';
 import pg from 'pg';
 import { queryRows } from '../../postgres/registry/cluster-settings.js';
@@ -6,12 +7,13 @@ import type { DataDirectory } from '../../process/data-directory.js';
 import { readDataMajor } from '../../process/data-version.js';
 import type { PostgresInstallation } from '../../process/find-postgres.js';
 import { lacksNamedGate, preloadSetting } from '../../process/gate-library.js';
+import { settingsOfServer } from '../../process/start-configuration.js';
 import { testStart } from '../../settings/cluster/test-start.js';
 import { maskRuleError } from '../../settings/hba/secrets.js';
 import { messageOf } from '../../text/error-text.js';
 import { newIn } from '../host/folders.js';
 import { type CheckInput, type Findings, joinFindings } from '../host/host-report.js';
-import { runAt, settingsOfServer, type Workspace, withNewServer } from '../host/private-server.js';
+import { runAt, type Workspace, withNewServer } from '../host/private-server.js';
 import { loginsOfSuperusers } from '../host/superuser-login.js';
 import { functionWarnings, passwordWarnings, refusedObjects } from './check-changes.js';
 import { checkFiles, functionProblems } from './check-files.js';

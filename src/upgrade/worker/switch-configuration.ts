@@ -42,13 +42,9 @@ export function valueInAutoConf(dataDirectory: string, name: string): string | u
   return lastValue(readConfigurationFile(autoConfOf(dataDirectory)).entries, name);
 }
 
-function directoryOf(dataDirectory: string): DataDirectory {
-  return readDataDirectory(dataDirectory);
-}
-
 export async function switchConfiguration(dataDirectory: string, upgrade: Upgrade): Promise<void> {
   const { plan, epoch } = upgrade;
-  const directory = directoryOf(dataDirectory);
+  const directory = readDataDirectory(dataDirectory);
   const options = join(dataDirectory, 'postmaster.opts');
   const program = join(plan.newBin, 'postgres');
   rewriteFile(
@@ -110,6 +106,7 @@ export async function resumeArchiving(dataDirectory: string, journal: Journal): 
   const lines = Object.entries(journal.archiveSettings ?? {})
     .filter(([name]) => suspended.includes(name))
     .map(([name, value]) => `${settingLine(name, value)}  # moved here from postgresql.auto.conf\n`);
-  if (lines.length > 0) await extendFileAsync(directoryOf(dataDirectory).configFile, `\n${lines.join('')}`);
+  if (lines.length > 0)
+    await extendFileAsync(readDataDirectory(dataDirectory).configFile, `\n${lines.join('')}`);
   return (await removeOverrides(autoConfOf(dataDirectory), suspended)).length > 0;
 }

@@ -1,4 +1,4 @@
-/** What a switchover says about the pools, before and after the move. `master` is the conninfo of the present master. */
+/** What a switchover says about the pools before the move. `master` is the conninfo of the present master. */
 
 import type { PoolPoll } from '../../../cluster/polls/pool-poll.js';
 import { formatHostPort } from '../../../core/formats/conninfo.js';
