@@ -1,8 +1,10 @@
 /** Users' programs and workers of other releases read these keys. A rename in the code must not reach them. */
+
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { failoverJson } from '../../../src/cli/commands/failover.js';
+import { forecastOf } from '../../../src/cluster/diagnosis/forecast/forecast.js';
 import { predictFailover } from '../../../src/cluster/diagnosis/moves/failover.js';
 import { statusOf } from '../../../src/cluster/diagnosis/status.js';
 import { nodeOf } from '../../../src/cluster/polls/cluster-poll.js';
@@ -39,7 +41,12 @@ test('the JSON of status, explain and failover keeps its keys', () => {
   assertKept('explain', keyPaths([clusterOf(), blocked].map(explained)));
   assertKept(
     'failover',
-    keyPaths(failoverJson(predictFailover(blocked, nodeOf(blocked, 'n2') ?? assert.fail()))),
+    keyPaths(
+      failoverJson({
+        ...predictFailover(blocked, nodeOf(blocked, 'n2') ?? assert.fail()),
+        obstacles: forecastOf(blocked).obstacles,
+      }),
+    ),
   );
 });
 
