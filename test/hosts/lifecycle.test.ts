@@ -1,7 +1,9 @@
 /** The README's installation on three Debian hosts, and what systemd, crashes and reboots then do to it. */
+
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
+import { runtimePathsOf } from '../../src/process/systemd/installed-units.js';
 import { until } from '../../src/testbed/until.js';
 import { asPostgres, debian, debianUnit, PackagedCluster } from '../support/packaged-cluster.js';
 import { network, type SystemdHost } from '../support/systemd-hosts.js';
@@ -50,6 +52,19 @@ cluster.step('a crashed standby comes back in its unit', async () => {
   await standbys[0].run("systemctl stop 'pgkeeper*'; systemctl start pgkeeper");
   await standbys[0].run(`kill -9 ${before}`);
   await until('it runs again', async () => (await cluster.postmaster(standbys[0])) !== before);
+});
+
+cluster.step("a start request does not interrupt root's start", async () => {
+  const { standbys } = await cluster.untilWhole();
+  const dropIns = `/run/systemd/system/${debianUnit}.d`;
+  const request = `require('net').connect(process.argv[1]).resume()`;
+  const starts = await standbys[0].run(`mkdir -p ${dropIns}
+    printf '[Service]\\nExecStartPre=+/bin/sh -c "echo >>/run/starts; sleep 3"\\n' >${dropIns}/slow.conf
+    systemctl daemon-reload; systemctl restart --no-block ${debianUnit}
+    until [ -e /run/starts ]; do sleep 0.1; done
+    /usr/lib/pgkeeper/runtime/node -e "${request}" ${runtimePathsOf('pgkeeper').startSocket}
+    rm -r ${dropIns}; systemctl daemon-reload; wc -l </run/starts`);
+  assert.equal(starts, '1');
 });
 
 cluster.step('systemctl reload works after pgkeeper restart', async () => {

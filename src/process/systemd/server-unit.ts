@@ -187,7 +187,7 @@ export class ServerUnit {
     if (unit === null) return 'the server has no unit';
     const data = this.#options.dataDirectory();
     const job = { output: '', endedAt: Number.POSITIVE_INFINITY };
-    // Root's own start job may have been faster. The request is a restart, and would interrupt that job.
+    // Root's own start job may have been faster. Once that job has ended, the request would be a restart.
     const isStarted = (await this.#runs()) && readPidFile(data).status !== 'stopping';
     if (!isStarted)
       void (this.hasStopJob() ? startAsRoot(unit, timeoutMs) : startBySocket(unit)).then((output) => {

@@ -80,13 +80,19 @@ WantedBy=sockets.target
 
 function startService({ server }: Ownership, stem: string): string {
   const { startSocket, workerStopMark } = runtimePathsOf(stem);
-  const script = `[ -S "$0" ] || exit 0; [ -d "$2" ] || exec systemctl restart --job-mode=fail -- "$1"; ${hasJob('$1', 'stop')} || exec systemctl restart ${aheadOfOrder} -- "$1"`;
+  const script = [
+    `[ ! -d "$2" ] && ${hasJob('$1', 'start|restart')} && systemctl start --job-mode=fail -- "$1" && exit 0`,
+    '[ -S "$0" ] || exit 0',
+    '[ -d "$2" ] || exec systemctl restart --job-mode=fail -- "$1"',
+    `${hasJob('$1', 'stop')} || exec systemctl restart ${aheadOfOrder} -- "$1"`,
+  ].join('; ');
   return `[Unit]
 Description=pgkeeper: start of ${server}
 CollectMode=inactive-or-failed
 
 [Service]
-# This reads nothing from the caller. It uses restart, because systemd may still count the last start as
+# This reads nothing from the caller. It joins a start that is under way, because a server can hang if a
+# restart interrupts its start. Otherwise it uses restart, because systemd may still count the server as
 # running. With --job-mode=fail it never cancels a stop job. A worker that hands over before its own stop waits
 # for this start, so the start must not wait for that stop. That mode would replace a stop job, so it looks first.
 ExecStart=-${command(['/bin/sh', '-c', script, startSocket, server, workerStopMark])}
