@@ -95,8 +95,9 @@ async function carryOut(plan: Plan, conninfo: string, timeoutMs: number, isJson:
     nodes.end();
   }
   await warnOfPending(plan);
-  if (master !== plan.master) await verifyPools(await pollPools(conninfo).catch(() => []), conninfo, master);
-  if (isJson) printJson(reportOf(plan, { state: 'done', done, master, reason: null }));
+  const pools = master === plan.master ? [] : await pollPools(conninfo).catch(() => []);
+  const warnings = [...plan.warnings, ...(await verifyPools(pools, conninfo, master))];
+  if (isJson) printJson(reportOf({ ...plan, warnings }, { state: 'done', done, master, reason: null }));
   else print(`restarted ${counted(done, 'node')}; the master is ${master}`);
   return exitCodes.done;
 }
