@@ -55,7 +55,7 @@ if (!values['no-build']) {
 unpackContainerPrograms(join(folder, 'debian'));
 const image = `localhost/pgkeeper:${version}`;
 const withOlderBase = jobs.some(({ name }) => name.includes('older-base'));
-const archives = await imageArchives(folder, image, '0.4.0', { withOlderBase });
+const archives = await imageArchives(folder, image, ['0.4.0', '0.5.0'], { withOlderBase });
 const environment = {
   PGKEEPER_CONTAINERS_COMPOSE_BIN: condaPrograms('compose', 'docker-compose'),
   // From 1.35 on, the kubelet refuses cgroup v1 by default.
@@ -64,7 +64,7 @@ const environment = {
     'kubernetes-server=1.34 kubernetes-node=1.34 kubernetes-client=1.34 kubernetes-helm=4 etcd=3.4 coredns=1.8',
   ),
   PGKEEPER_CONTAINERS_IMAGE: archives.current,
-  PGKEEPER_CONTAINERS_RELEASED_IMAGE: archives.released,
+  PGKEEPER_CONTAINERS_RELEASED_IMAGES: JSON.stringify(archives.released),
   PGKEEPER_CONTAINERS_OLDER_BASE_IMAGE: archives.older,
   PGKEEPER_CONTAINERS_IMAGE_NAME: image,
 };

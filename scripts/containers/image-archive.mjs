@@ -51,12 +51,13 @@ async function buildReleasedArchive(box, bases, release, archive) {
 }
 
 /**
- * Returns the paths of the archives: the image `name`, that of a past release, which is built once, and on request one
- * with the older base. The layers stay in `folder`, so the next build repeats only what has changed.
+ * Returns the paths of the archives: the image `name`, those of past releases, which are built once, and on request
+ * one with the older base. The layers stay in `folder`, so the next build repeats only what has changed.
  */
-export async function imageArchives(folder, name, release, { withOlderBase }) {
-  const [current, released, older] = ['image', `image-${release}-${usualBase.suite}`, 'image-older-base'].map(
-    (one) => join(folder, `${one}.tar`),
+export async function imageArchives(folder, name, releases, { withOlderBase }) {
+  const [current, older] = ['image.tar', 'image-older-base.tar'].map((one) => join(folder, one));
+  const released = Object.fromEntries(
+    releases.map((release) => [release, join(folder, `image-${release}-${usualBase.suite}.tar`)]),
   );
   const { Sandbox } = await import('../../build/test/support/sandbox.js');
   const { startDocker } = await import('../../build/test/support/docker.js');
@@ -69,7 +70,8 @@ export async function imageArchives(folder, name, release, { withOlderBase }) {
     ];
     const bases = await flagsFor(usualBase);
     await buildArchive(box, bases, { checkout: root, name, archive: current });
-    if (!existsSync(released)) await buildReleasedArchive(box, bases, release, released);
+    for (const [release, archive] of Object.entries(released))
+      if (!existsSync(archive)) await buildReleasedArchive(box, bases, release, archive);
     if (withOlderBase)
       await buildArchive(box, await flagsFor(olderBase), {
         checkout: root,

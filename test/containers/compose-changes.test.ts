@@ -20,7 +20,7 @@ before(async () => {
     // 0.4.0 ignored this variable.
     'compose.override.yaml': 'services: {n2: {environment: {POSTGRES_INITDB_WALDIR: /wal}}}',
   });
-  await project.loadReleasedImage();
+  await project.loadReleasedImage('0.4.0');
   await project.compose('up', '--wait');
   await project.startClient();
   await project.untilWhole();

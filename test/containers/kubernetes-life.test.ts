@@ -23,7 +23,7 @@ const passwords = { postgres: "it's $ecret", pgkeeper: 'a:b\\c d' };
 
 before(async () => {
   kubernetes = await Kubernetes.start();
-  await kubernetes.importReleasedImage();
+  await kubernetes.importReleasedImage('0.4.0');
   await kubernetes.addNamespace(namespace);
   await kubernetes.addVolumes(3);
   // With this name, the kubelet's variables for the Services begin with PGKEEPER_.

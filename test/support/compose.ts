@@ -51,8 +51,8 @@ export class ComposeProject {
     writeFileSync(path, text);
   }
 
-  async loadReleasedImage(): Promise<void> {
-    await this.docker('load', '--input', variable('RELEASED_IMAGE'));
+  async loadReleasedImage(release: string): Promise<void> {
+    await this.docker('load', '--input', JSON.parse(variable('RELEASED_IMAGES'))[release]);
   }
 
   /** Prints the containers' logs if `body` fails. */

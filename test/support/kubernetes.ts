@@ -75,9 +75,9 @@ export class Kubernetes {
       await this.ctr('images', 'import', archive);
   }
 
-  /** localhost/pgkeeper:0.4.0. */
-  async importReleasedImage(): Promise<void> {
-    await this.ctr('images', 'import', variable('PGKEEPER_CONTAINERS_RELEASED_IMAGE'));
+  /** Its name is localhost/pgkeeper:RELEASE. */
+  async importReleasedImage(release: string): Promise<void> {
+    await this.ctr('images', 'import', JSON.parse(variable('PGKEEPER_CONTAINERS_RELEASED_IMAGES'))[release]);
   }
 
   /** The body of an HTTP answer inside the sandbox. */
