@@ -20,6 +20,7 @@ import type { Host } from './worker-host.js';
 export interface Adapters {
   readonly ports: Omit<Ports, 'hooks' | 'pools' | 'warming' | 'log'>;
   readonly server: LocalServer;
+  readonly disk: Disk;
   readonly diskProbe: DiskProbe;
 }
 
@@ -87,5 +88,5 @@ export function createAdapters(
     notifications: new PostgresNotifications(ownConninfo, timeoutMs, emit),
     server,
   };
-  return { ports, server, diskProbe };
+  return { ports, server, disk, diskProbe };
 }

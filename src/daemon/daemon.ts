@@ -111,7 +111,7 @@ export class Daemon {
     // The adapters send no event before the worker has started.
     let toWorker: Emit = () => undefined;
     const emit: Emit = (event) => toWorker(event);
-    const { ports, server, diskProbe } = createAdapters(
+    const { ports, server, disk, diskProbe } = createAdapters(
       host,
       this.#live,
       { isServing: () => this.#situation.isServing, isStarved },
@@ -139,6 +139,7 @@ export class Daemon {
       host,
       worker: this.#worker,
       server,
+      disk,
       settings: () => this.settings,
       situation: () => this.#situation,
       sources: request,

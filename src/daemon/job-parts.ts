@@ -7,6 +7,7 @@ import type { EndDate } from '../postgres/client/end-dates.js';
 import { sessionOnMasterName } from '../postgres/registry/rebuilds.js';
 import { NoticeSessions } from '../postgres/reports/notice-sessions.js';
 import { logicalConsumers } from '../process/clean-stop.js';
+import type { Disk } from '../process/disk/disk.js';
 import type { KnownNode } from '../process/known-nodes.js';
 import type { LocalServer } from '../process/own-server.js';
 import { SlotMemoryFile } from '../process/slot-memory.js';
@@ -86,6 +87,7 @@ export interface JobOptions {
   readonly host: Host;
   readonly worker: Worker;
   readonly server: LocalServer;
+  readonly disk: Disk;
   readonly settings: () => Settings;
   readonly situation: () => Situation;
   readonly sources: WorkerSources;

@@ -3,6 +3,7 @@
  * The master's worker polls the cluster after a change, and every minute. The others copy its result, and poll only
  * while it has none.
  */
+import { lstat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { diagnose } from '../../cluster/diagnosis/diagnose.js';
 import { publishedDiagnosis } from '../../cluster/diagnosis/published.js';
@@ -15,6 +16,7 @@ import {
   type PublishedDiagnosis,
   readDiagnosis,
 } from '../../postgres/reports/diagnosis-file.js';
+import type { Disk } from '../../process/disk/disk.js';
 import { removeEntryAsync, replaceFileAsync } from '../../process/files/durable-async.js';
 import type { Settings } from '../../settings/settings.js';
 import type { Worker } from '../../worker/worker.js';
@@ -31,6 +33,7 @@ const pollAfterMs = { change: 300, settling: 5000, progress: 10_000, problem: 15
 
 export interface DiagnosisPublisherOptions {
   readonly worker: Worker;
+  readonly disk: Disk;
   readonly settings: () => Settings;
   readonly situation: () => Situation;
   readonly sessionOnMaster: SharedSession;
@@ -134,6 +137,9 @@ export class DiagnosisPublisher {
   async #write(diagnosis: PublishedDiagnosis | null): Promise<void> {
     const { dataDirectory, nodeName, keepaliveTimeMs, keepaliveCount } = this.#options.settings();
     const file = join(dataDirectory ?? '', diagnosisFile);
+    if (diagnosis === null && (await lstat(file).catch(() => null)) === null) return;
+    // A frozen disk changes the diagnosis. A thread that waited for that disk would keep the worker from exiting.
+    await this.#options.disk.write('data').done;
     const remove = (): Promise<void> => removeEntryAsync(file).catch(() => undefined);
     if (diagnosis === null) return remove();
     const maxSilenceMs = Math.max(5000, keepaliveTimeMs * (keepaliveCount + 1));
