@@ -1,4 +1,4 @@
-/** The chart's pools on a real kubelet: switched on in a release of 0.5.0, through planned changes, and switched off. */
+/** The chart's pools on a real kubelet: switched on in a release of 0.4.0, through planned changes, and switched off. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -16,7 +16,7 @@ let db: Release;
 
 before(async () => {
   kubernetes = await Kubernetes.start();
-  await kubernetes.importReleasedImage('0.5.0');
+  await kubernetes.importReleasedImage('0.4.0');
   await kubernetes.addNamespace(namespace);
   await kubernetes.addVolumes(3);
   db = new Release(kubernetes, 'pgkeeper');
@@ -29,7 +29,7 @@ before(async () => {
     // The pool's own role needs no line here.
     hba: ['host all app,postgres all scram-sha-256', 'host all all all reject'],
   });
-  const released = releasedChart('0.5.0') ?? assert.fail('the git history is missing');
+  const released = releasedChart('0.4.0') ?? assert.fail('the git history is missing');
   await kubernetes.box.output('helm', ['-n', namespace, 'install', db.name, released, '-f', '-'], { input });
   db.password = atob(await db.kubectl('get', 'secret', db.name, '-o', 'jsonpath={.data.postgres-password}'));
   await db.untilWhole();
@@ -63,7 +63,7 @@ const switchOver = async (): Promise<void> =>
 const uids = async (component: string): Promise<readonly string[]> =>
   (await db.pods(component)).map(({ metadata }) => metadata.uid);
 
-step('a release of 0.5.0 gets pools, which require TLS on both sides', async () => {
+step('a release of 0.4.0 gets pools, which require TLS on both sides', async () => {
   const notes = await db.reuseValues('pooler.enabled=true', `pooler.image=${imageName()}`);
   assert.match(notes, /Pool: +pgkeeper-pool\.shop:5432/);
   await db.untilWhole();
