@@ -29,6 +29,7 @@ export const voteTimeoutMs = 400;
 /** The limit in a switchover. A clean stop takes longer than a crash, and the votes are freed after it. */
 const handedVoteTimeoutMs = 3000;
 const handedPauseMs = 100;
+const remainingVotesTimeoutMs = 100;
 const roundTripsPerVote = 10;
 /** Long enough for a competing candidate to free its votes, which it does after `voteTimeoutMs`. */
 const rivalsTimeoutMs = 1500;
@@ -39,7 +40,6 @@ export function stepVote(k: Keeper, turn: Turn, e: Election): void {
   // A claim without a deadline leaves the votes of nodes that must be copied to their own workers.
   const patient = claim && e.giveUpAt === null;
   const asked = voters.filter((voter) => !patient || !isLeftToItsWorker(k, voter));
-  // With all votes a claim keeps its epoch.
   const wantsMore =
     needsMoreVotes(k) || lacksMembers(k, e) || [...k.links.values()].some((link) => isNoticeEnding(k, link));
   const timeoutMs = voteTimeoutOf(k, e, wantsMore);
@@ -55,13 +55,7 @@ export function stepVote(k: Keeper, turn: Turn, e: Election): void {
   const tookMs = Math.round(k.now - e.phaseAt);
   const ownHeld = held.some((voter) => voter.name === k.settings.name);
   if (ownHeld && held.length >= needed) {
-    const undecided = asked.filter((voter) => {
-      const link = linkOf(k, voter.name);
-      return (
-        link !== undefined && isAwaited(k, turn, link) && link.vote === null && link.refusedAt < e.phaseAt
-      );
-    });
-    if (undecided.length > 0 && !due(k, turn, e.phaseAt + 100)) return;
+    if (awaitRemainingVotes(k, turn, e, asked)) return;
     if (wantsMore && !due(k, turn, e.phaseAt + timeoutMs)) return;
     if (!e.sent.has('held'))
       note(k, turn, 'votes-held', { held: held.length, voters: voters.length, needed, tookMs });
@@ -74,6 +68,25 @@ export function stepVote(k: Keeper, turn: Turn, e: Election): void {
     if (e.round < 2) note(k, turn, 'votes-refused', { held: held.length, needed, tookMs, pauseMs });
     abandon(k, turn, e, pauseMs);
   }
+}
+
+/**
+ * True while the holder of a majority waits for the other votes. With all of them a claim keeps its epoch.
+ *
+ * A restarted worker claims while its server commits, and with sync on a new epoch would hold those commits. So it
+ * waits longer, also for its first login on a voter. The majority has postponed the guard's deadline by then.
+ */
+function awaitRemainingVotes(k: Keeper, turn: Turn, e: Election, asked: readonly Voter[]): boolean {
+  const isCommitting = e.cause === 'claim' && e.round === 0 && (k.registry?.syncNeeded ?? 0) > 0;
+  const links = asked.flatMap(({ name }) => linkOf(k, name) ?? []);
+  const undecided = links.filter((link) => {
+    if (link.session === 'opening') return isCommitting && link.failure === null;
+    return isAwaited(k, turn, link) && link.vote === null && link.refusedAt < e.phaseAt;
+  });
+  const timeoutMs = isCommitting
+    ? Math.min(voteTimeoutMs, pollTimeoutMs(k.settings))
+    : remainingVotesTimeoutMs;
+  return undecided.length > 0 && !due(k, turn, e.phaseAt + timeoutMs);
 }
 
 /**

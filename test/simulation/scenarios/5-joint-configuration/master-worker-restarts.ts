@@ -20,14 +20,33 @@ function farAway(stage: Stage, name: string, ms: number): void {
 
 export const masterWorkerRestarts: readonly Scenario[] = [
   {
+    name: "I26 the master's worker restarts, and its login on one standby takes longer than on the other",
+    why: 'a claim with a bare majority needs a new epoch, which holds commits and re-points the standbys',
+    setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
+    script(stage) {
+      farAway(stage, 'n2', 40);
+      stage.run(5000);
+      const { epoch } = stage.row('n1');
+      restartWorker(stage);
+      stage.run(5000);
+      mustServe(stage, 30_000);
+      stage.expect('the epoch stays', stage.row('n1').epoch === epoch);
+    },
+    without: {
+      rule: 'a restarted worker waits for its first logins',
+      replacements: one('core/election/voting.js', 'isCommitting && link.failure === null', 'false'),
+      shows: /the epoch stays/,
+    },
+  },
+  {
     name: 'I15 the only synchronous standby has a higher latency than the other one',
     why: 'the claim has a majority before it has polled that standby, so commits would go on without it and a failover would block',
     setting: { nodes: 3, names: 'ANY 1 (n1, n2)' },
     script(stage) {
-      farAway(stage, 'n2', 40);
+      farAway(stage, 'n2', 250);
       stage.run(5000);
       restartWorker(stage);
-      writesOn(stage, ['n1'], 200, undefined, 50);
+      writesOn(stage, ['n1'], 600, undefined, 50);
       stage.powerOff('n1');
       mustServe(stage, 90_000);
     },
