@@ -141,7 +141,7 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
   const { control, unit, logger } = host;
   const { nodeName, ownConninfo } = settings();
   const sessionOnMaster = new SharedSession(sessionOnMasterName(nodeName));
-  const memory = new SlotMemoryFile(() => settings().dataDirectory);
+  const memory = new SlotMemoryFile(() => settings().dataDirectory, options.disk);
   const others = (nodes: readonly KnownNode[]): readonly string[] =>
     nodes.flatMap(({ name, conninfo }) => (name === nodeName ? [] : [conninfo]));
   const common = {

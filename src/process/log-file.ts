@@ -6,6 +6,7 @@
 import { existsSync } from 'node:fs';
 import { readFile, readlink, stat } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
+import type { Disk } from './disk/disk.js';
 import { replaceFileAsync } from './files/durable-async.js';
 import { runningPostmaster } from './postmaster.js';
 import { runProgram } from './run-command.js';
@@ -37,8 +38,11 @@ export async function rememberedLogFile(dataDirectory: string): Promise<string |
   return (await remembered(dataDirectory))?.logFile ?? null;
 }
 
-/** Records the log file once for each server start, because logrotate may rename it later. */
-export async function learnLogFile(dataDirectory: string): Promise<void> {
+/**
+ * Records the log file once for each server start, because logrotate may rename it later. With `disk`, a test write
+ * comes first.
+ */
+export async function learnLogFile(dataDirectory: string, disk?: Disk): Promise<void> {
   const running = await runningPostmaster(dataDirectory);
   if (running === null) return;
   const postmaster = `${running.pid} ${running.startedAt}`;
@@ -46,6 +50,7 @@ export async function learnLogFile(dataDirectory: string): Promise<void> {
   const logFile = (await stderrOf(running.pid)) ?? (await stderrOfCollector(running.pid));
   if (logFile === null || basename(logFile) === fallbackName) return;
   const record: Remembered = { dataDirectory: resolve(dataDirectory), logFile, postmaster };
+  await disk?.write('data').done;
   await replaceFileAsync(recordOf(dataDirectory), `${JSON.stringify(record)}\n`);
 }
 

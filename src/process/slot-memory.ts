@@ -6,7 +6,7 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import type { GivenUpCopy, UserSlotMemory } from '../core/replication/user-slot-plan.js';
-import { replaceFileAsync } from './files/durable-async.js';
+import type { Disk } from './disk/disk.js';
 
 const fileName = 'pgkeeper.slots';
 const nothing: UserSlotMemory = { copies: [], foreign: [], asMaster: [] };
@@ -36,11 +36,13 @@ function givenUpCopyOf({ name, at, isLogical }: GivenUpCopy): GivenUpCopy {
 /** Without a data directory, the memory lasts as long as the worker. */
 export class SlotMemoryFile {
   readonly #dataDirectory: () => string | null;
+  readonly #disk: Disk;
   #memory: UserSlotMemory | null = null;
   #stored: UserSlotMemory | null = null;
 
-  constructor(dataDirectory: () => string | null) {
+  constructor(dataDirectory: () => string | null, disk: Disk) {
     this.#dataDirectory = dataDirectory;
+    this.#disk = disk;
   }
 
   async read(): Promise<UserSlotMemory> {
@@ -53,7 +55,7 @@ export class SlotMemoryFile {
     this.#memory = memory;
     const folder = this.#dataDirectory();
     if (folder === null || isDeepStrictEqual(memory, this.#stored)) return;
-    await replaceFileAsync(join(folder, fileName), `${JSON.stringify(memory)}\n`);
+    await this.#disk.updateFile(join(folder, fileName), `${JSON.stringify(memory)}\n`);
     this.#stored = memory;
   }
 }

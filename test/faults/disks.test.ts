@@ -1,10 +1,11 @@
 /** Frozen, slow or full disks. Each node has one disk for pg_wal, and one for its data and logs. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { existsSync, symlinkSync } from 'node:fs';
+import { existsSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ClusterStatus } from '../../src/cluster/diagnosis/cluster-status.js';
 import type { ReasonCode } from '../../src/core/model/reasons.js';
+import { archiveDefaultFile } from '../../src/process/archive/archive-access.js';
 import { isMarkedFenced } from '../../src/process/clean-stop.js';
 import { Disk, type DiskPath } from '../../src/process/disk/disk.js';
 import { countsAsEnded } from '../../src/process/kill.js';
@@ -132,6 +133,26 @@ faultSuite(
       );
       return { master: 'same', codes: [] };
     });
+
+    step(
+      'data directory of a standby frozen while its worker has files to write',
+      { whyNot },
+      async (scene) => {
+        const [standby] = scene.standbys as [TestNode];
+        const file = join(standby.server.dataDirectory, archiveDefaultFile);
+        await standby.worker.stop();
+        rmSync(file);
+        await diskOf(standby, 'data').whileFrozen(async () => {
+          scene.strike();
+          standby.worker.start();
+          await scene.lasting(3000);
+          assert.equal(await standby.worker.stop(), 0);
+        });
+        standby.worker.start();
+        await until('the file is written', () => existsSync(file));
+        return { master: 'same', codes: [] };
+      },
+    );
 
     step('both disks of the master frozen, and its worker restarted', { whyNot }, (scene) =>
       diskOf(scene.master, 'data').whileFrozen(() =>

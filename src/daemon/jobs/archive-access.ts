@@ -3,13 +3,14 @@ import { stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { isUnguarded, noArchiveFile } from '../../core/formats/restore-command.js';
 import { archiveDefaultFile, storedArchiveDefault } from '../../process/archive/archive-access.js';
+import type { Disk } from '../../process/disk/disk.js';
 import { makeFolderAsync, removeEntryAsync, replaceFileAsync } from '../../process/files/durable-async.js';
 import { configuredSettings } from '../../process/start-configuration.js';
-import { readFileIfExists } from '../../settings/cluster/set-file.js';
 import type { Settings } from '../../settings/settings.js';
 
 export interface ArchiveAccessOptions {
   readonly dataDirectory: string;
+  readonly disk: Disk;
   readonly settings: () => Settings;
   /** False for a replica and a removed node. Null while the server is not registered. */
   readonly isNode: () => boolean | null;
@@ -35,13 +36,15 @@ export class ArchiveAccess {
   }
 
   async run(): Promise<void> {
-    const { dataDirectory, settings, isNode } = this.#options;
+    const { dataDirectory, disk, settings, isNode } = this.#options;
     const byDefault = this.readsByDefault();
-    const [defaultFile, text] = [join(dataDirectory, archiveDefaultFile), byDefault ? 'on\n' : 'off\n'];
-    if ((await readFileIfExists(defaultFile)) !== text) await replaceFileAsync(defaultFile, text);
+    await disk.updateFile(join(dataDirectory, archiveDefaultFile), byDefault ? 'on\n' : 'off\n');
     const file = join(dataDirectory, noArchiveFile);
-    if (isNode() === false || (settings().readArchive ?? byDefault)) return removeEntryAsync(file);
-    if (isNode() === null || (await stat(file).catch(() => null)) !== null) return;
+    const isBlocked = (await stat(file).catch(() => null)) !== null;
+    const mayRead = isNode() === false || (settings().readArchive ?? byDefault);
+    if (mayRead ? !isBlocked : isBlocked || isNode() === null) return;
+    await disk.write('data').done;
+    if (mayRead) return removeEntryAsync(file);
     await makeFolderAsync(dirname(file));
     await replaceFileAsync(file, '');
   }

@@ -10,7 +10,7 @@ import type { Logger } from '../../logging.js';
 import { reloadServer, type StoredSettings } from '../../postgres/registry/cluster-settings.js';
 import { canReadHba, readHbaServer, readStoredRules, type StoredRules } from '../../postgres/registry/hba.js';
 import type { DataDirectory } from '../../process/data-directory.js';
-import { replaceFileAsync } from '../../process/files/durable-async.js';
+import type { Disk } from '../../process/disk/disk.js';
 import { textOfBytes } from '../../process/raw-text.js';
 import { parseReport } from '../../settings/cluster/report.js';
 import { readFileIfExists } from '../../settings/cluster/set-file.js';
@@ -29,6 +29,7 @@ const retryMs = 10_000;
 export interface HbaUpkeepOptions {
   readonly settings: () => Settings;
   readonly directory: () => DataDirectory;
+  readonly disk: Disk;
   readonly logger: Logger;
   readonly warnings: Warnings;
   /** Called when the table has changed. */
@@ -139,6 +140,7 @@ export class HbaUpkeep {
     if (problems.length + lockouts.length > 0) return unapplied([...problems, ...lockouts]);
     // The report comes first. After a crash between the write and the reload, the rules are then still due.
     await this.#report(unapplied([]));
+    await this.#options.disk.write('data').done;
     const next = withSharedBlock(file.text, { text, setAt });
     if (next !== file.text) await replaceHbaFile(client, file, next);
     await reloadServer(client);
@@ -153,7 +155,6 @@ export class HbaUpkeep {
 
   async #report(progress: Progress): Promise<void> {
     const report: HbaReport = { node: this.#options.settings().nodeName, trial: this.#trial, ...progress };
-    const [file, text] = [this.#reportFile(), JSON.stringify(report)];
-    if ((await readFileIfExists(file)) !== text) await replaceFileAsync(file, text);
+    await this.#options.disk.updateFile(this.#reportFile(), JSON.stringify(report));
   }
 }

@@ -14,6 +14,7 @@ import {
 import { eventBatch, runUpkeep } from '../../postgres/upkeep/housekeeping.js';
 import { advanceSequences } from '../../postgres/upkeep/sequences.js';
 import { formatShownSettings } from '../../postgres/voting/worker-settings.js';
+import type { Disk } from '../../process/disk/disk.js';
 import { learnLogFile } from '../../process/log-file.js';
 import type { Settings } from '../../settings/settings.js';
 import { programVersion } from '../../terminal/version.js';
@@ -29,6 +30,7 @@ const timeoutMs = 3000;
 export interface HousekeepingOptions {
   readonly settings: () => Settings;
   readonly situation: () => Situation;
+  readonly disk: Disk;
   readonly logger: Logger;
   readonly warnings: Warnings;
   /** Called when the server has answered. `reloaded`: it has reloaded its files since the last call. */
@@ -87,10 +89,10 @@ export class Housekeeping {
   }
 
   async noteLogFile(): Promise<Next> {
-    const { settings, logger } = this.#options;
+    const { settings, disk, logger } = this.#options;
     const [{ dataDirectory }, loadedAt] = [settings(), this.#confLoadedAt];
     try {
-      if (dataDirectory !== null) await learnLogFile(dataDirectory);
+      if (dataDirectory !== null) await learnLogFile(dataDirectory, disk);
       this.#logFileNotedFor = loadedAt;
     } catch (error) {
       logger.debug(`could not note the log file: ${messageOf(error)}`);

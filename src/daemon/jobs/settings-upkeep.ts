@@ -20,7 +20,7 @@ import {
 import { foreignRowsText, readForeignRows } from '../../postgres/registry/foreign-rows.js';
 import { readArchiveSetting } from '../../process/archive/archive-access.js';
 import { type DataDirectory, readDataDirectory } from '../../process/data-directory.js';
-import { replaceFileAsync } from '../../process/files/durable-async.js';
+import type { Disk } from '../../process/disk/disk.js';
 import { standbyNames } from '../../settings/cluster/names.js';
 import { rowsForReplica, rowsWithoutSlotSync } from '../../settings/cluster/replica-values.js';
 import { reportFileName, type SetReport, type Verdict } from '../../settings/cluster/report.js';
@@ -50,6 +50,7 @@ const retryMs = 10_000;
 export interface SettingsUpkeepOptions {
   readonly settings: () => Settings;
   readonly sources: WorkerSources;
+  readonly disk: Disk;
   readonly logger: Logger;
   readonly warnings: Warnings;
   readonly isReplica: () => boolean;
@@ -184,8 +185,7 @@ export class SettingsUpkeep {
       problems,
       knowsHba: true,
     };
-    const [file, text] = [join(path, reportFileName), JSON.stringify(report)];
-    if ((await readFileIfExists(file)) !== text) await replaceFileAsync(file, text);
+    await this.#options.disk.updateFile(join(path, reportFileName), JSON.stringify(report));
     return problems.length === 0 && rows.every(({ name, setAt }) => report.applied[name] === setAt);
   }
 
@@ -234,6 +234,7 @@ export class SettingsUpkeep {
     if (problems.length > 0) return problems;
     const names = due.map(({ name }) => name);
     const next = [...lines.filter(({ name }) => !names.includes(name)), ...due];
+    await this.#options.disk.write('data').done;
     await includeSetFile(configFile, true);
     // The synchronous_standby_names in postgresql.auto.conf is the one in force, and belongs to the core.
     const overridable = names.filter((name) => name !== standbyNames);

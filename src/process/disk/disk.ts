@@ -5,9 +5,11 @@
  * would keep the worker from exiting, and the worker's sockets would stay open.
  */
 import { existsSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as delay, setImmediate as nextTurn } from 'node:timers/promises';
 import { messageOf } from '../../text/error-text.js';
+import { replaceFileAsync } from '../files/durable-async.js';
 import { describeFailure, runProgram } from '../run-command.js';
 import { WriteShell } from './write-shell.js';
 
@@ -77,6 +79,13 @@ export class Disk {
   /** Resolves when a test write has ended on both disks, however long that takes. */
   async untilResponding(): Promise<void> {
     await Promise.all([this.write('data').done, this.write('wal').done]);
+  }
+
+  /** Replaces a file in the data directory if its text differs, and only after a test write has ended. */
+  async updateFile(path: string, text: string): Promise<void> {
+    if ((await readFile(path, 'utf8').catch(() => null)) === text) return;
+    await this.write('data').done;
+    await replaceFileAsync(path, text);
   }
 
   async #write(place: DiskPath): Promise<string | null> {
