@@ -192,6 +192,14 @@ describe('the second day of a proxy', {
     await settle();
   });
 
+  cluster.step('the JSON of a restart names a pool that does not reach the new master', async () => {
+    await until('every node votes', () => succeed('restart', master.name, '--dry-run'));
+    await proxy.stop('haproxy-13');
+    const text = await succeed('restart', master.name, '--json').finally(restartHaproxy);
+    assert.match(text, /"warnings": \[[^\]]*do not reach the master/);
+    await settle();
+  });
+
   cluster.step('a node that the proxy lacks is named, and a switchover avoids it', async () => {
     await cluster.join('n4', master);
     await succeed('priority', 'n4', '200');
