@@ -23,7 +23,7 @@ export const mutationsOfPlannedWork: readonly Mutation[] = [
     ambushCodes: ['pools-paused'],
     settings: { poolPauseMs: 5000 },
     operations: ['switchover', 'switchover-to'],
-    seeds: [3],
+    seeds: [1],
   },
   {
     name: 'a server that is stopped for a handover can be started as a master',
