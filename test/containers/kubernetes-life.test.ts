@@ -8,7 +8,6 @@ import { until } from '../../src/testbed/until.js';
 import { writesTable } from '../../src/testbed/writer.js';
 import { makeCertificates } from '../support/certificates.js';
 import { imageName, Kubernetes } from '../support/kubernetes.js';
-import { releasedChart } from '../support/kubernetes-chart.js';
 import { whileWriting } from '../support/kubernetes-client.js';
 import { namespace, Release } from '../support/kubernetes-release.js';
 import { withLogs } from '../support/safety.js';
@@ -111,17 +110,7 @@ step(
   async (context) => {
     await storePasswords(passwords);
     await storeCertificate([db.name]);
-    const input = JSON.stringify({
-      auth,
-      backup,
-      tls: { existingSecret: 'tls' },
-      image: { pullPolicy: 'Never' },
-    });
-    const released = releasedChart('0.4.0') ?? assert.fail('the git history is missing');
-    await kubernetes.box.output('helm', ['-n', namespace, 'install', 'pgkeeper', released, '-f', '-'], {
-      input,
-    });
-    await db.untilWhole();
+    await db.installReleased('0.4.0', { auth, backup, tls: { existingSecret: 'tls' } });
     await untilLogged(db.node(0), /The full backup is complete/);
     const facts = `select pgkeeper.version(), has_function_privilege('pgkeeper', 'pg_switch_wal()', 'execute'),
     coalesce(datacl::text like '%pgkeeper=%c%', false) from pg_database where datname = 'postgres'`;

@@ -3,10 +3,8 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, type TestContext, test } from 'node:test';
-import { until } from '../../src/testbed/until.js';
 import { makeCertificates } from '../support/certificates.js';
 import { imageName, Kubernetes } from '../support/kubernetes.js';
-import { releasedChart } from '../support/kubernetes-chart.js';
 import { namespace, Release } from '../support/kubernetes-release.js';
 import { type Application, applicationSql, errorsDuring } from '../support/pool-client.js';
 import { withLogs } from '../support/safety.js';
@@ -23,16 +21,11 @@ before(async () => {
   makeCertificates(kubernetes.box.folder);
   const text = (name: string): string => readFileSync(join(kubernetes.box.folder, name), 'utf8');
   await db.storeSecret('tls', { 'tls.crt': text('server.crt'), 'tls.key': text('server.key') });
-  const input = JSON.stringify({
-    image: { pullPolicy: 'Never' },
+  await db.installReleased('0.4.0', {
     tls: { existingSecret: 'tls', required: true },
     // The pool's own role needs no line here.
     hba: ['host all app,postgres all scram-sha-256', 'host all all all reject'],
   });
-  const released = releasedChart('0.4.0') ?? assert.fail('the git history is missing');
-  await kubernetes.box.output('helm', ['-n', namespace, 'install', db.name, released, '-f', '-'], { input });
-  db.password = atob(await db.kubectl('get', 'secret', db.name, '-o', 'jsonpath={.data.postgres-password}'));
-  await db.untilWhole();
   await db.sql(applicationSql);
 });
 after(() => kubernetes?.box.stop());
@@ -50,16 +43,6 @@ async function application(): Promise<Application> {
   return { box: kubernetes.box, uri, sql: (query) => db.sql(query) };
 }
 
-async function untilListed(count: number): Promise<void> {
-  for (const ordinal of [0, 1, 2]) {
-    const host = `host=${await db.address(db.node(ordinal))}`;
-    const listed = async () => (await db.sql('show pg_keeper.pgbouncer', host)).match(/host=/g) ?? [];
-    await until(`${count} pools are listed`, async () => (await listed()).length === count, 60_000, 1000);
-  }
-}
-
-const switchOver = async (): Promise<void> =>
-  db.moveMasterTo(db.node((await db.master()) === db.node(0) ? 1 : 0));
 const uids = async (component: string): Promise<readonly string[]> =>
   (await db.pods(component)).map(({ metadata }) => metadata.uid);
 
@@ -67,7 +50,7 @@ step('a release of 0.4.0 gets pools, which require TLS on both sides', async () 
   const notes = await db.reuseValues('pooler.enabled=true', `pooler.image=${imageName()}`);
   assert.match(notes, /Pool: +pgkeeper-pool\.shop:5432/);
   await db.untilWhole();
-  await untilListed(2);
+  await db.untilPoolsAreListed(2);
   const pool = `host=${await db.address(`${db.name}-pool`)}`;
   const app = `${pool} user=app password=app`;
   assert.equal(await db.sql('select ssl from pg_stat_ssl where pid = pg_backend_pid()', app), 't');
@@ -77,7 +60,7 @@ step('a release of 0.4.0 gets pools, which require TLS on both sides', async () 
 
 step('three switchovers give no error', async (context) => {
   const errors = await errorsDuring(context, await application(), async () => {
-    for (const _ of [1, 2, 3]) await switchOver();
+    for (const _ of [1, 2, 3]) await db.switchOver();
   });
   assert.deepEqual(errors, []);
 });
@@ -107,8 +90,8 @@ step('the clients write again while the former master is silent', async (context
 
 step('a pool that cannot start fails no switchover, and the other one is paused', async (context) => {
   await db.reuseValues('pooler.image=localhost/pgkeeper:typo');
-  await untilListed(1);
-  assert.deepEqual(await errorsDuring(context, await application(), switchOver), []);
+  await db.untilPoolsAreListed(1);
+  assert.deepEqual(await errorsDuring(context, await application(), () => db.switchOver()), []);
 });
 
 step('the pools are switched off', async () => {

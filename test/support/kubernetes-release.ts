@@ -2,7 +2,7 @@
 import type { ClusterStatus } from '../../src/cluster/diagnosis/cluster-status.js';
 import { until } from '../../src/testbed/until.js';
 import { imageName, type Kubernetes } from './kubernetes.js';
-import { chart } from './kubernetes-chart.js';
+import { chart, releasedChart } from './kubernetes-chart.js';
 import type { Outcome } from './sandbox.js';
 
 export const namespace = 'shop';
@@ -87,6 +87,20 @@ export class Release {
   async helm(verb: 'install' | 'upgrade', changes: object = {}, ...flags: string[]): Promise<void> {
     const { status, stdout, stderr } = await this.tryHelm(verb, changes, ...flags);
     if (status !== 0) throw new Error(`helm ${verb} failed:\n${stdout}${stderr}`);
+    await this.#untilDeployed();
+  }
+
+  /** Installs the chart of a past release, whose image must be imported. Returns when the release is whole. */
+  async installReleased(version: string, values: object): Promise<void> {
+    const released = releasedChart(version);
+    if (released === null) throw new Error('the git history is missing');
+    const args = ['-n', namespace, 'install', this.#release, released, '-f', '-'];
+    const input = JSON.stringify({ image: { pullPolicy: 'Never' }, ...values });
+    await this.kubernetes.box.output('helm', args, { input });
+    await this.#untilDeployed();
+  }
+
+  async #untilDeployed(): Promise<void> {
     this.#addresses.clear();
     // With auth.existingSecret, there is no such Secret.
     const format = ['--ignore-not-found', '-o', 'jsonpath={.data.postgres-password}'];
@@ -174,6 +188,19 @@ export class Release {
   async moveMasterTo(node: string): Promise<void> {
     if ((await this.master()) !== node) await this.exec(node, 'pgkeeper', 'switchover', node);
     await this.untilWhole();
+  }
+
+  async switchOver(): Promise<void> {
+    await this.moveMasterTo(this.node((await this.master()) === this.node(0) ? 1 : 0));
+  }
+
+  /** Waits until pg_keeper.pgbouncer has `count` pools on each of three nodes. */
+  async untilPoolsAreListed(count: number): Promise<void> {
+    for (const ordinal of [0, 1, 2]) {
+      const host = `host=${await this.address(this.node(ordinal))}`;
+      const listed = async () => (await this.sql('show pg_keeper.pgbouncer', host)).match(/host=/g) ?? [];
+      await until(`${count} pools are listed`, async () => (await listed()).length === count, 60_000, 1000);
+    }
   }
 
   /** The id of the container with a node's server. */
