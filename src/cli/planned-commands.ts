@@ -204,7 +204,7 @@ function addUpgrade(program: Command, finish: Finish): void {
         'the work on each host, and go on if this command ends. Run it on any node.',
     );
   addConnectionOptions(upgrade)
-    .option('--new-bin <dir>', 'folder of the new programs; the same on every host')
+    .option('--new-bin <dir>', 'directory of the new programs; the same on every host')
     .option('--check', 'test every host, and change nothing')
     .option('--copy', 'copy the standbys, instead of linking their files')
     .addOption(

@@ -11,10 +11,10 @@ export function addProxyConfig(program: Command, finish: Finish): void {
     .summary('Write the files of HAProxy and PgBouncer for clients')
     .description(
       'Write a haproxy.cfg for this cluster, and with --pooler the files of a PgBouncer in front of it. ' +
-        'Print how to start them, and what the cluster still needs. The folder remembers the options.',
+        'Print how to start them, and what the cluster still needs. The directory remembers the options.',
     );
   addConnectionOptions(command)
-    .option('--out <directory>', 'the folder for the files')
+    .option('--out <directory>', 'the directory for the files')
     .option('--bind <address>', "the address of the proxy's ports, or * for all", '127.0.0.1')
     .option('--write-port <port>', 'leads to the master', '5000')
     .option('--read-port <port>', 'leads to the standbys', '5001')

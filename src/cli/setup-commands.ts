@@ -159,7 +159,10 @@ function addInstallUnits(program: Command, finish: Finish): void {
     )
     .option('-D, --data-directory <dir>', `${directoryHelp} (default: every node on this host)`)
     .option('--unit <name>', "the server's unit (default: detected)")
-    .option('--new-bin <dir>', 'also prepare the units for pgkeeper upgrade to the programs in this folder')
+    .option(
+      '--new-bin <dir>',
+      'also prepare the units for pgkeeper upgrade to the programs in this directory',
+    )
     .option('--dry-run', 'only name the files')
     .option('--json', 'print JSON')
     .action(async (options) => {

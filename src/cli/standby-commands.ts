@@ -25,7 +25,7 @@ export function addClone(program: Command, finish: Finish): void {
     .requiredOption('--from <conninfo>', 'the server to copy, master or standby; its role needs REPLICATION')
     .requiredOption(
       '-D, --data-directory <dir>',
-      "data directory, or Debian's configuration folder of the cluster",
+      "data directory, or Debian's configuration directory of the cluster",
     )
     .option('--name <name>', 'name of the new node (default: pg_keeper.node_name, if configured)')
     .option('--slot <name>', 'stream from this physical slot on the source; created if missing', slotOrNone)

@@ -26,7 +26,7 @@ const obstacles = {
   ],
   lockedFolder: [
     'warning',
-    "the server's user may not write to the folder PATHS: pg_rewind or pg_basebackup fails on it",
+    "the server's user may not write to the directory PATHS: pg_rewind or pg_basebackup fails on it",
     "move it out of the data directory, or let the server's user write to it (chown, chmod u+w)",
   ],
   special: [
@@ -41,7 +41,7 @@ const obstacles = {
   ],
   loop: [
     'warning',
-    'the link PATHS points to a folder that contains it: pg_rewind fails while this node is the master',
+    'the link PATHS points to a directory that contains it: pg_rewind fails while this node is the master',
     'remove the link',
   ],
   mount: [
@@ -51,7 +51,7 @@ const obstacles = {
   ],
   besideWal: [
     'warning',
-    'the folder that pg_wal points to also holds PATHS: this node cannot be replaced by a fresh copy, because pg_basebackup needs that folder empty',
+    'the directory that pg_wal points to also holds PATHS: this node cannot be replaced by a fresh copy, because pg_basebackup needs that directory empty',
     'move it elsewhere',
   ],
 } as const satisfies Record<string, readonly [Level, string, string]>;

@@ -42,7 +42,7 @@ function readableDirectory(given: string): string {
   if (directory !== null) return directory.path;
   const stranger = otherOwnerHint(given, currentInvocation());
   throw wrongUsage(stranger === null ? noDataDirectoryMessage(given) : `${given} cannot be read`, [
-    stranger ?? "Name the data directory of the server, or Debian's folder /etc/postgresql/VERSION/NAME.",
+    stranger ?? "Name the data directory of the server, or Debian's directory /etc/postgresql/VERSION/NAME.",
   ]);
 }
 

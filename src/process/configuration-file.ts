@@ -121,7 +121,7 @@ export function readConfigurationFile(path: string): FileContents {
       for (const file of files) read(file, depth + 1, false);
     } catch (error) {
       problems.push(
-        `cannot read the folder ${folder}: ${reasonOf((error as NodeJS.ErrnoException).code ?? String(error))}`,
+        `cannot read the directory ${folder}: ${reasonOf((error as NodeJS.ErrnoException).code ?? String(error))}`,
       );
     }
   }
@@ -130,7 +130,7 @@ export function readConfigurationFile(path: string): FileContents {
 function reasonOf(code: string): string {
   if (code === 'ENOENT') return 'it does not exist';
   if (code === 'EACCES') return 'permission denied';
-  return code === 'EISDIR' ? 'it is a folder' : code;
+  return code === 'EISDIR' ? 'it is a directory' : code;
 }
 
 /** The effective value of a setting. */

@@ -87,7 +87,7 @@ export function whyOutOfReach(binDirectory: string): string | null {
   if (askProgram(join(binDirectory, 'postgres'), ['--version'], answerTimeoutMs, owner) !== null) return null;
   return (
     `PostgreSQL refuses to run as root, and the user "${owner.name}" cannot run the programs in ${binDirectory}: ` +
-    "install the system's PostgreSQL (Debian: apt-get install postgresql), move this folder to a place that all users can read, such as /opt, or do not run this as root"
+    "install the system's PostgreSQL (Debian: apt-get install postgresql), move this directory to a place that all users can read, such as /opt, or do not run this as root"
   );
 }
 
@@ -107,6 +107,6 @@ function firstInstallation(flag: string): PostgresInstallation {
   if (unusable !== undefined) return readInstallation(unusable);
   throw new Error(
     `no PostgreSQL ${oldestMajor} to ${newestMajor} found: install one (Debian: apt-get install postgresql), ` +
-      `or give the folder of its initdb with ${flag}`,
+      `or give the directory of its initdb with ${flag}`,
   );
 }

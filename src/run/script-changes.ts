@@ -147,7 +147,7 @@ export class ScriptChanges {
       const subject = `a first-start script made a tablespace in ${place}`;
       if (place.startsWith(`${realpathSync(dirname(this.#folder))}/`))
         throw wrongUsage(`${subject}, within the data directory`, [
-          'Use a folder beside the data directory.',
+          'Use a directory beside the data directory.',
         ]);
       if (statSync(place).dev !== statSync(this.#folder).dev || place.startsWith('/var/lib/postgresql/'))
         process.stdout.write(`WARNING: ${subject}; every node needs a lasting volume there\n`);

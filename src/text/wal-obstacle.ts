@@ -6,7 +6,7 @@ export interface ObstacleText {
 }
 
 export function obstacleText({ kind, name }: { readonly kind: string; readonly name: string }): ObstacleText {
-  const freeUpSpace = 'make room on that disk, but never delete files from pg_wal';
+  const freeUpSpace = 'free up space on that disk, but never delete files from pg_wal';
   switch (kind) {
     case 'slot':
       return {

@@ -207,7 +207,7 @@ export class SpaceWatch {
   }
 
   #fail(error: unknown): void {
-    this.#options.warnings.warn('room', `could not look after the room for WAL: ${messageOf(error)}`);
+    this.#options.warnings.warn('room', `could not check the free space for WAL: ${messageOf(error)}`);
   }
 }
 

@@ -15,6 +15,6 @@ export function migrationsFolder(start: string = dirname(fileURLToPath(import.me
     folder = dirname(folder);
   }
   throw new Error(
-    `the folder "migrations" of the pgkeeper package was not found above ${start}; reinstall the package`,
+    `the directory "migrations" of the pgkeeper package was not found above ${start}; reinstall the package`,
   );
 }

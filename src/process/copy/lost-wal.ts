@@ -115,7 +115,7 @@ async function keep(
     for (const path of historyFiles(dataDirectory, timelines)) await copyInto(folder, path, basename(path));
     const note = { dataDirectory, ...facts, segments: segments.length - left, segmentsOverTheLimit: left };
     replaceFile(join(folder, noteName), `${JSON.stringify(note, null, 2)}\n`);
-    const bound = maxBytes < limitBytes ? 'half of the free room' : 'lost_wal_limit';
+    const bound = maxBytes < limitBytes ? 'half of the free space' : 'lost_wal_limit';
     return { folder, why: left === 0 ? '' : `${left} of ${segments.length} segments were over ${bound}` };
   } catch (error) {
     return { folder: null, why: messageOf(error) };

@@ -141,7 +141,7 @@ export function refuseShared(
     );
     if (others.length > 0)
       throw new Error(
-        `${path} holds ${others.slice(0, 3).join(', ')} too, which does not belong to this server; move it away, because a copy needs that folder to be empty`,
+        `${path} holds ${others.slice(0, 3).join(', ')} too, which does not belong to this server; move it away, because a copy needs that directory to be empty`,
       );
   }
 }

@@ -141,7 +141,7 @@ async function refuseUnfitPaths(
     const test = ['-c', 'test -d "$0" && test -w "$0"', nearestExisting(path)];
     if (!(await runProgram('sh', test, options)).ok)
       throw new Error(
-        `the copy needs the folder ${path}, and the server's user may not write there; create it for that user`,
+        `the copy needs the directory ${path}, and the server's user may not write there; create it for that user`,
       );
   }
   const needs = [...places].map(([oid, path]) => [path, source.tablespaceBytes.get(oid) ?? 0] as const);

@@ -21,12 +21,14 @@ export async function hostProblems(
     // The server creates log_directory, but neither its parent nor a folder in log_filename.
     const mayCreate = folder === top && (await holds(`! test -e "$2" && ${isWritable}`, dirname(top), top));
     if (!mayCreate && !(await holds(isWritable, folder)))
-      problems.push(`it could not write its log to ${folder}; create that folder for the server's user`);
+      problems.push(`it could not write its log to ${folder}; create that directory for the server's user`);
   }
   if (touches('unix_socket_directories'))
     for (const folder of parseList(next.get('unix_socket_directories') ?? ''))
       if (!folder.startsWith('@') && !(await holds(isWritable, resolve(dataDirectory, folder))))
-        problems.push(`it could not put its socket into ${folder}; create that folder for the server's user`);
+        problems.push(
+          `it could not put its socket into ${folder}; create that directory for the server's user`,
+        );
   const group = touches('unix_socket_group') ? (next.get('unix_socket_group') ?? '') : '';
   if (group !== '' && !(await holds('{ id -Gn; id -G; } | tr " " "\\n" | grep -qxF -- "$1"', group)))
     problems.push(`its user is no member of the unix_socket_group ${group}`);

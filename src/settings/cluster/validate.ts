@@ -131,7 +131,7 @@ export async function accessProblems(file: string): Promise<readonly string[]> {
     );
     if (!mayWrite)
       return [
-        `the worker may not write to ${path}; give that right to the server's user, and under systemd add the folder to ReadWritePaths of the worker's unit`,
+        `the worker may not write to ${path}; give that right to the server's user, and under systemd add the directory to ReadWritePaths of the worker's unit`,
       ];
   }
   return [];

@@ -13,6 +13,6 @@ export function refuseForeignFile(file: string, ownerUid: number): void {
   if (endUid === ownerUid || (exists && link === null && usualName.test(basename(file)))) return;
   throw refused(
     `the server's files name ${file}, which leads to a place of another user, so root does not edit it`,
-    ['If that is right, give the file or its folder to the owner of the data directory.'],
+    ['If that is right, give the file or its directory to the owner of the data directory.'],
   );
 }

@@ -74,7 +74,7 @@ export function makePrivate(owner: Owner, folder: string): void {
       const isSame = route.exists && route.endUid === there.uid;
       if (!isSame || foreignLinkOn(route) !== null || ![0, owner.uid].includes(there.uid))
         throw refused(
-          `${folder} leads to a folder of another user, so root does not give it to ${owner.name}`,
+          `${folder} leads to a directory of another user, so root does not give it to ${owner.name}`,
         );
       fchownSync(opened, owner.uid, owner.gid);
     }

@@ -62,7 +62,7 @@ export async function runInstallUnits(options: InstallUnitsOptions): Promise<Exi
   const isPrepared = plans.some(({ files }) => [...files.keys()].some(isUpgradeUnit));
   if (target !== null && directories.length > 0 && !isPrepared)
     throw refused(`no server here has a unit with an older version than ${target.major}`, [
-      'Give the folder of the new programs as --new-bin.',
+      'Give the directory of the new programs as --new-bin.',
     ]);
   const written: string[] = [];
   for (const services of plans) {

@@ -195,7 +195,7 @@ async function decide(
         owner,
         passfile,
         [options.passwordFile],
-        'Every node keeps the password in that folder. Run this as root.',
+        'Every node keeps the password in that directory. Run this as root.',
       ),
     );
 

@@ -68,7 +68,7 @@ export async function inspectPatroni(given: string, givenData: string | undefine
   const [name, data] = [textAt(local, 'name'), textAt(local, 'postgresql.data_dir')];
   if (name === undefined || data === undefined || textAt(local, 'restapi.listen') === undefined)
     throw wrongUsage(`--from-patroni: ${file} lacks name, restapi.listen or postgresql.data_dir`, [
-      "Give the file or folder that this host's Patroni was started with.",
+      "Give the file or directory that this host's Patroni was started with.",
     ]);
   // Once an earlier run has ended Patroni, its working directory is only in the record.
   const places = [process.cwd(), dirname(file)].map((one) => resolve(one, data));

@@ -40,7 +40,7 @@ export function refuseForeignParts(folder: string, sinceMs: number): void {
   for (const { what, path, parts } of placesOf(folder)) {
     if (parts.some(([, { birthtimeMs, ctimeMs }]) => (birthtimeMs || ctimeMs) < sinceMs))
       throw refused(`the backup has ${what} in ${path}, which holds the files of another server`, [
-        'Let the command put it into an empty folder. pgBackRest has --tablespace-map-all and --link-map for that.',
+        'Let the command put it into an empty directory. pgBackRest has --tablespace-map-all and --link-map for that.',
       ]);
     if (parts.length === 0 && what !== 'pg_wal')
       throw refused(`the backup has ${what} in ${path}, but the command has restored nothing there`, [

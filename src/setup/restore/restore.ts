@@ -252,13 +252,13 @@ function programsOfBackup({ target, binDirectory }: RestoreRequest, folder: stri
   const what = `the backup is of PostgreSQL ${major}`;
   if ((debianMajor(target) ?? major) !== major)
     throw refused(`${what}, and ${target.configFile} is for another version`, [
-      `Make a server with pg_createcluster ${major} NAME, and give its folder with -D.`,
+      `Make a server with pg_createcluster ${major} NAME, and give its directory with -D.`,
     ]);
   try {
     return programsFor(target, binDirectory, major);
   } catch {
     throw refused(`${what}, whose programs are not in ${binDirectory ?? 'the usual places'}`, [
-      'Install that version, and give the folder of its programs with --bin-directory.',
+      'Install that version, and give the directory of its programs with --bin-directory.',
     ]);
   }
 }

@@ -177,7 +177,7 @@ export function programsFor(target: CloneTarget, given: string | undefined, majo
   if (fit === undefined) {
     const others = all.map(({ version }) => version).join(', ') || 'none';
     throw refused(`PostgreSQL ${major}, which the source runs, is not installed here (found: ${others})`, [
-      'Install it, or give the folder of its programs with --bin-directory.',
+      'Install it, or give the directory of its programs with --bin-directory.',
     ]);
   }
   return fit.binDirectory;
@@ -188,5 +188,5 @@ export function refuseFullDisk({ dataDirectory }: CloneTarget, neededBytes: numb
   // The copy removes what an interrupted one has left, and then checks the room itself.
   const isKnown = canReplace(dataDirectory) && !existsSync(copyFolderOf(dataDirectory));
   const lack = isKnown ? freeSpaceProblem(dataDirectory, neededBytes) : null;
-  if (lack !== null) throw refused(lack, ['Make room first; the copy is made beside what is there.']);
+  if (lack !== null) throw refused(lack, ['Free up space first; the copy is made beside what is there.']);
 }

@@ -82,7 +82,7 @@ export function checkRelocation(dataDirectory: string, target: PostgresInstallat
 function oldPathNote({ data, major }: RelocationPlan): string | null {
   const version = String(readDataMajor(data.from));
   return data.to.split('/').some((part) => part.replace(/^(pg|postgres)[a-z]*[-_]?/, '') === version)
-    ? `The data of PostgreSQL ${major} stay in ${data.to}, although that path names version ${version}. Do not remove that folder with the old version.`
+    ? `The data of PostgreSQL ${major} stay in ${data.to}, although that path names version ${version}. Do not remove that directory with the old version.`
     : null;
 }
 
@@ -186,9 +186,9 @@ function debianReport(plan: RelocationPlan, config: Change, needsRoot: boolean):
       obstacleTo(plan),
       realOf(binDirectory) === realOf(debianPrograms(major))
         ? null
-        : `Debian's tools run PostgreSQL ${major} only from ${debianPrograms(major)}. Install postgresql-${major}, and give that folder as --new-bin.`,
+        : `Debian's tools run PostgreSQL ${major} only from ${debianPrograms(major)}. Install postgresql-${major}, and give that directory as --new-bin.`,
       isLink(config.from) || isMountPoint(config.from) || isWithin(realOf(data.from), config.from)
-        ? `${config.from} is a link, a mount point or has the data in it, so it cannot become ${config.to}. Make it a plain folder with only the configuration.`
+        ? `${config.from} is a link, a mount point or has the data in it, so it cannot become ${config.to}. Make it a plain directory with only the configuration.`
         : null,
       closed.length === 0
         ? null
@@ -249,7 +249,7 @@ function namesReport(plan: RelocationPlan, config: Change, { contents }: DataDir
         .filter(({ conninfo }) => isOld(conninfo))
         .map(
           ({ name }) =>
-            `The registered connection string of ${name} names a file of the old cluster's folders. Put that file into a place that does not change, and correct the string in pgkeeper.node_info.`,
+            `The registered connection string of ${name} names a file of the old cluster's directories. Put that file into a place that does not change, and correct the string in pgkeeper.node_info.`,
         ),
     ],
     stale.filter(({ name }) => harmlessSettings.test(name)).map(sentenceOf),

@@ -36,7 +36,7 @@ export async function checkCopy(client: pg.Client, input: CheckInput): Promise<P
     if (where !== 'emptied' || !(plan.copy || isDelayed)) return {};
     return {
       warnings: [
-        'the data directory is emptied before its copy begins, because it has tablespaces, a linked pg_wal, or no room for both',
+        'the data directory is emptied before its copy begins, because it has tablespaces, a linked pg_wal, or no space for both',
       ],
     };
   } catch (error) {

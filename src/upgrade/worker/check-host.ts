@@ -156,11 +156,13 @@ function layoutProblems(dataDirectory: string, { major }: PostgresInstallation):
     );
   const taken = [...tablespaceFolders(dataDirectory, major), workFolderOf(dataDirectory)].filter(existsSync);
   return [
-    ...elsewhere.map((path) => `${path} is a link or a mount point; make it a folder of the data directory`),
+    ...elsewhere.map(
+      (path) => `${path} is a link or a mount point; make it a subdirectory of the data directory`,
+    ),
     ...relative.map((link) => `${link} must be a link with an absolute path`),
     ...enclosed.map(
       (workspace) =>
-        `the tablespace in ${workspace} lies in a folder that the upgrade replaces; move it out of the data directory`,
+        `the tablespace in ${workspace} lies in a directory that the upgrade replaces; move it out of the data directory`,
     ),
     ...taken.map((path) => `${path} exists already; if no server uses it, remove it`),
   ];
@@ -189,13 +191,15 @@ async function settingProblems(
       for (const workspace of [file, dirname(file), dirname(realpathSync(file))])
         accessSync(workspace, constants.W_OK);
     } catch {
-      problems.push(`the worker cannot change ${file} or its folder; allow that for the time of the upgrade`);
+      problems.push(
+        `the worker cannot change ${file} or its directory; allow that for the time of the upgrade`,
+      );
     }
   }
   const pending = await findSideFolder(path, 'pending-wal');
   if (pending !== null && readdirSync(pending).some((name) => /^[0-9A-F]{24}/.test(name)))
     problems.push(
-      `${pending} has WAL that waits for the old archive; let the worker archive it, or remove the folder`,
+      `${pending} has WAL that waits for the old archive; let the worker archive it, or remove the directory`,
     );
   return problems;
 }

@@ -305,7 +305,7 @@ describe('the rehearsal of a major upgrade', { concurrency: false, skip: whyNoUp
       process.kill(Number.parseInt(n1.text('postmaster.pid'), 10), 'SIGHUP');
     });
     const expected = [
-      /the tablespace in \S+inner lies in a folder that the upgrade replaces/,
+      /the tablespace in \S+inner lies in a directory that the upgrade replaces/,
       /has no setting escape_string_warning, and the database postgres sets escape_string_warning to off; reset it/,
       /function public\.lax\(\) .* sets standard_conforming_strings to off, like the role clerk; PostgreSQL 19 rejects/,
       /the name of the role "two\\nlines" has a line break/,

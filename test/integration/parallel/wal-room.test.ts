@@ -39,7 +39,7 @@ describe('three nodes with 384 MB for WAL', { concurrency: false, skip: whyNoSma
 
   step('check compares the limit with the room, and its advice ends the warning', async () => {
     const [n1] = nodes();
-    const warning = /max_slot_wal_keep_size is 10GB, but the disk of pg_wal has room for 3\d\d\.\d MB/;
+    const warning = /max_slot_wal_keep_size is 10GB, but the disk of pg_wal has space for 3\d\d\.\d MB/;
     const { code, text } = await untilPrinted(n1, ['check'], warning);
     assert.equal(code, 0);
     const advice = /pgkeeper set (max_slot_wal_keep_size=\w+)/.exec(text)?.[1] ?? assert.fail(text);

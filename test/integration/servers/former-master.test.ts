@@ -215,8 +215,8 @@ describe('the files of a former master', { concurrency: false }, () => {
       /^problem: .* may not read \S+data\/lost\+found/m,
       /^warning: .* may not read \S+pg_wal\/lost\+found/m,
       /^warning: .*data\/queue.* is a socket, pipe or device/m,
-      /^warning: .* may not write to the folder \S+data\/tls/m,
-      /^warning: the link \S+data\/up points to a folder that contains it/m,
+      /^warning: .* may not write to the directory \S+data\/tls/m,
+      /^warning: the link \S+data\/up points to a directory that contains it/m,
       /^warning: \S+pg_serial is a symbolic link/m,
     ];
     for (const pattern of expected) assert.match(found.join('\n'), pattern);

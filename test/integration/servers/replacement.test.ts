@@ -268,7 +268,7 @@ describe('the replacement of a data directory', { concurrency: false }, () => {
     const [data, closed, small] = [oldData('link'), join(folder, 'closed'), freshFolder(folder, 'small')];
     const at = (place: string) => ({ tablespaces: [`${there}=${place}`] });
     mkdirSync(closed, { mode: 0o555 });
-    await failsUnchanged(data, /needs the folder .*closed\/space/, at(join(closed, 'space')));
+    await failsUnchanged(data, /needs the directory .*closed\/space/, at(join(closed, 'space')));
     assert.equal((await planReplacement(requestFor(data, at(small)))).where, 'emptied');
     if (mounted(context, small, '1m')) await failsUnchanged(data, /the copy needs .* at .*small/, at(small));
   });

@@ -17,7 +17,7 @@ export function markerPathFindings(node: string, dataDirectory: string): readonl
       node,
       'data directory',
       `${owner.name} may not write to ${parent}, so a rewind cannot record its source there; after an interruption, an older master could finish it`,
-      `keep the data directory in a folder that belongs to ${owner.name}. If ${parent} holds nothing else, run as root:\nchown ${shellWord(owner.name)} ${shellWord(parent)}`,
+      `keep the data directory below a directory that belongs to ${owner.name}. If ${parent} holds nothing else, run as root:\nchown ${shellWord(owner.name)} ${shellWord(parent)}`,
     ),
   ];
 }

@@ -160,7 +160,7 @@ function refuseMissingConfiguration(source: CloneSource, target: CloneTarget): v
     'the source keeps its configuration outside its data directory, and there is none for this one',
     [
       `On Debian: pg_createcluster ${source.major} main, then clone with -D /etc/postgresql/${source.major}/main --force.`,
-      'Elsewhere: make a folder with a pg_hba.conf and a postgresql.conf that names data_directory and hba_file, and clone with -D FOLDER.',
+      'Elsewhere: make a directory with a pg_hba.conf and a postgresql.conf that names data_directory and hba_file, and clone with -D DIRECTORY.',
     ],
   );
 }

@@ -91,7 +91,7 @@ export function writeFiles(request: ProxyRequest, found: Inspection, saved: Save
   );
   if (foreign !== undefined)
     throw refused(`${foreign.path} exists, and this command did not write it`, [
-      'Move it away, or name another folder with --out.',
+      'Move it away, or name another directory with --out.',
     ]);
   if (request.lines?.length) refuseInvalidCfg(contents.get('haproxy.cfg') ?? '');
   const changed = files.filter(({ before, text }) => before !== '' && before !== text);
@@ -113,7 +113,7 @@ export function writeFiles(request: ProxyRequest, found: Inspection, saved: Save
       replaceFile(path, text, /^userlist|\.key$/.test(name) ? { mode: 0o600, ...owner } : { mode: 0o644 });
   } catch (error) {
     throw new CommandFailure(exitCodes.failed, `cannot write to ${folder}: ${messageOf(error)}`, [
-      'Name a folder that you may write to with --out.',
+      'Name a directory that you may write to with --out.',
     ]);
   }
   return {

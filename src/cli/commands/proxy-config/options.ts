@@ -74,7 +74,7 @@ function pathOf(flag: string, text: string): string {
 }
 
 export function folderOf({ out }: ProxyOptions): string {
-  if (out === undefined) throw wrongUsage('name the folder for the files: --out DIRECTORY');
+  if (out === undefined) throw wrongUsage('name the directory for the files: --out DIRECTORY');
   return pathOf('--out', out);
 }
 

@@ -68,7 +68,7 @@ function warningsOf({ request, found, written: { pool, copies } }: Result): read
     const userlist = join(request.folder, 'userlist.txt');
     if (found.isHere && pool.user !== null && !succeedsAs(pool.user, 'test', ['-r', userlist]))
       texts.push(
-        `PgBouncer runs as ${pool.user.name}, who cannot read ${userlist}; let that user enter the folder, or name another with --out`,
+        `PgBouncer runs as ${pool.user.name}, who cannot read ${userlist}; let that user enter the directory, or name another with --out`,
       );
     if (found.serverCa === '')
       texts.push(

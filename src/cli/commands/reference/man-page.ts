@@ -101,6 +101,6 @@ export function manPage(program: Command, examples: string): string {
     roff(examples.replace(/^ +/gm, '')),
     '.fi',
     '.SH SEE ALSO',
-    `${bold('psql')}(1), ${bold('pg_rewind')}(1), and the folder docs of the pgkeeper package.`,
+    `${bold('psql')}(1), ${bold('pg_rewind')}(1), and the directory docs of the pgkeeper package.`,
   ].join('\n');
 }

@@ -123,7 +123,7 @@ function uncomparedSlots(facts: MoveFacts, target: string): readonly Loss[] {
     .filter((name) => !isManagedSlot(name))
     .map((name) =>
       lossOf(lostSlot, target, {
-        text: `the slot "${name}" would be lost, because ${target} has given up its copy for lack of room`,
+        text: `the slot "${name}" would be lost, because ${target} has given up its copy for lack of space`,
         fix,
       }),
     );

@@ -56,7 +56,7 @@ function lossAt(target: EquippedNode, original: Slot): Loss | null {
   if (target.givenUp?.includes(original.name))
     return loss(
       lostSlot,
-      'its copy there was given up, because the disk was short of room',
+      'its copy there was given up, because the disk was short of space',
       'let the consumer run and catch up, or drop the slot on the master if nobody needs it',
     );
   if (!target.managesSlots)

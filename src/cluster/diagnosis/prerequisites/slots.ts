@@ -128,7 +128,7 @@ function walLimitFindings(server: ServerFacts, space: WalSpace | null): readonly
         'warning',
         server.name,
         'max_slot_wal_keep_size',
-        `max_slot_wal_keep_size is ${limit}, but the disk of pg_wal has room for ${formatBytes(space.capacityBytes)} of WAL, of which ${formatBytes(space.freeBytes)} are free: a slot of yours, or any slot while the worker is stopped, can fill it`,
+        `max_slot_wal_keep_size is ${limit}, but the disk of pg_wal has space for ${formatBytes(space.capacityBytes)} of WAL, of which ${formatBytes(space.freeBytes)} are free: a slot of yours, or any slot while the worker is stopped, can fill it`,
         `enlarge the disk, or set a limit, which invalidates every slot that is further behind: pgkeeper set max_slot_wal_keep_size=${fitting}MB`,
       ),
     ];

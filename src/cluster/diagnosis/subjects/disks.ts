@@ -16,7 +16,7 @@ const texts: Readonly<Record<DiskTrouble['kind'], { readonly fact: string; reado
     fact: 'accepts no writes',
     advice: 'check the storage of that host; if it was frozen with fsfreeze, thaw it',
   },
-  full: { fact: 'is full', advice: 'make room on that disk, but never delete files from pg_wal' },
+  full: { fact: 'is full', advice: 'free up space on that disk, but never delete files from pg_wal' },
 };
 
 export function diskTroubleOf({ nodes }: ClusterPoll, name: string): DiskTrouble | null {

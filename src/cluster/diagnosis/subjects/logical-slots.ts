@@ -63,7 +63,7 @@ function riskOn(standby: LogicalNode, slot: LogicalSlot, master: LogicalPoll): S
   });
   if (standby.givenUp?.includes(slot.name))
     return risk(
-      'its copy there was given up, because the disk was short of room',
+      'its copy there was given up, because the disk was short of space',
       'let the consumer run and catch up',
     );
   const missing = missingPrerequisites(standby.poll);

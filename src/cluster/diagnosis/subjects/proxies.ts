@@ -5,7 +5,7 @@ import { condition, type Finding, nodeFinding } from '../finding.js';
 
 const unknownToProxy = condition('unknown-to-proxy', 'warning', 'proxy');
 const fix =
-  'repeat pgkeeper proxy-config with its --out folder, and reload HAProxy; in containers, add the node to haproxy.cfg';
+  'repeat pgkeeper proxy-config with its --out directory, and reload HAProxy; in containers, add the node to haproxy.cfg';
 
 export function proxyFindings(cluster: ClusterPoll): readonly Finding[] {
   const gaps = answeringNodes(cluster).flatMap(({ poll }) => poll.logins?.proxyGaps ?? []);

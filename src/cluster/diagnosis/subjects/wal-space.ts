@@ -26,7 +26,7 @@ function givenUpFinding(node: string, slot: string, servers: readonly string[]):
     return nodeFinding(
       givenUp,
       node,
-      `has given up its copy of the slot "${slot}", because its disk was short of room`,
+      `has given up its copy of the slot "${slot}", because its disk was short of space`,
       'the copy returns when the consumer has caught up; if nobody needs the slot, drop it on the master',
     );
   const absent = servers.find((one) => slotNameOf(one) === slot);
@@ -34,7 +34,7 @@ function givenUpFinding(node: string, slot: string, servers: readonly string[]):
   return nodeFinding(
     givenUp,
     node,
-    `has given up the WAL for ${absent}, because its disk was short of room`,
+    `has given up the WAL for ${absent}, because its disk was short of space`,
     `bring ${absent} back; its worker makes a fresh copy if it needs one`,
   );
 }
