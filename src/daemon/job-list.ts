@@ -38,7 +38,7 @@ export class JobList {
 
   onSituation(before: Situation, now: Situation): void {
     const { scheduler } = this.#options;
-    const { sessionOnMaster, slots, archive, logical, room: space, streaming } = this.parts;
+    const { sessionOnMaster, slots, archive, logical, space, streaming } = this.parts;
     const { masterLeaves, nodes } = now.view;
     slots.show(before, now);
     if (masterLeaves && !before.view.masterLeaves) {
@@ -92,7 +92,7 @@ export class JobList {
 
 function jobsOf(options: JobOptions, parts: Parts): readonly Job<JobName>[] {
   const { scheduler, host, worker, settings, situation, onCopy } = options;
-  const { takeOver, room: space, housekeeping, slots, logical, archive, restarts, clusterSettings } = parts;
+  const { takeOver, space, housekeeping, slots, logical, archive, restarts, clusterSettings } = parts;
   const { durability, hostWatch, addresses, streaming, logins, clusterStart, upgrades } = parts;
   const isCalmNode = (): boolean => situation().isCalm && situation().view.nodes > 0;
   const isCalmMaster = (): boolean => isCalmNode() && situation().isMaster;

@@ -111,7 +111,7 @@ export interface Parts {
   readonly sessionOnMaster: SharedSession;
   readonly takeOver: TakeOverWatch;
   readonly removal: RemovedNode;
-  readonly room: SpaceWatch;
+  readonly space: SpaceWatch;
   readonly housekeeping: Housekeeping;
   readonly slots: SlotUpkeep;
   readonly logical: LogicalUpkeep;
@@ -175,7 +175,7 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
       delayElection: (forMs) => queueMicrotask(() => worker.awaitReplicas(forMs)),
     }),
     removal: new RemovedNode({ ...common, control, wake: () => scheduler.resume('removal') }),
-    room: new SpaceWatch({
+    space: new SpaceWatch({
       ...common,
       logical,
       mayRun: () => parts.slots.keepsSlots(),
@@ -186,7 +186,7 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
       ...common,
       slotIsEverywhere: () => worker.slotIsEverywhere(slotNameOf(nodeName)),
       standbysInDoubt: () => worker.standbysInDoubt(),
-      room: () => parts.room,
+      space: () => parts.space,
       onLogicalSlots: () => scheduler.resume('logical-slots'),
       onPostponed: upkeepSoon,
     }),

@@ -5,7 +5,7 @@ import { withReusedClient } from '../../postgres/client/reused-sessions.js';
 import { readFileRules, readMemberships } from '../../postgres/registry/hba.js';
 import type { Surroundings } from '../../settings/hba/matching.js';
 import type { Rule } from '../../settings/hba/rules.js';
-import { placeText, ruleOfRow } from '../../settings/hba/rules.js';
+import { formatLocation, ruleOfRow } from '../../settings/hba/rules.js';
 import { withReusedSession } from '../connection/session.js';
 import type { ClusterPoll } from './cluster-poll.js';
 import { answeringNodes, masterOf, pollCluster, pollSession } from './cluster-poll.js';
@@ -58,7 +58,7 @@ export async function pollMoveFacts(
 
 function rulesOf({ conninfo }: Voter): Promise<ServerRules | null> {
   return withReusedClient(conninfo, pollSession, async (client) => ({
-    rules: (await readFileRules(client)).rules.map((row) => ruleOfRow(row, placeText(row))),
+    rules: (await readFileRules(client)).rules.map((row) => ruleOfRow(row, formatLocation(row))),
     memberships: await readMemberships(client),
   })).catch(() => null);
 }

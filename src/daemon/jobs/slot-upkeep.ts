@@ -40,7 +40,7 @@ export interface SlotUpkeepOptions {
   readonly standbysInDoubt: () => readonly string[];
   /** The master's conninfo in the newest cluster state. A delayed replica's own registry is older. */
   readonly masterConninfo: () => string | null;
-  readonly room: () => {
+  readonly space: () => {
     readonly isShort: boolean;
     report(seen: SeenSlots | null): void;
     withdraw(): void;
@@ -77,7 +77,7 @@ export class SlotUpkeep {
   }
 
   async run(withSession: WithSession): Promise<void> {
-    const { room: space, onPostponed } = this.#options;
+    const { space, onPostponed } = this.#options;
     // The jobs that were left out at this tick are postponed with this one.
     if (!this.#isReplica() && !this.keepsSlots()) return onPostponed();
     await this.alone(() =>
@@ -89,7 +89,7 @@ export class SlotUpkeep {
     );
   }
 
-  /** The room watch changes the same slots and the same file, so the two take turns however long one takes. */
+  /** SpaceWatch changes the same slots and the same file, so the two take turns however long one takes. */
   alone<T>(change: () => Promise<T>): Promise<T> {
     const result = this.#lastChange.then(change);
     this.#lastChange = result.catch(() => undefined);
@@ -98,15 +98,7 @@ export class SlotUpkeep {
 
   /** Call it inside `alone`. Returns null if the slots could not be polled. */
   async reconcile(client: pg.Client): Promise<SeenSlots | null> {
-    const {
-      settings,
-      situation,
-      slotIsEverywhere,
-      standbysInDoubt,
-      room: space,
-      memory,
-      note,
-    } = this.#options;
+    const { settings, situation, slotIsEverywhere, standbysInDoubt, space, memory, note } = this.#options;
     const report = await this.#attempt((onMaster) => {
       const { nodeName: name, manageSlots: manages } = settings();
       const isLeftAlone = situation().state.name === 'maintenance';
@@ -130,7 +122,7 @@ export class SlotUpkeep {
 
   /** A replica keeps no slots for others, so this drops those that it had as a node. */
   async #tendReplica(client: pg.Client): Promise<void> {
-    const { settings, situation, masterConninfo, room: space, memory, onLogicalSlots } = this.#options;
+    const { settings, situation, masterConninfo, space, memory, onLogicalSlots } = this.#options;
     const { nodeName: name } = settings();
     const node = { name, manages: false, isEverywhere: false, isLeftAlone: false };
     space().withdraw();

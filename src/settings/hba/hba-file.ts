@@ -7,7 +7,7 @@ import { mayKeepOwner } from '../../process/files/access.js';
 import { rewriteFileAsync } from '../../process/files/durable-async.js';
 import { bytesOfText, textOfBytes } from '../../process/raw-text.js';
 import { accessProblems } from '../cluster/validate.js';
-import { parseSharedRules, placeText, type Rule, ruleOfRow } from './rules.js';
+import { formatLocation, parseSharedRules, type Rule, ruleOfRow } from './rules.js';
 import { maskRuleError } from './secrets.js';
 import {
   findSharedBlock,
@@ -34,7 +34,7 @@ const isIn = (span: Span | null, { included, line }: HbaLocation): boolean =>
   span !== null && included === null && line >= span.first && line <= span.last;
 
 type Rows = HbaFile['rules'];
-const rulesOf = (rows: Rows): readonly Rule[] => rows.map((row) => ruleOfRow(row, placeText(row)));
+const rulesOf = (rows: Rows): readonly Rule[] => rows.map((row) => ruleOfRow(row, formatLocation(row)));
 
 /** The node's rules outside the shared block, split at that block. */
 function aroundBlock({ rules, block }: HbaFile): readonly [above: Rows, below: Rows] {
@@ -60,7 +60,7 @@ export function rulesWith(file: HbaFile, text: string): readonly Rule[] {
 export function overridingLocation(file: HbaFile): string | null {
   const workers = findWorkersBlock(file.text);
   const row = aroundBlock(file)[0].find((one) => !isIn(workers, one));
-  return row === undefined ? null : placeText(row);
+  return row === undefined ? null : formatLocation(row);
 }
 
 /** Why no shared rules can be put in force on this node. */
@@ -71,7 +71,9 @@ export async function fileProblems({ path, errors, block }: HbaFile): Promise<re
   return [
     ...errors
       .filter((one) => !isIn(block, one))
-      .map((one) => `the server cannot reload, because of ${placeText(one)}: ${maskRuleError(one.error)}`),
+      .map(
+        (one) => `the server cannot reload, because of ${formatLocation(one)}: ${maskRuleError(one.error)}`,
+      ),
     ...(await accessProblems(path)),
     ...owner,
   ];
@@ -88,5 +90,5 @@ export async function replaceHbaFile(
   const [first] = (await readFileRules(client)).errors;
   if (first === undefined) return;
   await rewriteFileAsync(path, bytesOfText(text));
-  throw new Error(`the server would not load ${placeText(first)}: ${maskRuleError(first.error)}`);
+  throw new Error(`the server would not load ${formatLocation(first)}: ${maskRuleError(first.error)}`);
 }

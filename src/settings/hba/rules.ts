@@ -62,7 +62,7 @@ function takeAddress(words: string[]): Network | string {
   return (mask === undefined ? null : parseNetwork(address, mask)) ?? given;
 }
 
-export function placeText({ included, line }: HbaLocation): string {
+export function formatLocation({ included, line }: HbaLocation): string {
   return `line ${line} of ${included ?? 'its pg_hba.conf'}`;
 }
 

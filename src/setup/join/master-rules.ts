@@ -2,7 +2,7 @@
 import pg from 'pg';
 import { type HbaRule, readFileRules } from '../../postgres/registry/hba.js';
 import { namedBy, type PathContent, type PathContents } from '../../process/authentication-files.js';
-import { placeText } from '../../settings/hba/rules.js';
+import { formatLocation } from '../../settings/hba/rules.js';
 import { maskRuleError } from '../../settings/hba/secrets.js';
 import { refused } from '../../terminal/exit-codes.js';
 import { isIncludedName } from '../../text/authentication-lines.js';
@@ -46,7 +46,7 @@ export async function readMasterAccess({
   const [error] = errors;
   if (error !== undefined)
     throw refused(
-      `${master.name} has an error in ${placeText(error)}, with which no server starts: ${maskRuleError(error.error)}`,
+      `${master.name} has an error in ${formatLocation(error)}, with which no server starts: ${maskRuleError(error.error)}`,
       ['Correct that line first.'],
     );
   const hba = await authenticationFiles(client, paths.hba_file);
@@ -60,7 +60,7 @@ export async function readMasterAccess({
   );
   if (unclear !== undefined)
     throw refused(
-      `${role} may not read the files that decide whom ${master.name} admits by ${placeText(unclear)}`,
+      `${role} may not read the files that decide whom ${master.name} admits by ${formatLocation(unclear)}`,
       [`Run this on ${master.name}, as a superuser: ${grant}`],
     );
   const rebuilt = async (): Promise<PathContents> =>

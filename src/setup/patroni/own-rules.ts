@@ -4,7 +4,7 @@ import { type Session, withSession } from '../../cluster/connection/session.js';
 import { withKeywords } from '../../core/formats/conninfo.js';
 import { readFileRules } from '../../postgres/registry/hba.js';
 import { superuserOf } from '../../process/managers/patroni-config.js';
-import { placeText, ruleOfRow, ruleText } from '../../settings/hba/rules.js';
+import { formatLocation, ruleOfRow, ruleText } from '../../settings/hba/rules.js';
 import { maskRules } from '../../settings/hba/secrets.js';
 import { maskedMessageOf } from '../../text/error-text.js';
 import { ownerFor } from '../host/owner.js';
@@ -14,7 +14,7 @@ import type { Inspection } from './inspect.js';
 import type { Part } from './verdict.js';
 
 async function rulesOn({ client }: Session): Promise<readonly string[]> {
-  return (await readFileRules(client)).rules.map((row) => ruleText(ruleOfRow(row, placeText(row))));
+  return (await readFileRules(client)).rules.map((row) => ruleText(ruleOfRow(row, formatLocation(row))));
 }
 
 export const lostRuleText = (line: string): string =>

@@ -7,7 +7,7 @@ import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import pg from 'pg';
-import { untilBack } from '../../../src/cli/commands/switchover/former-master.js';
+import { waitForFormerMaster } from '../../../src/cli/commands/switchover/former-master.js';
 import { standbyFindings } from '../../../src/cluster/diagnosis/prerequisites/standby.js';
 import { readServerFacts } from '../../../src/cluster/polls/server-facts.js';
 import type { Observation } from '../../../src/core/model/types.js';
@@ -186,7 +186,7 @@ describe('polling a server', { concurrency: false }, () => {
       await standby.start();
       await until('the receiver has connected again', async () => accepted.length > 1);
       assert.match(
-        (await untilBack({ name: 'n2', conninfo: standby.conninfo('stranger') }, 0)).seen,
+        (await waitForFormerMaster({ name: 'n2', conninfo: standby.conninfo('stranger') }, 0)).seen,
         /does not stream yet/,
       );
     } finally {
@@ -198,7 +198,10 @@ describe('polling a server', { concurrency: false }, () => {
     // A new master always has WAL that the former one lacks.
     await servers.master.query('create table after_return ()');
     await servers.untilStreaming('n2');
-    assert.equal((await untilBack({ name: 'n2', conninfo: standby.conninfo('stranger') }, 5000)).seen, '');
+    assert.equal(
+      (await waitForFormerMaster({ name: 'n2', conninfo: standby.conninfo('stranger') }, 5000)).seen,
+      '',
+    );
   });
 
   test('ignores a session of another role that uses the application_name of a worker', async () => {

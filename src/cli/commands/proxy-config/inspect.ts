@@ -14,7 +14,7 @@ import type { Endpoint } from '../../../proxy/haproxy-cfg.js';
 import { type Capacity, readCapacity } from '../../../proxy/pool-capacity.js';
 import { isLoopback, parseAddress } from '../../../settings/hba/addresses.js';
 import { interfacesOfHost, resolveAddresses } from '../../../settings/hba/known-logins.js';
-import { placeText, ruleOfRow } from '../../../settings/hba/rules.js';
+import { formatLocation, ruleOfRow } from '../../../settings/hba/rules.js';
 import { refused, wrongUsage } from '../../../terminal/exit-codes.js';
 import { type HostNames, resolveHostNames } from './host-names.js';
 import { type ProxyNodes, proxyNodesOf } from './nodes.js';
@@ -72,7 +72,7 @@ export async function inspectCluster(session: Session, request: ProxyRequest): P
   try {
     const { major, database, hasTls } = await readHbaServer(client);
     const facts: RuleFacts = {
-      rules: (await readFileRules(client)).rules.map((row) => ruleOfRow(row, placeText(row))),
+      rules: (await readFileRules(client)).rules.map((row) => ruleOfRow(row, formatLocation(row))),
       around: { major, memberships: await readMemberships(client), interfaces: null },
       workerRoles: conninfos.flatMap((one) => keywordOf(one, 'user') ?? []),
       database,

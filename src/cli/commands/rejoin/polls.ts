@@ -95,7 +95,7 @@ export async function pollLocalHistory({
 }
 
 /** True if the local server already streams from this master and shares its history. */
-export function isInPlace(ours: Observation, theirs: Observation): boolean {
+export function alreadyStreamsFrom(ours: Observation, theirs: Observation): boolean {
   return (
     ours.inRecovery &&
     !ours.fenced &&

@@ -50,8 +50,8 @@ import { howTo } from '../../../text/platform-advice.js';
 import { copyHint, discardHint, planDamagedCopy } from './damaged-data.js';
 import { delayAt, suspendDelay } from './delay.js';
 import {
+  alreadyStreamsFrom,
   comesUpFenced,
-  isInPlace,
   nextStep,
   pollLocalHistory,
   pollSource,
@@ -156,7 +156,7 @@ async function streamingFrom(
   try {
     const source = await sourceOf(settings, dataDirectory, options);
     const [ours, theirs] = await Promise.all([pollSource(settings.ownConninfo), pollSource(source)]);
-    if (!isInPlace(ours.observation, theirs.observation)) return null;
+    if (!alreadyStreamsFrom(ours.observation, theirs.observation)) return null;
     // A replica may get the master's WAL through another server.
     if (replicaNamed(theirs.observation.registry, settings.nodeName) !== undefined) return source;
     return (await streamsUnder(source, settings.nodeName, 0)) ? source : null;

@@ -34,7 +34,10 @@ const pollSql = `select pg_is_in_recovery() as standby,
     where coalesce(status = 'streaming', pg_last_wal_receive_lsn() >= pg_last_wal_replay_lsn())) as streams,
   ${streamingErrorSql} as error`;
 
-export async function untilBack({ name, conninfo }: FormerMaster, timeoutMs: number): Promise<Return> {
+export async function waitForFormerMaster(
+  { name, conninfo }: FormerMaster,
+  timeoutMs: number,
+): Promise<Return> {
   const started = performance.now();
   const waited = () => performance.now() - started;
   for (;;) {

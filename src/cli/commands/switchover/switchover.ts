@@ -25,7 +25,7 @@ import { printJson, printStderr } from '../../../terminal/output.js';
 import { parseTimeout } from '../../../terminal/timeout-option.js';
 import { unknownNode } from '../../../terminal/unknown-node.js';
 import { dryRunSwitchover, type SwitchoverOptions } from './dry-run.js';
-import { backLine, type FormerMaster, untilBack } from './former-master.js';
+import { backLine, type FormerMaster, waitForFormerMaster } from './former-master.js';
 import { warnOfLosses } from './losses.js';
 import { poolWarnings } from './pools.js';
 
@@ -136,7 +136,7 @@ async function finish(
 
 /** Waits for the former master. The switchover has succeeded whether or not that server comes back. */
 async function waitFor(former: FormerMaster, until: number): Promise<object> {
-  const found = await untilBack(former, until - performance.now());
+  const found = await waitForFormerMaster(former, until - performance.now());
   printStderr(backLine(found));
   return { name: former.name, back: found.back };
 }
