@@ -2,7 +2,6 @@
 
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { setTimeout as delay } from 'node:timers/promises';
 import type { Logger } from '../logging.js';
 import { pollUntil } from '../poll-until.js';
 import { leaveSignal, workerPid, workerRuns } from '../process/single-worker.js';
@@ -16,7 +15,7 @@ const claimTimeoutMs = 10_000;
 export async function endOrphanedWorker(dataDirectory: string): Promise<void> {
   const pid = workerPid(dataDirectory);
   if (pid !== null) process.kill(pid, 'SIGKILL');
-  for (let tries = 0; tries < 100 && (await workerRuns(dataDirectory)); tries++) await delay(20);
+  await pollUntil({ everyMs: 20, timeoutMs: 2000 }, async () => !(await workerRuns(dataDirectory)));
 }
 
 export class WorkerProcess {

@@ -1,6 +1,7 @@
 /** Pauses the cluster, and waits until the pause is in force. */
-import { setTimeout as delay } from 'node:timers/promises';
+
 import { pauseOf } from '../../core/model/plan.js';
+import { readUntil } from '../../poll-until.js';
 import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
 import { formatDuration } from '../../text/duration.js';
 import { callSqlFunction } from '../connection/call.js';
@@ -36,22 +37,17 @@ export interface Paused {
 /** `session` is on the master. */
 export async function pauseCluster(session: Session, timeoutMs: number): Promise<Paused> {
   const changed = await callSqlFunction(session.client, 'select pgkeeper.pause() as done');
-  for (const until = performance.now() + timeoutMs; ; await delay(pollMs)) {
-    const { knows, voters } = await knownTo(session);
-    if (knows * 2 > voters) {
-      // Until the worker has acted on the pause, its guard would kill the master if the worker stopped.
-      const confirmed = await untilWorkerHasPolled(() => readWorkerActivity(session.client)).catch(
-        () => false,
-      );
-      return { changed, known_to: knows, voters, confirmed };
-    }
-    if (performance.now() > until)
-      throw new CommandFailure(
-        exitCodes.timeout,
-        `the pause is written, but only ${knows} of ${voters} voters have stored it after ${formatDuration(timeoutMs)}`,
-        [
-          'The pause takes effect once a majority has stored it. pgkeeper status shows which voters are missing.',
-        ],
-      );
-  }
+  const isStored = ({ knows, voters }: Awaited<ReturnType<typeof knownTo>>): boolean => knows * 2 > voters;
+  const { knows, voters } = await readUntil({ everyMs: pollMs, timeoutMs }, () => knownTo(session), isStored);
+  if (!isStored({ knows, voters }))
+    throw new CommandFailure(
+      exitCodes.timeout,
+      `the pause is written, but only ${knows} of ${voters} voters have stored it after ${formatDuration(timeoutMs)}`,
+      [
+        'The pause takes effect once a majority has stored it. pgkeeper status shows which voters are missing.',
+      ],
+    );
+  // Until the worker has acted on the pause, its guard would kill the master if the worker stopped.
+  const confirmed = await untilWorkerHasPolled(() => readWorkerActivity(session.client)).catch(() => false);
+  return { changed, known_to: knows, voters, confirmed };
 }

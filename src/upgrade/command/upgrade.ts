@@ -3,7 +3,6 @@
  * worker to begin, and shows the progress. The workers do the rest, also if the command ends.
  */
 
-import { setTimeout as delay } from 'node:timers/promises';
 import { conninfoOf } from '../../cluster/connection/connection-options.js';
 import { ConnectionFailure, type Session, withSession } from '../../cluster/connection/session.js';
 import { type ClusterPoll, nodeOf, pollWithReplicas } from '../../cluster/polls/cluster-poll.js';
@@ -12,6 +11,7 @@ import { beginChange } from '../../cluster/requests/node-answers.js';
 import { newToken } from '../../cluster/requests/node-sessions.js';
 import { serverMajorSql } from '../../core/formats/postgres-versions.js';
 import { pauseOf } from '../../core/model/plan.js';
+import { pollUntil } from '../../poll-until.js';
 import { withClient } from '../../postgres/client/connect.js';
 import { unavailableBy } from '../../postgres/client/optional-objects.js';
 import { queryRows, storeChanges } from '../../postgres/registry/cluster-settings.js';
@@ -173,13 +173,15 @@ async function handToWorker({ client }: Session, cluster: ClusterPoll, id: strin
   printStderr(`${master} creates the new cluster`);
   return withClient(conninfo, commandSession, async (request) => {
     await sendRequest(request, { kind: 'upgrade-begin', token: id });
-    for (const until = performance.now() + takeTimeoutMs; performance.now() < until; await delay(50)) {
+    const upgrade = await pollUntil({ everyMs: 50, timeoutMs: takeTimeoutMs }, async () => {
       const journal = await journalOn(conninfo);
       if (journal?.upgrade.id === id) return journal.upgrade;
       const [aborted] = await table.readUpgradeEvents(client, id);
       if (aborted !== undefined)
         throw new CommandFailure(exitCodes.failed, `${aborted.sentence}; nothing was changed`);
-    }
+      return null;
+    });
+    if (upgrade !== null) return upgrade;
     throw new CommandFailure(
       exitCodes.timeout,
       `the worker of ${master} has not begun the upgrade; nothing was changed`,

@@ -261,7 +261,7 @@ export async function endProgramsIn(folder: string): Promise<void> {
   for (const cluster of [oldIn(folder), newIn(folder)].filter((one) => existsSync(one))) {
     // An immediate shutdown frees the shared memory, and a kill does not.
     for (const { pid } of scanServerProcesses(cluster)) signalProcess(pid, 'SIGQUIT');
-    for (let tries = 0; tries < 100 && hasServerProcess(cluster); tries++) await delay(20);
+    await pollUntil({ everyMs: 20, timeoutMs: 2000 }, () => !hasServerProcess(cluster));
     if (!(await endAllProcesses(cluster, 60_000))) throw new Error(`a server still runs in ${cluster}`);
     await removeEntryAsync(join(cluster, 'postmaster.pid'));
   }

@@ -1,7 +1,7 @@
 /** After a switchover, waits a limited time until the former master streams as a standby. */
 
-import { setTimeout as delay } from 'node:timers/promises';
 import { failureText } from '../../../cluster/connection/failure-text.js';
+import { readUntil } from '../../../poll-until.js';
 import { queryWithTimeout } from '../../../postgres/client/connect.js';
 import { classifyFailure } from '../../../postgres/client/failure.js';
 import { withReusedClient } from '../../../postgres/client/reused-sessions.js';
@@ -39,13 +39,12 @@ export async function waitForFormerMaster(
   timeoutMs: number,
 ): Promise<Return> {
   const started = performance.now();
-  const waited = () => performance.now() - started;
-  for (;;) {
-    const seen = await pollServer(conninfo);
-    if (seen === null || waited() > Math.min(timeoutMs, longestMs))
-      return { name, back: seen === null, waitedMs: waited(), seen: seen ?? '' };
-    await delay(pollEveryMs);
-  }
+  const seen = await readUntil(
+    { everyMs: pollEveryMs, timeoutMs: Math.min(timeoutMs, longestMs) },
+    () => pollServer(conninfo),
+    (problem) => problem === null,
+  );
+  return { name, back: seen === null, waitedMs: performance.now() - started, seen: seen ?? '' };
 }
 
 /** Returns null if the server streams as a standby, or else what is wrong. */
