@@ -94,11 +94,11 @@ function environmentFor(options: CommandOptions, otherUser: boolean): NodeJS.Pro
 }
 
 /** When memory or processes run out, spawn throws or returns a child without pipes. */
-function started(program: string, args: readonly string[], options: SpawnOptions): ChildProcess | string {
+function started(program: string, args: readonly string[], options: SpawnOptions): ChildProcess | Error {
   try {
     return spawn(program, args, options);
   } catch (error) {
-    return messageOf(error);
+    return new Error(messageOf(error));
   }
 }
 
@@ -120,7 +120,7 @@ export function startResident(
     stdio: ['pipe', 'pipe', 'ignore'],
     detached: true,
   });
-  if (typeof child === 'string') return null;
+  if (child instanceof Error) return null;
   child.on('error', () => child.stdout?.destroy()).unref();
   return child;
 }
@@ -144,8 +144,8 @@ export function runProgram(
       // A separate process group, so that the deadline also kills what the command has started.
       detached: true,
     });
-    if (typeof child === 'string') {
-      resolve({ ok: false, output: '', timedOut: false, exitCode: null, exit: child });
+    if (child instanceof Error) {
+      resolve({ ok: false, output: '', timedOut: false, exitCode: null, exit: child.message });
       return;
     }
     const take = (chunk: Buffer) => {

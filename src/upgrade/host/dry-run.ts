@@ -78,9 +78,7 @@ export async function dryRunUpgrade(
     const stage = { logins, place: workspace, signal, scratch: scratchLogin(fresh, workspace) };
     // The restore drops this session's database.
     await fresh.end();
-    const roles = await dryRunRoles(stage);
-    if (typeof roles === 'string') throw new Error(roles);
-    found.push(roles);
+    found.push(await dryRunRoles(stage));
     for (const { name } of databases) found.push(await dryRunDatabase(stage, name));
   })
     .catch((error: unknown) =>
@@ -164,10 +162,10 @@ function findingsOf(...logs: readonly ProgramLog[]): Findings {
   return joinFindings(logs.map(({ errors, warnings }) => ({ problems: errors.map(problemOf), warnings })));
 }
 
-async function dryRunRoles(stage: Stage): Promise<Findings | string> {
+async function dryRunRoles(stage: Stage): Promise<Findings> {
   const file = join(stage.place.folder, 'roles.sql');
   const dumped = await dump(stage, ['pg_dumpall', '--globals-only', `--file=${file}`], null);
-  if (typeof dumped === 'string') return dumped;
+  if (typeof dumped === 'string') throw new Error(dumped);
   if (dumped.errors.length > 0) return findingsOf(dumped);
   const restore = ['psql', '--no-psqlrc', '--echo-queries', '--dbname=template1', `--file=${file}`];
   return findingsOf(dumped, await run(stage, stage.scratch, restore, null));
