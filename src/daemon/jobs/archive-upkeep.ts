@@ -28,6 +28,7 @@ import { archivePending, formatRanges } from '../../process/archive/archive-pend
 import { pendingFiles } from '../../process/archive/pending-wal.js';
 import { rangeText, wholeSegmentsOf } from '../../process/archive/unarchived-timelines.js';
 import { segmentName, segmentStart } from '../../process/copy/wal-files.js';
+import type { Disk } from '../../process/disk/disk.js';
 import { postmasterEnvironment } from '../../process/postmaster.js';
 import type { Settings } from '../../settings/settings.js';
 import { messageOf } from '../../text/error-text.js';
@@ -44,6 +45,7 @@ const grace = { times: 4, shortestMs: 10_000, longestMs: 60_000, timesWithWorker
 
 export interface ArchiveUpkeepOptions {
   readonly settings: () => Settings;
+  readonly disk: Disk;
   readonly logger: Logger;
   readonly note: (note: Note) => void;
   readonly sessionOnMaster: SharedSession;
@@ -205,6 +207,7 @@ export class ArchiveUpkeep {
   async #archive(local: LocalArchiver, signal: AbortSignal): Promise<number> {
     const { dataDirectory, lostWalLimitBytes, nodeName } = this.#options.settings();
     if (dataDirectory === null || local.timeline === null) return 0;
+    await this.#options.disk.untilResponding();
     const late = await archiveLate({
       dataDirectory,
       node: nodeName,

@@ -1,5 +1,6 @@
 /** Ends the pause that `pgkeeper stop` or an aborted upgrade began, once this node is master again. */
 import { queryWithTimeout, withClient } from '../../postgres/client/connect.js';
+import type { Disk } from '../../process/disk/disk.js';
 import { forgetStart, readStarting } from '../../process/stop-mark.js';
 import type { WorkerState } from '../../text/worker-state.js';
 import type { Next } from './scheduler.js';
@@ -9,6 +10,7 @@ const resumeTimeoutMs = 10_000;
 
 export interface ClusterStartOptions {
   readonly dataDirectory: string;
+  readonly disk: Disk;
   readonly ownConninfo: string;
   readonly state: () => WorkerState;
 }
@@ -23,7 +25,7 @@ export class ClusterStart {
   }
 
   async run(): Promise<Next> {
-    const { dataDirectory, state } = this.#options;
+    const { dataDirectory, disk, state } = this.#options;
     this.#starting ??= readStarting(dataDirectory);
     if (this.#starting === null) return 'asleep';
     const isDone =
@@ -32,6 +34,7 @@ export class ClusterStart {
       (state().role === 'master' && (await this.#resume()));
     if (!isDone) return 'idle';
     this.#starting = null;
+    await disk.write('data').done;
     await forgetStart(dataDirectory);
     return 'asleep';
   }
