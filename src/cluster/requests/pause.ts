@@ -1,5 +1,4 @@
 /** Pauses the cluster, and waits until the pause is in force. */
-
 import { pauseOf } from '../../core/model/plan.js';
 import { readUntil } from '../../poll-until.js';
 import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
