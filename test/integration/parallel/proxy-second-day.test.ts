@@ -196,7 +196,7 @@ describe('the second day of a proxy', {
     await until('every node votes', () => succeed('restart', master.name, '--dry-run'));
     await proxy.stop('haproxy-13');
     const text = await succeed('restart', master.name, '--json').finally(restartHaproxy);
-    assert.match(text, /"warnings": \[[^\]]*do not reach the master/);
+    assert.match(text, /"warnings":\[[^\]]*do not reach the master/);
     await settle();
   });
 
