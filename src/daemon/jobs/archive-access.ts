@@ -42,10 +42,13 @@ export class ArchiveAccess {
     const file = join(dataDirectory, noArchiveFile);
     const isBlocked = (await stat(file).catch(() => null)) !== null;
     const mayRead = isNode() === false || (settings().readArchive ?? byDefault);
-    if (mayRead ? !isBlocked : isBlocked || isNode() === null) return;
-    await disk.write('data').done;
-    if (mayRead) return removeEntryAsync(file);
-    await makeFolderAsync(dirname(file));
-    await replaceFileAsync(file, '');
+    if (mayRead && isBlocked) {
+      await disk.write('data').done;
+      await removeEntryAsync(file);
+    } else if (!mayRead && !isBlocked && isNode() !== null) {
+      await disk.write('data').done;
+      await makeFolderAsync(dirname(file));
+      await replaceFileAsync(file, '');
+    }
   }
 }
