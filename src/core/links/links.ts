@@ -255,6 +255,7 @@ function lost(
   event: Extract<KeeperEvent, { kind: 'session-lost' }>,
 ): void {
   const wasOpen = isConnected(link);
+  const wasLate = link.session === 'late';
   const before = link.failure;
   if (wasOpen) link.lastHeldAt = link.vote?.renewedAt ?? Number.NEGATIVE_INFINITY;
   link.session = 'none';
@@ -285,8 +286,9 @@ function lost(
     link.misses += 1;
   }
   if (wasOpen && before === null && link.voter !== k.settings.name) {
-    const { failure, detail } = event;
-    note(k, turn, 'node-lost', { voter: link.voter, failure, detail, ...lastSeenOf(k, link) });
+    // The guard kills a stalled master. pgkeeper.history must see the silence before that cut, or it shows a crash.
+    const failure = wasLate && event.failure === 'cut' ? 'timeout' : event.failure;
+    note(k, turn, 'node-lost', { voter: link.voter, failure, detail: event.detail, ...lastSeenOf(k, link) });
   } else noteFailure(k, turn, link, event.failure);
 }
 

@@ -78,6 +78,24 @@ export const busyServers: readonly Scenario[] = [
     },
   },
   {
+    name: 'L1 a master that is killed after a late poll is reported as silent',
+    why: 'the history would show a crash, and leave the stall out of the downtime',
+    setting,
+    script(stage) {
+      stage.server('n1').freeze();
+      stage.run(1500);
+      stage.server('n1').crash('kill -9');
+      stage.untilAnyMaster(['n2', 'n3']);
+      const { details } = stage.expectDecided('node-lost', 'n2');
+      stage.expect('the failure is a timeout', details['failure'] === 'timeout');
+    },
+    without: {
+      rule: 'a cut after a late poll is reported as a timeout',
+      replacements: one('core/links/links.js', "wasLate && event.failure === 'cut'", 'false'),
+      shows: /the failure is a timeout/,
+    },
+  },
+  {
     name: 'I26 a master stalls for longer than its local vote, and then logs in slowly',
     why: 'a new session would answer only after T',
     setting,
