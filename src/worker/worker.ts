@@ -111,14 +111,12 @@ export class Worker {
     return standbysInDoubt(this.#keeper);
   }
 
-  /** Whether every other node that answers has this replication slot. */
+  /** Whether every other node had this slot at its last poll. A node that is down and was never seen does not count. */
   slotIsEverywhere(slot: string): boolean {
-    const answering = this.otherNodes()
+    const known = this.otherNodes()
       .map(({ name }) => this.#keeper.links.get(name))
-      .filter((link) => link === undefined || link.failure === null);
-    return (
-      answering.length > 0 && answering.every((link) => link?.observation?.slots?.includes(slot) === true)
-    );
+      .filter((link) => link === undefined || link.failure === null || link.observation !== null);
+    return known.length > 0 && known.every((link) => link?.observation?.slots?.includes(slot) === true);
   }
 
   /** False for a replica and a removed node. Null while the server is not known to be registered. */
