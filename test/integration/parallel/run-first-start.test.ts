@@ -101,7 +101,10 @@ cluster.step('the scripts share one shell, and may restart the server and replac
 
 cluster.step('a healthy first start prints no alarm', async () => {
   for (const node of cluster.nodes.slice(1)) await node.shows(/shutdown requested.*started streaming/s);
-  for (const { lastLog } of cluster.nodes) assert.equal(lastLog.match(/.*\b(WARN|ERROR|FATAL).*/g), null);
+  // 4-files.sh stops the server right after psql, whose backend may not have exited yet.
+  const ownStop = /FATAL: {2}terminating connection due to administrator command(?=.*5-packed)/gs;
+  for (const { lastLog } of cluster.nodes)
+    assert.equal(lastLog.replace(ownStop, '').match(/.*\b(WARN|ERROR|FATAL).*/g), null);
 });
 
 cluster.step('a flood loses no line of the log, and neither does a kill', async () => {
