@@ -58,13 +58,14 @@ const scripts = {
     set -u; f=changed; IFS=,; cd /`,
   '2-same-shell.sh': `note "$(psql -Atc 'select current_database()')"; return 0; false`,
   '3-executable.sh': `#!/bin/sh\npsql -d "$POSTGRES_DB" -c "${insert('$SECRET')}"`,
+  // Each stop waits first, because a backend that has not exited after its psql would log FATAL.
   '4-files.sh': `echo "#shared_preload_libraries = ''" >>"$PGDATA/postgresql.conf"
     sed -i "0,/^#shared_preload_libraries.*/s//shared_preload_libraries = 'pg_stat_statements'/" "$PGDATA/postgresql.conf"
-    pg_ctl -s -o "-c listen_addresses=''" restart
+    sleep 1; pg_ctl -s -o "-c listen_addresses=''" restart
     note "$("\${psql[@]}" -Atc 'show shared_preload_libraries')"
-    pg_ctl -s stop; pg_ctl -s start
+    sleep 1; pg_ctl -s stop; pg_ctl -s start
     note "$("\${psql[@]}" -Atc 'show listen_addresses')"
-    docker_temp_server_stop; docker_temp_server_start postgres -c 'application_name=two words'
+    sleep 1; docker_temp_server_stop; docker_temp_server_start postgres -c 'application_name=two words'
     echo 'work_mem = 7MB' >"$PGDATA/more.conf"
     printf '%s\\n' "include '$PGDATA/more.conf'" 'port = 1' 'max_wal_senders = 15' \\
       'shared_preload_libraries = pg_stat_statements' >"$PGDATA/postgresql.conf"
@@ -101,10 +102,7 @@ cluster.step('the scripts share one shell, and may restart the server and replac
 
 cluster.step('a healthy first start prints no alarm', async () => {
   for (const node of cluster.nodes.slice(1)) await node.shows(/shutdown requested.*started streaming/s);
-  // 4-files.sh stops the server right after psql, whose backend may not have exited yet.
-  const ownStop = /FATAL: {2}terminating connection due to administrator command(?=.*5-packed)/gs;
-  for (const { lastLog } of cluster.nodes)
-    assert.equal(lastLog.replace(ownStop, '').match(/.*\b(WARN|ERROR|FATAL).*/g), null);
+  for (const { lastLog } of cluster.nodes) assert.equal(lastLog.match(/.*\b(WARN|ERROR|FATAL).*/g), null);
 });
 
 cluster.step('a flood loses no line of the log, and neither does a kill', async () => {
