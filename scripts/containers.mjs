@@ -55,7 +55,7 @@ if (!values['no-build']) {
 unpackContainerPrograms(join(folder, 'debian'));
 const image = `localhost/pgkeeper:${version}`;
 const withOlderBase = jobs.some(({ name }) => name.includes('older-base'));
-const archives = await imageArchives(folder, image, ['0.4.0', '0.5.0'], { withOlderBase });
+const archives = await imageArchives(folder, image, ['0.4.0', '0.5.0', '0.6.0'], { withOlderBase });
 const environment = {
   PGKEEPER_CONTAINERS_COMPOSE_BIN: condaPrograms('compose', 'docker-compose'),
   // From 1.35 on, the kubelet refuses cgroup v1 by default.

@@ -1,4 +1,4 @@
-/** Follows docs/upgrade.md from the .deb of release 0.5.0, and then uses what is new. */
+/** Follows docs/upgrade.md from the .deb of release 0.6.0, and then uses what is new. */
 import assert from 'node:assert/strict';
 import { after } from 'node:test';
 import { until } from '../../src/testbed/until.js';
@@ -7,7 +7,7 @@ import { asPostgres, debian, PackagedCluster } from '../support/packaged-cluster
 const cluster = new PackagedCluster();
 after(() => cluster.end());
 
-cluster.step('init and join of release 0.5.0', () => cluster.install('0.5.0', [debian, debian, debian]));
+cluster.step('init and join of release 0.6.0', () => cluster.install('0.6.0', [debian, debian, debian]));
 
 cluster.step('the upgrade restarts no server, and health then answers on every node', async () => {
   const { master, standbys, epoch } = await cluster.untilWhole();

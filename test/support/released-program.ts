@@ -13,6 +13,7 @@ export const releases: Readonly<Record<string, string>> = {
   '0.3.0': 'dca8a8db',
   '0.4.0': 'dfc1c4ea',
   '0.5.0': '464f92a1',
+  '0.6.0': '8f9ca95a',
 };
 
 export const lastRelease = Object.keys(releases).at(-1) ?? '';

@@ -56,17 +56,22 @@ const fourthGrants = `${thirdGrants};
 const fourthRows = `${thirdRows}; insert into pgkeeper.hba values ('current', 'host all all all reject', now(), 'postgres');
   insert into pgkeeper.upgrade (id, plan) values ('u1', '{}')`;
 
+const fifthGrants = `${fourthGrants}; grant select, insert, update, delete on pgkeeper.zones to ${role}`;
+const fifthRows = `${fourthRows}; insert into pgkeeper.zones values ('n1', 'east')`;
+
 /** `count` is the number of migrations that the release had. `rows` fills the tables that it added. */
 const releases = [
   { version: '0.1.0', count: 1, grants: firstGrants, rows: '' },
   { version: '0.2.0', count: 2, grants: secondGrants, rows: secondRows },
   { version: '0.3.0', count: 3, grants: thirdGrants, rows: thirdRows },
   { version: '0.4.0', count: 4, grants: fourthGrants, rows: fourthRows },
+  { version: '0.5.0', count: 5, grants: fifthGrants, rows: fifthRows },
   {
-    version: '0.5.0',
-    count: 5,
-    grants: `${fourthGrants}; grant select, insert, update, delete on pgkeeper.zones to ${role}`,
-    rows: `${fourthRows}; insert into pgkeeper.zones values ('n1', 'east')`,
+    version: '0.6.0',
+    count: 6,
+    grants: `${fifthGrants}; grant select, insert, update, delete on pgkeeper.rebuilds to ${role};
+      grant select on pgkeeper.health, pgkeeper.findings to ${role}`,
+    rows: `${fifthRows}; insert into pgkeeper.rebuilds (name, state) values ('n2', 'done')`,
   },
 ] as const;
 

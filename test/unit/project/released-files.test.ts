@@ -32,6 +32,11 @@ const released = {
   'extension/upgrades/pg_keeper--0.4.0--0.5.0.sql':
     'be084fe8c518593d4d717830312b8c92aa8beef1068a1c8836315f4d807ae292',
   'migrations/0005_pg_keeper-0.5.0.sql': '211d2783026431b9d1c413f7521d38dad00fc3f39f0b351ce0443748a7384bd9',
+  'extension/released/pg_keeper--0.6.0.sql':
+    '67d440dfa4975b9ea637db5777aca4e55a13df77eac73f926d6d5dba00a95200',
+  'extension/upgrades/pg_keeper--0.5.0--0.6.0.sql':
+    'd56a6c65b92b1991ce1ee1ac24deff9c00841985b2d5940761f419d04967ab8c',
+  'migrations/0006_pg_keeper-0.6.0.sql': '6fe60c01ae8078613d35df85af7f93723d455cc95c7724a7ef024c63f1d4b758',
 };
 
 test('the scripts and migrations of earlier releases are unchanged, and all are listed', () => {
