@@ -69,6 +69,9 @@ export interface OwnServer {
    * data first, if a copy cannot be made beside it.
    */
   rejoin(source: string, mode: RejoinMode, follow: string, mayEmpty: boolean): void;
+  /** Reads the mark that every rewind or copy leaves on the disk. A new mark is reported as `data-stale`. */
+  isStale(): boolean;
+  clearStale(): void;
   endWalReceiver(): void;
   /** Does nothing unless that process is a WAL sender of the local server. */
   endWalSender(pid: number): void;

@@ -4,7 +4,7 @@
  */
 import { readdir } from 'node:fs/promises';
 import { basename, join } from 'node:path';
-import { isServerData, walNames } from '../process/copy/data-layout.js';
+import { insideCopy, isServerData, walNames } from '../process/copy/data-layout.js';
 import { type OddFile, oddFiles } from '../process/copy/odd-files.js';
 import { externalWalPath, mountsInside } from '../process/copy/outside-paths.js';
 import { messageOf } from '../text/error-text.js';
@@ -102,7 +102,7 @@ async function obstaclesIn(dataDirectory: string): Promise<readonly (readonly [O
   });
   const wal = externalWalPath(dataDirectory);
   const besideWal = (wal === null ? [] : await readdir(wal))
-    .filter((name) => !walNames.test(name) && name !== 'lost+found')
+    .filter((name) => !walNames.test(name) && name !== 'lost+found' && name !== insideCopy)
     .map((name) => ['besideWal', name] as const);
   return [...files, ...besideWal, ...mountsInside(dataDirectory).map((path) => ['mount', path] as const)];
 }

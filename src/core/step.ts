@@ -15,6 +15,7 @@ import {
   revokeAcceptedLossIfMasterHeard,
 } from './election/failover-request.js';
 import { trackLostWal } from './election/lost-wal.js';
+import { trackStaleData } from './election/stale-candidate.js';
 import { hasObsoletePromotion } from './history/ranking.js';
 import { watchRenewals } from './lease/late-renewal.js';
 import { finishReleases, ingestVote, renewVotes, updateVoterSignals } from './lease/lease.js';
@@ -82,6 +83,7 @@ export function step(k: Keeper, event: KeeperEvent, now: number): Turn {
   trackPause(k, turn);
   trackAwaitedStandby(k, turn);
   decideUntilStable(k, turn);
+  trackStaleData(k, turn);
   forgetForced(k);
   if (k.role.kind !== 'replica') warnOfTwoNodes(k, turn);
   watchPools(k, turn);
@@ -108,6 +110,7 @@ function ingest(k: Keeper, turn: Turn, event: KeeperEvent): void {
   if (event.kind === 'next-master') ingestNextMaster(k, turn, event);
   if (event.kind === 'await-replicas') k.awaitsReplicasUntil = k.now + event.forMs;
   if (event.kind === 'avoided-targets') k.avoidedTargets = event.names;
+  if (event.kind === 'data-stale') k.staleSince = k.now;
   if (event.kind === 'rebuild') ingestRebuild(k, turn, event);
   if (event.kind === 'wal-compared') ingestWalComparison(k, turn, event);
   if (event.kind === 'hint') for (const link of k.links.values()) hintLink(k, link.voter);

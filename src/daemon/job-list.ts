@@ -2,10 +2,12 @@
  * The worker's periodic jobs, and the events that bring them forward. No job makes a failover decision. The lease, the
  * guard, the disk probe and role_command have their own timers, so that a fault of the scheduler cannot affect them.
  */
+
 import type { ReasonRecord } from '../core/model/reasons.js';
 import { hasZones } from '../core/model/zones.js';
 import { formatZoneNotice } from '../postgres/reports/zone-notice.js';
 import { dryRunEpoch } from '../postgres/voting/dry-run.js';
+import { staleNotice } from '../postgres/voting/stale-notice.js';
 
 import { lookForOriginal } from './copied-node.js';
 import { type JobName, type JobOptions, type Parts, partsOf } from './job-parts.js';
@@ -26,6 +28,7 @@ export class JobList {
   readonly parts: Parts;
   readonly #options: JobOptions;
   #version: number | undefined;
+  #isStale = false;
 
   constructor(options: JobOptions) {
     this.#options = options;
@@ -67,6 +70,8 @@ export class JobList {
   /** A reader of pgkeeper.health waits for the diagnosis of a new cluster state. */
   onTurn(): void {
     const { worker, scheduler } = this.#options;
+    if (worker.isStale() !== this.#isStale) scheduler.resume('stale-data');
+    this.#isStale = worker.isStale();
     if (worker.registry?.version === this.#version) return;
     this.#version = worker.registry?.version;
     scheduler.wake('diagnosis', 50);
@@ -222,6 +227,17 @@ function jobsOf(options: JobOptions, parts: Parts): readonly Job<JobName>[] {
           formatZoneNotice(settings().zoneMode, hasZones(worker.registry ?? { nodes: [] })),
         ),
       stop: () => void parts.zoneNotice.show(null),
+    },
+    {
+      name: 'stale-data',
+      everyMs: 500,
+      isFixed: true,
+      run: async (): Promise<Next> => {
+        const isStale = worker.isStale();
+        await parts.staleNotice.show(isStale ? staleNotice : null);
+        return isStale || worker.isStale() ? 'idle' : 'asleep';
+      },
+      stop: () => void parts.staleNotice.show(null),
     },
     { name: 'host', first: 0, everyMs: 2000, run: () => hostWatch.run(), stop: () => hostWatch.stop() },
     {

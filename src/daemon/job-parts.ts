@@ -10,6 +10,7 @@ import { logicalConsumers } from '../process/clean-stop.js';
 import type { Disk } from '../process/disk/disk.js';
 import type { KnownNode } from '../process/known-nodes.js';
 import type { LocalServer } from '../process/own-server.js';
+import { localPlatform } from '../process/platform.js';
 import { SlotMemoryFile } from '../process/slot-memory.js';
 import { missingStartFile } from '../settings/cluster/missing-start-file.js';
 import type { WorkerSources } from '../settings/cluster/validate.js';
@@ -69,6 +70,7 @@ export type JobName =
   | 'keep-warm'
   | 'durability'
   | 'zones'
+  | 'stale-data'
   | 'host'
   | 'addresses'
   | 'streaming'
@@ -122,6 +124,7 @@ export interface Parts {
   readonly keepWarm: KeepWarm;
   readonly durability: DurabilityNotice;
   readonly zoneNotice: NoticeSessions;
+  readonly staleNotice: NoticeSessions;
   readonly hostWatch: HostWatch;
   readonly addresses: AddressWatch;
   readonly streaming: StreamingWatch;
@@ -150,6 +153,8 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
     ownConninfo,
     dataDirectory: settings().dataDirectory ?? '',
     logger,
+    // An emptied data directory no longer shows it.
+    platform: localPlatform(settings().dataDirectory ?? ''),
     warnings: scheduler.warnings,
     memory,
     sessionOnMaster,
@@ -219,6 +224,7 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
       ...settings(),
       blockingLag: settings().maxFailoverLagBytes === null ? null : (worker.view().blockingLag ?? null),
     })),
+    staleNotice: new NoticeSessions(() => [ownConninfo]),
     zoneNotice: new NoticeSessions(() => [ownConninfo]),
     hostWatch: new HostWatch({ ...common, unit, otherConninfos: () => others(control.nodes()) }),
     addresses: new AddressWatch({
@@ -244,14 +250,14 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
     startWatch: new StartWatch({
       ...common,
       nodes: () => options.server.nodes(),
-      knowsRegistry: () => worker.registry !== null,
+      registry: () => worker.registry,
       onFailure: () => scheduler.resume('start-failure'),
     }),
     diagnosis: new DiagnosisPublisher({
       ...common,
       hasViews: () => parts.housekeeping.hasObjectsOf('0.6.0'),
     }),
-    rebuilds: new RebuildService({ ...common, followed: () => control.followed() }),
+    rebuilds: new RebuildService({ ...common, control }),
     clusterStart: new ClusterStart(common),
     upgrades: new UpgradeService({
       ...common,

@@ -12,6 +12,7 @@ import { queryWithTimeout, withClient } from '../postgres/client/connect.js';
 import { maskedMessageOf } from '../text/error-text.js';
 import { type CleanStop, checkpointNow, fencedMeanwhile, startedByOthers } from './clean-stop.js';
 import { isUnwritableError } from './configuration-change.js';
+import { clearStaleMark, hasStaleMark } from './copy/stale-mark.js';
 import type { Disk } from './disk/disk.js';
 import { markAfterThaw, markTimeoutMs } from './disk/frozen-fence.js';
 import { isKilled, killServer, suspendServer } from './kill.js';
@@ -64,6 +65,9 @@ export class LocalServer implements OwnServer {
   #unmarked: Marks | null = null;
   /** Writes the pending fence once a hung data directory responds again. */
   #lateMark: Promise<void> | null = null;
+  /** The removal of the stale mark. It must end before the next rejoin writes a new one. */
+  #clearing: Promise<void> | null = null;
+  readonly #onStale = (): void => this.#emit({ kind: 'data-stale' });
 
   constructor(
     control: ServerControl,
@@ -155,6 +159,7 @@ export class LocalServer implements OwnServer {
   async #untilDiskIsUsable(): Promise<void> {
     await this.#disk.untilResponding();
     await this.#lateMark;
+    await this.#clearing;
     const { dataDirectory } = this.#disk;
     while (existsSync(dataDirectory) && hasServerProcess(dataDirectory, isKilled)) await delay(killedPollMs);
   }
@@ -209,7 +214,7 @@ export class LocalServer implements OwnServer {
       await stopped?.untilGone(as === 'standby');
       await this.#untilDiskIsUsable();
       this.#markIfUnmarked();
-      const made = await finishUnfinished(this.#control, this.#nodeName);
+      const made = await finishUnfinished(this.#control, this.#nodeName, this.#onStale);
       if (made !== '') this.#madeAnew = made;
       if (as === 'master' && this.#retirements !== retirements) throw new Error(fencedMeanwhile);
       // pg_control shows no recovery for a server that was started and promoted since the stop, so check
@@ -247,6 +252,7 @@ export class LocalServer implements OwnServer {
       mayEmpty,
       sameNumberTwice: mode === 'copy-other-history',
       follow,
+      onStale: this.#onStale,
       onLost: (found: LostWal) => {
         lost = found;
       },
@@ -265,6 +271,18 @@ export class LocalServer implements OwnServer {
           isRefused: error instanceof UnknownFormat,
         }),
     );
+  }
+
+  isStale(): boolean {
+    return hasStaleMark(this.#disk.dataDirectory);
+  }
+
+  /** A mark that cannot be removed does no harm: the next worker clears it again. */
+  clearStale(): void {
+    this.#clearing = this.#disk
+      .write('data')
+      .done.then(() => clearStaleMark(this.#disk.dataDirectory))
+      .catch(() => undefined);
   }
 
   #isUnfinished(): boolean {

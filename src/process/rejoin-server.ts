@@ -12,7 +12,7 @@ import { queryWithTimeout, withClient } from '../postgres/client/connect.js';
 import { usableSlot } from '../postgres/voting/observation.js';
 import { messageOf } from '../text/error-text.js';
 import type { CopyProgress } from './copy/fill-options.js';
-import type { DamagedData } from './copy/replacement.js';
+import type { DamagedData, ReplacementPlan } from './copy/replacement.js';
 import { findMaster } from './known-nodes.js';
 import type { ServerControl } from './server-control.js';
 
@@ -30,7 +30,7 @@ export const copyReasons = {
 
 export interface RejoinWatcher {
   /** Throws to leave the server as it is. */
-  readonly beforeStop?: () => Promise<void>;
+  readonly beforeStop?: (plan: ReplacementPlan | undefined) => Promise<void>;
   readonly onProgress?: (progress: CopyProgress) => void;
 }
 
@@ -46,6 +46,8 @@ export interface RejoinRequest extends RejoinWatcher {
   readonly follow: string;
   /** This server's last timeline has the same number as a timeline of the source, but different WAL. */
   readonly sameNumberTwice: boolean;
+  /** Called when the data are marked as stale. */
+  readonly onStale?: () => void;
   readonly onLost: (lost: LostWal) => void;
   /** For the log and the events table. */
   readonly onNote?: (note: Note) => void;
@@ -54,12 +56,19 @@ export interface RejoinRequest extends RejoinWatcher {
 /** Resolves with a description of what was done. */
 export async function rejoinServer(control: ServerControl, request: RejoinRequest): Promise<string> {
   const { follow, source } = request;
+  const markStale = (): void => {
+    request.onStale?.();
+    control.markStale();
+  };
+  // A standby that an operator rebuilds may be healthy. It stays current until its stop.
+  if (request.copyBecause !== copyReasons['copy-asked']) markStale();
   // Check first, so that a running server is not stopped for a rejoin that cannot be made.
   control.refuseUnknownFormat();
-  if (request.copyBecause !== null || control.unfinished() !== null)
-    await control.prepareCopy(source, request.mayEmpty, request.damaged);
+  const isCopy = request.copyBecause !== null || control.unfinished() !== null;
+  const plan = isCopy ? await control.prepareCopy(source, request.mayEmpty, request.damaged) : undefined;
   await control.prepareRejoin();
-  await request.beforeStop?.();
+  await request.beforeStop?.(plan);
+  markStale();
   const detail = await control.withoutStarts(async () => {
     // After a clean stop, a restarted worker would leave the server down.
     const isRebuild = request.beforeStop !== undefined && !request.sameNumberTwice;
@@ -67,7 +76,7 @@ export async function rejoinServer(control: ServerControl, request: RejoinReques
     // Now that the server is stopped, no session can change its ballot. A candidate that re-pointed it relies
     // on that ballot.
     if (parseBallotEpoch(control.followed()) > parseBallotEpoch(follow)) return null;
-    const renewed = await renew(control, request);
+    const renewed = await renew(control, request, plan);
     const slot = control.followedSlot();
     const isThere = slot !== '' && (await hasSlot(source, slot));
     control.markStandbyOf(follow, isThere ? slot : '');
@@ -112,7 +121,11 @@ async function hasSlot(source: string, slot: string): Promise<boolean> {
   }
 }
 
-async function renew(control: ServerControl, asked: RejoinRequest): Promise<string> {
+async function renew(
+  control: ServerControl,
+  asked: RejoinRequest,
+  earlierPlan: ReplacementPlan | undefined,
+): Promise<string> {
   const { source, mayEmpty } = asked;
   const epoch = parseBallotEpoch(asked.follow);
   const unfinished = control.unfinished();
@@ -127,7 +140,7 @@ async function renew(control: ServerControl, asked: RejoinRequest): Promise<stri
   const { copyBecause } = request;
   const notKept = (await setAside(control, request)) + (await archive(control, request));
   if (copyBecause !== null) {
-    const left = await control.copy(source, mayEmpty, epoch, request);
+    const left = await control.copy(source, mayEmpty, epoch, { ...request, earlierPlan });
     return `fresh copy: ${copyBecause}${notKept}${left}`;
   }
   const rewind = await control.rewind(source, epoch);
@@ -171,11 +184,18 @@ async function archive(control: ServerControl, request: RejoinRequest): Promise<
  * worker asks the remembered nodes for the master. The copy is fenced, and then rejoins like any fenced
  * server.
  */
-export async function finishUnfinished(control: ServerControl, nodeName: string): Promise<string> {
+export async function finishUnfinished(
+  control: ServerControl,
+  nodeName: string,
+  onStale?: () => void,
+): Promise<string> {
   const unfinished = control.unfinished();
   if (unfinished === null) return '';
   const broken = `a ${unfinished.what} from ${unfinished.source}, begun ${unfinished.since}, was interrupted`;
   try {
+    // pg_rewind removes the mark.
+    onStale?.();
+    control.markStale();
     const followed = control.followed();
     const ballot = parseBallotEpoch(followed);
     const master = await findMaster(control.nodes(), nodeName, Math.max(ballot, unfinished.epoch ?? 0));

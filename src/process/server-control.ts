@@ -26,8 +26,9 @@ import type { CloneCommand } from './copy/fill-options.js';
 import { restoreFromAside } from './copy/kept-files.js';
 import { setLostWalAside } from './copy/lost-wal.js';
 import { hasOtherWal } from './copy/other-wal.js';
-import type { DamagedData } from './copy/replacement.js';
+import { type DamagedData, planReplacement, type ReplacementPlan } from './copy/replacement.js';
 import { type RewindOutcome, rewindTo } from './copy/rewind.js';
+import { markStale } from './copy/stale-mark.js';
 import { endOrphanedRewind, finishSwap, readUnfinished, type Unfinished } from './copy/unfinished-data.js';
 import { forgetHandover, writeFence, writeStandbySignal } from './fence-files.js';
 import { dropMissingGate } from './gate-library.js';
@@ -83,7 +84,7 @@ export interface ServerControlOptions {
 
 export const defaultLostWalLimitBytes = 1024 ** 3;
 
-interface CopyOptions extends Pick<CopyRequest, 'onProgress'> {
+interface CopyOptions extends Pick<CopyRequest, 'onProgress' | 'earlierPlan'> {
   readonly damaged?: DamagedData | undefined;
 }
 
@@ -143,7 +144,11 @@ export interface ServerControl {
    * Throws if no copy can be made. The server may still be running. `mayEmpty`: the old data may be removed
    * before the copy exists.
    */
-  prepareCopy(source: string, mayEmpty: boolean, damaged?: DamagedData): Promise<void>;
+  prepareCopy(source: string, mayEmpty: boolean, damaged?: DamagedData): Promise<ReplacementPlan>;
+  /** Like prepareCopy, but changes nothing, and does not read the source's data. */
+  planCopy(source: string, mayEmpty: boolean, damaged?: DamagedData): Promise<ReplacementPlan>;
+  /** Keeps this node from being promoted until it has caught up (I36). */
+  markStale(): void;
   /** Resolves with remarks on the method and on old data that could not be removed, or with ''. */
   copy(source: string, mayEmpty: boolean, epoch?: number, options?: CopyOptions): Promise<string>;
   /** Before a rewind or copy: saves the WAL that only this server has. Null if there is none. */
@@ -465,7 +470,7 @@ class LocalServerControl implements ServerControl {
       return dirname(binary.trim());
     } catch {
       throw new Error(
-        `cannot find PostgreSQL's programs: ${this.#data} has no postmaster.opts; set --bin-directory`,
+        `cannot find PostgreSQL's programs: ${this.#data} has no postmaster.opts; set pg_keeper.bin_directory, or start the worker with --bin-directory`,
       );
     }
   }
@@ -506,30 +511,39 @@ class LocalServerControl implements ServerControl {
       mayEmpty,
       dataDirectory: this.#data,
       binDirectory: this.#binDirectory(),
-      nodes: this.nodes(),
-    };
-  }
-
-  async prepareCopy(source: string, mayEmpty: boolean, damaged?: DamagedData): Promise<void> {
-    await prepareCopy(this.#copyRequest(source, mayEmpty, damaged));
-  }
-
-  async copy(
-    source: string,
-    mayEmpty: boolean,
-    epoch = 0,
-    { damaged, onProgress }: CopyOptions = {},
-  ): Promise<string> {
-    const { how, old, trouble } = await copyFrom({
-      ...this.#copyRequest(source, mayEmpty, damaged),
-      epoch,
-      ...(onProgress && { onProgress }),
       command: {
         ...(this.#options.cloneCommand?.() ?? { text: '', nodeName: '' }),
         environment: serverEnvironment(this.#data),
         // A broken backup must not keep the node out of the cluster.
         onFailure: (detail) => this.#options.onNote?.({ code: 'clone-command-failed', details: { detail } }),
       },
+      nodes: this.nodes(),
+    };
+  }
+
+  async prepareCopy(source: string, mayEmpty: boolean, damaged?: DamagedData): Promise<ReplacementPlan> {
+    return prepareCopy(this.#copyRequest(source, mayEmpty, damaged));
+  }
+
+  async planCopy(source: string, mayEmpty: boolean, damaged?: DamagedData): Promise<ReplacementPlan> {
+    return planReplacement({ ...this.#copyRequest(source, mayEmpty, damaged), isDryRun: true });
+  }
+
+  markStale(): void {
+    markStale(this.#data);
+  }
+
+  async copy(
+    source: string,
+    mayEmpty: boolean,
+    epoch = 0,
+    { damaged, onProgress, earlierPlan }: CopyOptions = {},
+  ): Promise<string> {
+    const { how, old, trouble } = await copyFrom({
+      ...this.#copyRequest(source, mayEmpty, damaged),
+      epoch,
+      ...(onProgress && { onProgress }),
+      earlierPlan,
       // The copy is on the source's history, even if the old data had diverged.
       finish: (folder) =>
         changeConfiguration(join(folder, 'postgresql.auto.conf'), { 'pg_keeper.diverged': null }),

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { parseTarget } from '../postgres/client/connect.js';
 import { lastValue } from '../process/configuration-file.js';
 import { readIdentity } from '../process/control-file.js';
+import { holdsNoServer } from '../process/copy/replacement.js';
 import { readUnfinished } from '../process/copy/unfinished-data.js';
 import { findDataDirectory } from '../process/data-directory.js';
 import { removeEntry, replaceFile } from '../process/files/durable.js';
@@ -19,7 +20,7 @@ import type { RunOptions } from './options.js';
 import { peersText, peerText } from './peer-list.js';
 import { type PeerAnswer, runningIn } from './peers.js';
 
-/** `copying`: a first copy was interrupted. `creating`: the creation of the cluster was. */
+/** `copying`: a first copy was interrupted, or a node was emptied. `creating`: the creation of the cluster was interrupted. */
 export type Contents = 'empty' | 'copying' | 'creating' | 'node';
 
 /** Exists from before the first node has data until it is registered. It has the node's name, because a copy takes it along. */
@@ -40,6 +41,7 @@ export function contentsOf(options: RunOptions): Contents {
   const isUnfinished = readUnfinished(dataDirectory) !== null;
   if (isUnfinished && knownNodes(dataDirectory).length === 0) return 'copying';
   if (hasNoData(dataDirectory)) return 'empty';
+  if (holdsNoServer(dataDirectory)) return 'copying';
   if (readRestored(dataDirectory) !== null) return 'creating';
   const directory = findDataDirectory(dataDirectory);
   if (directory === null)

@@ -52,6 +52,8 @@ export function perform(effect: Effect, ports: Ports, conninfoOf: (voter: string
       return ports.pools.resume();
     case 'rejoin-server':
       return ports.server.rejoin(effect.source, effect.mode, effect.follow, effect.mayEmpty);
+    case 'clear-stale':
+      return ports.server.clearStale();
     case 'end-wal-receiver':
       return ports.server.endWalReceiver();
     case 'end-wal-sender':

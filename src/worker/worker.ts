@@ -85,7 +85,7 @@ export class Worker {
   }
 
   start(): void {
-    this.#receive({ kind: 'wake' });
+    this.#receive({ kind: this.#ports.server.isStale() ? 'data-stale' : 'wake' });
   }
 
   /** A node's registered conninfo. Null if the node is not registered, or the registry is not known yet. */
@@ -159,6 +159,11 @@ export class Worker {
   /** It has won its election. */
   isMaster(): boolean {
     return this.#keeper.role.kind === 'master';
+  }
+
+  /** The node has begun a rewind or copy, and has not caught up since. */
+  isStale(): boolean {
+    return this.#keeper.staleSince !== null;
   }
 
   /** Its server is not registered. */

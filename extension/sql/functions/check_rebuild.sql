@@ -31,7 +31,7 @@ begin
     perform pg_sleep(0.1), pg_stat_clear_snapshot();
   end loop;
   raise exception 'rebuild: the worker of "%" is not connected, or is older than release 0.6.0', node
-    using errcode = 'object_not_in_prerequisite_state', hint = 'Start or upgrade that worker. Or stop it, and run pgkeeper rejoin --copy on its host.';
+    using errcode = 'object_not_in_prerequisite_state', hint = 'Start or upgrade that worker. Or stop it, and run pgkeeper rejoin --copy on its host. If its data directory is empty, run pgkeeper join there, with the same --name.';
 end
 $$;
 

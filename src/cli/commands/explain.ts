@@ -36,8 +36,9 @@ export async function runExplain(options: ExplainOptions): Promise<ExitCode> {
 
 /** The shape of `pgkeeper explain --json`. Users rely on it: never rename or remove a key. */
 export interface Explanation
-  extends Omit<Forecast, 'blockers' | 'firstWithoutObstacles' | 'obstacles' | 'lagging'> {
+  extends Omit<Forecast, 'blockers' | 'firstWithoutObstacles' | 'obstacles' | 'lagging' | 'stale'> {
   readonly obstacles: readonly WithMendKey<Forecast['obstacles'][number]>[];
+  readonly stale: WithMendKey<Advice> | null;
   readonly lagging: WithMendKey<Advice> | null;
   readonly blocked_by: readonly string[];
   readonly warnings: readonly string[];
@@ -56,6 +57,7 @@ export function explanationOf(diagnosis: Diagnosis): Explanation {
     way_out: forecast.way_out,
     obstacles: forecast.obstacles.map(withMendKey),
     lagging: forecast.lagging && withMendKey(forecast.lagging),
+    stale: forecast.stale && withMendKey(forecast.stale),
     votes: forecast.votes,
     commits: forecast.commits,
     outage: forecast.outage,

@@ -11,6 +11,7 @@ import { onMaster } from '../../cluster/polls/on-master.js';
 import { pollFromAnywhere } from '../../cluster/polls/server-down.js';
 import { pollUntil } from '../../poll-until.js';
 import { type RebuildReport, readRebuild } from '../../postgres/registry/rebuilds.js';
+import { askForPreview, parsePreview, type RebuildPreview } from '../../postgres/reports/rebuild-preview.js';
 import { findMaster } from '../../process/known-nodes.js';
 import { confirm } from '../../terminal/confirmation.js';
 import { CommandFailure, type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
@@ -25,6 +26,8 @@ export interface RebuildOptions extends ConnectionOptions {
 }
 
 const pollMs = 500;
+/** A worker looks for the question every 3 s. */
+const previewTimeoutMs = 15_000;
 
 export async function runRebuild(node: string, options: RebuildOptions): Promise<ExitCode> {
   const timeoutMs = parseTimeout(options);
@@ -34,27 +37,61 @@ export async function runRebuild(node: string, options: RebuildOptions): Promise
   const { master } = cluster.registry;
   // The local server may be the one that cannot start.
   const conninfo = notes.length === 0 ? given : (nodeOf(cluster, master)?.voter.conninfo ?? given);
-  const source = await onMaster(conninfo, async (session) => {
+  const { source, preview } = await onMaster(conninfo, async (session) => {
     await callSqlFunction(session.client, 'select pgkeeper.check_rebuild($1)', [node]);
     const problem = rebuildProblem(cluster, node);
     if (problem !== null) throw refused(`${node} is not rebuilt: ${problem}`);
+    const preview = await previewOn(session, node, Math.min(timeoutMs, previewTimeoutMs));
     printStderr(
       `The worker of ${node} stops its server, and replaces its data by a fresh copy of ${master}. WAL that ${master} lacks is set aside.`,
     );
+    printStderr(previewText(node, preview));
     if (serverObservation(cluster, node)?.isDelayed === true)
       printStderr(`warning: ${node} is delayed, and loses the past that it holds`);
     const others = { ...cluster, nodes: cluster.nodes.filter(({ voter }) => voter.name !== node) };
     if (forecastOf(others).would_promote === null)
       printStderr(`warning: no other node can become master until ${node} is back`);
-    if (options.dryRun === true) return null;
+    if (options.dryRun === true) return { source: null, preview };
     if (options.yes !== true) await confirm(node);
     await callSqlFunction(session.client, 'select pgkeeper.rebuild($1) as done', [node]);
-    return session.conninfo;
+    return { source: session.conninfo, preview };
   });
   const detail = source === null ? null : await follow(new MasterReader(source, cluster), node, timeoutMs);
   printStderr(detail === null ? 'dry run: nothing was changed' : `${node} streams again (${detail})`);
-  if (options.json === true) printJson({ node, master, dry_run: source === null, detail });
+  if (options.json === true)
+    printJson({ node, master, dry_run: source === null, detail, old_data: preview?.oldData ?? null });
   return exitCodes.done;
+}
+
+function notRebuilt(node: string, state: RebuildReport['state'], detail: string): CommandFailure {
+  return new CommandFailure(
+    state === 'refused' ? exitCodes.refused : exitCodes.failed,
+    `${node} is not rebuilt: ${detail}`,
+  );
+}
+
+/** Throws if that node's worker would not make the copy. Null if its plan is unknown. */
+async function previewOn(
+  { client }: Session,
+  node: string,
+  timeoutMs: number,
+): Promise<RebuildPreview | null> {
+  const answer = await askForPreview(client, node, timeoutMs);
+  if (answer !== null && answer.verdict !== 'ready') throw notRebuilt(node, answer.verdict, answer.detail);
+  return answer && parsePreview(answer.detail);
+}
+
+function previewText(node: string, preview: RebuildPreview | null): string {
+  switch (preview?.oldData) {
+    case 'kept':
+      return `The old data of ${node} are kept beside the copy.`;
+    case 'removed-after':
+      return `The old data of ${node} stay until the copy is complete.`;
+    case 'removed-first':
+      return `warning: the old data of ${node} are deleted first, because ${preview.why}. Intact data go only after a full read of the master. If the copy then fails, ${node} is empty`;
+    default:
+      return `warning: the directories and the free space of ${node} are not checked, because its worker gave no plan; it may be busy, or older than release 0.7.0. It may still refuse, or delete the old data first`;
+  }
 }
 
 /** Reads on the master, also after a switchover. */
@@ -87,11 +124,7 @@ async function follow(master: MasterReader, node: string, timeoutMs: number): Pr
       `the request has expired: the worker of ${node} is silent, or the master has changed`,
       ['See pgkeeper status.'],
     );
-  if (state !== 'done')
-    throw new CommandFailure(
-      state === 'refused' ? exitCodes.refused : exitCodes.failed,
-      `${node} is not rebuilt: ${detail}`,
-    );
+  if (state !== 'done') throw notRebuilt(node, state, detail);
   let position = '';
   const streams = await pollUntil({ progress: () => position, timeoutMs, everyMs: pollMs }, async () => {
     const cluster = await master.read(pollWithReplicas);

@@ -54,6 +54,7 @@ import { hidesNewerClusterState, leadsNowhere, wouldShowLaterEpoch } from './ove
 import { firstPromotionPhase } from './promotion.js';
 import { repointNode } from './repoint-node.js';
 import { awaitLateRivals, awaitRivals, meetsLateBallot } from './rivals.js';
+import { withdrawIfStale } from './stale-candidate.js';
 import { followsUnfinished, mayPoint, resumeAfterMs, whyNoMajority, wouldAcknowledge } from './stopping.js';
 import { awaitLease } from './voting.js';
 
@@ -205,6 +206,7 @@ function settle(k: Keeper, turn: Turn, e: Election, frozen: number): void {
     if (e.cause === 'claim') return failClaim(k, turn, `acknowledged commits may be on ${awaited}`);
     return abandon(k, turn, e, randomBetween(k, 500, 1500), awaited);
   }
+  if (withdrawIfStale(k, turn, e, registry, here)) return;
   for (const name of unserved) e.frozen.delete(name);
   note(k, turn, 'nodes-frozen', {
     frozen,

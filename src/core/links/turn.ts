@@ -65,6 +65,7 @@ const recurring: ReadonlySet<ReasonCode> = new Set<ReasonCode>([
   'election-aborted',
   'election-blocked',
   'election-left-behind',
+  'election-stale',
   'election-lagging',
   'no-majority',
   'votes-held',

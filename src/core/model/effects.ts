@@ -205,6 +205,7 @@ export type Effect =
       readonly mayEmpty: boolean;
     }
   | { readonly kind: 'end-wal-receiver' }
+  | { readonly kind: 'clear-stale' }
   | { readonly kind: 'end-wal-sender'; readonly pid: number }
   | {
       readonly kind: 'run-hook';

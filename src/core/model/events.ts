@@ -73,6 +73,8 @@ export type KeeperEvent =
   | { readonly kind: 'next-master'; readonly name: string | null; readonly epoch: number }
   | { readonly kind: 'await-replicas'; readonly forMs: number }
   | { readonly kind: 'avoided-targets'; readonly names: readonly string[] }
+  /** A rewind or copy has begun, under this worker or before its start. */
+  | { readonly kind: 'data-stale' }
   | ({ readonly kind: 'rebuild' } & Rebuild)
   | { readonly kind: 'session-opened'; readonly voter: string; readonly attempt: number }
   | {

@@ -101,6 +101,7 @@ export function newKeeper(settings: CoreSettings, now: number): Keeper {
     masterLostWalIn: null,
     masterPosition: null,
     blockingLag: null,
+    staleSince: null,
     fencingRuns: false,
     forced: null,
   };

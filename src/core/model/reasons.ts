@@ -69,6 +69,8 @@ export const reasons = {
     'not promoted, because commits could be lost: {need} of the synchronous standbys {members} must take part, and only {have} did; waiting for {awaited}',
   'election-left-behind':
     'not promoted: the master went on without this node (witness {witness} has cluster state {theirs}, this node has {ours}); waiting for {awaited}',
+  'election-stale':
+    'not promoted: this node began a rewind or copy, and has not caught up since; waiting for {awaited}, or for pgkeeper failover',
   'election-lagging':
     'not promoted: max_failover_lag is {limit} bytes, and {why}; waiting for {awaited}, or for pgkeeper failover',
   'election-outwaits':
@@ -245,6 +247,7 @@ const warnings: ReadonlySet<ReasonCode> = new Set<ReasonCode>([
   'votes-refused',
   'election-blocked',
   'election-left-behind',
+  'election-stale',
   'election-lagging',
   'witness-changed',
   'lease-lapsed',

@@ -383,6 +383,8 @@ export interface Keeper {
   masterPosition: { readonly promotionId: string | null; readonly lsn: Lsn; readonly at: number } | null;
   /** max_failover_lag has stopped this node's last election. `bytes` is null if the lag is unknown. */
   blockingLag: { readonly bytes: number | null } | null;
+  /** When this worker learned that the local data are stale; null = they are current (I36). */
+  staleSince: number | null;
   /** fencing_command is running, for this election or an earlier one. */
   fencingRuns: boolean;
   /** For one forced election: the cluster state without the voters that the operator gave up; null = none. */

@@ -218,6 +218,8 @@ export interface Observation {
   readonly fenced: boolean;
   /** Fenced because it was restored from a backup and has written WAL of its own since. Only a fresh copy helps. */
   readonly diverged?: boolean;
+  /** Its worker reports that it has begun a rewind or copy, and has not caught up since (I36). */
+  readonly isStale?: boolean;
   /** For a server that was promoted by hand: where it left the last timeline of its cluster state. */
   readonly forkedAt?: Lsn | undefined;
   /** The server's start time by its own clock, in ms since 1970. It identifies one run of the server. */

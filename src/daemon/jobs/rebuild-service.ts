@@ -1,31 +1,28 @@
 /** The worker's part of `pgkeeper rebuild`. It takes the request on the master, has the core make the copy, and reports. */
 
-import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
 import { withSession } from '../../cluster/connection/session.js';
-import { hasOtherCopy, rebuildProblem, serverObservation } from '../../cluster/diagnosis/moves/rebuild.js';
-import { type ClusterPoll, masterOf, nodeOf, pollWithReplicas } from '../../cluster/polls/cluster-poll.js';
-import { followConninfo } from '../../core/detection/following.js';
-import { replicationConninfo } from '../../core/detection/replication-host.js';
-import { ballotText } from '../../core/history/ballot.js';
-import { isOtherHistory } from '../../core/history/ranking.js';
-import type { Rebuild } from '../../core/model/events.js';
+import { hasOtherCopy, rebuildProblem } from '../../cluster/diagnosis/moves/rebuild.js';
+import { type ClusterPoll, pollWithReplicas } from '../../cluster/polls/cluster-poll.js';
 import type { ReasonRecord } from '../../core/model/reasons.js';
-import { replicaAsServer } from '../../core/model/replicas.js';
+import { pollUntil } from '../../poll-until.js';
 import {
   canUseRebuilds,
   claimRebuild,
-  hasOpenRebuild,
   type RebuildReport,
   reportRebuild,
 } from '../../postgres/registry/rebuilds.js';
+import { formatPreview, readRebuildWork } from '../../postgres/reports/rebuild-preview.js';
+import { type RestartAnswer, showAnswer } from '../../postgres/reports/restart-request.js';
 import type { CopyProgress } from '../../process/copy/fill-options.js';
-import { canReplace } from '../../process/copy/replacement.js';
+import { readUnfinished } from '../../process/copy/unfinished-data.js';
 import { findMaster } from '../../process/known-nodes.js';
 import type { LocalServer } from '../../process/own-server.js';
 import { formatBytes } from '../../text/bytes.js';
+import { emptyNodeFix } from '../../text/copy-advice.js';
 import { maskedMessageOf } from '../../text/error-text.js';
 import type { Worker } from '../../worker/worker.js';
+import { NoDataDirectory, planRebuild, previewRebuild, type RebuildTarget } from './rebuild-plan.js';
 import type { Next } from './scheduler.js';
 import type { SharedSession } from './shared-session.js';
 
@@ -33,16 +30,12 @@ const connectMs = 3000;
 /** The worker may be in an attempt to start its server, which takes a minute at most. */
 const maxWaitMs = 70_000;
 
-export interface RebuildServiceOptions {
-  readonly nodeName: string;
-  readonly dataDirectory: string;
+export interface RebuildServiceOptions extends RebuildTarget {
   readonly worker: Worker;
   readonly server: LocalServer;
   readonly sessionOnMaster: SharedSession;
   /** Null while the worker knows no cluster state, as when its server has never started. */
   readonly masterConninfo: () => string | null;
-  /** primary_conninfo in the local files. */
-  readonly followed: () => string;
 }
 
 export class RebuildService {
@@ -52,6 +45,10 @@ export class RebuildService {
   /** Not null from the claim of a request until its outcome is stored. */
   #report: RebuildReport | null = null;
   #isCopying = false;
+  /** The open questions of dry runs, which have their answer or are getting it. */
+  #previewTokens: readonly string[] = [];
+  /** The operator was last told that the old data stay during the copy. */
+  #hasPromisedToKeep = false;
 
   constructor(options: RebuildServiceOptions) {
     this.#options = options;
@@ -71,13 +68,21 @@ export class RebuildService {
       this.#foundMaster = null;
       this.#hasTable = false;
     }
-    return this.#report === null ? 'idle' : 'busy';
+    return this.#report === null && this.#previewTokens.length === 0 ? 'idle' : 'busy';
   }
 
   onDecision({ code, details }: ReasonRecord): void {
     if (!this.#isCopying || !['rejoined', 'rejoin-failed', 'rejoin-refused'].includes(code)) return;
     this.#isCopying = false;
-    this.#report = { state: code === 'rejoined' ? 'done' : 'failed', detail: String(details['detail']) };
+    const { nodeName, dataDirectory } = this.#options;
+    const isEmpty = readUnfinished(dataDirectory) !== null;
+    const outcome = isEmpty
+      ? `. Its old data are gone, so ${nodeName} is empty; ${emptyNodeFix(nodeName)}`
+      : '';
+    this.#report = {
+      state: code === 'rejoined' ? 'done' : 'failed',
+      detail: `${details['detail']}${outcome}`,
+    };
   }
 
   async #exchange(client: pg.Client, master: string): Promise<void> {
@@ -88,26 +93,47 @@ export class RebuildService {
       return;
     }
     this.#hasTable ||= await canUseRebuilds(client);
-    if (
-      !this.#hasTable ||
-      !(await hasOpenRebuild(client, nodeName)) ||
-      !(await claimRebuild(client, nodeName))
-    )
-      return;
+    if (!this.#hasTable) return;
+    const { isRequested, previewTokens } = await readRebuildWork(client, nodeName);
+    for (const token of previewTokens.filter((one) => !this.#previewTokens.includes(one)))
+      this.#preview(master)
+        .then((answer) => showAnswer(master, token, answer))
+        // The command reports that it got no answer.
+        .catch(() => undefined);
+    this.#previewTokens = previewTokens;
+    if (!isRequested || !(await claimRebuild(client, nodeName))) return;
     this.#report = { state: 'running', detail: 'checking the cluster' };
     this.#begin(master).catch((error: unknown) => {
-      this.#report = { state: 'refused', detail: maskedMessageOf(error) };
+      this.#report = { state: verdictOf(error), detail: maskedMessageOf(error) };
     });
+  }
+
+  /** The verdicts are those that the rebuild would have. */
+  async #preview(master: string): Promise<RestartAnswer> {
+    let isPlanned = false;
+    try {
+      const rebuild = planRebuild(await this.#verify(master), this.#options);
+      isPlanned = true;
+      const preview = await previewRebuild(rebuild, this.#options);
+      this.#hasPromisedToKeep = preview.oldData !== 'removed-first';
+      return { verdict: 'ready', detail: formatPreview(preview) };
+    } catch (error) {
+      return { verdict: isPlanned ? 'failed' : verdictOf(error), detail: maskedMessageOf(error) };
+    }
   }
 
   async #begin(master: string): Promise<void> {
     const { worker, server, nodeName } = this.#options;
-    const rebuild = this.#plan(await this.#verify(master));
-    for (const endsAt = performance.now() + maxWaitMs; !worker.mayRebuild(rebuild); await delay(200))
-      if (performance.now() > endsAt)
-        throw new Error(`its worker is busy, in the state ${worker.view().state}`);
+    const mustKeep = this.#hasPromisedToKeep;
+    this.#hasPromisedToKeep = false;
+    const rebuild = planRebuild(await this.#verify(master), this.#options);
+    await pollUntil({ everyMs: 200, timeoutMs: maxWaitMs }, () => worker.mayRebuild(rebuild));
+    if (!worker.mayRebuild(rebuild))
+      throw new Error(`its worker is busy, in the state ${worker.view().state}`);
     server.watchNextRejoin({
-      beforeStop: async () => {
+      beforeStop: async (plan) => {
+        if (mustKeep && plan?.whyEmptied !== undefined)
+          throw new Error(`the old data can no longer stay during the copy: ${plan.whyEmptied}`);
         const cluster = await this.#verify(master);
         if (
           cluster.registry.epoch !== rebuild.epoch ||
@@ -122,6 +148,7 @@ export class RebuildService {
       },
     });
     this.#isCopying = true;
+    this.#report = { state: 'running', detail: `checking that ${rebuild.master} can be copied` };
     worker.rebuild(rebuild);
   }
 
@@ -132,36 +159,10 @@ export class RebuildService {
     if (problem !== null) throw new Error(problem);
     return cluster;
   }
-
-  #plan(cluster: ClusterPoll): Rebuild {
-    const { nodeName, dataDirectory, followed } = this.#options;
-    const { registry } = cluster;
-    const self = nodeOf(cluster, nodeName)?.voter ?? replicaAsServer(registry, nodeName);
-    const [master, theirs] = [nodeOf(cluster, registry.master)?.voter, masterOf(cluster)?.observation];
-    if (self === undefined || master === undefined || theirs === undefined)
-      throw new Error(`${nodeName} is not registered`);
-    const ours = serverObservation(cluster, nodeName);
-    if (ours === null && !canReplace(dataDirectory))
-      throw new Error(
-        'its server does not run, and its data cannot be moved aside; to delete them, stop its worker and run there: pgkeeper rejoin --copy --remove-old',
-      );
-    const hasDiverged = ours?.walReceiver === null && isOtherHistory(ours, theirs);
-    return {
-      master: master.name,
-      epoch: registry.epoch,
-      source: replicationConninfo(master),
-      mode: ours === null ? 'copy-damaged' : hasDiverged ? 'copy-other-history' : 'copy-asked',
-      follow: followConninfo(
-        self,
-        ours?.primaryConninfo ?? followed(),
-        master,
-        ballotText(registry.epoch),
-        theirs.primaryConninfo,
-      ),
-      mayEmpty: hasOtherCopy(cluster, nodeName),
-    };
-  }
 }
+
+const verdictOf = (error: unknown): 'failed' | 'refused' =>
+  error instanceof NoDataDirectory ? 'failed' : 'refused';
 
 function progressText({ doneBytes, totalBytes }: CopyProgress): string {
   return `${formatBytes(doneBytes)}${totalBytes === null ? '' : ` of ${formatBytes(totalBytes)}`}`;

@@ -1,25 +1,31 @@
 /** Shows on the other nodes why the local server does not start, and how to repair it. */
+
 import type { ReasonRecord } from '../../core/model/reasons.js';
+import type { Registry } from '../../core/model/types.js';
 import { withClient } from '../../postgres/client/connect.js';
 import { NoticeSessions } from '../../postgres/reports/notice-sessions.js';
-import { startFailureComment, startFailureSession } from '../../postgres/reports/start-failure.js';
+import {
+  type StartFailure,
+  startFailureComment,
+  startFailureSession,
+} from '../../postgres/reports/start-failure.js';
 import { recordEvents } from '../../postgres/voting/registry-writes.js';
+import { readUnfinished } from '../../process/copy/unfinished-data.js';
 import { findMaster, type KnownNode } from '../../process/known-nodes.js';
-import { localPlatform } from '../../process/platform.js';
+import { emptyNodeFix } from '../../text/copy-advice.js';
 import { howToReplaceData } from '../../text/platform-advice.js';
+import { howToJoinAgain, isEmptied, type LocalNode } from './emptied-node.js';
 import type { Next } from './scheduler.js';
 import type { Warnings } from './warnings.js';
 
 const maxErrorLength = 300;
 const session = { applicationName: 'pgkeeper upkeep', connectTimeoutMs: 3000 };
 
-export interface StartWatchOptions {
-  readonly nodeName: string;
-  readonly dataDirectory: string;
+export interface StartWatchOptions extends LocalNode {
   readonly warnings: Warnings;
   readonly nodes: () => readonly KnownNode[];
-  /** Only then does the worker write its events itself. */
-  readonly knowsRegistry: () => boolean;
+  /** A worker that knows none cannot write its events itself. */
+  readonly registry: () => Registry | null;
   readonly onFailure: () => void;
 }
 
@@ -38,15 +44,20 @@ export class StartWatch {
   }
 
   onDecision(record: ReasonRecord): void {
-    if (record.code === 'server-start-failed') {
+    const { code } = record;
+    // The error of an empty node stays visible while its worker tries again.
+    if (code === 'server-start-failed' || (code === 'rejoin-failed' && this.#isUnfinished())) {
       this.#failure = record;
       this.#options.onFailure();
-    } else if (['server-started', 'server-back', 'rejoin-started'].includes(record.code))
+    } else if (
+      ['server-started', 'server-back', 'rejoined', 'rejoin-failed'].includes(code) ||
+      (code === 'rejoin-started' && !this.#isUnfinished())
+    )
       this.#failure = null;
   }
 
   async run(): Promise<Next> {
-    const { nodeName: node, dataDirectory, warnings, knowsRegistry } = this.#options;
+    const { warnings, registry } = this.#options;
     const failure = this.#failure;
     if (failure === null) {
       this.#isRecorded = false;
@@ -54,20 +65,34 @@ export class StartWatch {
       this.stop();
       return 'asleep';
     }
-    const repair = howToReplaceData(node, dataDirectory, localPlatform(dataDirectory));
-    warnings.warn(
-      'start',
-      `the server does not start; if its data are damaged, and another node is master, ${repair}`,
-    );
-    // The lines of the server's log are at the end.
-    const error = String(failure.details['detail']).slice(-maxErrorLength);
-    await this.#sessions.show(startFailureSession, startFailureComment({ node, repair, error }));
-    if (!this.#isRecorded && !knowsRegistry()) await this.#record(failure).catch(() => undefined);
+    const report = this.#reportOf(failure);
+    const when =
+      report.isEmpty === true ? 'it is empty:' : 'if its data are damaged, and another node is master,';
+    warnings.warn('start', `the server does not start; ${when} ${report.repair}`);
+    await this.#sessions.show(startFailureSession, startFailureComment(report));
+    if (!this.#isRecorded && registry() === null) await this.#record(failure).catch(() => undefined);
     return 'idle';
   }
 
   stop(): void {
     void this.#sessions.show(null);
+  }
+
+  #isUnfinished(): boolean {
+    return readUnfinished(this.#options.dataDirectory) !== null;
+  }
+
+  #reportOf({ details }: ReasonRecord): StartFailure {
+    const { nodeName: node, dataDirectory, platform } = this.#options;
+    const registry = this.#options.registry();
+    // The lines of the server's log are at the end.
+    const error = String(details['detail']).slice(-maxErrorLength);
+    if (this.#isUnfinished()) return { node, error, repair: emptyNodeFix(node), isEmpty: true };
+    if (registry !== null && isEmptied(dataDirectory)) {
+      const repair = howToJoinAgain(registry, this.#options);
+      return { node, error: 'its data directory has no PG_VERSION', repair, isEmpty: true };
+    }
+    return { node, error, repair: howToReplaceData(node, dataDirectory, platform) };
   }
 
   async #record(failure: ReasonRecord): Promise<void> {

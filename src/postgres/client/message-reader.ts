@@ -15,8 +15,8 @@ const rowOverheadBytes = 200;
 
 const startupTypes = 'REN';
 const sessionTypes = '123ACDEIKNSTZnst';
-/** CopyBothResponse, CopyData and CopyDone. */
-const walTypes = 'Wdc';
+/** CopyBothResponse, CopyOutResponse, CopyData and CopyDone. */
+const walTypes = 'WHdc';
 
 export class MessageReader {
   #chunks: Buffer[] = [];
@@ -67,8 +67,8 @@ export class MessageReader {
     if ((type === 'E' || type === 'N') && !hasTerminatedFields(message))
       throw protocolError('a malformed error or notice');
     if (type === 'Z') this.#answerBytes = 0;
-    // Notifications, notices and parameter changes also come to an idle session, and are not kept.
-    else if (!'ANS'.includes(type)) this.#answerBytes += message.length + rowOverheadBytes;
+    // Notifications, notices and parameter changes also come to an idle session, and are not kept. Nor is CopyData.
+    else if (!'ANSd'.includes(type)) this.#answerBytes += message.length + rowOverheadBytes;
     if (this.#answerBytes > maxAnswerBytes) throw protocolError('an answer of more than 256 MB');
   }
 }

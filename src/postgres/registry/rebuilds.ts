@@ -33,15 +33,6 @@ export async function claimRebuild(client: pg.Client, node: string): Promise<boo
   return (await queryRows<RebuildReport>(client, sql, [node]))[0]?.state === 'running';
 }
 
-/** Throws on a standby. */
-export async function hasOpenRebuild(client: pg.Client, node: string): Promise<boolean> {
-  const sql = `select pg_is_in_recovery() as "isStandby",
-    exists (select from pgkeeper.rebuilds where name = $1 and state in ('asked', 'running')) as "isOpen"`;
-  const [row] = await queryRows<{ isStandby: boolean; isOpen: boolean }>(client, sql, [node]);
-  if (row?.isStandby !== false) throw new Error('that server is no longer the master');
-  return row.isOpen;
-}
-
 export async function reportRebuild(
   client: pg.Client,
   node: string,
@@ -59,8 +50,9 @@ export async function readRebuild(client: pg.Client, node: string): Promise<Rebu
   return (await queryRows<RebuildReport>(client, sql, [node]))[0] ?? null;
 }
 
-/** For readers of the table. A worker that was only cut off still stores its outcome. */
+/** For readers of the table. A worker that was only cut off still stores its outcome. A node that has become master never takes its request. */
 export async function expireRebuilds(client: pg.Client): Promise<void> {
-  const sql = `update pgkeeper.rebuilds set state = 'expired' where state in ('asked', 'running') and not ${isRecentSql} returning ${localCommitSql}`;
+  const sql = `update pgkeeper.rebuilds set state = 'expired' where state in ('asked', 'running')
+    and (not ${isRecentSql} or name = (select master from pgkeeper.cluster_state)) returning ${localCommitSql}`;
   if (await canUseRebuilds(client)) await queryRows(client, sql);
 }

@@ -12,11 +12,17 @@ export interface StartFailure {
   /** How to replace the data on that host. */
   readonly repair: string;
   readonly error: string;
+  /** The node has no usable data. `repair` is then the whole fix. */
+  readonly isEmpty?: boolean;
 }
 
+/** Begins the error of an empty node. Commands of release 0.6.0 print it as text. */
+const emptyMark = 'it is empty: ';
+
 /** The error comes last, because track_activity_query_size may cut the comment. */
-export function startFailureComment({ node, repair, error }: StartFailure): string {
-  return Buffer.from([node, repair, error].map((text) => oneLine(text)).join('\n')).toString('base64');
+export function startFailureComment({ node, repair, error, isEmpty }: StartFailure): string {
+  const lines = [node, repair, isEmpty === true ? emptyMark + error : error];
+  return Buffer.from(lines.map((text) => oneLine(text)).join('\n')).toString('base64');
 }
 
 export const startFailuresSql = `array(select substring(a.query from 11) from pg_stat_activity a
@@ -25,5 +31,5 @@ export const startFailuresSql = `array(select substring(a.query from 11) from pg
 export function parseStartFailure(comment: string): StartFailure {
   const lines = Buffer.from(comment, 'base64').toString().split('\n');
   const [node = '', repair = '', error = ''] = lines.map((text) => oneLine(text));
-  return { node, repair, error };
+  return { node, repair, error, isEmpty: error.startsWith(emptyMark) };
 }

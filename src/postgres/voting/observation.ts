@@ -21,6 +21,7 @@ import { isWorkerSql } from '../client/worker-role.js';
 import { activitySql } from './activity.js';
 import { withChangesInUse } from './new-addresses.js';
 import { isOperatorsLock, resumeLockClass, resumeLockObject } from './operator-lock.js';
+import { isStaleSql } from './stale-notice.js';
 import { parseShownSettings, shownNameSql } from './worker-settings.js';
 
 /** A condition on pg_replication_slots: the slot's WAL was removed. */
@@ -137,6 +138,7 @@ select set_config('application_name', $1, false),
   current_setting('synchronous_standby_names') as names,
   coalesce(current_setting('pg_keeper.fenced', true), '') = 'on' as fenced,
   coalesce(current_setting('pg_keeper.diverged', true), '') = 'on' as diverged,
+  r.recovering and ${isStaleSql} as is_stale,
   current_setting('wal_retrieve_retry_interval') = '${shortRetryInterval}' as retry_override,
   (select json_agg(slot_name) from pg_get_replication_slots() where ${usableSlot}) as slots,
   (extract(epoch from pg_postmaster_start_time()) * 1000)::bigint::text as started_at,
@@ -180,6 +182,7 @@ export interface ObservationRow {
   readonly names: string;
   readonly fenced: boolean;
   readonly diverged: boolean;
+  readonly is_stale: boolean;
   readonly retry_override: boolean;
   readonly slots: readonly string[] | null;
   readonly started_at: string;
@@ -293,6 +296,7 @@ export function observationOf(row: ObservationRow): Observation {
     names: row.names,
     fenced: row.fenced,
     diverged: row.diverged,
+    isStale: row.is_stale,
     startedAt: Number(row.started_at),
     birthAgeMs: row.birth_age_ms === null ? 0 : Number(row.birth_age_ms),
     priority: shown?.priority ?? Number(row.priority || 100),

@@ -3,7 +3,7 @@
  * swapped in only when it is complete.
  *
  * That is impossible with a mount point, an unwritable parent, tablespaces, or WAL on another path. Then the
- * copy is made in a folder inside. replacement.ts decides whether the old data must be removed first.
+ * copy is made in a folder inside each place. replacement.ts decides whether the old data must be removed first.
  */
 
 import { existsSync, readdirSync } from 'node:fs';
@@ -23,10 +23,18 @@ import {
   restoreConfiguration,
   saveConfiguration,
 } from './kept-files.js';
-import { externalWalPath, isLink, removeOwnParts } from './outside-paths.js';
+import { insideCopyFolders, isLink, removeOwnParts } from './outside-paths.js';
 import { moveOwnFilesBack, removeLogs, shareLogs } from './own-files.js';
 import { type LogPaths, listLogs, logPaths } from './own-logs.js';
-import { listContents, planReplacement, type Replacement, type ReplacementPlan } from './replacement.js';
+import {
+  holdsNoServer,
+  listContents,
+  planReplacement,
+  type Replacement,
+  type ReplacementPlan,
+  usesCommand,
+} from './replacement.js';
+import { linkToPlaces, moveToPlaces, nestedPlaces, removeStaged, stagedOptions } from './staging.js';
 import {
   clearUnfinished,
   copyFolderOf,
@@ -75,7 +83,8 @@ export async function prepareCopy(request: CopyRequest): Promise<ReplacementPlan
     await endCloneCommand(folder);
   }
   finishSwap(dataDirectory);
-  for (const folder of folders) if (existsSync(folder)) await removeEntryAsync(folder);
+  for (const folder of [copyFolderOf(dataDirectory), ...insideCopyFolders(dataDirectory)])
+    if (existsSync(folder)) await removeEntryAsync(folder);
   // If the data directory is empty, the old folder may hold the only data. Keep it until the copy is done.
   if (existsSync(join(dataDirectory, 'PG_VERSION'))) await clearOld(request);
   return planReplacement(request);
@@ -86,12 +95,12 @@ export async function prepareCopy(request: CopyRequest): Promise<ReplacementPlan
  */
 export async function copyFrom(request: CopyRequest): Promise<CopyOutcome> {
   const { dataDirectory } = request;
-  const { where, tablespaces } = await prepareCopy(request);
+  const plan = await prepareCopy(request);
   // Do this while the old postmaster.pid still shows which lock files are this server's.
   removeStaleLocks(dataDirectory);
-  const planned = { ...request, tablespaces };
+  const planned = { ...request, tablespaces: plan.tablespaces };
   const copy = (own: OwnFiles): Promise<CopyOutcome> =>
-    where === 'beside' ? copyBeside(planned, own) : copyInside(planned, own, where === 'emptied');
+    plan.where === 'beside' ? copyBeside(planned, own) : copyInside(planned, own, plan);
   if (request.keepConfiguration === false || !existsSync(dataDirectory))
     return copy({ kept: new Map(), logs: null });
   await moveOwnFilesBack(dataDirectory);
@@ -114,7 +123,7 @@ async function copyBeside(request: CopyRequest, own: OwnFiles): Promise<CopyOutc
   const { dataDirectory } = request;
   const spaces = emptySpaces(request);
   const [beside, old] = [copyFolderOf(dataDirectory), oldFolderOf(dataDirectory)];
-  const keepsOld = request.keepOld === true && listContents(dataDirectory).length > 0;
+  const keepsOld = request.keepOld === true && !holdsNoServer(dataDirectory);
   let kept: string | null = null;
   let how: string;
   makeFolder(beside);
@@ -157,12 +166,23 @@ async function clearOld({ dataDirectory, keepOld }: CopyRequest): Promise<void> 
  * A run that is interrupted after the first removal leaves the marker file and the configuration, so a worker can
  * start and copy again.
  */
-async function copyInside(request: CopyRequest, own: OwnFiles, emptiesFirst: boolean): Promise<CopyOutcome> {
+async function copyInside(
+  request: CopyRequest,
+  own: OwnFiles,
+  { where, outside }: ReplacementPlan,
+): Promise<CopyOutcome> {
   const { dataDirectory, source } = request;
   const inside = join(dataDirectory, insideCopy);
-  const walDirectory = externalWalPath(dataDirectory);
+  const emptiesFirst = where === 'emptied';
   // An existing pg_wal symlink is kept.
-  const links = walDirectory === null ? [] : ['pg_wal'];
+  const links = [...(outside.wal === null ? [] : ['pg_wal']), ...nestedPlaces(dataDirectory, outside)];
+  // clone_command knows only the final places.
+  const isStaged = !usesCommand(request);
+  const places = isStaged
+    ? stagedOptions(outside)
+    : outside.wal === null
+      ? {}
+      : { walDirectory: outside.wal };
   const { host, port } = parseTarget(source);
   const mark = (): void =>
     markUnfinished(dataDirectory, {
@@ -178,21 +198,30 @@ async function copyInside(request: CopyRequest, own: OwnFiles, emptiesFirst: boo
     await emptyFolder(dataDirectory, new Set([...own.kept.keys(), ...logs, ...spared, ...links]));
   }
   let how: string;
+  await removeStaged(outside);
   makeFolder(inside);
   try {
-    how = await fillCopy({ ...request, ...(walDirectory === null ? {} : { walDirectory }) }, inside);
+    if (places.walDirectory !== undefined) makeFolder(places.walDirectory);
+    how = await fillCopy({ ...request, ...places }, inside);
     await finish(request, inside, own);
+    if (isStaged) linkToPlaces(inside, outside);
   } catch (error) {
+    await removeStaged(outside);
     if (!emptiesFirst) await removeEntryAsync(inside);
     throw error;
   }
-  if (!emptiesFirst) mark();
+  if (!emptiesFirst) {
+    mark();
+    await removeOwnParts(dataDirectory);
+  }
   const names = listContents(inside).filter((name) => !links.includes(name));
   // Move one entry at a time, so that the configuration stays in place throughout.
   for (const name of names) {
     await removeEntryAsync(join(dataDirectory, name));
     moveEntry(join(inside, name), join(dataDirectory, name));
   }
+  // The new links are in place now, so a retry recognises these files as this server's.
+  await moveToPlaces(outside);
   await emptyFolder(dataDirectory, new Set([...names, ...links, 'pgkeeper.unfinished']));
   clearUnfinished(dataDirectory);
   return { how, old: null };

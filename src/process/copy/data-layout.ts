@@ -9,6 +9,9 @@ export const postgresFolders: readonly string[] = folders.split(/\s+/);
 /** pgkeeper's folder for both clusters of a major upgrade. */
 export const upgradeFolder = 'pgkeeper-upgrade';
 
+/** pgkeeper's folder for a copy in progress: inside the data directory, a tablespace, or a linked pg_wal. */
+export const insideCopy = 'pgkeeper-copy';
+
 /** Entries of pg_wal. */
 export const walNames =
   /^([0-9A-F]{24}(\.partial|\.[0-9A-F]{8}\.backup)?|[0-9A-F]{8}\.history|xlogtemp\.\d+|archive_status|summaries)$/;

@@ -23,7 +23,7 @@ import { hostEntriesHere } from '../hosts-file.js';
 import { endAllProcesses } from '../kill.js';
 import { configuredSettings } from '../start-configuration.js';
 import { isServerData } from './data-layout.js';
-import { isLink } from './outside-paths.js';
+import { insideCopyFolders, isLink } from './outside-paths.js';
 import {
   besideOf,
   endOrphanedRewind,
@@ -47,7 +47,7 @@ export type KeptFiles = ReadonlyMap<string, KeptFile>;
  * next worker would not find the armed guard.
  */
 const kinds =
-  /\.(conf|crt|cer|key|pem|der|crl|keytab)$|^\.pgpass$|^postmaster\.opts$|^pgkeeper\.(addresses|archive|guard|no-archive|nodes|run\.json|run\.ca|stderr|unfinished|upgrade)$/;
+  /\.(conf|crt|cer|key|pem|der|crl|keytab)$|^\.pgpass$|^postmaster\.opts$|^pgkeeper\.(addresses|archive|guard|no-archive|nodes|run\.json|run\.ca|stale|stderr|unfinished|upgrade)$/;
 /** Settings that point to configuration files, which may have any name. */
 const fileSettings = `hba_file ident_file krb_server_keyfile ssl_ca_file ssl_cert_file ssl_crl_file
   ssl_dh_params_file ssl_key_file pg_keeper.http_cert_file pg_keeper.http_key_file pg_keeper.http_token_file`.split(
@@ -222,7 +222,8 @@ export async function settleDataDirectory(dataDirectory: string): Promise<void> 
   endOrphans(inside);
   await endAllProcesses(inside, endTimeoutMs);
   // The next copy removes what is left.
-  await removeEntryAsync(inside).catch(() => undefined);
+  for (const folder of insideCopyFolders(dataDirectory).toReversed())
+    await removeEntryAsync(folder).catch(() => undefined);
 }
 
 /** Restores the files that an earlier run saved. An incomplete set is dropped: the originals were intact. */

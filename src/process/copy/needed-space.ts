@@ -20,11 +20,38 @@ function freeAt(path: string): number {
 }
 
 /** The size of the source leaves out the WAL that it writes during the copy. */
-const withWal = (bytes: number): number => 1.5 * bytes + 64 * 2 ** 20;
+const walShare = 0.5;
+const minWalBytes = 64 * 2 ** 20;
 
-/** Does a copy fit into the data directory while the old data are there? They stand in for an unknown size. */
-export async function hasSpaceInside(dataDirectory: string, neededBytes: number | null): Promise<boolean> {
-  return freeAt(dataDirectory) >= withWal(neededBytes ?? (await bytesIn(await realpath(dataDirectory))));
+const deviceOf = (path: string): number => statSync(nearestExisting(path)).dev;
+const oldBytesAt = async (path: string): Promise<number> =>
+  existsSync(path) ? bytesIn(await realpath(path)) : 0;
+
+/**
+ * Like freeSpaceProblem, for the bytes that each folder needs while the old data are there. Those stand in for an unknown
+ * size. The first folder is the data directory, and `wal` is the target of a linked pg_wal.
+ */
+export async function freeSpaceProblemInside(
+  folders: readonly (readonly [string, number | null])[],
+  wal: string | null,
+): Promise<string | null> {
+  const needs: [string, number][] = [];
+  for (const [path, bytes] of folders) needs.push([path, bytes ?? (await oldBytesAt(path))]);
+  const walBytes = walShare * needs.reduce((sum, [, bytes]) => sum + bytes, 0);
+  // A disk for the WAL is small, and removing the old data would free only the old WAL there.
+  if (wal !== null) needs.push([wal, minWalBytes + Math.min(walBytes, await oldBytesAt(wal))]);
+  else if (needs[0] !== undefined) needs[0][1] += minWalBytes + walBytes;
+  for (const [place] of needs) {
+    const [needed, free] = [neededAt(place, needs), freeAt(nearestExisting(place))];
+    if (free < needed)
+      return `a second copy needs ${formatBytes(needed)} at ${place}, and only ${formatBytes(free)} are free`;
+  }
+  return null;
+}
+
+/** The sum for all folders on the file system of `place`. */
+function neededAt(place: string, needs: readonly (readonly [string, number])[]): number {
+  return needs.reduce((sum, [path, bytes]) => sum + (deviceOf(path) === deviceOf(place) ? bytes : 0), 0);
 }
 
 /** Like freeSpaceProblem, for the bytes that each folder needs, when the paths in `removed` are gone. */
@@ -32,10 +59,9 @@ export async function freeSpaceProblemAfterRemoval(
   needs: readonly (readonly [string, number])[],
   removed: readonly string[],
 ): Promise<string | null> {
-  const deviceOf = (path: string): number => statSync(nearestExisting(path)).dev;
   for (const [place] of needs) {
     const isThere = (path: string): boolean => deviceOf(path) === deviceOf(place);
-    const needed = needs.reduce((sum, [path, bytes]) => sum + (isThere(path) ? bytes : 0), 0);
+    const needed = neededAt(place, needs);
     let space = freeAt(nearestExisting(place));
     for (const path of removed.filter(isThere))
       if (space < needed) space += await bytesIn(await realpath(path));

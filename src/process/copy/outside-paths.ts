@@ -7,7 +7,7 @@ import { basename, dirname, join, resolve } from 'node:path';
 import { removeEntryAsync } from '../files/durable-async.js';
 import { runningDataDirectories } from '../processes.js';
 import { readFileOrEmpty } from '../read-file-or-empty.js';
-import { upgradeFolder, walNames } from './data-layout.js';
+import { insideCopy, upgradeFolder, walNames } from './data-layout.js';
 
 /** The source's tablespaces: oid -> path. */
 export type Tablespaces = ReadonlyMap<string, string>;
@@ -59,7 +59,17 @@ export function externalWalPath(dataDirectory: string): string | null {
   return isLink(link) ? resolve(dataDirectory, readlinkSync(link)) : null;
 }
 
+/** The folders in which an interrupted copy inside may have left files. */
+export function insideCopyFolders(dataDirectory: string): readonly string[] {
+  return [dataDirectory, join(dataDirectory, 'pg_wal'), ...listTablespaces(dataDirectory)].map((place) =>
+    join(place, insideCopy),
+  );
+}
+
 const escaped = (path: string) => path.replaceAll('=', '\\=');
+
+/** As pg_basebackup's --tablespace-mapping takes it. */
+export const formatMapping = (there: string, here: string): string => `${escaped(there)}=${escaped(here)}`;
 
 function isMapped(there: string, mappings: readonly string[]): string | undefined {
   return mappings.find((mapping) => mapping.startsWith(`${escaped(there)}=/`));
@@ -78,7 +88,7 @@ export function mappingsFor(
     const there = source.get(basename(link)) ?? '';
     const here = isLink(link) ? readlinkSync(link) : '';
     if (!there.startsWith('/') || !here.startsWith('/') || here === there) return [];
-    return isMapped(there, given) === undefined ? [`${escaped(there)}=${escaped(here)}`] : [];
+    return isMapped(there, given) === undefined ? [formatMapping(there, here)] : [];
   });
   return [...given, ...own];
 }
@@ -137,7 +147,7 @@ export function refuseShared(
     if (!existsSync(path)) continue;
     const folder = realpathSync(path);
     const others = readdirSync(folder).filter(
-      (name) => !own.has(join(folder, name)) && isInTheWay(folder, name, isDryRun),
+      (name) => name !== insideCopy && !own.has(join(folder, name)) && isInTheWay(folder, name, isDryRun),
     );
     if (others.length > 0)
       throw new Error(

@@ -2,6 +2,7 @@
  * Decides how a copy replaces a data directory, and finds out beforehand whether it can. The old data stay until
  * the copy is complete wherever that is possible. Otherwise every known obstacle is ruled out first.
  */
+
 import { accessSync, constants, existsSync, readdirSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
@@ -10,7 +11,7 @@ import { describeFailure, runProgram } from '../run-command.js';
 import { askSource, type CopySource, tryStreaming } from './copy-source.js';
 import { hasBaseBackup } from './fill-copy.js';
 import type { FillOptions } from './fill-options.js';
-import { freeSpaceProblem, freeSpaceProblemAfterRemoval, hasSpaceInside } from './needed-space.js';
+import { freeSpaceProblem, freeSpaceProblemAfterRemoval, freeSpaceProblemInside } from './needed-space.js';
 import { oddFiles } from './odd-files.js';
 import {
   externalWalPath,
@@ -24,6 +25,7 @@ import {
   tablespacePaths,
 } from './outside-paths.js';
 import { refuseUnreadableSource } from './source-files.js';
+import { nestedPlaces, type OutsideParts, placesOf } from './staging.js';
 import { mayLieBeside, readUnfinished } from './unfinished-data.js';
 
 /** What becomes of data that cannot start. */
@@ -41,6 +43,8 @@ export interface Replacement extends FillOptions {
   readonly isOutdated?: boolean;
   /** No copy follows, so even an empty lost+found stays. */
   readonly isDryRun?: boolean;
+  /** The plan from before the server was stopped. The copy does nothing worse, and does not read the source again. */
+  readonly earlierPlan?: ReplacementPlan | undefined;
 }
 
 export interface ReplacementPlan {
@@ -48,6 +52,9 @@ export interface ReplacementPlan {
   readonly where: 'beside' | 'inside' | 'emptied';
   /** OLD=NEW */
   readonly tablespaces: readonly string[];
+  readonly outside: OutsideParts;
+  /** Why data must be removed first. Not set if they stay, or if there are none worth keeping. */
+  readonly whyEmptied?: string;
 }
 
 const programTimeoutMs = 30_000;
@@ -59,36 +66,76 @@ export async function planReplacement(request: Replacement): Promise<Replacement
   refuseMountsInside(dataDirectory);
   // Half rewound or half copied data are useless, and may be removed to make room.
   const isWorthless = readUnfinished(dataDirectory) !== null;
+  const tablespaces = mappingsFor(dataDirectory, source.tablespaces, given);
+  const places = tablespacePaths(source.tablespaces, tablespaces);
+  const outside = { onSource: source.tablespaces, tablespaces: places, wal: externalWalPath(dataDirectory) };
+  const plan = { tablespaces, outside };
   if (canReplace(dataDirectory)) {
     const lack = freeSpaceProblem(dataDirectory, source.bytes);
-    if (lack === null) return { where: 'beside', tablespaces: given };
+    if (lack === null) return { ...plan, where: 'beside' };
     if (!isWorthless && request.isOutdated !== true) throw new NoSpaceBeside(lack);
   }
-  const tablespaces = mappingsFor(dataDirectory, source.tablespaces, given);
+  nestedPlaces(dataDirectory, outside);
   refuseShared(dataDirectory, source.tablespaces, tablespaces, request.isDryRun);
   await tryStreaming(request);
-  if (isWorthless || listContents(dataDirectory).length === 0) return { where: 'emptied', tablespaces };
+  if (isWorthless || holdsNoServer(dataDirectory)) return { ...plan, where: 'emptied' };
   await refuseLockedFolders(dataDirectory);
-  const places = tablespacePaths(source.tablespaces, tablespaces);
   const isAllInside = places.size === 0 && !hasOutsideParts(dataDirectory);
-  if (isAllInside && (await hasSpaceInside(dataDirectory, source.bytes)))
-    return { where: 'inside', tablespaces };
-  if (request.mayEmpty === false)
+  const whyEmptied = await whyNotKept(request, source, outside);
+  if (isAllInside && whyEmptied === null) return { ...plan, where: 'inside' };
+  if (request.mayEmpty === false) {
+    const risk =
+      whyEmptied === null
+        ? 'the old data lie in several directories, which cannot be replaced in one step'
+        : `the old data would have to be removed before the copy begins (${whyEmptied})`;
     throw new Error(
-      'the old data would have to be removed before the copy begins, and no other node has the data of the master; to copy anyway, stop this worker and run pgkeeper rejoin --copy',
+      `${risk}, and no other node has the data of the master; to copy anyway, stop this worker and run pgkeeper rejoin --copy`,
     );
-  await refuseUnfitPaths(dataDirectory, source, places);
-  // Without a fallback, clone_command does not use pg_basebackup.
-  if (!request.command?.text.trim() || request.command.onFailure !== undefined) {
-    await refuseUnfitProgram(request, source);
-    await refuseUnreadableSource(request, { dataDirectory, major: source.major });
   }
-  return { where: 'emptied', tablespaces };
+  await refuseUnfitPaths(dataDirectory, source, places);
+  const { earlierPlan, isOutdated, isDryRun } = request;
+  if (whyEmptied !== null && earlierPlan !== undefined && earlierPlan.where !== 'emptied')
+    throw new Error(`the old data can no longer stay during the copy: ${whyEmptied}`);
+  // Without a fallback, clone_command does not use pg_basebackup.
+  if (earlierPlan === undefined && (!usesCommand(request) || request.command?.onFailure !== undefined)) {
+    await refuseUnfitProgram(request, source);
+    if (isOutdated === true) await refuseUnreadableSource(request, source.major, 'quick');
+    else if (whyEmptied !== null && isDryRun !== true)
+      await refuseUnreadableSource(request, source.major, 'full');
+  }
+  return whyEmptied === null ? { ...plan, where: 'inside' } : { ...plan, where: 'emptied', whyEmptied };
+}
+
+export function usesCommand({ command }: FillOptions): boolean {
+  return command !== undefined && command.text.trim() !== '';
+}
+
+/** Null if the old data can stay while the copy is made inside their directories. */
+async function whyNotKept(
+  request: Replacement,
+  source: CopySource,
+  outside: OutsideParts,
+): Promise<string | null> {
+  if (usesCommand(request) && placesOf(outside).length > 0)
+    return `clone_command may restore files straight into ${placesOf(outside).join(' and ')}`;
+  const needs = [...outside.tablespaces].map(
+    ([oid, path]) => [path, source.tablespaceBytes.get(oid) ?? null] as const,
+  );
+  return freeSpaceProblemInside([[request.dataDirectory, source.bytes], ...needs], outside.wal);
 }
 
 /** lost+found belongs to the file system, not to the server. */
 export function listContents(folder: string): readonly string[] {
   return existsSync(folder) ? readdirSync(folder).filter((name) => name !== 'lost+found') : [];
+}
+
+/** What a running worker writes again after an operator has emptied its data directory. */
+const workerFiles =
+  /^(pgkeeper\.(archive|boot|guard|nodes|probe|slots|stderr)|pgkeeper-start\.log|pgsql_tmp|pg_stat_tmp|standby\.signal|postgresql\.auto\.conf)$/;
+
+/** True if the directory is missing or empty, or has only such files. */
+export function holdsNoServer(dataDirectory: string): boolean {
+  return listContents(dataDirectory).every((name) => workerFiles.test(name));
 }
 
 /**

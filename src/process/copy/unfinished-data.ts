@@ -40,8 +40,7 @@ export function copyFolderOf(dataDirectory: string): string {
   return besideOf(dataDirectory, 'pgkeeper-copy');
 }
 
-/** The name of that folder if it must lie inside the data directory. */
-export const insideCopy = 'pgkeeper-copy';
+export { insideCopy } from './data-layout.js';
 
 export function oldFolderOf(dataDirectory: string): string {
   return besideOf(dataDirectory, 'pgkeeper-old');

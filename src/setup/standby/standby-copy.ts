@@ -7,9 +7,11 @@ import { shortRetryInterval } from '../../postgres/voting/observation.js';
 import { changeConfiguration } from '../../process/configuration-change.js';
 import { lastValue, readConfigurationFile } from '../../process/configuration-file.js';
 import { type CopyOutcome, copyFrom } from '../../process/copy/base-copy.js';
+import { markStale } from '../../process/copy/stale-mark.js';
 import { readUnfinished } from '../../process/copy/unfinished-data.js';
 import { removeEntry } from '../../process/files/durable.js';
 import { dropMissingGate, gateMissingNote, settingsInFiles } from '../../process/gate-library.js';
+import { knownNodes } from '../../process/known-nodes.js';
 import {
   serverEnvironment,
   withoutRecoveryTarget,
@@ -58,6 +60,7 @@ export async function copyStandby(
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, onSignal);
   const createSlot = plan.slot !== null && (await makesSlot(source.conninfo, plan.slot));
   try {
+    if (knownNodes(target.dataDirectory).length > 0) markStale(target.dataDirectory);
     return await copyFrom({
       source: source.conninfo,
       dataDirectory: target.dataDirectory,

@@ -9,7 +9,7 @@ import { userNameOf } from '../../cluster/connection/server-owner.js';
 import { type FileEntry, lastValue, readConfigurationFile } from '../../process/configuration-file.js';
 import { type Identity, readIdentity } from '../../process/control-file.js';
 import { freeSpaceProblem } from '../../process/copy/needed-space.js';
-import { canReplace, listContents } from '../../process/copy/replacement.js';
+import { canReplace, holdsNoServer } from '../../process/copy/replacement.js';
 import { copyFolderOf, finishSwap, readUnfinished } from '../../process/copy/unfinished-data.js';
 import { dataDirectoryNamedIn, findDataDirectory } from '../../process/data-directory.js';
 import { whyUnsafeForRoot } from '../../process/files/foreign-links.js';
@@ -40,7 +40,7 @@ export function cloneTarget(given: string): CloneTarget {
   refuseForeignPath(resolve(given), dataDirectory);
   if (finishSwap(dataDirectory))
     printStderr(`${dataDirectory}: an earlier copy was complete and has been moved into place`);
-  const isEmpty = listContents(dataDirectory).length === 0;
+  const isEmpty = holdsNoServer(dataDirectory);
   const inside = existsSync(join(dataDirectory, 'PG_VERSION')) ? findDataDirectory(dataDirectory) : null;
   const outside = configFile === null ? [] : readConfigurationFile(configFile).entries;
   return {

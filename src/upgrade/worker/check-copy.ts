@@ -32,12 +32,10 @@ export async function checkCopy(client: pg.Client, input: CheckInput): Promise<P
   const source = replicationConninfo({ conninfo, ...(replicationHost === null ? {} : { replicationHost }) });
   try {
     const request = { source, dataDirectory, binDirectory: plan.newBin, isOutdated: true, isDryRun: true };
-    const { where } = await planReplacement(request);
-    if (where !== 'emptied' || !(plan.copy || isDelayed)) return {};
+    const { whyEmptied } = await planReplacement(request);
+    if (whyEmptied === undefined || !(plan.copy || isDelayed)) return {};
     return {
-      warnings: [
-        'the data directory is emptied before its copy begins, because it has tablespaces, a linked pg_wal, or no space for both',
-      ],
+      warnings: [`the data directory is emptied before its copy begins, because ${whyEmptied}`],
     };
   } catch (error) {
     return { problems: [`the master could not be copied to this host: ${maskedMessageOf(error)}${why}`] };

@@ -1,7 +1,8 @@
 /**
- * With tablespaces or a separate WAL directory, a copy cannot be made next to the data that it replaces. The
- * old data is removed first, and the copy is made in place.
+ * With tablespaces or a separate WAL directory, a copy cannot be made next to the data that it replaces. It is
+ * made inside each of their directories.
  */
+
 import assert from 'node:assert/strict';
 import {
   existsSync,
@@ -18,7 +19,8 @@ import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { changeConfiguration } from '../../../src/process/configuration-change.js';
 import { prepareCopy } from '../../../src/process/copy/base-copy.js';
-import { readUnfinished } from '../../../src/process/copy/unfinished-data.js';
+import { settleDataDirectory } from '../../../src/process/copy/kept-files.js';
+import { insideCopy, markUnfinished, readUnfinished } from '../../../src/process/copy/unfinished-data.js';
 import { findPostgres } from '../../../src/process/find-postgres.js';
 import { makeTestFolder } from '../../../src/testbed/cluster.js';
 import { freePort } from '../../../src/testbed/free-port.js';
@@ -111,13 +113,22 @@ describe('a copy in place', { concurrency: false, skip: why ?? false }, () => {
     await assertCopyWorks();
   });
 
-  test('a killed copy leaves a marker file and the configuration, and the next run needs no --force', async () => {
-    writeFileSync(join(target.dataDirectory, 'old-file'), 'x');
+  test('a killed copy leaves the old data, and the next worker removes its files in the tablespace', async () => {
+    const names = readdirSync(here);
     const killed = start([...clone, '--force', '--remove-old', '--rate-limit', '1M']);
-    await until(
-      'the copy has started',
-      () => readUnfinished(target.dataDirectory) !== null && readdirSync(here).length > 0,
-    );
+    await until('the copy has started', () => readdirSync(join(here, insideCopy)).length > 0);
+    killed.child.kill('SIGKILL');
+    await killed.ended;
+    await settleDataDirectory(target.dataDirectory);
+    assert.deepEqual([readdirSync(here), readUnfinished(target.dataDirectory)], [names, null]);
+    await assertCopyWorks();
+  });
+
+  test('a killed copy over unfinished data leaves a marker file and the configuration, and the next run needs no --force', async () => {
+    writeFileSync(join(target.dataDirectory, 'old-file'), 'x');
+    markUnfinished(target.dataDirectory, { what: 'rewind', source: 'source', since: 'yesterday' });
+    const killed = start([...clone, '--force', '--remove-old', '--rate-limit', '1M']);
+    await until('the copy has started', () => readdirSync(join(here, insideCopy)).length > 0);
     killed.child.kill('SIGKILL');
     await killed.ended;
     assert.equal(readUnfinished(target.dataDirectory)?.what, 'copy');

@@ -1,4 +1,5 @@
 /** A copy that cannot succeed leaves the old data as they were, also where they cannot be moved aside. */
+
 import assert from 'node:assert/strict';
 import { execFileSync, spawnSync } from 'node:child_process';
 import {
@@ -36,11 +37,13 @@ import { freshFolder } from '../../../src/testbed/owned-folder.js';
 import { TestServer } from '../../../src/testbed/server.js';
 import { until } from '../../../src/testbed/until.js';
 import { program, start } from '../../support/command-line.js';
+import { damagePage } from '../../support/damaged-page.js';
 import { skipLoudly } from '../../support/skip.js';
 
 const installation = findPostgres(process.env['PGKEEPER_TEST_BIN'] ?? null);
 const { binDirectory } = installation;
-const hasTrial = installation.major >= 15;
+/** With a linked pg_wal, a clone_command forces the removal of the old data before the copy. */
+const emptyingFirst = { command: { text: 'false', nodeName: 'n2', onFailure: () => undefined } };
 
 describe('the replacement of a data directory', { concurrency: false }, () => {
   const folder = makeTestFolder();
@@ -51,7 +54,7 @@ describe('the replacement of a data directory', { concurrency: false }, () => {
   before(async () => {
     const port = await freePort('127.0.0.1');
     source = new TestServer({ name: 'source', folder, port, host: '127.0.0.1', installation, settings: {} });
-    await source.initialise();
+    await source.initialise(['--data-checksums']);
     await source.start();
     await source.query('create role copier login replication');
   });
@@ -62,7 +65,7 @@ describe('the replacement of a data directory', { concurrency: false }, () => {
     rmSync(folder, { recursive: true, force: true });
   });
 
-  /** Stands for old data. A linked pg_wal forces their removal before the copy. */
+  /** Stands for old data. */
   function oldData(kind: 'plain' | 'link' | 'linked-wal'): string {
     const host = freshFolder(folder, `host${++count}`);
     const data = join(host, 'data');
@@ -116,35 +119,47 @@ describe('the replacement of a data directory', { concurrency: false }, () => {
       const denied = /(lost\+found|note)".*: Permission denied/;
       await failsUnchanged(oldData('link'), denied);
       await failsUnchanged(oldData('linked-wal'), denied);
-      if (hasTrial)
-        await failsUnchanged(oldData('linked-wal'), denied, { source: `${source.conninfo()} user=copier` });
+      await failsUnchanged(oldData('linked-wal'), denied, {
+        ...emptyingFirst,
+        source: `${source.conninfo()} user=copier`,
+      });
     });
 
-  test('an unreadable file behind a link is no obstacle, because pg_basebackup skips it', {
-    skip: !hasTrial,
-  }, async (context) => {
+  test('an unreadable file behind a link is no obstacle, because pg_basebackup skips it', async (context) => {
     const link = join(source.dataDirectory, 'keys');
     mkdirSync(join(folder, 'keys'), { mode: 0 });
     symlinkSync(join(folder, 'keys'), link);
     context.after(() => rmSync(link));
-    await isReplaced(oldData('linked-wal'));
+    await isReplaced(oldData('linked-wal'), { ...emptyingFirst, isOutdated: true });
   });
 
-  test('a trial backup outlasts the checkpoints of a busy source', { skip: !hasTrial }, async () => {
-    const slow = freshFolder(folder, 'slow-bin');
-    const script = `#!/bin/sh\nexec ${binDirectory}/pg_basebackup "$@" --max-rate 10M\n`;
-    writeFileSync(join(slow, 'pg_basebackup'), script, { mode: 0o755 });
-    await source.changeSettings({ wal_keep_size: '0' });
-    const more = { source: `${source.conninfo()} user=copier`, binDirectory: slow };
-    const plan = planReplacement(requestFor(oldData('linked-wal'), more));
-    const reads = "select from pg_stat_progress_basebackup where phase = 'streaming database files'";
-    await until('the trial runs', async () => (await source.query(reads)).length > 0, 60_000, 20);
-    for (let round = 0; round < 2; round++) {
-      await source.query('select pg_switch_wal()');
-      await source.query('checkpoint');
+  test('a wrong checksum on the source costs no old data, wherever they lie', async (context) => {
+    context.after(await damagePage(source));
+    for (const more of [{}, emptyingFirst]) {
+      const data = oldData('linked-wal');
+      const segment = '0'.repeat(24);
+      writeFileSync(join(data, 'pg_wal', segment), 'x');
+      await failsUnchanged(data, /checksum verification failed in file/, more);
+      assert.deepEqual(readdirSync(join(data, 'pg_wal')), [segment]);
     }
-    assert.equal((await plan).where, 'emptied');
+    const full = freshFolder(folder, 'mount-full');
+    if (!mounted(context, full, '100m')) return;
+    writeFileSync(join(full, 'precious'), Buffer.alloc(90_000_000));
+    await failsUnchanged(full, /the source cannot be copied: .*checksum verification failed in file/);
+  });
+
+  test('the full read needs only the right to replicate, or only SQL, and leaves no slot', async () => {
+    for (const more of [{ source: `${source.conninfo()} user=copier` }, { binDirectory: folder }]) {
+      const plan = await planReplacement(requestFor(oldData('linked-wal'), { ...emptyingFirst, ...more }));
+      assert.equal(plan.where, 'emptied');
+    }
     assert.deepEqual(await source.query('select slot_name from pg_replication_slots'), []);
+  });
+
+  test('data that were to stay are not removed first when the plan changes', async () => {
+    const data = oldData('linked-wal');
+    const earlierPlan = await planReplacement(requestFor(data));
+    await failsUnchanged(data, /can no longer stay/, { ...emptyingFirst, earlierPlan });
   });
 
   test('a copy inside keeps the old data until it is complete, so it needs no other standby', async () => {
@@ -269,7 +284,15 @@ describe('the replacement of a data directory', { concurrency: false }, () => {
     const at = (place: string) => ({ tablespaces: [`${there}=${place}`] });
     mkdirSync(closed, { mode: 0o555 });
     await failsUnchanged(data, /needs the directory .*closed\/space/, at(join(closed, 'space')));
-    assert.equal((await planReplacement(requestFor(data, at(small)))).where, 'emptied');
+    assert.equal((await planReplacement(requestFor(data, at(small)))).where, 'inside');
     if (mounted(context, small, '1m')) await failsUnchanged(data, /the copy needs .* at .*small/, at(small));
+  });
+
+  test('a tablespace inside the data directory survives the swap', async () => {
+    const data = oldData('link');
+    const nested = freshFolder(data, 'nested');
+    await isReplaced(data, { tablespaces: [`${join(folder, 'space')}=${nested}`] });
+    const [row] = await source.query(`select pg_relation_filepath('ballast') as path`);
+    assert.ok(statSync(join(data, row?.['path'])).size > 0);
   });
 });

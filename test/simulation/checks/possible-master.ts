@@ -94,7 +94,9 @@ function allowsMaster(cluster: Cluster, state: Registry, { servers, hosts }: Maj
   if (cluster.watcher.isStrict && !hasListedStandby(state, nodes)) return false;
   if (cluster.watcher.isZoneStrict && !mayReachOtherZone(cluster, state, nodes)) return false;
   if (master?.server.writable !== true && !nodes.some((host) => mayLead(host, state))) return false;
-  if (master !== undefined || state.syncWished === 0) return true;
+  if (master !== undefined) return true;
+  // With sync off, nothing shows what stale data lack (I36).
+  if (state.syncWished === 0) return nodes.some(({ server }) => !server.isStale);
   const members = nodes.filter(({ name }) => state.syncMembers.includes(name));
   return members.length > state.syncMembers.length - state.syncNeeded;
 }

@@ -180,6 +180,8 @@ export class OwnServerModel implements OwnServer {
     const upstream = server.around.serverNamed(targetOf(source).host);
     const fail = (detail: string) => this.#emit({ kind: 'server-rejoined', ok: false, detail });
     if (upstream === undefined) return fail('no such host');
+    server.isStale = true;
+    this.#emit({ kind: 'data-stale' });
     server.stop(() => {
       const outvoted = parseBallotEpoch(server.configuration.primaryConninfo) > parseBallotEpoch(follow);
       if (outvoted && !this.#host.mistakes.has('rejoin-blind')) {
@@ -235,6 +237,14 @@ export class OwnServerModel implements OwnServer {
         });
       });
     });
+  }
+
+  isStale(): boolean {
+    return this.#host.server.isStale;
+  }
+
+  clearStale(): void {
+    this.#host.server.isStale = false;
   }
 
   #reaches(upstream: Server): boolean {

@@ -93,6 +93,8 @@ function observe(session: Session, registry: Registry | null, ballot: number, ad
     names: namesOf(configuration),
     fenced: configuration.fenced,
     diverged: configuration.diverged === true,
+    // Only a running worker shows the mark.
+    isStale: server.isStale && server.machine.shownLeaseTtlMs !== undefined,
     forkedAt: forkPointOf(server, registry),
     startedAt: Math.round(server.postmasterAt),
     birthAgeMs: server.clock.ageMs(server.bornAt),

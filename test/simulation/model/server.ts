@@ -53,6 +53,8 @@ export class Server extends Execution {
   standbySignal: boolean;
   cleanShutdown = true;
   broken = false;
+  /** The file pgkeeper.stale. */
+  isStale = false;
   /** The end of the copy that replaces those data during a start. */
   copiedUntil = 0;
   /** What the files beside half-rewound data tell the next worker: the source's epoch, and the nodes. */

@@ -71,6 +71,7 @@ import { manualPromotions } from './6-no-lost-commit/manual-promotions.js';
 import { newerClusterStates } from './6-no-lost-commit/newer-cluster-states.js';
 import { outdatedClusterStates } from './6-no-lost-commit/outdated-cluster-states.js';
 import { slowReplay } from './6-no-lost-commit/slow-replay.js';
+import { staleData } from './6-no-lost-commit/stale-data.js';
 import { standbysWithOwnWal } from './6-no-lost-commit/standbys-with-own-wal.js';
 import { strictMode } from './6-no-lost-commit/strict-mode.js';
 import { zones } from './6-no-lost-commit/zones.js';
@@ -174,6 +175,7 @@ export const scenariosByFolder: Readonly<Record<string, readonly Scenario[]>> = 
   '6-no-lost-commit': [
     ...copiedStandbys,
     ...failoverLag,
+    ...staleData,
     ...manualPromotions,
     ...newerClusterStates,
     ...outdatedClusterStates,

@@ -283,6 +283,7 @@ async function bringBack(
       ['Start its worker instead: it waits for the outcome.'],
     );
   control.forbidWritableStart();
+  control.markStale();
   await standDownGuard(settings.dataDirectory ?? '');
   const self: Voter = { name: settings.nodeName, kind: 'node', conninfo: '', database: '', seqno: 0 };
   const copyAsked = options.copy === true ? copyReasons['copy-asked'] : null;

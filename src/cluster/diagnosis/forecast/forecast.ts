@@ -37,6 +37,7 @@ import type { Outage } from './outage.js';
 import { outageOf } from './outage.js';
 import type { Rank } from './ranks.js';
 import { isVoter, rankedNode, whyFirst } from './ranks.js';
+import { staleBlockOf } from './stale-candidate.js';
 import { wayOutOf } from './way-out.js';
 
 /** A reason why no node would be promoted. */
@@ -48,6 +49,7 @@ export interface Blocker {
     | 'no-majority'
     | 'missing-commits'
     | 'lagging'
+    | 'stale'
     | 'maintenance';
   readonly text: string;
 }
@@ -67,6 +69,8 @@ export interface Forecast {
   readonly obstacles: readonly (Obstacle & { readonly blocks: boolean })[];
   /** Set if max_failover_lag rules out every candidate. `blockers` and `way_out` have the texts too. */
   readonly lagging: Advice | null;
+  /** The same if stale data are all that blocks the election. */
+  readonly stale: Advice | null;
   readonly votes: { readonly voters: number; readonly needed: number; readonly reachable: number };
   readonly commits: {
     readonly members: readonly string[];
@@ -112,10 +116,12 @@ export function forecastOf(
   // Report causes only. Votes and commits that are missing because of an obstacle return with its fix.
   const remaining = blockersOf(cluster, blocking.length === 0 ? election : cleared, masterAlive);
   const lagging = laggingOf(cluster, first?.name, masterAlive);
+  const stale = lacksVotes(election) || !commits.satisfied ? null : election.stale;
   const blockers = [
     ...blocking.map(({ text }): Blocker => ({ code: 'obstacle', text })),
     ...remaining,
     ...(lagging === null ? [] : [{ code: 'lagging', text: lagging.text } as const]),
+    ...(stale === null ? [] : [{ code: 'stale', text: stale.text } as const]),
   ];
   const unpolled = unknownVoters(cluster);
   const mayHaveVotes = votes.reachable + unpolled.length >= votes.needed;
@@ -125,6 +131,7 @@ export function forecastOf(
     ...blocking.map(({ fix }) => fix),
     wayOutOf(cluster, cleared.active[0]?.name, waitsForLost) ?? [],
     lagging?.fix ?? [],
+    stale?.fix ?? [],
   ].flat();
   return {
     epoch: registry.epoch,
@@ -140,6 +147,7 @@ export function forecastOf(
     way_out: waysOut.length === 0 ? null : waysOut.join('\n'),
     obstacles,
     lagging,
+    stale,
     votes,
     commits,
     outage: first === undefined ? null : outageOf(cluster, first, active.length),
@@ -169,7 +177,7 @@ function laggingOf(
   return { text, fix };
 }
 
-interface Election extends Pick<Forecast, 'votes' | 'commits'> {
+interface Election extends Pick<Forecast, 'votes' | 'commits' | 'stale'> {
   /** The candidates whose worker runs, best first. */
   readonly active: readonly Candidate[];
 }
@@ -216,6 +224,7 @@ function electionAmong(cluster: ClusterPoll, nodes: readonly NodePoll[]): Electi
   );
   return {
     active,
+    stale: staleBlockOf(cluster, counted, active[0]?.name ?? ''),
     votes: {
       voters: registry.voters.length,
       needed: neededOf(registry, quorumOf(cluster, active[0]?.name ?? null)),

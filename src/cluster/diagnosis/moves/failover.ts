@@ -66,8 +66,9 @@ export function predictFailover(cluster: ClusterPoll, node: NodePoll): Predictio
   const answering = new Set(obstacles.filter(({ blocks }) => blocks).map((one) => one.node)).size;
   const majorityLost = forecast.votes.reachable + answering < forecast.votes.needed;
   const lacksCommits = missingCommitsText(cluster, node.voter.name);
-  const isLoss =
-    majorityLost || lacksCommits !== null || forecast.blockers.some(({ code }) => !withoutLoss.has(code));
+  const guardsCommits = ({ code }: Blocker): boolean =>
+    code === 'stale' ? cluster.registry.syncWished > 0 : !withoutLoss.has(code);
+  const isLoss = majorityLost || lacksCommits !== null || forecast.blockers.some(guardsCommits);
   const unfenced = unfencedMaster(cluster, isLoss);
   const losesSync = cluster.registry.syncWished > 0 && others.every((other) => answered(other) === null);
   const { name: target } = node.voter;

@@ -20,14 +20,15 @@ const topics: Readonly<Record<Obstacle['cause'], string>> = {
   'other-history': 'state',
 };
 
-// `explain` and the verdict of `check` list the blockers of the forecast, so they need no finding for these two.
+// `explain` and the verdict of `check` list the blockers of the forecast, so they need no finding for these three.
 const lagLimit = condition('lag-limit', 'problem', 'failover', ['status']);
+const staleData = condition('stale-data', 'problem', 'failover', ['status']);
 const noCandidate = condition('no-candidate', 'problem', 'failover', ['status']);
 const lacksCommits = condition('lacks-commits', 'problem', 'history', ['check', 'explain']);
 const slowElection = condition('slow-election', 'warning', 'failover', ['explain']);
 
 export function failoverFindings(cluster: ClusterPoll, forecast: Forecast): readonly Finding[] {
-  const { lagging, obstacles } = forecast;
+  const { lagging, stale, obstacles } = forecast;
   const never = forecast.unknown.length > 0 ? null : neverPromoted(cluster);
   return [
     ...missingCommitFindings(cluster),
@@ -35,6 +36,7 @@ export function failoverFindings(cluster: ClusterPoll, forecast: Forecast): read
     ...(lagging === null
       ? []
       : [findingOf(lagLimit, null, `failover is blocked: ${lagging.text}`, lagging.fix)]),
+    ...(stale === null ? [] : [findingOf(staleData, null, `failover is blocked: ${stale.text}`, stale.fix)]),
     ...(never === null ? [] : [findingOf(noCandidate, null, never.text, never.fix)]),
     ...delayFindings(cluster, forecast),
     ...(forecast.would_promote === null ? [] : startupGraceFindings(cluster, forecast.would_promote)),

@@ -19,9 +19,15 @@ export function startFailureOf(cluster: ClusterPoll, name: string): Advice | nul
     .flatMap((node) => answered(node)?.startFailures ?? [])
     .find(({ node }) => node === name);
   if (failure === undefined) return null;
+  const text = `does not start: ${failure.error}`;
+  if (failure.isEmpty === true)
+    return {
+      text,
+      fix: masterOf(cluster) === null ? 'it needs a master to copy; see pgkeeper explain' : failure.repair,
+    };
   const repair = masterOf(cluster) === null ? '' : `. If its data are damaged, ${failure.repair}`;
   return {
-    text: `does not start: ${failure.error}`,
+    text,
     fix: `correct what the error names, and its worker starts it${repair}`,
   };
 }
