@@ -67,6 +67,8 @@ export async function rejoinServer(control: ServerControl, request: RejoinReques
   const isCopy = request.copyBecause !== null || control.unfinished() !== null;
   const plan = isCopy ? await control.prepareCopy(source, request.mayEmpty, request.damaged) : undefined;
   await control.prepareRejoin();
+  if (plan?.whyEmptied !== undefined && request.copyBecause === copyReasons['copy-missing-wal'])
+    await requireOtherStandby(control, source);
   await request.beforeStop?.(plan);
   markStale();
   const detail = await control.withoutStarts(async () => {
@@ -97,28 +99,28 @@ export async function rejoinServer(control: ServerControl, request: RejoinReques
   return detail;
 }
 
-/** A standby does not stream if its primary_slot_name is missing on the source. */
-async function hasSlot(source: string, slot: string): Promise<boolean> {
-  try {
-    return await withClient(
-      source,
-      {
-        applicationName: 'pgkeeper rejoin',
-        connectTimeoutMs: askTimeoutMs,
-      },
-      async (client) => {
-        const { rows } = await queryWithTimeout(
-          client,
-          `select from pg_replication_slots where slot_name = $1 and ${usableSlot}`,
-          [slot],
-          askTimeoutMs,
-        );
-        return rows.length > 0;
-      },
+function hasRow(source: string, sql: string, values: readonly unknown[]): Promise<boolean> {
+  const options = { applicationName: 'pgkeeper rejoin', connectTimeoutMs: askTimeoutMs };
+  return withClient(
+    source,
+    options,
+    async (client) => (await queryWithTimeout(client, sql, values, askTimeoutMs)).rows.length > 0,
+  );
+}
+
+/** The core has checked this, but the full read of the source may have taken hours since. */
+async function requireOtherStandby(control: ServerControl, source: string): Promise<void> {
+  const sql = `select from pg_stat_replication where state in ('catchup', 'streaming') and application_name = any($1)`;
+  if (!(await hasRow(source, sql, [control.nodes().map(({ name }) => name)])))
+    throw new Error(
+      'the old data would have to be removed first, and no other node streams from the master any more',
     );
-  } catch {
-    return false;
-  }
+}
+
+/** A standby does not stream if its primary_slot_name is missing on the source. */
+function hasSlot(source: string, slot: string): Promise<boolean> {
+  const sql = `select from pg_replication_slots where slot_name = $1 and ${usableSlot}`;
+  return hasRow(source, sql, [slot]).catch(() => false);
 }
 
 async function renew(

@@ -20,9 +20,9 @@ import { mustPostponeRejoin } from './rejoin-order.js';
 const longestDetachedTimeoutMs = 120_000;
 
 /** How long a standby may fail to stream from the master before it is rewound or copied. */
-export function detachedTimeoutMs(k: Keeper): number {
+export function detachedTimeoutMs(k: Keeper, tries: number = k.rejoinTries): number {
   const firstMs = Math.max(5000, 2 * k.settings.keepaliveTimeMs);
-  return Math.max(firstMs, Math.min(longestDetachedTimeoutMs, firstMs * 2 ** k.rejoinTries));
+  return Math.max(firstMs, Math.min(longestDetachedTimeoutMs, firstMs * 2 ** tries));
 }
 
 const replayTimeoutMs = 30_000;
@@ -141,8 +141,11 @@ function returnToMaster(k: Keeper, turn: Turn, standby: Returning): boolean {
     leaveDeadEnd(k, turn, role, ours);
     return true;
   }
-  if (!due(k, turn, role.detachedSince + (otherHistory ? otherHistoryMs : detachedTimeoutMs(k))))
-    return false;
+  const isDue = due(k, turn, role.detachedSince + (otherHistory ? otherHistoryMs : detachedTimeoutMs(k)));
+  // Commits may be waiting for this standby. Earlier rejoins then do not delay the copy that removed WAL calls for.
+  const isUrgent =
+    standby.theirs.names === holdNames && due(k, turn, role.detachedSince + detachedTimeoutMs(k, 0));
+  if (!isDue && !isUrgent) return false;
   // Replaying one large WAL record can take the whole wait.
   if (!isSettled(ours) && !ours.waitsForWal) return false;
   const wal = otherHistory ? 'there' : findMissingWal(k, turn, role, master, ours);
@@ -161,7 +164,7 @@ function returnToMaster(k: Keeper, turn: Turn, standby: Returning): boolean {
       'the master has removed the WAL that this server needs',
     );
   // With the same history a rewind fixes nothing. An operator must check privileges and the network.
-  if (wal === 'asking' || (!lacksPromotion && !otherHistory)) return false;
+  if (!isDue || wal === 'asking' || (!lacksPromotion && !otherHistory)) return false;
   const why = isSettled(ours)
     ? 'this server does not stream from the master'
     : 'this server cannot replay what the master sends';

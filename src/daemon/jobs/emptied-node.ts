@@ -1,7 +1,7 @@
 /** A node whose data directory an operator has emptied beside its running worker. Only `join` can set it up again. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { keywordOf, withKeywords } from '../../core/formats/conninfo.js';
+import { withKeywords } from '../../core/formats/conninfo.js';
 import { replicaAsServer, replicaNamed } from '../../core/model/replicas.js';
 import type { Registry } from '../../core/model/types.js';
 import { parseTarget } from '../../postgres/client/connect.js';
@@ -27,19 +27,16 @@ export function howToJoinAgain(
   const conninfoOf = (name: string): string =>
     (registry.nodes.find((one) => one.name === name) ?? replicaAsServer(registry, name))?.conninfo ?? '';
   const master = conninfoOf(registry.master ?? '');
-  const passfile = keywordOf(master, 'passfile');
+  const isReplica = replicaNamed(registry, node) !== undefined;
   const { calledHost, port } = parseTarget(conninfoOf(node));
   const command = [
-    ...[
-      'pgkeeper',
-      'join',
-      '--from',
-      withKeywords(master, { passfile: null, password: null, sslpassword: null }),
-    ],
-    ...(passfile === undefined ? [] : ['--password-file', passfile]),
+    ...['pgkeeper', 'join', '--from', withKeywords(master, { password: null, sslpassword: null })],
     ...['-D', dataDirectory, '--name', node, '--host', calledHost, '--port', String(port), '--force'],
-    ...(replicaNamed(registry, node) === undefined ? [] : ['--replica']),
+    ...(isReplica ? ['--replica'] : []),
     ...(platform === 'manual' ? ['--no-service'] : []),
   ];
-  return `stop its worker (${howTo('stop-worker', platform)}), and run on its host: ${command.map(shellWord).join(' ')}`;
+  const lost = isReplica
+    ? 'its own settings, a linked pg_wal and any --delay'
+    : 'its own settings and a linked pg_wal';
+  return `${lost} must be set up again. Stop its worker (${howTo('stop-worker', platform)}), empty any tablespaces, and run on its host: ${command.map(shellWord).join(' ')}`;
 }

@@ -24,7 +24,7 @@ const walShare = 0.5;
 const minWalBytes = 64 * 2 ** 20;
 
 const deviceOf = (path: string): number => statSync(nearestExisting(path)).dev;
-const oldBytesAt = async (path: string): Promise<number> =>
+export const bytesAt = async (path: string): Promise<number> =>
   existsSync(path) ? bytesIn(await realpath(path)) : 0;
 
 /**
@@ -36,10 +36,10 @@ export async function freeSpaceProblemInside(
   wal: string | null,
 ): Promise<string | null> {
   const needs: [string, number][] = [];
-  for (const [path, bytes] of folders) needs.push([path, bytes ?? (await oldBytesAt(path))]);
+  for (const [path, bytes] of folders) needs.push([path, bytes ?? (await bytesAt(path))]);
   const walBytes = walShare * needs.reduce((sum, [, bytes]) => sum + bytes, 0);
   // A disk for the WAL is small, and removing the old data would free only the old WAL there.
-  if (wal !== null) needs.push([wal, minWalBytes + Math.min(walBytes, await oldBytesAt(wal))]);
+  if (wal !== null) needs.push([wal, minWalBytes + Math.min(walBytes, await bytesAt(wal))]);
   else if (needs[0] !== undefined) needs[0][1] += minWalBytes + walBytes;
   for (const [place] of needs) {
     const [needed, free] = [neededAt(place, needs), freeAt(nearestExisting(place))];

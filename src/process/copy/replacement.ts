@@ -11,7 +11,12 @@ import { describeFailure, runProgram } from '../run-command.js';
 import { askSource, type CopySource, tryStreaming } from './copy-source.js';
 import { hasBaseBackup } from './fill-copy.js';
 import type { FillOptions } from './fill-options.js';
-import { freeSpaceProblem, freeSpaceProblemAfterRemoval, freeSpaceProblemInside } from './needed-space.js';
+import {
+  bytesAt,
+  freeSpaceProblem,
+  freeSpaceProblemAfterRemoval,
+  freeSpaceProblemInside,
+} from './needed-space.js';
 import { oddFiles } from './odd-files.js';
 import {
   externalWalPath,
@@ -26,7 +31,7 @@ import {
 } from './outside-paths.js';
 import { refuseUnreadableSource } from './source-files.js';
 import { nestedPlaces, type OutsideParts, placesOf } from './staging.js';
-import { mayLieBeside, readUnfinished } from './unfinished-data.js';
+import { copyFolderOf, mayLieBeside, readUnfinished } from './unfinished-data.js';
 
 /** What becomes of data that cannot start. */
 export type DamagedData = 'keep' | 'remove';
@@ -71,7 +76,9 @@ export async function planReplacement(request: Replacement): Promise<Replacement
   const outside = { onSource: source.tablespaces, tablespaces: places, wal: externalWalPath(dataDirectory) };
   const plan = { tablespaces, outside };
   if (canReplace(dataDirectory)) {
-    const lack = freeSpaceProblem(dataDirectory, source.bytes);
+    // Only a dry run still sees what an interrupted copy has left.
+    const leftoverBytes = await bytesAt(copyFolderOf(dataDirectory));
+    const lack = freeSpaceProblem(dataDirectory, source.bytes && source.bytes - leftoverBytes);
     if (lack === null) return { ...plan, where: 'beside' };
     if (!isWorthless && request.isOutdated !== true) throw new NoSpaceBeside(lack);
   }
@@ -99,9 +106,9 @@ export async function planReplacement(request: Replacement): Promise<Replacement
   // Without a fallback, clone_command does not use pg_basebackup.
   if (earlierPlan === undefined && (!usesCommand(request) || request.command?.onFailure !== undefined)) {
     await refuseUnfitProgram(request, source);
-    if (isOutdated === true) await refuseUnreadableSource(request, source.major, 'quick');
-    else if (whyEmptied !== null && isDryRun !== true)
-      await refuseUnreadableSource(request, source.major, 'full');
+    if (isDryRun !== true && whyEmptied !== null) await refuseUnreadableSource(request, source.major, 'full');
+    else if (isDryRun === true && isOutdated === true)
+      await refuseUnreadableSource(request, source.major, 'quick');
   }
   return whyEmptied === null ? { ...plan, where: 'inside' } : { ...plan, where: 'emptied', whyEmptied };
 }

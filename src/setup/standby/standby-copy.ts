@@ -83,6 +83,7 @@ export async function copyStandby(
       onProgress: (progress) => display.show(progress),
       finish: (folder) => {
         makeStandby(folder, source, target, plan);
+        markStale(folder);
         plan.configure?.(folder);
         const setting = settingsInFiles(folder, target.configFile ?? join(folder, 'postgresql.conf'));
         if (dropMissingGate(folder, plan.binDirectory, setting) !== null)

@@ -2,6 +2,7 @@
  * The part of a standby or replica in a major upgrade, from the stop of its old server until its new one has the
  * new registry. It changes none of its old files until it has seen a server of the new cluster.
  */
+
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -13,6 +14,7 @@ import { queryRows } from '../../postgres/registry/cluster-settings.js';
 import { commitLocally, recordNotice } from '../../postgres/registry/upgrade.js';
 import { readControlFile } from '../../process/control-file.js';
 import { copyFrom } from '../../process/copy/base-copy.js';
+import { markStale } from '../../process/copy/stale-mark.js';
 import { segmentStart } from '../../process/copy/wal-files.js';
 import { findPostgres } from '../../process/find-postgres.js';
 import { hasServerProcess } from '../../process/processes.js';
@@ -227,6 +229,7 @@ export class StandbyUpgrade {
       binDirectory: upgrade.plan.newBin,
       nodes: control.nodes(),
       isOutdated: true,
+      finish: markStale,
       onWarning: (text) => this.#warn(`pg_basebackup: ${text}`),
     });
     if (trouble !== undefined) this.#warn(`remove the old data in ${old}; the worker could not: ${trouble}`);

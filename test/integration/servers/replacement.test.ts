@@ -130,7 +130,8 @@ describe('the replacement of a data directory', { concurrency: false }, () => {
     mkdirSync(join(folder, 'keys'), { mode: 0 });
     symlinkSync(join(folder, 'keys'), link);
     context.after(() => rmSync(link));
-    await isReplaced(oldData('linked-wal'), { ...emptyingFirst, isOutdated: true });
+    await planReplacement(requestFor(oldData('linked-wal'), { isOutdated: true, isDryRun: true }));
+    await isReplaced(oldData('linked-wal'), emptyingFirst);
   });
 
   test('a wrong checksum on the source costs no old data, wherever they lie', async (context) => {
@@ -239,6 +240,14 @@ describe('the replacement of a data directory', { concurrency: false }, () => {
       if (size === '8m') await failsUnchanged(data, /even without the old data only .* would be free/);
       else await isReplaced(data);
     }
+  });
+
+  test('a dry run counts the remains of an interrupted copy as free space', async (context) => {
+    const disk = freshFolder(folder, 'disk-with-remains');
+    if (!mounted(context, disk, '60m')) return;
+    const data = freshFolder(disk, 'data');
+    writeFileSync(join(freshFolder(disk, 'data.pgkeeper-copy'), 'half'), Buffer.alloc(55_000_000));
+    assert.equal((await planReplacement(requestFor(data, { isDryRun: true }))).where, 'beside');
   });
 
   test('a new server gets a limit for its slots that fits the disk of pg_wal', (context) => {

@@ -135,6 +135,7 @@ function controlOf(failing: keyof ServerControl, calls: string[]): ServerControl
     followed: () => '',
     followedSlot: () => '',
     unfinished: () => null,
+    markStale: () => undefined,
     markStandbyOf: () => undefined,
   } as unknown as ServerControl;
 }
