@@ -4,7 +4,7 @@
 
 import { due, isIdle, send, type Turn } from '../links/turn.js';
 import type { Arrived, Keeper, Link, Standby } from '../model/state.js';
-import type { Observation } from '../model/types.js';
+import { holdNames, type Observation } from '../model/types.js';
 
 /** restore_command may fetch the removed WAL from an archive. If so, the position moves within this time. */
 const archiveTimeoutMs = 15_000;
@@ -32,6 +32,8 @@ export function findMissingWal(
     return 'asking';
   }
   if (!ours.waitsForWal) role.wal = { ...role.wal, idleSince: k.now };
+  // While commits wait, a standby without an archive does not wait for one.
+  if (ours.waitsForWal && !ours.readsArchive && master.observation?.names === holdNames) return 'gone';
   const until = Math.min(role.wal.idleSince + archiveTimeoutMs, goneSince + slowArchiveTimeoutMs);
   return due(k, turn, until) ? 'gone' : 'asking';
 }
