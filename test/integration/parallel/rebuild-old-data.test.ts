@@ -99,7 +99,7 @@ cluster.step('an empty node is named with its error, and the way out works', asy
 
 cluster.step('an emptied data directory gets the join command that works', async () => {
   await n3.server.stop();
-  for (const name of readdirSync(inData(''))) rmSync(inData(name), { recursive: true });
+  for (const name of readdirSync(inData(''))) rmSync(inData(name), { recursive: true, force: true });
   const [, line] = expect(await rebuild('--yes'), 1, /has been emptied.* pgkeeper (join .*)/);
   const words = execFileSync('sh', ['-c', `printf '%s\\n' ${line}`], { encoding: 'utf8' })
     .trim()
