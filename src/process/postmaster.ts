@@ -21,6 +21,12 @@ export async function runningPostmaster(
   return place !== null && place === (await realpath(dataDirectory)) ? { pid, startedAt } : null;
 }
 
+/** The pid of the postmaster if it has begun a shutdown in any mode, or else null. */
+export async function stoppingPostmaster(dataDirectory: string): Promise<number | null> {
+  const { pid, status } = parsePidFile(await readFileOrEmpty(pidFilePath(dataDirectory)));
+  return status === 'stopping' && (await runningPostmaster(dataDirectory))?.pid === pid ? pid : null;
+}
+
 /** The postmaster's environment, which may hold the command's credentials. Empty if the server is down. */
 export async function postmasterEnvironment(
   dataDirectory: string,

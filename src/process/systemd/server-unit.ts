@@ -12,8 +12,8 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { pollUntil } from '../../poll-until.js';
 import { messageOf } from '../../text/error-text.js';
 import { findDataDirectory } from '../data-directory.js';
-import { hasFinishedStartup, readPidFile } from '../pid-file.js';
-import { runningPostmaster } from '../postmaster.js';
+import { hasFinishedStartup } from '../pid-file.js';
+import { runningPostmaster, stoppingPostmaster } from '../postmaster.js';
 import { hasServerProcess } from '../processes.js';
 import { readFileOrEmpty } from '../read-file-or-empty.js';
 import { runProgram } from '../run-command.js';
@@ -52,6 +52,7 @@ export class ServerUnit {
   #isBypassed = false;
   /** systemd has announced a stop job that pgkeeper did not cause. */
   #sawStopJob = false;
+  #startJob: { readonly endedAt: number } = { endedAt: 0 };
 
   constructor(options: ServerUnitOptions) {
     this.#options = options;
@@ -152,7 +153,8 @@ export class ServerUnit {
     );
     await pollUntil(
       { everyMs: readyPollMs, timeoutMs: leftMs },
-      () => existsSync(startedMark) || this.hasStopJob(),
+      // The mark outlasts a crash, so it does not show the end of this process's own job.
+      () => (existsSync(startedMark) && Number.isFinite(this.#startJob.endedAt)) || this.hasStopJob(),
     );
   }
 
@@ -187,12 +189,17 @@ export class ServerUnit {
     if (unit === null) return 'the server has no unit';
     const data = this.#options.dataDirectory();
     const job = { output: '', endedAt: Number.POSITIVE_INFINITY };
-    // Root's own start job may have been faster. Once that job has ended, the request would be a restart.
-    const isStarted = (await this.#runs()) && readPidFile(data).status !== 'stopping';
-    if (!isStarted)
+    const isStopping = async (): Promise<boolean> => (await stoppingPostmaster(data)) !== null;
+    await pollUntil({ everyMs: readyPollMs, timeoutMs }, async () => !(await isStopping()));
+    if (await isStopping()) return `starting ${unit.name}: the server is still shutting down`;
+    // Root's own start job may have been faster. A unit of an earlier release would then restart the server.
+    const isStarted = await this.#runs();
+    if (!isStarted) {
+      this.#startJob = job;
       void (this.hasStopJob() ? startAsRoot(unit, timeoutMs) : startBySocket(unit)).then((output) => {
         Object.assign(job, { output, endedAt: performance.now() });
       });
+    }
     const until = performance.now() + timeoutMs;
     for (let hasRun = isStarted; ; await delay(readyPollMs)) {
       const runs = await this.#runs();
@@ -222,6 +229,13 @@ function startBySocket({ startSocket }: InstalledUnit): Promise<string> {
 }
 
 async function startAsRoot({ name }: InstalledUnit, timeoutMs: number): Promise<string> {
-  const args = ['restart', '--no-block', '--job-mode=fail', name];
+  // A restart would interrupt a start that is under way. An active unit ignores a start, also without a server.
+  const state = await runProgram('systemctl', ['is-active', name], { timeoutMs, readsAll: true });
+  const args = [
+    state.output.trim() === 'active' ? 'restart' : 'start',
+    '--no-block',
+    '--job-mode=fail',
+    name,
+  ];
   return (await runProgram('systemctl', args, { timeoutMs, readsAll: true })).output;
 }

@@ -33,6 +33,8 @@ export const dropInName = 'pgkeeper-host.conf';
 /** An older systemd can drop a message of systemd-notify, and would then kill a healthy worker. */
 const reliableNotifySince = 246;
 
+const handoverStopTimeout = 'TimeoutStopSec=660s';
+
 export function oldSystemdNotes(version: number): readonly string[] {
   const note = `systemd ${version} can lose the worker's messages, so its unit gets Type=simple and no watchdog; a hung worker is not restarted`;
   return version < reliableNotifySince ? [note] : [];
@@ -78,24 +80,37 @@ WantedBy=sockets.target
 `;
 }
 
-function startService({ server }: Ownership, stem: string): string {
-  const { startSocket, workerStopMark } = runtimePathsOf(stem);
-  const script = [
-    `[ ! -d "$2" ] && ${hasJob('$1', 'start|restart')} && systemctl start --job-mode=fail -- "$1" && exit 0`,
+/** Its arguments are the start socket, the server's unit, the worker's stop mark and the data directory. */
+export function startScript(): string {
+  const isActive = 'systemctl is-active --quiet -- "$1"';
+  const hasPostmaster = '[ "/proc/$(systemctl show --property=MainPID --value -- "$1")/cwd" -ef "$3" ]';
+  const isStarting = hasJob('$1', 'start|restart');
+  return [
+    `[ ! -d "$2" ] && ${isStarting} && systemctl start --job-mode=fail -- "$1" && exit 0`,
+    'verb=start',
+    'tries=0',
+    `while ${isActive} && ! ${hasPostmaster} && ! ${isStarting}`,
+    'do [ $((tries += 1)) -lt 20 ] || { verb=restart; break; }',
+    'sleep 0.05',
+    'done',
     '[ -S "$0" ] || exit 0',
-    '[ -d "$2" ] || exec systemctl restart --job-mode=fail -- "$1"',
-    `${hasJob('$1', 'stop')} || exec systemctl restart ${aheadOfOrder} -- "$1"`,
+    '[ -d "$2" ] || exec systemctl "$verb" --job-mode=fail -- "$1"',
+    `${hasJob('$1', 'stop')} || exec systemctl "$verb" ${aheadOfOrder} -- "$1"`,
   ].join('; ');
+}
+
+function startService({ server, dataDirectory }: Ownership, stem: string): string {
+  const { startSocket, workerStopMark } = runtimePathsOf(stem);
   return `[Unit]
 Description=pgkeeper: start of ${server}
 CollectMode=inactive-or-failed
 
 [Service]
-# This reads nothing from the caller. It joins a start that is under way, because a server can hang if a
-# restart interrupts its start. Otherwise it uses restart, because systemd may still count the server as
-# running. With --job-mode=fail it never cancels a stop job. A worker that hands over before its own stop waits
+# This reads nothing from the caller. It uses start, which systemd merges with a start by root. A restart would
+# interrupt that, and the server could hang. Only a unit that stays active without a postmaster is restarted.
+# With --job-mode=fail it never cancels a stop job. A worker that hands over before its own stop waits
 # for this start, so the start must not wait for that stop. That mode would replace a stop job, so it looks first.
-ExecStart=-${command(['/bin/sh', '-c', script, startSocket, server, workerStopMark])}
+ExecStart=-${command(['/bin/sh', '-c', startScript(), startSocket, server, workerStopMark, dataDirectory])}
 StandardInput=null
 StandardOutput=socket
 StandardError=socket
@@ -133,7 +148,7 @@ ExecStop=-${command(['/bin/sh', '-c', handOver, server, ...program, 'before-stop
 # systemd would start it after the server. This lets the worker's job run now, and waits for it.
 ExecStop=-${command(['/bin/sh', '-c', startWorker, server, worker])}
 # The worker ends the wait earlier. This allows for the longest shutdown_timeout.
-TimeoutStopSec=660s
+${handoverStopTimeout}
 SyslogIdentifier=pgkeeper
 `;
 }
@@ -166,7 +181,8 @@ function workerDropIn({ worker, writtenFolders, systemdVersion }: Ownership, ste
   const writable = [...new Set(writtenFolders)].filter((folder) => protectedFolder.test(folder));
   const markStop = `${hasJob('$0', 'stop')} || exit 0; exec mkdir -- "$1"`;
   const withoutNotify = oldSystemdNotes(systemdVersion).map(
-    (note) => `# ${note}.\nType=simple\nWatchdogSec=0\n`,
+    (note) =>
+      `# ${note}.\nType=simple\nWatchdogSec=0\n# The worker's request for more time can be lost too, so allow for the longest handover.\n${handoverStopTimeout}\n`,
   );
   return `[Service]
 ${withoutNotify.join('')}RuntimeDirectory=${stem}

@@ -97,7 +97,9 @@ test('before systemd 246, the worker runs without notifications', () => {
   });
   const dropIn = 'pgkeeper-n2.service.d/pgkeeper-host.conf';
   assert.match(old.get(dropIn) ?? '', /^Type=simple\nWatchdogSec=0$/m);
-  assert.doesNotMatch(files.get(dropIn) ?? '', /Type=|WatchdogSec=/);
+  assert.doesNotMatch(files.get(dropIn) ?? '', /Type=|WatchdogSec=|TimeoutStopSec=/);
+  const seconds = /^TimeoutStopSec=(\d+)s$/m.exec(old.get(dropIn) ?? '')?.[1];
+  assert.ok(Number(seconds) * 1000 > unitStopTimeoutMs(longestShutdownMs));
 });
 
 test("an older unit of the server gets protection from the OOM killer, and keeps an operator's value", () => {
