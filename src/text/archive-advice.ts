@@ -1,7 +1,7 @@
 /** What commands say about restore_command. They never show the command, because it may hold a secret. */
 
 export const guardAddedText =
-  'a guard was put before restore_command, so that no node reads the archive; replicas, rewinds, copies and restores still do (docs/backups.md)';
+  'a guard was put before restore_command, so that no node reads the archive; replicas, rewinds, copies and restores without a worker still do (docs/backups.md)';
 
 export const archiveRiskText =
   'a slow archive can block a failover, and a foreign timeline in it can cost acknowledged commits (docs/backups.md)';

@@ -32,3 +32,10 @@ export const readsArchiveSql = `(current_setting('restore_command') <> ''
   and not starts_with(current_setting('restore_command'), '${onlyForCopies}')
   and (not starts_with(current_setting('restore_command'), '${archiveGuard}')
     or coalesce(current_setting('pg_keeper.read_archive', true), '') collate "C" ~* '^(on|t|y|1)'))`;
+
+/** True if this server, as a node, would take WAL from an archive with read_archive on. */
+export const isArchiveGuardedSql = `(starts_with(current_setting('restore_command'), '${archiveGuard}') and not ${readsArchiveSql})`;
+
+/** `pgkeeper set` is no way out, because it does not reach a standby that lacks WAL. */
+export const guardCausesCopy =
+  "the guard of restore_command keeps this node from the archive, which causes a full copy; pg_keeper.read_archive = on in this node's own configuration file lets it read the archive instead (docs/backups.md)";

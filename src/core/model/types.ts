@@ -199,6 +199,8 @@ export interface Observation {
   readonly isDelayed?: boolean;
   /** The server's wal_sender_shutdown_timeout, if it has one. */
   readonly senderTimeout?: string;
+  /** Only read_archive = off keeps it from an archive. */
+  readonly isArchiveGuarded?: boolean;
   /** restore_command is set and not guarded: as a standby it takes WAL from an archive, too. */
   readonly readsArchive: boolean;
   readonly walReceiver: WalReceiver | null;

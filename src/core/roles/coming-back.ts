@@ -2,6 +2,7 @@
 
 import { followsNobody, isPointedAt } from '../detection/following.js';
 import { streamsFrom } from '../detection/suspicion.js';
+import { guardCausesCopy } from '../formats/restore-command.js';
 import { isOtherHistory, isSettled } from '../history/ranking.js';
 import { msUntilLocalServerMayVote, releaseVotes } from '../lease/lease.js';
 import { ownLink, votersOf } from '../links/links.js';
@@ -161,7 +162,7 @@ function returnToMaster(k: Keeper, turn: Turn, standby: Returning): boolean {
       turn,
       standby,
       'copy-missing-wal',
-      'the master has removed the WAL that this server needs',
+      `the master has removed the WAL that this server needs${ours.isArchiveGuarded ? `; ${guardCausesCopy}` : ''}`,
     );
   // With the same history a rewind fixes nothing. An operator must check privileges and the network.
   if (!isDue || wal === 'asking' || (!lacksPromotion && !otherHistory)) return false;

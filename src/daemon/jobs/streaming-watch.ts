@@ -2,12 +2,20 @@
  * While the local standby does not stream, finds the error, logs it and shows it to commands. While it
  * streams, this sends no query and keeps no session. No decision depends on it.
  */
+
 import type pg from 'pg';
 import { homeOfServer } from '../../cluster/connection/streaming-error.js';
+import { guardCausesCopy } from '../../core/formats/restore-command.js';
 import type { NodeView } from '../../core/node-view.js';
 import { queryWithTimeout, withClient } from '../../postgres/client/connect.js';
 import { KeptSession } from '../../postgres/client/kept-session.js';
-import { probeReceiver, readReceiver } from '../../postgres/client/receiver-probe.js';
+import {
+  isWalRemoved,
+  probeConninfo,
+  probeReceiver,
+  type Receiver,
+  readReceiver,
+} from '../../postgres/client/receiver-probe.js';
 import { showStreamingError, streamingErrorSession } from '../../postgres/reports/streaming-error.js';
 import { oneLine } from '../../text/one-line.js';
 import { parseState } from '../../text/worker-state.js';
@@ -23,7 +31,7 @@ const retryTicks = 10;
 /** A WAL receiver that is refused after its login shows as streaming for a moment. */
 const recoveryTicks = 2;
 
-export type WatchedView = Pick<NodeView, 'state' | 'server'>;
+export type WatchedView = Pick<NodeView, 'state' | 'server' | 'isNonVoting'>;
 
 /** Decides, once a tick of one second, whether to make a trial or to withdraw the error. */
 export class ProbeSchedule {
@@ -99,12 +107,25 @@ export class StreamingWatch {
     this.#options.warnings.clear('streaming');
   }
 
+  /** It makes a trial of its own, because the error of a lost slot hides that of the removed WAL. */
+  async #needsGuardedArchive(receiver: Receiver): Promise<boolean> {
+    const { server, isNonVoting } = this.#options.view();
+    if (server?.isArchiveGuarded !== true || isNonVoting === true || receiver.conninfo === '') return false;
+    try {
+      return await isWalRemoved(probeConninfo(receiver.conninfo, this.#home), receiver);
+    } catch {
+      // The first trial has reported the invalid conninfo.
+      return false;
+    }
+  }
+
   async #try(signal: AbortSignal): Promise<void> {
     const { ownConninfo, warnings } = this.#options;
     const login = { applicationName: 'pgkeeper trial', connectTimeoutMs: timeoutMs };
     const receiver = await withClient(ownConninfo, login, readReceiver);
     if (receiver === null || signal.aborted) return;
     const found = await probeReceiver(receiver, { home: this.#home, signal });
+    const needsArchive = found !== null && (await this.#needsGuardedArchive(receiver));
     if (signal.aborted) return;
     // The standby's own receiver may have taken its slot since the trial began.
     const hasReceiver = async (client: pg.Client): Promise<boolean> =>
@@ -121,7 +142,7 @@ export class StreamingWatch {
       (/is active for PID/.test(found) && (await withClient(ownConninfo, login, hasReceiver)))
     )
       return this.#session.end();
-    const error = oneLine(found);
+    const error = oneLine(found) + (needsArchive ? `; ${guardCausesCopy}` : '');
     warnings.warn('streaming', `this standby does not stream: ${error}`);
     await this.#session.run(ownConninfo, timeoutMs, (client) => showStreamingError(client, error));
     if (signal.aborted) this.#session.end();

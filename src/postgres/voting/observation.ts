@@ -3,7 +3,7 @@
 import { withReplicationHosts } from '../../core/detection/replication-host.js';
 import { parseLsn } from '../../core/formats/lsn.js';
 import { bufferPinWaitsSql } from '../../core/formats/postgres-versions.js';
-import { readsArchiveSql } from '../../core/formats/restore-command.js';
+import { isArchiveGuardedSql, readsArchiveSql } from '../../core/formats/restore-command.js';
 import { cutMark } from '../../core/formats/worker-names.js';
 import { parseBallotEpoch } from '../../core/history/ballot.js';
 import {
@@ -129,7 +129,7 @@ select set_config('application_name', $1, false),
     and (wait_event in ('RecoveryPause', 'RecoveryApplyDelay', ${bufferPinWaitsSql}) or wait_event like 'RecoveryConflict%'
       or wait_event_type = 'Lock')) else false end as held_up,
   ${walReceiverSql} as wal_receiver,
-  ${readsArchiveSql} as reads_archive,
+  ${readsArchiveSql} as reads_archive, ${isArchiveGuardedSql} as is_archive_guarded,
   current_setting('recovery_min_apply_delay') <> '0' as is_delayed,
   case when current_setting('${senderTimeoutSetting}', true) <> '-1' then (select setting from pg_settings
     where name = '${senderTimeoutSetting}' and source in ('configuration file', 'command line')) end as sender_timeout,
@@ -166,6 +166,7 @@ export interface ObservationRow {
   readonly at_end: boolean;
   readonly held_up: boolean;
   readonly reads_archive: boolean;
+  readonly is_archive_guarded: boolean;
   readonly is_delayed: boolean;
   readonly sender_timeout: string | null;
   readonly gate_state: GateState | null;
@@ -277,6 +278,7 @@ export function observationOf(row: ObservationRow): Observation {
     waitsForWal: row.in_recovery && row.at_end,
     replayHeldUp: row.replay_paused || row.held_up,
     readsArchive: row.reads_archive,
+    ...(row.is_archive_guarded ? { isArchiveGuarded: true } : {}),
     isDelayed: row.is_delayed,
     ...(row.sender_timeout ? { senderTimeout: row.sender_timeout } : {}),
     walReceiver:

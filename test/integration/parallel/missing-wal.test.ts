@@ -2,12 +2,19 @@
  * Nodes that were down for longer than their WAL was kept. No server can send the missing WAL, so their
  * workers make a fresh copy. A node that only waits for the network or a privilege is left alone.
  */
+
 import assert from 'node:assert/strict';
+import { appendFileSync, existsSync } from 'node:fs';
+import { join } from 'node:path';
 import { after, before, describe } from 'node:test';
-import type { TestNode } from '../../../src/testbed/cluster.js';
+import { noArchiveFile, withGuard } from '../../../src/core/formats/restore-command.js';
+import { keeperRole, type TestNode } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
+import { pgkeeper } from '../../support/command-line.js';
 import { deposedMaster } from '../../support/deposed-master.js';
 import { FailoverCluster, stepsOn } from '../../support/failover-cluster.js';
+
+const namesGuard = /guard of restore_command.*causes a full copy; pg_keeper.read_archive = on/;
 
 describe('nodes whose WAL is gone', { concurrency: false }, () => {
   let three: FailoverCluster;
@@ -17,6 +24,9 @@ describe('nodes whose WAL is gone', { concurrency: false }, () => {
       nodes: 3,
       syncNames: 'ANY 1 (n1, n2, n3)',
       settings: {
+        archive_mode: 'on',
+        // The folder is beside the data directory.
+        archive_command: 'mkdir -p ../archive && cp %p ../archive/%f',
         wal_keep_size: '0',
         min_wal_size: '32MB',
         max_wal_size: '32MB',
@@ -79,6 +89,34 @@ describe('nodes whose WAL is gone', { concurrency: false }, () => {
     await three.assertNothingLost(master);
   }
 
+  step('check and the log name the guard of the archive, and read_archive avoids the copy', async () => {
+    const [master, wall] = [await three.master(), Date.now()];
+    await three.untilAllVote(master.name);
+    const away = standbyOf(master);
+    const file = join(away.server.dataDirectory, 'postgresql.auto.conf');
+    await stop(away);
+    await loseWal(master);
+    appendFileSync(
+      file,
+      `restore_command = '${withGuard(`cp ${master.server.dataDirectory}/../archive/%f %p`)}'\n`,
+    );
+    await away.server.start();
+    away.worker.start();
+    await until('the log names the guard', () => namesGuard.test(away.worker.log()));
+    const { out } = await pgkeeper(['check', '-d', master.server.conninfo(keeperRole)]);
+    assert.match(out.replace(/\s+/g, ' '), namesGuard);
+    appendFileSync(file, 'pg_keeper.read_archive = on\n');
+    await away.server.query('select pg_reload_conf()');
+    await three.cluster.untilSettled(master.name);
+    assert.deepEqual(
+      away.worker.decisions(wall).filter(({ reason }) => reason.startsWith('rejoin')),
+      [],
+    );
+    appendFileSync(file, 'pg_keeper.read_archive = off\n');
+    await away.server.query('select pg_reload_conf()');
+    await until('the guard is back', () => existsSync(join(away.server.dataDirectory, noArchiveFile)));
+  });
+
   step('a standby that was down is copied again', async () => {
     const master = await three.master();
     await three.untilAllVote(master.name);
@@ -87,6 +125,9 @@ describe('nodes whose WAL is gone', { concurrency: false }, () => {
     await loseWal(master);
     await away.server.start();
     await comesBackAsCopy(away, master);
+    assert.match(JSON.stringify(away.worker.decisions()), namesGuard);
+    await away.server.query('alter system reset restore_command');
+    await away.server.query('select pg_reload_conf()');
   });
 
   step('a crashed master is copied again', async () => {

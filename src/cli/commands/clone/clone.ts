@@ -20,7 +20,7 @@ import type { CloneOptions } from './options.js';
 import { prepareClone } from './preparation.js';
 import { type Registered, registerClone } from './register.js';
 
-const noSlotHint = 'With --no-slot, the copy needs none, and depends on wal_keep_size or an archive.';
+const noSlotHint = 'With --no-slot, the copy needs none, and depends on wal_keep_size.';
 
 export async function runClone(options: CloneOptions): Promise<ExitCode> {
   const ready = await prepareClone(options);

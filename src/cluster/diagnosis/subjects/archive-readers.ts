@@ -23,7 +23,7 @@ export function archiveReaderFindings(cluster: ClusterPoll): readonly Finding[] 
       restore?.gateGuards === false && isUnguarded(restore.command) && commonRestoreCommand(cluster) === null;
     const fix = needsEdit
       ? `put the first line before the command in that server's configuration, and run the second:\n${archiveGuard}`
-      : 'no node needs the archive, because replication slots keep the WAL; to end that:';
+      : 'replication slots keep the WAL too, and a node that has lost its slot then gets a full copy; to end that:';
     const text = `restore_command reads the archive: ${archiveRiskText}`;
     return about('warning', voter.name, topic, text, `${fix}\n${endArchiveReading}`);
   });
