@@ -112,7 +112,7 @@ export function nodeView(k: Keeper, now: number): NodeView {
   };
 }
 
-function isWorking(k: Keeper, node: string): boolean {
+export function isWorking(k: Keeper, node: string): boolean {
   const link = linkOf(k, node);
   if (link?.session !== 'open' || link.observation === null) return false;
   const timeoutMs = failoverTimeMs(k.settings);

@@ -154,7 +154,7 @@ export class Daemon {
     });
     this.#http = new HttpService(
       {
-        view: () => this.#worker.view(),
+        view: () => this.#jobs.parts.shutdown.forNewClients(this.#worker.view()),
         // A request must not run a turn: the listener would catch the error of a broken invariant.
         isLive: () => !this.#stopping,
         clusterName: () => this.settings.clusterName || 'pgkeeper',

@@ -122,6 +122,13 @@ function jobsOf(options: JobOptions, parts: Parts): readonly Job<JobName>[] {
       // The guard would kill a master whose worker leaves. Its lease shows that it is the node.
       run: () => (worker.view().leaseLeftMs > 0 ? 'asleep' : lookForOriginal(settings(), onCopy)),
     },
+    { name: 'shutdown', everyMs: 500, isFixed: true, run: (withSession) => parts.shutdown.run(withSession) },
+    {
+      name: 'other-shutdowns',
+      everyMs: 2000,
+      when: () => !worker.isStarved(),
+      run: () => parts.shutdown.probeOthers(),
+    },
     {
       name: 'room',
       everyMs: 1000,

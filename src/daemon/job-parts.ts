@@ -38,6 +38,7 @@ import { RestartService } from './jobs/restart-service.js';
 import type { Scheduler } from './jobs/scheduler.js';
 import { SettingsUpkeep } from './jobs/settings-upkeep.js';
 import { SharedSession } from './jobs/shared-session.js';
+import { ShutdownWatch } from './jobs/shutdown-watch.js';
 import type { Situation } from './jobs/situation.js';
 import { SlotUpkeep } from './jobs/slot-upkeep.js';
 import { SpaceWatch } from './jobs/space-watch.js';
@@ -55,6 +56,8 @@ export type JobName =
   | 'take-over'
   | 'removal'
   | 'copied-node'
+  | 'shutdown'
+  | 'other-shutdowns'
   | 'room'
   | 'housekeeping'
   | 'log-file'
@@ -113,6 +116,7 @@ export interface Parts {
   readonly sessionOnMaster: SharedSession;
   readonly takeOver: TakeOverWatch;
   readonly removal: RemovedNode;
+  readonly shutdown: ShutdownWatch;
   readonly space: SpaceWatch;
   readonly housekeeping: Housekeeping;
   readonly slots: SlotUpkeep;
@@ -180,6 +184,7 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
       delayElection: (forMs) => queueMicrotask(() => worker.awaitReplicas(forMs)),
     }),
     removal: new RemovedNode({ ...common, control, wake: () => scheduler.resume('removal') }),
+    shutdown: new ShutdownWatch({ ...common, nodes: () => options.server.nodes() }),
     space: new SpaceWatch({
       ...common,
       logical,

@@ -235,7 +235,7 @@ export function logicalConsumers(conninfo: string): Promise<readonly number[]> {
   return withClient(conninfo, options, (client) => consumersOf(client, archivePollTimeoutMs)).catch(() => []);
 }
 
-async function consumersOf(client: pg.Client, timeoutMs: number): Promise<readonly number[]> {
+export async function consumersOf(client: pg.Client, timeoutMs: number): Promise<readonly number[]> {
   const { rows } = await queryWithTimeout(client, consumersSql, [], timeoutMs);
   return rows.map(({ pid }) => Number(pid));
 }

@@ -1,4 +1,5 @@
 /** `pgkeeper run`: the whole life of a node in one foreground process, for any supervisor. */
+
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
@@ -6,6 +7,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { withLivenessOnly } from '../http/liveness-only.js';
 import { lineStyleOf } from '../log-lines.js';
 import { createLogger } from '../logging.js';
+import { probeShutdownsUntilExit } from '../postgres/client/shutdown-probe.js';
 import { readIdentity } from '../process/control-file.js';
 import { settleDataDirectory } from '../process/copy/kept-files.js';
 import { finishSwap, setAsideData } from '../process/copy/unfinished-data.js';
@@ -63,6 +65,7 @@ export async function runNode(flags: RunFlags): Promise<ExitCode> {
   refuseUnusableFolder(owner, dataDirectory, 'Give another directory with -D.');
   makeFolderFor(owner, dirname(dataDirectory));
   if (!(await claimRun(dataDirectory))) throw refused(`another pgkeeper run uses ${dataDirectory}`);
+  probeShutdownsUntilExit();
   const run: Run = { options, logger, stop: stopping.signal };
   const listener = options.http && { ...options.http, tls: null, tokenFile: null };
   const log = new ServerLogCopy(dataDirectory);

@@ -251,6 +251,12 @@ export class TestServer {
     return result.rows as Row[];
   }
 
+  /** Sends what a plain `kill` sends. The session of `poll` must not hold the shutdown up. */
+  beginSmartShutdown(): void {
+    this.#session.end();
+    this.signalPostmaster('SIGTERM');
+  }
+
   /** Idempotent. Also kills a server that a worker has restarted in the meantime. */
   async remove(): Promise<void> {
     if (this.#removed) return;

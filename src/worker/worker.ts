@@ -8,7 +8,7 @@ import { standbysInDoubt } from '../core/detection/wal-comparison.js';
 import { gateOrder } from '../core/gate-time.js';
 import { guardOrder } from '../core/guard-deadline.js';
 import { expireVotes } from '../core/lease/lease.js';
-import { voterNamed, votersOf } from '../core/links/links.js';
+import { serverNamed, voterNamed, votersOf } from '../core/links/links.js';
 import { isStarvedMaster } from '../core/links/starvation.js';
 import type { KeeperEvent, Rebuild } from '../core/model/events.js';
 import { newKeeper } from '../core/model/new-keeper.js';
@@ -22,8 +22,9 @@ import {
   type Registry,
   type Voter,
 } from '../core/model/types.js';
-import { type NodeView, nodeView } from '../core/node-view.js';
+import { isWorking, type NodeView, nodeView } from '../core/node-view.js';
 import { mayRebuild } from '../core/own-server/rejoin.js';
+import { isReplaceable } from '../core/own-server/successor.js';
 import { stateName, step } from '../core/step.js';
 import { stopKeeper } from '../core/stop.js';
 import type { Ports } from '../ports.js';
@@ -105,6 +106,16 @@ export class Worker {
     return (registry?.nodes ?? [])
       .filter(({ kind, name }) => kind === 'node' && name !== settings.name)
       .sort((a, b) => isOpen(b) - isOpen(a));
+  }
+
+  /** The servers on which the last poll showed a session of their own worker. */
+  conninfosWithWorker(): readonly string[] {
+    const names = [...this.#keeper.links.keys()].filter((name) => isWorking(this.#keeper, name));
+    return names.flatMap((name) => serverNamed(this.#keeper, name)?.conninfo ?? []);
+  }
+
+  isReplaceable(): boolean {
+    return isReplaceable(this.#keeper);
   }
 
   standbysInDoubt(): readonly string[] {

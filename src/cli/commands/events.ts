@@ -8,6 +8,7 @@ import { type ConnectionOptions, conninfoOf } from '../../cluster/connection/con
 import { connect, connectTimeoutMs, type Session, withSession } from '../../cluster/connection/session.js';
 import { sqlFailure } from '../../cluster/connection/sql-failure.js';
 import { queryWithTimeout } from '../../postgres/client/connect.js';
+import { probeShutdownsUntilExit } from '../../postgres/client/shutdown-probe.js';
 import { type ExitCode, exitCodes, wrongUsage } from '../../terminal/exit-codes.js';
 import { counted, print, printJson, printStderr } from '../../terminal/output.js';
 import { parseDuration } from '../../text/duration.js';
@@ -222,6 +223,7 @@ class Follower {
 async function follow(conninfo: string, options: EventsOptions): Promise<ExitCode> {
   const follower = new Follower(conninfo, options);
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => follower.stop());
+  probeShutdownsUntilExit();
   await follower.run();
   return exitCodes.done;
 }

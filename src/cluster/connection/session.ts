@@ -15,6 +15,7 @@ import { borrowClient, useBorrowed } from '../../postgres/client/reused-sessions
 import { CommandFailure, exitCodes, wrongUsage } from '../../terminal/exit-codes.js';
 import { oneLine } from '../../text/one-line.js';
 import { changedPasswordFix, isWrongPassword } from '../../text/password-advice.js';
+import { endShutdownFix } from '../../text/shutdown-advice.js';
 import { failureText } from './failure-text.js';
 import { deniedPrivileges, grantStatement, grantsCommand } from './grant-advice.js';
 import { currentInvocation, ownerHint } from './server-owner.js';
@@ -72,8 +73,8 @@ const advice: Partial<Record<FailureKind, string>> = {
   timeout: 'The host may be down, or a firewall may drop the packets; connect_timeout sets how long to wait.',
   auth: 'A password is taken from the connection string, PGPASSWORD or ~/.pgpass (mode 0600). -W prompts for it. Under pgkeeper run, that of the role pgkeeper comes from --password-file.',
   'missing-database': 'Use -d to name the database that holds the registry.',
-  'starting-up': 'The server is starting up or shutting down; try again in a moment.',
-  'shutting-down': 'The server is shutting down; try again when it is back, or connect to another node.',
+  'starting-up': `The server is starting up or shutting down; try again in a moment.\nIf a shutdown lasts: ${endShutdownFix}.`,
+  'shutting-down': `The server is shutting down; try again when it is back, or connect to another node.\nIf a shutdown lasts: ${endShutdownFix}.`,
   protocol: 'Is that the port of a PostgreSQL server?',
   'too-many-connections': 'Every connection slot is taken; raise max_connections or use a superuser.',
 };

@@ -46,15 +46,15 @@ export async function pollFromAnywhere(conninfo: string): Promise<PollFrom> {
   } catch (error) {
     if (!(error instanceof ConnectionFailure)) throw error;
     // A server that cannot start is "starting up" during each attempt. One that rejects the login is not down.
-    const isStarting = error.kind === 'starting-up';
-    if (!isStarting && !isSilence(error.kind)) throw error;
+    const startsOrStops = error.kind === 'starting-up' || error.kind === 'shutting-down';
+    if (!startsOrStops && !isSilence(error.kind)) throw error;
     if (splitHosts(conninfo).length > 1 || !isThisHost(conninfo)) throw error;
     const directory = localDirectory(conninfo);
     if (directory === null)
-      throw isStarting
+      throw startsOrStops
         ? error
         : new CommandFailure(error.exitCode, error.message, [...error.hints, unknownDirectory]);
-    if (!isStarting) {
+    if (!startsOrStops) {
       if (!hasServerProcess(directory.path)) return await pollFromElsewhere(directory, error);
       if (error.kind !== 'timeout' && hasFinishedStartup(directory.path)) throw error;
     }

@@ -16,6 +16,9 @@ export const reasons = {
   'server-lost': 'lost the connection to the local PostgreSQL server ({failure}: {detail})',
   'server-stopped':
     'the local PostgreSQL server was shut down cleanly; keeping the lease for up to {waitMs} ms in case it restarts',
+  'smart-shutdown': 'the local PostgreSQL server is in a smart shutdown, and refuses new sessions; {action}',
+  'shutdown-escalated':
+    'the shutdown of the local PostgreSQL server has lasted {forMs} ms; changed its mode to {mode}',
   'server-crashed': 'the local PostgreSQL server crashed',
   'server-found-fenced':
     'the local PostgreSQL server is down and marked as fenced: its guard or an earlier worker killed it, or it stopped after being fenced',
@@ -230,6 +233,8 @@ const warnings: ReadonlySet<ReasonCode> = new Set<ReasonCode>([
   'replica-diverged',
   'replica-promoted',
   'server-lost',
+  'smart-shutdown',
+  'shutdown-escalated',
   'server-crashed',
   'server-found-fenced',
   'server-frozen',

@@ -3,6 +3,7 @@
 import { objectionTo, restriction } from '../history/ranking.js';
 import { neededVotes } from '../lease/lease.js';
 import { linkOf, ownLink, votersOf } from '../links/links.js';
+import { isPaused } from '../model/plan.js';
 import type { Keeper } from '../model/state.js';
 import type { Observation, Registry, Voter } from '../model/types.js';
 
@@ -26,5 +27,14 @@ export function hasSuccessor(k: Keeper, registry: Registry, others = otherVoters
     others.length >= neededVotes(k) &&
     restriction(registry, new Set(others.map(({ voter }) => voter.name)), false).satisfied &&
     others.some(({ voter, observation }) => objectionTo(voter, observation, registry) === null)
+  );
+}
+
+/** True if a successor exists, and a standby has the WAL that the last poll of the local server showed. */
+export function isReplaceable(k: Keeper): boolean {
+  const { observation: ours } = ownLink(k);
+  if (k.registry === null || ours === null || isPaused(k) || !hasSuccessor(k, k.registry)) return false;
+  return otherVoters(k).some(
+    ({ voter, observation }) => voter.kind === 'node' && observation.received >= ours.received,
   );
 }

@@ -10,6 +10,7 @@ import { isSocketHost } from '../../core/formats/conninfo-rules.js';
 import { type Keywords, passwordIn, resolveKeywords, targetIn } from './connection-parameters.js';
 import { ConnectionError, classifyFailure, isSilence, NoPasswordError, sqlStateOf } from './failure.js';
 import type { Target } from './node-address.js';
+import { trackSession } from './open-sessions.js';
 import { statementName } from './prepared.js';
 import { isSpareSql, withValues } from './sender-session.js';
 import { type Encryption, ServerStream } from './server-stream.js';
@@ -62,7 +63,12 @@ export function parseTarget(conninfo: string): Target {
  */
 const maxScramIterations = 2_000_000;
 
-function configFor(keywords: Keywords, options: OpenOptions, encryption: Encryption): pg.ClientConfig {
+function configFor(
+  conninfo: string,
+  keywords: Keywords,
+  options: OpenOptions,
+  encryption: Encryption,
+): pg.ClientConfig {
   const target = targetIn(keywords);
   const { connectTimeoutMs, startupTimeoutMs = connectTimeoutMs, replication } = options;
   const acceptTimeoutMs = startupTimeoutMs > connectTimeoutMs ? connectTimeoutMs : null;
@@ -80,14 +86,18 @@ function configFor(keywords: Keywords, options: OpenOptions, encryption: Encrypt
     password,
     application_name: options.applicationName,
     connectionTimeoutMillis: Math.max(1, Math.round(startupTimeoutMs)),
-    stream: () =>
-      new ServerStream({
+    stream: () => {
+      const stream = new ServerStream({
         keywords,
         target,
         encryption,
         acceptTimeoutMs,
         readsWal: replication === true,
-      }) as unknown as Duplex,
+      });
+      if (replication !== true && options.adminConsole !== true && options.isLoginOnly !== true)
+        trackSession(stream, target, conninfo);
+      return stream as unknown as Duplex;
+    },
     // The stream does the TLS. Without these two, `pg` would read PGSSLMODE and PGSSLNEGOTIATION.
     ssl: false,
     sslnegotiation: 'postgres' as const,
@@ -198,7 +208,7 @@ function combined(first: unknown, second: unknown): unknown {
 async function open(conninfo: string, options: OpenOptions): Promise<Opened> {
   const keywords = resolveKeywords(conninfo, options.ownPasswordOnly === true ? ['PGPASSWORD'] : []);
   const prepare = (encryption: Encryption): Opened => {
-    const config = configFor(keywords, options, encryption);
+    const config = configFor(conninfo, keywords, options, encryption);
     const client = options.replication === 'database' ? new SenderClient(config) : new Client(config);
     // PgBouncer refuses the startup parameter `options`, which `pg` fills from PGOPTIONS.
     if (options.adminConsole === true)

@@ -1,8 +1,10 @@
 /** The main path of `pgkeeper run`, with three plain processes on loopback. */
+
 import assert from 'node:assert/strict';
 import { appendFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe } from 'node:test';
+import { readPidFile } from '../../../src/process/pid-file.js';
 import { until } from '../../../src/testbed/until.js';
 import { writesTable } from '../../../src/testbed/writer.js';
 import { program } from '../../support/command-line.js';
@@ -74,6 +76,13 @@ describe('pgkeeper run', { concurrency: false }, () => {
     await n1.kill();
     void n1.start();
     await n1.shows(/it starts as a standby/);
+    await cluster.whole();
+  });
+
+  cluster.step("a plain kill of the master's postmaster ends in a failover", async () => {
+    const master = await cluster.whole();
+    process.kill(readPidFile(master.server.data).pid ?? assert.fail(), 'SIGTERM');
+    await master.shows(/shutdown-escalated.*server-retired/s);
     await cluster.whole();
   });
 

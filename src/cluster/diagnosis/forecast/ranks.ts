@@ -6,6 +6,7 @@ import type { Candidate } from '../../../core/history/ranking.js';
 import { compareWal, leadsByZone, objectionTo } from '../../../core/history/ranking.js';
 import type { Registry } from '../../../core/model/types.js';
 import { formatBytes } from '../../../text/bytes.js';
+import { endShutdownFix } from '../../../text/shutdown-advice.js';
 import { failureText } from '../../connection/failure-text.js';
 import type { ClusterPoll, NodePoll } from '../../polls/cluster-poll.js';
 import { answered, workerStateOf } from '../../polls/cluster-poll.js';
@@ -68,6 +69,8 @@ export function rankedNode(
 
 function whyNot(cluster: ClusterPoll, node: NodePoll, obstacles: readonly Obstacle[]): string {
   const { registry } = cluster;
+  if (node.poll.kind === 'silent' && node.poll.failure.kind === 'shutting-down')
+    return `is shutting down; ${endShutdownFix}`;
   if (node.poll.kind === 'silent') return `cannot be reached from here: ${failureText(node.poll.failure)}`;
   const { observation } = node.poll;
   if (!isVoter(registry, node)) return 'is registered, but has no vote yet';

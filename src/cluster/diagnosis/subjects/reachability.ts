@@ -5,6 +5,7 @@ import type { Voter } from '../../../core/model/types.js';
 import { parseTarget } from '../../../postgres/client/connect.js';
 import { type Failure, speaksProtocol } from '../../../postgres/client/failure.js';
 import { changedPasswordFix } from '../../../text/password-advice.js';
+import { endShutdownFix } from '../../../text/shutdown-advice.js';
 import { failureText } from '../../connection/failure-text.js';
 import { deniedPrivileges, grantAdvice } from '../../connection/grant-advice.js';
 import { rejectsWorkersPassword } from '../../connection/session.js';
@@ -105,6 +106,10 @@ function fixOf(cluster: ClusterPoll, { kind, conninfo }: Voter, failure: Failure
     return `a server runs there, but rejects the login: correct the password file, or pg_hba.conf there; after a change of addresses, ${setAddressAdvice}`;
   if (failure.kind === 'auth')
     return `that server runs, but rejects the login: correct its conninfo in pgkeeper.${kind}_info (docs/planned-work.md, "Changing a password or an address"), or pg_hba.conf there`;
+  if (failure.kind === 'shutting-down') return endShutdownFix;
+  // The message may be a translation that is not recognised.
+  if (failure.kind === 'starting-up')
+    return `that server starts or shuts down; if that lasts, see its log: ${endShutdownFix}`;
   return speaksProtocol(failure.kind)
     ? 'that server runs, but gave no session; if that lasts, see its log'
     : `start that server, or if it has moved, ${newAddressAdvice(cluster, kind)}`;
