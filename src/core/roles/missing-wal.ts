@@ -33,7 +33,8 @@ export function findMissingWal(
   }
   if (!ours.waitsForWal) role.wal = { ...role.wal, idleSince: k.now };
   // While commits wait, a standby without an archive does not wait for one.
-  if (ours.waitsForWal && !ours.readsArchive && master.observation?.names === holdNames) return 'gone';
+  const hasArchive = ours.readsArchive || ours.isArchiveGuarded === true;
+  if (ours.waitsForWal && !hasArchive && master.observation?.names === holdNames) return 'gone';
   const until = Math.min(role.wal.idleSince + archiveTimeoutMs, goneSince + slowArchiveTimeoutMs);
   return due(k, turn, until) ? 'gone' : 'asking';
 }
