@@ -45,7 +45,7 @@ export const testsOfFolders = {
   'src/cli/commands/hba/': parallel('hba'),
   'src/cli/commands/proxy-config/': parallel('haproxy', 'proxy-second-day'),
   'src/cli/commands/rejoin/': [...mainPaths.rejoin, ...parallel('rejoin-failures', 'damaged-node')],
-  'src/cli/commands/password.ts': parallel('password'),
+  'src/cli/commands/password/': parallel('password', 'password-logins', 'password-master-loss'),
   'src/cli/commands/restart/': parallel('restart'),
   'src/cli/commands/set/': mainPaths.set,
   'src/cli/commands/switchover/': [...mainPaths.switchover, ...parallel('switchover-exceptions')],

@@ -21,7 +21,7 @@ export function addPassword(program: Command, finish: Finish): void {
     .option('--timeout <duration>', 'with apply: how long to wait for the workers in each step', '15s')
     .option('--json', 'print JSON')
     .action(async (step, options) => {
-      const { runPassword } = await import('./commands/password.js');
+      const { runPassword } = await import('./commands/password/password.js');
       finish(await runPassword(step, options));
     });
 }

@@ -249,6 +249,7 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
     }),
     password: new PasswordWatch({
       ...common,
+      primaryConninfo: () => worker.primaryConninfo,
       registry: () => worker.registry,
       nodes: () => options.server.nodes(),
     }),

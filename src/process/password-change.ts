@@ -1,15 +1,21 @@
 /**
  * Keeps a host's password file right while the workers' password changes. A role has one password, and each server
- * gets the new one when it replays ALTER ROLE. So until all have it, the file has a line for each that differs.
+ * gets the new one when it replays ALTER ROLE. So until all have it, the file has a line for each server.
  */
 import { pbkdf2Sync } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { keywordOf, withKeywords } from '../core/formats/conninfo.js';
 import { parseTarget, withClient } from '../postgres/client/connect.js';
 import { sqlStateOf } from '../postgres/client/failure.js';
-import { defaultSocketFolders } from '../postgres/client/node-address.js';
 import { passwordFromFile } from '../postgres/client/passfile.js';
+import { inHome } from '../postgres/client/service-file.js';
 import { removeEntryAsync, rewriteFileAsync } from './files/durable-async.js';
+import {
+  splitServerLines,
+  withOnePassword,
+  withPasswordForOthers,
+  withServerLine,
+} from './passfile-lines.js';
 
 /** Has the new password on its first line, and the old one on its second. */
 export const preparedFileOf = (passfile: string): string => `${passfile}.next`;
@@ -19,8 +25,13 @@ export interface PreparedPassword {
   readonly old: string;
 }
 
-const [begin, end] = ['# BEGIN pgkeeper password', '# END pgkeeper password'];
-const block = new RegExp(`^${begin}\n[^]*?${end}\n`);
+export interface OpenChange extends PreparedPassword {
+  /** A server has the new password. */
+  readonly isApplied: boolean;
+  /** The conninfos with which the new password does not work yet. Empty until the change is applied. */
+  readonly waiting: readonly string[];
+}
+
 const trial = {
   applicationName: 'pgkeeper password',
   connectTimeoutMs: 1500,
@@ -28,7 +39,6 @@ const trial = {
   whenFull: 'fail',
 } as const;
 
-const escaped = (text: string): string => text.replace(/[\\:]/g, '\\$&');
 const textAt = (path: string): Promise<string> => readFile(path, 'utf8').catch(() => '');
 
 export async function readPrepared(passfile: string): Promise<PreparedPassword | null> {
@@ -49,21 +59,12 @@ export async function followPasswordChange(
   ownConninfo: string,
   conninfos: readonly string[],
   mayFinish: boolean,
-): Promise<PreparedPassword | null> {
+): Promise<OpenChange | null> {
   const passfile = keywordOf(ownConninfo, 'passfile');
   const prepared = passfile === undefined ? null : await readPrepared(passfile);
   if (passfile === undefined || prepared === null) return null;
   const { user } = parseTarget(ownConninfo);
-  // A witness may have a line with a password of its own.
-  const isChanging = (server: string): boolean =>
-    [undefined, prepared.old, prepared.next].includes(passwordFromFile(passfile, parseTarget(server)));
-  const servers = [ownConninfo, ...conninfos].filter(
-    (one) =>
-      keywordOf(one, 'passfile') === passfile &&
-      !keywordOf(one, 'password') &&
-      parseTarget(one).user === user &&
-      isChanging(one),
-  );
+  const servers = [ownConninfo, ...conninfos].filter((one) => sharesPassword(one, ownConninfo, prepared));
   // A silent server must not delay the lines of the others.
   let written = Promise.resolve();
   const accepted = await Promise.all(
@@ -72,39 +73,62 @@ export async function followPasswordChange(
       const password = await acceptedPassword(server, inUse, prepared);
       if (password !== null && password !== inUse) {
         written = written.then(() =>
-          editPassfile(passfile, (text) => withServerLine(text, server, password)),
+          editPassfile(passfile, (text) => withServerLine(text, parseTarget(server), password)),
         );
         await written;
       }
       return password;
     }),
   );
-  if (!mayFinish || !accepted.includes(prepared.next)) return prepared;
+  const targets = servers.map(parseTarget);
+  const isApplied = accepted.includes(prepared.next);
+  // A node that joins has the master's password. A failover can lose ALTER ROLE, and then that is the old one again.
+  const isUndone =
+    !isApplied && accepted.includes(prepared.old) && defaultPassword(ownConninfo) === prepared.next;
   // A server that admits the old password may not ask for one.
-  const acceptsNext = servers.map(
-    (server, i) => accepted[i] === prepared.next || tryLogin(server, prepared.next),
+  const acceptsNext = await Promise.all(
+    servers.map(
+      (server, i) =>
+        isApplied &&
+        accepted[i] !== null &&
+        (accepted[i] === prepared.next || tryLogin(server, prepared.next)),
+    ),
   );
-  if ((await Promise.all(acceptsNext)).some((one) => one !== true)) return prepared;
-  await finishPasswordChange(passfile, user, prepared.next);
-  return null;
+  const waiting = isApplied ? servers.filter((_, i) => acceptsNext[i] !== true) : [];
+  if (mayFinish && isApplied && waiting.length === 0) {
+    await editPassfile(passfile, (text) => withOnePassword(text, targets, user, prepared.next));
+    await removeEntryAsync(preparedFileOf(passfile));
+    return null;
+  }
+  if (mayFinish && (isApplied || isUndone))
+    await editPassfile(passfile, (text) =>
+      withPasswordForOthers(text, targets, user, isApplied ? prepared.next : prepared.old),
+    );
+  return { ...prepared, isApplied, waiting };
 }
 
-/** Leaves one line with that password. */
-async function finishPasswordChange(passfile: string, user: string, password: string): Promise<void> {
-  const start = `*:*:*:${escaped(user)}:`;
-  await editPassfile(passfile, (text) => {
-    const lines = text
-      .replace(block, '')
-      .split('\n')
-      .filter((line) => line !== '');
-    // Earlier lines stay in front, because the first match counts.
-    const position = Math.max(
-      0,
-      lines.findIndex((line) => line.startsWith(start)),
-    );
-    const others = lines.filter((line) => !line.startsWith(start));
-    return `${others.toSpliced(position, 0, start + escaped(password)).join('\n')}\n`;
-  });
+/** The password that the file of this login has for a server without a line of its own. */
+export function defaultPassword(login: string): string | undefined {
+  return passwordFromFile(keywordOf(login, 'passfile'), { ...parseTarget(login), calledHost: '' });
+}
+
+/** False if `server` has another role, file or password than the worker's own login, as a witness may. */
+export function sharesPassword(
+  server: string,
+  ownConninfo: string,
+  { old, next }: PreparedPassword,
+): boolean {
+  const passfile = keywordOf(ownConninfo, 'passfile');
+  return (
+    (keywordOf(server, 'passfile') ?? process.env['PGPASSFILE'] ?? inHome('.pgpass')) === passfile &&
+    !keywordOf(server, 'password') &&
+    parseTarget(server).user === parseTarget(ownConninfo).user &&
+    [undefined, old, next].includes(passwordFromFile(passfile, parseTarget(server)))
+  );
+}
+
+export async function cancelPasswordChange(passfile: string): Promise<void> {
+  await editPassfile(passfile, (text) => splitServerLines(text).rest);
   await removeEntryAsync(preparedFileOf(passfile));
 }
 
@@ -122,31 +146,15 @@ async function acceptedPassword(
 }
 
 /** Null if the login fails for another reason than the password. */
-function tryLogin(server: string, password: string): Promise<boolean | null> {
+export function tryLogin(server: string, password: string): Promise<boolean | null> {
   return withClient(withKeywords(server, { password }), trial, async () => true).catch((error: unknown) =>
     sqlStateOf(error) === '28P01' ? false : null,
   );
 }
 
-function withServerLine(text: string, server: string, password: string): string {
-  const { calledHost, port, user } = parseTarget(server);
-  // libpq calls its default socket directory localhost.
-  const hosts = defaultSocketFolders.includes(calledHost) ? [calledHost, 'localhost'] : [calledHost];
-  const starts = hosts.map((host) => `${escaped(host)}:${port}:*:${escaped(user)}:`);
-  const others = (block.exec(text)?.[0].split('\n').slice(1, -2) ?? []).filter(
-    (line) => !starts.some((start) => line.startsWith(start)),
-  );
-  return [
-    begin,
-    ...starts.map((start) => start + escaped(password)),
-    ...others,
-    end,
-    text.replace(block, ''),
-  ].join('\n');
-}
-
 async function editPassfile(passfile: string, edit: (text: string) => string): Promise<void> {
   const text = await readFile(passfile, 'utf8');
+  const edited = edit(text);
   // The workers of one host share the file, and another may have finished the change.
-  if ((await readPrepared(passfile)) !== null) await rewriteFileAsync(passfile, edit(text));
+  if (edited !== text && (await readPrepared(passfile)) !== null) await rewriteFileAsync(passfile, edited);
 }

@@ -12,10 +12,10 @@ import { replaceFile } from '../process/files/durable.js';
 import { workerLogin } from '../process/worker-login.js';
 import { fileText } from '../setup/host/marked-block.js';
 import { mayWrite, ownerFor } from '../setup/host/owner.js';
-import { storedPassword, storePassword, workerRole } from '../setup/host/password.js';
+import { storedPassword, storePassword, validateNewPassword, workerRole } from '../setup/host/password.js';
 import { passwordInFile } from '../terminal/given-password.js';
 import type { RunOptions } from './options.js';
-import { peerText } from './peer-list.js';
+import { type Peer, peerText } from './peer-list.js';
 import { askPeers, type PeerAnswer, runningIn } from './peers.js';
 import { type PeriodicTask, reasonOf } from './tasks.js';
 
@@ -46,6 +46,8 @@ export class NodePassword {
   #inUse: string;
   /** The local server has an older password until it has replayed ALTER ROLE. */
   #local: string | undefined;
+  /** The servers that accept another password than the one in use, because only some have replayed ALTER ROLE. */
+  readonly #differing = new Map<Peer, string>();
   /** The contents of --password-file, once a master and the local server have accepted them. */
   #settled: string | null = null;
   /** The same contents, if both accept only the password in use. */
@@ -75,7 +77,7 @@ export class NodePassword {
   async choose(given: string = this.#options.password): Promise<readonly PeerAnswer[]> {
     const { self, peers } = this.#options;
     const trials = await Promise.all(
-      distinct([given, this.#inUse, this.#local]).map(
+      distinct([given, this.#inUse, this.#local, ...this.#differing.values()]).map(
         async (password): Promise<ValidationRequest> => ({
           password,
           answers: await askPeers(peers, { ...this.#options, password }),
@@ -91,6 +93,16 @@ export class NodePassword {
     if (password !== this.#inUse) this.#logger.info('the password has changed: new sessions use it');
     this.#local = ofSelf?.password ?? this.#local ?? this.#inUse;
     this.#inUse = password;
+    for (const peer of peers) {
+      const accepted = trials
+        .filter(({ answers }) => runningIn(answers).some((one) => one.peer === peer))
+        .map((one) => one.password);
+      const isRejected = trials.every(({ answers }) =>
+        answers.some((one) => one.peer === peer && one.kind === 'rejects'),
+      );
+      if (isRejected || accepted.includes(password)) this.#differing.delete(peer);
+      else if (accepted[0] !== undefined) this.#differing.set(peer, accepted[0]);
+    }
     this.#isLockedOut = trials.every(({ answers }) =>
       answers.some(({ peer, kind }) => peer === self && kind === 'rejects'),
     );
@@ -101,7 +113,7 @@ export class NodePassword {
 
   /** Writes the choice into the volume, and into the file that libpq and the worker read. */
   store(): void {
-    const { dataDirectory, self } = this.#options;
+    const { dataDirectory, self, peers } = this.#options;
     const [owner, login] = [ownerFor(dataDirectory), workerLogin(dataDirectory)];
     const passwords = distinct([this.#inUse, this.#local]);
     const passfile = keywordOf(login, 'passfile');
@@ -111,12 +123,15 @@ export class NodePassword {
       const starts = distinct([keywordOf(login, 'host'), 'localhost']).map(
         (host) => `${escaped(host)}:${self.port}:*:${workerRole}:`,
       );
+      const startOf = ({ host, port }: Peer): string => `${escaped(host)}:${port}:*:${workerRole}:`;
+      const replaced = [...starts, ...peers.map(startOf)];
       if (storedPassword(owner, passfile, workerRole) !== this.#inUse)
         storePassword(owner, passfile, workerRole, this.#inUse);
       const before = fileText(passfile);
       const after = [
         ...passwords.slice(1).flatMap((older) => starts.map((start) => start + escaped(older))),
-        ...before.split('\n').filter((line) => !starts.some((start) => line.startsWith(start))),
+        ...[...this.#differing].map(([peer, password]) => startOf(peer) + escaped(password)),
+        ...before.split('\n').filter((line) => !replaced.some((start) => line.startsWith(start))),
       ].join('\n');
       if (after !== before) replaceFile(passfile, after, owner);
     }
@@ -137,6 +152,14 @@ export class NodePassword {
     }
   }
 
+  /** True if a server that had another password rejects that now. */
+  async #hasPeerChanged(): Promise<boolean> {
+    const asked = [...this.#differing].map(([peer, password]) =>
+      askPeers([peer], { ...this.#options, password }),
+    );
+    return (await Promise.all(asked)).flat().some(({ kind }) => kind === 'rejects');
+  }
+
   duty(): PeriodicTask {
     const { passwordFile, peers } = this.#options;
     return {
@@ -144,15 +167,17 @@ export class NodePassword {
       fix: `put the password that the role ${workerRole} has into --password-file, or give the role that of the file with ALTER ROLE`,
       perform: async () => {
         const given = passwordInFile(passwordFile);
-        if (given === this.#settled) return;
+        const hasPeerChanged = await this.#hasPeerChanged();
+        if (given === this.#settled && !hasPeerChanged) return;
         // Each refused login is logged, and may count towards a lockout. So the new password waits until the old one fails.
         const master =
-          given === this.#awaited
+          given === this.#awaited && !hasPeerChanged
             ? runningIn(await askPeers(peers, this.login)).find(({ isMaster }) => isMaster)
             : undefined;
         const answers = master === undefined ? await this.choose(given) : [master];
         this.store();
-        const rejecting = answers.find(({ kind }) => kind === 'rejects');
+        if (given !== this.#inUse) validateNewPassword(given);
+        const rejecting = answers.find(({ peer, kind }) => kind === 'rejects' && !this.#differing.has(peer));
         if (rejecting?.kind === 'rejects')
           throw new Error(`${peerText(rejecting.peer)} refuses the login: ${rejecting.detail}`);
         if (given !== this.#inUse && runningIn(answers).length > 0)

@@ -99,6 +99,12 @@ export class Worker {
     return this.#keeper.registry;
   }
 
+  /** As of the last poll of the local server. It may have a password. */
+  get primaryConninfo(): string {
+    const { links, settings } = this.#keeper;
+    return links.get(settings.name)?.observation?.primaryConninfo ?? '';
+  }
+
   /** The other registered nodes. Those with an open session come first. */
   otherNodes(): readonly Voter[] {
     const { registry, links, settings } = this.#keeper;

@@ -31,6 +31,7 @@ import { logicalFindings } from './subjects/logical-slots.js';
 import { loginFindings } from './subjects/logins.js';
 import { otherWalFindings } from './subjects/other-wal.js';
 import { outageFindings } from './subjects/outage.js';
+import { passwordFindings } from './subjects/password.js';
 import { plannedFindings } from './subjects/planned-work.js';
 import { proxyFindings } from './subjects/proxies.js';
 import { quorumFindings } from './subjects/quorum.js';
@@ -81,6 +82,7 @@ export function diagnose({
     ...otherWalFindings(cluster),
     ...reachabilityFindings(cluster, reach),
     ...loginFindings(cluster, endDates, Date.now()),
+    ...passwordFindings(cluster),
     ...workerFindings(cluster),
     ...diskFindings(cluster),
     ...walSpaceFindings(cluster),

@@ -47,6 +47,33 @@ export async function pollFollowing(cluster: ClusterPoll, here: string | null): 
   };
 }
 
+/** Also repeats the logins of the running streams. Each node that cannot be asked counts as refused. */
+export async function pollReplicationLogins(
+  cluster: ClusterPoll,
+): Promise<readonly Pick<Refusal, 'from' | 'to' | 'reason'>[]> {
+  const nodes = observedNodes(cluster.nodes);
+  const attempts = nodes.map(async (from) => {
+    const found = [];
+    for (const to of nodes.filter((one) => one !== from)) {
+      const reason = await tryAnew(from, to).catch((error: unknown) => failureText(classifyFailure(error)));
+      if (reason !== null) found.push({ from: from.voter.name, to: to.voter.name, reason });
+    }
+    return found;
+  });
+  return (await Promise.all(attempts)).flat();
+}
+
+async function tryAnew(from: Node, to: Node): Promise<string | null> {
+  const client = await openFor(from.voter.conninfo);
+  try {
+    const conninfo = conninfoTowards(from, to);
+    const reason = await askThere(client, conninfo, true);
+    return reason === 'unverified' ? await tryHere(conninfo) : reason;
+  } finally {
+    client.end().catch(() => undefined);
+  }
+}
+
 function observedNodes(polls: readonly NodePoll[]): readonly Node[] {
   return polls.flatMap((node): readonly Node[] => {
     const poll = answered(node);
@@ -139,28 +166,29 @@ interface Attempt {
  * role may not use dblink without a password, or if the registry is too old to name the cause. A timeout
  * counts only for an address whose reachability nothing else tests.
  */
-async function tryThere(client: pg.Client, conninfo: string, countsTimeout = false): Promise<string | null> {
-  try {
-    // With a statement_timeout, pgkeeper.ask connects from this session itself. client_encoding must be that
-    // of the database: any other would be set by SQL, which a WAL sender refuses.
-    await queryWithTimeout(client, `set statement_timeout = ${askMs + 1000}`, [], askMs);
-    const { rows } = await queryWithTimeout(
-      client,
-      `select pgkeeper.ask($1 || ' replication=true client_encoding=' || getdatabaseencoding(), 'SHOW server_version', $2) as attempt`,
-      [conninfo, askMs],
-      askMs * 3,
-    );
-    const { failure, cause } = (rows[0] as { readonly attempt: Attempt }).attempt;
-    // A WAL sender takes no SQL, so an error of the statement shows that the connection was accepted.
-    if (failure === undefined || cause === 'statement' || isFull(failure)) return null;
-    if (cause === undefined) return 'unverified';
-    if (cause === 'timeout') return countsTimeout ? failure : null;
-    if (cause === 'connection') return failure;
-    // If the conninfo has a password, this error means that the server let it in without asking for one.
-    return keywordOf(conninfo, 'password') === undefined ? 'unverified' : null;
-  } catch {
-    return null;
-  }
+async function askThere(client: pg.Client, conninfo: string, countsTimeout: boolean): Promise<string | null> {
+  // With a statement_timeout, pgkeeper.ask connects from this session itself. client_encoding must be that
+  // of the database: any other would be set by SQL, which a WAL sender refuses.
+  await queryWithTimeout(client, `set statement_timeout = ${askMs + 1000}`, [], askMs);
+  const { rows } = await queryWithTimeout(
+    client,
+    `select pgkeeper.ask($1 || ' replication=true client_encoding=' || getdatabaseencoding(), 'SHOW server_version', $2) as attempt`,
+    [conninfo, askMs],
+    askMs * 3,
+  );
+  const { failure, cause } = (rows[0] as { readonly attempt: Attempt }).attempt;
+  // A WAL sender takes no SQL, so an error of the statement shows that the connection was accepted.
+  if (failure === undefined || cause === 'statement' || isFull(failure)) return null;
+  if (cause === undefined) return 'unverified';
+  if (cause === 'timeout') return countsTimeout ? failure : null;
+  if (cause === 'connection') return failure;
+  // If the conninfo has a password, this error means that the server let it in without asking for one.
+  return keywordOf(conninfo, 'password') === undefined ? 'unverified' : null;
+}
+
+/** For callers that report a failure of the asked server elsewhere. */
+function tryThere(client: pg.Client, conninfo: string, countsTimeout = false): Promise<string | null> {
+  return askThere(client, conninfo, countsTimeout).catch(() => null);
 }
 
 async function tryHere(conninfo: string): Promise<string | null> {

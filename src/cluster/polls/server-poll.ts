@@ -15,6 +15,11 @@ import {
 } from '../../postgres/reports/durability-notice.js';
 import { type LoginReport, loginReportSql, parseLoginReport } from '../../postgres/reports/login-report.js';
 import {
+  type PasswordReport,
+  parsePasswordReport,
+  passwordReportSql,
+} from '../../postgres/reports/password-report.js';
+import {
   parseUnapplied,
   type Unapplied,
   type UnappliedComments,
@@ -114,6 +119,8 @@ export interface Answered {
   readonly streamingError?: string | null;
   /** What the trial logins of this server's worker have found. */
   readonly logins?: LoginReport;
+  /** Null unless a password change is open on this server's host. */
+  readonly passwordChange?: PasswordReport | 'no-details' | null;
   /** What `pgkeeper run` was given on this node, and has not applied. */
   readonly unapplied?: readonly Unapplied[];
   /** Null while the worker has nothing to report on the room for WAL, and with one of an older release. */
@@ -143,7 +150,7 @@ select current_setting('server_version_num')::int as server_version,
   ${shownNameSql} as worker_shows, ${durabilityNoticeSql} as durability_notice, ${zoneModeSql} as zone_mode,
   has_table_privilege('pg_file_settings', 'select') and has_function_privilege('pg_show_all_file_settings()', 'execute') as may_read_files,
   ${streamingErrorSql} as streaming_error, ${loginReportSql} as login_report, ${startFailuresSql} as start_failures,
-  ${spaceNoticeSql} as room_notice, ${unappliedSql} as unapplied, ${overloadedSql} as overloaded,
+  ${spaceNoticeSql} as room_notice, ${unappliedSql} as unapplied, ${overloadedSql} as overloaded, ${passwordReportSql} as password_report,
   array(select name from pg_settings where pending_restart order by name) as pending_restart,
   exists (select from pg_replication_slots where slot_type = 'logical') as has_logical_slots,
   current_setting('pg_keeper.gate_run', true) is not null and current_setting('pg_keeper.gate_version', true) is null as has_older_gate,
@@ -192,6 +199,7 @@ interface DetailsRow {
   readonly archiver: NonNullable<Answered['archiver']> | null;
   readonly sync_states: Readonly<Record<string, string | null>> | null;
   readonly disk_notices: readonly string[] | null;
+  readonly password_report: string | null;
   readonly host_notices: readonly string[] | null;
   readonly workers: readonly { readonly name: string; readonly silentMs: number }[] | null;
   readonly overloaded: readonly string[];
@@ -289,6 +297,7 @@ async function readDetails(
     streamingError: parseStreamingError(details.streaming_error),
     startFailures: details.start_failures.map(parseStartFailure),
     logins: parseLoginReport(details.login_report),
+    passwordChange: parsePasswordReport(details.password_report),
     unapplied: parseUnapplied(details.unapplied),
     walSpace: parseSpaceNotice(details.room_notice),
     pendingRestart: details.pending_restart,

@@ -1,18 +1,31 @@
 /** The worker's part of `pgkeeper password`. It shows that this host is prepared, and follows the change. */
+
+import { homeOfServer } from '../../cluster/connection/streaming-error.js';
 import { replicationConninfo } from '../../core/detection/replication-host.js';
-import { replicasOf } from '../../core/model/replicas.js';
+import { replicaAsServer, replicasOf } from '../../core/model/replicas.js';
 import type { Registry } from '../../core/model/types.js';
 import { NoticeSessions } from '../../postgres/reports/notice-sessions.js';
+import { formatPasswordReport } from '../../postgres/reports/password-report.js';
 import type { KnownNode } from '../../process/known-nodes.js';
 import { followPasswordChange, preparedNotice } from '../../process/password-change.js';
+import { postmasterEnvironment } from '../../process/postmaster.js';
+import { findPasswordOverrides, type HostLogins } from './password-overrides.js';
 import type { Next } from './scheduler.js';
 
 export interface PasswordWatchOptions {
   readonly nodeName: string;
   readonly ownConninfo: string;
+  readonly dataDirectory: string;
+  /** As of the last poll of the local server. */
+  readonly primaryConninfo: () => string;
   readonly registry: () => Registry | null;
   readonly nodes: () => readonly KnownNode[];
 }
+
+const conninfosOf = (server: Pick<KnownNode, 'conninfo' | 'replicationHost'>): readonly string[] => [
+  server.conninfo,
+  replicationConninfo(server),
+];
 
 export class PasswordWatch {
   readonly #options: PasswordWatchOptions;
@@ -27,10 +40,35 @@ export class PasswordWatch {
     const { nodeName, ownConninfo, nodes } = this.#options;
     const registry = this.#options.registry();
     const servers = registry === null ? nodes() : [...registry.nodes, ...replicasOf(registry)];
-    const conninfos = new Set(servers.flatMap((server) => [server.conninfo, replicationConninfo(server)]));
-    const prepared = await followPasswordChange(ownConninfo, [...conninfos], registry !== null);
-    await this.#notice.show(prepared && preparedNotice(prepared, nodeName));
-    return prepared === null ? 'idle' : 'busy';
+    const conninfos = new Set(servers.flatMap(conninfosOf));
+    const change = await followPasswordChange(ownConninfo, [...conninfos], registry !== null);
+    if (change === null) {
+      await this.#notice.show(null);
+      return 'idle';
+    }
+    if (registry === null) return 'busy';
+    const waiting = servers.filter((server) =>
+      conninfosOf(server).some((one) => change.waiting.includes(one)),
+    );
+    const report = formatPasswordReport({
+      isApplied: change.isApplied,
+      waiting: waiting.map(({ name }) => name),
+      overrides: findPasswordOverrides(await this.#hostLogins(registry), change),
+    });
+    await this.#notice.show(preparedNotice(change, nodeName), report);
+    return 'busy';
+  }
+
+  async #hostLogins(registry: Registry): Promise<HostLogins> {
+    const { ownConninfo, dataDirectory, primaryConninfo } = this.#options;
+    const replicas = replicasOf(registry).flatMap(({ name }) => replicaAsServer(registry, name) ?? []);
+    return {
+      ownConninfo,
+      primaryConninfo: primaryConninfo(),
+      servers: [...registry.nodes.filter(({ kind }) => kind === 'node'), ...replicas],
+      serverEnvironment: await postmasterEnvironment(dataDirectory),
+      home: homeOfServer(dataDirectory),
+    };
   }
 
   stop(): void {

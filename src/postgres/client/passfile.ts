@@ -22,17 +22,31 @@ function formatLines(file: string): readonly string[] {
   }
 }
 
-/** An empty path means ~/.pgpass, and an empty password means none. */
-export function passwordFromFile(path: string | undefined, target: Target): string | undefined {
-  const { calledHost, port, database, user } = target;
+/** The five fields of a line, still escaped. Null unless the line is for that target. */
+export function matchLine(
+  line: string,
+  { calledHost, port, database, user }: Target,
+): readonly string[] | null {
   // `localhost` also stands for the default socket directory, but not for any other.
   const hosts = defaultSocketFolders.includes(calledHost) ? [calledHost, 'localhost'] : [calledHost];
   const wanted = [hosts, [String(port)], [database], [user]];
-  for (const line of formatLines(path || (inHome('.pgpass') ?? ''))) {
-    const fields = line.startsWith('#') ? undefined : linePattern.exec(line)?.slice(1);
-    if (fields === undefined) continue;
-    if (wanted.every((values, i) => fields[i] === '*' || values.includes(unescaped(fields[i] ?? ''))))
-      return unescaped(fields[4] ?? '') || undefined;
+  const fields = line.startsWith('#') ? undefined : linePattern.exec(line)?.slice(1);
+  if (fields === undefined) return null;
+  return wanted.every((values, i) => fields[i] === '*' || values.includes(unescaped(fields[i] ?? '')))
+    ? fields
+    : null;
+}
+
+/** An empty password means none. */
+export function passwordInLines(lines: readonly string[], target: Target): string | undefined {
+  for (const line of lines) {
+    const fields = matchLine(line, target);
+    if (fields !== null) return unescaped(fields[4] ?? '') || undefined;
   }
   return undefined;
+}
+
+/** An empty path means ~/.pgpass. */
+export function passwordFromFile(path: string | undefined, target: Target): string | undefined {
+  return passwordInLines(formatLines(path || (inHome('.pgpass') ?? '')), target);
 }

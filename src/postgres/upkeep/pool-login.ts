@@ -7,7 +7,7 @@
 import type pg from 'pg';
 import { keywordOf, withKeywords } from '../../core/formats/conninfo.js';
 import { queryWithTimeout, withClient } from '../client/connect.js';
-import { scramVerifier } from '../client/new-password.js';
+import { isVerifierOf, scramVerifier } from '../client/new-password.js';
 
 /** Also the name of the schema. */
 export const poolRole = 'pgkeeper_pool';
@@ -105,7 +105,7 @@ export async function isPoolLoginIntact(client: pg.Client): Promise<boolean | nu
     and has_schema_privilege('public', '${poolRole}', 'usage') and has_function_privilege('public', '${poolRole}.password()', 'execute')
     and has_function_privilege(oid, to_regprocedure('${poolRole}.login(text)'), 'execute')`);
   const stored = row?.['rolpassword'] ?? '';
-  return stored === scramVerifier(password, Buffer.from(stored.split(/[$:]/)[2] ?? '', 'base64'));
+  return isVerifierOf(stored, password);
 }
 
 /** Reads the password in a session of its own. Rejects if the objects are not installed. */

@@ -7,10 +7,12 @@
 import { randomBytes } from 'node:crypto';
 import { basename, dirname, join } from 'node:path';
 import { passwordFromFile } from '../../postgres/client/passfile.js';
+import { isAmbiguousPassword } from '../../postgres/client/saslprep.js';
 import { withRightsOf } from '../../process/change-user.js';
 import { replaceFile } from '../../process/files/durable.js';
+import { splitServerLines } from '../../process/passfile-lines.js';
 import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
-import { refused } from '../../terminal/exit-codes.js';
+import { refused, wrongUsage } from '../../terminal/exit-codes.js';
 import { askPassword as askFor, passwordInFile } from '../../terminal/given-password.js';
 import type { SetupOptions } from './options.js';
 import { isRoot, makeFolderFor, makePrivate, mayWrite, type ServerOwner } from './owner.js';
@@ -38,6 +40,16 @@ export async function givenPassword(options: SetupOptions, role: string): Promis
   return password === true ? askPassword(role) : null;
 }
 
+/** For a password that the workers' role is about to get. */
+export function validateNewPassword(password: string): string {
+  if (isAmbiguousPassword(password))
+    throw wrongUsage(
+      'the new password has Unicode characters that clients hash in different ways, so some logins would fail',
+      ['Choose one without emoji, invisible characters and mixed writing directions. ASCII always works.'],
+    );
+  return password;
+}
+
 export function askPassword(role: string): Promise<string> {
   return askFor(`user ${role}`);
 }
@@ -56,11 +68,11 @@ export function storePassword(owner: ServerOwner, passfile: string, role: string
   const start = `*:*:*:${escaped(role)}:`;
   const reason = whyForeignPassfile(owner, passfile);
   if (reason !== null) throw refused(reason);
-  const others = withRightsOf(owner, () => readFileOrEmpty(passfile))
-    .split('\n')
-    .filter((line) => line !== '' && !line.startsWith(start));
+  // The lines of an open change stay in front, because the first match counts.
+  const { block, rest } = splitServerLines(withRightsOf(owner, () => readFileOrEmpty(passfile)));
+  const others = rest.split('\n').filter((line) => line !== '' && !line.startsWith(start));
   const folder = dirname(passfile);
   makeFolderFor(owner, folder);
   if (isRoot() && basename(folder) === privateFolderName) makePrivate(owner, folder);
-  replaceFile(passfile, `${[start + escaped(password), ...others].join('\n')}\n`, owner);
+  replaceFile(passfile, `${block}${[start + escaped(password), ...others].join('\n')}\n`, owner);
 }

@@ -39,7 +39,13 @@ import { refuseOtherManagers } from '../host/one-manager.js';
 import { type NodeRequest, nodeRequestOf, type SettingValues, type SetupOptions } from '../host/options.js';
 import { ownerFor, refuseUnusableFolder, type ServerOwner } from '../host/owner.js';
 import { refuseUnusablePassfile } from '../host/passfile-path.js';
-import { givenPassword, newPassfile, storedPassword, workerRole } from '../host/password.js';
+import {
+  givenPassword,
+  newPassfile,
+  storedPassword,
+  validateNewPassword,
+  workerRole,
+} from '../host/password.js';
 import {
   betterDefaults,
   failoverTimeUnless,
@@ -478,5 +484,5 @@ async function secretOf(
     throw refused(`the role ${workerRole} exists, and has a password`, [
       'Give that password, or a new one, with --password-file or -W.',
     ]);
-  return { passfile, password: given ?? stored ?? generatePassword() };
+  return { passfile, password: validateNewPassword(given ?? stored ?? generatePassword()) };
 }

@@ -69,6 +69,7 @@ import {
 import { planServices } from '../units/services.js';
 import { hasContent, pathWithin } from './files.js';
 import { readMasterAccess } from './master-rules.js';
+import { refuseOpenPasswordChange } from './open-password-change.js';
 import { planProtection } from './protection.js';
 import { delayOf, planReplica, type ReplicaPlan, refuseOtherKind } from './replica.js';
 import { type FilePlan, placeRules, type RuleFiles, withOwnLines } from './rules.js';
@@ -148,6 +149,7 @@ async function decide(
   const replacesUnused = runs && (await isUnused(directoryAt(options.dataDirectory), owner));
   const copies = !isOfCluster || replacesUnused || (options.force === true && !runs);
   refuseOtherKind(options, source);
+  await refuseOpenPasswordChange(source, options.name);
   await refuseZone(source.session.client, options.name, options.zone, options.replica !== true);
   const streamsAs = runs && !copies ? streamingName(target) : null;
   const replica =

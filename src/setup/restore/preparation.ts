@@ -18,7 +18,13 @@ import { refuseOtherManagers } from '../host/one-manager.js';
 import { nodeRequestOf, type SettingValues } from '../host/options.js';
 import { ownerFor, refuseUnusableFolder, type ServerOwner } from '../host/owner.js';
 import { refuseUnusablePassfile } from '../host/passfile-path.js';
-import { givenPassword, newPassfile, storedPassword, workerRole } from '../host/password.js';
+import {
+  givenPassword,
+  newPassfile,
+  storedPassword,
+  validateNewPassword,
+  workerRole,
+} from '../host/password.js';
 import { refuseBadSettings } from '../host/server-settings.js';
 import { isUnused } from '../host/unused-server.js';
 import {
@@ -193,5 +199,5 @@ async function secretOf(
     throw refused(`the password that the interrupted run has set is no longer in ${passfile}`, [
       `Put that file back, or empty ${dataDirectory} to restore again.`,
     ]);
-  return { passfile, password: given ?? stored ?? generatePassword() };
+  return { passfile, password: validateNewPassword(given ?? stored ?? generatePassword()) };
 }

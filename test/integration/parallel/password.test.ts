@@ -1,32 +1,18 @@
 /** `pgkeeper password`. The nodes share one host, and so one password file. */
 import assert from 'node:assert/strict';
-import { existsSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { after, before } from 'node:test';
-import { readFileOrEmpty } from '../../../src/process/read-file-or-empty.js';
 import type { TestNode } from '../../../src/testbed/cluster.js';
-import { until } from '../../../src/testbed/until.js';
 import { untilReplayed } from '../../support/advice.js';
 import { program } from '../../support/command-line.js';
 import { InstalledCluster } from '../../support/installed-cluster.js';
+import { preparePassword, untilPasswordIs } from '../../support/password-change.js';
 import { installation } from '../../support/setup-host.js';
 
 const cluster = new InstalledCluster({ nodes: 3, installation, program, syncNames: 'ANY 1 (*)' });
 let master: TestNode;
 
-async function prepare(password: string): Promise<void> {
-  const file = join(cluster.folder, 'new-password');
-  writeFileSync(file, `${password}\n`);
-  await cluster.run(master, 'password', 'prepare', '--password-file', file);
-}
-
-const untilFileHas = (field: string) =>
-  until(
-    'the change has ended',
-    () =>
-      readFileOrEmpty(cluster.passfile) === `*:*:*:pgkeeper:${field}\n` &&
-      !existsSync(`${cluster.passfile}.next`),
-  );
+const prepare = (password: string) => preparePassword(cluster, master, password);
+const untilFileHas = (field: string) => untilPasswordIs(cluster, field);
 
 before(async () => {
   await cluster.create();
@@ -56,7 +42,7 @@ cluster.step('a failover works while the servers have different passwords', asyn
   );
   const { code, text } = await cluster.attempt(master, 'password', 'apply', '--timeout', '6s');
   assert.equal(code, 0, text);
-  assert.match(text, /some servers still have the old one/);
+  assert.match(text, /some servers still have the old one.* n3: /);
   const old = master;
   await cluster.switchOff(old);
   master = await cluster.untilMaster(old);

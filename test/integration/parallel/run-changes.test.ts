@@ -215,6 +215,23 @@ describe('routine changes under pgkeeper run', { concurrency: false }, () => {
     },
   );
 
+  cluster.step('a failover works while one standby has not replayed ALTER ROLE', async () => {
+    const master = await cluster.whole();
+    const [late, current] = othersOf(master);
+    await late.sql('select pg_wal_replay_pause()');
+    cluster.file('password', 'the fourth\n');
+    await master.sql(`alter role pgkeeper password 'the fourth'`);
+    await until(
+      'the other standby uses the new password',
+      () => readFileOrEmpty(`${current.server.data}.pgkeeper-password`) === 'the fourth\n',
+    );
+    await master.kill();
+    const since = performance.now();
+    await until('the client writes', () => cluster.writer.firstSince(since), 60_000);
+    void master.start();
+    await cluster.whole();
+  });
+
   cluster.step('empty volumes beside a backup repository become no empty cluster', async (context) => {
     const whyNot = whyNoPgBackRest();
     if (whyNot) return context.skip(whyNot);

@@ -1,0 +1,98 @@
+/** `pgkeeper password`: changes or restores the password of the workers' role, on hosts from `init` and `join`. */
+
+import { resolve } from 'node:path';
+import { withSession } from '../../../cluster/connection/session.js';
+import { keywordOf, withKeywords } from '../../../core/formats/conninfo.js';
+import { parseTarget } from '../../../postgres/client/connect.js';
+import { scramVerifier } from '../../../postgres/client/new-password.js';
+import { passwordFromFile } from '../../../postgres/client/passfile.js';
+import { accountOwning } from '../../../process/accounts.js';
+import { switchUser } from '../../../process/change-user.js';
+import { replaceFile } from '../../../process/files/durable.js';
+import {
+  cancelPasswordChange,
+  defaultPassword,
+  followPasswordChange,
+  preparedFileOf,
+} from '../../../process/password-change.js';
+import { localPlatform } from '../../../process/platform.js';
+import { workerLogin } from '../../../process/worker-login.js';
+import { isRoot } from '../../../setup/host/owner.js';
+import { validateNewPassword } from '../../../setup/host/password.js';
+import { directoryAt } from '../../../setup/node/local-server.js';
+import { type ExitCode, exitCodes, refused, wrongUsage } from '../../../terminal/exit-codes.js';
+import { askPassword, passwordInFile } from '../../../terminal/given-password.js';
+import { printJson, printStderr } from '../../../terminal/output.js';
+import { parseTimeout } from '../../../terminal/timeout-option.js';
+import { apply } from './apply.js';
+import { type Local, onMaster, writeVerifier } from './role.js';
+
+export type PasswordStep = 'prepare' | 'apply' | 'restore';
+
+export interface PasswordOptions {
+  readonly dataDirectory: string;
+  readonly passwordFile?: string;
+  readonly username?: string;
+  readonly timeout: string;
+  readonly json?: boolean;
+}
+
+export async function runPassword(step: PasswordStep, options: PasswordOptions): Promise<ExitCode> {
+  const { passwordFile } = options;
+  const timeoutMs = parseTimeout(options);
+  if (step !== 'prepare' && passwordFile !== undefined)
+    throw wrongUsage('--password-file is for pgkeeper password prepare');
+  const given = passwordFile === undefined ? null : passwordInFile(passwordFile);
+  const place = resolve(options.dataDirectory);
+  // The server's user chooses the path of the password file, so root must not write there.
+  const owner = accountOwning(place);
+  if (isRoot() && owner !== null) switchUser(owner);
+  const local = localAt(place);
+  if (step !== 'restore' && localPlatform(directoryAt(place).path) === 'run')
+    throw refused('pgkeeper run manages the password of this node', [
+      'Change its --password-file (docs/run.md, "Change the password").',
+    ]);
+  if (step === 'prepare')
+    await prepare(local, given ?? (await askPassword(`user ${local.role} (the new one)`)));
+  if (step === 'restore') await restore(local, options.username);
+  const outcome = step === 'apply' ? { waiting: await apply(local, timeoutMs, options.username) } : {};
+  if (options.json === true) printJson({ step, role: local.role, passfile: local.passfile, ...outcome });
+  return exitCodes.done;
+}
+
+function localAt(place: string): Local {
+  const login = workerLogin(directoryAt(place).path);
+  const [passfile, target] = [keywordOf(login, 'passfile'), parseTarget(login)];
+  const password = passfile && defaultPassword(login);
+  if (!passfile || !password)
+    throw refused(`the worker of ${place} has no password file of pgkeeper init or join`, [
+      'docs/manual-install.md, "Change a password in the registry", has the steps.',
+    ]);
+  return { place, login, role: target.user, passfile, password };
+}
+
+/** Preparing the present password cancels a change that was not applied. */
+async function prepare({ login, passfile, password }: Local, next: string): Promise<void> {
+  const earlier = await followPasswordChange(login, [], false);
+  if (earlier?.next !== next) {
+    if (earlier !== null && [password, passwordFromFile(passfile, parseTarget(login))].includes(earlier.next))
+      throw refused('the last change of the password has not reached every server yet', [
+        'pgkeeper status names the servers that keep it open.',
+      ]);
+    if (next !== password) validateNewPassword(next);
+    await cancelPasswordChange(passfile);
+    if (next === password)
+      return printStderr('this host uses that password already; no change is prepared here');
+    replaceFile(preparedFileOf(passfile), `${next}\n${password}\n`);
+  }
+  printStderr(
+    'this host accepts both passwords now. Do the same on every other host. Then, on the master: pgkeeper password apply',
+  );
+}
+
+async function restore(local: Local, username: string | undefined): Promise<void> {
+  const { login, role, password } = local;
+  await onMaster(local, username, (client) => writeVerifier(client, role, scramVerifier(password)));
+  await withSession(withKeywords(login, { password }), async () => undefined);
+  printStderr(`the role ${role} has the password of this host's file again`);
+}
