@@ -3,7 +3,7 @@
 import { homeOfServer } from '../../cluster/connection/streaming-error.js';
 import { replicationConninfo } from '../../core/detection/replication-host.js';
 import { replicaAsServer, replicasOf } from '../../core/model/replicas.js';
-import type { Registry } from '../../core/model/types.js';
+import type { Registry, Voter } from '../../core/model/types.js';
 import { NoticeSessions } from '../../postgres/reports/notice-sessions.js';
 import { formatPasswordReport } from '../../postgres/reports/password-report.js';
 import type { KnownNode } from '../../process/known-nodes.js';
@@ -22,7 +22,7 @@ export interface PasswordWatchOptions {
   readonly nodes: () => readonly KnownNode[];
 }
 
-const conninfosOf = (server: Pick<KnownNode, 'conninfo' | 'replicationHost'>): readonly string[] => [
+const conninfosOf = (server: Pick<Voter, 'conninfo' | 'replicationHost'>): readonly string[] => [
   server.conninfo,
   replicationConninfo(server),
 ];

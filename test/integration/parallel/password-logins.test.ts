@@ -1,5 +1,6 @@
 /** `pgkeeper password` with logins that bypass the password file, and with servers that keep a change open. */
 import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before } from 'node:test';
@@ -152,6 +153,22 @@ cluster.step("apply refuses the old password in a worker's settings, and another
   await cluster.untilSettled('n1');
 });
 
+cluster.step('apply refuses during a copy, whose host has only the old password', async () => {
+  const args = ['-d', n1.server.conninfo('pgkeeper'), '-D', '-', '-Ft', '-Xnone', '-cfast', '--max-rate=32k'];
+  const copy = spawn(join(installation.binDirectory, 'pg_basebackup'), args, {
+    env: { PGPASSWORD: old },
+    stdio: 'ignore',
+  });
+  const copies = () => valueOn(n1, 'select count(*) from pg_stat_progress_basebackup');
+  try {
+    await until('the copy runs', async () => (await copies()) === '1');
+    assert.match(await refusal(), /is being copied/);
+  } finally {
+    copy.kill();
+  }
+  await until('the copy has ended', async () => (await copies()) === '0');
+});
+
 cluster.step(
   'apply and status name a delayed replica and a witness, and join waits for the witness',
   async () => {
@@ -175,8 +192,8 @@ cluster.step(
       'status',
       /w keeps the password change open.*r1 keeps the password change open/,
     );
-    await preparePassword(cluster, n1, next);
     await assert.rejects(preparePassword(cluster, n1, old), /has not reached every server/);
+    await preparePassword(cluster, n1, next);
     await assert.rejects(cluster.join('early', n1, '--password-file', newPasswordFile(cluster)), {
       code: 4,
       message: /does not work on w yet/,

@@ -40,6 +40,7 @@ export async function apply(
     // An earlier run may have been interrupted.
     if (isVerifierOf(await readVerifier(superuser, role), prepared.next)) return [];
     const cluster = await untilReady(local, prepared, timeoutMs);
+    await refuseRunningCopy(superuser, role);
     const faults = (await pollReplicationLogins(cluster)).map(refusalText);
     for (const text of [...faults, ...(await uncheckedLogins(superuser, cluster, role))])
       printStderr(`warning: ${text}`);
@@ -81,6 +82,16 @@ function namesUnprepared(cluster: ClusterPoll, prepared: PreparedPassword): read
     const [poll, { name }] = [answered(server), server.voter];
     return poll?.passwordChange && poll.hostNotices?.includes(preparedNotice(prepared, name)) ? [] : [name];
   });
+}
+
+/** A host that joins is not registered yet, and needs its password again after the copy. */
+async function refuseRunningCopy(superuser: pg.Client, role: string): Promise<void> {
+  const sql = `select from pg_stat_replication where usename = $1 and state = 'backup'`;
+  if ((await superuser.query(sql, [role])).rows.length > 0)
+    throw refused(
+      'the master is being copied with the old password, as by pgkeeper join; nothing was changed',
+      ['Wait for the end of that copy. If it makes a new node, run pgkeeper password prepare there too.'],
+    );
 }
 
 async function uncheckedLogins(
