@@ -22,7 +22,11 @@ export const testsOfFolders = {
   'src/postgres/upkeep/': [...servers('warm-cache'), ...parallel('slots', 'lags-and-history')],
   'src/postgres/': [...servers('vote-sessions', 'poll'), ...mainPaths.failover],
   'src/process/archive/': parallel('archive', 'archive-guard'),
-  'src/process/copy/': [...servers('copy-source'), ...parallel('clone'), ...mainPaths.rejoin],
+  'src/process/copy/': [
+    ...servers('copy-source'),
+    ...parallel('clone', 'rebuild-old-data'),
+    ...mainPaths.rejoin,
+  ],
   'src/process/guard/': ['integration/serial/guard-process', 'integration/serial/guard'],
   'src/process/systemd/': [...servers('server-unit'), ...parallel('service-manager')],
   'src/process/': [...mainPaths.failover, ...mainPaths.rejoin],

@@ -1,4 +1,5 @@
 /** `pgkeeper password apply`: checks that every login will follow, changes the role, and verifies the logins. */
+
 import type pg from 'pg';
 import {
   overrideFindings,
@@ -7,7 +8,9 @@ import {
 } from '../../../cluster/diagnosis/subjects/password.js';
 import { answered, type ClusterPoll, nodeOf } from '../../../cluster/polls/cluster-poll.js';
 import { pollReplicationLogins } from '../../../cluster/polls/following-probe.js';
+import { withKeywords } from '../../../core/formats/conninfo.js';
 import { readUntil } from '../../../poll-until.js';
+import { parseTarget } from '../../../postgres/client/connect.js';
 import { isVerifierOf } from '../../../postgres/client/new-password.js';
 import {
   followPasswordChange,
@@ -38,14 +41,20 @@ export async function apply(
     // That is the superuser's password. All further logins must use the workers' file.
     delete process.env['PGPASSWORD'];
     // An earlier run may have been interrupted.
-    if (isVerifierOf(await readVerifier(superuser, role), prepared.next)) return [];
-    const cluster = await untilReady(local, prepared, timeoutMs);
-    await refuseRunningCopy(superuser, role);
-    const faults = (await pollReplicationLogins(cluster)).map(refusalText);
+    const isRepeated = isVerifierOf(await readVerifier(superuser, role), prepared.next);
+    const cluster = isRepeated
+      ? await pollAs(withKeywords(login, { password: prepared.next }))
+      : await untilReady(local, prepared, timeoutMs);
+    if (!isRepeated) await refuseRunningCopy(superuser, role);
+    // After the change, only a refusal by pg_hba.conf is known to have another cause.
+    const faults = (await pollReplicationLogins(cluster))
+      .filter(({ reason }) => !isRepeated || reason.includes('pg_hba.conf'))
+      .map(refusalText);
     for (const text of [...faults, ...(await uncheckedLogins(superuser, cluster, role))])
       printStderr(`warning: ${text}`);
     const registered = nodeOf(cluster, cluster.asked ?? null)?.voter.conninfo ?? login;
-    await changePassword(superuser, role, prepared.next, [login, registered]);
+    const logins = [login, registered].filter((conninfo) => parseTarget(conninfo).user === role);
+    if (!isRepeated) await changePassword(superuser, role, prepared.next, logins);
     return faults;
   });
   printStderr(`the role ${role} has the new password`);
