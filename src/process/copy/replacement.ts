@@ -107,8 +107,7 @@ export async function planReplacement(request: Replacement): Promise<Replacement
   if (earlierPlan === undefined && (!usesCommand(request) || request.command?.onFailure !== undefined)) {
     await refuseUnfitProgram(request, source);
     if (isDryRun !== true && whyEmptied !== null) await refuseUnreadableSource(request, source.major, 'full');
-    else if (isDryRun === true && isOutdated === true)
-      await refuseUnreadableSource(request, source.major, 'quick');
+    else if (isOutdated === true) await refuseUnreadableSource(request, source.major, 'quick');
   }
   return whyEmptied === null ? { ...plan, where: 'inside' } : { ...plan, where: 'emptied', whyEmptied };
 }

@@ -91,7 +91,8 @@ describe('a major upgrade that falls back to copies', { concurrency: false, skip
     assert.match(problems, /on n3: .*holds PG_9.6_201608131 too.*move it away/);
     for (const folder of [lost, leftover]) rmdirSync(folder);
     const { warnings } = JSON.parse((await succeeds(scene.upgrade(n2, '--check', '--copy', '--json'))).out);
-    assert.match(warnings.join('\n'), /on n2, n3: the data directory is emptied before its copy begins/);
+    // There is room for both, so the old data stay during the copy.
+    assert.doesNotMatch(warnings.join('\n'), /is emptied before its copy begins/);
     assert.ok(existsSync(join(walOf(n2), 'lost+found')), 'the check has removed a folder');
   });
 
