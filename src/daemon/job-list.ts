@@ -285,6 +285,8 @@ function jobsOf(options: JobOptions, parts: Parts): readonly Job<JobName>[] {
     },
     {
       name: 'password',
+      // After ALTER ROLE, every new login fails until this job has run. So a starved worker must not postpone it.
+      isFixed: true,
       first: 0,
       everyMs: 4000,
       busyMs: 1000,

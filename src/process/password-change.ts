@@ -35,6 +35,8 @@ export interface OpenChange extends PreparedPassword {
 const trial = {
   applicationName: 'pgkeeper password',
   connectTimeoutMs: 1500,
+  // A busy server accepts the connection at once, but its login may take seconds.
+  startupTimeoutMs: 5000,
   isLoginOnly: true,
   whenFull: 'fail',
 } as const;
