@@ -15,6 +15,7 @@ import { removeEntryAsync } from '../files/durable-async.js';
 import { removeStaleLocks } from '../start-traces.js';
 import { endCloneCommand } from './clone-command.js';
 import { fillCopy } from './fill-copy.js';
+import { usesCommand } from './fill-options.js';
 import {
   type KeptFiles,
   makeFolder,
@@ -32,7 +33,6 @@ import {
   planReplacement,
   type Replacement,
   type ReplacementPlan,
-  usesCommand,
 } from './replacement.js';
 import { linkToPlaces, moveToPlaces, nestedPlaces, removeStaged, stagedOptions } from './staging.js';
 import {

@@ -12,7 +12,7 @@ import { describeFailure, runProgram } from '../run-command.js';
 import { type ProgramAccess, withProgramAccess } from '../secrets.js';
 import { copyThroughFunctions } from './backup-functions.js';
 import { fillByCommand } from './clone-command.js';
-import type { CloneCommand, FillOptions } from './fill-options.js';
+import { type CloneCommand, type FillOptions, usesCommand } from './fill-options.js';
 import { flushTree } from './flush-tree.js';
 import { withSourceWatch } from './source-watch.js';
 
@@ -23,7 +23,7 @@ export function hasBaseBackup(binDirectory: string): boolean {
 /** Resolves with the name of the method used, when the copy is on the disk. pg_basebackup flushes its own. */
 export async function fillCopy(options: FillOptions, folder: string): Promise<string> {
   const { command } = options;
-  if (command !== undefined && command.text.trim() !== '') {
+  if (command !== undefined && usesCommand(options)) {
     const clone = (signal: AbortSignal) => tryCommand({ ...options, signal }, command, folder);
     if (await withSourceWatch({ ...options, survivesRestart: true }, clone)) return 'clone_command';
   }

@@ -41,3 +41,7 @@ export interface FillOptions {
   /** The copy is aborted sooner when one of these nodes has replaced a silent source as master. */
   readonly nodes?: readonly KnownNode[];
 }
+
+export function usesCommand({ command }: FillOptions): boolean {
+  return command !== undefined && command.text.trim() !== '';
+}

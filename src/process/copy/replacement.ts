@@ -10,7 +10,7 @@ import { nearestExisting } from '../disk/free-space.js';
 import { describeFailure, runProgram } from '../run-command.js';
 import { askSource, type CopySource, tryStreaming } from './copy-source.js';
 import { hasBaseBackup } from './fill-copy.js';
-import type { FillOptions } from './fill-options.js';
+import { type FillOptions, usesCommand } from './fill-options.js';
 import {
   bytesAt,
   freeSpaceProblem,
@@ -110,10 +110,6 @@ export async function planReplacement(request: Replacement): Promise<Replacement
     else if (isOutdated === true) await refuseUnreadableSource(request, source.major, 'quick');
   }
   return whyEmptied === null ? { ...plan, where: 'inside' } : { ...plan, where: 'emptied', whyEmptied };
-}
-
-export function usesCommand({ command }: FillOptions): boolean {
-  return command !== undefined && command.text.trim() !== '';
 }
 
 /** Null if the old data can stay while the copy is made inside their directories. */
