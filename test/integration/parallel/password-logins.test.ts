@@ -94,6 +94,23 @@ cluster.step(
   },
 );
 
+cluster.step('prepare keeps an earlier password that it cannot show to be unused', async () => {
+  const rules = join(n2.server.dataDirectory, 'pg_hba.conf');
+  const text = readFileSync(rules, 'utf8');
+  await preparePassword(cluster, n2, 'earlier');
+  writeFileSync(rules, `local all pgkeeper reject\nhost all pgkeeper all reject\n${text}`);
+  n2.server.signalPostmaster('SIGHUP');
+  try {
+    await assert.rejects(preparePassword(cluster, n2, 'later'), { code: 4, message: /may be in use/ });
+    assert.equal(readFileSync(`${cluster.passfile}.next`, 'utf8'), `earlier\n${old}\n`);
+  } finally {
+    writeFileSync(rules, text);
+    n2.server.signalPostmaster('SIGHUP');
+  }
+  await preparePassword(cluster, n2, old);
+  await untilPasswordIs(cluster, old);
+});
+
 cluster.step('only a rejection of the new password rolls the role back', async () => {
   const [client, login] = [await witness.server.connect(), witness.server.conninfo('sample')];
   try {

@@ -13,9 +13,12 @@ import {
   cancelPasswordChange,
   defaultPassword,
   followPasswordChange,
+  type PreparedPassword,
   preparedFileOf,
+  tryLogin,
 } from '../../../process/password-change.js';
 import { localPlatform } from '../../../process/platform.js';
+import { runningPostmaster } from '../../../process/postmaster.js';
 import { workerLogin } from '../../../process/worker-login.js';
 import { isRoot } from '../../../setup/host/owner.js';
 import { validateNewPassword } from '../../../setup/host/password.js';
@@ -72,7 +75,8 @@ function localAt(place: string): Local {
 }
 
 /** Preparing the present password cancels a change that was not applied. */
-async function prepare({ login, passfile, password }: Local, next: string): Promise<void> {
+async function prepare(local: Local, next: string): Promise<void> {
+  const { login, passfile, password } = local;
   const earlier = await followPasswordChange(login, [], false);
   if (earlier?.next !== next) {
     if (earlier !== null && [password, passwordFromFile(passfile, parseTarget(login))].includes(earlier.next))
@@ -80,6 +84,7 @@ async function prepare({ login, passfile, password }: Local, next: string): Prom
         'pgkeeper status names the servers that keep it open.',
       ]);
     if (next !== password) validateNewPassword(next);
+    if (earlier !== null) await verifyNotApplied(local, earlier);
     await cancelPasswordChange(passfile);
     if (next === password)
       return printStderr('this host uses that password already; no change is prepared here');
@@ -88,6 +93,15 @@ async function prepare({ login, passfile, password }: Local, next: string): Prom
   printStderr(
     'this host accepts both passwords now. Do the same on every other host. Then, on the master: pgkeeper password apply',
   );
+}
+
+/** The prepared file may be this host's only copy of the role's password. */
+async function verifyNotApplied({ place, login }: Local, { old, next }: PreparedPassword): Promise<void> {
+  if ((await runningPostmaster(directoryAt(place).path)) === null) return;
+  if ((await tryLogin(login, old)) === true || (await tryLogin(login, next)) === false) return;
+  throw refused('the password that was prepared before may be in use: the local server has not rejected it', [
+    'Nothing was changed. Try again when pgkeeper status can log in to this server.',
+  ]);
 }
 
 async function restore(local: Local, username: string | undefined): Promise<void> {
