@@ -7,6 +7,7 @@ import type { GateOrder } from './core/gate-time.js';
 import type { GuardOrder } from './core/guard-deadline.js';
 import type { Command, Effect, NoticeCheck, RejoinMode, WalComparisonRequest } from './core/model/effects.js';
 import type { KeeperEvent } from './core/model/events.js';
+import type { WatcherSample } from './core/model/permit.js';
 import type { ReasonRecord } from './core/model/reasons.js';
 
 /** How an adapter sends an event to the worker. */
@@ -127,6 +128,12 @@ export interface Gate {
   end(): void;
 }
 
+/** The module's background worker, which reports on the permit. */
+export interface Watcher {
+  /** Called before each turn while there is a permit, so it must not block. `pid` may be that of an earlier watcher. */
+  sample(pid: number): WatcherSample;
+}
+
 export interface Ports {
   readonly clock: Clock;
   readonly voters: VoterSessions;
@@ -139,4 +146,5 @@ export interface Ports {
   readonly warming?: Warming;
   readonly guard?: Guard;
   readonly gate?: Gate;
+  readonly watcher?: Watcher;
 }

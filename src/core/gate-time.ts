@@ -1,15 +1,18 @@
 /**
  * The order for the commit gate, the optional module in the server (extension/src). The gate enforces the
- * lease that the protocol already has, so no decision depends on it.
+ * lease that the protocol already has, and the permit that outlasts it.
  */
+
 import { mayHaveLeftRecovery } from './election/election-round.js';
 import { hasLease, leaseUntil } from './lease/lease.js';
 import { hasLastedInPause, mayCommitWithoutLease } from './lease/pause.js';
 import type { Election } from './model/election-state.js';
+import type { PermitOrder } from './model/permit.js';
 import { isReplica } from './model/replicas.js';
 import type { Keeper } from './model/state.js';
 import { failoverTimeMs, holdNames } from './model/types.js';
 import { isAlone } from './own-server/own-server.js';
+import { isSamePermit, permitOrder } from './permit-order.js';
 
 export interface GateOrder {
   /** The run of the server that this worker polled last. The module ignores an order for another run. */
@@ -18,6 +21,7 @@ export interface GateOrder {
   readonly waitMs: number;
   /** The gate is open before this time of the worker's monotonic clock. Either infinity is possible. */
   readonly until: number;
+  readonly permit?: PermitOrder;
 }
 
 const closed = Number.NEGATIVE_INFINITY;
@@ -28,7 +32,10 @@ export function gateOrder(k: Keeper): GateOrder | null {
   if (run === undefined) return null;
   if (needsNoGate(k)) return { run, waitMs: 0, until: closed };
   const until = openUntil(k);
-  return until === null ? null : { run, waitMs: Math.ceil(failoverTimeMs(k.settings)), until };
+  if (until === null) return null;
+  const waitMs = Math.ceil(failoverTimeMs(k.settings));
+  const permit = permitOrder(k);
+  return permit === undefined ? { run, waitMs, until } : { run, waitMs, until, permit };
 }
 
 /**
@@ -51,6 +58,8 @@ function openUntil(k: Keeper): number | null {
   const { role } = k;
   switch (role.kind) {
     case 'master':
+      // Votes that were regained are no lease until the voters have been polled.
+      if (role.usesPermit) return closed;
       if (!mayCommitWithoutLease(k)) return leaseUntil(k);
       // A new session may hide a restart, during which another node was elected. The last order then stays in
       // force: it keeps the gate open only if the server did not restart.
@@ -91,6 +100,7 @@ function leaseWithoutSession(k: Keeper): number | null {
  */
 export function isOrderCurrent(delivered: GateOrder | null, wanted: GateOrder, now: number): boolean {
   if (delivered?.run !== wanted.run || delivered.waitMs !== wanted.waitMs) return false;
+  if (!isSamePermit(delivered.permit, wanted.permit, wanted.until > now)) return false;
   if (delivered.until >= wanted.until) return delivered.until === wanted.until;
   return delivered.until - now > 0.75 * (wanted.until - now);
 }

@@ -2,17 +2,26 @@
  * The guard's deadline: how long the local server may keep running if this worker goes silent. The guard is a
  * separate process, so it can kill the server even after the worker has hung or died.
  */
+
 import { isUndecided, mayHaveLeftRecovery } from './election/election-round.js';
 import { hasLaterTimeline } from './election/overtaken.js';
 import { isAskedToPromote } from './history/ranking.js';
 import { hasLease, heldVoters, leaseUntil } from './lease/lease.js';
 import { isLeftAlone } from './lease/pause.js';
+import { allowsPermit } from './lease/permit.js';
 import { linkOf, ownLink } from './links/links.js';
 import type { Election } from './model/election-state.js';
 import { phases } from './model/election-state.js';
 import type { Keeper } from './model/state.js';
 import { failoverTimeMs, leaseMarginMs, type Voter } from './model/types.js';
 import { downUntil, isAlone, mustFence, silenceTimeoutMs } from './own-server/own-server.js';
+
+/** With this, the guard spares the server after the deadline while the watcher reports a valid permit. */
+export interface Sparing {
+  readonly watcher: number;
+  readonly failoverMs: number;
+  readonly shutdownTimeoutMs: number;
+}
 
 export type GuardOrder =
   /** Kill the server at `at` (the worker's monotonic time, ms) unless another order arrives first. */
@@ -22,6 +31,7 @@ export type GuardOrder =
       readonly syncWished: boolean;
       /** The deadline is backed by a lease. An unproven deadline never postpones an earlier one. */
       readonly proven: boolean;
+      readonly sparing?: Sparing;
     }
   /**
    * There is nothing to kill. `stays`: keep the guard running anyway, because this node may be promoted and
@@ -52,6 +62,7 @@ export function guardOrder(k: Keeper): GuardOrder {
     at: at + slackMs,
     syncWished,
     proven,
+    ...sparingOf(k),
   });
   // No other node is promoted during an established pause. Only a worker with the lease writes a cluster
   // state that lets others stand for election, and it stops relying on the pause when it does.
@@ -65,6 +76,7 @@ export function guardOrder(k: Keeper): GuardOrder {
   const silentUntil = ownLink(k).lastAlive + silenceTimeoutMs(k);
   switch (role.kind) {
     case 'master':
+      if (role.usesPermit) return endAt(role.leaseUntil + graceMs, false);
       return endAt(Math.min(leaseUntil(k) + graceMs, silentUntil), true);
     case 'electing': {
       const mayBeWritable =
@@ -107,6 +119,13 @@ export function guardOrder(k: Keeper): GuardOrder {
       // be a master that needs its guard.
       return { kind: role.removed === true && !isPromotedBefore(k) ? 'stand-down' : 'unchanged' };
   }
+}
+
+function sparingOf(k: Keeper): { readonly sparing: Sparing } | null {
+  const { permit, settings } = k;
+  if (permit === null || !allowsPermit(k)) return null;
+  const { shutdownTimeoutMs } = settings;
+  return { sparing: { watcher: permit.watcher, failoverMs: failoverTimeMs(settings), shutdownTimeoutMs } };
 }
 
 /**

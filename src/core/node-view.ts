@@ -2,10 +2,12 @@
  * What this node offers to clients, for load balancers, hooks and metrics. It only reads the keeper's state,
  * and no decision depends on it. A view holds no conninfo.
  */
+
 import { mayHaveLeftRecovery } from './election/election-round.js';
 import { isSameName, parseStandbyNames } from './formats/standby-names.js';
 import { matchesNodeName } from './formats/worker-names.js';
 import { heldVoters, leaseUntil, neededVotes } from './lease/lease.js';
+import { isSpared } from './lease/permit.js';
 import { linkOf, masterLink, ownLink, votersOf } from './links/links.js';
 import type { Master } from './model/master-state.js';
 import { isInMaintenance, isPaused, priorityOf } from './model/plan.js';
@@ -24,6 +26,10 @@ export interface NodeView {
   readonly state: string;
   /** This node holds the lease and acknowledges commits. */
   readonly isPrimary: boolean;
+  /** The local server has a valid permit, so it stays master without the lease or this worker. */
+  readonly hasPermit?: boolean;
+  /** The local server must get no new writers. False with a permit, and until a new worker has polled it. */
+  readonly hasSteppedDown?: boolean;
   /** The local server is a standby that is fit for reads. It need not be streaming. */
   readonly isReplica: boolean;
   /** The server is registered as a replica, and not as a node. */
@@ -73,13 +79,17 @@ export function nodeView(k: Keeper, now: number): NodeView {
   const { role, registry, settings } = k;
   const own = ownLink(k);
   const local = own.session === 'open' ? own.observation : null;
-  const leaseLeftMs = role.kind === 'master' ? Math.max(0, leaseUntil(k) - now) : 0;
+  const leaseLeftMs = role.kind === 'master' && !role.usesPermit ? Math.max(0, leaseUntil(k) - now) : 0;
   const isReplica = local !== null && servesReads(k, local);
+  const isPrimary =
+    role.kind === 'master' && leaseLeftMs > 0 && local !== null && acknowledges(k, role, local, now);
+  const hasPermit = isSpared(k);
   return {
     name: settings.name,
     state: stateName(k),
-    isPrimary:
-      role.kind === 'master' && leaseLeftMs > 0 && local !== null && acknowledges(k, role, local, now),
+    isPrimary,
+    hasPermit,
+    hasSteppedDown: !isPrimary && !hasPermit && !isUnpolled(k),
     isReplica,
     isNonVoting: isRegisteredReplica(k),
     sync: isReplica ? syncMethod(k) : null,
@@ -110,6 +120,13 @@ export function nodeView(k: Keeper, now: number): NodeView {
       .map(({ name }) => name)
       .filter((name) => name !== settings.name && isWorking(k, name)),
   };
+}
+
+function isUnpolled({ role, own }: Keeper): boolean {
+  if (own.observation !== null) return false;
+  return role.kind === 'starting'
+    ? role.asStandby !== true
+    : role.kind === 'down' && role.server === 'unknown';
 }
 
 export function isWorking(k: Keeper, node: string): boolean {

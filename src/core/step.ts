@@ -21,6 +21,7 @@ import { watchRenewals } from './lease/late-renewal.js';
 import { finishReleases, ingestVote, renewVotes, updateVoterSignals } from './lease/lease.js';
 import { ingestNotice } from './lease/notice.js';
 import { trackPause } from './lease/pause.js';
+import { ingestPermit, trackLateness } from './lease/permit.js';
 import { warnOfTwoNodes } from './lease/two-nodes.js';
 import {
   heartbeatMs,
@@ -70,6 +71,7 @@ export function step(k: Keeper, event: KeeperEvent, now: number): Turn {
   if (now - k.now > k.settings.leaseTtlMs) k.awakeSince = now;
   k.now = now;
   trackDelays(k);
+  trackLateness(k);
   const turn = newTurn();
   ingest(k, turn, event);
   markLateLinks(k, turn, event);
@@ -110,6 +112,7 @@ function ingest(k: Keeper, turn: Turn, event: KeeperEvent): void {
   if (event.kind === 'next-master') ingestNextMaster(k, turn, event);
   if (event.kind === 'await-replicas') k.awaitsReplicasUntil = k.now + event.forMs;
   if (event.kind === 'avoided-targets') k.avoidedTargets = event.names;
+  if (event.kind === 'routing') k.routingNeedsWorker = event.needsWorker;
   if (event.kind === 'data-stale') k.staleSince = k.now;
   if (event.kind === 'rebuild') ingestRebuild(k, turn, event);
   if (event.kind === 'wal-compared') ingestWalComparison(k, turn, event);
@@ -126,6 +129,7 @@ function ingest(k: Keeper, turn: Turn, event: KeeperEvent): void {
     ingestVote(k, turn, arrived);
     ingestLocalClusterState(k, arrived);
     ingestWalProgress(k, arrived);
+    ingestPermit(k, arrived);
     trackLostWal(k);
     ingestReport(k, arrived);
     ingestFailoverRequest(k, arrived);

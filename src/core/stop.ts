@@ -1,10 +1,12 @@
 /**
  * Shutdown of the worker. It neither stops nor fences the server. Beside a master the guard keeps running,
- * and kills the server if no worker is back when the lease ends. Otherwise the server would keep running
- * unguarded beside the next master.
+ * and kills the server if no worker is back when the lease and any permit have ended. Otherwise the server would
+ * keep running unguarded beside the next master.
  */
+
 import { guardOrder } from './guard-deadline.js';
 import { releaseVotes } from './lease/lease.js';
+import { graceMs } from './lease/permit.js';
 import { newTurn, note, type Turn } from './links/turn.js';
 import type { Keeper } from './model/state.js';
 
@@ -22,7 +24,15 @@ export function stopKeeper(k: Keeper, now: number): Stop {
     releaseVotes(k, turn);
     return { turn, guardStays: false };
   }
-  if (order.kind === 'end-at')
-    note(k, turn, 'master-left', { leftMs: Math.max(0, Math.round(order.at - k.now)) });
+  if (order.kind === 'end-at') {
+    const left =
+      order.sparing === undefined
+        ? { leftMs: Math.max(0, Math.round(order.at - k.now)), condition: 'it still runs' }
+        : {
+            leftMs: graceMs(k),
+            condition: "the standbys' workers run; without them this server stays master",
+          };
+    note(k, turn, 'master-left', left);
+  }
   return { turn, guardStays: true };
 }

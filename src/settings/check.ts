@@ -166,6 +166,7 @@ function derivedEntries(
     if (!given.has(name)) entries.push({ name, text, source: { kind: 'derived', from } });
   };
   if (Number.isFinite(failoverMs)) add('lease_ttl', formatDuration(defaultLeaseMs(failoverMs)), '2/3 of T');
+  if (Number.isFinite(failoverMs)) add('hold_time', formatDuration(failoverMs), 'T');
   if (found.dataDirectory !== null) add('data_directory', found.dataDirectory, 'found');
   return entries.map((entry) => [entry.name, entry]);
 }

@@ -32,6 +32,7 @@ const shortestPauseMs = 100;
 const longestPauseMs = 60_000;
 /** The handover unit's TimeoutStopSec allows for this shutdown_timeout. */
 export const longestShutdownMs = 600_000;
+const longestGraceMs = 86_400_000;
 const longestWarmingMs = 3_600_000;
 /** 100 years. No timer uses this value, so it may exceed the usual limit. */
 const longestRetentionMs = 36_500 * 86_400_000;
@@ -79,6 +80,18 @@ export const settingsTable = {
     duration(shortestLeaseMs),
     null,
     'how long a master may keep writing without renewing its votes; less than T (default 2/3 of T)',
+  ),
+  workerGraceMs: setting(
+    'worker_grace',
+    duration(0, longestGraceMs),
+    '0',
+    'how long a master whose standbys confirm its WAL may lack its worker or its lease; 0 = it is killed after T',
+  ),
+  holdTimeMs: setting(
+    'hold_time',
+    duration(0, longestGraceMs),
+    null,
+    'with worker_grace, how long a master without its lease may lack confirmations (default and minimum T)',
   ),
   fastFailover: setting(
     'fast_failover',
@@ -386,6 +399,8 @@ export function coreSettingsOf(settings: Settings, seed: number = randomInt(1, 2
     keepaliveTimeMs: settings.keepaliveTimeMs,
     keepaliveCount: settings.keepaliveCount,
     leaseTtlMs: settings.leaseTtlMs,
+    workerGraceMs: settings.workerGraceMs,
+    holdTimeMs: settings.holdTimeMs ?? undefined,
     fastFailover: settings.fastFailover,
     autoSync: settings.autoSync,
     syncMode: settings.syncMode,

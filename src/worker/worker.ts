@@ -8,6 +8,7 @@ import { standbysInDoubt } from '../core/detection/wal-comparison.js';
 import { gateOrder } from '../core/gate-time.js';
 import { guardOrder } from '../core/guard-deadline.js';
 import { expireVotes } from '../core/lease/lease.js';
+import { addSample } from '../core/lease/watch.js';
 import { serverNamed, voterNamed, votersOf } from '../core/links/links.js';
 import { isStarvedMaster } from '../core/links/starvation.js';
 import type { KeeperEvent, Rebuild } from '../core/model/events.js';
@@ -173,9 +174,10 @@ export class Worker {
     return clusterDigest(this.#keeper);
   }
 
-  /** It has won its election. */
+  /** It has won its election, and is not waiting for its lease under a permit. */
   isMaster(): boolean {
-    return this.#keeper.role.kind === 'master';
+    const { role } = this.#keeper;
+    return role.kind === 'master' && !role.usesPermit;
   }
 
   /** The node has begun a rewind or copy, and has not caught up since. */
@@ -203,6 +205,11 @@ export class Worker {
 
   avoidTargets(names: readonly string[]): void {
     this.#receive({ kind: 'avoided-targets', names });
+  }
+
+  /** `needsWorker`: clients find the master only while its worker holds the lease. */
+  setRouting(needsWorker: boolean): void {
+    this.#receive({ kind: 'routing', needsWorker });
   }
 
   mayRebuild(rebuild: Rebuild): boolean {
@@ -246,6 +253,7 @@ export class Worker {
     const { clock, log } = this.#ports;
     const now = clock.monotonicMs();
     this.#noticeSleep(now);
+    this.#sampleWatcher(now);
     this.#recall(event);
     const turn = this.#step(event, now);
     const state = stateName(this.#keeper);
@@ -259,6 +267,13 @@ export class Worker {
     if (Number.isFinite(turn.wakeAt)) this.#cancelWake = clock.wakeAt(turn.wakeAt, this.#onWake);
     this.#turns += 1;
     this.#onTurn();
+  }
+
+  #sampleWatcher(now: number): void {
+    const { permit, settings } = this.#keeper;
+    const { watcher } = this.#ports;
+    if (permit !== null && watcher !== undefined)
+      addSample(permit.watch, watcher.sample(permit.watcher), now, failoverTimeMs(settings));
   }
 
   /** A broken invariant ends the process, with the last events in the error. The supervisor restarts it. */
@@ -331,7 +346,8 @@ export class Worker {
       state,
       nodes: votersOf(this.#keeper).length,
       hasRole: role.kind !== 'starting',
-      isClaiming: role.kind === 'electing' && role.cause === 'claim',
+      isClaiming:
+        role.kind === 'master' ? role.usesPermit : role.kind === 'electing' && role.cause === 'claim',
       masterLeaves: isMasterLeaving(registry),
     };
     if ((Object.keys(view) as (keyof WorkerView)[]).every((key) => view[key] === this.#shown[key])) return;

@@ -31,7 +31,7 @@ import {
   mayHaveLeftRecovery,
   waitUnderHold,
 } from './election-round.js';
-import { newPausedMaster } from './new-master.js';
+import { newLapsedMaster } from './new-master.js';
 import { ingestPromotion, stepPromotion } from './promotion.js';
 import { ingestRepoint, stepRepoint } from './repoint.js';
 import { ingestBallot } from './rivals.js';
@@ -84,7 +84,7 @@ function pauseLeadMs(k: Keeper): number {
 function outlastsClaim(k: Keeper, turn: Turn, e: Election): boolean {
   if (mayCommitWithoutLease(k)) {
     releaseVotes(k, turn);
-    k.role = newPausedMaster(k);
+    k.role = newLapsedMaster(k);
     return true;
   }
   // A restarted worker that is cut off cannot know whether the pause is over. Commits wait until it can.

@@ -22,6 +22,7 @@ export function newMaster(
     handover: null,
     commandRuns: false,
     lapsedAt: null,
+    usesPermit: false,
     change: null,
     changeHeldAt: Number.NEGATIVE_INFINITY,
     changeAfter: k.now,
@@ -44,6 +45,7 @@ export function newMaster(
     flushedTo: new Map(),
     senders: new Map(),
     sendersAt: Number.NEGATIVE_INFINITY,
+    verifiedSenders: new Map(),
     disputed: new Set(),
     lagging: new Map(),
     leavingSince: new Map(),
@@ -71,8 +73,8 @@ export function newMaster(
   };
 }
 
-/** The state of a master that continues without the lease during a pause. */
-export function newPausedMaster(k: Keeper): Master {
+/** The state of a master that continues without the lease. */
+export function newLapsedMaster(k: Keeper): Master {
   return { ...newMaster(k, null, undefined), lapsedAt: k.now };
 }
 

@@ -80,6 +80,7 @@ export function hasLastedInPause(k: Keeper): boolean {
 /** Called when the lease is gone. Returns true if this master goes on anyway. */
 export function continueInPause(k: Keeper, turn: Turn, m: Master): boolean {
   if (!mayCommitWithoutLease(k)) return false;
+  m.usesPermit = false;
   if (m.lapsedAt === null) {
     m.lapsedAt = k.now;
     const held = heldVoters(k).length;

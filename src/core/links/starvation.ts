@@ -24,8 +24,12 @@ export function trackDelays({ delays, now }: Keeper): void {
   delays.lastAt = now;
 }
 
-export function isStarvedMaster({ role, delays }: Keeper): boolean {
-  return role.kind === 'master' && role.handover === null && delays.sumMs >= starvedFromMs;
+export function isStarved({ delays }: Keeper): boolean {
+  return delays.sumMs >= starvedFromMs;
+}
+
+export function isStarvedMaster(k: Keeper): boolean {
+  return k.role.kind === 'master' && k.role.handover === null && isStarved(k);
 }
 
 /**

@@ -73,6 +73,7 @@ export type KeeperEvent =
   | { readonly kind: 'next-master'; readonly name: string | null; readonly epoch: number }
   | { readonly kind: 'await-replicas'; readonly forMs: number }
   | { readonly kind: 'avoided-targets'; readonly names: readonly string[] }
+  | { readonly kind: 'routing'; readonly needsWorker: boolean }
   /** A rewind or copy has begun, under this worker or before its start. */
   | { readonly kind: 'data-stale' }
   | ({ readonly kind: 'rebuild' } & Rebuild)

@@ -2,6 +2,7 @@
 
 import type { Lsn } from '../formats/lsn.js';
 import type { RequestState, SyncState } from './effects.js';
+import type { PermittedSender } from './permit.js';
 import type { Observation, Registry, ReplicationRow, Voter } from './types.js';
 
 export interface Master {
@@ -14,8 +15,10 @@ export interface Master {
   handover: Handover | null;
   /** after_command is running. It may redirect clients to this server. */
   commandRuns: boolean;
-  /** When the lease lapsed during a pause while this server kept running. */
+  /** When the lease lapsed while this server kept running, in a pause or with a permit. */
   lapsedAt: number | null;
+  /** The permit keeps it running, and not a pause. */
+  usesPermit: boolean;
   change: SyncChange | null;
   /** When a change of the synchronous set last began to hold commits that went on before. Only for the view. */
   changeHeldAt: number;
@@ -66,6 +69,8 @@ export interface Master {
   /** The WAL senders that use a node's name or slot, by pid, and when the poll that listed them was sent. */
   senders: ReadonlyMap<number, Sender>;
   sendersAt: number;
+  /** The last verified sender of each node whose name is not disputed. It may have ended. */
+  readonly verifiedSenders: Map<string, PermittedSender>;
   /** The nodes in whose name another server confirms WAL (replication/foreign-senders.ts). */
   readonly disputed: Set<string>;
   /** The standbys that are far behind, or were until less than T ago (replication/lagging-members.ts). */

@@ -58,6 +58,8 @@ export function newKeeper(settings: CoreSettings, now: number): Keeper {
     role: { kind: 'starting' },
     search: null,
     leads: false,
+    permit: null,
+    routingNeedsWorker: false,
     isHarmless: false,
     resigns: false,
     lastLocalClusterState: null,

@@ -15,6 +15,7 @@ import type { Command, WitnessKey } from './effects.js';
 import type { Election } from './election-state.js';
 import type { Answer } from './events.js';
 import type { Master, SeenPause } from './master-state.js';
+import type { OwnPermit } from './permit.js';
 import type { ReasonCode, ReasonRecord } from './reasons.js';
 import type { CoreSettings, LinkFailure, Observation, Registry, WalVerdict } from './types.js';
 
@@ -291,6 +292,10 @@ export interface Keeper {
   search: { readonly asked: string | null; readonly since: number; readonly round: number } | null;
   /** This worker won an election and has not started another, so its lease is a master's, not a claim's. */
   leads: boolean;
+  /** Null unless the last poll of the local server showed a valid permit. */
+  permit: OwnPermit | null;
+  /** Clients find the master only while its worker holds the lease. */
+  routingNeedsWorker: boolean;
   /** The local server acknowledges nothing until this worker has won a majority. */
   isHarmless: boolean;
   /** `isHarmless` is true, and the worker tells the voters so (resignation.ts). */

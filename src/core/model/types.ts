@@ -2,7 +2,9 @@
  * The basic types of the core: voters, the cluster state, and the observation that a poll returns. Apart from
  * small derived values there is no behaviour here.
  */
+
 import type { Lsn } from '../formats/lsn.js';
+import type { PermitState } from './permit.js';
 
 /** A node (a server with a worker), or a witness (a server that has none of the data and only votes). */
 export interface Voter {
@@ -245,7 +247,9 @@ export interface Observation {
   /** Names of the physical replication slots that are usable for streaming. */
   readonly slots?: readonly string[];
   /** The commit gate; missing if the module is not loaded. `run` changes whenever shared memory is created. */
-  readonly gate?: { readonly state: GateState; readonly run: string } | undefined;
+  readonly gate?:
+    | { readonly state: GateState; readonly run: string; readonly permit?: PermitState | undefined }
+    | undefined;
   /** wal_retrieve_retry_interval comes from the keeper's override. */
   readonly retryOverride: boolean;
 }
@@ -282,6 +286,10 @@ export interface CoreSettings {
   readonly quorum: 'auto' | 'strict';
   readonly priority: number;
   readonly startupGraceMs: number;
+  /** How long a master may go on without its lease; 0 or missing = it gets no permit (lease/permit.ts). */
+  readonly workerGraceMs?: number | undefined;
+  /** How long such a master may lack confirmations; at least T. */
+  readonly holdTimeMs?: number | undefined;
   /** How long a clean shutdown of the master may take. */
   readonly shutdownTimeoutMs: number;
   readonly fencingCommand: boolean;

@@ -4,6 +4,7 @@
  */
 
 import { isLeftAlone } from '../lease/pause.js';
+import { excusesServer } from '../lease/permit.js';
 import { ownLink } from '../links/links.js';
 import { note, type Turn } from '../links/turn.js';
 import type { KeeperEvent } from '../model/events.js';
@@ -29,7 +30,7 @@ export function ingestWalProgress(k: Keeper, { voter, answer }: Arrived): void {
 export function ingestDiskStall(k: Keeper, turn: Turn, { path, forMs, deviceIdle }: Stall): void {
   const timeoutMs = failoverTimeMs(k.settings);
   const walMoves = k.walProgress !== null && k.now - k.walProgress.at < timeoutMs;
-  if (forMs < timeoutMs || (walMoves && !deviceIdle)) return;
+  if (forMs < timeoutMs || (walMoves && !deviceIdle) || excusesServer(k)) return;
   const whyNot = whyNotReplaced(k);
   if (whyNot !== null && k.now < k.diskStallLoggedAt + logEveryMs) return;
   k.diskStallLoggedAt = k.now;

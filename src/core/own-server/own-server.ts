@@ -8,6 +8,7 @@ import { isAskedToPromote } from '../history/ranking.js';
 import { isNameTakenByVoter } from '../history/same-voter.js';
 import { hasLease, heldVoters, neededVotes, releaseVotes } from '../lease/lease.js';
 import { isLeftAlone } from '../lease/pause.js';
+import { excusesSilence } from '../lease/permit.js';
 import { allServers, endSession, livingMaster, ownLink, votersOf } from '../links/links.js';
 import { alignedMs, due, note, type Turn } from '../links/turn.js';
 import type { KeeperEvent } from '../model/events.js';
@@ -201,7 +202,7 @@ export function silenceTimeoutMs(k: Keeper): number {
  */
 function inspectAgain(k: Keeper, turn: Turn, role: Down): void {
   const silentMs = k.now - ownLink(k).lastAlive;
-  if (role.wasMaster && silentMs >= silenceTimeoutMs(k) && !isLeftAlone(k)) {
+  if (role.wasMaster && silentMs >= silenceTimeoutMs(k) && !isLeftAlone(k) && !excusesSilence(k)) {
     note(k, turn, 'server-frozen', { silentMs: Math.round(silentMs) });
     return retire(k, turn);
   }

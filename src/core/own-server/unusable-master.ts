@@ -4,6 +4,7 @@
  */
 
 import { isLeftAlone } from '../lease/pause.js';
+import { excusesServer } from '../lease/permit.js';
 import { ownLink, votersOf } from '../links/links.js';
 import { due, note, type Turn } from '../links/turn.js';
 import type { KeeperEvent } from '../model/events.js';
@@ -73,7 +74,10 @@ export function replaceIfUnusable(k: Keeper, turn: Turn, { usability, logins }: 
   if (fault === undefined) return false;
   const since = k.now >= hangsFrom && fault.kind === 'sessions' ? logins.waitingSince : null;
   const details = { fault: fault.text, forMs: Math.round(fault.seenAt - (since ?? fault.since)) };
-  const why = whyNotReplaced(k, usability, fault);
+  const why =
+    since !== null && excusesServer(k)
+      ? 'the worker is late too, and the standbys confirm WAL'
+      : whyNotReplaced(k, usability, fault);
   if (why === null) {
     note(k, turn, 'server-unusable', details);
     retire(k, turn);

@@ -33,8 +33,22 @@ export function ingestSenders(k: Keeper, turn: Turn, m: Master, { voter, sentAt,
   listSenders(k, m, answer.observation, sentAt);
   for (const name of m.disputed) endDispute(k, turn, m, name);
   findSecondSenders(k, turn, m);
+  rememberVerified(m);
   if (m.disputed.size > 0 || [...m.senders.values()].some(({ isForeign }) => isForeign))
     link.observation = { ...answer.observation, replication: trustedEntries(k, m, answer.observation) };
+}
+
+/** A permit counts only these senders. Of two with one name, either may lead to a copy. */
+function rememberVerified(m: Master): void {
+  for (const [pid, sender] of m.senders) {
+    const { node: name, entry } = sender;
+    const isKnown = m.verifiedSenders.get(name)?.pid === pid;
+    if (isKnown || !sender.isVerified || sender.isForeign || !hasNodesName(sender)) continue;
+    const address = entry.address?.split(' ')[0] ?? null;
+    if (sendersNamed(m, name).length === 1) m.verifiedSenders.set(name, { name, pid, address });
+  }
+  for (const [name, { pid }] of m.verifiedSenders)
+    if (m.disputed.has(name) || m.senders.get(pid)?.isForeign === true) m.verifiedSenders.delete(name);
 }
 
 /** A node that is being replaced is not judged, because its successor streams under the same name. */

@@ -5,6 +5,7 @@
 import { isAskedToPromote } from '../history/ranking.js';
 import { isSameVoter } from '../history/same-voter.js';
 import { canSpare, isVoteGood, majorityOf, neededOf, neededVotes } from '../lease/lease.js';
+import { awaitsWithdrawal } from '../lease/permit.js';
 import { storesClusterState } from '../lease/witness.js';
 import { linkOf, ownLink, votersOf } from '../links/links.js';
 import { due, isIdle, note, send, type Turn } from '../links/turn.js';
@@ -89,7 +90,7 @@ function isAsRegistered(voter: Voter, registered: Voter | undefined): boolean {
 }
 
 function changeVoters(k: Keeper, turn: Turn, m: Master, registry: Registry): boolean {
-  if (isSettledMembership(registry)) return false;
+  if (isSettledMembership(registry) || awaitsWithdrawal(k)) return false;
   const voters = votersOf(k);
   const removed = removeVoters(k, turn, m, registry);
   if (removed !== null) return removed;

@@ -20,6 +20,7 @@ import {
 } from '../lease/lease.js';
 import { isLeftOver, isOutvoted, outvotedBy } from '../lease/outvoted.js';
 import { continueInPause, endPause, isLeftAlone } from '../lease/pause.js';
+import { excusesServer, excusesSilence, isSpared, sampleEveryMs } from '../lease/permit.js';
 import { writeToWitnesses } from '../lease/witness.js';
 import {
   allServers,
@@ -52,6 +53,7 @@ import { isStuck } from '../replication/sync-change.js';
 import { namesPools } from '../switchover/pools.js';
 import { decideHandover, ingestHandover } from '../switchover/switchover.js';
 import { reconcileStandby } from './reconcile-standbys.js';
+import { decideSpared, endSparing } from './spared-master.js';
 
 /** How often the master polls the local server, and so how soon it notices a lost or returned standby. */
 function ownPollMs(k: Keeper, m: Master): number {
@@ -68,24 +70,15 @@ export function decideMaster(k: Keeper, turn: Turn, m: Master): void {
     if (own.session === 'none' && own.failure !== null) enterDown(k, turn, true);
     return;
   }
-  const until = leaseUntil(k);
-  if (until <= k.now && !continueInPause(k, turn, m)) return lapse(k, turn, m);
-  if (until > k.now) {
-    // A gap in the lease is followed by a claim, even in a pause. The claim finds out whether a newer epoch
-    // exists.
-    if (m.lapsedAt !== null) return startElection(k, turn, 'claim', k.now, k.now);
-    m.leaseUntil = until;
-    wake(k, turn, until);
-  }
+  decideLease(k, turn, m);
+  if (k.role !== m) return;
   if (own.observation !== null && seenSince(own, m.since) && own.observation.inRecovery) {
     // Somebody has turned this server into a standby. It is not master, whatever the cluster state says.
     releaseVotes(k, turn);
     k.role = { kind: 'starting' };
     return;
   }
-  // The postmaster must make progress, and the open session must answer.
-  const frozenAt = Math.min(m.ownAliveAt + failoverTimeMs(k.settings), own.lastAlive + silenceTimeoutMs(k));
-  if (!isLeftAlone(k) && due(k, turn, frozenAt)) {
+  if (!isLeftAlone(k) && isFrozen(k, turn, m)) {
     note(k, turn, 'server-frozen', { silentMs: Math.round(k.now - Math.min(m.ownAliveAt, own.lastAlive)) });
     return retire(k, turn);
   }
@@ -129,6 +122,29 @@ export function decideMaster(k: Keeper, turn: Turn, m: Master): void {
   m.holdProven = false;
   decideSync(k, turn, m, own.observation);
   decideMembership(k, turn, m);
+}
+
+/** Follows the lease, and decides what a gap in it leads to. */
+function decideLease(k: Keeper, turn: Turn, m: Master): void {
+  const until = leaseUntil(k);
+  if ((until <= k.now || m.lapsedAt !== null) && isSpared(k)) decideSpared(k, turn, m);
+  else if (m.usesPermit && !isLeftAlone(k)) return endSparing(k, turn, m);
+  else if (until <= k.now && !continueInPause(k, turn, m)) return lapse(k, turn, m);
+  else if (until > k.now) {
+    // A gap in a pause is followed by a claim, which finds out whether a newer epoch exists.
+    if (m.lapsedAt !== null) return startElection(k, turn, 'claim', k.now, k.now);
+  }
+  if (m.lapsedAt !== null) return;
+  m.leaseUntil = until;
+  wake(k, turn, until);
+}
+
+/** The postmaster must make progress, and the open session must answer. */
+function isFrozen(k: Keeper, turn: Turn, m: Master): boolean {
+  const hangs = due(k, turn, m.ownAliveAt + failoverTimeMs(k.settings));
+  const isSilent = due(k, turn, ownLink(k).lastAlive + silenceTimeoutMs(k));
+  if (hangs || isSilent) wake(k, turn, k.now + sampleEveryMs(k));
+  return (hangs && !excusesServer(k)) || (isSilent && !excusesSilence(k));
 }
 
 /**
@@ -285,7 +301,8 @@ function noteStreaming(k: Keeper, m: Master, observation: Observation): void {
 }
 
 /** The state name of a master. connected: a standby streams. async: sync is degraded, and commits go on. */
-export function masterState(k: Keeper, _m: Master): string {
+export function masterState(k: Keeper, m: Master): string {
+  if (m.usesPermit) return 'master:ready';
   const { registry } = k;
   const isDegraded = registry !== null && registry.syncWished > 0 && registry.syncNeeded === 0;
   // Under the commit hold, commits wait even when sync is degraded.

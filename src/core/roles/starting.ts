@@ -5,6 +5,7 @@ import { claimUnderHold, startElection } from '../election/election-round.js';
 import { newMaster } from '../election/new-master.js';
 import { hasLease, releaseVotes } from '../lease/lease.js';
 import { isLeftAlone } from '../lease/pause.js';
+import { isSpared } from '../lease/permit.js';
 import { isPromiseSeen } from '../lease/witness.js';
 import { heartbeatMs, observe, ownLink, voterNamed, votersOf } from '../links/links.js';
 import { note, type Turn } from '../links/turn.js';
@@ -12,6 +13,7 @@ import { isReplica } from '../model/replicas.js';
 import type { Keeper, Link } from '../model/state.js';
 import { failoverTimeMs } from '../model/types.js';
 import { enterDown, enterStandby, lapseWhileDown, mustFence } from '../own-server/own-server.js';
+import { enterSpared } from './spared-master.js';
 
 export function isRegistered(k: Keeper): boolean {
   return voterNamed(k, k.settings.name) !== undefined;
@@ -51,6 +53,7 @@ export function decideStarting(k: Keeper, turn: Turn): void {
     k.role = newMaster(k, null, undefined);
     return;
   }
+  if (isSpared(k)) return enterSpared(k);
   const wasMaster = k.role.kind === 'starting' && k.role.wasMaster === true;
   if (wasMaster && mustFence(k)) {
     // An operator may have ended the pause elsewhere while this server was down. So a paused master keeps

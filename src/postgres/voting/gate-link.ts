@@ -6,6 +6,7 @@
 import type pg from 'pg';
 import type { GateOrder } from '../../core/gate-time.js';
 import { isOrderCurrent } from '../../core/gate-time.js';
+import type { PermitOrder } from '../../core/model/permit.js';
 import type { Gate } from '../../ports.js';
 import { maskedMessageOf } from '../../text/error-text.js';
 import { queryWithTimeout, withClient } from '../client/connect.js';
@@ -101,7 +102,7 @@ export class GateLink implements Gate {
   }
 
   async #deliver(client: pg.Client, order: GateOrder, offsetMs: number | null): Promise<void> {
-    const needsOffset = Number.isFinite(order.until);
+    const needsOffset = Number.isFinite(order.until) || Number.isFinite(order.permit?.renewedAt);
     const sql = needsOffset && offsetMs === null ? clockSql : orderSql(client, order, offsetMs ?? 0);
     const measuredMs = await this.#measure(client, order.run, sql);
     // With no offset or one that was too small, the order must be computed and sent again.
@@ -140,11 +141,26 @@ export class GateLink implements Gate {
   }
 }
 
-function orderSql(client: pg.Client, { run, waitMs, until }: GateOrder, offsetMs: number): string {
+function orderSql(client: pg.Client, { run, waitMs, until, permit }: GateOrder, offsetMs: number): string {
   const time = until === Number.POSITIVE_INFINITY ? 'forever' : Math.max(0, Math.floor(until + offsetMs));
   const text = client.escapeLiteral(`${run} ${waitMs} ${time}`);
+  const permitSql = `set_config('pg_keeper.gate_permit', ${client.escapeLiteral(formatPermit(permit, offsetMs))}, false)`;
   // pg_stat_statements would keep an entry for each SET with another value.
-  return `${clockSql}, set_config('pg_keeper.gate_order', ${text}, false); set pg_keeper.gate_order from current`;
+  return `${clockSql}, ${permitSql}, set_config('pg_keeper.gate_order', ${text}, false); set pg_keeper.gate_order from current`;
+}
+
+/** The format is in extension/src/permit_order.c. An older module ignores the setting. */
+export function formatPermit(permit: PermitOrder | undefined, offsetMs: number): string {
+  if (permit === undefined) return '';
+  const { terms, renewedAt, probes } = permit;
+  const renewal = `${Math.max(0, Math.floor(renewedAt + offsetMs))} ${Number(probes)}`;
+  if (terms === null) return renewal;
+  return [
+    renewal,
+    `${terms.holdMs} ${terms.graceMs} ${terms.needed} ${terms.neededForElection} ${terms.senders.length}`,
+    ...terms.senders.map(({ pid, address, name }) => `${pid} ${address ?? 'local'} ${name}`),
+    terms.names,
+  ].join('\n');
 }
 
 /** For a server that leaves the cluster without its worker. Does nothing if the module is not loaded. */

@@ -6,6 +6,7 @@ import { bufferPinWaitsSql } from '../../core/formats/postgres-versions.js';
 import { isArchiveGuardedSql, readsArchiveSql } from '../../core/formats/restore-command.js';
 import { cutMark } from '../../core/formats/worker-names.js';
 import { parseBallotEpoch } from '../../core/history/ballot.js';
+import type { PermitState } from '../../core/model/permit.js';
 import {
   fencedStates,
   type GateState,
@@ -93,6 +94,9 @@ const walReceiverSql = `(select json_build_object('status', status, 'host', send
 export const progressSql = `with ${activitySql} select ${walReceiverSql} as wal_receiver, ${waitsForWalSql} as at_end,
   pg_last_wal_receive_lsn()::text as received, pg_last_wal_replay_lsn()::text as position`;
 
+/** The loaded module knows permits. In an older one, anybody could define their settings. */
+export const hasPermitsSql = `coalesce(current_setting('pg_keeper.gate_version', true), '') not in ('', '2', '3')`;
+
 /** Selects a RegistryJson. */
 export const registrySql = `(select json_build_object('epoch', epoch, 'version', version, 'promotionId', promotion_id, 'promotions', promotions, 'systemIdentifier', system_identifier, 'master', master, 'syncWish', sync_wish, 'syncMembers', sync_members, 'syncNeeded', sync_needed, 'syncWished', sync_wished, 'voters', voters, 'nodes', nodes) from pgkeeper.cluster_state)`;
 
@@ -134,6 +138,7 @@ select set_config('application_name', $1, false),
   case when current_setting('${senderTimeoutSetting}', true) <> '-1' then (select setting from pg_settings
     where name = '${senderTimeoutSetting}' and source in ('configuration file', 'command line')) end as sender_timeout,
   current_setting('pg_keeper.gate_state', true) as gate_state, current_setting('pg_keeper.gate_run', true) as gate_run,
+  case when ${hasPermitsSql} then current_setting('pg_keeper.permit_state', true)::json end as permit,
   current_setting('primary_conninfo') as primary_conninfo, current_setting('primary_slot_name') as slot_name,
   current_setting('synchronous_standby_names') as names,
   coalesce(current_setting('pg_keeper.fenced', true), '') = 'on' as fenced,
@@ -171,6 +176,7 @@ export interface ObservationRow {
   readonly sender_timeout: string | null;
   readonly gate_state: GateState | null;
   readonly gate_run: string | null;
+  readonly permit: PermitState | null;
   readonly wal_receiver: {
     status: string;
     host: string | null;
@@ -308,7 +314,10 @@ export function observationOf(row: ObservationRow): Observation {
     ...(row.stopping ? { stopping: row.stopping } : {}),
     overruled: row.overruled,
     registry: registryOf(row.registry),
-    gate: row.gate_state && row.gate_run ? { state: row.gate_state, run: row.gate_run } : undefined,
+    gate:
+      row.gate_state && row.gate_run
+        ? { state: row.gate_state, run: row.gate_run, permit: row.permit ?? undefined }
+        : undefined,
     retryOverride: row.retry_override,
     slots: row.slots ?? [],
   };

@@ -19,7 +19,8 @@ export function localCommitProblem(cluster: Cluster, server: Server): string | n
   if (row !== null && row.master !== server.name && row.epoch > epoch)
     return `${what} after ${row.master} had established epoch ${row.epoch}`;
   const rival = hosts.find(
-    ({ server: other }) => other !== server && other.writable && other.gate?.state === 'open',
+    ({ server: other }) =>
+      other !== server && other.writable && other.gate?.state === 'open' && other.gate.hasLease,
   );
   return rival === undefined ? null : `${what} while the gate of ${rival.name} was open too`;
 }

@@ -69,8 +69,11 @@ export class Writer {
       if (!session.alive || server.inRecovery) return this.#finish();
       const lsn = server.append(100);
       if (!this.#isLocal) return waitForStandbys(server, session, lsn, () => this.#finish());
-      beforeAnswer(session, (mayAnswer) => {
-        if (mayAnswer) server.around.acknowledgedLocally(server);
+      beforeAnswer(session, lsn, (mayAnswer) => {
+        // Without the lease, such a commit has every guarantee of a synchronous one.
+        if (mayAnswer && server.gate?.hasLease === false)
+          server.around.watcher.acknowledged(server, lsn, null);
+        else if (mayAnswer) server.around.acknowledgedLocally(server);
         this.#finish();
       });
     });

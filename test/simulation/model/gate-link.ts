@@ -56,9 +56,10 @@ export class GateLinkModel implements Gate {
       if (server.life !== 'up' || gate.losesOrders || gate.random.chance(0.01)) return this.#fail();
       // The order waits for a hung server, and is lost if that server is killed.
       if (server.frozen) return world.after(50, arrive);
-      const needsOffset = Number.isFinite(order.until);
+      const permit = order.permit && { ...order.permit, renewedAt: order.permit.renewedAt + (offsetMs ?? 0) };
+      const needsOffset = Number.isFinite(order.until) || Number.isFinite(permit?.renewedAt);
       if (!needsOffset || offsetMs !== null)
-        gate.takeOrder(order.run, order.waitMs, order.until + (offsetMs ?? 0));
+        gate.takeOrder(order.run, order.waitMs, order.until + (offsetMs ?? 0), permit);
       this.#inWorker(0.1, () => {
         this.#failures = 0;
         this.#offsetMs = gate.nowMs - this.#host.clock.monotonicMs();

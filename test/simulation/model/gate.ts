@@ -1,6 +1,8 @@
 /** The commit gate in a modelled server. This is the model of extension/src. */
+import type { PermitOrder } from '../../../src/core/model/permit.js';
 import type { GateState } from '../../../src/core/model/types.js';
 import { namesOf } from './configuration.js';
+import { PermitModel } from './permit.js';
 import type { Random } from './random.js';
 import type { Server } from './server.js';
 import { releaseUnheld } from './sync-replication.js';
@@ -15,6 +17,14 @@ export class GateModel {
   losesOrders = false;
   /** Counts the commits that got an error, or lost their connection, because the gate stayed closed. */
   failedCommits = 0;
+  /** False for the module of release 0.6.0. */
+  knowsPermits = true;
+  /** A mutation: without the lease, a commit needs no confirmation, or one from any sender. */
+  mistake: 'unconfirmed' | 'any-sender' | null = null;
+  permit: PermitModel;
+  /** Counts the commits that were acknowledged without the lease. */
+  permittedCommits = 0;
+  #unconfirmed: (() => void)[] = [];
   /** The longest wait of a commit; 0 = not armed. It is durable, as the mark in the data directory is. */
   #waitMs = 0;
   #until = Number.NEGATIVE_INFINITY;
@@ -23,6 +33,7 @@ export class GateModel {
   constructor(server: Server, random: Random) {
     this.#server = server;
     this.random = random;
+    this.permit = new PermitModel(server, this);
   }
 
   /** The gate's clock. It drifts with the machine's other clocks, but it also runs during a suspension. */
@@ -32,7 +43,15 @@ export class GateModel {
 
   get state(): GateState {
     if (this.#waitMs === 0) return 'unarmed';
-    return this.nowMs < this.#until ? 'open' : 'closed';
+    return this.hasLease || this.permit.isValid ? 'open' : 'closed';
+  }
+
+  get hasLease(): boolean {
+    return this.#waitMs === 0 || this.nowMs < this.#until;
+  }
+
+  get waitMs(): number {
+    return this.#waitMs;
   }
 
   /** The gate makes commits wait by the postmaster's synchronous_standby_names, however late the checkpointer is. */
@@ -45,6 +64,8 @@ export class GateModel {
     this.run = String(this.#server.incarnation);
     this.#until = Number.NEGATIVE_INFINITY;
     this.#waiting.clear();
+    this.#unconfirmed = [];
+    this.permit = new PermitModel(this.#server, this);
   }
 
   /** A copy or a rewind brings the mark of another server, which does not count. */
@@ -53,14 +74,31 @@ export class GateModel {
   }
 
   /** `until` is a time of the gate's clock. */
-  takeOrder(run: string, waitMs: number, until: number): void {
+  takeOrder(run: string, waitMs: number, until: number, permit?: PermitOrder): void {
     if (run !== this.run) return;
     const before = this.state;
     this.#waitMs = waitMs;
     this.#until = until;
+    this.permit.take(permit);
     if (waitMs === 0) releaseUnheld(this.#server);
     if (this.state !== before) this.#server.say(`the gate is ${this.state}`);
     if (this.state !== 'closed') for (const end of [...this.#waiting]) end(true);
+    this.recheck();
+  }
+
+  /** The check after the commit record. Without the lease, the permitted standbys must have that record. */
+  waitToAnswer(lsn: number, then: (mayAnswer: boolean) => void): void {
+    this.wait((isOpen) => {
+      if (!isOpen || this.hasLease) return then(isOpen);
+      if (this.permit.confirmed >= lsn || this.mistake === 'unconfirmed') {
+        this.permittedCommits += 1;
+        then(true);
+      } else this.#unconfirmed.push(() => this.waitToAnswer(lsn, then));
+    });
+  }
+
+  recheck(): void {
+    if (this.#unconfirmed.length > 0) for (const check of this.#unconfirmed.splice(0)) check();
   }
 
   /** Waits until the gate is open, or for as long as the last order allows. */

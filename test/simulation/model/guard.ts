@@ -2,11 +2,15 @@
  * The model of src/process/guard. The guard is a separate process that kills the server at a deadline.
  * It survives its worker, stops and resumes with the machine, and can be killed.
  */
+
 import type { GuardOrder } from '../../../src/core/guard-deadline.js';
+import { addSample, newWatch, sparedUntil } from '../../../src/core/lease/watch.js';
+import type { Watch } from '../../../src/core/model/permit.js';
 import { holdNames } from '../../../src/core/model/types.js';
 import type { Guard } from '../../../src/ports.js';
 import type { Host } from './host.js';
 import { markFenced } from './own-server.js';
+import { sampleWatcher } from './permit.js';
 
 type Order = Exclude<GuardOrder, { readonly kind: 'unchanged' }>;
 
@@ -26,6 +30,7 @@ export class GuardModel {
   /** Identifies a process that was spawned and does not run yet. Null if there is none. */
   #spawned: object | null = null;
   #checkAt = Number.POSITIVE_INFINITY;
+  #samples: Watch | null = null;
 
   constructor(host: Host) {
     this.#host = host;
@@ -76,6 +81,7 @@ export class GuardModel {
   start(): void {
     this.alive = true;
     this.#killing = false;
+    this.#samples = null;
     this.#order = { kind: 'stand-down' };
   }
 
@@ -92,9 +98,10 @@ export class GuardModel {
   tell(order: Order): void {
     if (!this.alive || this.#killing) return;
     this.#order = this.#earlier(order);
+    if (order.kind !== 'end-at' || order.sparing === undefined) this.#samples = null;
     if (this.#order.kind === 'end-at') {
       this.#host.unguarded = false;
-      this.#watch(this.#order.at);
+      this.#watch(this.#nextCheckAt(this.#order));
     } else this.exitIfIdle();
   }
 
@@ -113,6 +120,17 @@ export class GuardModel {
     });
   }
 
+  /** A time in the past means the kill. */
+  #nextCheckAt({ at, sparing }: Extract<Order, { kind: 'end-at' }>): number {
+    if (sparing === undefined) return at;
+    const { watcher, failoverMs } = sparing;
+    const now = this.#host.clock.monotonicMs();
+    this.#samples ??= newWatch(now);
+    addSample(this.#samples, sampleWatcher(this.#host.server, watcher), now, failoverMs);
+    if (now < at - 0.01) return Math.min(at, now + failoverMs / 4);
+    return Math.min(sparedUntil(this.#samples, failoverMs), now + failoverMs / 50);
+  }
+
   /** Keeps one timer pending at a time, because every renewal moves the deadline. */
   #watch(at: number): void {
     const { world, clock } = this.#host;
@@ -128,7 +146,8 @@ export class GuardModel {
     this.#host.whenAwake(() => {
       const order = this.#order;
       if (!this.alive || this.#killing || order.kind !== 'end-at') return;
-      if (this.#host.clock.monotonicMs() < order.at - 0.01) return this.#watch(order.at);
+      const at = this.#nextCheckAt(order);
+      if (this.#host.clock.monotonicMs() < at - 0.01) return this.#watch(at);
       this.#killServer(order.syncWished);
     });
   }
@@ -210,5 +229,10 @@ class GuardLinkModel implements Guard {
 
 function isSame(a: Order, b: Order): boolean {
   if (a.kind !== 'end-at' || b.kind !== 'end-at') return a.kind === b.kind;
-  return a.at === b.at && a.syncWished === b.syncWished && a.proven === b.proven;
+  return (
+    a.at === b.at &&
+    a.syncWished === b.syncWished &&
+    a.proven === b.proven &&
+    a.sparing?.watcher === b.sparing?.watcher
+  );
 }

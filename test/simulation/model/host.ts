@@ -3,6 +3,7 @@
  * that lead to the modelled servers. The worker can crash, stall and restart. Clocks drift and jump, and the
  * machine can lose power.
  */
+
 import type { KeeperEvent } from '../../../src/core/model/events.js';
 import { type ReasonRecord, sentence } from '../../../src/core/model/reasons.js';
 import type { CoreSettings } from '../../../src/core/model/types.js';
@@ -13,6 +14,7 @@ import { GuardModel } from './guard.js';
 import { HostClock } from './host-clock.js';
 import type { Machine } from './network.js';
 import { OwnServerModel } from './own-server.js';
+import { sampleWatcher } from './permit.js';
 import { PoolsModel } from './pools.js';
 import { ProbeModel } from './probe.js';
 import type { Server } from './server.js';
@@ -217,6 +219,7 @@ export class Host implements Machine {
       server: this.#ownServer,
       guard: this.guard.newLink(),
       ...(this.server.gate === null ? {} : { gate: new GateLinkModel(this, this.server.gate) }),
+      watcher: { sample: (pid) => sampleWatcher(this.server, pid) },
       pools: new PoolsModel(this, guarded),
       warming: new WarmingModel(this, guarded),
       hooks: { run: (call) => this.#hook(call, guarded) },

@@ -52,6 +52,12 @@ function forkPointOf({ branch, end }: Server, registry: Registry | null): Lsn | 
   return position === null ? undefined : toLsn(position);
 }
 
+function gateOf({ server: { gate }, isOfStandby }: Session): Observation['gate'] {
+  if (gate === null) return undefined;
+  const permit = gate.knowsPermits ? gate.permit.poll(isOfStandby) : undefined;
+  return { state: gate.state, run: gate.run, permit };
+}
+
 /** Keeps the keys in one order, so that V8 uses one hidden class. The core reads these objects most often. */
 function observe(session: Session, registry: Registry | null, ballot: number, address: string): Observation {
   const { server } = session;
@@ -109,6 +115,7 @@ function observe(session: Session, registry: Registry | null, ballot: number, ad
       replayLsn: null,
       priority: sender.priority,
       pid: sender.pid,
+      address: sender.address,
       slot: sender.slot,
       isIdle: true,
     })),
@@ -116,6 +123,6 @@ function observe(session: Session, registry: Registry | null, ballot: number, ad
     registry,
     retryOverride: configuration.shortRetry,
     overruled: server.inRecovery && server.overruled !== null && server.overruled === server.row?.version,
-    gate: server.gate === null ? undefined : { state: server.gate.state, run: server.gate.run },
+    gate: gateOf(session),
   };
 }

@@ -8,6 +8,7 @@ export function reloadProcesses(server: Server): void {
   const { random } = server.world;
   server.after(random.tail(1, 30), () => {
     server.postmasterConfiguration = server.configuration;
+    server.gate?.permit.reload();
     releaseUnheld(server);
     server.after(random.tail(2, 60), () => reloadCheckpointer(server));
     server.after(random.tail(2, 60), () => server.recovery.reload());

@@ -200,6 +200,7 @@ export class WalSender {
   readonly connection: Connection;
   readonly name: string;
   readonly pid: number;
+  readonly address: string;
   state: 'catchup' | 'streaming' = 'catchup';
   slot: string | null = null;
   flushed = 0;
@@ -217,6 +218,7 @@ export class WalSender {
     this.receiver = receiver;
     this.connection = connection;
     this.name = name;
+    this.address = connection.ends[0].name;
     this.pid = ++server.lastPid;
     this.#cascading = server.inRecovery;
     this.#configuration = server.postmasterConfiguration;

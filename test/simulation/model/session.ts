@@ -17,6 +17,7 @@ export class Session {
   /** The worker's application_name says that its server is not a master. */
   fenced = false;
   rejoining = false;
+  isOfStandby = false;
   configuration: Configuration;
   alive = true;
   /** The client has disconnected. */

@@ -68,6 +68,8 @@ export function shapedSettings(
     keepaliveTimeMs: settings.keepaliveTimeMs,
     keepaliveCount: settings.keepaliveCount,
     leaseTtlMs: settings.leaseTtlMs,
+    workerGraceMs: settings.workerGraceMs,
+    holdTimeMs: settings.holdTimeMs,
     fastFailover: settings.fastFailover,
     autoSync: settings.autoSync === true,
     syncMode: settings.syncMode,

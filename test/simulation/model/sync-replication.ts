@@ -28,10 +28,10 @@ export function waitForStandbys(
 }
 
 /** The gate's second check. If the gate stays closed, the session ends without an answer. */
-export function beforeAnswer(session: Session, then: (mayAnswer: boolean) => void): void {
+export function beforeAnswer(session: Session, lsn: number, then: (mayAnswer: boolean) => void): void {
   const { server } = session;
   if (server.gate === null) return then(true);
-  server.gate.wait((isOpen) => {
+  server.gate.waitToAnswer(lsn, (isOpen) => {
     if (!isOpen) server.endSession(session, 'cut', 'the gate is closed');
     then(session.alive);
   });
@@ -39,7 +39,7 @@ export function beforeAnswer(session: Session, then: (mayAnswer: boolean) => voi
 
 function answer(server: Server, { lsn, session, done }: CommitWaiter, by: WalSender | null): void {
   const releasedAt = server.world.now;
-  beforeAnswer(session, (mayAnswer) => {
+  beforeAnswer(session, lsn, (mayAnswer) => {
     // After a wait at the gate, the walsender's setting no longer shows what released the commit.
     if (mayAnswer)
       server.around.watcher.acknowledged(server, lsn, server.world.now === releasedAt ? by : null);
@@ -49,6 +49,11 @@ function answer(server: Server, { lsn, session, done }: CommitWaiter, by: WalSen
 
 /** SyncRepReleaseWaiters, as this walsender runs it. */
 export function releaseBy(server: Server, sender: WalSender): void {
+  releaseWaiters(server, sender);
+  server.gate?.recheck();
+}
+
+function releaseWaiters(server: Server, sender: WalSender): void {
   if (server.inRecovery || sender.priority === 0 || sender.state !== 'streaming') return;
   const { quorum, needed } = sender.setting;
   // PostgreSQL counts two walsenders with one name as two standbys. This also happens briefly when a standby

@@ -116,6 +116,7 @@ class VoterSession {
     session.running = true;
     if (pending.command.kind === 'observe') {
       session.fenced = server.kind === 'node' && this.#model.fenced;
+      session.isOfStandby = this.#model.isOfStandby;
       session.rejoining = session.fenced && this.#model.rejoining;
     }
     if (pending.steps === null && pending.noticeCheck !== 'no')
@@ -192,6 +193,7 @@ export class SessionsModel implements VoterSessions {
   /** Every session on a node shows this from its next poll on. A witness does not report it. */
   fenced = false;
   rejoining = false;
+  isOfStandby = false;
 
   /** Whether the worker still counts on a session that a reset has ended on the server's side. */
   get count(): number {
@@ -211,6 +213,7 @@ export class SessionsModel implements VoterSessions {
 
   setState(state: string): void {
     this.fenced = fencedStates.includes(state);
+    this.isOfStandby = state.startsWith('standby:');
     this.rejoining = state === 'rejoining';
   }
 

@@ -199,6 +199,25 @@ export function drawGates(cluster: Cluster, seed: number): void {
   const share = cluster.topology.settings.autoSync ? 1 : random.pick([0, 0, 0, 0, 0, 0.5, 0.5, 1, 1, 1]);
   cluster.loadGate(cluster.hosts.filter(() => random.chance(share)));
   cluster.hasLocalCommits = random.chance(0.5);
+  drawPermits(cluster, new Random(seed, 86));
+}
+
+/**
+ * Four clusters of five have worker_grace. In a third of those, some modules and workers are of release 0.6.0. Such a
+ * worker acts like one without worker_grace.
+ */
+function drawPermits({ hosts, topology }: Cluster, random: Random): void {
+  if (!random.chance(0.8)) return;
+  const failoverMs = topology.settings.keepaliveTimeMs * topology.settings.keepaliveCount;
+  const times = {
+    workerGraceMs: random.pick([1, 3, 12]) * failoverMs,
+    holdTimeMs: random.pick([1, 1, 2]) * failoverMs,
+  };
+  const olderShare = random.pick([0, 0, 0.25]);
+  for (const host of hosts) {
+    if (!random.chance(olderShare)) host.changeSettings(times);
+    if (random.chance(olderShare) && host.server.gate !== null) host.server.gate.knowsPermits = false;
+  }
 }
 
 /** Plans a few bursts at varying distances. In half of the runs, a long quiet period precedes one of them. */

@@ -34,6 +34,7 @@ import { outdatedPauseOverrides } from './2-hold-or-fence/outdated-pause-overrid
 import { overtakenPromotionRequests } from './2-hold-or-fence/overtaken-promotion-requests.js';
 import { pauseWithUncertainState } from './2-hold-or-fence/pause-with-uncertain-state.js';
 import { pauseWithoutHold } from './2-hold-or-fence/pause-without-hold.js';
+import { permits } from './2-hold-or-fence/permits.js';
 import { removalAfterPromotion } from './2-hold-or-fence/removal-after-promotion.js';
 import { removalDuringPromotion } from './2-hold-or-fence/removal-during-promotion.js';
 import { restartsInPause } from './2-hold-or-fence/restarts-in-pause.js';
@@ -93,6 +94,7 @@ import { pausedPools } from './liveness/paused-pools.js';
 import { removedNodes } from './liveness/removed-nodes.js';
 import { secondFaults } from './liveness/second-faults.js';
 import { slowRecovery } from './liveness/slow-recovery.js';
+import { sparedMasters } from './liveness/spared-masters.js';
 import { stoppedServers } from './liveness/stopped-servers.js';
 import type { Scenario } from './scenario.js';
 
@@ -127,6 +129,7 @@ export const scenariosByFolder: Readonly<Record<string, readonly Scenario[]>> = 
     ...cancelledHandovers,
     ...claimsWithoutHold,
     ...commitGate,
+    ...permits,
     ...deposedMasters,
     ...handoverAfterFailover,
     ...interruptedSwitchovers,
@@ -193,6 +196,7 @@ export const scenariosByFolder: Readonly<Record<string, readonly Scenario[]>> = 
     ...fenceReports,
     ...hungServers,
     ...busyServers,
+    ...sparedMasters,
     ...lateHoldProofs,
     ...longCopies,
     ...missingWal,

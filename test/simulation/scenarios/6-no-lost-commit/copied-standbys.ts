@@ -7,9 +7,9 @@ import type { Stage } from '../stage.js';
 import { writeOften } from '../steps/cluster.js';
 
 /** The copy confirms whatever n1 sends. It is slower than the standbys, which keeps the gap before its discovery harmless. */
-function copyStreamsAs(stage: Stage, name: string): void {
+export function copyStreamsAs(stage: Stage, name: string, host = name): void {
   const master = stage.server('n1');
-  const connection = new Connection(master.around.network, stage.server(name).machine, master.machine);
+  const connection = new Connection(master.around.network, stage.server(host).machine, master.machine);
   const receiver = {
     message: (_: unknown, lsn: number) => master.after(200, () => sender.confirm(lsn)),
   } as unknown as WalReceiver;

@@ -1,0 +1,90 @@
+/** When a master may have a permit, and what its worker concludes from one (I37). permit-order.ts gives it. */
+import { allServers } from '../links/links.js';
+import { isStarved } from '../links/starvation.js';
+import type { Arrived, Keeper } from '../model/state.js';
+import { failoverTimeMs, type Registry } from '../model/types.js';
+import { hasLease, neededOf } from './lease.js';
+import { isLeftAlone } from './pause.js';
+import { confirmedUntil, newWatch, sparedUntil } from './watch.js';
+
+export type PermitObstacle = 'sync-off' | 'degraded' | 'two-nodes' | 'no-majority';
+
+/**
+ * Why this cluster state allows no permit; null = it allows one. The master and k standbys must be a majority.
+ * Otherwise they would go on committing beside a failover that accepts a loss. Servers that are about to vote count too.
+ */
+export function permitObstacle(registry: Registry, quorum: 'auto' | 'strict'): PermitObstacle | null {
+  if (registry.syncNeeded === 0) return registry.syncWished === 0 ? 'sync-off' : 'degraded';
+  if (neededOf(registry, quorum) === 1) return 'two-nodes';
+  return 2 * (registry.syncNeeded + 1) > allServers(registry).size ? null : 'no-majority';
+}
+
+/** False = any permit is withdrawn. */
+export function allowsPermit(k: Keeper): boolean {
+  const { registry, settings } = k;
+  if (!settings.workerGraceMs || registry?.master !== settings.name) return false;
+  return mayStayMaster(k) && !isLeftAlone(k) && permitObstacle(registry, settings.quorum) === null;
+}
+
+/** From the pause of the pools on, the clients of a switchover wait for this worker. */
+function mayStayMaster({ role }: Keeper): boolean {
+  if (role.kind !== 'master')
+    return role.kind === 'starting' || (role.kind === 'down' && role.server === 'unknown');
+  const phase = role.handover?.phase;
+  return phase !== 'pause' && phase !== 'mark' && phase !== 'reach';
+}
+
+/** The local server still shows a permit that is being withdrawn. */
+export function awaitsWithdrawal(k: Keeper): boolean {
+  return k.permit !== null && !allowsPermit(k);
+}
+
+export function ingestPermit(k: Keeper, { voter, answer }: Arrived): void {
+  if (voter !== k.settings.name || answer.kind !== 'observed') return;
+  const { run = '', permit } = answer.observation.gate ?? {};
+  if (!permit?.watcher || (permit.state !== 'ready' && permit.state !== 'in-use')) k.permit = null;
+  else if (k.permit?.run === run) k.permit.watcher = permit.watcher;
+  else k.permit = { run, watcher: permit.watcher, watch: newWatch(k.now), lateAt: Number.NEGATIVE_INFINITY };
+}
+
+/** Call it at the start of each step. */
+export function trackLateness(k: Keeper): void {
+  if (k.permit !== null && (isStarved(k) || !hasLease(k))) k.permit.lateAt = k.now;
+}
+
+export function isLate({ permit, now, settings }: Keeper): boolean {
+  return permit !== null && now - permit.lateAt < failoverTimeMs(settings);
+}
+
+/** The local server may run and commit without the lease. */
+export function isSpared(k: Keeper): boolean {
+  return (
+    k.permit !== null && allowsPermit(k) && k.now < sparedUntil(k.permit.watch, failoverTimeMs(k.settings))
+  );
+}
+
+function isConfirming(k: Keeper): boolean {
+  return (
+    k.permit !== null && allowsPermit(k) && k.now < confirmedUntil(k.permit.watch, failoverTimeMs(k.settings))
+  );
+}
+
+/** A late worker cannot tell a slow server from its own delay. So it blames no server whose WAL is confirmed. */
+export function excusesServer(k: Keeper): boolean {
+  return isLate(k) && isConfirming(k);
+}
+
+/** Under load, the worker's session may be the only one that waits. A punctual worker bears that for worker_grace. */
+export function excusesSilence(k: Keeper): boolean {
+  return isConfirming(k) && (isLate(k) || k.now - k.own.lastAlive < graceMs(k));
+}
+
+/** How long a master may lack its lease. Routing that needs the worker gets the failover after T. */
+export function graceMs({ settings, routingNeedsWorker }: Keeper): number {
+  return Math.max(failoverTimeMs(settings), routingNeedsWorker ? 0 : (settings.workerGraceMs ?? 0));
+}
+
+/** How often a worker samples the watcher while only the permit keeps its server alive. */
+export function sampleEveryMs({ settings }: Keeper): number {
+  return failoverTimeMs(settings) / 20;
+}

@@ -1,0 +1,81 @@
+/** The permit that a master gives its commit gate with each order (I37). */
+import { heldVoters, leaseUntil, neededVotes } from './lease/lease.js';
+import { allowsPermit, graceMs, isLate } from './lease/permit.js';
+import { linkOf, seenSince, votersOf } from './links/links.js';
+import type { Master } from './model/master-state.js';
+import type { PermitOrder, PermitTerms } from './model/permit.js';
+import type { Keeper, Link } from './model/state.js';
+import { failoverTimeMs, holdNames, type LinkFailure } from './model/types.js';
+
+/** Undefined withdraws the permit. */
+export function permitOrder(k: Keeper): PermitOrder | undefined {
+  if (k.own.observation?.gate?.permit === undefined || !allowsPermit(k)) return undefined;
+  const { role, settings } = k;
+  if (role.kind === 'master' && role.lapsedAt !== null)
+    return { terms: null, renewedAt: excusedAt(k, role.lapsedAt), probes: true };
+  return {
+    terms: role.kind === 'master' ? termsOf(k, role) : null,
+    renewedAt: leaseUntil(k) - settings.leaseTtlMs,
+    probes: isLate(k) || k.now - k.own.lastAlive > 0.6 * failoverTimeMs(settings),
+  };
+}
+
+/** Null unless the cluster state is established, and synchronous_standby_names is the value for it. */
+function termsOf(k: Keeper, m: Master): PermitTerms | null {
+  const { registry, own, settings } = k;
+  if (registry?.version !== m.establishedVersion || m.change !== null || !seenSince(own, m.since))
+    return null;
+  const names = m.appliedNames;
+  if (names !== own.observation?.names || names === holdNames) return null;
+  const { syncMembers, syncNeeded } = registry;
+  const senders = syncMembers.flatMap((name) => m.verifiedSenders.get(name) ?? []);
+  if (senders.length < syncNeeded) return null;
+  const others = heldVoters(k).filter(({ name }) => name !== settings.name && !syncMembers.includes(name));
+  return {
+    names,
+    senders,
+    needed: syncNeeded,
+    neededForElection: Math.max(syncMembers.length - syncNeeded + 1, neededVotes(k) - others.length),
+    holdMs: Math.ceil(Math.max(failoverTimeMs(settings), settings.holdTimeMs ?? 0)),
+    graceMs: Math.ceil(graceMs(k)),
+  };
+}
+
+/**
+ * While so many voters restart that the others cannot elect anybody, a kill would only add to the outage. That
+ * counts as a renewal, for worker_grace in all. The time is rounded, because each new value costs an order.
+ */
+function excusedAt(k: Keeper, lapsedAt: number): number {
+  const { now, settings } = k;
+  const others = votersOf(k).filter(({ name }) => name !== settings.name);
+  const rest = others.filter(({ name }) => !isRestarting(k, linkOf(k, name)));
+  if (rest.length === others.length || rest.length >= neededVotes(k)) return Number.NEGATIVE_INFINITY;
+  const failoverMs = failoverTimeMs(settings);
+  const stepMs = failoverMs / 10;
+  return Math.min(Math.floor(now / stepMs) * stepMs, lapsedAt + (settings.workerGraceMs ?? 0) - failoverMs);
+}
+
+const answersOfRestart: ReadonlySet<LinkFailure | null> = new Set<LinkFailure>([
+  'planned-stop',
+  'shutting-down',
+  'refused',
+  'starting-up',
+]);
+
+/** The voter has announced its shutdown, and is still down or too young to vote. Silence is no restart. */
+function isRestarting({ now, settings }: Keeper, link: Link | undefined): boolean {
+  if (link?.cut !== 'planned-stop') return false;
+  if (link.session !== 'open') return answersOfRestart.has(link.failure);
+  return link.vote === null && now - link.openedAt < settings.leaseTtlMs;
+}
+
+/** Whether the gate needs no new order for the permit's sake. Under the lease, each renewal brings one anyway. */
+export function isSamePermit(
+  a: PermitOrder | undefined,
+  b: PermitOrder | undefined,
+  hasLease: boolean,
+): boolean {
+  if (a === undefined || b === undefined) return a === b;
+  if (a.probes !== b.probes || (!hasLease && a.renewedAt < b.renewedAt)) return false;
+  return b.terms === null || JSON.stringify(a.terms) === JSON.stringify(b.terms);
+}

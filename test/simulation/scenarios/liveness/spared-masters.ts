@@ -1,0 +1,171 @@
+/** I37: a master whose standbys confirm its WAL keeps its server. */
+import { one, type Scenario } from '../scenario.js';
+import type { Setting } from '../setting.js';
+import type { Stage } from '../stage.js';
+import { failoverMs, gateOf, graceMs, installed, isKilled, stays } from '../steps/permits.js';
+
+const standbys = ['n2', 'n3'];
+
+function staying(
+  title: string,
+  why: string,
+  disturb: (stage: Stage) => void,
+  setting = installed(),
+): Scenario {
+  return {
+    name: `I37 the master stays: ${title}`,
+    why,
+    setting,
+    script: (stage) => stays(stage, () => disturb(stage)),
+  };
+}
+
+function withoutWorkers(stage: Stage, meanwhile: () => void): void {
+  for (const host of stage.cluster.hosts) host.killWorker();
+  meanwhile();
+  for (const host of stage.cluster.hosts.toReversed()) {
+    host.startWorker();
+    stage.run(failoverMs);
+  }
+}
+
+function commitsWithoutLease(stage: Stage, forMs: number): void {
+  stage.writeAll();
+  stage.run(forMs);
+  stage.expect('n1 commits without its lease', gateOf(stage).permittedCommits > 0);
+  stage.expect('no commit fails', gateOf(stage).failedCommits === 0);
+}
+
+function stop(stage: Stage, names: readonly string[]): void {
+  for (const name of names) stage.server(name).stop(() => undefined);
+}
+
+function restart(stage: Stage, names: readonly string[], downMs: number): void {
+  stage.writeAll();
+  stop(stage, names);
+  stage.run(downMs);
+  for (const name of names) stage.server(name).start();
+}
+
+function stallHosts(stage: Stage, names: readonly string[], forMs: number): void {
+  for (const name of names) stage.host(name).pause();
+  stage.run(forMs);
+  for (const name of names) stage.host(name).unpause(0);
+}
+
+const clusters: Readonly<Record<string, Setting>> = {
+  'three nodes': installed(),
+  'two nodes and a witness': installed({ nodes: 2, witnesses: 1 }),
+  'four nodes in two zones': installed({ nodes: 4, zones: ['a', 'a', 'b', 'b'] }),
+};
+
+export const sparedMasters: readonly Scenario[] = [
+  ...Object.entries(clusters).map(([title, setting]) =>
+    staying(
+      `all workers of ${title} are killed`,
+      'nobody could replace it',
+      (stage) => withoutWorkers(stage, () => commitsWithoutLease(stage, graceMs + 10_000)),
+      setting,
+    ),
+  ),
+  staying(
+    'it is idle without workers, and a standby dies',
+    'only the watcher writes WAL to confirm',
+    (stage) =>
+      withoutWorkers(stage, () => {
+        stage.run(20_000);
+        stage.powerOff('n3');
+        stage.run(50_000);
+      }),
+  ),
+  staying('its worker and a standby are down', 'the other standby could not be elected', (stage) => {
+    stage.host('n1').killWorker();
+    stop(stage, ['n3']);
+    commitsWithoutLease(stage, 2 * graceMs);
+    stage.host('n1').startWorker();
+  }),
+  {
+    ...staying('its worker stalls', 'to that worker, the server has been silent for T', (stage) => {
+      stage.host('n1').stallWorker();
+      commitsWithoutLease(stage, 8000);
+      stage.host('n1').resumeWorker();
+    }),
+    without: {
+      rule: 'a late worker does not blame its server',
+      replacements: one('core/lease/permit.js', 'k.now < confirmedUntil(', 'false && confirmedUntil('),
+      shows: /keeps its server/,
+    },
+  },
+  staying('its worker gets 3 ms in every 2 s', 'each turn finds a deadline passed', (stage) => {
+    for (let i = 0; i < 15; i++) {
+      stage.host('n1').stallWorker();
+      stage.run(2000);
+      stage.host('n1').resumeWorker();
+      stage.run(3);
+    }
+  }),
+  {
+    ...staying('all hosts stall', "the guard may run before the watcher's next report", (stage) =>
+      stallHosts(stage, ['n1', ...standbys], 8000),
+    ),
+    without: {
+      rule: 'a reader that has just woken gives the watcher a second',
+      replacements: one('core/lease/watch.js', 'watch.wokeAt = now', 'watch.wokeAt = 0'),
+      shows: /keeps its server/,
+    },
+  },
+  {
+    ...staying('both standbys restart', 'nobody can be elected meanwhile', (stage) =>
+      restart(stage, standbys, 20_000),
+    ),
+    without: {
+      rule: 'a restart of too many voters counts as a renewal',
+      replacements: one('core/permit-order.js', 'rest.length === others.length', 'true'),
+      shows: /keeps its server/,
+    },
+  },
+  staying('the last standby restarts', 'the other one has announced nothing', (stage) => {
+    stage.powerOff('n3');
+    stage.run(3 * failoverMs);
+    restart(stage, ['n2'], 3000);
+  }),
+  staying(
+    'both standbys stall, within hold_time',
+    'that looks like a cut',
+    (stage) => stallHosts(stage, standbys, 12_000),
+    installed({ settings: { holdTimeMs: 30_000 } }),
+  ),
+  {
+    name: 'I37 both standbys stop for longer than worker_grace',
+    why: 'the wait for a restart must end',
+    setting: installed(),
+    script(stage) {
+      stop(stage, standbys);
+      isKilled(stage, graceMs + 1000, graceMs - 1000);
+    },
+  },
+  {
+    name: 'I37 both standbys stop, and then the master is cut off',
+    why: 'they may be back and elect a successor',
+    setting: installed(),
+    script(stage) {
+      stop(stage, standbys);
+      stage.run(2 * failoverMs);
+      stage.isolate('n1');
+      isKilled(stage, failoverMs + 1500);
+    },
+  },
+  {
+    name: 'I37 two nodes and a witness: the standby dies while no worker runs',
+    why: 'only a worker may lower k',
+    setting: installed({ nodes: 2, witnesses: 1 }),
+    script(stage) {
+      stage.host('n1').killWorker();
+      stage.run(2 * failoverMs);
+      stage.powerOff('n2');
+      const commit = stage.write('n1');
+      isKilled(stage, failoverMs + 600);
+      stage.expect('the commit has got no answer', !commit.acknowledged);
+    },
+  },
+];
