@@ -3,8 +3,24 @@ import { cpus, totalmem } from 'node:os';
 
 const usualFailoverTimeMs = 3000;
 
+/** The full run, in which the cases of a later run replace their earlier results. */
+export function withRerun(whole, later) {
+  const byCase = new Map(
+    [...whole.records, ...later.records].map((one) => [`${one.suite} ${one.name}`, one]),
+  );
+  const ran = later.records.filter(({ measured }) => measured !== null).map(({ name }) => name);
+  const passed = whole.failedTests.filter((name) => ran.includes(name) && !later.failedTests.includes(name));
+  const failed = new Set([...whole.failedTests, ...later.failedTests]);
+  return {
+    ...whole,
+    records: [...byCase.values()],
+    failedTests: [...failed].filter((name) => !passed.includes(name)),
+    passedInRerun: [...(whole.passedInRerun ?? []), ...passed],
+  };
+}
+
 /** `all` has the records of test/support/fault-record.ts, in the order of the page. */
-export function renderPage(all, { minutes, filesAtOnce, failedTests }) {
+export function renderPage(all, { minutes, filesAtOnce, failedTests, passedInRerun = [] }) {
   const [{ cluster } = { cluster: {} }] = all;
   const measured = all.filter((record) => record.measured !== null).map((record) => record.measured);
   const sum = (of) => of.reduce((total, one) => total + one, 0);
@@ -14,7 +30,10 @@ export function renderPage(all, { minutes, filesAtOnce, failedTests }) {
     stretch === 1
       ? ''
       : `\nT was stretched for the speed of this machine, so the durations in the case names were ${stretch.toFixed(1)} times as long.`;
-  const failures = failedTests.map((name) => `\n\nFailed: ${name}.`).join('');
+  const failures = [
+    ...failedTests.map((name) => `\n\nFailed: ${name}.`),
+    ...passedInRerun.map((name) => `\n\nFailed in the full run, and passed in a rerun: ${name}.`),
+  ].join('');
   const machine = `${cpus().length} x ${cpus()[0]?.model.trim() ?? '?'}, ${Math.round(totalmem() / 2 ** 30)} GiB`;
   return `# Faults on real hosts
 

@@ -1,10 +1,10 @@
 // `npm run faults [-- PATTERN]`: runs the fault suite on real servers. Each server has its own network
-// namespace, so this needs root. A full run writes docs/internals/faults.md. A run with PATTERN or --case does not.
+// namespace, so this needs root. A full run writes docs/internals/faults.md. A part does so only with --rerun.
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { readArguments, wrongUsage } from './arguments.mjs';
-import { renderPage } from './fault-page.mjs';
+import { renderPage, withRerun } from './fault-page.mjs';
 import { build, compile, installDependencies, root } from './setup.mjs';
 import { isHeavyFault, jobsIn, withEnvironment } from './tests/jobs.mjs';
 import { keepServersInMemory } from './tests/memory-folder.mjs';
@@ -17,6 +17,7 @@ const usage = `npm run faults [-- [PATTERN] [options]]   (root only)
   PATTERN          run only the files of test/faults whose path contains it
                    (default: run all, and write docs/internals/faults.md)
   --case TEXT      run only the cases whose name in docs/internals/faults.md contains TEXT
+  --rerun          with PATTERN or --case: add the results to the page of the last full run here
   --jobs N         run N files at a time, except those that load the machine (default 1)
   --bin DIR        use the PostgreSQL programs in DIR
   --records FILE   save the measurements and all events as JSON lines`;
@@ -25,6 +26,7 @@ const { values, positionals } = readArguments({
   numbers: ['jobs'],
   options: {
     jobs: { type: 'string', default: '1' },
+    rerun: { type: 'boolean', default: false },
     case: { type: 'string' },
     bin: { type: 'string' },
     records: { type: 'string' },
@@ -36,6 +38,12 @@ const filesAtOnce = Number(values.jobs);
 if (!Number.isInteger(filesAtOnce) || filesAtOnce < 1)
   wrongUsage(`--jobs takes a whole number from 1, not "${values.jobs}"`, usage);
 
+const isWhole = pattern === '' && values.case === undefined;
+const lastRunPath = join(root, 'build', 'last-faults.json');
+if (values.rerun && isWhole) wrongUsage('--rerun needs a PATTERN or --case', usage);
+if (values.rerun && !existsSync(lastRunPath))
+  wrongUsage('--rerun needs a full run in this clone first', usage);
+
 installDependencies();
 compile();
 build();
@@ -46,7 +54,7 @@ const paceOf = measurePace();
 
 /** The order of the report, from simple faults to combined ones. */
 const order =
-  'cuts five-hosts zones links freezes workers standbys held-up-replay clocks resources saturation busy-master production disks power-cuts double-faults second-faults sync-off gate one-address nine-hosts'.split(
+  'cuts five-hosts zones links freezes workers standbys held-up-replay clocks resources saturation busy-master production stay-up cpu-limit permit-ends disks power-cuts double-faults second-faults sync-off gate one-address nine-hosts'.split(
     ' ',
   );
 const place = ({ name }) => [...order, basename(name)].indexOf(basename(name));
@@ -84,8 +92,11 @@ if (records.length === 0 && values.case !== undefined && total.failed === 0)
 if (values.records !== undefined)
   writeFileSync(values.records, records.map((record) => `${JSON.stringify(record)}\n`).join(''));
 const minutes = Math.round((Date.now() - began) / minute);
-const page = renderPage(records, { minutes, filesAtOnce, failedTests });
-if (pattern === '' && values.case === undefined && records.some(({ measured }) => measured !== null))
+const present = { records, minutes, filesAtOnce, failedTests };
+const run = values.rerun ? withRerun(JSON.parse(readFileSync(lastRunPath, 'utf8')), present) : present;
+const page = renderPage(run.records, run);
+if ((isWhole || values.rerun) && records.some(({ measured }) => measured !== null)) {
+  writeFileSync(lastRunPath, JSON.stringify(run));
   writeFileSync(join(root, 'docs', 'internals', 'faults.md'), page);
-else console.log(`\n${page}`);
+} else console.log(`\n${page}`);
 finish(programs.advice());

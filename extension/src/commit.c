@@ -4,7 +4,8 @@
  *	  Checks the commit gate before and after each commit record.
  *
  * The first check keeps a server without a lease from committing.  The second
- * keeps it from reporting a commit during which the lease ended.
+ * keeps it from reporting a commit during which the lease ended.  With a permit,
+ * the standbys' confirmation takes the place of the lease.
  *
  *-------------------------------------------------------------------------
  */
@@ -23,8 +24,16 @@
 #include "utils/guc.h"
 
 #include "gate.h"
+#include "permit.h"
 
 #define STANDBY_POLL_MS 2
+#define MAX_POLL_MS 100
+/* After a longer wait, a subscription's publisher may have ended the connection. */
+#define MAX_QUICK_WAIT_MS 1000
+
+/* The session's synchronous_commit while a permit has raised it, or else -1. */
+static int	own_commit_level = -1;
+static uint64 raised_at;
 
 /* The present transaction has done what a rollback would not undo. */
 static bool must_commit = false;
@@ -35,8 +44,8 @@ static bool must_commit = false;
  * application_name, so the role must also have the right to give orders.
  * On a server without a free connection, such a session is a WAL sender.
  */
-static bool
-is_pgkeeper_session(void)
+bool
+GateIsPgkeeperSession(void)
 {
 	const char *name = application_name;
 
@@ -59,7 +68,7 @@ static bool
 is_exempt(void)
 {
 	return !IsUnderPostmaster || IsBinaryUpgrade || proc_exit_inprogress ||
-		MyBackendType == B_AUTOVAC_WORKER || is_pgkeeper_session();
+		MyBackendType == B_AUTOVAC_WORKER || GateIsPgkeeperSession();
 }
 
 static bool
@@ -73,13 +82,13 @@ gate_applies(void)
  * the gate does not apply to this process.
  */
 bool
-GateAsk(void)
+GateAsk(bool needs_lease)
 {
 	if (!gate_applies())
 		return false;
-	if (GateIsOpen())
+	if (GateIsOpen(needs_lease))
 		return true;
-	while (!GateWait())
+	while (!GateWait(needs_lease))
 	{
 		CHECK_FOR_INTERRUPTS();
 
@@ -102,7 +111,7 @@ GateAsk(void)
 void
 GateBeforeIrreversible(void)
 {
-	if (GateAsk() && !IsTransactionBlock())
+	if (GateAsk(true) && !IsTransactionBlock())
 		must_commit = true;
 }
 
@@ -110,10 +119,31 @@ GateBeforeIrreversible(void)
 bool
 GateBeforeCommit(void)
 {
-	if (!(must_commit ? gate_applies() : GateAsk()))
+	if (!(must_commit ? gate_applies() : GateAsk(false)))
 		return false;
+
+	/*
+	 * Only PostgreSQL's own wait keeps the rows invisible until the standbys
+	 * have them.  A retry could otherwise succeed on a row that is then lost.
+	 */
+	if (synchronous_commit < SYNCHRONOUS_COMMIT_REMOTE_FLUSH && PermitIsValid() && !GateHasLease())
+	{
+		own_commit_level = synchronous_commit;
+		raised_at = GateNow();
+		synchronous_commit = SYNCHRONOUS_COMMIT_REMOTE_FLUSH;
+	}
 	GateIgnoreCancel();
 	return true;
+}
+
+/* Undoes GateBeforeCommit(), before PostgreSQL restores the transaction's settings. */
+static void
+end_wait_for_standbys(void)
+{
+	if (own_commit_level >= 0)
+		synchronous_commit = own_commit_level;
+	own_commit_level = -1;
+	GateAllowCancel();
 }
 
 /* Only WAL senders advance these positions.  Only a commit waits for replay. */
@@ -171,14 +201,42 @@ end_without_answer(void)
 	InterruptPending = true;
 }
 
+/*
+ * Returns true once there is a lease, or the permitted senders have confirmed
+ * the record.  Sets *is_late if that took more than a moment.
+ */
+static bool
+wait_to_answer(XLogRecPtr lsn, bool *is_late)
+{
+	for (int pause_ms = 1; !GateHasLease(); pause_ms = Min(MAX_POLL_MS, 2 * pause_ms))
+	{
+		if (!PermitIsValid())
+		{
+			*is_late = true;
+			if (!GateWait(false))
+				return false;
+			continue;
+		}
+		/* The lease may have ended during a commit with synchronous_commit = off. */
+		XLogFlush(lsn);
+		if (PermitConfirmed() >= lsn && PermitIsValid())
+			return true;
+		if (ProcDiePending)
+			return false;
+		*is_late |= pause_ms == MAX_POLL_MS;
+		GateSleep(pause_ms);
+	}
+	return true;
+}
+
 /* The second check.  Interrupts must be held. */
 void
 GateAfterCommit(XLogRecPtr lsn, bool is_commit)
 {
-	bool		was_open;
+	bool		is_late = own_commit_level >= 0 && GateNow() - raised_at > MAX_QUICK_WAIT_MS;
 
 	wait_for_standbys(lsn, is_commit);
-	GateAllowCancel();
+	end_wait_for_standbys();
 
 	/*
 	 * A termination or the postmaster's death has cut that wait short.  For
@@ -190,21 +248,19 @@ GateAfterCommit(XLogRecPtr lsn, bool is_commit)
 		whereToSendOutput = DestNone;
 		InterruptPending = true;
 	}
-	was_open = GateIsOpen();
-	if (!was_open && !GateWait())
+	if (!wait_to_answer(lsn, &is_late))
 		end_without_answer();
-	if (!was_open || ProcDiePending)
+	if (is_late || ProcDiePending)
 		GateRestartSubscriptionOnError();
 }
 
-/* For a record whose end is no longer known, but which is flushed. */
-static void
-after_flushed_record(void)
+XLogRecPtr
+GateFlushPosition(void)
 {
 #if PG_VERSION_NUM >= 150000
-	GateAfterCommit(GetFlushRecPtr(NULL), false);
+	return GetFlushRecPtr(NULL);
 #else
-	GateAfterCommit(GetFlushRecPtr(), false);
+	return GetFlushRecPtr();
 #endif
 }
 
@@ -243,11 +299,12 @@ GateXactCallback(XactEvent event, void *arg)
 			if (is_gated && has_commit_record)
 				GateAfterCommit(XactLastCommitEnd, true);
 			else if (is_gated)
-				after_flushed_record();
+				/* The record's end is no longer known, but it is flushed. */
+				GateAfterCommit(GateFlushPosition(), false);
 			break;
 		case XACT_EVENT_ABORT:
 			must_commit = false;
-			GateAllowCancel();
+			end_wait_for_standbys();
 			break;
 		default:
 			break;

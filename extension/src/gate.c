@@ -25,6 +25,7 @@
 #include "storage/shmem.h"
 
 #include "gate.h"
+#include "permit.h"
 
 #ifdef CLOCK_BOOTTIME
 #define GATE_CLOCK CLOCK_BOOTTIME
@@ -58,13 +59,28 @@ bool		gate_enabled = true;
 
 static GateState *gate;
 
-static uint64
-gate_now(void)
+uint64
+GateNow(void)
 {
 	struct timespec now;
 
 	clock_gettime(GATE_CLOCK, &now);
 	return (uint64) now.tv_sec * 1000 + now.tv_nsec / 1000000;
+}
+
+uint64
+GateRun(void)
+{
+	return gate->run;
+}
+
+/* T is the longest wait of a commit.  The result is never 0. */
+int
+GateFailoverMs(void)
+{
+	int			wait_ms = pg_atomic_read_u32(&gate->wait_ms);
+
+	return Max(1, wait_ms);
 }
 
 Size
@@ -88,7 +104,7 @@ GateShmemInit(void)
 	{
 		int			wait_ms = GateReadMark();
 
-		gate->run = gate_now();
+		gate->run = GateNow();
 		pg_atomic_init_u32(&gate->is_enabled, gate_enabled);
 		pg_atomic_init_u64(&gate->open_until, 0);
 		pg_atomic_init_u32(&gate->wait_ms, wait_ms);
@@ -119,7 +135,7 @@ parse_number(const char *text, uint64 most, uint64 *number)
  * the server was down.
  */
 void
-GateTakeOrder(const char *order)
+GateTakeOrder(const char *order, const char *permit_order)
 {
 	static bool warned = false;
 	char		words[4][24];
@@ -145,6 +161,7 @@ GateTakeOrder(const char *order)
 	pg_write_barrier();
 	pg_atomic_write_u32(&gate->wait_ms, wait_ms);
 	ConditionVariableBroadcast(&gate->changed);
+	PermitTakeOrder(permit_order, until);
 
 	/* A full disk must not close the gate, so a failure is only reported. */
 	if (pg_atomic_read_u32(&gate->marked_ms) == wait_ms)
@@ -195,8 +212,9 @@ GateIsArmed(void)
 	return gate_is_enabled() && pg_atomic_read_u32(&gate->wait_ms) > 0;
 }
 
+/* Also true if the gate is not armed. */
 bool
-GateIsOpen(void)
+GateHasLease(void)
 {
 	uint64		until;
 
@@ -205,7 +223,14 @@ GateIsOpen(void)
 	pg_read_barrier();
 	/* Read the clock last.  A delay in between then errs towards closed. */
 	until = pg_atomic_read_u64(&gate->open_until);
-	return gate_now() < until;
+	return GateNow() < until;
+}
+
+/* A permit opens the gate only for what the standbys can confirm. */
+bool
+GateIsOpen(bool needs_lease)
+{
+	return GateHasLease() || (!needs_lease && PermitIsValid());
 }
 
 /*
@@ -232,24 +257,24 @@ GateSleep(long timeout_ms)
  * too long.  The wait can be cancelled unless the caller holds interrupts.
  */
 bool
-GateWait(void)
+GateWait(bool needs_lease)
 {
 	uint64		deadline;
 	bool		is_open;
 
-	if (GateIsOpen())
+	if (GateIsOpen(needs_lease))
 		return true;
 
-	deadline = gate_now() + pg_atomic_read_u32(&gate->wait_ms);
+	deadline = GateNow() + pg_atomic_read_u32(&gate->wait_ms);
 	do
 	{
 		CHECK_FOR_INTERRUPTS();
 		ConditionVariablePrepareToSleep(&gate->changed);
-		if (!GateIsOpen())
+		if (!GateIsOpen(needs_lease))
 			GateSleep(GATE_WAIT_SLICE_MS);
 		ConditionVariableCancelSleep();
-		is_open = GateIsOpen();
-	} while (!is_open && !ProcDiePending && gate_now() < deadline);
+		is_open = GateIsOpen(needs_lease);
+	} while (!is_open && !ProcDiePending && GateNow() < deadline);
 	return is_open;
 }
 
@@ -257,8 +282,14 @@ void
 GateReportClosed(void)
 {
 	uint64		until = pg_atomic_read_u64(&gate->open_until);
-	uint64		now = gate_now();
+	uint64		now = GateNow();
 
+	if (PermitIsValid())
+		ereport(ERROR,
+				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
+				 errmsg("cannot run this statement while the pgkeeper worker has no lease"),
+				 errdetail("A rollback would not undo it. Other transactions commit as long as the standbys confirm them."),
+				 errhint("Run \"pgkeeper status\", and start the worker on this host.")));
 	ereport(ERROR,
 			(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
 			 errmsg("cannot commit because the commit gate of pgkeeper is closed"),
@@ -278,7 +309,7 @@ GateShowState(void)
 		return "off";
 	if (gate == NULL || !GateIsArmed())
 		return "unarmed";
-	return GateIsOpen() ? "open" : "closed";
+	return GateIsOpen(false) ? "open" : "closed";
 }
 
 static const char *
@@ -300,5 +331,5 @@ GateShowRun(void)
 const char *
 GateShowClock(void)
 {
-	return show_number(gate_now());
+	return show_number(GateNow());
 }

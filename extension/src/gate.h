@@ -16,16 +16,20 @@
 /* gate.c */
 extern bool gate_enabled;
 
+extern uint64 GateNow(void);
+extern uint64 GateRun(void);
+extern int	GateFailoverMs(void);
 extern Size GateShmemSize(void);
 extern void GateShmemInit(void);
-extern void GateTakeOrder(const char *order);
+extern void GateTakeOrder(const char *order, const char *permit_order);
 extern void GateAssignEnabled(bool is_enabled, void *extra);
 extern void GateAssignStandbyNames(const char *names);
 extern bool GateNeedsStandbys(void);
 extern bool GateIsArmed(void);
-extern bool GateIsOpen(void);
+extern bool GateHasLease(void);
+extern bool GateIsOpen(bool needs_lease);
 extern void GateSleep(long timeout_ms);
-extern bool GateWait(void);
+extern bool GateWait(bool needs_lease);
 extern void GateReportClosed(void);
 extern const char *GateShowState(void);
 extern const char *GateShowRun(void);
@@ -37,7 +41,9 @@ extern bool GateWriteMark(int wait_ms, int elevel);
 
 /* commit.c */
 extern void GateXactCallback(XactEvent event, void *arg);
-extern bool GateAsk(void);
+extern bool GateIsPgkeeperSession(void);
+extern XLogRecPtr GateFlushPosition(void);
+extern bool GateAsk(bool needs_lease);
 extern void GateBeforeIrreversible(void);
 extern bool GateBeforeCommit(void);
 extern void GateAfterCommit(XLogRecPtr lsn, bool is_commit);

@@ -2,7 +2,7 @@
  *
  * pg_keeper.c
  *	  The commit gate: a server acknowledges commits only while the worker
- *	  beside it holds the lease.
+ *	  beside it holds the lease, or has given it a permit.
  *
  * The module decides nothing.  It keeps the time that the worker gave it last
  * (gate.c), and checks that time around each commit (commit.c).  This file
@@ -27,6 +27,7 @@
 #include "utils/guc.h"
 
 #include "gate.h"
+#include "permit.h"
 
 PG_MODULE_MAGIC;
 
@@ -35,12 +36,15 @@ extern PGDLLEXPORT void _PG_init(void);
 #endif
 
 static char *gate_order;
+static char *gate_permit;
+static bool poll_in_pause;
 
 /* These have show hooks, so their values are never read. */
 static char *gate_state;
 static char *gate_run;
 static char *gate_clock;
 static char *gate_version;
+static char *permit_state;
 
 #if PG_VERSION_NUM >= 150000
 static shmem_request_hook_type prev_shmem_request_hook;
@@ -57,6 +61,7 @@ gate_shmem_request(void)
 		prev_shmem_request_hook();
 #endif
 	RequestAddinShmemSpace(GateShmemSize());
+	PermitShmemRequest();
 }
 
 static void
@@ -65,6 +70,7 @@ gate_shmem_startup(void)
 	if (prev_shmem_startup_hook)
 		prev_shmem_startup_hook();
 	GateShmemInit();
+	PermitShmemInit();
 	GateBeforeRecovery();
 }
 
@@ -120,7 +126,7 @@ gate_ProcessUtility(PlannedStmt *pstmt, const char *queryString,
 		RESUME_INTERRUPTS();
 	}
 	if (is_order)
-		GateTakeOrder(gate_order);
+		GateTakeOrder(gate_order, gate_permit);
 }
 
 /* PostgreSQL calls this when it prepares the call of a function. */
@@ -131,14 +137,39 @@ gate_object_access(ObjectAccessType access, Oid classId, Oid objectId,
 	if (prev_object_access_hook)
 		prev_object_access_hook(access, classId, objectId, subId, arg);
 	if (access == OAT_FUNCTION_EXECUTE && GateIsIrreversibleFunction(objectId))
-		GateAsk();
+		GateAsk(true);
 }
 
 /* The modules before pgkeeper 0.5.0 show none, and count as version 1. */
 static const char *
 show_version(void)
 {
-	return "3";
+	return "4";
+}
+
+/*
+ * Every poll of a worker reads this state, so it shows the watcher that a
+ * standby's worker runs.  In a pause, that worker would promote nobody.
+ */
+static const char *
+show_gate_state(void)
+{
+	static const char prefix[] = "pgk standby:";
+
+	if (IsTransactionState() && !poll_in_pause &&
+		strncmp(application_name, prefix, strlen(prefix)) == 0 && GateIsPgkeeperSession())
+		pg_atomic_write_u64(&permit->polled_at, GateNow());
+	return GateShowState();
+}
+
+/*
+ * Any role may set the permit's text, because only an order makes use of it.
+ * A default of a database must not get into the session of an older worker.
+ */
+static bool
+check_permit(char **value, void **extra, GucSource source)
+{
+	return source == PGC_S_DEFAULT || source == PGC_S_SESSION;
 }
 
 static void
@@ -176,9 +207,22 @@ _PG_init(void)
 							   NULL, &gate_order, "", PGC_SUSET,
 							   GUC_NO_SHOW_ALL | GUC_NOT_IN_SAMPLE | GUC_DISALLOW_IN_FILE,
 							   NULL, NULL, NULL);
+	DefineCustomStringVariable("pg_keeper.gate_permit",
+							   "Holds the permit that goes with the next order of the pgkeeper worker.",
+							   NULL, &gate_permit, "", PGC_USERSET,
+							   GUC_NO_SHOW_ALL | GUC_NOT_IN_SAMPLE | GUC_DISALLOW_IN_FILE,
+							   check_permit, NULL, NULL);
+	DefineCustomBoolVariable("pg_keeper.poll_in_pause",
+							 "Marks a poll of a pgkeeper worker that finds the cluster paused.",
+							 NULL, &poll_in_pause, false, PGC_USERSET,
+							 GUC_NO_SHOW_ALL | GUC_NOT_IN_SAMPLE | GUC_DISALLOW_IN_FILE,
+							 NULL, NULL, NULL);
+	define_report("pg_keeper.permit_state",
+				  "Shows whether this master may commit without its lease, as JSON.",
+				  &permit_state, PermitShowState);
 	define_report("pg_keeper.gate_state",
 				  "Shows whether the commit gate is open, closed, unarmed or off.",
-				  &gate_state, GateShowState);
+				  &gate_state, show_gate_state);
 	define_report("pg_keeper.gate_run",
 				  "Identifies this run of the server to the pgkeeper worker.",
 				  &gate_run, GateShowRun);

@@ -17,6 +17,7 @@
 #include "utils/guc_tables.h"
 
 #include "gate.h"
+#include "permit.h"
 
 #define NAMES_SETTING "synchronous_standby_names"
 
@@ -28,6 +29,7 @@ assign_standby_names(const char *names, void *extra)
 	if (prev_assign_hook)
 		prev_assign_hook(names, extra);
 	GateAssignStandbyNames(names);
+	PermitAssignStandbyNames(names);
 }
 
 void

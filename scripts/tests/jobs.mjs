@@ -37,6 +37,7 @@ const heavyFaults = [
   'nine-hosts',
   'saturation',
   'busy-master',
+  'cpu-limit',
   'production',
   'disks',
   'power-cuts',

@@ -28,6 +28,7 @@ const versionFiles = [
   'servers/gate',
   'servers/gate-archive',
   'servers/gate-build',
+  'servers/gate-permit',
   'servers/gate-subscription',
   'servers/half-rewound',
   'servers/harmful-settings',

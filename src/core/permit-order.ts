@@ -1,5 +1,5 @@
 /** The permit that a master gives its commit gate with each order (I37). */
-import { heldVoters, leaseUntil, neededVotes } from './lease/lease.js';
+import { leaseUntil, neededVotes } from './lease/lease.js';
 import { allowsPermit, graceMs, isLate } from './lease/permit.js';
 import { linkOf, seenSince, votersOf } from './links/links.js';
 import type { Master } from './model/master-state.js';
@@ -30,12 +30,12 @@ function termsOf(k: Keeper, m: Master): PermitTerms | null {
   const { syncMembers, syncNeeded } = registry;
   const senders = syncMembers.flatMap((name) => m.verifiedSenders.get(name) ?? []);
   if (senders.length < syncNeeded) return null;
-  const others = heldVoters(k).filter(({ name }) => name !== settings.name && !syncMembers.includes(name));
+  const witnesses = votersOf(k).filter(({ kind }) => kind === 'witness');
   return {
     names,
     senders,
     needed: syncNeeded,
-    neededForElection: Math.max(syncMembers.length - syncNeeded + 1, neededVotes(k) - others.length),
+    neededForElection: Math.max(syncMembers.length - syncNeeded + 1, neededVotes(k) - witnesses.length),
     holdMs: Math.ceil(Math.max(failoverTimeMs(settings), settings.holdTimeMs ?? 0)),
     graceMs: Math.ceil(graceMs(k)),
   };
@@ -59,6 +59,8 @@ const answersOfRestart: ReadonlySet<LinkFailure | null> = new Set<LinkFailure>([
   'planned-stop',
   'shutting-down',
   'refused',
+  // A TCP proxy accepts the connection first.
+  'cut',
   'starting-up',
 ]);
 

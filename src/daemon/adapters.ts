@@ -1,4 +1,5 @@
 /** Creates the adapters through which the core reaches the servers, the guard and the disk. */
+
 import { failoverTimeMs, loginTimeoutMs, pollTimeoutMs } from '../core/model/types.js';
 import type { Emit, Ports } from '../ports.js';
 import { DiskNotices } from '../postgres/reports/disk-notices.js';
@@ -14,6 +15,7 @@ import { GuardLink } from '../process/guard/guard-link.js';
 import { LocalServer } from '../process/own-server.js';
 import { PostmasterProgress } from '../process/postmaster-progress.js';
 import { WalTail } from '../process/wal-tail.js';
+import { WatcherReader } from '../process/watcher.js';
 import type { LiveSettings } from './live-settings.js';
 import type { Host } from './worker-host.js';
 
@@ -85,6 +87,7 @@ export function createAdapters(
       recompute: () => emit({ kind: 'wake' }),
       warn: (message) => logger.warn(message),
     }),
+    watcher: new WatcherReader(),
     notifications: new PostgresNotifications(ownConninfo, timeoutMs, emit),
     server,
   };

@@ -1,42 +1,20 @@
 /** Sees in /proc whether a postmaster works. That costs the server nothing, and needs none of its CPU time. */
-import { readFileSync } from 'node:fs';
+
 import { runningPostmaster } from './postmaster.js';
+import { type ProcessStat, readAgain, readProcFile, readStat } from './process-stat.js';
 
-interface Sample {
-  readonly pid: number;
-  readonly state: string;
-  /** Its own page faults and those of its exited children. Each start and each end of a session adds some. */
-  readonly faults: number;
-  readonly cpuTicks: number;
-  readonly startTime: string;
-}
-
-function readProcFile(pid: number, name: string): string {
-  try {
-    return readFileSync(`/proc/${pid}/${name}`, 'utf8');
-  } catch {
-    return '';
-  }
-}
-
-/** Null if the process is gone. The numbers are those of the fields in proc_pid_stat(5). */
-function readSample(pid: number): Sample | null {
-  const line = readProcFile(pid, 'stat');
-  if (line === '') return null;
-  const fields = line.slice(line.lastIndexOf(')') + 2).split(' ');
-  const field = (number: number): string => fields[number - 3] ?? '';
-  return {
-    pid,
-    state: field(3),
-    faults: Number(field(10)) + Number(field(11)),
-    cpuTicks: Number(field(14)) + Number(field(15)),
-    startTime: field(22),
-  };
+/** Compares two readings of a postmaster. Null = it sleeps, and the system hides what it waits for. */
+export function hasProgressed(before: ProcessStat, now: ProcessStat): boolean | null {
+  if (/[RSD]/.test(now.state) && now.faults !== before.faults) return true;
+  // One that can run and has used no CPU time waits for the CPU.
+  if (now.state !== 'S') return now.state === 'R' && now.cpuTicks - before.cpuTicks <= 1;
+  const channel = readProcFile(now.pid, 'wchan');
+  return channel === '' || channel === '0' ? null : /poll|select/.test(channel);
 }
 
 export class PostmasterProgress {
   readonly #dataDirectory: () => string;
-  #last: Sample | null = null;
+  #last: ProcessStat | null = null;
   #isSearching = false;
 
   constructor(dataDirectory: () => string) {
@@ -49,15 +27,13 @@ export class PostmasterProgress {
    */
   isEvident(): boolean {
     const before = this.#last;
-    const now = before === null ? null : readSample(before.pid);
-    if (before === null || now?.startTime !== before.startTime || now.state === 'Z') {
+    const now = before === null ? null : readAgain(before);
+    if (before === null || now === null) {
       void this.#search();
       return false;
     }
     this.#last = now;
-    if (now.state === 'S' && /poll|select/.test(readProcFile(now.pid, 'wchan'))) return true;
-    const waitsForCpu = now.state === 'R' && now.cpuTicks - before.cpuTicks <= 1;
-    return waitsForCpu || (/[RSD]/.test(now.state) && now.faults !== before.faults);
+    return hasProgressed(before, now) === true;
   }
 
   /** One search at a time, so that a hung disk occupies one thread at most. */
@@ -65,7 +41,7 @@ export class PostmasterProgress {
     if (this.#isSearching) return;
     this.#isSearching = true;
     const running = await runningPostmaster(this.#dataDirectory()).catch(() => null);
-    this.#last = running === null ? null : readSample(running.pid);
+    this.#last = running === null ? null : readStat(running.pid);
     this.#isSearching = false;
   }
 }

@@ -49,6 +49,8 @@ export interface WorkerView {
   readonly hasRole: boolean;
   /** The local server is writable, and the worker is still collecting the votes for it. */
   readonly isClaiming: boolean;
+  /** It does so under a permit, and must change nothing meanwhile. */
+  readonly usesPermit?: boolean;
   /** The master is about to stop for a switchover. */
   readonly masterLeaves: boolean;
 }
@@ -348,6 +350,7 @@ export class Worker {
       hasRole: role.kind !== 'starting',
       isClaiming:
         role.kind === 'master' ? role.usesPermit : role.kind === 'electing' && role.cause === 'claim',
+      usesPermit: role.kind === 'master' && role.usesPermit,
       masterLeaves: isMasterLeaving(registry),
     };
     if ((Object.keys(view) as (keyof WorkerView)[]).every((key) => view[key] === this.#shown[key])) return;

@@ -57,7 +57,8 @@ export async function measureGate(site: Site, folder: string, runs: number): Pro
 }
 
 export async function gatedCluster(site: Site, folder: string, layout: Layout = {}): Promise<TestCluster> {
-  const cluster = await site.managed({ ...layout, settings: gateSettings(folder) });
+  const permit = layout.release === undefined ? { 'pg_keeper.worker_grace': '60s' } : {};
+  const cluster = await site.managed({ ...layout, settings: { ...gateSettings(folder), ...permit } });
   const [gate] = await cluster
     .node('n1')
     .server.query<{ state: string }>(`select current_setting('pg_keeper.gate_state') as state`);

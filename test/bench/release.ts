@@ -56,11 +56,11 @@ export function measureRelease(
   });
 }
 
-/** The faults alternate between two clusters from `init` and `join`, one of each release. */
+/** The faults alternate between two clusters from `init` and `join`, one of each release, both with the gate. */
 export function measureDetection(site: Site, runs: number): Promise<Results> {
   return withLastRelease(async (release) => {
-    const present = new WithPgkeeper(site, await site.installed({ hasGate: false }), initTimes);
-    const released = new WithPgkeeper(site, await site.installed({ hasGate: false, release }), initTimes);
+    const present = new WithPgkeeper(site, await site.installed({ hasGate: true }), initTimes);
+    const released = new WithPgkeeper(site, await site.installed({ hasGate: true, release }), initTimes);
     const faults = [
       ['crash', 'crash', 0],
       ['frozen host', 'freeze', 5000],

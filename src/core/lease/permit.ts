@@ -26,10 +26,12 @@ export function allowsPermit(k: Keeper): boolean {
   return mayStayMaster(k) && !isLeftAlone(k) && permitObstacle(registry, settings.quorum) === null;
 }
 
-/** From the pause of the pools on, the clients of a switchover wait for this worker. */
-function mayStayMaster({ role }: Keeper): boolean {
+function mayStayMaster({ role, registry }: Keeper): boolean {
   if (role.kind !== 'master')
     return role.kind === 'starting' || (role.kind === 'down' && role.server === 'unknown');
+  // The last terms may count the other server.
+  if (registry?.syncMembers.some((name) => role.disputed.has(name))) return false;
+  // From the pause of the pools on, the clients of a switchover wait for this worker.
   const phase = role.handover?.phase;
   return phase !== 'pause' && phase !== 'mark' && phase !== 'reach';
 }
@@ -70,13 +72,16 @@ function isConfirming(k: Keeper): boolean {
 }
 
 /** A late worker cannot tell a slow server from its own delay. So it blames no server whose WAL is confirmed. */
-export function excusesServer(k: Keeper): boolean {
-  return isLate(k) && isConfirming(k);
+export function excusesServer(k: Keeper, faultSince: number): boolean {
+  return isLate(k) && excusesSilence(k, faultSince);
 }
 
-/** Under load, the worker's session may be the only one that waits. A punctual worker bears that for worker_grace. */
-export function excusesSilence(k: Keeper): boolean {
-  return isConfirming(k) && (isLate(k) || k.now - k.own.lastAlive < graceMs(k));
+/**
+ * Under load, the worker's session may be the only one that waits. The excuse must end, because the confirmed WAL may
+ * be only the watcher's own. A stall of this worker does not count.
+ */
+export function excusesSilence(k: Keeper, since = k.own.lastAlive): boolean {
+  return isConfirming(k) && k.now - Math.max(since, k.awakeSince) < 2 * graceMs(k);
 }
 
 /** How long a master may lack its lease. Routing that needs the worker gets the failover after T. */

@@ -14,7 +14,7 @@ export interface PermitTerms {
   readonly senders: readonly PermittedSender[];
   /** k: this many of the senders must confirm a commit. */
   readonly needed: number;
-  /** This many of the senders must stream for an election to be possible. */
+  /** This many standbys must stream for an election to be possible. */
   readonly neededForElection: number;
   /** The permit is spent after this long without a renewal or a confirmation. */
   readonly holdMs: number;
@@ -45,7 +45,9 @@ export interface PermitState {
   readonly watcher: number;
   /** 0 unless the permit is in use. */
   readonly withoutLeaseMs: number;
-  /** What is left of worker_grace; null = it does not run, because there is a lease or nobody could take over. */
+  /** The limit in force: worker_grace, or T if the routing needs the worker. */
+  readonly graceMs: number;
+  /** What is left of it; null = it does not run, because there is a lease or nobody could take over. */
   readonly graceLeftMs: number | null;
 }
 

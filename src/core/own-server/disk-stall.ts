@@ -30,7 +30,10 @@ export function ingestWalProgress(k: Keeper, { voter, answer }: Arrived): void {
 export function ingestDiskStall(k: Keeper, turn: Turn, { path, forMs, deviceIdle }: Stall): void {
   const timeoutMs = failoverTimeMs(k.settings);
   const walMoves = k.walProgress !== null && k.now - k.walProgress.at < timeoutMs;
-  if (forMs < timeoutMs || (walMoves && !deviceIdle) || excusesServer(k)) return;
+  if (forMs < timeoutMs || (walMoves && !deviceIdle)) return;
+  // WAL may be on another disk. So an idle device is believed, unless the host itself has just stalled.
+  const isProven = deviceIdle && k.now - k.awakeSince >= timeoutMs;
+  if (!isProven && excusesServer(k, k.now - forMs)) return;
   const whyNot = whyNotReplaced(k);
   if (whyNot !== null && k.now < k.diskStallLoggedAt + logEveryMs) return;
   k.diskStallLoggedAt = k.now;

@@ -75,7 +75,7 @@ export function replaceIfUnusable(k: Keeper, turn: Turn, { usability, logins }: 
   const since = k.now >= hangsFrom && fault.kind === 'sessions' ? logins.waitingSince : null;
   const details = { fault: fault.text, forMs: Math.round(fault.seenAt - (since ?? fault.since)) };
   const why =
-    since !== null && excusesServer(k)
+    since !== null && excusesServer(k, since)
       ? 'the worker is late too, and the standbys confirm WAL'
       : whyNotReplaced(k, usability, fault);
   if (why === null) {

@@ -144,7 +144,7 @@ function isFrozen(k: Keeper, turn: Turn, m: Master): boolean {
   const hangs = due(k, turn, m.ownAliveAt + failoverTimeMs(k.settings));
   const isSilent = due(k, turn, ownLink(k).lastAlive + silenceTimeoutMs(k));
   if (hangs || isSilent) wake(k, turn, k.now + sampleEveryMs(k));
-  return (hangs && !excusesServer(k)) || (isSilent && !excusesSilence(k));
+  return (hangs && !excusesServer(k, m.ownAliveAt)) || (isSilent && !excusesSilence(k));
 }
 
 /**

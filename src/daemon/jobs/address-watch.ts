@@ -94,7 +94,8 @@ export class AddressWatch {
     if (kept.length < stillUsed.length) return this.#startOver(kept);
     const isMaster = (): boolean => parseState(view().state).role === 'master' && view().leaseLeftMs > 0;
     if (isMaster() && kept.length > 0) return this.#record(client, kept, true);
-    if (!isMaster() && (await this.#restartsServer(client, open))) return;
+    // A restart would end the permit on which a master without its lease runs.
+    if (!isMaster() && view().hasPermit !== true && (await this.#restartsServer(client, open))) return;
     const waiting = open.filter(({ name }) => !kept.some((one) => one.name === name));
     const proven = (await Promise.all(waiting.map((one) => this.#prove(one, registry, run)))).flat();
     if (proven.length === 0 || this.#hasEnded) return;

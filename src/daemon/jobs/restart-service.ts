@@ -40,6 +40,7 @@ export function restartRefusal(
   if (kind === 'probe' || kind === 'probe-stop') return null;
   if (view.masterLeaves) return 'a switchover is under way';
   if (kind === 'stop' || kind === 'stop-resume') return null;
+  if (view.usesPermit === true) return 'it has no lease now, so a restart would cause a failover';
   const { name, role, isChanging } = parseState(view.state);
   // A standby whose program was replaced may be unable to stream until it is restarted.
   const isStandby = isReplaced ? role === 'standby' && !isChanging : name === 'standby:connected';

@@ -28,7 +28,7 @@ export function situationOf(view: WorkerView, isStopping: () => boolean = () => 
     view,
     state,
     isMaster: state.role === 'master',
-    isCalm: state.isCalm && !masterLeaves,
+    isCalm: state.isCalm && !masterLeaves && view.usesPermit !== true,
     isServing: isNode && state.name !== 'fenced' && state.name !== 'rejoining',
     takesRequests: isNode && !masterLeaves && !state.isChanging,
     isStopping,

@@ -59,11 +59,16 @@ const stoppingSql = `(select json_agg(split_part(a.application_name, ' ', 4)
     || case when octet_length(a.application_name) = 63 then '${cutMark}' else '' end)
     from pg_stat_activity a where starts_with(a.application_name, 'pgkeeper host stopp') and ${isWorkerSql})`;
 
+const isPausedSql = `exists (select from pgkeeper.cluster_state c where c.nodes @? '$[*].pause')`;
+
+/** Keeps worker_grace from running in a pause. The gate counts a poll when it reads gate_state, so this comes first. */
+const markPauseSql = `case when not r.recovering and ${isPausedSql} then set_config('pg_keeper.poll_in_pause', 'on', true) end`;
+
 /**
  * Whether an operator's session asks to end the pause (functions/resume.sql). Checked only on a standby,
  * during a pause.
  */
-const overruledSql = `case when r.recovering and exists (select from pgkeeper.cluster_state c where c.nodes @? '$[*].pause')
+const overruledSql = `case when r.recovering and ${isPausedSql}
   then exists (select from pg_locks l where l.objid = (select ${resumeLockObject} from pgkeeper.cluster_state)::oid
     and ${isOperatorsLock(resumeLockClass, 'pgkeeper.resume(boolean)')})
   else false end`;
@@ -115,6 +120,7 @@ export const identifierSql = (known: string): string =>
 export const observeSql = (withRegistry: boolean): string => `
 with ${activitySql}, ${replicationSql}
 select set_config('application_name', $1, false),
+  ${withRegistry ? markPauseSql : 'null'} as pause_mark,
   pg_backend_pid() as pid,
   ${identifierSql('$2')} as system_identifier,
   nullif(current_setting('pg_keeper.node_name', true), '') as node_name,

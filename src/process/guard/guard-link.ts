@@ -5,8 +5,10 @@
  * They meet at an abstract socket, so a restarted worker finds its predecessor's guard. A new guard gets its
  * first order on stdin, so it is armed even if this worker dies at once. There is a guard only on Linux.
  */
+
 import { type ChildProcess, spawn } from 'node:child_process';
 import { connect, Socket } from 'node:net';
+import { isDeepStrictEqual } from 'node:util';
 import type { GuardOrder } from '../../core/guard-deadline.js';
 import type { Guard } from '../../ports.js';
 import { messageOf } from '../../text/error-text.js';
@@ -29,6 +31,7 @@ const retryMs = 250;
 const aheadMs = 1500;
 const startTimeoutMs = 5000;
 const endTimeoutMs = 500;
+const answerTimeoutMs = 3000;
 /** A deadline that is nearer than this is extended at once. */
 const urgentMs = 2000;
 
@@ -49,6 +52,8 @@ export class GuardLink implements Guard {
   #ended = false;
   #connecting = false;
   #secret = '';
+  /** Since when the guard of an earlier worker has not answered that it knows permits. */
+  #answer: { readonly awaitedSince: number } | 'not-asked' | 'settled' = 'not-asked';
 
   constructor(options: GuardLinkOptions) {
     this.#options = options;
@@ -64,6 +69,7 @@ export class GuardLink implements Guard {
     const mayWait = isEarlyExtension(this.#last, order);
     if (!mayWait) this.#sendDeferred();
     this.#last = order;
+    if (this.#replacesOlderGuard(order)) return;
     if (this.#socket !== null && mayWait) {
       // A write wakes the guard, which then takes the CPU on a busy host. So the renewals are sent first.
       this.#deferred ??= setImmediate(() => this.#sendDeferred());
@@ -101,6 +107,23 @@ export class GuardLink implements Guard {
     });
   }
 
+  /**
+   * A guard of release 0.6.0 outlives the upgrade of its worker, and would kill a server that has a permit. It exits
+   * once it is stood down and alone, and a new one then starts. The commit gate protects the moment in between.
+   */
+  #replacesOlderGuard(order: GuardOrder): boolean {
+    const socket = this.#socket;
+    if (socket === null || this.#child !== null || this.#answer === 'settled') return false;
+    if (order.kind !== 'end-at' || !order.proven || order.sparing === undefined) return false;
+    if (this.#answer === 'not-asked') this.#answer = { awaitedSince: performance.now() };
+    if (performance.now() - this.#answer.awaitedSince < answerTimeoutMs) return false;
+    this.#answer = 'settled';
+    this.#options.log('replacing the guard of an earlier release');
+    this.#sendDeferred();
+    socket.end(this.#encoded({ kind: 'stand-down' }));
+    return true;
+  }
+
   #sendDeferred(): void {
     if (this.#deferred !== undefined && this.#last !== null) this.#socket?.write(this.#encoded(this.#last));
     clearImmediate(this.#deferred);
@@ -127,6 +150,9 @@ export class GuardLink implements Guard {
       if (this.#missed) this.#options.log('there is a guard again');
       this.#missed = false;
       if (this.#last !== null && this.#last.kind !== 'unchanged') socket.write(this.#encoded(this.#last));
+    });
+    socket.on('data', () => {
+      this.#answer = 'settled';
     });
     // 'close' follows every error.
     socket.on('error', () => undefined);
@@ -245,5 +271,10 @@ function isEarlyExtension(last: GuardOrder | null, next: GuardOrder): boolean {
 function isSame(a: GuardOrder, b: GuardOrder): boolean {
   if (a.kind === 'stand-down' && b.kind === 'stand-down') return a.stays === b.stays;
   if (a.kind !== 'end-at' || b.kind !== 'end-at') return a.kind === b.kind;
-  return a.at === b.at && a.syncWished === b.syncWished && a.proven === b.proven;
+  return (
+    a.at === b.at &&
+    a.syncWished === b.syncWished &&
+    a.proven === b.proven &&
+    isDeepStrictEqual(a.sparing, b.sparing)
+  );
 }

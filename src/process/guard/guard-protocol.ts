@@ -3,7 +3,7 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { existsSync, readFileSync, realpathSync } from 'node:fs';
 import { join } from 'node:path';
-import type { GuardOrder } from '../../core/guard-deadline.js';
+import type { GuardOrder, Sparing } from '../../core/guard-deadline.js';
 import { replaceFile } from '../files/durable.js';
 
 /**
@@ -28,25 +28,50 @@ export function guardMeeting(dataDirectory: string, mayWrite = true): GuardMeeti
 }
 
 export type GuardMessage =
-  | { readonly kind: 'end-at'; readonly atNs: bigint; readonly syncWished: boolean; readonly proven: boolean }
+  | {
+      readonly kind: 'end-at';
+      readonly atNs: bigint;
+      readonly syncWished: boolean;
+      readonly proven: boolean;
+      readonly sparing?: Sparing;
+    }
   | { readonly kind: 'stand-down' };
+
+/**
+ * A guard's only message: its answer to the first order with `sparing` on a connection. The workers of releases before
+ * 0.7.0 never read from that socket, so they get none.
+ */
+export const sparesAnswer = 'spares\n';
 
 /** `nowMs` is the worker's performance.now(). The deadline is converted to CLOCK_MONOTONIC for the guard. */
 export function encodeOrder(order: GuardOrder, nowMs: number, secret: string): string {
   if (order.kind !== 'end-at') return `${JSON.stringify({ secret, kind: 'stand-down' })}\n`;
   const leftMs = Number.isFinite(order.at) ? order.at - nowMs : 0;
   const atNs = process.hrtime.bigint() + BigInt(Math.round(leftMs * 1e6));
-  return `${JSON.stringify({ secret, kind: 'end-at', atNs: String(atNs), syncWished: order.syncWished, proven: order.proven })}\n`;
+  return `${JSON.stringify({ secret, kind: 'end-at', atNs: String(atNs), syncWished: order.syncWished, proven: order.proven, sparing: order.sparing })}\n`;
 }
 
 /** Returns null for a malformed or unknown order, and for a wrong secret. */
 export function decodeOrder(line: string, secret: string): GuardMessage | null {
   try {
-    const { kind, atNs, syncWished, proven, secret: output } = JSON.parse(line) as Record<string, unknown>;
+    const {
+      kind,
+      atNs,
+      syncWished,
+      proven,
+      sparing,
+      secret: output,
+    } = JSON.parse(line) as Record<string, unknown>;
     if (output !== secret) return null;
     if (kind === 'stand-down') return { kind };
     return kind === 'end-at' && typeof atNs === 'string'
-      ? { kind, atNs: BigInt(atNs), syncWished: syncWished === true, proven: proven === true }
+      ? {
+          kind,
+          atNs: BigInt(atNs),
+          syncWished: syncWished === true,
+          proven: proven === true,
+          ...(sparing ? { sparing: sparing as Sparing } : {}),
+        }
       : null;
   } catch {
     return null;

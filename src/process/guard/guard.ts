@@ -1,12 +1,14 @@
 /**
  * The guard is a small process beside a master. It kills the server when the lease ends and the worker does
  * not act, because it was killed, hangs or is stopped. It needs no connection, only a deadline and a data
- * directory.
+ * directory. It spares a server that has a valid permit.
  */
+
 import type { Server } from 'node:net';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as delay } from 'node:timers/promises';
+import type { Sparing } from '../../core/guard-deadline.js';
 import { holdNames } from '../../core/model/types.js';
 import { listenOnAll } from '../abstract-socket.js';
 import { tryToCreateFileInThread } from '../configuration-change.js';
@@ -16,7 +18,8 @@ import { writeFence } from '../fence-files.js';
 import { HeldDirectory } from '../held-directory.js';
 import { killServer, suspendServer } from '../kill.js';
 import { hasServerProcess } from '../processes.js';
-import { decodeOrder, type GuardMessage, guardMeeting } from './guard-protocol.js';
+import { decodeOrder, type GuardMessage, guardMeeting, sparesAnswer } from './guard-protocol.js';
+import { SparedServer } from './spared-server.js';
 
 /** The deadline is checked this often, because a timer fires late after the host was suspended. */
 const pollMs = 1000;
@@ -63,6 +66,8 @@ class ServerGuard {
   #timer: NodeJS.Timeout | null = null;
   #leavesWithServer = false;
   #ending = false;
+  #spared: SparedServer | null = null;
+  #isSparingLogged = false;
 
   constructor(options: GuardOptions, finish: () => void) {
     this.#options = options;
@@ -71,7 +76,7 @@ class ServerGuard {
   }
 
   listen(): void {
-    listenOnAll(this.#meeting.socket, (socket) => this.read(socket)).then(
+    listenOnAll(this.#meeting.socket, (socket) => this.read(socket, () => socket.write(sparesAnswer))).then(
       (servers) => {
         this.#servers = servers;
         if (this.#hasLeft) this.#leave();
@@ -86,16 +91,24 @@ class ServerGuard {
     this.#poll();
   }
 
-  read(source: Source): void {
+  read(source: Source, answer?: () => void): void {
+    let isAnswered = false;
     this.#sources.add(source);
     source.on('error', () => undefined);
     source.once('close', () => {
       this.#sources.delete(source);
       this.#poll();
     });
-    createInterface({ input: source }).on('line', (line) => {
+    // readline passes on the errors of its input, such as the reset by a worker that left an answer unread.
+    const lines = createInterface({ input: source }).on('error', () => undefined);
+    lines.on('line', (line) => {
       const order = decodeOrder(line, this.#meeting.secret);
       if (order === null) return;
+      if (order.kind === 'end-at' && order.sparing !== undefined) {
+        this.#spared ??= new SparedServer(this.#options.dataDirectory);
+        if (!isAnswered) answer?.();
+        isAnswered = true;
+      } else this.#spared = null;
       this.#order = this.#earlier(order);
       this.#hold();
       this.#poll();
@@ -108,6 +121,9 @@ class ServerGuard {
   #earlier(order: GuardMessage): GuardMessage {
     const before = this.#order;
     if (order.kind !== 'end-at' || before.kind !== 'end-at' || order.proven || before.atNs > order.atNs)
+      return order;
+    // A worker that may not use the permit gets the time for one claim.
+    if (before.sparing !== undefined && order.sparing === undefined && before.atNs < process.hrtime.bigint())
       return order;
     return { ...order, atNs: before.atNs };
   }
@@ -137,10 +153,30 @@ class ServerGuard {
     }
     if (this.#leavesWithServer && this.#isServerGone()) return this.#leave();
     const leftMs = Number(this.#order.atNs - process.hrtime.bigint()) / 1e6;
-    if (leftMs > 0) this.#timer = setTimeout(() => this.#poll(), Math.min(pollMs, Math.ceil(leftMs)));
+    const waitMs = this.#waitMs(leftMs, this.#order.sparing);
+    if (waitMs > 0) this.#timer = setTimeout(() => this.#poll(), Math.min(pollMs, Math.ceil(waitMs)));
     else if (hasReadAll) void this.#endServer(this.#order.syncWished, Math.round(-leftMs));
     // If this process was delayed, a later deadline may be waiting in a socket. Nothing cancels this check.
     else setImmediate(() => this.#poll(true));
+  }
+
+  /** The time until the next check, `leftMs` before the deadline. 0 or less = the server is to be killed. */
+  #waitMs(leftMs: number, sparing: Sparing | undefined): number {
+    if (sparing === undefined || this.#spared === null) return leftMs;
+    const sparedMs = this.#spared.leftMs(sparing, leftMs <= 0);
+    if (leftMs > 0) {
+      this.#isSparingLogged = false;
+      return Math.min(leftMs, sparing.failoverMs / 4);
+    }
+    // A server that is cut off or frozen is spared for a moment too.
+    if (sparedMs > 0 && -leftMs > sparing.failoverMs / 2 && !this.#isSparingLogged) {
+      this.#isSparingLogged = true;
+      this.#options.log(
+        'guard-spares-server',
+        'the worker of this master has not renewed its deadline; the server keeps running while its permit is valid',
+      );
+    }
+    return Math.min(sparedMs, sparing.failoverMs / 50);
   }
 
   #path(): string {

@@ -110,6 +110,12 @@ export class GuardModel {
     const before = this.#order;
     if (order.kind !== 'end-at' || before.kind !== 'end-at' || order.proven || before.at > order.at)
       return order;
+    if (
+      before.sparing !== undefined &&
+      order.sparing === undefined &&
+      before.at < this.#host.clock.monotonicMs()
+    )
+      return order;
     return { ...order, at: before.at };
   }
 

@@ -1,5 +1,7 @@
 /** The permit and its watcher in a modelled server. This is the model of extension/src/permit.c and watcher.c. */
+
 import type { PermitOrder, PermitState, PermitTerms, WatcherSample } from '../../../src/core/model/permit.js';
+import { pauseOf } from '../../../src/core/model/plan.js';
 import { namesOf } from './configuration.js';
 import type { GateModel } from './gate.js';
 import type { WalSender } from './replication.js';
@@ -78,13 +80,14 @@ export class PermitModel {
 
   poll(isOfStandby: boolean): PermitState {
     const { nowMs, hasLease } = this.#gate;
-    if (isOfStandby) this.#polledAt = nowMs;
+    if (isOfStandby && pauseOf(this.#server.row) === null) this.#polledAt = nowMs;
     const state = this.#terms === null ? 'none' : this.#isSpent ? 'spent' : hasLease ? 'ready' : 'in-use';
     const isCounting = state === 'in-use' && this.#unattendedMs > 0;
     return {
       state,
       watcher: this.#tickedAt === null ? 0 : this.#server.incarnation,
       withoutLeaseMs: state === 'in-use' ? nowMs - this.#leasedAt : 0,
+      graceMs: this.#terms?.graceMs ?? 0,
       graceLeftMs: isCounting ? Math.max(0, (this.#terms?.graceMs ?? 0) - this.#unattendedMs) : null,
     };
   }
@@ -131,7 +134,7 @@ export class PermitModel {
     this.#unconfirmedMs = ranMs + (hasAdvanced ? 0 : this.#unconfirmedMs);
     if (hasLease && !this.#probes && confirmed >= this.#server.end)
       this.#unconfirmedMs = Math.min(this.#unconfirmedMs, waitMs / 2);
-    const hasSuccessor = nowMs - this.#polledAt < waitMs && this.#senders().length >= neededForElection;
+    const hasSuccessor = nowMs - this.#polledAt < waitMs && this.#server.senders.length >= neededForElection;
     this.#unattendedMs = hasSuccessor ? Math.min(unrenewedMs, this.#unattendedMs + ranMs) : 0;
     if (hasLease) return;
     if (this.#silentMs >= holdMs) this.#spend('hold_time');

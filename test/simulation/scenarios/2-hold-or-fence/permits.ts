@@ -221,6 +221,26 @@ export const permits: readonly Scenario[] = [
     }),
   ),
   {
+    name: 'I37 the server has the module of release 0.6.0',
+    why: 'nothing would enforce the confirmations',
+    setting: installed(),
+    script(stage) {
+      gateOf(stage).knowsPermits = false;
+      stage.run(failoverMs);
+      stage.host('n1').killWorker();
+      isKilled(stage, soonMs);
+    },
+  },
+  {
+    name: 'I37 both standbys stall for longer than hold_time',
+    why: 'that looks like a cut',
+    setting: installed(),
+    script(stage) {
+      for (const name of standbys) stage.host(name).pause();
+      isKilled(stage, soonMs);
+    },
+  },
+  {
     name: "I37 the master's worker is replaced by one of release 0.6.0",
     why: 'its orders know no permit, so its rules must apply again',
     setting: installed(),

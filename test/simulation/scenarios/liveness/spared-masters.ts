@@ -1,7 +1,9 @@
 /** I37: a master whose standbys confirm its WAL keeps its server. */
+
 import { one, type Scenario } from '../scenario.js';
 import type { Setting } from '../setting.js';
 import type { Stage } from '../stage.js';
+import { changeNodes } from '../steps/cluster.js';
 import { failoverMs, gateOf, graceMs, installed, isKilled, stays } from '../steps/permits.js';
 
 const standbys = ['n2', 'n3'];
@@ -94,6 +96,29 @@ export const sparedMasters: readonly Scenario[] = [
       rule: 'a late worker does not blame its server',
       replacements: one('core/lease/permit.js', 'k.now < confirmedUntil(', 'false && confirmedUntil('),
       shows: /keeps its server/,
+    },
+  },
+  staying('the cluster is paused while its worker is down', 'nobody would be promoted', (stage) => {
+    stage.host('n1').killWorker();
+    changeNodes(stage, (nodes) => nodes.map((node) => ({ ...node, pause: 'on' })));
+    commitsWithoutLease(stage, 2 * graceMs);
+    stage.host('n1').startWorker();
+  }),
+  staying('its worker comes back with worker_grace = 0', "the guard's deadline has long passed", (stage) =>
+    withoutWorkers(stage, () => stage.host('n1').changeSettings({ workerGraceMs: 0 })),
+  ),
+  {
+    name: "I37 a standby that had left R comes back while the master's worker is down",
+    why: 'the permit does not list it, but it makes an election possible',
+    setting: installed(),
+    script(stage) {
+      stop(stage, ['n3']);
+      stage.run(3 * failoverMs);
+      stage.host('n1').killWorker();
+      stage.run(3 * failoverMs);
+      stage.server('n3').start();
+      isKilled(stage, graceMs + 3 * failoverMs, graceMs - 1000);
+      stage.untilAnyMaster(standbys);
     },
   },
   staying('its worker gets 3 ms in every 2 s', 'each turn finds a deadline passed', (stage) => {

@@ -1,0 +1,166 @@
+/*-------------------------------------------------------------------------
+ *
+ * permit.c
+ *	  Keeps the permit, with which a master commits without its lease.
+ *
+ * Each order of the worker gives, keeps or withdraws the permit.  It is valid
+ * for this run of the server and for one value of synchronous_standby_names,
+ * until the watcher finds it spent.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "access/xlog.h"
+#include "common/hashfn.h"
+#include "miscadmin.h"
+#include "replication/syncrep.h"
+#include "storage/shmem.h"
+
+#include "gate.h"
+#include "permit.h"
+
+#define PERMIT_NAME "pg_keeper permit"
+
+Permit	   *permit;
+
+static uint32
+hash_names(const char *names)
+{
+	return names == NULL ? 0 : hash_bytes((const unsigned char *) names, strlen(names));
+}
+
+void
+PermitShmemRequest(void)
+{
+	RequestAddinShmemSpace(MAXALIGN(sizeof(Permit)));
+	RequestNamedLWLockTranche(PERMIT_NAME, 1);
+}
+
+void
+PermitShmemInit(void)
+{
+	bool		found;
+
+	LWLockAcquire(AddinShmemInitLock, LW_EXCLUSIVE);
+	permit = ShmemInitStruct(PERMIT_NAME, sizeof(Permit), &found);
+	if (!found)
+	{
+		memset(permit, 0, sizeof(Permit));
+		pg_atomic_init_u32(&permit->names_hash, hash_names(SyncRepStandbyNames));
+		pg_atomic_init_u32(&permit->names_version, 0);
+		pg_atomic_init_u32(&permit->status, PERMIT_NONE);
+		pg_atomic_init_u32(&permit->permitted_version, 0);
+		pg_atomic_init_u32(&permit->watcher_pid, 0);
+		pg_atomic_init_u64(&permit->leased_until, 0);
+		pg_atomic_init_u64(&permit->polled_at, 0);
+		permit->lock = &GetNamedLWLockTranche(PERMIT_NAME)->lock;
+	}
+	LWLockRelease(AddinShmemInitLock);
+}
+
+/* A return to the permitted value does not make the permit valid again. */
+void
+PermitAssignStandbyNames(const char *names)
+{
+	uint32		hash = hash_names(names);
+
+	if (!IsUnderPostmaster && permit != NULL &&
+		pg_atomic_exchange_u32(&permit->names_hash, hash) != hash)
+		pg_atomic_fetch_add_u32(&permit->names_version, 1);
+}
+
+/* An order that arrives after its lease, or for other names, gives nothing. */
+static void
+take_terms(const PermitOrder *order)
+{
+	uint32		version = pg_atomic_read_u32(&permit->names_version);
+
+	pg_read_barrier();
+	if (!GateIsArmed() || !GateHasLease() || RecoveryInProgress() ||
+		pg_atomic_read_u32(&permit->names_hash) != hash_names(order->names))
+		return;
+	if (!permit->has_watcher)
+		permit->has_watcher = WatcherStart();
+	permit->terms = order->terms;
+	pg_atomic_exchange_u32(&permit->permitted_version, version);
+	pg_atomic_exchange_u32(&permit->status,
+						   permit->has_watcher ? PERMIT_GIVEN : PERMIT_NO_WATCHER);
+}
+
+/*
+ * Any text but a valid order withdraws the permit.  A worker that knows no
+ * permits leaves the text empty.
+ */
+void
+PermitTakeOrder(const char *text, uint64 lease_until)
+{
+	PermitOrder order;
+	uint64		ended_at = GateNow();
+
+	LWLockAcquire(permit->lock, LW_EXCLUSIVE);
+	ended_at = Min(ended_at, pg_atomic_read_u64(&permit->leased_until));
+	pg_atomic_write_u64(&permit->leased_until, Max(lease_until, ended_at));
+	if (PermitParseOrder(text, &order))
+	{
+		permit->renewed_at = Max(permit->renewed_at, order.renewed_at);
+		permit->probes = order.probes;
+		if (order.names != NULL)
+			take_terms(&order);
+	}
+	else
+		pg_atomic_write_u32(&permit->status, PERMIT_NONE);
+	LWLockRelease(permit->lock);
+}
+
+/* A gate that is switched off enforces no confirmation, so it has no permit. */
+bool
+PermitIsValid(void)
+{
+	return pg_atomic_read_u32(&permit->status) == PERMIT_GIVEN && GateIsArmed() &&
+		pg_atomic_read_u32(&permit->permitted_version) ==
+		pg_atomic_read_u32(&permit->names_version);
+}
+
+static const char *
+state_name(bool is_valid, bool has_lease)
+{
+	uint32		status = pg_atomic_read_u32(&permit->status);
+
+	if (is_valid)
+		return has_lease ? "ready" : "in-use";
+	if (status == PERMIT_NONE || !GateIsArmed())
+		return "none";
+	return status == PERMIT_NO_WATCHER ? "no-watcher" : "spent";
+}
+
+/* JSON of the type PermitState.  It takes no lock, because every poll reads it. */
+const char *
+PermitShowState(void)
+{
+	static char text[160];
+	char		left[16] = "null";
+	int64		without_lease_ms = 0;
+	bool		is_valid;
+	bool		has_lease;
+
+	/* "postgres -C" shows settings without creating shared memory. */
+	if (permit == NULL)
+		return "null";
+	is_valid = PermitIsValid();
+	has_lease = GateHasLease();
+	if (is_valid && !has_lease)
+	{
+		without_lease_ms = GateNow() - pg_atomic_read_u64(&permit->leased_until);
+		if (permit->unattended_ms > 0)
+			snprintf(left, sizeof(left), "%d",
+					 Max(0, permit->terms.grace_ms - permit->unattended_ms));
+	}
+	snprintf(text, sizeof(text),
+			 "{\"state\": \"%s\", \"watcher\": %u, \"withoutLeaseMs\": " INT64_FORMAT
+			 ", \"graceMs\": %d, \"graceLeftMs\": %s}",
+			 state_name(is_valid, has_lease), pg_atomic_read_u32(&permit->watcher_pid),
+			 Max(0, without_lease_ms), permit->terms.grace_ms, left);
+	return text;
+}

@@ -1,0 +1,35 @@
+/** Fault suites on what `init` and `join` install, with the commit gate and so with a permit. */
+import { installation } from './failover-cluster.js';
+import type { FaultScene } from './fault-scene.js';
+import { type Case, type Expected, faultSuite } from './fault-suite.js';
+import { gateFolder, gateSettings, whyNoGate } from './gate-module.js';
+import { assertStays } from './permit.js';
+
+export function permitSuite(
+  title: string,
+  more: Record<string, string>,
+  declare: (step: Case) => void,
+): void {
+  const gate = gateFolder(installation);
+  const settings = { ...(gate && gateSettings(gate)), ...more };
+  faultSuite(
+    title,
+    { nodes: 3, syncNames: 'ANY 1 (*)', isInstalled: true, clientSlowdown: 4, settings },
+    (step) =>
+      declare((name, options, run) =>
+        step(name, gate === null ? { ...options, whyNot: whyNoGate } : options, run),
+      ),
+  );
+}
+
+/** A case in which the master keeps its postmaster, a session and unlogged rows. */
+export const staying =
+  (disturb: (scene: FaultScene) => Promise<unknown>) =>
+  async (scene: FaultScene): Promise<Expected> => {
+    await assertStays(scene.master.server, async () => {
+      scene.strike();
+      await disturb(scene);
+      await scene.untilWhole();
+    });
+    return { master: 'same', codes: [] };
+  };
