@@ -45,7 +45,9 @@ export interface PermitState {
   readonly watcher: number;
   /** 0 unless the permit is in use. */
   readonly withoutLeaseMs: number;
-  /** What is left of worker_grace; null = it does not run, because there is a lease or nobody could take over. */
+  /** The limit in force: worker_grace, or T if the routing needs the worker. */
+  readonly graceMs: number;
+  /** What is left of it; null = it does not run, because there is a lease or nobody could take over. */
   readonly graceLeftMs: number | null;
 }
 

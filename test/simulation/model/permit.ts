@@ -85,6 +85,7 @@ export class PermitModel {
       state,
       watcher: this.#tickedAt === null ? 0 : this.#server.incarnation,
       withoutLeaseMs: state === 'in-use' ? nowMs - this.#leasedAt : 0,
+      graceMs: this.#terms?.graceMs ?? 0,
       graceLeftMs: isCounting ? Math.max(0, (this.#terms?.graceMs ?? 0) - this.#unattendedMs) : null,
     };
   }
