@@ -33,6 +33,8 @@ const longestPauseMs = 60_000;
 /** The handover unit's TimeoutStopSec allows for this shutdown_timeout. */
 export const longestShutdownMs = 600_000;
 const longestGraceMs = 86_400_000;
+/** What a new cluster gets, and what `check` advises. */
+export const usualWorkerGrace = '60s';
 const longestWarmingMs = 3_600_000;
 /** 100 years. No timer uses this value, so it may exceed the usual limit. */
 const longestRetentionMs = 36_500 * 86_400_000;

@@ -47,7 +47,7 @@ export function reservedNameProblem(name: string): string | null {
   if (managed.has(name)) return `${name} is managed by pgkeeper on each node, and cannot be set`;
   if (name.startsWith('recovery_target')) return `${name} would keep a standby from following its master`;
   if (perSession.has(name)) return `${name} belongs to one session; use SET there`;
-  return /^pg_keeper\.gate_(order|state|run|clock|version)$/.test(name)
+  return /^pg_keeper\.(gate_(order|permit|state|run|clock|version)|permit_state)$/.test(name)
     ? `${name} belongs to the commit gate, and cannot be set; its switch is ${gateSetting}`
     : null;
 }

@@ -56,6 +56,7 @@ import {
   socketFolder,
   weeklyLog,
   workerConninfo,
+  workerGraceUnless,
 } from '../host/server-settings.js';
 import { type Login, withSuperuser } from '../host/superuser.js';
 import { portInUse } from '../host/used-port.js';
@@ -196,6 +197,7 @@ export async function prepareInit(options: InitOptions): Promise<PreparedInit> {
   const settings = {
     // T must stay the same on all nodes of an existing cluster.
     ...((facts?.nodes.length ?? 0) > 0 ? {} : failoverTimeUnless(named)),
+    ...(directory === null || isAdopted ? workerGraceUnless(named) : {}),
     ...serviceDefaults(options, named),
     ...(part.wantsAutoSync && !named.includes(autoSync) ? { [autoSync]: 'on' } : {}),
     ...inherited?.settings,

@@ -39,6 +39,7 @@ import {
   socketFolder,
   weeklyLog,
   workerConninfo,
+  workerGraceUnless,
   writeSettings,
 } from '../host/server-settings.js';
 import { lackingSettings } from '../init/facts.js';
@@ -201,6 +202,7 @@ function completion(
   const all = {
     ...Object.fromEntries(defaults),
     ...failoverTimeUnless(named),
+    ...workerGraceUnless(named),
     ...serviceDefaults(options, named),
     ...wanted,
     ...needed,
