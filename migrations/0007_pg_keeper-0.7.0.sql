@@ -9,6 +9,63 @@ language sql immutable parallel safe
 set search_path = pg_catalog, pg_temp
 as $$ select '0.7.0'::text $$;
 
+create or replace function pgkeeper.begin_change(what text, conninfo text) returns text
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+set exit_on_error = off
+as $$
+declare
+  read_only boolean := current_setting('transaction_read_only')::boolean;
+  answer    text;
+  permit    text;
+  major     integer := current_setting('server_version_num')::integer / 10000;
+  oldest    constant integer := 14;
+  newest    constant integer := 19;
+begin
+  perform pgkeeper.refuse_on_standby(what);
+  if what in ('add_node', 'add_replica', 'add_witness', 'make_node') and major not between oldest and newest then
+    raise exception 'this server runs PostgreSQL %, but these objects of pgkeeper support only % to %', major, oldest, newest
+      using errcode = 'object_not_in_prerequisite_state',
+            hint = 'Use a supported version, or upgrade the objects to a release of pgkeeper that supports this one.';
+  end if;
+  if what in ('switchover', 'pause') and current_setting('pg_keeper.gate_version', true) not in ('', '2', '3') then
+    -- A worker that has just started needs a moment for its votes. The lease of one that has left is about to end.
+    for attempt in 0 .. 30 loop
+      permit := current_setting('pg_keeper.permit_state', true)::json ->> 'state';
+      exit when permit is null or permit not in ('ready', 'in-use');
+      exit when permit = 'ready' and exists (select from pg_stat_activity a where a.application_name like 'pgk master:%');
+      if attempt = 30 then
+        raise exception '%: the master has no lease, so nothing was changed', what
+          using errcode = 'object_not_in_prerequisite_state',
+                hint = 'Start the master''s worker. If it runs, it must reach a majority of the voters: see its log. '
+                       'To replace the master without its worker, stop its server.';
+      end if;
+      perform pg_sleep(0.1), pg_stat_clear_snapshot();
+    end loop;
+  end if;
+  if (case when read_only
+           then (select s.source not in ('client', 'session') from pg_settings s where s.name = 'default_transaction_read_only')
+           else current_setting('transaction_isolation') in ('repeatable read', 'serializable') end) then
+    answer := pgkeeper.repeat_in_own_session(conninfo);
+  end if;
+  if answer is not null then
+    return answer;
+  elsif read_only then
+    raise exception '% writes, and this transaction is read-only', what
+      using errcode = 'read_only_sql_transaction', hint = 'Run SET default_transaction_read_only = off; then try again.';
+  elsif current_setting('session_replication_role') = 'replica' then
+    begin
+      perform set_config('session_replication_role', 'origin', true);
+    exception when insufficient_privilege then
+      raise exception '% needs the triggers of the registry, and session_replication_role = replica turns them off', what
+        using errcode = 'object_not_in_prerequisite_state',
+              hint = format('As a superuser: ALTER ROLE %I SET session_replication_role = origin; then connect again.', session_user);
+    end;
+  end if;
+  return null;
+end
+$$;
+
 create or replace function pgkeeper.check_rebuild(node text) returns void
 language plpgsql volatile
 set search_path = pg_catalog, pg_temp
@@ -44,6 +101,183 @@ begin
 end
 $$;
 
+create or replace function pgkeeper.diagnosis(wait boolean) returns jsonb
+language plpgsql volatile security definer
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+  deadline constant timestamptz := clock_timestamp() + interval '3 s';
+  report   jsonb;
+  written  timestamptz;
+  worker   record;
+  permit   jsonb;
+  lapse    text;
+  why      text := 'the worker beside this server has no current diagnosis: it is busy, or older than release 0.6.0';
+begin
+  loop
+    perform pg_stat_clear_snapshot();
+    report := convert_from(pg_read_binary_file('pg_stat_tmp/pgkeeper.diagnosis', 0, 1048576, true), 'SQL_ASCII');
+    written := to_timestamp((report ->> 'writtenAt')::numeric / 1000);
+    select min(a.backend_start) as since, max(a.state_change) as polled into worker from pg_stat_get_activity(null) a
+      where left('pgk ' || split_part(a.application_name, ' ', 2) || ' ' || coalesce(report ->> 'node', pgkeeper.own_name()), 63) = a.application_name
+        and pg_has_role(a.usesysid, 'pg_monitor', 'member')
+        and has_function_privilege(a.usesysid, 'pg_catalog.pg_promote(boolean, integer)', 'execute');
+    if worker.since is null or worker.polled < clock_timestamp() - (report ->> 'maxSilenceMs')::numeric * interval '1 ms' then
+      why := 'no worker runs beside this server, so nobody keeps this answer current';
+      exit;
+    elsif written >= greatest(worker.since, clock_timestamp() - interval '150 s')
+      and (select (c.epoch, c.version) <= ((report ->> 'epoch')::bigint, (report ->> 'version')::bigint) from pgkeeper.cluster_state c) then
+      return report;
+    end if;
+    exit when wait is not true or clock_timestamp() > deadline;
+    perform pg_sleep(0.05);
+  end loop;
+  if current_setting('pg_keeper.gate_version', true) not in ('', '2', '3') then
+    permit := current_setting('pg_keeper.permit_state', true);
+  end if;
+  if permit ->> 'state' is distinct from 'in-use' then
+    return jsonb_build_object('unknown', why);
+  end if;
+  lapse := ' is master without its lease, and commits what its standbys confirm; '
+    || coalesce('it is replaced in ' || ceil((permit ->> 'graceLeftMs')::numeric / 1000) || ' s unless it gets the lease back',
+                'it stays master while they do, because no other node could take over');
+  return (select jsonb_build_object('unknown', concat(c.master, lapse, '; ', why), 'findings', jsonb_build_array(
+      jsonb_build_object('severity', 'problem', 'node', c.master, 'topic', 'lease', 'message', concat(c.master, lapse),
+                         'fix', 'start its worker; if that runs, see its log'),
+      jsonb_build_object('severity', 'problem', 'topic', 'worker', 'message', why, 'fix', 'ask another node, or run pgkeeper check')))
+    from pgkeeper.cluster_state c);
+end
+$$;
+
+create or replace view pgkeeper.history as
+  select ready.at,
+         ready.epoch,
+         old.name as old_master,
+         ready.node as new_master,
+         case when start.code = 'handover-received' then 'switchover'
+              when start.code = 'operator-failover' then 'operator-failover'
+              when start.code is null then null
+              when fault.code = 'server-stopped' then 'shutdown'
+              when fault.code = 'server-frozen' then 'hung-server'
+              when fault.code = 'server-unusable' then 'unusable-server'
+              -- The guard kills a stalled master, which then looks like a crashed one.
+              when outage.failure in ('timeout', 'unreachable') then 'silent-master'
+              when outage.failure in ('planned-stop', 'shutting-down') then 'shutdown'
+              -- So does a master whose worker hangs or is gone.
+              when outage.worker_silent then 'silent-worker'
+              -- And one whose worker runs, but got no majority before its permit was spent.
+              when outage.without_lease and fault.code is distinct from 'server-crashed' then 'lost-lease'
+              when fault.code = 'server-found-fenced' then 'silent-worker'
+              when fault.code = 'server-crashed' or outage.failure = 'cut' or suspicion.code = 'master-crashed'
+                or suspicion.details ->> 'failure' = 'refused' then 'crash'
+              when suspicion.code is not null then 'silent-master' end as reason,
+         -- A negative value means that the clock was set back.
+         case when outage.began <= ready.at then ready.at - outage.began end as downtime,
+         (select (p.value ->> 'timeline')::integer
+          from pgkeeper.cluster_state c, pg_catalog.jsonb_array_elements(c.promotions) p
+          where p.value -> 'epoch' = promotion.details -> 'epoch'
+          limit 1) as timeline,
+         case when promotion.details ->> 'lsn' ~ '^[0-9A-F]{1,8}/[0-9A-F]{1,8}$'
+              then (promotion.details ->> 'lsn')::pg_lsn end as lsn,
+         least(case when outage.began is not null then lost.id end, suspicion.id, start.id, promotion.id, ready.id)
+           as first_event,
+         ready.id as last_event
+  from (
+    -- The master of each epoch, with the epoch before it.
+    select m.id, m.at, m.epoch, m.node, m.code,
+           pg_catalog.lead(m.node) over newest_first as previous_node,
+           coalesce(pg_catalog.lead(m.epoch) over newest_first, 0) as previous_epoch
+    from (select distinct on (e.epoch) e.id, e.at, e.epoch, e.node, e.code
+          from pgkeeper.events e
+          where e.code in ('master-ready', 'lease-kept')
+          order by e.epoch desc, e.code = 'lease-kept', e.id) m
+    window newest_first as (order by m.epoch desc)) ready
+  -- The event that started the last election.
+  left join lateral (
+    select e.id, e.epoch, e.code from pgkeeper.events e
+    where e.code in ('election-started', 'handover-received', 'operator-failover') and e.node = ready.node
+      and e.epoch >= ready.previous_epoch and e.epoch < ready.epoch
+    order by e.epoch desc, e.id desc limit 1) start on true
+  -- The new master's own events come first, because the events of the previous epoch may be missing.
+  cross join lateral (
+    select coalesce((
+      select case when e.code = 'former-master' then e.node else e.details ->> 'master' end from pgkeeper.events e
+      where e.code in ('election-started', 'handover-received', 'master-crashed', 'master-suspected', 'former-master')
+        and e.node = ready.node and e.epoch >= ready.previous_epoch and e.epoch < ready.epoch
+      order by e.epoch desc, e.id desc limit 1), ready.previous_node) as name
+    offset 0) old
+  left join lateral (
+    select e.id, e.details from pgkeeper.events e
+    where e.code = 'promoting' and e.node = ready.node and e.epoch >= ready.previous_epoch and e.epoch < ready.epoch
+    order by e.epoch desc, e.id desc limit 1) promotion on true
+  -- When the new master lost its session on the old master. An event of an earlier worker process does not
+  -- count: that process may have ended with later events that it could not store. Nor does the loss of an old
+  -- master that had already come back as a standby. Workers before 0.4.0 do not report `writable`.
+  left join lateral (
+    select e.id, e.at, e.details from pgkeeper.events e
+    where e.code = 'node-lost' and e.node = ready.node and e.epoch = start.epoch and e.id < start.id
+      and e.details ->> 'voter' = old.name and e.details ->> 'writable' is distinct from 'false'
+      and e.id > coalesce((select pg_catalog.max(w.id) from pgkeeper.events w
+                           where w.code = 'worker-started' and w.node = ready.node and w.id < start.id), 0)
+    order by e.id desc limit 1) lost on true
+  -- The first suspicion after that, or else the last one before the election.
+  left join lateral (
+    select e.id, e.at, e.code, e.details from pgkeeper.events e
+    where e.code in ('master-crashed', 'master-suspected') and e.node = ready.node and e.epoch = start.epoch
+      and e.id < start.id and e.id > coalesce(lost.id, 0) and start.code <> 'handover-received'
+    order by case when lost.id is null then -e.id else e.id end limit 1) suspicion on true
+  -- The first fault from which the old master did not recover. It recovered if it got the lease again, or if
+  -- its server came back without being fenced, as after a restart in place.
+  left join lateral (
+    select e.code from pgkeeper.events e
+    where e.code in ('server-crashed', 'server-stopped', 'server-frozen', 'server-found-fenced', 'server-unusable')
+      and e.node = old.name and e.epoch = start.epoch
+      and e.id > coalesce((select pg_catalog.max(k.id) from pgkeeper.events k
+                           where k.code = 'lease-kept' and k.node = old.name and k.epoch = start.epoch), 0)
+      and (select n.code from pgkeeper.events n
+           where n.code in ('server-back', 'server-retired') and n.node = e.node and n.epoch = e.epoch and n.id > e.id
+           order by n.id limit 1) is distinct from 'server-back'
+    order by e.id limit 1) fault on true
+  -- The outage began when the session was cut, or with the last answer of a silent master. It had not begun
+  -- while another node still reached the master. If the master answered again, the start is unknown. With
+  -- `writable` it is known, because a master that had resumed its work would have been lost once more.
+  left join lateral (
+    select greatest(
+      case when lost.details ->> 'failure' = 'timeout' and suspicion.details ->> 'silentMs' ~ '^[0-9]{1,12}$'
+           then least(lost.at, suspicion.at - (suspicion.details ->> 'silentMs')::bigint * interval '1 millisecond')
+           else lost.at end,
+      (select e.at from pgkeeper.events e
+       where e.code = 'master-seen-by-peer' and e.node = ready.node and e.epoch = start.epoch
+         and e.id > lost.id and e.id < start.id
+       order by e.id desc limit 1)) as began,
+      lost.details ->> 'failure' as failure,
+      lost.details ->> 'workerSilent' = 'true' as worker_silent,
+      lost.details ->> 'withoutLease' = 'true' as without_lease
+    where lost.id is not null and (lost.details ->> 'writable' = 'true' and start.code = 'election-started' or not exists (
+      select from pgkeeper.events e
+      where e.code = 'node-back' and e.node = ready.node and e.epoch = start.epoch
+        and e.id > lost.id and e.id < coalesce(suspicion.id, start.id) and e.details ->> 'voter' = old.name))
+    offset 0) outage on true
+  where ready.code = 'master-ready' and coalesce(old.name <> ready.node, start.id is not null)
+  union all
+  -- A major upgrade keeps the master. Its downtime lasts from the stop of the old server until the next lease.
+  select coalesce(ready.at, u.at), coalesce(ready.epoch, u.epoch), u.node, u.node, 'upgrade',
+         case when stop.at <= ready.at then ready.at - stop.at end,
+         1, null, u.id, coalesce(ready.id, u.id)
+  from pgkeeper.events u
+  -- If another node got that lease, the change has a row of its own.
+  left join lateral (
+    select e.id, e.at, e.epoch, e.node from pgkeeper.events e
+    where e.code in ('master-ready', 'lease-kept') and e.epoch >= u.epoch and e.id > u.id
+    order by e.epoch, e.id limit 1) ready on ready.node = u.node
+  -- Workers before 0.5.0 do not report the stop.
+  left join lateral (
+    select (u.details ->> 'stoppedAt')::timestamptz as at
+    where u.details ->> 'stoppedAt' ~ '^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9:.]{12}Z$'
+    offset 0) stop on true
+  where u.code = 'upgraded'
+  order by epoch, last_event;
+
 -- Down Migration
 
 set local search_path = pg_catalog, pg_temp;
@@ -52,6 +286,47 @@ create or replace function pgkeeper.version() returns text
 language sql immutable parallel safe
 set search_path = pg_catalog, pg_temp
 as $$ select '0.6.0'::text $$;
+
+create or replace function pgkeeper.begin_change(what text, conninfo text) returns text
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+set exit_on_error = off
+as $$
+declare
+  read_only boolean := current_setting('transaction_read_only')::boolean;
+  answer    text;
+  major     integer := current_setting('server_version_num')::integer / 10000;
+  oldest    constant integer := 14;
+  newest    constant integer := 19;
+begin
+  perform pgkeeper.refuse_on_standby(what);
+  if what in ('add_node', 'add_replica', 'add_witness', 'make_node') and major not between oldest and newest then
+    raise exception 'this server runs PostgreSQL %, but these objects of pgkeeper support only % to %', major, oldest, newest
+      using errcode = 'object_not_in_prerequisite_state',
+            hint = 'Use a supported version, or upgrade the objects to a release of pgkeeper that supports this one.';
+  end if;
+  if (case when read_only
+           then (select s.source not in ('client', 'session') from pg_settings s where s.name = 'default_transaction_read_only')
+           else current_setting('transaction_isolation') in ('repeatable read', 'serializable') end) then
+    answer := pgkeeper.repeat_in_own_session(conninfo);
+  end if;
+  if answer is not null then
+    return answer;
+  elsif read_only then
+    raise exception '% writes, and this transaction is read-only', what
+      using errcode = 'read_only_sql_transaction', hint = 'Run SET default_transaction_read_only = off; then try again.';
+  elsif current_setting('session_replication_role') = 'replica' then
+    begin
+      perform set_config('session_replication_role', 'origin', true);
+    exception when insufficient_privilege then
+      raise exception '% needs the triggers of the registry, and session_replication_role = replica turns them off', what
+        using errcode = 'object_not_in_prerequisite_state',
+              hint = format('As a superuser: ALTER ROLE %I SET session_replication_role = origin; then connect again.', session_user);
+    end;
+  end if;
+  return null;
+end
+$$;
 
 create or replace function pgkeeper.check_rebuild(node text) returns void
 language plpgsql volatile
@@ -87,3 +362,159 @@ begin
     using errcode = 'object_not_in_prerequisite_state', hint = 'Start or upgrade that worker. Or stop it, and run pgkeeper rejoin --copy on its host.';
 end
 $$;
+
+create or replace function pgkeeper.diagnosis(wait boolean) returns jsonb
+language plpgsql volatile security definer
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+  deadline constant timestamptz := clock_timestamp() + interval '3 s';
+  report   jsonb;
+  written  timestamptz;
+  worker   record;
+begin
+  loop
+    perform pg_stat_clear_snapshot();
+    report := convert_from(pg_read_binary_file('pg_stat_tmp/pgkeeper.diagnosis', 0, 1048576, true), 'SQL_ASCII');
+    written := to_timestamp((report ->> 'writtenAt')::numeric / 1000);
+    select min(a.backend_start) as since, max(a.state_change) as polled into worker from pg_stat_get_activity(null) a
+      where left('pgk ' || split_part(a.application_name, ' ', 2) || ' ' || coalesce(report ->> 'node', pgkeeper.own_name()), 63) = a.application_name
+        and pg_has_role(a.usesysid, 'pg_monitor', 'member')
+        and has_function_privilege(a.usesysid, 'pg_catalog.pg_promote(boolean, integer)', 'execute');
+    if worker.since is null or worker.polled < clock_timestamp() - (report ->> 'maxSilenceMs')::numeric * interval '1 ms' then
+      return jsonb_build_object('unknown', 'no worker runs beside this server, so nobody keeps this answer current');
+    elsif written >= greatest(worker.since, clock_timestamp() - interval '150 s')
+      and (select (c.epoch, c.version) <= ((report ->> 'epoch')::bigint, (report ->> 'version')::bigint) from pgkeeper.cluster_state c) then
+      return report;
+    end if;
+    exit when wait is not true or clock_timestamp() > deadline;
+    perform pg_sleep(0.05);
+  end loop;
+  return jsonb_build_object('unknown', 'the worker beside this server has no current diagnosis: it is busy, or older than release 0.6.0');
+end
+$$;
+
+create or replace view pgkeeper.history as
+  select ready.at,
+         ready.epoch,
+         old.name as old_master,
+         ready.node as new_master,
+         case when start.code = 'handover-received' then 'switchover'
+              when start.code = 'operator-failover' then 'operator-failover'
+              when start.code is null then null
+              when fault.code = 'server-stopped' then 'shutdown'
+              when fault.code = 'server-frozen' then 'hung-server'
+              when fault.code = 'server-unusable' then 'unusable-server'
+              -- The guard kills a stalled master, which then looks like a crashed one.
+              when outage.failure in ('timeout', 'unreachable') then 'silent-master'
+              when outage.failure in ('planned-stop', 'shutting-down') then 'shutdown'
+              -- So does a master whose worker hangs or is gone.
+              when outage.worker_silent or fault.code = 'server-found-fenced' then 'silent-worker'
+              when fault.code = 'server-crashed' or outage.failure = 'cut' or suspicion.code = 'master-crashed'
+                or suspicion.details ->> 'failure' = 'refused' then 'crash'
+              when suspicion.code is not null then 'silent-master' end as reason,
+         -- A negative value means that the clock was set back.
+         case when outage.began <= ready.at then ready.at - outage.began end as downtime,
+         (select (p.value ->> 'timeline')::integer
+          from pgkeeper.cluster_state c, pg_catalog.jsonb_array_elements(c.promotions) p
+          where p.value -> 'epoch' = promotion.details -> 'epoch'
+          limit 1) as timeline,
+         case when promotion.details ->> 'lsn' ~ '^[0-9A-F]{1,8}/[0-9A-F]{1,8}$'
+              then (promotion.details ->> 'lsn')::pg_lsn end as lsn,
+         least(case when outage.began is not null then lost.id end, suspicion.id, start.id, promotion.id, ready.id)
+           as first_event,
+         ready.id as last_event
+  from (
+    -- The master of each epoch, with the epoch before it.
+    select m.id, m.at, m.epoch, m.node, m.code,
+           pg_catalog.lead(m.node) over newest_first as previous_node,
+           coalesce(pg_catalog.lead(m.epoch) over newest_first, 0) as previous_epoch
+    from (select distinct on (e.epoch) e.id, e.at, e.epoch, e.node, e.code
+          from pgkeeper.events e
+          where e.code in ('master-ready', 'lease-kept')
+          order by e.epoch desc, e.code = 'lease-kept', e.id) m
+    window newest_first as (order by m.epoch desc)) ready
+  -- The event that started the last election.
+  left join lateral (
+    select e.id, e.epoch, e.code from pgkeeper.events e
+    where e.code in ('election-started', 'handover-received', 'operator-failover') and e.node = ready.node
+      and e.epoch >= ready.previous_epoch and e.epoch < ready.epoch
+    order by e.epoch desc, e.id desc limit 1) start on true
+  -- The new master's own events come first, because the events of the previous epoch may be missing.
+  cross join lateral (
+    select coalesce((
+      select case when e.code = 'former-master' then e.node else e.details ->> 'master' end from pgkeeper.events e
+      where e.code in ('election-started', 'handover-received', 'master-crashed', 'master-suspected', 'former-master')
+        and e.node = ready.node and e.epoch >= ready.previous_epoch and e.epoch < ready.epoch
+      order by e.epoch desc, e.id desc limit 1), ready.previous_node) as name
+    offset 0) old
+  left join lateral (
+    select e.id, e.details from pgkeeper.events e
+    where e.code = 'promoting' and e.node = ready.node and e.epoch >= ready.previous_epoch and e.epoch < ready.epoch
+    order by e.epoch desc, e.id desc limit 1) promotion on true
+  -- When the new master lost its session on the old master. An event of an earlier worker process does not
+  -- count: that process may have ended with later events that it could not store. Nor does the loss of an old
+  -- master that had already come back as a standby. Workers before 0.4.0 do not report `writable`.
+  left join lateral (
+    select e.id, e.at, e.details from pgkeeper.events e
+    where e.code = 'node-lost' and e.node = ready.node and e.epoch = start.epoch and e.id < start.id
+      and e.details ->> 'voter' = old.name and e.details ->> 'writable' is distinct from 'false'
+      and e.id > coalesce((select pg_catalog.max(w.id) from pgkeeper.events w
+                           where w.code = 'worker-started' and w.node = ready.node and w.id < start.id), 0)
+    order by e.id desc limit 1) lost on true
+  -- The first suspicion after that, or else the last one before the election.
+  left join lateral (
+    select e.id, e.at, e.code, e.details from pgkeeper.events e
+    where e.code in ('master-crashed', 'master-suspected') and e.node = ready.node and e.epoch = start.epoch
+      and e.id < start.id and e.id > coalesce(lost.id, 0) and start.code <> 'handover-received'
+    order by case when lost.id is null then -e.id else e.id end limit 1) suspicion on true
+  -- The first fault from which the old master did not recover. It recovered if it got the lease again, or if
+  -- its server came back without being fenced, as after a restart in place.
+  left join lateral (
+    select e.code from pgkeeper.events e
+    where e.code in ('server-crashed', 'server-stopped', 'server-frozen', 'server-found-fenced', 'server-unusable')
+      and e.node = old.name and e.epoch = start.epoch
+      and e.id > coalesce((select pg_catalog.max(k.id) from pgkeeper.events k
+                           where k.code = 'lease-kept' and k.node = old.name and k.epoch = start.epoch), 0)
+      and (select n.code from pgkeeper.events n
+           where n.code in ('server-back', 'server-retired') and n.node = e.node and n.epoch = e.epoch and n.id > e.id
+           order by n.id limit 1) is distinct from 'server-back'
+    order by e.id limit 1) fault on true
+  -- The outage began when the session was cut, or with the last answer of a silent master. It had not begun
+  -- while another node still reached the master. If the master answered again, the start is unknown. With
+  -- `writable` it is known, because a master that had resumed its work would have been lost once more.
+  left join lateral (
+    select greatest(
+      case when lost.details ->> 'failure' = 'timeout' and suspicion.details ->> 'silentMs' ~ '^[0-9]{1,12}$'
+           then least(lost.at, suspicion.at - (suspicion.details ->> 'silentMs')::bigint * interval '1 millisecond')
+           else lost.at end,
+      (select e.at from pgkeeper.events e
+       where e.code = 'master-seen-by-peer' and e.node = ready.node and e.epoch = start.epoch
+         and e.id > lost.id and e.id < start.id
+       order by e.id desc limit 1)) as began,
+      lost.details ->> 'failure' as failure,
+      lost.details ->> 'workerSilent' = 'true' as worker_silent
+    where lost.id is not null and (lost.details ->> 'writable' = 'true' and start.code = 'election-started' or not exists (
+      select from pgkeeper.events e
+      where e.code = 'node-back' and e.node = ready.node and e.epoch = start.epoch
+        and e.id > lost.id and e.id < coalesce(suspicion.id, start.id) and e.details ->> 'voter' = old.name))
+    offset 0) outage on true
+  where ready.code = 'master-ready' and coalesce(old.name <> ready.node, start.id is not null)
+  union all
+  -- A major upgrade keeps the master. Its downtime lasts from the stop of the old server until the next lease.
+  select coalesce(ready.at, u.at), coalesce(ready.epoch, u.epoch), u.node, u.node, 'upgrade',
+         case when stop.at <= ready.at then ready.at - stop.at end,
+         1, null, u.id, coalesce(ready.id, u.id)
+  from pgkeeper.events u
+  -- If another node got that lease, the change has a row of its own.
+  left join lateral (
+    select e.id, e.at, e.epoch, e.node from pgkeeper.events e
+    where e.code in ('master-ready', 'lease-kept') and e.epoch >= u.epoch and e.id > u.id
+    order by e.epoch, e.id limit 1) ready on ready.node = u.node
+  -- Workers before 0.5.0 do not report the stop.
+  left join lateral (
+    select (u.details ->> 'stoppedAt')::timestamptz as at
+    where u.details ->> 'stoppedAt' ~ '^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9:.]{12}Z$'
+    offset 0) stop on true
+  where u.code = 'upgraded'
+  order by epoch, last_event;

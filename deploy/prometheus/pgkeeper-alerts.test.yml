@@ -23,6 +23,25 @@ tests:
               summary: 'Cluster c has no master.'
               description: 'Run pgkeeper explain on any node. It names what blocks the election.'
 
+  - name: a master without its lease has its own alert, and is not missing
+    interval: 1m
+    input_series:
+      - series: 'pgkeeper_is_master{cluster_name="c", node_name="n2"}'
+        values: 0x10
+      - series: 'pgkeeper_master_without_lease{cluster_name="c", node_name="n2"}'
+        values: 1x10
+    alert_rule_test:
+      - alertname: PgkeeperNoMaster
+        eval_time: 5m
+        exp_alerts: []
+      - alertname: PgkeeperMasterWithoutLease
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: { severity: critical, cluster_name: 'c' }
+            exp_annotations:
+              summary: 'The master of cluster c runs without its lease.'
+              description: 'Start its worker, or let that reach a majority. It is replaced after worker_grace, or stays if no node could take over; pgkeeper status says which.'
+
   - name: scrapes that overlap a switchover are no alert, two lasting masters are
     interval: 1m
     input_series:
@@ -93,7 +112,7 @@ tests:
           - exp_labels: { severity: critical, job: 'pgkeeper', instance: 'h1:8008' }
             exp_annotations:
               summary: 'The worker at h1:8008 does not answer.'
-              description: 'Run systemctl status pgkeeper on that host. Without its worker, a node cannot become or stay master.'
+              description: 'Run systemctl status pgkeeper on that host. Without its worker, a node cannot become master, and a master loses its lease.'
 
   - name: a server that stays down
     interval: 1m

@@ -4,13 +4,24 @@ groups:
   - name: pgkeeper
     rules:
       - alert: PgkeeperNoMaster
-        expr: max by (cluster_name) (pgkeeper_is_master) == 0
+        expr: |
+          max by (cluster_name) (pgkeeper_is_master) == 0
+          unless on (cluster_name) pgkeeper_master_without_lease == 1
         for: 1m
         labels:
           severity: critical
         annotations:
           summary: 'Cluster {{ $labels.cluster_name }} has no master.'
           description: 'Run pgkeeper explain on any node. It names what blocks the election.'
+
+      - alert: PgkeeperMasterWithoutLease
+        expr: max by (cluster_name) (pgkeeper_master_without_lease) == 1
+        for: 15s
+        labels:
+          severity: critical
+        annotations:
+          summary: 'The master of cluster {{ $labels.cluster_name }} runs without its lease.'
+          description: 'Start its worker, or let that reach a majority. It is replaced after worker_grace, or stays if no node could take over; pgkeeper status says which.'
 
       - alert: PgkeeperTwoMasters
         expr: sum by (cluster_name) (pgkeeper_is_master) > 1
@@ -46,7 +57,7 @@ groups:
           severity: critical
         annotations:
           summary: 'The worker at {{ $labels.instance }} does not answer.'
-          description: 'Run systemctl status pgkeeper on that host. Without its worker, a node cannot become or stay master.'
+          description: 'Run systemctl status pgkeeper on that host. Without its worker, a node cannot become master, and a master loses its lease.'
 
       - alert: PgkeeperServerDown
         expr: pgkeeper_server_up == 0

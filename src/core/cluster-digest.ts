@@ -1,4 +1,5 @@
 /** Sums up what a worker's own polls show, so that it diagnoses the cluster only after a change. No decision depends on it. */
+import { lapseOfMaster } from './detection/master-lease.js';
 import { standbysKeepingUp } from './history/ranking.js';
 import { heldVoters } from './lease/lease.js';
 import type { Keeper, Link } from './model/state.js';
@@ -11,9 +12,13 @@ export interface ClusterDigest {
   readonly progress: string;
 }
 
+/** The diagnosis says when a master without its lease is replaced, and is renewed this often meanwhile. */
+const countdownStepMs = 5000;
+
 export function clusterDigest(k: Keeper): ClusterDigest {
   const links = [...k.links.values()];
   const maxSilenceMs = 2 * Math.max(5000, failoverTimeMs(k.settings));
+  const lapse = lapseOfMaster(k);
   const maxLag = k.settings.maxFailoverLagBytes ?? 0;
   const overMaxLag = ({ received, replication }: Observation): number =>
     replication.filter(({ flushLsn }) => maxLag > 0 && (received ?? 0n) - (flushLsn ?? 0n) > maxLag).length;
@@ -38,6 +43,7 @@ export function clusterDigest(k: Keeper): ClusterDigest {
       k.registry?.epoch,
       k.registry?.version,
       heldVoters(k).length,
+      lapse && [lapse.graceLeftMs && Math.ceil(lapse.graceLeftMs / countdownStepMs)],
       links.map(serverOf),
     ]),
     progress: JSON.stringify(

@@ -3,6 +3,7 @@
  * and no decision depends on it. A view holds no conninfo.
  */
 
+import { lapseOfMaster } from './detection/master-lease.js';
 import { mayHaveLeftRecovery } from './election/election-round.js';
 import { isSameName, parseStandbyNames } from './formats/standby-names.js';
 import { matchesNodeName } from './formats/worker-names.js';
@@ -10,6 +11,7 @@ import { heldVoters, leaseUntil, neededVotes } from './lease/lease.js';
 import { isSpared } from './lease/permit.js';
 import { linkOf, masterLink, ownLink, votersOf } from './links/links.js';
 import type { Master } from './model/master-state.js';
+import type { PermitState } from './model/permit.js';
 import { isInMaintenance, isPaused, priorityOf } from './model/plan.js';
 import { isReplica as isRegisteredReplica } from './model/replicas.js';
 import type { Keeper } from './model/state.js';
@@ -47,6 +49,8 @@ export interface NodeView {
   readonly epoch: number;
   /** The master in the newest known cluster state. It may be down. */
   readonly master: string | null;
+  /** Set while that master goes on without its lease. */
+  readonly masterLapse?: PermitState | null;
   /** How many standbys are configured to acknowledge a commit, how many do now, and out of which. */
   readonly syncSet: { readonly wished: number; readonly needed: number; readonly members: readonly string[] };
   /** Whether that set puts every commit into two zones. Null unless a node has a zone. */
@@ -99,6 +103,7 @@ export function nodeView(k: Keeper, now: number): NodeView {
     votes: { held: heldVoters(k).length, needed: neededVotes(k), voters: votersOf(k).length },
     epoch: registry?.epoch ?? 0,
     master: registry?.master ?? null,
+    masterLapse: lapseOfMaster(k),
     syncSet: {
       wished: registry?.syncWished ?? 0,
       needed: registry?.syncNeeded ?? 0,

@@ -23,7 +23,10 @@ create view pgkeeper.history as
               when outage.failure in ('timeout', 'unreachable') then 'silent-master'
               when outage.failure in ('planned-stop', 'shutting-down') then 'shutdown'
               -- So does a master whose worker hangs or is gone.
-              when outage.worker_silent or fault.code = 'server-found-fenced' then 'silent-worker'
+              when outage.worker_silent then 'silent-worker'
+              -- And one whose worker runs, but got no majority before its permit was spent.
+              when outage.without_lease and fault.code is distinct from 'server-crashed' then 'lost-lease'
+              when fault.code = 'server-found-fenced' then 'silent-worker'
               when fault.code = 'server-crashed' or outage.failure = 'cut' or suspicion.code = 'master-crashed'
                 or suspicion.details ->> 'failure' = 'refused' then 'crash'
               when suspicion.code is not null then 'silent-master' end as reason,
@@ -107,7 +110,8 @@ create view pgkeeper.history as
          and e.id > lost.id and e.id < start.id
        order by e.id desc limit 1)) as began,
       lost.details ->> 'failure' as failure,
-      lost.details ->> 'workerSilent' = 'true' as worker_silent
+      lost.details ->> 'workerSilent' = 'true' as worker_silent,
+      lost.details ->> 'withoutLease' = 'true' as without_lease
     where lost.id is not null and (lost.details ->> 'writable' = 'true' and start.code = 'election-started' or not exists (
       select from pgkeeper.events e
       where e.code = 'node-back' and e.node = ready.node and e.epoch = start.epoch

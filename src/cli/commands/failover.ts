@@ -15,6 +15,7 @@ import { silentMasterWarning } from '../../cluster/diagnosis/forecast/way-out.js
 import type { Prediction } from '../../cluster/diagnosis/moves/failover.js';
 import { predictFailover } from '../../cluster/diagnosis/moves/failover.js';
 import { failoverLosses } from '../../cluster/diagnosis/moves/losses.js';
+import { masterLeaseFindings } from '../../cluster/diagnosis/subjects/master-lease.js';
 import {
   answered,
   type ClusterPoll,
@@ -38,6 +39,7 @@ import { CommandFailure, type ExitCode, exitCodes, refused } from '../../termina
 import { print, printJson, printStderr, wrapped } from '../../terminal/output.js';
 import { parseTimeout } from '../../terminal/timeout-option.js';
 import { unknownNode } from '../../terminal/unknown-node.js';
+import { regainLeaseAdvice, replaceMasterAdvice } from '../../text/lease-advice.js';
 import { howTo } from '../../text/platform-advice.js';
 import { parseState } from '../../text/worker-state.js';
 
@@ -152,10 +154,13 @@ async function confirmUnchanged(shown: Prediction, options: FailoverOptions): Pr
     ]);
 }
 
-function standbyNamed(cluster: ClusterPoll, target: string): NodePoll {
+export function standbyNamed(cluster: ClusterPoll, target: string): NodePoll {
   const node = nodeOf(cluster, target);
   if (node === undefined || node.voter.kind === 'witness') throw unknownNode(cluster.registry, target);
   const forecast = forecastOf(cluster);
+  const [lapse] = masterLeaseFindings(cluster, forecast);
+  if (lapse !== undefined)
+    throw refused(`no failover was requested: ${lapse.sentence}`, [regainLeaseAdvice(), replaceMasterAdvice]);
   if (forecast.master_alive && forecast.master === target)
     throw refused(`${target} is master already (epoch ${forecast.epoch}) and is reachable: nothing to do`);
   if (forecast.master_alive)

@@ -29,6 +29,7 @@ import { lagFindings } from './subjects/lag.js';
 import { lateRenewalFindings, overloadFindings } from './subjects/load.js';
 import { logicalFindings } from './subjects/logical-slots.js';
 import { loginFindings } from './subjects/logins.js';
+import { masterLeaseFindings } from './subjects/master-lease.js';
 import { otherWalFindings } from './subjects/other-wal.js';
 import { outageFindings } from './subjects/outage.js';
 import { passwordFindings } from './subjects/password.js';
@@ -78,6 +79,7 @@ export function diagnose({
   const forecast = forecastOf(cluster);
   const findings = [
     ...outageFindings(cluster, reach),
+    ...masterLeaseFindings(cluster, forecast),
     ...identityFindings(cluster),
     ...otherWalFindings(cluster),
     ...reachabilityFindings(cluster, reach),

@@ -1,10 +1,12 @@
 /** The diagnosis for readers who may see no secret: the dashboard, the metrics, and the views health and findings. Pure. */
+
 import { maskConninfo } from '../../core/formats/conninfo.js';
 import type { PublishedDiagnosis, PublishedFinding } from '../../postgres/reports/diagnosis-file.js';
 import { type Diagnosis, troublesOf } from './diagnose.js';
 import { type Finding, shortFix } from './finding.js';
 import { unknownText } from './forecast/forecast.js';
 import { verdictFindings } from './subjects/failover.js';
+import { withoutLease } from './subjects/master-lease.js';
 import { notApplied } from './subjects/unapplied.js';
 
 /** The dashboard's warnings, and a blocked failover, which it shows in a panel of its own. */
@@ -29,7 +31,10 @@ export function publishedFinding(found: Finding): PublishedFinding {
 export function publishedDiagnosis(diagnosis: Diagnosis): PublishedDiagnosis {
   const { cluster, forecast } = diagnosis;
   const isUnknown = forecast.unknown.length > 0;
-  const reason = isUnknown ? unknownText(forecast) : forecast.blockers.map(({ text }) => text).join('; ');
+  const reason = [
+    ...diagnosis.findings.filter(({ code }) => code === withoutLease.code).map(({ sentence }) => sentence),
+    ...(isUnknown ? [unknownText(forecast)] : forecast.blockers.map(({ text }) => text)),
+  ].join('; ');
   return {
     epoch: cluster.registry.epoch,
     version: cluster.registry.version,

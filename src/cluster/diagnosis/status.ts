@@ -21,6 +21,7 @@ import { replicaStatuses } from './replica-status.js';
 import { diskTroubleOf } from './subjects/disks.js';
 import { hostConditionsOf } from './subjects/hosts.js';
 import { lagOf } from './subjects/lag.js';
+import { lapseOf } from './subjects/master-lease.js';
 import { contactAgeMs } from './subjects/streaming.js';
 
 export function statusOf(cluster: ClusterPoll): ClusterStatus {
@@ -31,6 +32,7 @@ export function statusFrom(diagnosis: Diagnosis): ClusterStatus {
   const { cluster, forecast } = diagnosis;
   const { registry } = cluster;
   const master = answerOf(cluster, registry.master);
+  const lapse = lapseOf(cluster);
   return {
     cluster_name: clusterNameOf(cluster),
     epoch: registry.epoch,
@@ -44,6 +46,9 @@ export function statusFrom(diagnosis: Diagnosis): ClusterStatus {
     sync_set: syncSetOf(registry),
     pause: pauseOf(registry),
     quorum: votesOfMaster(cluster),
+    ...(lapse === null
+      ? {}
+      : { without_lease: { for_ms: lapse.withoutLeaseMs, grace_left_ms: lapse.graceLeftMs } }),
     nodes: cluster.nodes.map((node) => nodeStatus(diagnosis, node, master)),
     replicas: replicaStatuses(cluster),
     warnings: findingsFor('status', diagnosis).map(warningText),

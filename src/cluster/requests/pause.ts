@@ -1,4 +1,5 @@
 /** Pauses the cluster, and waits until the pause is in force. */
+
 import { pauseOf } from '../../core/model/plan.js';
 import { readUntil } from '../../poll-until.js';
 import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
@@ -7,6 +8,7 @@ import { callSqlFunction } from '../connection/call.js';
 import type { Session } from '../connection/session.js';
 import { answered, pollCluster } from '../polls/cluster-poll.js';
 import { readWorkerActivity, untilWorkerHasPolled } from '../polls/master-worker-polls.js';
+import { requireLease } from './require-lease.js';
 
 const pollMs = 100;
 
@@ -35,6 +37,8 @@ export interface Paused {
 
 /** `session` is on the master. */
 export async function pauseCluster(session: Session, timeoutMs: number): Promise<Paused> {
+  // A pause does not stop worker_grace. The master would be killed, and no node would replace it.
+  await requireLease(session, 'pause');
   const changed = await callSqlFunction(session.client, 'select pgkeeper.pause() as done');
   const isStored = ({ knows, voters }: Awaited<ReturnType<typeof knownTo>>): boolean => knows * 2 > voters;
   const { knows, voters } = await readUntil({ everyMs: pollMs, timeoutMs }, () => knownTo(session), isStored);

@@ -38,7 +38,13 @@ export function lastSeenOf(
   if (voter !== k.registry?.master) return {};
   if (observation === null || observation.inRecovery || !Number.isFinite(observedAt))
     return { writable: false };
-  return { writable: true, workerSilent: silenceMs(observation, voter) > 0.45 * k.settings.leaseTtlMs };
+  const { state, permit } = observation.gate ?? {};
+  const withoutLease = permit?.state === 'in-use' || (permit?.state === 'spent' && state === 'closed');
+  return {
+    writable: true,
+    workerSilent: silenceMs(observation, voter) > 0.45 * k.settings.leaseTtlMs,
+    ...(withoutLease ? { withoutLease } : {}),
+  };
 }
 
 /** The shortest silence among that worker's sessions, by the voter's wall clock. Infinity = it has none. */

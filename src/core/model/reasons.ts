@@ -53,6 +53,9 @@ export const reasons = {
     'master {master} dropped its connections and refuses new ones; asking {asked} other node(s)',
   'master-seen-by-peer': '{peer} still reaches master {master}; no failover',
   'master-back': '{master} answers again',
+  'master-without-lease':
+    'master {master} has had no lease for {forMs} ms, and commits what its standbys confirm; {outlook}',
+  'master-lease-back': 'master {master} holds its lease again',
   'election-started':
     'starting an election: no node reports contact with master {master} (asked for {askedMs} ms)',
   'election-first': 'this node is the best candidate: {ranking}',
@@ -247,6 +250,7 @@ const warnings: ReadonlySet<ReasonCode> = new Set<ReasonCode>([
   'server-start-failed',
   'master-suspected',
   'master-crashed',
+  'master-without-lease',
   'operator-failover',
   'no-majority',
   'votes-refused',

@@ -206,6 +206,8 @@ export type Role =
   | { readonly kind: 'idle'; readonly removed?: true }
   | {
       readonly kind: 'standby';
+      /** What this standby has reported of a master without its lease. */
+      masterLapse?: { readonly master: string; readonly stays: boolean } | undefined;
       suspicion: Suspicion | null;
       /** Start no new suspicion before this time. */
       suspectAfter: number;

@@ -1,6 +1,7 @@
 /** The decisions of a standby: which master it follows, and when that master counts as gone. */
 
 import { followsNobody, isMarkedAsCopy } from '../detection/following.js';
+import { reportMasterLease } from '../detection/master-lease.js';
 import { watchVoters } from '../detection/polling.js';
 import { isMyTurn, isOutOfTurn, yieldsUntil } from '../detection/succession.js';
 import { evaluateSuspicion, watchMaster } from '../detection/suspicion.js';
@@ -63,6 +64,7 @@ export function decideStandby(k: Keeper, turn: Turn, role: Standby): void {
   if (master?.observation) {
     role.blocked = null;
     revokeAcceptedLoss(k, turn);
+    reportMasterLease(k, turn, role, master);
     const leftAlone = isInMaintenance(k.registry, k.settings.name);
     if (!leftAlone && avoidRestoredMaster(k, turn, role, master)) return;
     if (!leftAlone && rejoinIfNeeded(k, turn, role, master, master.observation, observation)) return;

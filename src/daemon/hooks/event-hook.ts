@@ -22,6 +22,7 @@ const seenByAll: ReadonlySet<ReasonCode> = new Set<ReasonCode>([
   'witness-changed',
   'master-suspected',
   'master-crashed',
+  'master-without-lease',
   'two-nodes',
   'cluster-paused',
 ]);
@@ -30,6 +31,7 @@ const seenByAll: ReadonlySet<ReasonCode> = new Set<ReasonCode>([
 const recoveries: ReadonlySet<ReasonCode> = new Set<ReasonCode>([
   'node-back',
   'master-back',
+  'master-lease-back',
   'server-back',
   'standby-connected',
   'replica-follows',
@@ -87,7 +89,14 @@ export class EventHook {
   #isRepeat(record: ReasonRecord): boolean {
     const { code, epoch, at, again, details } = record;
     for (const [key, lastAt] of this.#occurredAt) if (at - lastAt >= repeatMs) this.#occurredAt.delete(key);
-    const key = JSON.stringify([code, epoch, subjectOf(record), details['request'], details['hook']]);
+    const key = JSON.stringify([
+      code,
+      epoch,
+      subjectOf(record),
+      details['request'],
+      details['hook'],
+      details['stays'],
+    ]);
     const isRepeat = again || this.#occurredAt.has(key);
     this.#occurredAt.set(key, at);
     return isRepeat;

@@ -9,6 +9,7 @@ import type { Scrape } from './scrape.js';
 export function addNodeMetrics(scrape: Scrape, view: NodeView, figures: ServerFigures | null): void {
   addRole(scrape, view);
   addQuorum(scrape, view);
+  addMasterLapse(scrape, view);
   scrape.gauge('server_up', 'Whether the worker has a session on the local server.', view.server !== null);
   scrape.gauge(
     'server_overloaded',
@@ -74,6 +75,20 @@ function addQuorum(scrape: Scrape, { leaseLeftMs, votes, syncSet, isInTwoZones, 
       { peer: name },
       lastContactMs === null ? null : lastContactMs / 1000,
     ]),
+  );
+}
+
+function addMasterLapse(scrape: Scrape, { masterLapse = null }: NodeView): void {
+  const leftMs = masterLapse?.graceLeftMs ?? null;
+  scrape.gauge(
+    'master_without_lease',
+    'Whether this node sees the master go on without its lease.',
+    masterLapse !== null,
+  );
+  scrape.gauge(
+    'master_grace_remaining_seconds',
+    'Time until a master without its lease is replaced.',
+    leftMs === null ? null : leftMs / 1000,
   );
 }
 

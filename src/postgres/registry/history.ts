@@ -11,6 +11,7 @@ const changeReasons = {
   'unusable-server': 'unusable server',
   'silent-master': 'silent master',
   'silent-worker': 'silent worker',
+  'lost-lease': 'lost lease',
   switchover: 'switchover',
   'operator-failover': 'manual failover',
   upgrade: 'major upgrade',
@@ -85,6 +86,7 @@ const oldMasterCodes: Readonly<Partial<Record<ChangeReason, readonly string[]>>>
   'hung-server': ['server-frozen'],
   'unusable-server': ['server-unusable'],
   'silent-worker': ['server-found-fenced'],
+  'lost-lease': ['server-found-fenced'],
   switchover: ['switchover-started', 'handing-over', 'handover-stopped', 'handed-over'],
 };
 

@@ -3,6 +3,7 @@
 import { callSqlFunction } from '../../cluster/connection/call.js';
 import { type Session, withSession } from '../../cluster/connection/session.js';
 import { answered, nodeOf, pollCluster } from '../../cluster/polls/cluster-poll.js';
+import { requireLease } from '../../cluster/requests/require-lease.js';
 import { waitForVote } from '../../cluster/requests/vote-wait.js';
 import { leadsNowhere } from '../../core/detection/following.js';
 import { keywordOf, withKeywords } from '../../core/formats/conninfo.js';
@@ -99,6 +100,8 @@ export async function leavingSteps(leaving: Leaving): Promise<readonly Step[]> {
     throw refused(`this server accepts writes, but the registry names ${master.name} as master`, [
       'pgkeeper check shows what is wrong. Uninstall once the cluster has one master.',
     ]);
+  // Only the worker can stand the guard down.
+  if (!isStandby && isRegistered) await requireLease(leaving.session, 'uninstall');
   if (!isStandby) await refuseHangingCommits(leaving.session);
   if (!isStandby) return masterSteps(leaving, schema === 'extension' || schema === 'migration');
   if (!isRegistered || master === undefined) return [];

@@ -127,6 +127,36 @@ describe('the history of masters', { concurrency: false }, () => {
   ];
   const backAsStandby = [back(98), refused, loss(99.5, { failure: 'cut', writable: false })];
   const cases: Readonly<Record<string, readonly [readonly Event[], ...(readonly unknown[])[]]>> = {
+    'a permit that was spent beside a running worker': [
+      [
+        first,
+        loss(100, { failure: 'cut', withoutLease: true, workerSilent: false }),
+        crashed,
+        ...elected,
+        ...ofOldMaster('server-found-fenced'),
+      ],
+      ['n1', 'n2', 'lost-lease', 500],
+    ],
+    'a permit that was spent without a worker': [
+      [
+        first,
+        loss(100, { failure: 'cut', withoutLease: true, workerSilent: true }),
+        crashed,
+        ...elected,
+        ...ofOldMaster('server-found-fenced'),
+      ],
+      ['n1', 'n2', 'silent-worker', 500],
+    ],
+    'a crash while the permit is in use': [
+      [
+        first,
+        loss(100, { failure: 'cut', withoutLease: true, workerSilent: false }),
+        crashed,
+        ...elected,
+        ...ofOldMaster('server-crashed'),
+      ],
+      ['n1', 'n2', 'crash', 500],
+    ],
     'a silent master counts from its last answer': [
       [first, timedOut, suspected, ...elected],
       ['n1', 'n2', 'silent-master', 4500],

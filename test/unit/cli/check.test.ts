@@ -6,6 +6,7 @@ import { type Report, reportLines, settingRows } from '../../../src/cli/commands
 import { about, type Finding } from '../../../src/cluster/diagnosis/finding.js';
 import { forecastOf } from '../../../src/cluster/diagnosis/forecast/forecast.js';
 import { findingsOfServer } from '../../../src/cluster/diagnosis/prerequisites/server.js';
+import { workerGraceFindings } from '../../../src/cluster/diagnosis/prerequisites/worker-grace.js';
 import { verdictFindings } from '../../../src/cluster/diagnosis/subjects/failover.js';
 import type { Reach, ServerContext, ServerFacts } from '../../../src/cluster/polls/server-facts.js';
 import { newestMajor, oldestMajor } from '../../../src/core/formats/postgres-versions.js';
@@ -173,6 +174,11 @@ function reportOf(findings: readonly Finding[], ownConninfo = 'host=a'): Report 
   const settings = { ...validateSettingValues(values, where), ...where, notes: [], server };
   return { settings, servers: [], cluster: null, findings };
 }
+
+test('advice is printed with its steps, and counts as no warning', () => {
+  const text = reportLines(reportOf(workerGraceFindings(clusterOf()))).join('\n');
+  assert.match(text, /^ADVICE {2}n1, n2, n3: worker_grace is 0.*^ +pgkeeper set .*^0 problems, 0 warnings/ms);
+});
 
 const mixedFindings = [
   about('ok', 'n2', 'x', 'fine'),

@@ -1,8 +1,9 @@
 /** When a replica may take over, and the cluster state that it then writes. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Inspection } from '../../../src/cli/commands/take-over/inspect.js';
-import { predictTakeOver } from '../../../src/cli/commands/take-over/prediction.js';
+import { formatLines, predictTakeOver } from '../../../src/cli/commands/take-over/prediction.js';
 import { answered, type NodePoll } from '../../../src/cluster/polls/cluster-poll.js';
 import { parseLsn } from '../../../src/core/formats/lsn.js';
 import { replicasOf } from '../../../src/core/model/replicas.js';
@@ -67,6 +68,10 @@ test('any sign of a living node, and an unfit replica, refuse the take-over', ()
 test("a silent stream and another cluster at a node's address are no obstacle", () => {
   const foreign = up('n2', { systemIdentifier: '8', inRecovery: false });
   assert.deepEqual(predictTakeOver(inspection([...lost, foreign], [], stream(61_000))).removed, ['n1', 'n2']);
+});
+
+test('the operator is told that free votes prove nothing', () => {
+  assert.match(formatLines(predictTakeOver(inspection(lost))).join(), /Free votes do not prove/);
 });
 
 test('replicas with more WAL are named, the best first', () => {

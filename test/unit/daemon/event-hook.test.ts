@@ -51,6 +51,13 @@ test('a suspected master is not left to report that itself', async () => {
   assert.deepEqual(await callsFor([suspected], view), ['master-suspected']);
 });
 
+test('one standby reports a master without its lease, once for each lapse', async () => {
+  const lapse = decision('master-without-lease', 0, { master: 'n1', stays: false });
+  assert.deepEqual(await reporters(lapse, 'n1', ['n3', 'n2']), ['n2']);
+  const view = { ...standbyView, name: 'n2', master: 'n1', workingPeers: ['n1', 'n3'] };
+  assert.equal((await callsFor([lapse, lapse, decision('master-lease-back'), lapse], view)).length, 2);
+});
+
 test('every node reports the warnings about itself', async () => {
   assert.deepEqual(await reporters(decision('disk-full'), 'n1', ['n1', 'n2']), ['n1', 'n2']);
 });

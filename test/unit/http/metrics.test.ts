@@ -1,4 +1,5 @@
 /** /metrics without a server, the counting of elections, and the shipped files for Prometheus. */
+
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,6 +14,7 @@ import { DecisionTally } from '../../../src/http/metrics/decision-tally.js';
 import { metricsRoute } from '../../../src/http/metrics/metrics-route.js';
 import { poll } from '../../support/core-state.js';
 import { decision, masterView, standbyView, startingView } from '../../support/hook-fixtures.js';
+import { inUse } from '../../support/permit-polls.js';
 import { assertPromtoolAccepts, deployFolder, isInstalled } from '../../support/prometheus.js';
 import { skipLoudly } from '../../support/skip.js';
 
@@ -171,6 +173,16 @@ test('a switchover and a re-election are no failover', () => {
 test('a wait in strict mode counts as held commits, although the synchronous set stays', async () => {
   assert.equal((await scraperOf(fullView)()).value('pgkeeper_commits_held'), '0');
   assert.equal((await scraperOf({ ...fullView, waitsStrictly: true })()).value('pgkeeper_commits_held'), '1');
+});
+
+test('a master without its lease shows, with the time that it has left', async () => {
+  const { value } = await scraperOf({
+    ...fullView,
+    masterLapse: { ...inUse, watcher: 7, graceMs: 60_000 },
+  })();
+  assert.equal(value('pgkeeper_master_without_lease'), '1');
+  assert.equal(value('pgkeeper_master_grace_remaining_seconds'), '51.2');
+  assert.equal((await scraperOf(fullView)()).value('pgkeeper_master_without_lease'), '0');
 });
 
 test('monitoring.md lists every metric and alert, and the alerts use only metrics that exist', async () => {

@@ -9,6 +9,7 @@ import { ownWorkerFindings } from '../../../cluster/diagnosis/prerequisites/agre
 import { conninfoFindings } from '../../../cluster/diagnosis/prerequisites/conninfos.js';
 import { roleFindings } from '../../../cluster/diagnosis/prerequisites/role.js';
 import { findingsOfServer } from '../../../cluster/diagnosis/prerequisites/server.js';
+import { workerGraceFindings } from '../../../cluster/diagnosis/prerequisites/worker-grace.js';
 import { writerFindings } from '../../../cluster/diagnosis/prerequisites/writers.js';
 import { verdictFindings } from '../../../cluster/diagnosis/subjects/failover.js';
 import { leftSlotFindings } from '../../../cluster/diagnosis/subjects/frozen-slots.js';
@@ -171,6 +172,7 @@ async function withClusterFindings(
     ...(await guardFindings(postmaster, facts, settings.dataDirectory, cluster.registry)),
     ...(await unitFindings(postmaster, facts.name, settings, cluster.registry)),
     ...ownWorkerFindings(settings, cluster),
+    ...workerGraceFindings(cluster),
     ...(await replicationHostFindings(cluster)),
     ...(await collationFindings(cluster)),
   ];

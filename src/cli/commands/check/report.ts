@@ -1,6 +1,7 @@
-/** What `pgkeeper check` prints: problems, warnings, the details of --verbose, and a summary. Pure. */
+/** What `pgkeeper check` prints: problems, warnings, advice, the details of --verbose, and a summary. Pure. */
 
-import type { Finding, Level } from '../../../cluster/diagnosis/finding.js';
+import type { Finding } from '../../../cluster/diagnosis/finding.js';
+import { graceAdvice } from '../../../cluster/diagnosis/prerequisites/worker-grace.js';
 import { survivedLoss } from '../../../cluster/diagnosis/subjects/zones.js';
 import type { ClusterPoll } from '../../../cluster/polls/cluster-poll.js';
 import { addressText, type ServerFacts } from '../../../cluster/polls/server-facts.js';
@@ -48,7 +49,12 @@ function settingRow(settings: LoadedSettings, name: SettingName): SettingRow {
   };
 }
 
-const labels = { problem: 'PROBLEM ', warning: 'WARNING ', ok: 'ok      ' } as const;
+const labels = { problem: 'PROBLEM ', warning: 'WARNING ', advice: 'ADVICE  ', ok: 'ok      ' } as const;
+
+type Section = keyof typeof labels;
+
+/** In JSON, advice has the level ok, because scripts know only three levels. */
+const sectionOf = ({ code, level }: Finding): Section => (code === graceAdvice.code ? 'advice' : level);
 
 export interface ReportStyle {
   /** Also list the passed checks and the settings. */
@@ -58,13 +64,18 @@ export interface ReportStyle {
 }
 
 export function reportLines(report: Report, { verbose = false, width }: ReportStyle = {}): readonly string[] {
-  const at = (level: Level) => report.findings.filter((finding) => finding.level === level);
-  const formatLines = (level: Level) => byCause(at(level)).map((cause) => causeLines(cause, width));
+  const at = (section: Section) => report.findings.filter((finding) => sectionOf(finding) === section);
+  const formatLines = (section: Section) => byCause(at(section)).map((cause) => causeLines(cause, width));
   const forecasts = mergeFindings(at('ok').filter(({ code }) => code === survivedLoss.code));
   const details = verbose
     ? [formatLines('ok').flat(), settingLines(report.settings, width)]
     : [forecasts.flatMap((one) => causeLines([one], width))];
-  const paragraphs = [...formatLines('problem'), ...formatLines('warning'), ...details];
+  const paragraphs = [
+    ...formatLines('problem'),
+    ...formatLines('warning'),
+    ...formatLines('advice'),
+    ...details,
+  ];
   const passed = at('ok').length;
   const summary = [
     counted(formatLines('problem').length, 'problem'),
@@ -75,13 +86,14 @@ export function reportLines(report: Report, { verbose = false, width }: ReportSt
 }
 
 function causeLines(cause: Cause, width?: number): readonly string[] {
-  const [{ level, fix }] = cause;
-  const indent = ' '.repeat(labels[level].length);
+  const [{ fix }] = cause;
+  const section = sectionOf(cause[0]);
+  const indent = ' '.repeat(labels[section].length);
   const facts = cause.map(({ nodes, text }, i) => {
     const subject = nodes.length === 0 ? '' : `${nodes.join(', ')}: `;
-    return (i === 0 ? labels[level] : indent) + wrapped(subject + text, indent, width);
+    return (i === 0 ? labels[section] : indent) + wrapped(subject + text, indent, width);
   });
-  if (level === 'ok' || fix === null) return facts;
+  if (section === 'ok' || fix === null) return facts;
   // The lines after the first are commands or file contents. Wrapping would break them.
   const [advice = '', ...commands] = fix.split('\n');
   const fixIndent = `${indent}   `;

@@ -27,11 +27,12 @@ function sinceText({ since }: NodeStatus): string | null {
 function headline(status: ClusterStatus, noMaster: string): string {
   const { quorum } = status;
   const master = status.nodes.find(({ name }) => name === status.master);
-  // A master without a worker accepts writes until its guard stops it.
+  // A master without a worker accepts writes until its lease and any permit have ended.
   const isUnattended = master?.role === 'master' && !master.worker;
   const isActing = master?.reachable === true && (parseState(master.state).role === 'master' || isUnattended);
+  const lapse = status.without_lease === undefined ? '' : ' (no lease)';
   const who = isActing
-    ? `master ${status.master}${isUnattended ? ' (no worker)' : ''}`
+    ? `master ${status.master}${isUnattended ? ' (no worker)' : lapse}`
     : `${noMaster} (last: ${status.master ?? 'none'})`;
   const unknown = Math.min(
     status.nodes.filter(({ reachable }) => !reachable).length,

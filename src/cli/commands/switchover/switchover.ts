@@ -9,6 +9,7 @@ import { sqlFailure } from '../../../cluster/connection/sql-failure.js';
 import { pollAsked } from '../../../cluster/polls/cluster-poll.js';
 import { onMaster } from '../../../cluster/polls/on-master.js';
 import { pollPools } from '../../../cluster/polls/pool-poll.js';
+import { requireLease } from '../../../cluster/requests/require-lease.js';
 import {
   type RequestRow,
   switchoverQuery,
@@ -24,6 +25,7 @@ import { CommandFailure, type ExitCode, exitCodes, wrongUsage } from '../../../t
 import { printJson, printStderr } from '../../../terminal/output.js';
 import { parseTimeout } from '../../../terminal/timeout-option.js';
 import { unknownNode } from '../../../terminal/unknown-node.js';
+import { replaceMasterAdvice } from '../../../text/lease-advice.js';
 import { dryRunSwitchover, type SwitchoverOptions } from './dry-run.js';
 import { backLine, type FormerMaster, waitForFormerMaster } from './former-master.js';
 import { warnOfLosses } from './losses.js';
@@ -50,6 +52,7 @@ export async function runSwitchover(
   const until = performance.now() + timeoutMs;
   const { id, nodes, master, warnings, pools } = await onMaster(conninfoOf(options), async (session) => {
     const { client, conninfo } = session;
+    await requireLease(session, 'switchover', replaceMasterAdvice);
     const losses = await warnOfLosses(conninfo, target, timeoutMs);
     const pools = await pollPools(conninfo).catch(() => []);
     const ofPools = await poolWarnings(pools, conninfo);

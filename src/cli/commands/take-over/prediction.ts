@@ -210,6 +210,7 @@ export function formatLines(prediction: Prediction): readonly string[] {
       : []),
     `These are removed from the registry: ${prediction.removed.join(', ')}.`,
     `${mayStillRun}.`,
+    'Free votes do not prove that it is down: a master can go on committing without its worker.',
     'The nodes must not start again with their old data: they would form a second cluster.',
     ...(prediction.zone_mode === 'strict' ? [strictAfterNewStart(replica)] : []),
   ];

@@ -1,5 +1,6 @@
 /** Whether the cluster survives the stop of a node, and whether it has recovered from one. Pure. */
 
+import { permitInUse } from '../../../core/detection/master-lease.js';
 import { neededOf } from '../../../core/lease/lease.js';
 import { isInMaintenance, openRequest } from '../../../core/model/plan.js';
 import type { Observation } from '../../../core/model/types.js';
@@ -17,6 +18,7 @@ import {
 import { quorumOf } from '../../polls/quorum.js';
 import { needsTwoZones, usesAutoSync } from '../../polls/zones.js';
 import { isReplaced } from '../subjects/hosts.js';
+import { validPermit } from '../subjects/master-lease.js';
 import { streamingFailure } from '../subjects/streaming.js';
 
 export function observationOf(cluster: ClusterPoll, name: string | null): Observation | null {
@@ -48,6 +50,7 @@ export function masterProblem(cluster: ClusterPoll, master: string): string | nu
   const state = workerStateOf(cluster, master);
   if (state === null) return `no worker runs on the master ${master}`;
   if (state.role !== 'master') return `the worker of ${master} is in state ${state.text}`;
+  if (permitInUse(observationOf(cluster, master)) !== null) return `the master ${master} has no lease`;
   const request = openRequest(registry);
   if (request !== null) return `a ${request.kind} is under way (request ${request.id})`;
   return holdsCommits(cluster) ? `${master} holds back its commits` : null;
@@ -142,9 +145,10 @@ export function missingVotes(cluster: ClusterPoll, node: string): string | null 
   const held = voters.length - missing.length;
   const left = voters.some(({ name }) => name === node && heldVotes.has(name)) ? held - 1 : held;
   const needed = neededOf(cluster.registry, quorumOf(cluster, master));
+  const effect = validPermit(cluster) === null ? 'could not acknowledge commits' : 'would have no lease';
   const outcome =
     left < needed
-      ? `without ${node} only ${left} would be left and ${needed} are needed, so the master could not acknowledge commits`
+      ? `without ${node} only ${left} would be left and ${needed} are needed, so the master ${effect}`
       : `without ${node} ${left} would be left, ${needed} are needed`;
   return `${master ?? 'the master'} holds ${held} of ${voters.length} votes (missing: ${missing.join(', ')}); ${outcome}. Before you stop ${node}, wait until pgkeeper status shows all votes held`;
 }

@@ -4,10 +4,12 @@ import { openRequest, pauseOf } from '../../../core/model/plan.js';
 import type { SwitchoverCheck } from '../../../core/switchover/switchover-checks.js';
 import { streamOf, switchoverChecks } from '../../../core/switchover/switchover-checks.js';
 import { bestTarget } from '../../../core/switchover/target-order.js';
+import { regainLeaseAdvice } from '../../../text/lease-advice.js';
 import type { ClusterPoll } from '../../polls/cluster-poll.js';
 import { answered, answerOf, heldByMaster, nodeOf, workerStateOf } from '../../polls/cluster-poll.js';
 import type { MoveFacts } from '../../polls/move-facts.js';
 import { quorumOf } from '../../polls/quorum.js';
+import { lapseOf } from '../subjects/master-lease.js';
 import { proxyFindings } from '../subjects/proxies.js';
 import type { Loss } from './loss.js';
 import { lossesOf } from './losses.js';
@@ -49,6 +51,8 @@ export function predictSwitchover(cluster: ClusterPoll, target: string | null): 
       'the cluster is paused, so you must name the target',
     ),
   ];
+  if (lapseOf(cluster) !== null)
+    checks.push({ node: null, ok: false, text: `the master has no lease. ${regainLeaseAdvice()}` });
   const isReady = checks.every(({ ok }) => ok);
   if (!writable) return { target, would_be_done: false, checks };
   const names =

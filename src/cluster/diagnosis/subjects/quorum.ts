@@ -6,6 +6,7 @@ import { answerOf, workerStateOf } from '../../polls/cluster-poll.js';
 import { mixedQuorum, votesOfMaster } from '../../polls/quorum.js';
 import type { Finding, Level, View } from '../finding.js';
 import { about, condition, findingOf } from '../finding.js';
+import { lapseOf } from './master-lease.js';
 
 const everywhere: readonly View[] = ['status', 'check', 'explain'];
 export const twoNodes = condition('two-nodes', 'warning', 'quorum', everywhere);
@@ -60,6 +61,7 @@ function sizeFindings(cluster: ClusterPoll): readonly Finding[] {
 }
 
 function leaseFindings(cluster: ClusterPoll): readonly Finding[] {
+  if (lapseOf(cluster) !== null) return [];
   const { master } = cluster.registry;
   const { voters, needed, held } = votesOfMaster(cluster);
   const holds = `${master ?? 'the master'} holds ${held} of ${voters} votes`;

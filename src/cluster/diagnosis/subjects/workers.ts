@@ -2,12 +2,12 @@
 
 import { priorityOf } from '../../../core/model/plan.js';
 import { howTo } from '../../../text/platform-advice.js';
-import type { WorkerState } from '../../../text/worker-state.js';
 import type { ClusterPoll } from '../../polls/cluster-poll.js';
 import { answeringNodes, workerStateOf } from '../../polls/cluster-poll.js';
 import type { Answered } from '../../polls/server-poll.js';
 import type { Finding } from '../finding.js';
 import { about, condition, nodeFinding } from '../finding.js';
+import { validPermit } from './master-lease.js';
 
 const noWorker = condition('no-worker', 'problem', 'worker');
 const noVote = condition('no-vote', 'warning', 'votes');
@@ -17,7 +17,7 @@ export function workerFindings(cluster: ClusterPoll): readonly Finding[] {
   const nodes = answeringNodes(cluster);
   const unvoted = registry.nodes.filter(({ name }) => !registry.voters.some((voter) => voter.name === name));
   return [
-    ...nodes.map(({ voter, poll }) => stateFinding(voter.name, poll, workerStateOf(cluster, voter.name))),
+    ...nodes.map(({ voter, poll }) => stateFinding(cluster, voter.name, poll)),
     ...unvoted.map(({ name, kind }) =>
       nodeFinding(
         noVote,
@@ -34,11 +34,14 @@ export function workerFindings(cluster: ClusterPoll): readonly Finding[] {
   ];
 }
 
-function stateFinding(name: string, { observation }: Answered, state: WorkerState | null): Finding {
+function stateFinding(cluster: ClusterPoll, name: string, { observation }: Answered): Finding {
+  const state = workerStateOf(cluster, name);
   if (state === null) {
-    const effect = observation.inRecovery
-      ? 'it cannot be promoted'
+    const isSpared = name === cluster.registry.master && validPermit(cluster) !== null;
+    const ofMaster = isSpared
+      ? 'nobody renews its lease or changes its synchronous set'
       : 'this master is neither monitored nor fenced';
+    const effect = observation.inRecovery ? 'it cannot be promoted' : ofMaster;
     return nodeFinding(
       noWorker,
       name,

@@ -4,6 +4,7 @@
  */
 
 import type { ClusterStatus } from '../../../cluster/diagnosis/cluster-status.js';
+import { lapseText } from '../../../cluster/diagnosis/subjects/master-lease.js';
 import type { Cluster, Overview } from '../../../http/dashboard/data.js';
 import { counted } from '../../../terminal/output.js';
 
@@ -31,6 +32,8 @@ function masterProblem(status: ClusterStatus, isHolding: boolean): string | null
   if (isHolding) return `${master} is the master, but its commits wait for standbys.`;
   const disk = nodes.find(({ name }) => name === master)?.disk ?? null;
   if (disk !== null) return `${master} is the master, but its disk is ${disk}.`;
+  if (status.without_lease !== undefined)
+    return `${master} ${lapseText(status.without_lease.grace_left_ms, status.would_promote)}.`;
   if (quorum.held < quorum.needed && status.pause === null)
     return `${master} is the master, but is seen to hold only ${quorum.held} of the ${quorum.needed} votes it needs.`;
   return null;

@@ -1,0 +1,127 @@
+/** Whether a healthy master outlasts its worker or its lease, and what that would take. Only `check` shows it. Pure. */
+import { type PermitObstacle, permitObstacle } from '../../../core/lease/permit.js';
+import { allServers } from '../../../core/links/links.js';
+import { pauseOf } from '../../../core/model/plan.js';
+import type { Observation, Registry } from '../../../core/model/types.js';
+import { usualWorkerGrace } from '../../../settings/settings.js';
+import { formatDuration } from '../../../text/duration.js';
+import { answeringNodes, type ClusterPoll, masterOf, settingsOfNode } from '../../polls/cluster-poll.js';
+import { quorumOf } from '../../polls/quorum.js';
+import { nodeNamesOf } from '../../polls/zones.js';
+import { type Advice, about, condition, type Finding, findingOf } from '../finding.js';
+import { validPermit } from '../subjects/master-lease.js';
+
+const topic = 'worker_grace';
+/** Such a cluster works as it always has, so this is no warning. */
+export const graceAdvice = condition('grace-advice', 'ok', topic, ['check']);
+
+const cannot = 'worker_grace cannot keep a master up without its lease';
+const renewProxies = 'repeat pgkeeper proxy-config with its --out directory, and reload HAProxy';
+const steps = [
+  'to keep it up while its standbys confirm its WAL, first upgrade every worker to 0.7.0 or newer. ' +
+    `If clients use HAProxy, ${renewProxies}; in containers, take the proxy's files of this release. Then run:`,
+  `pgkeeper set pg_keeper.worker_grace=${usualWorkerGrace}`,
+].join('\n');
+
+export function workerGraceFindings(cluster: ClusterPoll): readonly Finding[] {
+  const { registry } = cluster;
+  if (nodeNamesOf(registry).length < 2 || masterOf(cluster) === null) return [];
+  const nodes = answeringNodes(cluster);
+  const obstacle = permitObstacle(registry, quorumOf(cluster, registry.master));
+  const explain = (node: string | null, why: Advice | null): readonly Finding[] =>
+    why === null ? [] : [findingOf(graceAdvice, node, `${cannot}: ${why.text}`, why.fix)];
+  const ofModules = nodes.flatMap(({ voter, poll }) => explain(voter.name, moduleObstacle(poll.observation)));
+  if (obstacle !== null) return [...ofModules, ...explain(null, clusterObstacle(obstacle, registry))];
+  const isOff =
+    'worker_grace is 0, so even a healthy master is killed T after it loses its worker or its votes';
+  const ofSettings = nodes
+    .filter(({ voter, poll }) => settingsOfNode(poll, voter.name).settings?.workerGraceMs === 0)
+    // The server does not show a worker's flags and environment.
+    .filter(({ voter }) => voter.name !== registry.master || validPermit(cluster) === null)
+    .map(({ voter }) => findingOf(graceAdvice, voter.name, isOff, steps));
+  const found = [...ofModules, ...ofSettings];
+  return found.some(({ node }) => node === registry.master) ? found : [...found, ...permitFindings(cluster)];
+}
+
+function moduleObstacle({ gate }: Observation): Advice | null {
+  if (gate === undefined) return { text: 'pg_keeper.so is not loaded', fix: 'load it: docs/gate.md' };
+  if (gate.permit === undefined)
+    return {
+      text: 'the loaded pg_keeper.so is older than 0.7.0',
+      fix: 'install that of this release, and run: pgkeeper restart',
+    };
+  return gate.state === 'off'
+    ? { text: 'pg_keeper.gate is off', fix: 'pgkeeper set pg_keeper.gate=on' }
+    : null;
+}
+
+function clusterObstacle(obstacle: PermitObstacle, registry: Registry): Advice {
+  const voters = allServers(registry).size;
+  switch (obstacle) {
+    case 'sync-off':
+      return {
+        text: 'sync is off, so no standby confirms its commits',
+        fix: 'set synchronous_standby_names or pg_keeper.auto_sync, or else choose a longer T',
+      };
+    case 'degraded':
+      return {
+        text: 'sync is degraded, so no standby confirms its commits',
+        fix: 'bring back a synchronous standby',
+      };
+    case 'two-nodes':
+      return { text: 'each node of a pair may be master alone', fix: 'add a third node or a witness' };
+    case 'no-majority':
+      return {
+        text: `a commit is on ${registry.syncNeeded + 1} of ${voters} voters, which is no majority`,
+        fix: `let ${Math.floor(voters / 2)} standbys confirm each commit, or use fewer voters`,
+      };
+  }
+}
+
+/** For a master whose settings, module and cluster state allow a permit. */
+function permitFindings(cluster: ClusterPoll): readonly Finding[] {
+  const { master: name } = cluster.registry;
+  const master = masterOf(cluster);
+  const settings = master && settingsOfNode(master, name ?? '').settings;
+  // A paused master needs no permit.
+  if (settings === null || pauseOf(cluster.registry) !== null) return [];
+  if (master?.observation.gate?.permit?.state === 'no-watcher') {
+    const fix = 'raise max_worker_processes with pgkeeper set, and run: pgkeeper restart --pending';
+    return [
+      about(
+        'warning',
+        name,
+        topic,
+        `${cannot}: max_worker_processes is exhausted, so the watcher cannot start`,
+        fix,
+      ),
+    ];
+  }
+  const permit = validPermit(cluster);
+  if (permit === null) {
+    const fix =
+      'if this lasts, see that its worker is of 0.7.0 or newer, and that no flag or variable overrides worker_grace';
+    return [findingOf(graceAdvice, name, `${cannot} yet: its worker has given no permit`, fix)];
+  }
+  const limit = formatDuration(permit.graceMs);
+  if (
+    permit.graceMs >= settings.workerGraceMs ||
+    permit.graceMs > Math.ceil(settings.keepaliveTimeMs * settings.keepaliveCount)
+  )
+    return [
+      about(
+        'ok',
+        name,
+        topic,
+        `stays master for ${limit} without its worker or its lease, and longer if no node could take over`,
+      ),
+    ];
+  return [
+    findingOf(
+      graceAdvice,
+      name,
+      `without its worker it is replaced after T = ${limit} instead of worker_grace, because the clients' routing needs that worker`,
+      `the cause is patroni_metrics, a role_command, or a proxy that does not ask /stepped-down (docs/clients.md). For such a proxy, ${renewProxies}`,
+    ),
+  ];
+}
