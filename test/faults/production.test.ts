@@ -24,7 +24,12 @@ for (const hasGate of [false, true]) {
   const gate = hasGate ? gateFolder(installation) : null;
   const whyNot = hasGate && gate === null ? whyNoGate : null;
   const suffix = `${hasGate ? 'with' : 'without'} the gate`;
-  const settings = { max_connections: '1100', ...(gate === null ? {} : gateSettings(gate)) };
+  // A stalled worker costs the master its server after worker_grace, which a case must not wait 60 s for.
+  const settings = {
+    max_connections: '1100',
+    'pg_keeper.worker_grace': '10s',
+    ...(gate === null ? {} : gateSettings(gate)),
+  };
   const cluster = { nodes: 3, syncNames: 'ANY 1 (*)', isInstalled: true, settings };
   faultSuite(`a busy master from init, ${suffix}`, cluster, (step) => {
     for (const [title, kind, clients] of loads)

@@ -35,7 +35,9 @@ cluster.step('restart refuses a master whose unit is masked, and then loads the 
   assert.match((await master.attempt('pgkeeper restart')).text, /would not start again: .* is masked/);
   await master.run(`systemctl unmask ${debian.unit} && pgkeeper restart`);
   await cluster.untilWhole();
-  assert.match(await master.run('pgkeeper check'), /^0 problems/m);
+  const check = await master.run('pgkeeper check');
+  assert.match(check, /^0 problems/m);
+  assert.match(check, /^ADVICE .*worker_grace is 0.*pgkeeper set pg_keeper.worker_grace=60s/ms);
 });
 
 cluster.step('a rebuilt standby runs in its unit', async () => {

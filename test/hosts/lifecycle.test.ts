@@ -138,15 +138,54 @@ cluster.step(
   },
 );
 
-cluster.step('the cluster comes back from a joint restart on all hosts at once', async (note) => {
-  for (const isSlow of [false, true]) {
+for (const run of [1, 2, 3]) {
+  cluster.step(`the master stays while all workers are stopped for 20 s, run ${run}`, () =>
+    cluster.assertMasterStays(async (master, standbys) => {
+      // In the other order, the master would hand over.
+      for (const host of [...standbys, master]) await host.run('systemctl stop pgkeeper');
+      try {
+        await delay(20_000);
+        assert.equal((await cluster.untilWrites()).name, master.name);
+        assert.match((await cluster.status()).warnings.join('\n'), /without its lease.*it stays master/);
+      } finally {
+        await cluster.onAll((host) => host.run('systemctl start pgkeeper'));
+      }
+    }),
+  );
+
+  cluster.step(`the master stays while both standbys' servers are stopped for 3 s, run ${run}`, () =>
+    cluster.assertMasterStays((_, standbys) =>
+      Promise.all(
+        standbys.map((host) =>
+          host.run(`systemctl stop ${debianUnit} && sleep 3 && systemctl start ${debianUnit}`),
+        ),
+      ),
+    ),
+  );
+}
+
+/** How often that host's server has started without a clean shutdown as master. */
+const crashRecoveries = (host: SystemdHost) =>
+  host.run(
+    "awk '/was interrupted; last known up|shutdown was interrupted/ { n++ } END { print n + 0 }' /var/log/postgresql/postgresql-15-main.log",
+  );
+
+cluster.step('a joint restart on all hosts at once kills no master', async (note) => {
+  for (const isSlow of [false, true, false, true, false]) {
     const { master, epoch } = await cluster.untilWhole();
+    await cluster.untilPermit(master, 'ready');
+    const [since, recoveries] = [await master.run('date +%s.%6N'), await crashRecoveries(master)];
     if (isSlow) await cluster.slowDownShutdown(master);
     const outageMs = await cluster.outageOf(() =>
       cluster.onAll((host) => host.run(`systemctl restart pgkeeper ${debianUnit}`)),
     );
     const epochs = (await cluster.untilWhole()).epoch - epoch;
     note(`${isSlow ? 'slow' : 'quick'} shutdown: ${outageMs} ms without writes, ${epochs} new epochs`);
+    assert.doesNotMatch(
+      await master.run(`journalctl --since @${since} -u pgkeeper`),
+      /guard-ends-server|server-crashed|server-frozen|claim-failed/,
+    );
+    assert.equal(await crashRecoveries(master), recoveries);
   }
 });
 
@@ -222,21 +261,27 @@ cluster.step('the watchdog restarts a hung worker before its guard acts', async 
   assert.equal((await cluster.untilWhole()).master, master, `epoch ${epoch} has ended`);
 });
 
-cluster.step('the watchdog follows lease_ttl, and does not fire under load', async () => {
-  const { master } = await cluster.untilWhole();
-  const watchdogIs = (text: string) =>
-    until(`the watchdog time is ${text}`, async () =>
-      (await master.run('systemctl show -P WatchdogUSec pgkeeper')).startsWith(text),
+cluster.step(
+  'without worker_grace the watchdog follows lease_ttl, and does not fire under load',
+  async () => {
+    const { master } = await cluster.untilWhole();
+    const watchdogIs = (text: string) =>
+      until(`the watchdog time is ${text}`, async () =>
+        (await master.run('systemctl show -P WatchdogUSec pgkeeper')).startsWith(text),
+      );
+    await watchdogIs('15s');
+    await master.run('pgkeeper set pg_keeper.worker_grace=0');
+    await watchdogIs('1.66');
+    const workers = await cluster.onAll(workerPid);
+    await master.run(
+      `${asPostgres} sh -c 'pgbench -i -s 2 -q && pgbench -c 60 -j 4 -T 20 -S && pgbench -c 60 -j 4 -T 20'`,
     );
-  await watchdogIs('1.66');
-  const workers = await cluster.onAll(workerPid);
-  await master.run(
-    `${asPostgres} sh -c 'pgbench -i -s 2 -q && pgbench -c 60 -j 4 -T 20 -S && pgbench -c 60 -j 4 -T 20'`,
-  );
-  assert.deepEqual(await cluster.onAll(workerPid), workers);
-  await master.run('pgkeeper set pg_keeper.lease_ttl=3s');
-  await watchdogIs('1.5');
-});
+    assert.deepEqual(await cluster.onAll(workerPid), workers);
+    await master.run('pgkeeper set pg_keeper.lease_ttl=3s');
+    await watchdogIs('1.5');
+    await master.run('pgkeeper set pg_keeper.worker_grace=60s');
+  },
+);
 
 cluster.step('pgkeeper stop and start keep the master, its timeline and its epoch', async () => {
   const { master, standbys } = await cluster.untilWhole();

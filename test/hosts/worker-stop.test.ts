@@ -34,13 +34,21 @@ cluster.step('a restart, and a stop during a pause, leave the master in place', 
   assert.equal(await cluster.postmaster(master), postmaster);
 });
 
-cluster.step('if no node can take over, the worker says so and the guard acts', async () => {
-  const { master, standbys } = await cluster.untilWhole();
-  for (const host of [...standbys, master]) await host.run('systemctl stop pgkeeper');
-  for (const host of standbys) await host.run('systemctl start pgkeeper');
-  await master.run('timeout 30 sh -c "while pgrep -x postgres; do sleep 0.2; done"');
-  await cluster.untilWrites(master);
-  assert.match(await master.run('journalctl -u pgkeeper'), /the worker stops without a handover: no standby/);
-  await master.run('systemctl start pgkeeper');
-  await cluster.untilWhole();
-});
+cluster.step(
+  'without worker_grace, if no node can take over, the worker says so and the guard acts',
+  async () => {
+    const { master, standbys } = await cluster.untilWhole();
+    await master.run('pgkeeper set pg_keeper.worker_grace=0');
+    await cluster.untilPermit(master, 'none');
+    for (const host of [...standbys, master]) await host.run('systemctl stop pgkeeper');
+    for (const host of standbys) await host.run('systemctl start pgkeeper');
+    await master.run('timeout 30 sh -c "while pgrep -x postgres; do sleep 0.2; done"');
+    await cluster.untilWrites(master);
+    assert.match(
+      await master.run('journalctl -u pgkeeper'),
+      /the worker stops without a handover: no standby/,
+    );
+    await master.run('systemctl start pgkeeper');
+    await cluster.untilWhole();
+  },
+);

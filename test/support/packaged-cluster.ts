@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import pg from 'pg';
 import type { ClusterStatus } from '../../src/cluster/diagnosis/cluster-status.js';
+import type { PermitState } from '../../src/core/model/permit.js';
 import { until } from '../../src/testbed/until.js';
 import { overlapOf, Writer, writesTable } from '../../src/testbed/writer.js';
 import { installRedHatLayout, redHat } from './red-hat-layout.js';
@@ -105,7 +106,7 @@ export class PackagedCluster {
     return Promise.all(this.hosts.map((host) => work(host)));
   }
 
-  async query(host: SystemdHost, sql: string, user = 'postgres') {
+  async #connect(host: SystemdHost, user = 'postgres') {
     const client = new pg.Client({
       host: host.host,
       user,
@@ -114,6 +115,11 @@ export class PackagedCluster {
     });
     client.on('error', () => undefined);
     await client.connect();
+    return client;
+  }
+
+  async query(host: SystemdHost, sql: string, user = 'postgres') {
+    const client = await this.#connect(host, user);
     try {
       return (await client.query(sql)).rows;
     } finally {
@@ -190,6 +196,29 @@ export class PackagedCluster {
 
   async postmaster(host: SystemdHost) {
     return host.run(`head -1 ${this.layoutOf(host).data}/postmaster.pid`);
+  }
+
+  async untilPermit(master: SystemdHost, state: PermitState['state']) {
+    const sql = `select current_setting('pg_keeper.permit_state')::json ->> 'state' as state`;
+    await until(`the permit is ${state}`, async () => (await this.query(master, sql))[0].state === state);
+  }
+
+  /** The master must keep its postmaster, a session and its unlogged rows through `work`. */
+  async assertMasterStays(work: (master: SystemdHost, standbys: readonly SystemdHost[]) => Promise<unknown>) {
+    const { master, standbys } = await this.untilWhole();
+    await this.untilPermit(master, 'ready');
+    const postmaster = await this.postmaster(master);
+    const session = await this.#connect(master);
+    try {
+      await session.query('drop table if exists kept; create unlogged table kept as select 1 as id');
+      await work(master, standbys);
+      assert.equal((await this.untilWhole()).master.name, master.name);
+      assert.equal(await this.postmaster(master), postmaster);
+      assert.deepEqual((await session.query('table kept')).rows, [{ id: 1 }]);
+      await session.query('drop table kept');
+    } finally {
+      await session.end();
+    }
   }
 
   /** Makes the next shutdown of this server take 8 s, by a backend that is stopped until then. */
