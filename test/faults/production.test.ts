@@ -24,7 +24,7 @@ for (const hasGate of [false, true]) {
   const gate = hasGate ? gateFolder(installation) : null;
   const whyNot = hasGate && gate === null ? whyNoGate : null;
   const suffix = `${hasGate ? 'with' : 'without'} the gate`;
-  // With the gate, a stalled worker costs the master only after worker_grace.
+  // A stalled worker costs the master its server after worker_grace, which a case must not wait 60 s for.
   const settings = {
     max_connections: '1100',
     'pg_keeper.worker_grace': '10s',
