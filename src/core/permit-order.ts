@@ -1,11 +1,13 @@
 /** The permit that a master gives its commit gate with each order (I37). */
+
 import { leaseUntil, neededVotes } from './lease/lease.js';
 import { allowsPermit, graceMs, isLate } from './lease/permit.js';
 import { linkOf, seenSince, votersOf } from './links/links.js';
 import type { Master } from './model/master-state.js';
 import type { PermitOrder, PermitTerms } from './model/permit.js';
+import { isInMaintenance, priorityOf } from './model/plan.js';
 import type { Keeper, Link } from './model/state.js';
-import { failoverTimeMs, holdNames, type LinkFailure } from './model/types.js';
+import { failoverTimeMs, holdNames, type LinkFailure, type Registry } from './model/types.js';
 
 /** Undefined withdraws the permit. */
 export function permitOrder(k: Keeper): PermitOrder | undefined {
@@ -30,15 +32,29 @@ function termsOf(k: Keeper, m: Master): PermitTerms | null {
   const { syncMembers, syncNeeded } = registry;
   const senders = syncMembers.flatMap((name) => m.verifiedSenders.get(name) ?? []);
   if (senders.length < syncNeeded) return null;
-  const witnesses = votersOf(k).filter(({ kind }) => kind === 'witness');
   return {
     names,
     senders,
     needed: syncNeeded,
-    neededForElection: Math.max(syncMembers.length - syncNeeded + 1, neededVotes(k) - witnesses.length),
+    neededForElection: neededForElection(k, registry),
     holdMs: Math.ceil(Math.max(failoverTimeMs(settings), settings.holdTimeMs ?? 0)),
     graceMs: Math.ceil(graceMs(k)),
   };
+}
+
+/** More streams than any server has. */
+const noElection = 1_000_000;
+
+/** The watcher cannot see the witnesses, so they count as present. */
+function neededForElection(k: Keeper, registry: Registry): number {
+  const { voters, syncMembers, syncNeeded } = registry;
+  const nodes = voters.filter(({ kind }) => kind === 'node');
+  const hasCandidate = nodes.some(({ name }) => {
+    const priority = priorityOf(registry, name, linkOf(k, name)?.observation?.priority ?? 1);
+    return name !== k.settings.name && priority > 0 && !isInMaintenance(registry, name);
+  });
+  if (!hasCandidate) return noElection;
+  return Math.max(syncMembers.length - syncNeeded + 1, neededVotes(k) - (voters.length - nodes.length));
 }
 
 /**

@@ -34,7 +34,7 @@ export interface AddressWatchOptions {
   readonly nodeName: string;
   readonly ownConninfo: string;
   readonly dataDirectory: string;
-  readonly view: () => Pick<NodeView, 'state' | 'leaseLeftMs' | 'isPaused' | 'server'>;
+  readonly view: () => Pick<NodeView, 'state' | 'leaseLeftMs' | 'hasPermit' | 'isPaused' | 'server'>;
   /** Starts the worker's loop anew. The core reads a cluster state only once per version. */
   readonly startOver: () => void;
   readonly startAsStandby: () => Promise<void>;

@@ -121,6 +121,16 @@ export const sparedMasters: readonly Scenario[] = [
       stage.untilAnyMaster(standbys);
     },
   },
+  staying(
+    'its worker is down, and the standbys have priority 0',
+    'nobody could be elected',
+    (stage) => {
+      stage.host('n1').killWorker();
+      commitsWithoutLease(stage, 2 * graceMs);
+      stage.host('n1').startWorker();
+    },
+    installed({ neverMaster: standbys }),
+  ),
   staying('its worker gets 3 ms in every 2 s', 'each turn finds a deadline passed', (stage) => {
     for (let i = 0; i < 15; i++) {
       stage.host('n1').stallWorker();
