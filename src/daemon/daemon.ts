@@ -13,6 +13,7 @@ import type { DiskProbe } from '../process/disk/disk-probe.js';
 import { leaveSignal } from '../process/single-worker.js';
 import { markStopped } from '../process/stop-mark.js';
 import type { ServiceManager } from '../process/systemd/service-manager.js';
+import { isConfirmedMaster, WatcherReader } from '../process/watcher.js';
 import type { LoadedSettings, LoadRequest } from '../settings/load.js';
 import type { Settings } from '../settings/settings.js';
 import { type ExitCode, exitCodes } from '../terminal/exit-codes.js';
@@ -28,6 +29,7 @@ import { Scheduler } from './jobs/scheduler.js';
 import { situationAtStart, situationOf } from './jobs/situation.js';
 import { awaitJointStop } from './joint-stop.js';
 import { LiveSettings, outerSourceOf } from './live-settings.js';
+import { Routing } from './routing.js';
 import { shownSettings } from './shown-settings.js';
 import { handOver } from './switchover-at-stop.js';
 import { targetWarming } from './target-warming.js';
@@ -62,6 +64,7 @@ export class Daemon {
   readonly #worker: Worker;
   readonly #jobs: JobList;
   readonly #http: HttpService;
+  readonly #routing: Routing;
   readonly #handover: boolean;
   #situation = situationAtStart;
   #stopping = false;
@@ -102,6 +105,14 @@ export class Daemon {
       () => this.#situation.isStopping(),
       logger,
     );
+    this.#routing = new Routing({
+      settings: () => this.settings,
+      failoverMs: () => failoverTimeMs(this.#live.core),
+      watcher: new WatcherReader(),
+      isConfirmedMaster: () => isConfirmedMaster(this.settings.dataDirectory ?? ''),
+      onChange: (needsWorker) => this.#worker.setRouting(needsWorker),
+      log: (message) => logger.info(message),
+    });
     const tally = new DecisionTally();
     const log = decisionLog(logger, (record) => {
       tally.add(record);
@@ -132,6 +143,8 @@ export class Daemon {
       () => {
         this.#hooks.role.check();
         this.#jobs.onTurn();
+        this.#routing.review(performance.now());
+        this.#fitWatchdog();
       },
     );
     this.#jobs = new JobList({
@@ -154,13 +167,19 @@ export class Daemon {
     });
     this.#http = new HttpService(
       {
-        view: () => this.#jobs.parts.shutdown.forNewClients(this.#worker.view()),
+        view: () =>
+          this.#jobs.parts.shutdown.forNewClients(
+            this.#routing.forNewClients(this.#worker.view(), performance.now()),
+          ),
         // A request must not run a turn: the listener would catch the error of a broken invariant.
         isLive: () => !this.#stopping,
         clusterName: () => this.settings.clusterName || 'pgkeeper',
         version: programVersion(),
         hasPatroniMetrics: () => this.settings.patroniMetrics,
-        onRoleCheck: (query) => this.#jobs.parts.proxies.lists.add(query, performance.now()),
+        onRoleCheck: (asked) => {
+          this.#jobs.parts.proxies.lists.add(asked.query, performance.now());
+          this.#routing.askers.add(asked, performance.now());
+        },
         tally,
         settings: () => this.settings,
         otherNodes: () => this.#worker.otherNodes(),
@@ -173,7 +192,7 @@ export class Daemon {
     const { watchdogMs } = this.#service;
     if (watchdogMs !== null && watchdogMs !== shippedWatchdogMs && watchdogMs > settings.leaseTtlMs / 2)
       this.#logger.warn(
-        `WatchdogSec (${watchdogMs} ms) is more than half of lease_ttl (${settings.leaseTtlMs} ms): a hung worker would cause a failover`,
+        `WatchdogSec (${watchdogMs} ms) is more than half of lease_ttl (${settings.leaseTtlMs} ms): a hung worker would cause a failover${settings.workerGraceMs > 0 ? ' whenever worker_grace does not apply' : ''}`,
       );
   }
 
@@ -307,15 +326,16 @@ export class Daemon {
     this.#service.status(text);
     // systemd may restart the server as soon as the worker is ready. A master survives that only with its lease.
     if (view.hasRole && !view.isClaiming) this.#service.ready();
-    this.#fitWatchdog();
   }
 
   #fitWatchdog(): void {
     const { watchdogMs } = this.#service;
-    if (watchdogMs !== null)
-      this.#service.setWatchdog(
-        watchdogTimeMs(watchdogMs, this.settings.leaseTtlMs, this.#situation.isMaster),
-      );
+    if (watchdogMs === null) return;
+    const { leaseTtlMs, workerGraceMs } = this.settings;
+    const isSpared = workerGraceMs > 0 && !this.#routing.needsWorker && this.#worker.view().hasPermit;
+    this.#service.setWatchdog(
+      watchdogTimeMs(watchdogMs, leaseTtlMs, this.#situation.isMaster, isSpared ? workerGraceMs : 0),
+    );
   }
 
   #takeSettings(hasChanged: boolean): void {

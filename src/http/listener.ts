@@ -42,7 +42,9 @@ export async function listen(
       });
   });
   const server = createServer(credentials, (socket) =>
-    takeOneRequest(socket, (stream) => parser.emit('connection', stream)),
+    takeOneRequest(socket, (stream) =>
+      parser.emit('connection', Object.assign(stream, { remoteAddress: socket.remoteAddress })),
+    ),
   );
   const connections = new Connections();
   server.on('connection', (socket) => connections.admit(socket));
@@ -88,7 +90,8 @@ async function answerOf(
   const route = routes.get(path) ?? routes.get(documentedPath(method, path));
   if (route === undefined) return textAnswer(404, 'no such path; try /primary, /replica, /metrics or /ui');
   const hasToken = isAuthorized(credentials, request.headers.authorization);
-  if (hasToken || route.isOpen) return route.answer(new URLSearchParams(query), hasToken);
+  if (hasToken || route.isOpen)
+    return route.answer(new URLSearchParams(query), hasToken, request.socket.remoteAddress);
   return withHeader(textAnswer(401, 'send "Authorization: Bearer TOKEN"'), 'www-authenticate', 'Bearer');
 }
 

@@ -5,7 +5,7 @@ import { type Route, textAnswer } from './route.js';
 
 const retryMs = 500;
 
-/** During `work`, /liveness says yes, and every other path says no with `why`. */
+/** During `work`, /liveness and /stepped-down say yes, and every other path says no with `why`. */
 export async function withLivenessOnly<T>(
   options: ListenerOptions | null,
   why: string,
@@ -14,7 +14,10 @@ export async function withLivenessOnly<T>(
   if (options === null) return work();
   const routeOf = (path: string): Route => ({
     isOpen: true,
-    answer: () => (path === '/liveness' ? textAnswer(200, 'yes') : textAnswer(503, `no: ${why}`)),
+    answer: () =>
+      path === '/liveness' || path === '/stepped-down'
+        ? textAnswer(200, 'yes')
+        : textAnswer(503, `no: ${why}`),
   });
   const done = new AbortController();
   const bind = async (): Promise<Listener | null> => {

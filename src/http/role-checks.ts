@@ -41,8 +41,8 @@ const readyLagBytes = 1024 * 1024;
 export function roleChecks(node: NodeSource): Routes {
   const route = (check: Check, defaults: Readonly<Record<string, string>> = {}): Route => ({
     isOpen: true,
-    answer: (query, isAuthorized) => {
-      node.onRoleCheck?.(query);
+    answer: (query, isAuthorized, address = '') => {
+      node.onRoleCheck?.({ check: check === primary ? 'primary' : 'other', query, address });
       for (const [key, value] of Object.entries(defaults)) if (!query.has(key)) query.set(key, value);
       return judge(node, check, query, isAuthorized);
     },
@@ -52,7 +52,21 @@ export function roleChecks(node: NodeSource): Routes {
     ...checks.flatMap(([paths, check]) => paths.split(' ').map((path) => [path, route(check)] as const)),
     ['/readiness', route(orPrimary(replica), { lag: String(readyLagBytes), replication_state: 'streaming' })],
     ['/liveness', { isOpen: true, answer: liveness }],
+    ['/stepped-down', steppedDownRoute(node)],
   ]);
+}
+
+/** The header tells this "no" from that of an older worker outside the cluster, which answers any path with 503. */
+function steppedDownRoute(node: NodeSource): Route {
+  const no = textAnswer(503, 'no');
+  const stays = { ...no, headers: { ...no.headers, 'pgkeeper-stays': 'yes' } };
+  return {
+    isOpen: true,
+    answer: (query, _, address = '') => {
+      node.onRoleCheck?.({ check: 'stepped-down', query, address });
+      return node.view().hasSteppedDown === false ? stays : textAnswer(200, 'yes');
+    },
+  };
 }
 
 function judge(node: NodeSource, check: Check, query: URLSearchParams, isAuthorized: boolean): Answer {

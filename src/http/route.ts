@@ -10,12 +10,23 @@ export interface Answer {
 export interface Route {
   /** Answered without the bearer token. */
   readonly isOpen: boolean;
-  /** `isAuthorized`: the request has the token, or none is configured. */
-  readonly answer: (query: URLSearchParams, isAuthorized: boolean) => Answer | Promise<Answer>;
+  /** `isAuthorized`: the request has the token, or none is configured. `address` is the client's. */
+  readonly answer: (
+    query: URLSearchParams,
+    isAuthorized: boolean,
+    address?: string,
+  ) => Answer | Promise<Answer>;
 }
 
 /** By path. */
 export type Routes = ReadonlyMap<string, Route>;
+
+export interface RoleRequest {
+  /** The aliases of /primary count as it. */
+  readonly check: 'primary' | 'stepped-down' | 'other';
+  readonly query: URLSearchParams;
+  readonly address: string;
+}
 
 /** What the worker knows without asking a server. */
 export interface NodeSource {
@@ -26,7 +37,7 @@ export interface NodeSource {
   readonly isLive: () => boolean;
   readonly version: string;
   readonly hasPatroniMetrics?: () => boolean;
-  readonly onRoleCheck?: (query: URLSearchParams) => void;
+  readonly onRoleCheck?: (request: RoleRequest) => void;
 }
 
 const jsonHeaders = { 'content-type': 'application/json' };

@@ -119,7 +119,7 @@ export class ComposeProject {
 
   master(): Promise<string> {
     const find = async () => {
-      for (const node of nodes) if (await this.answers(node, '/primary')) return node;
+      for (const node of nodes) if (await this.answers(node, '/primary?permit=1')) return node;
       return null;
     };
     return until('a node is master', find, maxWaitMs);

@@ -28,7 +28,7 @@ export class PrimaryProbe {
   async #ask(node: string, address: Address): Promise<void> {
     while (!this.#stopped) {
       const sentAt = performance.now();
-      const { status, body } = await exchange(address, requestText('/primary'), 2000);
+      const { status, body } = await exchange(address, requestText('/primary?permit=1'), 2000);
       const epoch = /"epoch": ?(\d+)/.exec(body)?.[1];
       if (status === 200 && epoch !== undefined)
         this.answers.push({ node, epoch: Number(epoch), sentAt, answeredAt: performance.now() });

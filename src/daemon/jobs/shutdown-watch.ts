@@ -63,7 +63,9 @@ export class ShutdownWatch {
   forNewClients(view: NodeView): NodeView {
     // The server may be back before the next run.
     const isOver = this.#shutdown === null || !existsSync(`/proc/${this.#shutdown.pid}`);
-    return isOver ? view : { ...view, isPrimary: false, isReplica: false, server: null };
+    return isOver
+      ? view
+      : { ...view, isPrimary: false, hasSteppedDown: true, isReplica: false, server: null };
   }
 
   /** A worker leaves its own server when that shuts down. So only the servers without a worker cost a login. */

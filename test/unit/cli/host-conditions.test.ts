@@ -100,3 +100,10 @@ test('the watchdog time follows lease_ttl, unless the operator has chosen one', 
   assert.equal(watchdogTimeMs(5000, 40_000, false), 20_000);
   assert.equal(watchdogTimeMs(8000, 3000, true), 8000);
 });
+
+test('with a permit, the watchdog waits 15 s, and leaves the next worker half of worker_grace', () => {
+  assert.equal(watchdogTimeMs(5000, 3000, true, 60_000), 15_000);
+  assert.equal(watchdogTimeMs(5000, 3000, true, 10_000), 5000);
+  assert.equal(watchdogTimeMs(5000, 40_000, true, 60_000), 20_000);
+  assert.equal(watchdogTimeMs(8000, 3000, true, 60_000), 8000);
+});

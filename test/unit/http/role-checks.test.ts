@@ -17,6 +17,7 @@ const standby = viewOf('n2');
 const nodes: Readonly<Record<string, NodeView>> = {
   master,
   lapsed: nodeView(keeperOf('n1'), stepAt + 10_000),
+  spared: { ...master, isPrimary: false, hasPermit: true },
   first: { ...standby, sync: 'priority' },
   any: standby,
   async: { ...standby, sync: null },
@@ -42,8 +43,10 @@ const table = [
   ['/async /asynchronous', 'async'],
   ['/read-only-sync /read-only-synchronous', 'master first any'],
   ['/read-only-quorum', 'master any'],
-  ['/health', 'master lapsed first any async fenced'],
-  ['/liveness', 'master lapsed first any async fenced down'],
+  ['/health', 'master lapsed spared first any async fenced'],
+  // The worker of `down` has never polled its server. daemon/routing.ts decides that case.
+  ['/stepped-down', 'lapsed first any async fenced'],
+  ['/liveness', 'master lapsed spared first any async fenced down'],
 ] as const;
 
 for (const [urls, yes] of table)
