@@ -154,6 +154,10 @@ function addRole(program: Command, finish: Finish): void {
         'standby',
       ]),
     )
+    .option(
+      '--by-permit <directory>',
+      'do not connect: the server of this data directory is master while it has a permit and its standbys confirm its WAL',
+    )
     .option('--timeout <duration>', 'how long the answer may take', '5s')
     .option('--json', 'print JSON')
     .action(async (options) => {

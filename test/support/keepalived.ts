@@ -2,6 +2,7 @@
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { ownerOfServers } from '../../src/process/default-owner.js';
 import { until } from '../../src/testbed/until.js';
 import { atExit } from './at-exit.js';
 import type { FaultScene } from './fault-scene.js';
@@ -26,8 +27,13 @@ export class TestKeepalived {
     const { cluster, hosts } = this.#scene;
     const peers = cluster.nodes.filter((node) => node.name !== name).map(({ server }) => server.host);
     const path = join(cluster.node(name).server.folder, 'keepalived');
+    // keepalived refuses a script in a folder that others may write to, but does not look at arguments.
+    writeFileSync(`${path}.sh`, shippedConfig('keepalived-check.sh'));
     const config = shippedConfig('keepalived.conf')
       .replace(/10\.0\.0\.2\s+10\.0\.0\.3/, peers.join('\n'))
+      .replace('/usr/share/pgkeeper/keepalived-check.sh', `/bin/sh ${path}.sh`)
+      .replace('/var/lib/postgresql/17/main', cluster.node(name).server.dataDirectory)
+      .replace('script_user postgres', `script_user ${ownerOfServers()?.name}`)
       .replaceAll('10.0.0.100', this.address.host);
     writeFileSync(`${path}.conf`, config);
     const files = [`--use-file=${path}.conf`, `--pid=${path}.pid`, `--vrrp_pid=${path}-vrrp.pid`];
