@@ -37,7 +37,7 @@ export const testsOfFolders = {
   'src/cluster/requests/rules/': parallel('hba'),
   'src/cluster/requests/settings/': mainPaths.set,
   'src/cluster/': parallel('commands', 'advice'),
-  'src/proxy/': parallel('haproxy', 'proxy-second-day'),
+  'src/proxy/': parallel('haproxy', 'last-master', 'proxy-second-day'),
   'src/upgrade/': parallel('major-upgrade'),
   'src/setup/restore/': parallel('from-backup'),
   'src/setup/set-address/': parallel('new-addresses'),

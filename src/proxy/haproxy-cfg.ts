@@ -90,6 +90,19 @@ export function haproxyCfg(plan: HaproxyPlan): string {
     `${address(listener)} check${listener.hasTls ? ' check-ssl verify none' : ''}`;
   const judge = `abns@pgkeeper-${bind.replace(/[^\w.-]/g, '_').slice(0, 60)}-${writePort}`;
   const waitMs = waitMsOf(failoverMs);
+  // A variable's name allows fewer characters than a label.
+  const numberOf = (node: ProxyNode): number => candidates.indexOf(node) + 1;
+  const steppedDown = candidates.map((node) => {
+    const label = labelOf(node.name, plan.nodes.indexOf(node));
+    return `backend stepped-down-${label}
+    no log
+    timeout check 10s
+    option httpchk HEAD /stepped-down?permit=1
+    http-check expect status 200-599
+    http-check set-var(proc.stays${numberOf(node)}) res.fhdr_cnt(pgkeeper-stays)
+    server ${label} ${asking(node)} inter ${checkMs}ms
+`;
+  });
   return `${plan.heading.map((line) => `# ${line}`).join('\n')}
 
 global
@@ -132,10 +145,30 @@ defaults
     default-server rise 1 fall 1 init-addr libc,none${ownLines(plan, 'defaults')}
 
 # With the list, pgkeeper warns of a node that this file lacks.
+# permit=1 tells the workers that this proxy finds a master without its worker.
 backend primary
-    option httpchk HEAD /primary?${list}
+    option httpchk HEAD /primary?${list}&permit=1
     http-check expect status 200
+    http-check set-var(proc.master) srv_name
 ${each((label, node) => `server ${label} ${asking(node)} inter ${checkMs}ms`)}
+
+# Each worker's last answer counts until its next one. Only a "no" has the header, and no worker before 0.7.0 sends it.
+${steppedDown.join('\n')}
+# Up while the judge wants to keep the last master, and that server answers. So no client is sent to a frozen one.
+# It takes three checks, so that the worker has been asked again by then.
+backend kept
+    no log
+    timeout check 3s
+    option tcp-check
+    tcp-check connect addr ${judge}
+    tcp-check send-lf "HEAD /kept?%[srv_name] HTTP/1.0\\r\\n\\r\\n"
+    tcp-check expect rstring "^HTTP/1.. 200" on-error "not needed"
+    tcp-check connect default linger
+    tcp-check send-binary 0000000804d21630
+    tcp-check expect rstring ^[GNE]
+${each((label, node) => `server ${label} ${address(node.server)} check inter ${5 * checkMs}ms fastinter ${checkMs}ms downinter ${checkMs}ms rise 3`)}
+    # Usually no node is up here, and HAProxy would raise an alert for that.
+    server wait 127.0.0.1:1 backup
 
 backend replica
     option httpchk HEAD /replica${maxLagBytes === undefined ? '' : `?lag=${maxLagBytes}`}
@@ -162,7 +195,12 @@ ${eachReader((label) => `http-request return status 404 if { srv_is_up(alive/${l
     # A node first takes no new connections. Those that still try to reach it then move on, and are not closed.
     http-request return status 404 if { path /reader } { req.fhdr(x-haproxy-server-state) -m beg UP }
     http-request return status 503 if { path /reader }
-    http-request return status 404 unless { nbsrv(primary) eq 1 }
+    # While no node answers /primary, the last one that did is the master, unless it has stepped down.
+${each((label, node) => `http-request set-var(txn.kept) var(proc.master) if { nbsrv(primary) eq 0 } { var(proc.master) -m str -- ${label} } { var(proc.stays${numberOf(node)}) -m int 1 }`)}
+    http-request return status 200 if { path /kept } { query,strcmp(txn.kept) eq 0 }
+${each((label) => `http-request return status 200 if { var(txn.kept) -m str -- ${label} } { srv_is_up(kept/${label}) } { req.fhdr(x-haproxy-server-state) -m sub "name=verdict/${label};" }`)}
+    # After a start of HAProxy, a silent node is up although it has never answered.
+    http-request return status 404 unless { nbsrv(primary) eq 1 } { var(proc.master) -m found }
 ${each((label) => `http-request return status 200 if { srv_is_up(primary/${label}) } { req.fhdr(x-haproxy-server-state) -m sub "name=verdict/${label};" }`)}
     http-request return status 503
 
@@ -188,7 +226,7 @@ ${each((label, { server }) => `server ${label} ${address(server)} ${silence} tra
     # With no server up, HAProxy would close new connections. Nothing listens here, so they are retried.
     server wait 127.0.0.1:1 backup
     # Several servers are up only while a check is outstanding, as after a start or a reload of HAProxy.
-    use-server wait if { nbsrv(write) gt 1 }
+    use-server wait if { nbsrv(write) gt 1 } || !{ var(proc.master) -m found }
 
 listen read
     bind ${endpointText({ host: bind, port: readPort })}

@@ -190,16 +190,14 @@ describe('clients behind HAProxy', { concurrency: false }, () => {
     assert.deepEqual(await untilPoolWrites(three.node('n1')), []);
   });
 
-  step("a restart of the master's worker ends no session, and a new connection waits", async () => {
+  step("a restart of the master's worker ends no session, and fails no new connection", async () => {
     const master = three.node('n1');
     await three.untilAllVote(master.name);
     const session = await connectTo(proxy.write);
     await session.query(`begin; insert into ${writesTable} (id) values (1)`);
     const logged = proxy.log.length;
     await master.worker.stop();
-    await until('HAProxy sends the master no new connection', () =>
-      proxy.log.includes('write/n1 is stopping', logged),
-    );
+    await until('HAProxy misses the worker', () => proxy.log.includes('write/n1 is stopping', logged));
     const waiting = nodeAt(proxy.write);
     master.worker.start();
     assert.equal(await waiting, master.name);

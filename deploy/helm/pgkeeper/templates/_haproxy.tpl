@@ -46,11 +46,40 @@ defaults
     default-server rise 1 fall 1
 
 backend primary
-    option httpchk HEAD /primary?proxy=chart&nodes={{ join ":5432," $nodes }}:5432
+    option httpchk HEAD /primary?proxy=chart&nodes={{ join ":5432," $nodes }}:5432&permit=1
     http-check expect status 200
+    http-check set-var(proc.master) srv_name
     {{- range $nodes }}
     server {{ . }} {{ get $addresses . }}:8008 check inter 100ms
     {{- end }}
+
+# Each worker's last answer counts until its next one. Only a "no" has the header, and no worker before 0.7.0 sends it.
+{{- range $i, $_ := $nodes }}
+backend stepped-down-{{ . }}
+    no log
+    timeout check 10s
+    option httpchk HEAD /stepped-down?permit=1
+    http-check expect status 200-599
+    http-check set-var(proc.stays{{ add1 $i }}) res.fhdr_cnt(pgkeeper-stays)
+    server {{ . }} {{ get $addresses . }}:8008 check inter 100ms
+{{ end }}
+# Up while the judge wants to keep the last master, and that server answers. So no client is sent to a frozen one.
+# It takes three checks, so that the worker has been asked again by then.
+backend kept
+    no log
+    timeout check 3s
+    option tcp-check
+    tcp-check connect addr abns@pgkeeper-judge
+    tcp-check send-lf "HEAD /kept?%[srv_name] HTTP/1.0\r\n\r\n"
+    tcp-check expect rstring "^HTTP/1.. 200" on-error "not needed"
+    tcp-check connect default linger
+    tcp-check send-binary 0000000804d21630
+    tcp-check expect rstring ^[GNE]
+    {{- range $nodes }}
+    server {{ . }} {{ get $addresses . }}:5432 check inter 500ms fastinter 100ms downinter 100ms rise 3
+    {{- end }}
+    # Usually no node is up here, and HAProxy would raise an alert for that.
+    server wait 127.0.0.1:1 backup
 
 backend replica
     option httpchk HEAD /replica
@@ -84,7 +113,16 @@ frontend judge
     # A node first takes no new connections. Those that still try to reach it then move on, and are not closed.
     http-request return status 404 if { path /reader } { req.fhdr(x-haproxy-server-state) -m beg UP }
     http-request return status 503 if { path /reader }
-    http-request return status 404 unless { nbsrv(primary) eq 1 }
+    # While no node answers /primary, the last one that did is the master, unless it has stepped down.
+    {{- range $i, $_ := $nodes }}
+    http-request set-var(txn.kept) var(proc.master) if { nbsrv(primary) eq 0 } { var(proc.master) -m str -- {{ . }} } { var(proc.stays{{ add1 $i }}) -m int 1 }
+    {{- end }}
+    http-request return status 200 if { path /kept } { query,strcmp(txn.kept) eq 0 }
+    {{- range $nodes }}
+    http-request return status 200 if { var(txn.kept) -m str -- {{ . }} } { srv_is_up(kept/{{ . }}) } { req.fhdr(x-haproxy-server-state) -m sub "name=verdict/{{ . }};" }
+    {{- end }}
+    # After a start of HAProxy, a silent node is up although it has never answered.
+    http-request return status 404 unless { nbsrv(primary) eq 1 } { var(proc.master) -m found }
     {{- range $nodes }}
     http-request return status 200 if { srv_is_up(primary/{{ . }}) } { req.fhdr(x-haproxy-server-state) -m sub "name=verdict/{{ . }};" }
     {{- end }}
@@ -117,7 +155,7 @@ listen write
     {{- end }}
     # With no server up, HAProxy would close new connections. Nothing listens here, so they are retried.
     server wait 127.0.0.1:1 backup
-    use-server wait if { nbsrv(write) gt 1 }
+    use-server wait if { nbsrv(write) gt 1 } || !{ var(proc.master) -m found }
 
 listen read
     {{ include "pgkeeper.bind" 5001 }}

@@ -150,11 +150,12 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 3
             failureThreshold: 2
+          # A restart also ends the server, so this limit of 180 s is well above worker_grace.
           livenessProbe:
             httpGet: {path: /liveness, port: http}
             periodSeconds: 10
             timeoutSeconds: 5
-            failureThreshold: 6
+            failureThreshold: 18
           resources: {{ toJson .Values.resources }}
           volumeMounts:
             {{- include "pgkeeper.serverMounts" . | nindent 12 }}

@@ -1,0 +1,177 @@
+/** Where HAProxy and keepalived's check send clients while no node answers /primary. The nodes are fakes. */
+import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { rmSync, writeFileSync } from 'node:fs';
+import { connect } from 'node:net';
+import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { describe, type TestContext, test } from 'node:test';
+import { setTimeout as delay } from 'node:timers/promises';
+import { haproxyCfg } from '../../../src/proxy/haproxy-cfg.js';
+import { makeTestFolder } from '../../../src/testbed/cluster.js';
+import { freePort } from '../../../src/testbed/free-port.js';
+import { until } from '../../../src/testbed/until.js';
+import { pgkeeper } from '../../support/command-line.js';
+import { FakeNode, type FakeWorker } from '../../support/fake-node.js';
+import { get } from '../../support/http-client.js';
+import { shippedConfig, whyMissing } from '../../support/shipped-config.js';
+
+const host = '127.0.0.1';
+/** Long enough for HAProxy to take a wrong decision. */
+const settleMs = 1500;
+
+function folderFor(context: TestContext): string {
+  const folder = makeTestFolder();
+  context.after(() => rmSync(folder, { recursive: true, force: true }));
+  return folder;
+}
+
+/** The node that a new connection reaches; '' if HAProxy closes it. */
+function nameAt(port: number): Promise<string> {
+  const socket = connect(port, host);
+  socket.write('?');
+  return text(socket).catch(() => '');
+}
+
+async function sceneOf(context: TestContext, program: string, first: FakeWorker, second: FakeWorker) {
+  const [a, b] = [await FakeNode.start('-a', first), await FakeNode.start('b', second)];
+  const [writePort, readPort] = [await freePort(host), await freePort(host)];
+  const path = join(folderFor(context), 'haproxy.cfg');
+  const plan = { heading: [], bind: host, writePort, readPort, failoverMs: 60_000, checkMs: 100 };
+  const config = haproxyCfg({ ...plan, nodes: [a.place, b.place] });
+  writeFileSync(path, config.replaceAll(`${host}:1 `, `${host}:${await freePort(host)} `));
+  const child = spawn(program, ['-db', '-f', path], { stdio: ['ignore', 'pipe', 'ignore'] });
+  context.after(() => {
+    child.kill('SIGKILL');
+    for (const node of [a, b]) node.remove();
+  });
+  let log = '';
+  child.stdout.on('data', (chunk) => {
+    log += chunk;
+  });
+  await until('HAProxy runs', () => a.probes > 0);
+  const write = () => nameAt(writePort);
+  if (first.endsWith('master')) {
+    assert.equal(await write(), '-a');
+    await delay(500);
+  }
+  return {
+    a,
+    b,
+    write,
+    read: () => nameAt(readPort),
+    /** Returns once HAProxy has noticed that the first node lacks its lease. */
+    lapse: async (worker: FakeWorker) => {
+      const from = log.length;
+      await a.become(worker);
+      await until('HAProxy has no master', () => log.includes('write/-a is stopping', from));
+    },
+    /** Connections that are opened from now on get no error, and reach only the next master. */
+    assertWaitFor: async (next: FakeNode) => {
+      const waiting: Promise<string>[] = [];
+      for (; waiting.length < 15; await delay(settleMs / 15)) waiting.push(write());
+      await next.become('master');
+      assert.deepEqual(new Set(await Promise.all(waiting)), new Set([next.place.name]));
+    },
+  };
+}
+
+for (const program of ['haproxy', 'haproxy-13'])
+  describe(program, { skip: whyMissing(program) ?? false }, () => {
+    for (const worker of ['dead', 'stalled', 'spared'] as const)
+      test(`a master whose worker is ${worker} gets writes and reads, until it has a successor`, async (context) => {
+        const { a, b, write, read, lapse } = await sceneOf(context, program, 'master', 'standby');
+        await b.become('dead');
+        await lapse(worker);
+        assert.equal(await write(), '-a');
+        await until('the master serves the reads', async () => (await read()) === '-a');
+        assert.equal(b.probes, 1, 'only the kept server is probed often');
+        assert.ok(a.requests.every(({ check, query }) => check === 'other' || query.has('permit')));
+        await b.become('master');
+        await until('writes reach the successor', async () => (await write()) === 'b');
+        await b.become('dead');
+        await delay(settleMs);
+        assert.equal(await write(), 'b');
+      });
+
+    test('after a start without workers, writes wait, also beside one silent node', async (context) => {
+      const { b, assertWaitFor } = await sceneOf(context, program, 'stalled', 'dead');
+      await assertWaitFor(b);
+    });
+
+    test('writes wait for the successor of a frozen master', async (context) => {
+      const { a, b, lapse, assertWaitFor } = await sceneOf(context, program, 'master', 'standby');
+      a.isFrozen = true;
+      await lapse('stalled');
+      await assertWaitFor(b);
+    });
+
+    test('writes wait in a switchover, also if the old worker then exits', async (context) => {
+      const { a, b, lapse, assertWaitFor } = await sceneOf(context, program, 'master', 'standby');
+      await lapse('standby');
+      a.requests.length = 0;
+      const asked = until('HAProxy asks', () => a.requests.some(({ check }) => check === 'stepped-down'));
+      await Promise.all([assertWaitFor(b), asked.then(() => a.become('dead'))]);
+    });
+
+    for (const worker of ['dead', 'old lapsed', 'old starting'] as const)
+      test(`a master of 0.6.0 is not kept: ${worker}`, async (context) => {
+        const { b, lapse, assertWaitFor } = await sceneOf(context, program, 'old master', 'standby');
+        await lapse(worker);
+        await assertWaitFor(b);
+      });
+  });
+
+test('a role check tells the worker who has asked', async (context) => {
+  const node = await FakeNode.start('a', 'master');
+  context.after(() => node.remove());
+  await get(node.place.listener, '/is-master');
+  assert.deepEqual(
+    node.requests.map(({ check, address }) => [check, address]),
+    [['primary', host]],
+  );
+});
+
+test("keepalived's check takes the watcher's report, unless the worker knows better", {
+  skip: whyMissing('curl') ?? false,
+}, async (context) => {
+  const node = await FakeNode.start('a', 'dead');
+  context.after(() => node.remove());
+  const folder = folderFor(context);
+  writeFileSync(join(folder, 'postmaster.pid'), '');
+  writeFileSync(join(folder, 'pgkeeper'), '#!/bin/sh\nexit $REPORT\n', { mode: 0o755 });
+  const holds = async (isConfirmed: boolean, data = folder): Promise<boolean> => {
+    const args = [
+      '-c',
+      shippedConfig('keepalived-check.sh'),
+      'check',
+      `http://${host}:${node.place.listener.port}`,
+      data,
+    ];
+    const env = { PATH: `${folder}:${process.env['PATH']}`, REPORT: isConfirmed ? '0' : '1' };
+    return (await once(spawn('sh', args, { env, stdio: 'ignore' }), 'exit'))[0] === 0;
+  };
+  for (const [worker, ...expected] of [
+    ['dead', true, false],
+    ['stalled', true, false],
+    ['spared', true, false],
+    ['standby', false, false],
+    ['old lapsed', false, false],
+    ['master', true, true],
+  ] as const) {
+    await node.become(worker);
+    assert.deepEqual([await holds(true), await holds(false)], expected, worker);
+  }
+  assert.ok(node.requests.every(({ query }) => query.has('permit')));
+  assert.ok(await holds(true, join(folder, 'wrong')));
+  assert.equal(node.requests.at(-1)?.query.has('permit'), false);
+});
+
+test('role --by-permit finds no master in a directory without a server', async (context) => {
+  const folder = folderFor(context);
+  for (const data of [folder, join(folder, 'missing')]) {
+    const { code, out } = await pgkeeper(['role', '--is', 'master', '--by-permit', data]);
+    assert.deepEqual([code, out], [1, 'unknown\n']);
+  }
+});
