@@ -22,6 +22,9 @@
 #include "tcop/tcopprot.h"
 #include "utils/acl.h"
 #include "utils/guc.h"
+#if PG_VERSION_NUM >= 160000
+#include "utils/guc_hooks.h"
+#endif
 
 #include "gate.h"
 #include "permit.h"
@@ -115,6 +118,14 @@ GateBeforeIrreversible(void)
 		must_commit = true;
 }
 
+/* The hook chooses the queue in which a commit waits. */
+static void
+set_commit_level(int level)
+{
+	assign_synchronous_commit(level, NULL);
+	synchronous_commit = level;
+}
+
 /* The first check.  Returns true if GateAfterCommit() must follow. */
 bool
 GateBeforeCommit(void)
@@ -130,7 +141,7 @@ GateBeforeCommit(void)
 	{
 		own_commit_level = synchronous_commit;
 		raised_at = GateNow();
-		synchronous_commit = SYNCHRONOUS_COMMIT_REMOTE_FLUSH;
+		set_commit_level(SYNCHRONOUS_COMMIT_REMOTE_FLUSH);
 	}
 	GateIgnoreCancel();
 	return true;
@@ -141,7 +152,7 @@ static void
 end_wait_for_standbys(void)
 {
 	if (own_commit_level >= 0)
-		synchronous_commit = own_commit_level;
+		set_commit_level(own_commit_level);
 	own_commit_level = -1;
 	GateAllowCancel();
 }

@@ -130,8 +130,8 @@ count_time(int failover_ms, int ran_ms, int64 since)
 		permit->silent_ms = permit->unconfirmed_ms = 0;
 	}
 	permit->silent_ms = Min(unrenewed_ms, permit->silent_ms + ran_ms);
-	/* With nothing to confirm, the standbys keep T/2 for the first probe. */
-	permit->unconfirmed_ms = Min(is_idle && !probes ? failover_ms / 2 : MAX_COUNT_MS,
+	/* With nothing to confirm, the standbys keep most of T for the first probe. */
+	permit->unconfirmed_ms = Min(is_idle && !probes ? failover_ms / 10 : MAX_COUNT_MS,
 								 permit->unconfirmed_ms + ran_ms);
 	if (now - polled_at < failover_ms && streams >= permit->terms.needed_for_election)
 		permit->unattended_ms = Min(unrenewed_ms, permit->unattended_ms + ran_ms);

@@ -70,8 +70,7 @@ export class Routing {
   #readReport(): boolean {
     const { watcher, failoverMs } = this.#options;
     const { report } = watcher.sample(this.#watcherPid);
-    // The two times are not added, because an idle server under its lease reports exactly T/2.
-    return report?.isValid === true && Math.max(report.unconfirmed, report.ageMs / failoverMs()) <= 0.5;
+    return report?.isValid === true && report.unconfirmed + report.ageMs / failoverMs() <= 0.5;
   }
 
   /** A new worker has not polled its server yet. That may be a spared master, or one that recovers from a crash. */

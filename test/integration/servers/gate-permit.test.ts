@@ -76,11 +76,8 @@ describe('the permit', { concurrency: false, skip }, () => {
     await send(await permitText(), 0);
     assert.equal(await state(), 'none');
     const terms = [{ names: 'n2' }, { needed: 0 }, { needed: 2 }, { holdMs: -1 }];
-    for (const text of [
-      ...(await Promise.all(terms.map((one) => permitText(one)))),
-      'x',
-      '1 1\n1 1 1 1 999',
-    ]) {
+    for (const one of [...terms, 'x', '1 1\n1 1 1 1 999']) {
+      const text = typeof one === 'string' ? one : await permitText(one);
       await send(text, 'forever');
       assert.deepEqual([await state(), await show('gate_state')], ['none', 'open'], text);
     }

@@ -133,7 +133,7 @@ export class PermitModel {
     this.#silentMs = Math.min(unrenewedMs, ranMs + (hasAdvanced ? 0 : this.#silentMs));
     this.#unconfirmedMs = ranMs + (hasAdvanced ? 0 : this.#unconfirmedMs);
     if (hasLease && !this.#probes && confirmed >= this.#server.end)
-      this.#unconfirmedMs = Math.min(this.#unconfirmedMs, waitMs / 2);
+      this.#unconfirmedMs = Math.min(this.#unconfirmedMs, waitMs / 10);
     const hasSuccessor = nowMs - this.#polledAt < waitMs && this.#server.senders.length >= neededForElection;
     this.#unattendedMs = hasSuccessor ? Math.min(unrenewedMs, this.#unattendedMs + ranMs) : 0;
     if (hasLease) return;
