@@ -39,7 +39,7 @@ test('L2 is reported when a worker gives up on its master server too early', asy
   const workerClass = await mutatedCore(
     one(
       'core/roles/master.js',
-      'if (!isLeftAlone(k) && due(k, turn, frozenAt))',
+      'if (!isLeftAlone(k) && isFrozen(k, turn, m))',
       'if (k.now - m.ownAliveAt >= k.settings.keepaliveTimeMs)',
     ),
   );

@@ -51,7 +51,7 @@ describe('a master without its worker', { skip }, () => {
     [n1, n2] = [cluster.node('n1'), cluster.node('n2')];
     await n1.server.query(`create role app login password 'app'; create table t (); grant all on t to app`);
     proxy = await ConfiguredProxy.create();
-    await proxy.configure(n1.server.conninfo());
+    await proxy.configure(n1.server.conninfo(), '--apply');
     await proxy.startHaproxy();
     await proxy.startPool();
     await writeThroughProxies(n1);

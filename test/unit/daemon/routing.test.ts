@@ -83,7 +83,7 @@ test('role_command and a move from Patroni need the worker, which matters only w
 
 test('without its lease, a master takes new clients only while its WAL is confirmed', () => {
   const spared = { ...master, isPrimary: false, hasPermit: true };
-  const good = { isValid: true, ageMs: 400, unconfirmed: 0.5 };
+  const good = { isValid: true, ageMs: 400, unconfirmed: 0.1 };
   assert.equal(sceneOf(good).routing.forNewClients(spared, 0).hasSteppedDown, false);
   for (const bad of [
     null,

@@ -72,10 +72,10 @@ export const blockedElections: readonly Scenario[] = [
     without: {
       rule: 'a server that takes no new connection for T is ended',
       replacements: [
-        ...one('core/roles/master.js', 'if (!isLeftAlone(k) && due(k, turn, frozenAt)) {', 'if (false) {'),
+        ...one('core/roles/master.js', 'if (!isLeftAlone(k) && isFrozen(k, turn, m)) {', 'if (false) {'),
         ...one(
           'core/own-server/own-server.js',
-          'if (role.wasMaster && silentMs >= silenceTimeoutMs(k) && !isLeftAlone(k)) {',
+          'if (role.wasMaster && silentMs >= silenceTimeoutMs(k) && !isLeftAlone(k) && !excusesSilence(k)) {',
           'if (false) {',
         ),
       ],

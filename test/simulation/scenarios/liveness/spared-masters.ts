@@ -52,7 +52,13 @@ function restart(stage: Stage, names: readonly string[], downMs: number): void {
 function stallHosts(stage: Stage, names: readonly string[], forMs: number): void {
   for (const name of names) stage.host(name).pause();
   stage.run(forMs);
-  for (const name of names) stage.host(name).unpause(0);
+  // Worker and guard wake before the server.
+  for (const name of names) {
+    stage.host(name).unpause(0);
+    stage.server(name).freeze();
+  }
+  stage.run(300);
+  for (const name of names) stage.server(name).thaw();
 }
 
 const clusters: Readonly<Record<string, Setting>> = {
