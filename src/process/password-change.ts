@@ -2,6 +2,7 @@
  * Keeps a host's password file right while the workers' password changes. A role has one password, and each server
  * gets the new one when it replays ALTER ROLE. So until all have it, the file has a line for each server.
  */
+
 import { pbkdf2Sync } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { keywordOf, withKeywords } from '../core/formats/conninfo.js';
@@ -10,6 +11,7 @@ import { sqlStateOf } from '../postgres/client/failure.js';
 import { passwordFromFile } from '../postgres/client/passfile.js';
 import { inHome } from '../postgres/client/service-file.js';
 import { removeEntryAsync, rewriteFileAsync } from './files/durable-async.js';
+import { withEditLock } from './files/edit-lock.js';
 import {
   splitServerLines,
   withOnePassword,
@@ -98,8 +100,7 @@ export async function followPasswordChange(
   );
   const waiting = isApplied ? servers.filter((_, i) => acceptsNext[i] !== true) : [];
   if (mayFinish && isApplied && waiting.length === 0) {
-    await editPassfile(passfile, (text) => withOnePassword(text, targets, user, prepared.next));
-    await removeEntryAsync(preparedFileOf(passfile));
+    await editPassfile(passfile, (text) => withOnePassword(text, targets, user, prepared.next), true);
     return null;
   }
   if (mayFinish && (isApplied || isUndone))
@@ -130,8 +131,7 @@ export function sharesPassword(
 }
 
 export async function cancelPasswordChange(passfile: string): Promise<void> {
-  await editPassfile(passfile, (text) => splitServerLines(text).rest);
-  await removeEntryAsync(preparedFileOf(passfile));
+  await editPassfile(passfile, (text) => splitServerLines(text).rest, true);
 }
 
 /** A refused login is logged, and may count towards a lockout. So the other password waits until this one fails. */
@@ -154,9 +154,19 @@ export function tryLogin(server: string, password: string): Promise<boolean | nu
   );
 }
 
-async function editPassfile(passfile: string, edit: (text: string) => string): Promise<void> {
-  const text = await readFile(passfile, 'utf8');
-  const edited = edit(text);
-  // The workers of one host share the file, and another may have finished the change.
-  if (edited !== text && (await readPrepared(passfile)) !== null) await rewriteFileAsync(passfile, edited);
+/**
+ * Commands and all workers of a host share the file. An edit that overlapped the last one of a change would bring the
+ * old password back, and nobody would know the new one any more.
+ */
+export function editPassfile(
+  passfile: string,
+  edit: (text: string) => string,
+  endsChange = false,
+): Promise<void> {
+  return withEditLock(passfile, async () => {
+    const text = await readFile(passfile, 'utf8');
+    const edited = edit(text);
+    if (edited !== text && (await readPrepared(passfile)) !== null) await rewriteFileAsync(passfile, edited);
+    if (endsChange) await removeEntryAsync(preparedFileOf(passfile));
+  });
 }
