@@ -16,6 +16,8 @@
 #include "replication/syncrep.h"
 #include "replication/walsender.h"
 #include "replication/walsender_private.h"
+#include "storage/proc.h"
+#include "storage/procarray.h"
 #include "storage/spin.h"
 
 #include "permit.h"
@@ -98,7 +100,7 @@ PermitConfirmed(void)
 	return confirmed;
 }
 
-/* Counts all streams, because a voter may have come back since the last order. */
+/* Counts all physical streams, because a voter may have come back since the last order. */
 int
 PermitCountStreams(void)
 {
@@ -107,8 +109,9 @@ PermitCountStreams(void)
 	for (int slot = 0; slot < max_wal_senders; slot++)
 	{
 		SenderState sender = read_sender(slot);
+		PGPROC	   *proc = BackendPidGetProc(sender.pid);
 
-		if (sender.pid != 0 &&
+		if (proc != NULL && !OidIsValid(proc->databaseId) &&
 			(sender.state == WALSNDSTATE_STREAMING || sender.state == WALSNDSTATE_CATCHUP))
 			count++;
 	}

@@ -64,7 +64,10 @@ function steppedDownRoute(node: NodeSource): Route {
     isOpen: true,
     answer: (query, _, address = '') => {
       node.onRoleCheck?.({ check: 'stepped-down', query, address });
-      return node.view().hasSteppedDown === false ? stays : textAnswer(200, 'yes');
+      const { hasSteppedDown, isPrimary, hasPermit } = node.view();
+      if (hasSteppedDown !== false) return textAnswer(200, 'yes');
+      // A proxy remembers the header, and nothing protects the commits of such a master once its worker is gone.
+      return isPrimary && hasPermit !== true ? no : stays;
     },
   };
 }

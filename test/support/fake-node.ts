@@ -42,6 +42,7 @@ export class FakeNode {
       ...view,
       isPrimary: this.#worker.endsWith('master'),
       isReplica: this.#worker === 'standby',
+      hasPermit: this.#worker !== 'standby',
       hasSteppedDown: this.#worker === 'standby',
     }),
     clusterName: () => 'shop',

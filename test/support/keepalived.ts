@@ -31,7 +31,7 @@ export class TestKeepalived {
     writeFileSync(`${path}.sh`, shippedConfig('keepalived-check.sh'));
     const config = shippedConfig('keepalived.conf')
       .replace(/10\.0\.0\.2\s+10\.0\.0\.3/, peers.join('\n'))
-      .replace('/usr/share/pgkeeper/keepalived-check.sh', `/bin/sh ${path}.sh`)
+      .replace('/usr/share/pgkeeper/keepalived-check.sh', `${path}.sh`)
       .replace('/var/lib/postgresql/17/main', cluster.node(name).server.dataDirectory)
       .replace('script_user postgres', `script_user ${ownerOfServers()?.name}`)
       .replaceAll('10.0.0.100', this.address.host);

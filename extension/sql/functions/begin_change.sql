@@ -6,7 +6,7 @@
 -- - session_replication_role: "replica" would skip the triggers that notify the workers.
 -- It refuses to add a server on a major version that this release does not know (src/core/formats/postgres-versions.ts).
 -- It refuses a switchover or a pause while the master lives on its permit (src/cluster/requests/require-lease.ts). Nobody
--- would carry out the switchover. The pause would not stop worker_grace, and would block the failover after it.
+-- would carry out the switchover. The pause would not stand the guard down, and would block the failover after a kill.
 -- Returns NULL if the caller must make the change. Otherwise a second session has made it, and this is its
 -- result.
 

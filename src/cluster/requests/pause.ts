@@ -37,7 +37,7 @@ export interface Paused {
 
 /** `session` is on the master. */
 export async function pauseCluster(session: Session, timeoutMs: number): Promise<Paused> {
-  // A pause does not stop worker_grace. The master would be killed, and no node would replace it.
+  // Only a worker with the lease stands the guard down. If that guard killed the master, no node would replace it.
   await requireLease(session, 'pause');
   const changed = await callSqlFunction(session.client, 'select pgkeeper.pause() as done');
   const isStored = ({ knows, voters }: Awaited<ReturnType<typeof knownTo>>): boolean => knows * 2 > voters;

@@ -53,6 +53,15 @@ describe('the permit', { concurrency: false, skip }, () => {
     await send(`${await show('gate_clock')} 1`, 0);
   }
 
+  /** Polls for half a second, under the name of a standby's worker. */
+  async function poll(user: string, more = ''): Promise<pg.Client> {
+    const client = await session(user);
+    await client.query(`set application_name = 'pgk standby:connected n2'; ${more}`);
+    for (let i = 0; i < 10; i++)
+      await client.query(`select current_setting('pg_keeper.gate_state'), pg_sleep(0.05)`);
+    return client;
+  }
+
   before(async () => {
     await pair.create({
       ...gateSettings(folder ?? ''),
@@ -141,13 +150,6 @@ describe('the permit', { concurrency: false, skip }, () => {
   });
 
   test("is spent after worker_grace only while a standby's worker polls and could take over", async () => {
-    async function poll(user: string, more = ''): Promise<pg.Client> {
-      const client = await session(user);
-      await client.query(`set application_name = 'pgk standby:connected n2'; ${more}`);
-      for (let i = 0; i < 10; i++)
-        await client.query(`select current_setting('pg_keeper.gate_state'), pg_sleep(0.05)`);
-      return client;
-    }
     await lapse({ graceMs: 100 });
     await poll('app');
     await poll('postgres', 'set pg_keeper.poll_in_pause = on');
@@ -197,6 +199,10 @@ describe('the permit', { concurrency: false, skip }, () => {
     pair.standby.thaw();
     await published;
     await until('the row is applied', () => has(41));
+    // The subscription's stream makes no election possible.
+    await lapse({ graceMs: 100, neededForElection: 2 });
+    await poll('postgres');
+    assert.equal(await state(), 'in-use');
     await run('alter system set max_logical_replication_workers = 0');
   });
 

@@ -108,3 +108,8 @@ test("the fault suite's check blames only a 200 that was asked for after the suc
     SafetyViolation,
   );
 });
+
+test('a proxy is told to keep only a master that has a permit', async () => {
+  const header = async (view: NodeView) => (await ask(view, '/stepped-down')).headers?.['pgkeeper-stays'];
+  assert.deepEqual([await header(master), await header({ ...master, hasPermit: true })], [undefined, 'yes']);
+});

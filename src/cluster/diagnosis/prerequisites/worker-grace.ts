@@ -19,7 +19,7 @@ const cannot = 'worker_grace cannot keep a master up without its lease';
 const renewProxies = 'repeat pgkeeper proxy-config with its --out directory, and reload HAProxy';
 const steps = [
   'to keep it up while its standbys confirm its WAL, first upgrade every worker to 0.7.0 or newer. ' +
-    `If clients use HAProxy, ${renewProxies}; in containers, take the proxy's files of this release. Then run:`,
+    `If clients use HAProxy, ${renewProxies}; in containers, take the proxy's files of this release; with keepalived, its keepalived.conf. Then run:`,
   `pgkeeper set pg_keeper.worker_grace=${usualWorkerGrace}`,
 ].join('\n');
 
@@ -121,7 +121,7 @@ function permitFindings(cluster: ClusterPoll): readonly Finding[] {
       graceAdvice,
       name,
       `without its worker it is replaced after T = ${limit} instead of worker_grace, because the clients' routing needs that worker`,
-      `the cause is patroni_metrics, a role_command, or a proxy that does not ask /stepped-down (docs/clients.md). For such a proxy, ${renewProxies}`,
+      `the cause is patroni_metrics, a role_command, or a proxy that does not ask /stepped-down (docs/clients.md). The worker's log names it. For such a proxy, ${renewProxies}. For keepalived, install the new keepalived.conf. A monitor can add ?permit=1`,
     ),
   ];
 }
