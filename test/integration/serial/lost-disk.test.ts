@@ -4,7 +4,7 @@
 import { spawnSync } from 'node:child_process';
 import { renameSync } from 'node:fs';
 import { after, before, describe, test } from 'node:test';
-import { serverProcesses } from '../../../src/process/processes.js';
+import { serverProcesses, signalProcess } from '../../../src/process/processes.js';
 import type { TestNode } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import { FailoverCluster, failoverTimeMs, syncModes } from '../../support/failover-cluster.js';
@@ -56,7 +56,7 @@ for (const [mode, syncNames] of syncModes) {
       renameSync(dataDirectory, away);
       try {
         const since = performance.now();
-        for (const { pid } of serverProcesses(away)) process.kill(pid, 'SIGKILL');
+        for (const { pid } of serverProcesses(away)) signalProcess(pid, 'SIGKILL');
         await untilReplaced(old, since);
       } finally {
         renameSync(away, dataDirectory);
