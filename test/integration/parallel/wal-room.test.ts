@@ -54,7 +54,7 @@ describe('three nodes with 384 MB for WAL', { concurrency: false, skip: whyNoSma
         500,
       );
     await set(advice);
-    await untilPrinted(n1, ['check'], /docs\/gate.md\s+0 problems, 1 warning\b/);
+    await untilPrinted(n1, ['check'], /docs\/gate.md\s+(ADVICE .*)?0 problems, 1 warning\b/);
     await set('--reset', 'max_slot_wal_keep_size');
     await untilPrinted(n1, ['check'], warning);
   });

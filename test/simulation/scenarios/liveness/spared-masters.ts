@@ -59,6 +59,9 @@ function stallHosts(stage: Stage, names: readonly string[], forMs: number): void
   }
   stage.run(300);
   for (const name of names) stage.server(name).thaw();
+  stage.run(failoverMs);
+  // A claim would hold the commits.
+  stage.expectNotDecided('votes-held', 'n1');
 }
 
 const clusters: Readonly<Record<string, Setting>> = {
@@ -152,7 +155,7 @@ export const sparedMasters: readonly Scenario[] = [
     without: {
       rule: 'a reader that has just woken gives the watcher a second',
       replacements: one('core/lease/watch.js', 'watch.wokeAt = now', 'watch.wokeAt = 0'),
-      shows: /keeps its server/,
+      shows: /n1 decided votes-held/,
     },
   },
   {
