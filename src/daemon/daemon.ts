@@ -332,7 +332,7 @@ export class Daemon {
     const { watchdogMs } = this.#service;
     if (watchdogMs === null) return;
     const { leaseTtlMs, workerGraceMs } = this.settings;
-    const isSpared = workerGraceMs > 0 && !this.#routing.needsWorker && this.#worker.view().hasPermit;
+    const isSpared = !this.#routing.needsWorker && this.#worker.hasPermit();
     this.#service.setWatchdog(
       watchdogTimeMs(watchdogMs, leaseTtlMs, this.#situation.isMaster, isSpared ? workerGraceMs : 0),
     );

@@ -8,6 +8,7 @@ import { standbysInDoubt } from '../core/detection/wal-comparison.js';
 import { gateOrder } from '../core/gate-time.js';
 import { guardOrder } from '../core/guard-deadline.js';
 import { expireVotes } from '../core/lease/lease.js';
+import { isSpared } from '../core/lease/permit.js';
 import { addSample } from '../core/lease/watch.js';
 import { serverNamed, voterNamed, votersOf } from '../core/links/links.js';
 import { isStarvedMaster } from '../core/links/starvation.js';
@@ -331,6 +332,10 @@ export class Worker {
       return;
     this.#remembered = { nodes, isKept };
     this.#ports.server.remember?.(nodes?.filter(({ kind }) => kind === 'node') ?? [], isKept);
+  }
+
+  hasPermit(): boolean {
+    return isSpared(this.#keeper);
   }
 
   isStarved(): boolean {

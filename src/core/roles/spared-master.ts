@@ -2,7 +2,7 @@
  * A master whose lease has lapsed while its server has a permit (I37). It sets no commit hold and changes nothing.
  * It collects votes, and resumes in its epoch if they show that nobody was elected meanwhile.
  */
-import { enterReclaim, failClaim } from '../election/election-round.js';
+import { claimUnderHold, enterReclaim, failClaim } from '../election/election-round.js';
 import { newLapsedMaster } from '../election/new-master.js';
 import { hasLaterTimeline, wouldShowLaterEpoch } from '../election/overtaken.js';
 import { hasLease, heldLinks, heldVoters, neededVotes } from '../lease/lease.js';
@@ -44,7 +44,7 @@ export function decideSpared(k: Keeper, turn: Turn, m: Master): void {
   for (const { voter, observation } of heldLinks(k))
     if (observation !== null && isOutvoted(k, observation))
       note(k, turn, 'outvoted', { voter, ballot: observation.ballot });
-  enterReclaim(k, turn, k.now + k.settings.leaseTtlMs);
+  claimUnderHold(k, turn, k.now);
 }
 
 function voteCounts(k: Keeper): { readonly held: number; readonly voters: number } {

@@ -1,6 +1,8 @@
 /** Lets one process at a time read and rewrite a file. The lock is a folder beside it. */
+
 import { mkdir, rmdir, stat } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
+import { hasCode } from './access.js';
 
 /** The holder of an older lock was killed. */
 const staleMs = 10_000;
@@ -11,7 +13,7 @@ async function tryLock(lock: string): Promise<boolean> {
     await mkdir(lock);
     return true;
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
+    if (!hasCode(error, 'EEXIST')) throw error;
   }
   const held = await stat(lock).catch(ignoreMissing);
   if (held !== undefined && Math.abs(Date.now() - held.mtimeMs) > staleMs)
@@ -19,8 +21,8 @@ async function tryLock(lock: string): Promise<boolean> {
   return false;
 }
 
-function ignoreMissing(error: NodeJS.ErrnoException): undefined {
-  if (error.code !== 'ENOENT') throw error;
+function ignoreMissing(error: unknown): undefined {
+  if (!hasCode(error, 'ENOENT')) throw error;
 }
 
 export async function withEditLock(path: string, edit: () => Promise<void>): Promise<void> {
