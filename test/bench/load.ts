@@ -1,10 +1,13 @@
 /** Benchmark cases `load` and `maxload`: whether the master of a cluster from `init` and `join` stays under load. */
+
 import { setTimeout as delay } from 'node:timers/promises';
 import type { TestCluster, TestNode } from '../../src/testbed/cluster.js';
 import { until } from '../../src/testbed/until.js';
 import { Writer } from '../../src/testbed/writer.js';
+import { lastRelease, type ReleasedProgram } from '../support/released-program.js';
 import { blockLogins, favourWorker, pinToCores, withLoad } from '../support/server-load.js';
 import type { Figure } from './figure.js';
+import { withLastRelease } from './release.js';
 import type { Site } from './site.js';
 
 const loadMs = 20_000;
@@ -103,14 +106,19 @@ function runner(
   site: Site,
   hasGate: boolean,
   connections: number,
+  release?: ReleasedProgram,
 ): (load: Load, clients: number) => Promise<number | null> {
   let cluster: TestCluster | null = null;
   return async (load, clients) => {
     if (cluster === null) await site.clear();
-    cluster ??= await site.installed({ hasGate, settings: { max_connections: String(connections) } });
+    cluster ??= await site.installed({
+      hasGate,
+      ...(release && { release }),
+      settings: { max_connections: String(connections) },
+    });
     const ms = await longestWaitUnder(cluster, load, clients);
     process.stderr.write(
-      `${load.name}, ${clients}: ${ms === null ? `killed\n${site.logs()}` : `${ms.toFixed(0)} ms`}\n`,
+      `${load.name}, ${clients}${release ? `, ${lastRelease}` : ''}: ${ms === null ? `killed\n${release ? '' : site.logs()}` : `${ms.toFixed(0)} ms`}\n`,
     );
     if (ms === null) cluster = null;
     return ms;
@@ -133,25 +141,43 @@ export async function measureLoads(site: Site, hasGate: boolean, runs: number): 
   return figures;
 }
 
-/** Doubles each load until the master is killed. */
-export async function measureMaxLoads(site: Site, hasGate: boolean): Promise<readonly Figure[]> {
-  const run = runner(site, hasGate, maxConnections);
-  const figures: Figure[] = [];
-  for (const load of loads) {
-    const { maxClients } = load;
-    if (maxClients === undefined) continue;
-    let held = 0;
-    for (
-      let clients = load.clients;
-      clients <= maxClients && (await run(load, clients)) !== null;
-      clients *= 2
-    )
-      held = clients;
-    figures.push({
-      name: `${titleOf(load, hasGate)}: most that was held, of ${load.clients} to ${maxClients}`,
-      unit: 'clients',
-      values: [held],
-    });
-  }
-  return figures;
+/** Doubles the load from `first` until the master is killed. If that happens at once, halves it instead. */
+async function mostHeld(run: ReturnType<typeof runner>, load: Load, first: number): Promise<number> {
+  let held = 0;
+  for (
+    let clients = first;
+    clients <= (load.maxClients ?? 0) && (await run(load, clients)) !== null;
+    clients *= 2
+  )
+    held = clients;
+  for (let clients = first / 2; held === 0 && clients >= load.clients; clients /= 2)
+    if ((await run(load, clients)) !== null) held = clients;
+  return held;
+}
+
+/** The last release goes first. This one begins with the load that has killed its master. */
+export function measureMaxLoads(site: Site, hasGate: boolean): Promise<readonly Figure[]> {
+  return withLastRelease(async (release) => {
+    const [released, present] = [
+      runner(site, hasGate, maxConnections, release),
+      runner(site, hasGate, maxConnections),
+    ];
+    const bases = new Map<Load, number>();
+    for (const load of loads)
+      if (load.maxClients !== undefined) bases.set(load, await mostHeld(released, load, load.clients));
+    const figures: Figure[] = [];
+    for (const [load, base] of bases) {
+      const { clients, maxClients = 0 } = load;
+      const held = await mostHeld(present, load, Math.min(maxClients, 2 * base || clients));
+      figures.push(
+        {
+          name: `${titleOf(load, hasGate)}: most that was held, of ${clients} to ${maxClients}`,
+          unit: 'clients',
+          values: [held],
+        },
+        { name: `${titleOf(load, hasGate)}: the same with ${lastRelease}`, unit: 'clients', values: [base] },
+      );
+    }
+    return figures;
+  });
 }

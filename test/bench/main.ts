@@ -54,7 +54,10 @@ const cases = {
   release: { runs: 8, what: 'a crash and pgbench with the commit gate, against the last release' },
   detection: { runs: 5, what: 'a crash, a frozen host and a stopped postmaster, against the last release' },
   load: { runs: 3, what: 'whether the master stays under queries, logins and ending sessions; needs root' },
-  maxload: { runs: 1, what: 'the same loads, doubled until the master is killed; needs root' },
+  maxload: {
+    runs: 1,
+    what: 'the same loads, doubled until the master is killed, against the last release; needs root',
+  },
   sessions: {
     runs: 3,
     what: 'a crash and a switchover with 100 and 1,000 sessions, against the same by hand',
