@@ -8,7 +8,7 @@ import { insideCopy, isServerData, walNames } from '../process/copy/data-layout.
 import { type OddFile, oddFiles } from '../process/copy/odd-files.js';
 import { externalWalPath, mountsInside } from '../process/copy/outside-paths.js';
 import { messageOf } from '../text/error-text.js';
-import { about, type Finding, type Level } from './diagnosis/finding.js';
+import { about, type Finding, type Level, problemOf } from './diagnosis/finding.js';
 
 const topic = 'data directory';
 const maxNamed = 5;
@@ -63,7 +63,11 @@ export async function fileFindings(node: string, dataDirectory: string): Promise
   try {
     const found = await obstaclesIn(dataDirectory);
     if (found.length === 0) return [about('ok', node, topic, 'no file would break pg_rewind or a copy')];
-    return describe(found).map(([level, text, advice]) => about(level, node, topic, text, advice));
+    return describe(found).map(([level, text, advice]) =>
+      level === 'problem'
+        ? problemOf('none', node, topic, text, advice)
+        : about(level, node, topic, text, advice),
+    );
   } catch (error) {
     const text = `the files in ${dataDirectory} could not be examined: ${messageOf(error)}`;
     return [about('warning', node, topic, text, "run pgkeeper check as the server's user")];

@@ -340,8 +340,7 @@ export class Daemon {
 
   #takeSettings(hasChanged: boolean): void {
     if (!this.#stopping) this.#http.configure(this.settings.http);
-    // The reload may have changed pg_hba.conf or a certificate.
-    this.#jobs.parts.logins.soon();
+    this.#jobs.onReload();
     if (!hasChanged) return;
     this.#worker.changeSettings(this.#live.core);
     this.#fitWatchdog();

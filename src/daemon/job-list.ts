@@ -44,6 +44,8 @@ export class JobList {
     const { sessionOnMaster, slots, archive, logical, space, streaming } = this.parts;
     const { masterLeaves, nodes } = now.view;
     slots.show(before, now);
+    this.parts.readiness.onSituation(now);
+    if (now.state.role !== before.state.role) scheduler.wake('readiness', loginPeriods.soonMs);
     if (masterLeaves && !before.view.masterLeaves) {
       sessionOnMaster.end();
       this.parts.diagnosis.stop();
@@ -64,6 +66,7 @@ export class JobList {
   onDecision(record: ReasonRecord): void {
     this.parts.startWatch.onDecision(record);
     this.parts.removal.onDecision(record);
+    this.parts.readiness.onDecision(record);
     this.parts.rebuilds.onDecision(record);
   }
 
@@ -75,6 +78,12 @@ export class JobList {
     if (worker.registry?.version === this.#version) return;
     this.#version = worker.registry?.version;
     scheduler.wake('diagnosis', 50);
+  }
+
+  /** A reload may have changed pg_hba.conf, a certificate or a setting that an election needs. */
+  onReload(): void {
+    this.parts.logins.soon();
+    this.#options.scheduler.wake('readiness', loginPeriods.soonMs);
   }
 
   onSettings(): void {
@@ -276,6 +285,14 @@ function jobsOf(options: JobOptions, parts: Parts): readonly Job<JobName>[] {
       when: () => !worker.isStarved(),
       run: () => logins.run(),
       stop: () => logins.stop(),
+    },
+    {
+      name: 'readiness',
+      first: loginPeriods.soonMs,
+      everyMs: loginPeriods.everyMs,
+      when: () => !worker.isStarved(),
+      run: (withSession) => parts.readiness.run(withSession),
+      stop: () => parts.readiness.stop(),
     },
     {
       name: 'proxies',

@@ -32,6 +32,7 @@ import { LoginWatch } from './jobs/login-watch.js';
 import { PasswordWatch } from './jobs/password-watch.js';
 import { PromotionWatch } from './jobs/promotion-watch.js';
 import { ProxyWatch } from './jobs/proxy-watch.js';
+import { ReadinessWatch } from './jobs/readiness/readiness-watch.js';
 import { RebuildService } from './jobs/rebuild-service.js';
 import { RemovedNode } from './jobs/removed-node.js';
 import { RestartService } from './jobs/restart-service.js';
@@ -79,6 +80,7 @@ export type JobName =
   | 'streaming'
   | 'promotion'
   | 'logins'
+  | 'readiness'
   | 'proxies'
   | 'password'
   | 'diagnosis'
@@ -135,6 +137,7 @@ export interface Parts {
   readonly promotion: PromotionWatch;
   readonly proxies: ProxyWatch;
   readonly logins: LoginWatch;
+  readonly readiness: ReadinessWatch;
   readonly diagnosis: DiagnosisPublisher;
   readonly rebuilds: RebuildService;
   readonly password: PasswordWatch;
@@ -241,8 +244,14 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
     promotion: new PromotionWatch(common),
     streaming: new StreamingWatch(common),
     proxies: new ProxyWatch({ ...common, onChange: () => void parts.logins.publish() }),
+    readiness: new ReadinessWatch({
+      ...common,
+      registry: () => worker.registry,
+      onChange: () => void parts.logins.publish(),
+    }),
     logins: new LoginWatch({
       ...common,
+      readiness: () => parts.readiness.report,
       proxyGaps: () => parts.proxies.gaps,
       registry: () => (situation().view.masterLeaves ? null : worker.registry),
       wake: (inMs) => scheduler.wake('logins', inMs),

@@ -7,7 +7,7 @@ import { type ConnectionOptions, conninfoOf } from '../../cluster/connection/con
 import type { Diagnosis } from '../../cluster/diagnosis/diagnose.js';
 import { diagnose, findingsFor } from '../../cluster/diagnosis/diagnose.js';
 import { type Advice, type WithMendKey, warningText, withMendKey } from '../../cluster/diagnosis/finding.js';
-import { type Forecast, unknownText } from '../../cluster/diagnosis/forecast/forecast.js';
+import type { Forecast } from '../../cluster/diagnosis/forecast/forecast.js';
 import { outageLines } from '../../cluster/diagnosis/forecast/outage.js';
 import { pollFollowing } from '../../cluster/polls/following-probe.js';
 import { pollMoveFacts } from '../../cluster/polls/move-facts.js';
@@ -50,6 +50,8 @@ export function explanationOf(diagnosis: Diagnosis): Explanation {
     epoch: forecast.epoch,
     master: forecast.master,
     master_alive: forecast.master_alive,
+    can_fail_over: forecast.can_fail_over,
+    reason: forecast.reason,
     would_promote: forecast.would_promote,
     why: forecast.why,
     places: forecast.places,
@@ -69,9 +71,7 @@ export function explanationOf(diagnosis: Diagnosis): Explanation {
 export function formatLines(forecast: Explanation): readonly string[] {
   if (forecast.unknown.length > 0)
     return [
-      item(
-        `The last known master is ${forecast.master} (epoch ${forecast.epoch}), and ${unknownText(forecast)}.`,
-      ),
+      item(`The last known master is ${forecast.master} (epoch ${forecast.epoch}), and ${forecast.reason}.`),
     ];
   return [
     ...headline(forecast),
@@ -87,7 +87,9 @@ export function formatLines(forecast: Explanation): readonly string[] {
       item(`${forecast.master_alive ? 'Would be blocked' : 'Blocked'}: ${block}.`),
     ),
     ...(forecast.way_out?.split('\n') ?? []).map((step) => item(`Fix: ${sentence(step)}`)),
-    ...forecast.warnings.map((warning) => item(`Warning: ${sentence(warning)}`)),
+    ...forecast.warnings
+      .filter((warning) => !forecast.blocked_by.some((block) => warning.startsWith(block)))
+      .map((warning) => item(`Warning: ${sentence(warning)}`)),
     ...outageText(forecast),
   ];
 }
@@ -114,7 +116,12 @@ function headline(forecast: Explanation): readonly string[] {
     ? `The master is ${master} (epoch ${epoch}). If it failed now,`
     : `The last master, ${master ?? 'unknown'} (epoch ${epoch}), is unreachable or is now a standby.`;
   if (next === null) return [item(`${now} ${alive ? 'no node would' : 'No node can'} be promoted.`)];
-  return [item(`${now} ${next} ${alive ? 'would be promoted' : 'is next to be promoted'}: ${why}.`)];
+  const isUnknown = forecast.can_fail_over === null;
+  const outlook = isUnknown ? 'would stand for election' : 'would be promoted';
+  return [
+    item(`${now} ${next} ${alive ? outlook : 'is next to be promoted'}: ${why}.`),
+    ...(isUnknown ? [item(`But ${forecast.reason}.`)] : []),
+  ];
 }
 
 /** A node with an obstacle is named, not counted as missing: low counts would suggest that it is down. */

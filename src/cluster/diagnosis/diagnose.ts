@@ -4,7 +4,7 @@
  */
 
 import type { ForeignRows } from '../../postgres/registry/foreign-rows.js';
-import type { ClusterPoll } from '../polls/cluster-poll.js';
+import { type ClusterPoll, masterOf } from '../polls/cluster-poll.js';
 import type { Following } from '../polls/following-probe.js';
 import type { LateRenewal } from '../polls/late-renewals.js';
 import type { SeenEndDates } from '../polls/login-poll.js';
@@ -13,6 +13,7 @@ import type { Reach, ServerFacts } from '../polls/server-facts.js';
 import type { Finding, View } from './finding.js';
 import type { Forecast } from './forecast/forecast.js';
 import { forecastOf } from './forecast/forecast.js';
+import { obstaclesOf } from './forecast/obstacles.js';
 import { failoverLosses, lossFindings } from './moves/losses.js';
 import { comparisonFindings } from './prerequisites/comparison.js';
 import { archiveFindings } from './subjects/archive.js';
@@ -37,6 +38,7 @@ import { plannedFindings } from './subjects/planned-work.js';
 import { proxyFindings } from './subjects/proxies.js';
 import { quorumFindings } from './subjects/quorum.js';
 import { reachabilityFindings } from './subjects/reachability.js';
+import { readinessFindings } from './subjects/readiness.js';
 import { foreignRowFindings, registryFindings } from './subjects/registry.js';
 import { replicaTroubles } from './subjects/replicas.js';
 import { streamingFindings } from './subjects/streaming.js';
@@ -57,6 +59,8 @@ export interface Inspection {
   readonly moveFacts?: MoveFacts;
   readonly endDates?: SeenEndDates;
   readonly foreignRows?: ForeignRows | null;
+  /** The findings that the caller has already. They count for the forecast, and are not repeated. */
+  readonly known?: readonly Finding[];
   readonly lateRenewal?: LateRenewal | null;
 }
 
@@ -66,7 +70,20 @@ export interface Diagnosis {
   readonly findings: readonly Finding[];
 }
 
-export function diagnose({
+export function diagnose(inspection: Inspection): Diagnosis {
+  const { cluster, moveFacts, known = [] } = inspection;
+  const facts = factFindings(inspection);
+  const forecast = forecastOf(cluster, obstaclesOf(cluster), [...known, ...facts]);
+  const findings = [
+    ...masterLeaseFindings(cluster, forecast),
+    ...facts,
+    ...failoverFindings(cluster, forecast),
+    ...(moveFacts === undefined ? [] : failoverLosses(moveFacts, forecast.would_promote)),
+  ];
+  return { cluster, forecast, findings };
+}
+
+function factFindings({
   cluster,
   servers,
   reach = [],
@@ -75,11 +92,10 @@ export function diagnose({
   endDates = new Map(),
   lateRenewal = null,
   foreignRows = null,
-}: Inspection): Diagnosis {
-  const forecast = forecastOf(cluster);
-  const findings = [
+  known = [],
+}: Inspection): readonly Finding[] {
+  return [
     ...outageFindings(cluster, reach),
-    ...masterLeaseFindings(cluster, forecast),
     ...identityFindings(cluster),
     ...otherWalFindings(cluster),
     ...reachabilityFindings(cluster, reach),
@@ -95,7 +111,7 @@ export function diagnose({
     ...unappliedFindings(cluster),
     ...versionFindings(cluster),
     ...gateFindings(cluster),
-    ...failoverFindings(cluster, forecast),
+    ...readinessFindings(cluster, known),
     ...streamingFindings(cluster),
     ...witnessFindings(cluster),
     ...quorumFindings(cluster),
@@ -111,14 +127,10 @@ export function diagnose({
     ...foreignRowFindings(foreignRows),
     ...clockFindings(cluster),
     ...(servers === undefined ? [] : comparisonFindings(cluster, servers)),
-    ...(following === null
-      ? []
-      : followingFindings(following, forecast.master_alive ? forecast.master : null)),
+    ...(following === null ? [] : followingFindings(following, masterOf(cluster) && cluster.registry.master)),
     ...(moveFacts === undefined ? [] : logicalFindings(moveFacts.logical)),
-    ...(moveFacts === undefined ? [] : failoverLosses(moveFacts, forecast.would_promote)),
     ...(moveFacts === undefined ? [] : lossFindings(moveFacts)),
   ];
-  return { cluster, forecast, findings };
 }
 
 export function findingsFor(view: View, { findings }: Diagnosis): readonly Finding[] {

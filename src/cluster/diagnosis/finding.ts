@@ -1,5 +1,7 @@
 /** A finding: one fact about the cluster, its severity, its fix, and the commands that show it. */
 
+import type { FailoverEffect } from '../../text/failover-effect.js';
+
 /** A problem prevents or endangers a failover, and fails `check`. A warning does not. */
 export type Level = 'ok' | 'warning' | 'problem';
 
@@ -13,6 +15,8 @@ export interface Condition {
   readonly level: Level;
   /** Printed by `check --json` and by the metrics. Never change a released value. */
   readonly topic: string;
+  /** forecast/verdict.ts decides from these whether a failover would work. */
+  readonly failover: FailoverEffect;
   readonly shownBy: readonly View[];
 }
 
@@ -25,6 +29,8 @@ export interface Advice {
 export interface Finding extends Condition {
   /** The node concerned, or null for the whole cluster. */
   readonly node: string | null;
+  /** The other voters towards which the node has lost its ability. Default: all nodes. */
+  readonly peers?: readonly string[];
   /** The fact, as `check` prints it after the node's name. */
   readonly text: string;
   /** The fact as a sentence that stands alone. */
@@ -38,9 +44,10 @@ export function condition(
   code: string,
   level: Level,
   topic: string,
+  failover: FailoverEffect,
   shownBy: readonly View[] = ['status', 'check'],
 ): Condition {
-  return { code, level, topic, shownBy };
+  return { code, level, topic, failover, shownBy };
 }
 
 /** `text` is a whole sentence. */
@@ -58,27 +65,49 @@ export function nodeFinding(kind: Condition, node: string, text: string, fix: st
   return { ...kind, node, text, sentence: `${node} ${text}`, fix };
 }
 
-/** A finding that only `check` lists. Its topic serves as its code. */
+/** Advice that only `check` lists, and on which no failover depends. Its topic serves as its code. */
 export function about(
-  level: Level,
+  level: Exclude<Level, 'problem'>,
   node: string | null,
   topic: string,
   text: string,
   fix: string | null = null,
 ): Finding {
   const sentence = node === null ? text : `${node}: ${text}`;
-  return { ...condition(topic, level, topic, ['check']), node, text, sentence, fix };
+  return { ...condition(topic, level, topic, 'none', ['check']), node, text, sentence, fix };
 }
 
 /** The same for one server. */
 export function finding(
-  level: Level,
+  level: Exclude<Level, 'problem'>,
   server: { readonly name: string },
   topic: string,
   text: string,
   fix: string | null = null,
 ): Finding {
   return about(level, server.name, topic, text, fix);
+}
+
+/** A problem that only `check` lists. Its topic serves as its code. */
+export function problemOf(
+  failover: FailoverEffect,
+  node: string | null,
+  topic: string,
+  text: string,
+  fix: string | null = null,
+): Finding {
+  return { ...about('warning', node, topic, text, fix), level: 'problem', failover };
+}
+
+/** A fact that could not be read. `error` has no password. */
+export function unverified(node: string | null, what: string, error: string): Finding {
+  return about(
+    'warning',
+    node,
+    'unverified',
+    `${what} could not be examined: ${error}`,
+    'correct what the error names, and run pgkeeper check again',
+  );
 }
 
 /** The fix in one line. Only `check` has room for the commands of a longer one. */

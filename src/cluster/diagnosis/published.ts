@@ -4,15 +4,14 @@ import { maskConninfo } from '../../core/formats/conninfo.js';
 import type { PublishedDiagnosis, PublishedFinding } from '../../postgres/reports/diagnosis-file.js';
 import { type Diagnosis, troublesOf } from './diagnose.js';
 import { type Finding, shortFix } from './finding.js';
-import { unknownText } from './forecast/forecast.js';
 import { verdictFindings } from './subjects/failover.js';
 import { withoutLease } from './subjects/master-lease.js';
 import { notApplied } from './subjects/unapplied.js';
 
-/** The dashboard's warnings, and a blocked failover, which it shows in a panel of its own. */
+/** The dashboard's warnings, and a blocked or unknown failover, which it shows in a panel of its own. */
 export function troublesWithVerdict(diagnosis: Diagnosis): readonly Finding[] {
   const verdict = verdictFindings(diagnosis.forecast, diagnosis.findings);
-  return [...troublesOf(diagnosis), ...verdict.filter(({ level }) => level === 'problem')];
+  return [...troublesOf(diagnosis), ...verdict.filter(({ level }) => level !== 'ok')];
 }
 
 export function publishedFinding(found: Finding): PublishedFinding {
@@ -30,16 +29,15 @@ export function publishedFinding(found: Finding): PublishedFinding {
 
 export function publishedDiagnosis(diagnosis: Diagnosis): PublishedDiagnosis {
   const { cluster, forecast } = diagnosis;
-  const isUnknown = forecast.unknown.length > 0;
   const reason = [
     ...diagnosis.findings.filter(({ code }) => code === withoutLease.code).map(({ sentence }) => sentence),
-    ...(isUnknown ? [unknownText(forecast)] : forecast.blockers.map(({ text }) => text)),
+    ...(forecast.reason === null ? [] : [forecast.reason]),
   ].join('; ');
   return {
     epoch: cluster.registry.epoch,
     version: cluster.registry.version,
     master: forecast.master_alive ? forecast.master : null,
-    canFailOver: isUnknown ? null : forecast.would_promote !== null,
+    canFailOver: forecast.can_fail_over,
     nextMaster: forecast.would_promote,
     reason: maskConninfo(reason) || null,
     findings: troublesWithVerdict(diagnosis)

@@ -328,7 +328,7 @@ function evaluateSettings(poll: Answered, name: string): ValidatedSettings {
 }
 
 /** A worker that has sent no statement for this long counts as not running. */
-function longestSilenceMs(cluster: ClusterPoll): number {
+export function longestSilenceMs(cluster: ClusterPoll): number {
   const times = cluster.nodes.flatMap(({ voter, poll }) => {
     const settings = poll.kind === 'answered' ? settingsOfNode(poll, voter.name).settings : null;
     return settings === null ? [] : [settings.keepaliveTimeMs * settings.keepaliveCount];

@@ -29,6 +29,8 @@ export interface Following {
   readonly refusals: readonly Refusal[];
   /** Nodes whose attempts had to be made from this host, with this host's password file. */
   readonly unverified: readonly string[];
+  /** The attempts that could not be made. */
+  readonly failures?: readonly Pick<Refusal, 'from' | 'to' | 'reason'>[];
 }
 
 interface Node {
@@ -44,6 +46,7 @@ export async function pollFollowing(cluster: ClusterPoll, here: string | null): 
   return {
     refusals: tried.flatMap(({ refusals }) => refusals),
     unverified: tried.flatMap(({ unverified }) => unverified),
+    failures: tried.flatMap(({ failures = [] }) => failures),
   };
 }
 
@@ -98,7 +101,7 @@ export async function refusalsAt(
     .map(async (from) => {
       const client = await openFor(from.voter.conninfo).catch(() => null);
       if (client === null) return [];
-      const reason = await tryThere(client, conninfoTowards(from, to), true);
+      const reason = await askThere(client, conninfoTowards(from, to), true).catch(() => null);
       client.end().catch(() => undefined);
       return reason === null || reason === 'unverified' ? [] : [{ from: from.voter.name, reason }];
     });
@@ -109,14 +112,20 @@ async function followingOf(from: Node, nodes: readonly Node[], here: string | nu
   const found: Refusal[] = [];
   let isUnverified = false;
   const { name, conninfo: own } = from.voter;
-  const client = await openFor(own).catch(() => null);
-  // An unreachable node is reported elsewhere.
-  if (client === null) return { refusals: [], unverified: [] };
+  const failures: Pick<Refusal, 'from' | 'to' | 'reason'>[] = [];
+  const failed =
+    (to: string) =>
+    (error: unknown): null => {
+      failures.push({ from: name, to, reason: failureText(classifyFailure(error)) });
+      return null;
+    };
+  const client = await openFor(own).catch(failed('the other nodes'));
+  if (client === null) return { refusals: [], unverified: [], failures };
   try {
     for (const to of nodes) {
       if (to === from || to.observation.replication.some((row) => row.name === name)) continue;
       const conninfo = conninfoTowards(from, to);
-      const there = await tryThere(client, conninfo);
+      const there = await askThere(client, conninfo, false).catch(failed(to.voter.name));
       const reason = there === 'unverified' ? await tryHere(conninfo) : there;
       isUnverified ||= there === 'unverified' && name !== here;
       if (reason === null) continue;
@@ -136,7 +145,7 @@ async function followingOf(from: Node, nodes: readonly Node[], here: string | nu
   } finally {
     client.end().catch(() => undefined);
   }
-  return { refusals: found, unverified: isUnverified ? [name] : [] };
+  return { refusals: found, unverified: isUnverified ? [name] : [], failures };
 }
 
 /**
@@ -184,11 +193,6 @@ async function askThere(client: pg.Client, conninfo: string, countsTimeout: bool
   if (cause === 'connection') return failure;
   // If the conninfo has a password, this error means that the server let it in without asking for one.
   return keywordOf(conninfo, 'password') === undefined ? 'unverified' : null;
-}
-
-/** For callers that report a failure of the asked server elsewhere. */
-function tryThere(client: pg.Client, conninfo: string, countsTimeout = false): Promise<string | null> {
-  return askThere(client, conninfo, countsTimeout).catch(() => null);
 }
 
 async function tryHere(conninfo: string): Promise<string | null> {

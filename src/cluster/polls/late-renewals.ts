@@ -15,10 +15,8 @@ const sql = `select e.node, e.at, d.* from pgkeeper.events e,
     jsonb_to_record(e.details) d ("lateMs" float8, "slackMs" float8, "comfortableMs" float8)
   where e.code = 'renewal-late' and e.at > now() - interval '1 day' order by d."comfortableMs" desc, e.at desc limit 1`;
 
-/** Null if the last day had none, or if this role may not read the events. */
-export function readLateRenewal(client: pg.Client): Promise<LateRenewal | null> {
-  return queryWithTimeout(client, sql, [], 2 * serverPollTimeoutMs).then(
-    ({ rows }) => (rows[0] as LateRenewal | undefined) ?? null,
-    () => null,
-  );
+/** Null if the last day had none. */
+export async function readLateRenewal(client: pg.Client): Promise<LateRenewal | null> {
+  const { rows } = await queryWithTimeout(client, sql, [], 2 * serverPollTimeoutMs);
+  return (rows[0] as LateRenewal | undefined) ?? null;
 }

@@ -7,11 +7,12 @@ import { withReusedClient } from '../../postgres/client/reused-sessions.js';
 import { loginRetryMs } from '../../postgres/reports/login-report.js';
 import type { Session } from '../connection/session.js';
 import { answered, type ClusterPoll, pollSession, pollWithReplicas } from './cluster-poll.js';
+import { recordIn, type Unread } from './unread.js';
 
 /** The end dates that this command has seen itself, by the server that it logged in to. */
 export type SeenEndDates = ReadonlyMap<string, readonly EndDate[]>;
 
-export async function pollEndDates(cluster: ClusterPoll): Promise<SeenEndDates> {
+export async function pollEndDates(cluster: ClusterPoll, unread: Unread[]): Promise<SeenEndDates> {
   const servers = [...cluster.nodes, ...(cluster.replicas ?? [])].filter((one) => answered(one) !== null);
   const roles = servers
     .filter(({ voter }) => voter.kind === 'node')
@@ -25,17 +26,18 @@ export async function pollEndDates(cluster: ClusterPoll): Promise<SeenEndDates> 
       for (const one of kind === 'witness' ? await passwordEndDates(client, []) : [])
         dates.push({ ...one, subject: `${one.subject} on ${name}` });
       return [[name, dates] as const];
-    }).catch(() => []),
+    }).catch(recordIn(unread, `the end dates on ${name}`, [])),
   );
   return new Map((await Promise.all(seen)).flat());
 }
 
-/** If a worker reports a failed login or a closed listener, waits for its next attempt: the operator may just have fixed the cause. */
+/** If a worker reports a failed login, a fault or a closed listener, waits for its next attempt: the operator may just have fixed the cause. */
 export async function pollWithFreshLogins(session: Session): Promise<ClusterPoll | null> {
   const cluster = await pollWithReplicas(session);
   const servers = [...(cluster?.nodes ?? []), ...(cluster?.replicas ?? [])];
   const reports = servers.flatMap((one) => answered(one)?.logins ?? []);
-  if (!reports.some(({ failures, listenerError }) => failures.length > 0 || listenerError)) return cluster;
+  if (!reports.some(({ failures, faults, listenerError }) => failures.length > 0 || faults || listenerError))
+    return cluster;
   await delay(loginRetryMs + 1500);
   return pollWithReplicas(session);
 }

@@ -22,6 +22,7 @@ import { programVersion } from '../../terminal/version.js';
 import { nameFieldsOf } from '../../text/authentication-lines.js';
 import { messageOf } from '../../text/error-text.js';
 import { readRights } from './missing-rights.js';
+import { recordIn, type Unread } from './unread.js';
 
 export interface ServerSetting {
   readonly value: string;
@@ -115,6 +116,7 @@ export interface ServerFacts {
    * none, or if this role cannot see it.
    */
   readonly fileMistake: string | null;
+  readonly unread?: readonly Unread[];
   /** Ordinary connections still free. */
   readonly freeConnections: number;
   /** Lines of pg_hba.conf that let clients of other hosts in; null = hidden from this role. Print them with maskRules. */
@@ -255,21 +257,28 @@ export async function readServerFacts(client: pg.Client, name: string): Promise<
     row.superuser || majorOfNumber(row.version_num) < since.parameterPrivileges
       ? { missing: [], throughPublic: [] }
       : await readRights(ask, row.role, isComplete);
-  const desiredSync = await ask(desiredSyncSql).catch(() => []);
-  const mistake = await ask(fileMistakeSql).catch(() => []);
-  const [archiving] = await ask(`select ${archiveFiguresSql} as figures`).catch(() => []);
-  const clientRules = await ask(clientRulesSql).catch(() => null);
+  const unread: Unread[] = [];
+  const desiredSync = await ask(desiredSyncSql).catch(recordIn(unread, 'synchronous_standby_names', []));
+  const mistake = await ask(fileMistakeSql).catch(recordIn(unread, 'the configuration files', []));
+  const [archiving] = await ask(`select ${archiveFiguresSql} as figures`).catch(
+    recordIn(unread, 'the archiver', []),
+  );
+  const clientRules = await ask(clientRulesSql).catch(recordIn(unread, 'pg_hba.conf', null));
   const retaining =
     majorOfNumber(row.version_num) < since.conflictDetectionSlot
       ? []
-      : await ask(retainingSql).catch(() => []);
+      : await ask(retainingSql).catch(recordIn(unread, 'the subscriptions', []));
   const settings = { ...row.settings };
   // A physical WAL sender has the server's value, whatever its role has.
   if (sessionSources.includes(settings[senderTimeoutSetting]?.source)) {
-    const [configured] = await ask(configuredSql, [senderTimeoutSetting]).catch(() => []);
+    const [configured] = await ask(configuredSql, [senderTimeoutSetting]).catch(
+      recordIn(unread, 'wal_sender_timeout', []),
+    );
     settings[senderTimeoutSetting] = { value: String(configured?.['setting'] ?? '-1'), source: null };
   }
-  for (const { name, value } of await ask(afterRestartSql, [settingNames]).catch(() => [])) {
+  for (const { name, value } of await ask(afterRestartSql, [settingNames]).catch(
+    recordIn(unread, 'the settings for the next start', []),
+  )) {
     const setting = settings[String(name)];
     if (setting !== undefined) settings[String(name)] = { ...setting, afterRestart: String(value) };
   }
@@ -298,6 +307,7 @@ export async function readServerFacts(client: pg.Client, name: string): Promise<
     replayPaused: row.replay_paused,
     syncWish: (desiredSync[0]?.['setting'] as string | null | undefined) ?? null,
     fileMistake: (mistake[0]?.['mistake'] as string | undefined) ?? null,
+    unread,
     freeConnections: row.free_connections,
     clientRules:
       clientRules?.map(
@@ -307,10 +317,10 @@ export async function readServerFacts(client: pg.Client, name: string): Promise<
   };
 }
 
-/** The roles that can read the registered conninfos. Empty if this role may not use the schema. */
+/** The roles that can read the registered conninfos. */
 export async function conninfoReaders(client: pg.Client): Promise<readonly string[]> {
-  const result = await queryWithTimeout(client, conninfoReadersSql, [], factsTimeoutMs).catch(() => null);
-  return (result?.rows ?? []).map(({ name }) => String(name));
+  const result = await queryWithTimeout(client, conninfoReadersSql, [], factsTimeoutMs);
+  return result.rows.map(({ name }) => String(name));
 }
 
 /**

@@ -62,6 +62,8 @@ export interface WorkerSession {
   readonly state: WorkerState;
   /** The time since its last statement on this server. */
   readonly silentMs: number;
+  /** The age of the session. */
+  readonly ageMs?: number;
 }
 
 /** A row of node_info joined with node_state, as read on one server. */
@@ -162,7 +164,8 @@ select current_setting('server_version_num')::int as server_version,
   (select json_agg(a.application_name) from pg_stat_activity a
    where a.application_name like 'pgkeeper host %' and ${isMonitorSql}) as host_notices,
   (select json_agg(json_build_object('name', a.application_name, 'silentMs',
-      extract(epoch from clock_timestamp() - coalesce(a.state_change, a.backend_start)) * 1000) order by a.backend_start)
+      extract(epoch from clock_timestamp() - coalesce(a.state_change, a.backend_start)) * 1000,
+      'ageMs', extract(epoch from clock_timestamp() - a.backend_start) * 1000) order by a.backend_start)
    from pg_stat_activity a where a.application_name like 'pgk %' and ${isWorkerSql}) as workers,
   (select a.application_name from pg_locks l join pg_stat_activity a using (pid)
    where l.granted and l.mode = 'ExclusiveLock' and ${isVoteLockSql('$2')}
@@ -201,7 +204,9 @@ interface DetailsRow {
   readonly disk_notices: readonly string[] | null;
   readonly password_report: string | null;
   readonly host_notices: readonly string[] | null;
-  readonly workers: readonly { readonly name: string; readonly silentMs: number }[] | null;
+  readonly workers:
+    | readonly { readonly name: string; readonly silentMs: number; readonly ageMs: number }[]
+    | null;
   readonly overloaded: readonly string[];
   readonly holder: string | null;
   readonly obstacle_facts: ObstacleFacts;
@@ -279,9 +284,9 @@ async function readDetails(
     kind: 'answered',
     ...seen,
     registered: details.registered ?? [],
-    workers: (details.workers ?? []).flatMap(({ name, silentMs }) => {
+    workers: (details.workers ?? []).flatMap(({ name, ...times }) => {
       const worker = parseWorkerName(name);
-      return worker === null ? [] : [{ ...worker, silentMs }];
+      return worker === null ? [] : [{ ...worker, ...times }];
     }),
     voteHolder: details.holder === null ? null : (parseWorkerName(details.holder)?.node ?? details.holder),
     obstacleFacts: details.obstacle_facts,

@@ -55,13 +55,13 @@ ways as (
 select rolname as role, array_agg(relname::text order by relname) as tables, way from ways
 where way is not null group by rolname, way order by rolname, way`;
 
-/** Reads only catalogs that every role may read. Null if the server does not answer. */
-export async function pollWriters(client: pg.Client, versionNum: number): Promise<readonly Writer[] | null> {
+/** Reads only catalogs that every role may read. */
+export async function pollWriters(client: pg.Client, versionNum: number): Promise<readonly Writer[]> {
   const maySkipTriggers =
     majorOfNumber(versionNum) < since.parameterPrivileges
       ? 'false'
       : `exists (select from pg_parameter_acl p, aclexplode(p.paracl) a where p.parname = 'session_replication_role'
           and a.privilege_type = 'SET' and case a.grantee when 0 then true else pg_has_role(r.oid, a.grantee, 'member') end)`;
-  const result = await queryWithTimeout(client, writersSql(maySkipTriggers), [], timeoutMs).catch(() => null);
-  return result === null ? null : (result.rows as Writer[]);
+  const result = await queryWithTimeout(client, writersSql(maySkipTriggers), [], timeoutMs);
+  return result.rows as Writer[];
 }

@@ -3,15 +3,19 @@
  * The master's worker polls the cluster after a change, and every minute. The others copy its result, and poll only
  * while it has none.
  */
+
 import { lstat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { diagnose } from '../../cluster/diagnosis/diagnose.js';
 import { publishedDiagnosis } from '../../cluster/diagnosis/published.js';
 import { pollCluster } from '../../cluster/polls/cluster-poll.js';
 import type { ClusterDigest } from '../../core/cluster-digest.js';
+import type { ReasonCode } from '../../core/model/reasons.js';
+import { queryWithTimeout } from '../../postgres/client/connect.js';
 import { KeptSession } from '../../postgres/client/kept-session.js';
 import {
   diagnosisFile,
+  type FailedDiagnosis,
   formatDiagnosis,
   type PublishedDiagnosis,
   readDiagnosis,
@@ -19,6 +23,7 @@ import {
 import type { Disk } from '../../process/disk/disk.js';
 import { removeEntryAsync, replaceFileAsync } from '../../process/files/durable-async.js';
 import type { Settings } from '../../settings/settings.js';
+import { maskedMessageOf } from '../../text/error-text.js';
 import type { Worker } from '../../worker/worker.js';
 import type { Next } from './scheduler.js';
 import type { SharedSession } from './shared-session.js';
@@ -30,6 +35,16 @@ const copyEveryMs = 4000;
 const waitForMasterMs = 3000;
 const newMasterPauseMs = 500;
 const pollAfterMs = { change: 300, settling: 5000, progress: 10_000, problem: 15_000, healthy: 60_000 };
+
+/** Each change of a worker's login report comes with one of these events. */
+const reportCodes: readonly ReasonCode[] = [
+  'login-fails',
+  'login-works',
+  'failover-at-risk',
+  'failover-risk-ended',
+];
+const newEventsSql = `select coalesce(max(id), $1)::text as "lastId", coalesce(bool_or(code = any($2)), false) as "isNew"
+  from pgkeeper.events where id > $1`;
 
 export interface DiagnosisPublisherOptions {
   readonly worker: Worker;
@@ -47,6 +62,7 @@ export class DiagnosisPublisher {
   readonly #session = new KeptSession('pgkeeper diagnosis');
   #polled: { readonly digest: ClusterDigest; readonly at: number; readonly againMs: number } | null = null;
   #copied = { members: '', text: '', at: 0, changedAt: 0 };
+  #events = { lastId: '0', isNew: false, readAt: 0 };
   #uncopiedSince: number | null = null;
   #masterSince: number | null = null;
 
@@ -110,7 +126,7 @@ export class DiagnosisPublisher {
   async #poll(): Promise<Next> {
     const { worker, settings } = this.#options;
     const [digest, last] = [worker.digest(), this.#polled];
-    const hasChanged = digest.members !== last?.digest.members;
+    const hasChanged = digest.members !== last?.digest.members || (await this.#hasNewReport());
     if (last !== null) {
       const ageMs = performance.now() - last.at;
       // Each attempt of a blocked election changes the digest.
@@ -121,20 +137,42 @@ export class DiagnosisPublisher {
     const { ownConninfo: conninfo, nodeName } = settings();
     const cluster = await this.#session
       .run(conninfo, timeoutMs, (client) => pollCluster({ client, conninfo }, null, true, { name: nodeName }))
-      .catch(() => null);
-    const diagnosis = cluster && publishedDiagnosis(diagnose({ cluster }));
+      .catch(maskedMessageOf);
+    this.#events.isNew = false;
+    const diagnosis =
+      typeof cluster === 'string' ? null : cluster && publishedDiagnosis(diagnose({ cluster }));
     const isHealthy = diagnosis?.findings.every(({ severity }) => severity !== 'problem') === true;
     const againMs = pollAfterMs[hasChanged ? 'settling' : isHealthy ? 'healthy' : 'problem'];
     this.#polled = { digest, at: performance.now(), againMs };
     // A turn must not run inside a job: the scheduler would catch the error of a broken invariant.
-    if (diagnosis !== null && diagnosis.canFailOver !== null)
+    if (diagnosis !== null && (diagnosis.canFailOver !== null || diagnosis.nextMaster !== null))
       queueMicrotask(() => worker.setNextMaster(diagnosis.nextMaster, diagnosis.epoch));
-    await this.#write(diagnosis);
+    const { epoch = 0, version = 0 } = worker.registry ?? {};
+    await this.#write(
+      typeof cluster === 'string'
+        ? { epoch, version, unknown: `the worker could not poll its server: ${cluster}` }
+        : diagnosis,
+    );
     return 'idle';
   }
 
+  /** The digest does not show the workers' reports. If the events cannot be read, the next poll finds a new one. */
+  async #hasNewReport(): Promise<boolean> {
+    const { worker, settings } = this.#options;
+    const events = this.#events;
+    if (events.isNew || !worker.isMaster() || performance.now() < events.readAt) return events.isNew;
+    const found = await this.#session
+      .run(settings().ownConninfo, timeoutMs, (client) =>
+        queryWithTimeout(client, newEventsSql, [events.lastId, reportCodes], timeoutMs),
+      )
+      .catch(() => null);
+    const readAt = performance.now() + (found === null ? pollAfterMs.healthy : copyEveryMs);
+    this.#events = { ...events, ...found?.rows[0], readAt };
+    return this.#events.isNew;
+  }
+
   /** On a full disk the old file is removed, so that it does not pass for current. */
-  async #write(diagnosis: PublishedDiagnosis | null): Promise<void> {
+  async #write(diagnosis: PublishedDiagnosis | FailedDiagnosis | null): Promise<void> {
     const { dataDirectory, nodeName, keepaliveTimeMs, keepaliveCount } = this.#options.settings();
     const file = join(dataDirectory ?? '', diagnosisFile);
     if (diagnosis === null && (await lstat(file).catch(() => null)) === null) return;

@@ -13,7 +13,7 @@ import {
   tlsEndDates,
   verificationEndDates,
 } from '../../postgres/client/end-dates.js';
-import { classifyFailure, type Failure } from '../../postgres/client/failure.js';
+import { ConninfoError, classifyFailure, type Failure } from '../../postgres/client/failure.js';
 import { probeConninfo } from '../../postgres/client/receiver-probe.js';
 import type { LoginFailure } from '../../postgres/reports/login-report.js';
 
@@ -105,9 +105,10 @@ export class LoginProbe {
       const found = await attempt({ server: target.name, login: 'replication' }, conninfo);
       // A full server has not rejected the login, and this node may have one of its WAL senders already.
       return found.failure?.message.includes('max_wal_senders') ? [] : [found];
-    } catch {
+    } catch (error) {
       // The server's libpq may accept a conninfo or an authentication method that pgkeeper cannot use.
-      return [];
+      if (error instanceof UnsupportedMethodError || error instanceof ConninfoError) return [];
+      return [{ server: target.name, login: 'replication', failure: classifyFailure(error), endDates: [] }];
     }
   }
 }

@@ -24,6 +24,7 @@ import { type FailureKind, isSilence } from '../../postgres/client/failure.js';
 import { KeptSession } from '../../postgres/client/kept-session.js';
 import {
   type LoginFailure,
+  type LoginReport,
   loginName,
   loginReportSession,
   loginRetryMs,
@@ -55,6 +56,7 @@ export interface LoginWatchOptions {
   readonly listenerDates: () => readonly EndDate[];
   readonly listenerError: () => string | undefined;
   readonly proxyGaps: () => readonly ProxyGap[];
+  readonly readiness: () => Pick<LoginReport, 'faults' | 'electionError'>;
   readonly note: (note: Note) => void;
   /** Asks for an early run. */
   readonly wake: (inMs: number) => void;
@@ -163,12 +165,13 @@ export class LoginWatch {
 
   /** Shows the present report to the commands. Never rejects. */
   publish(): Promise<void> {
-    const { ownConninfo, listenerError, proxyGaps } = this.#options;
+    const { ownConninfo, listenerError, proxyGaps, readiness } = this.#options;
     const report = {
       failures: [...this.#logins.values()].flatMap(({ failure }) => failure ?? []),
       endDates: this.#endDates.filter((one) => endsSoon(one, Date.now())),
       listenerError: listenerError(),
       proxyGaps: proxyGaps(),
+      ...readiness(),
     };
     this.#published = this.#published
       .then(() =>

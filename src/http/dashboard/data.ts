@@ -67,6 +67,8 @@ export interface Takeover {
     readonly reason: string;
   }[];
   readonly blockedBy: readonly string[];
+  /** Set if it is unknown whether a failover would work. */
+  readonly doubt: string | null;
   /** The steps that unblock a failover. */
   readonly wayOut: readonly string[];
   /** The longest expected time without writes. */

@@ -24,8 +24,17 @@ export interface PublishedDiagnosis {
   readonly findings: readonly PublishedFinding[];
 }
 
+export interface FailedDiagnosis extends Pick<PublishedDiagnosis, 'epoch' | 'version'> {
+  /** Why there is none. */
+  readonly unknown: string;
+}
+
 /** The text is ASCII, which passes every server encoding. The file expires when `node` is silent for `maxSilenceMs`. */
-export function formatDiagnosis(diagnosis: PublishedDiagnosis, node: string, maxSilenceMs: number): string {
+export function formatDiagnosis(
+  diagnosis: PublishedDiagnosis | FailedDiagnosis,
+  node: string,
+  maxSilenceMs: number,
+): string {
   return JSON.stringify({ ...diagnosis, node, maxSilenceMs, writtenAt: Date.now() }, (_, value) =>
     typeof value === 'string' ? value.replace(/[^\n -~]/g, '?') : value,
   );

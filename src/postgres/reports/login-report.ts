@@ -1,9 +1,11 @@
 /**
- * How commands learn what a worker's trial logins have found, and what its HTTP listener has seen. The worker keeps a
+ * How commands learn what a worker's trial logins and its readiness check have found, and what its HTTP listener has seen. The worker keeps a
  * session on its server, whose last statement has the report as a comment. That session is always open, because it
  * could not be opened once the logins fail.
  */
+
 import type pg from 'pg';
+import { type FailoverEffect, parseEffect } from '../../text/failover-effect.js';
 import { oneLine } from '../../text/one-line.js';
 import { queryWithTimeout } from '../client/connect.js';
 import { type EndDate, endDateName } from '../client/end-dates.js';
@@ -28,7 +30,19 @@ export interface ProxyGap {
   readonly nodes: readonly string[];
 }
 
+/** Something on a standby that would harm a failover. */
+export interface Fault {
+  readonly topic: string;
+  readonly failover: FailoverEffect;
+  readonly text: string;
+  readonly fix: string;
+}
+
 export interface LoginReport {
+  /** Never empty. */
+  readonly faults?: readonly Fault[];
+  /** Why the last of several elections in a row has failed. */
+  readonly electionError?: string | undefined;
   readonly proxyGaps?: readonly ProxyGap[];
   readonly failures: readonly LoginFailure[];
   /** Only those that are near. */
@@ -56,16 +70,32 @@ const timeoutMs = 3000;
 /** pg_stat_activity shows 1023 bytes of a statement by default. */
 const maxCharacters = 1000;
 const maxErrorCharacters = 160;
+const maxFaultCharacters = 240;
+const seeCheck = 'pgkeeper check shows how to fix it';
+
+const incomplete: Fault = {
+  topic: 'worker',
+  failover: 'maybe-election',
+  text: 'its worker reports more faults than pg_stat_activity shows',
+  fix: 'see pgkeeper events',
+};
 
 type Entry =
+  | readonly ['election', string]
+  | readonly ['fault', string, string, string, string]
+  | readonly ['more']
   | readonly ['failure', LoginFailure['login'], boolean, string, ...string[]]
   | readonly ['date', EndDate['kind'], string, number]
   | readonly ['proxy', string, ...string[]]
   | readonly ['listener', string];
 
 /** Leaves out the entries that do not fit. The log and the metrics have all. */
-export function reportComment({ failures, endDates, listenerError, proxyGaps = [] }: LoginReport): string {
-  const entries = [
+export function reportComment(report: LoginReport): string {
+  const { failures, endDates, listenerError, proxyGaps = [], faults = [], electionError } = report;
+  const entries: Entry[] = [
+    ...(electionError === undefined
+      ? []
+      : [['election', electionError.slice(0, maxFaultCharacters)] as const]),
     ...groupFailures(failures).map(
       ({ login, isRejected, error, servers }): Entry => [
         'failure',
@@ -75,13 +105,25 @@ export function reportComment({ failures, endDates, listenerError, proxyGaps = [
         ...servers,
       ],
     ),
+    ...faults.map(
+      ({ topic, failover, text, fix }): Entry => [
+        'fault',
+        topic,
+        failover,
+        text.slice(0, maxFaultCharacters),
+        fix.length > maxErrorCharacters ? seeCheck : fix,
+      ],
+    ),
     ...endDates.map(({ kind, subject, at }): Entry => ['date', kind, subject, at]),
   ];
   if (listenerError !== undefined) entries.push(['listener', listenerError.slice(0, maxErrorCharacters)]);
   for (const { proxy, nodes } of proxyGaps) entries.push(['proxy', proxy, ...nodes]);
   const kept: Entry[] = [];
   for (const entry of entries) if (inAscii([...kept, entry]).length <= maxCharacters) kept.push(entry);
-  return inAscii(kept);
+  const lacksFault = entries.some(
+    (one) => !kept.includes(one) && (one[0] === 'fault' || one[0] === 'failure'),
+  );
+  return inAscii(lacksFault ? [...kept, ['more']] : kept);
 }
 
 /** ASCII passes every server encoding. */
@@ -99,10 +141,11 @@ export async function showLoginReport(client: pg.Client, report: LoginReport): P
 export const loginReportSql = `(select substring(a.query from '^select -- (.*)$') from pg_stat_activity a
     where a.application_name = '${loginReportSession}' and ${isWorkerSql} order by a.backend_start desc limit 1)`;
 
-/** A comment that was cut, or that this release cannot read, reports nothing. */
+/** An entry of a newer release is left out. A comment that was cut counts as a fault. */
 export function parseLoginReport(comment: string | null): LoginReport {
   const report = { failures: [] as LoginFailure[], endDates: [] as EndDate[] };
-  let listener = {};
+  const errors: { listenerError?: string; electionError?: string } = {};
+  const faults: Fault[] = [];
   const proxyGaps: ProxyGap[] = [];
   try {
     for (const entry of JSON.parse(comment ?? '[]') as readonly Entry[]) {
@@ -113,11 +156,26 @@ export function parseLoginReport(comment: string | null): LoginReport {
       } else if (entry[0] === 'date') {
         const date = { kind: entry[1], subject: oneLine(entry[2]), at: new Date(entry[3]).getTime() };
         if (endDateName(date) !== undefined && !Number.isNaN(date.at)) report.endDates.push(date);
-      } else if (entry[0] === 'proxy') proxyGaps.push({ proxy: oneLine(entry[1]), nodes: entry.slice(2) });
-      else if (entry[0] === 'listener') listener = { listenerError: oneLine(entry[1]) };
+      } else if (entry[0] === 'fault') {
+        const [, topic, failover, text, fix] = entry;
+        faults.push({
+          topic: oneLine(topic),
+          failover: parseEffect(failover),
+          text: oneLine(text),
+          fix: oneLine(fix),
+        });
+      } else if (entry[0] === 'more') faults.push(incomplete);
+      else if (entry[0] === 'election') errors.electionError = oneLine(entry[1]);
+      else if (entry[0] === 'proxy') proxyGaps.push({ proxy: oneLine(entry[1]), nodes: entry.slice(2) });
+      else if (entry[0] === 'listener') errors.listenerError = oneLine(entry[1]);
     }
-    return { ...report, ...listener, ...(proxyGaps.length > 0 && { proxyGaps }) };
+    return {
+      ...report,
+      ...errors,
+      ...(faults.length > 0 && { faults }),
+      ...(proxyGaps.length > 0 && { proxyGaps }),
+    };
   } catch {
-    return { failures: [], endDates: [] };
+    return { failures: [], endDates: [], faults: [incomplete] };
   }
 }

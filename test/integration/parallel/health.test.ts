@@ -1,5 +1,7 @@
 /** The views health, findings and status, as a monitoring role reads them on a cluster from `init` and `join`. */
+
 import assert from 'node:assert/strict';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before } from 'node:test';
 import { readFileOrEmpty } from '../../../src/process/read-file-or-empty.js';
@@ -113,10 +115,45 @@ cluster.step('del_node with a quoted seqno gives a hint', async () => {
   assert.match(text, /del_node\(3\)/);
 });
 
+cluster.step('standbys that refuse each other make it false, in explain too', async () => {
+  const standbys = cluster.nodes.slice(1).map(({ server }) => {
+    const path = join(server.dataDirectory, 'pg_hba.conf');
+    return { server, path, rules: readFileOrEmpty(path) };
+  });
+  const setRules = async (first: string) => {
+    for (const { server, path, rules } of standbys) {
+      writeFileSync(path, `${first}${rules}`);
+      await server.query('select pg_reload_conf()');
+    }
+  };
+  await setRules('host replication all all reject\n');
+  for (const node of cluster.nodes) {
+    await until(`${node.name} knows`, async () => (await health(node)).can_fail_over === false, 45_000, 300);
+    assert.match((await health(node)).reason, /pg_hba.conf rejects replication/);
+  }
+  assert.match(await cluster.run(cluster.node('n2'), 'explain'), /no node would be promoted/);
+  await setRules('');
+  await untilHealthy();
+});
+
+cluster.step('elections that fail for a cause that no trial finds make it false', async () => {
+  const [old, node, fenced] = [cluster.node('n1'), cluster.node('n2'), join(cluster.folder, 'fenced')];
+  await cluster.run(old, 'set', `pg_keeper.fencing_command=test -e ${fenced}`);
+  await cluster.switchOff(old);
+  await until(
+    'health has the error',
+    async () => /keep failing.*fencing_command/.test((await health(node)).reason),
+    60_000,
+    300,
+  );
+  assert.equal((await health(node)).can_fail_over, false);
+  writeFileSync(fenced, '');
+  await cluster.untilMaster(old);
+  old.worker.start();
+});
+
 cluster.step('after a failover, join prints each step once and takes the next seqno', async () => {
-  const old = cluster.node('n1');
-  old.server.kill();
-  const master = await cluster.untilMaster(old);
+  const master = await cluster.untilMaster(cluster.node('n1'));
   await cluster.untilSettled(master.name);
   const steps = (await cluster.join('n4', master)).match(/^(\[\d+\/\d+\]| +\d+\.) .*/gm) ?? [];
   assert.ok(steps.length > 0 && steps.every((line) => line.includes(`/${steps.length}]`)), steps.join('\n'));

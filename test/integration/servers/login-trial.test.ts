@@ -1,10 +1,13 @@
-/** A worker's trial logins, on two nodes and a witness without workers. */
+/** A worker's trial logins and readiness check, on two nodes and a witness without workers. */
+
 import assert from 'node:assert/strict';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { chmodSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import type { Registry, Voter } from '../../../src/core/model/types.js';
 import { type Attempt, LoginProbe } from '../../../src/daemon/jobs/login-probe.js';
+import { clientFaults } from '../../../src/daemon/jobs/readiness/clients.js';
+import { fileFaults } from '../../../src/daemon/jobs/readiness/files.js';
 import { until } from '../../../src/testbed/until.js';
 import { makeCertificates } from '../../support/certificates.js';
 import { password, RegistryServers } from '../../support/registry-servers.js';
@@ -43,6 +46,45 @@ function trial(role = 'postgres', keywords = '', serverEnvironment = {}): Promis
 
 const failuresIn = (attempts: readonly Attempt[]): readonly string[] =>
   attempts.flatMap(({ login, server, failure }) => (failure ? `${login} ${server} ${failure.kind}` : []));
+
+test("a standby's rules count against a client only if they refuse it for certain", async (t) => {
+  const path = join(servers.get('n2').dataDirectory, 'pg_hba.conf');
+  const [client, rules] = [await servers.get('n2').connect(), readFileSync(path)];
+  t.after(() => {
+    writeFileSync(path, rules);
+    return client.end();
+  });
+  const logins = ['10.1.2.3', '10.2.0.1'].map((address) => ({ role: "o'app", database: 'shop', address }));
+  for (const [lines, effect] of [
+    ['host all all 10.0.0.0/8 md5', undefined],
+    [`hostssl shop "o'app" all md5`, undefined],
+    ['host all +apps app.example md5', undefined],
+    ['hostnossl all all all reject\nhost all all samenet md5', undefined],
+    ['nonsense', undefined],
+    ['host all all 10.1.0.0/16 md5', 'none'],
+    [
+      'host all all ::/0 md5\nlocal all all trust\nhost replication all all md5\nhost all other all md5',
+      'clients',
+    ],
+    ['host shop all 10.0.0.0/8 reject\nhost all all all md5', 'clients'],
+  ]) {
+    writeFileSync(path, `${lines}\n`);
+    const [fault] = await clientFaults(client, { isReadOnly: false, logins }, { clientRules: [] });
+    assert.equal(fault?.failover, effect, lines);
+  }
+});
+
+test('files that an election needs are named', async () => {
+  const { dataDirectory } = servers.get('n2');
+  const textsWith = async (command: string) =>
+    (await fileFaults(dataDirectory, command)).map(({ text }) => text).join();
+  for (const command of ['', '/bin/true %o', '/missing/fence || true'])
+    assert.equal(await textsWith(command), '');
+  assert.match(await textsWith('/missing/fence %o'), /fencing_command cannot run: ENOENT/);
+  const path = join(dataDirectory, 'postgresql.auto.conf');
+  chmodSync(path, 0o400);
+  assert.match(await textsWith('').finally(() => chmodSync(path, 0o600)), /may not write to \S+auto.conf$/);
+});
 
 test('each trial reads the password file anew', async () => {
   const failuresWith = async (secret: string): Promise<readonly string[]> => {

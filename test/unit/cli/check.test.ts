@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type Report, reportLines, settingRows } from '../../../src/cli/commands/check/report.js';
-import { about, type Finding } from '../../../src/cluster/diagnosis/finding.js';
+import { about, type Finding, problemOf } from '../../../src/cluster/diagnosis/finding.js';
 import { forecastOf } from '../../../src/cluster/diagnosis/forecast/forecast.js';
 import { findingsOfServer } from '../../../src/cluster/diagnosis/prerequisites/server.js';
 import { workerGraceFindings } from '../../../src/cluster/diagnosis/prerequisites/worker-grace.js';
@@ -184,8 +184,8 @@ const mixedFindings = [
   about('ok', 'n2', 'x', 'fine'),
   about('warning', 'n1', 'clock', 'late', 'set it'),
   about('warning', 'n3', 'clock', 'late', 'set it'),
-  about('problem', null, 'sync', 'degraded'),
-  about('problem', 'n2', 'streaming', 'no stream', 'fix it'),
+  problemOf('none', null, 'sync', 'degraded'),
+  problemOf('none', 'n2', 'streaming', 'no stream', 'fix it'),
 ];
 
 test('the report has problems, then warnings, then a summary, and merges equal findings', () => {
@@ -221,7 +221,7 @@ test('--verbose adds the passed checks, and every setting with its source', () =
 test('the report fits 80 columns, except for commands, which are never wrapped', () => {
   const long = 'many words '.repeat(20).trim();
   const command = `cp ${'/a long path'.repeat(10)}`;
-  const report = reportOf([about('problem', 'n1', 'x', long, `${long}\n${command}`)]);
+  const report = reportOf([problemOf('none', 'n1', 'x', long, `${long}\n${command}`)]);
   const lines = reportLines(report, { verbose: true, width: 80 }).flatMap((line) => line.split('\n'));
   assert.deepEqual(
     lines.filter((line) => line.length > 80).map((line) => line.trim()),
@@ -366,11 +366,11 @@ test('no successor is announced if it, or the cluster, has a problem', () => {
   const ready = ['n2 would be promoted if n1 failed now'];
   assert.deepEqual(verdicts(), ready);
   assert.deepEqual(
-    verdicts(about('warning', 'n2', 'clock', 'x'), about('problem', 'n3', 'worker', 'x')),
+    verdicts(about('warning', 'n2', 'clock', 'x'), problemOf('none', 'n3', 'worker', 'x')),
     ready,
   );
-  assert.deepEqual(verdicts(about('problem', 'n2', 'max_connections', 'x')), []);
-  assert.deepEqual(verdicts(about('problem', null, 'sync', 'x')), []);
+  assert.deepEqual(verdicts(problemOf('none', 'n2', 'max_connections', 'x')), []);
+  assert.deepEqual(verdicts(problemOf('none', null, 'sync', 'x')), []);
 });
 
 test('a witness shared with a copy of the cluster or with another cluster is a warning', () => {

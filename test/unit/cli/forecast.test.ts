@@ -249,10 +249,12 @@ test('the votes needed follow the quorum setting of the best candidate', () => {
 });
 
 test('a witness whose cluster state was deleted does not count for the majority', () => {
-  const voters = [voterOf('n1', 1), voterOf('n2', 2), voterOf('w1', 3, 'witness')];
+  const identity = { token: 't', systemIdentifier: '7', timeline: 2, address: '' };
+  const voters = [voterOf('n1', 1), voterOf('n2', 2), { ...voterOf('w1', 3, 'witness'), identity }];
   const of = { voters, nodes: voters, syncMembers: ['n2'] };
-  assert.equal(explained(clusterOf({}, of)).would_promote, 'n2');
-  const emptied = explained(clusterOf({ w1: { observation: { registry: null } } }, of));
+  assert.equal(explained(clusterOf({ w1: { observation: { inRecovery: false } } }, of)).would_promote, 'n2');
+  assert.equal(explained(clusterOf({}, of)).would_promote, null, 'nor does one that is a standby now');
+  const emptied = explained(clusterOf({ w1: { observation: { inRecovery: false, registry: null } } }, of));
   assert.deepEqual([emptied.would_promote, emptied.votes.reachable], [null, 1]);
 });
 

@@ -4,7 +4,7 @@ import { grantsCommand } from '../../../cluster/connection/grant-advice.js';
 import { connect, type Session } from '../../../cluster/connection/session.js';
 import { sqlFailure } from '../../../cluster/connection/sql-failure.js';
 import { diagnose, findingsFor } from '../../../cluster/diagnosis/diagnose.js';
-import { about, type Finding } from '../../../cluster/diagnosis/finding.js';
+import { about, type Finding, problemOf, unverified } from '../../../cluster/diagnosis/finding.js';
 import { ownWorkerFindings } from '../../../cluster/diagnosis/prerequisites/agreement.js';
 import { conninfoFindings } from '../../../cluster/diagnosis/prerequisites/conninfos.js';
 import { roleFindings } from '../../../cluster/diagnosis/prerequisites/role.js';
@@ -24,6 +24,7 @@ import { refuseOtherDatabase } from '../../../cluster/polls/registry-database.js
 import { withStopHint } from '../../../cluster/polls/server-down.js';
 import type { ServerContext } from '../../../cluster/polls/server-facts.js';
 import { conninfoReaders, readServerFacts, type ServerFacts } from '../../../cluster/polls/server-facts.js';
+import { recordIn, type Unread } from '../../../cluster/polls/unread.js';
 import { pollWriters } from '../../../cluster/polls/writers.js';
 import { keywordOf } from '../../../core/formats/conninfo.js';
 import { parseTarget } from '../../../postgres/client/connect.js';
@@ -76,6 +77,7 @@ interface Local {
   readonly facts: ServerFacts;
   /** Null if the server runs on another host. */
   readonly postmaster: number | null;
+  readonly unread: Unread[];
 }
 
 async function examine(session: Session, settings: LoadedSettings): Promise<Report> {
@@ -89,7 +91,7 @@ async function examine(session: Session, settings: LoadedSettings): Promise<Repo
   const cluster = hasObjects ? await pollWithFreshLogins(session) : null;
   const { dataDirectory } = settings;
   const postmaster = dataDirectory === null ? null : await postmasterHere(session, dataDirectory);
-  const local = { session, settings, facts, postmaster };
+  const local: Local = { session, settings, facts, postmaster, unread: [] };
   const peers = cluster === null ? { facts: [facts], reach: [], failed: [] } : await askPeers(cluster);
   const found = [
     ...settingFindings(settings, name),
@@ -116,7 +118,7 @@ async function examine(session: Session, settings: LoadedSettings): Promise<Repo
 
 /** The prerequisites of each server. */
 async function serverFindings(
-  { session, settings, facts: local }: Local,
+  { session, settings, facts: local, unread }: Local,
   cluster: ClusterPoll | null,
   servers: readonly ServerFacts[],
 ): Promise<readonly Finding[]> {
@@ -135,19 +137,30 @@ async function serverFindings(
     ...servers.flatMap((facts) => findingsOfServer(facts, context(facts))),
     ...(isReplica
       ? []
-      : [...ownFindings(local, servers, context(local)), ...unknownNameFindings(settings, registered)]),
+      : [
+          ...ownFindings(local, servers, context(local)).map(withoutEffect),
+          ...unknownNameFindings(settings, registered),
+        ]),
     ...(isReplica || registered.has(local.name)
       ? []
       : leftSlotFindings(local.name, await tryLogicalPoll(session.client), masterSlots)),
-    ...conninfoFindings(nodes, await conninfoReaders(session.client)),
-    ...writerFindings(nodes, await pollWriters(session.client, local.versionNum)),
+    ...conninfoFindings(
+      nodes,
+      await conninfoReaders(session.client).catch(recordIn(unread, 'the readers of the registry', [])),
+    ),
+    ...writerFindings(
+      nodes,
+      await pollWriters(session.client, local.versionNum).catch(
+        recordIn(unread, 'the writers of the registry', []),
+      ),
+    ),
   ];
 }
 
 /** Adds the diagnosis, what only this host can see, and last the verdict on all of it. */
 async function withClusterFindings(
   earlier: readonly Finding[],
-  { session, settings, facts, postmaster }: Local,
+  { session, settings, facts, postmaster, unread }: Local,
   cluster: ClusterPoll,
   { facts: servers, reach }: Peers,
 ): Promise<readonly Finding[]> {
@@ -159,9 +172,10 @@ async function withClusterFindings(
     reach,
     following,
     moveFacts,
-    endDates: await pollEndDates(cluster),
+    endDates: await pollEndDates(cluster, unread),
+    known: earlier,
     foreignRows: await readForeignRows(session.client),
-    lateRenewal: await readLateRenewal(session.client),
+    lateRenewal: await readLateRenewal(session.client).catch(recordIn(unread, 'the events', null)),
   });
   const diagnosed = findingsFor('check', diagnosis);
   const master = servers.find(({ inRecovery }) => !inRecovery);
@@ -174,7 +188,8 @@ async function withClusterFindings(
     ...ownWorkerFindings(settings, cluster),
     ...workerGraceFindings(cluster),
     ...(await replicationHostFindings(cluster)),
-    ...(await collationFindings(cluster)),
+    ...(await collationFindings(cluster, unread)),
+    ...unread.map(({ what, error }) => unverified(null, what, error)),
   ];
   return [...found, ...verdictFindings(diagnosis.forecast, found)];
 }
@@ -182,7 +197,7 @@ async function withClusterFindings(
 function settingFindings({ problems, notes }: LoadedSettings, node: string): readonly Finding[] {
   return [
     ...problems.map((text) =>
-      about('problem', node, 'settings', text, 'correct this setting, or the worker will not start'),
+      problemOf('none', node, 'settings', text, 'correct this setting, or the worker will not start'),
     ),
     ...notes.map((text) => about('warning', node, 'settings', text, 'correct the name, or remove it')),
   ];
@@ -197,8 +212,8 @@ function unknownNameFindings(
   if (name === undefined || registered.size === 0 || registered.has(name)) return [];
   const known = [...registered.keys()].join(', ');
   return [
-    about(
-      'problem',
+    problemOf(
+      'none',
       name,
       'registry',
       `no node is registered as ${name}; the nodes are ${known}`,
@@ -223,6 +238,11 @@ function ownFindings(
   return roleFindings(own, { hasPassword: context.hasPassword && !own.superuser });
 }
 
+/** This command may have another role than the workers. */
+function withoutEffect(found: Finding): Finding {
+  return { ...found, failover: 'none' };
+}
+
 function contextOf(
   facts: ServerFacts,
   session: Session,
@@ -245,7 +265,7 @@ function unregistered(hasObjects: boolean, own: ServerFacts): readonly Finding[]
   const fix = own.inRecovery
     ? 'register the master first: pgkeeper add-node NAME CONNINFO, on the master'
     : `pgkeeper add-node ${own.name === 'this server' ? 'NAME' : own.name} CONNINFO; then each standby`;
-  return [about('problem', null, 'registry', 'no node is registered', fix)];
+  return [problemOf('none', null, 'registry', 'no node is registered', fix)];
 }
 
 function jsonOf(report: Report, healthy: boolean): object {

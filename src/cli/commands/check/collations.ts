@@ -14,6 +14,7 @@ import {
   usesAny,
   versionChangeText,
 } from '../../../cluster/polls/text-indexes.js';
+import { recordIn, type Unread } from '../../../cluster/polls/unread.js';
 import { withKeywords } from '../../../core/formats/conninfo.js';
 import { majorOfNumber, since } from '../../../core/formats/postgres-versions.js';
 import { queryWithTimeout, withClient } from '../../../postgres/client/connect.js';
@@ -33,18 +34,22 @@ const databasesSql = (
 const changedSql = `select * from (select c.*, pg_collation_actual_version(oid::oid) as actual from (${collationsSql}) c
   where name is not null and version is not null) c where version <> actual`;
 
-export async function collationFindings(cluster: ClusterPoll): Promise<readonly Finding[]> {
+export async function collationFindings(cluster: ClusterPoll, unread: Unread[]): Promise<readonly Finding[]> {
   const [poll, master] = [masterOf(cluster), nodeOf(cluster, cluster.registry.master)?.voter];
   if (poll === null || master === undefined) return [];
   const until = performance.now() + searchTimeoutsMs.thorough;
-  // Other findings name a server or a database that cannot be read.
   const read = async <Row>(conninfo: string, sql: string): Promise<readonly Row[] | null> => {
     const leftMs = until - performance.now();
     const session = { applicationName: 'pgkeeper', connectTimeoutMs: leftMs };
-    const rowsOf = async (client: pg.Client): Promise<Row[]> =>
-      (await queryWithTimeout(client, sql, [], leftMs)).rows;
+    const rowsOf = async (client: pg.Client): Promise<Row[] | null> =>
+      queryWithTimeout(client, sql, [], leftMs).then(
+        ({ rows }) => rows,
+        (error: unknown) =>
+          performance.now() + 50 < until ? recordIn(unread, 'the collations', null)(error) : null,
+      );
     // No session stays in another database, where it would hold up CREATE DATABASE or DROP DATABASE.
     const withOne = conninfo === master.conninfo ? withReusedClient : withClient;
+    // Other findings name a database that does not open, and a search that runs out of time.
     return leftMs <= 0 ? null : withOne(conninfo, session, rowsOf).catch(() => null);
   };
   const actual =

@@ -1,6 +1,6 @@
 /** Finds a local server that would not start again, because the commit gate's library is missing. */
 
-import { about, type Finding } from '../../../cluster/diagnosis/finding.js';
+import { type Finding, problemOf } from '../../../cluster/diagnosis/finding.js';
 import { lacksNamedGate } from '../../../process/gate-library.js';
 import { configuredSettings, lastBinDirectory } from '../../../process/start-configuration.js';
 import { gateBuildCommands } from '../../../setup/node/gate-build.js';
@@ -10,8 +10,8 @@ export function gateLibraryFindings(node: string, dataDirectory: string): readon
   if (binDirectory === undefined || !lacksNamedGate(binDirectory, configuredSettings(dataDirectory)))
     return [];
   return [
-    about(
-      'problem',
+    problemOf(
+      'none',
       node,
       'commit gate',
       'shared_preload_libraries names pg_keeper, but pg_keeper.so is not installed: the server would not start again',

@@ -4,7 +4,7 @@
  */
 
 import { howToSee, whyUnseen } from '../../../cluster/connection/unseen-server.js';
-import { about, type Finding } from '../../../cluster/diagnosis/finding.js';
+import { about, type Finding, problemOf } from '../../../cluster/diagnosis/finding.js';
 import type { Registry } from '../../../core/model/types.js';
 import { guardAnswers } from '../../../process/guard/guard-probe.js';
 import { findServerProcess } from '../../../process/processes.js';
@@ -25,7 +25,7 @@ export async function guardFindings(
   const isGuarded = !own.inRecovery && registry.master === own.name && registry.voters.length > 1;
   if (process.platform !== 'linux' || !isGuarded || dataDirectory === null || postmaster === null) return [];
   if (findServerProcess(dataDirectory, postmaster) === null)
-    return [about('problem', own.name, 'guard', whyUnseen, howToSee)];
+    return [problemOf('none', own.name, 'guard', whyUnseen, howToSee)];
   const found = await guardAnswers(dataDirectory);
   if (found === null) return [];
   return [

@@ -2,7 +2,7 @@
 
 import { grantsHint } from '../../../cluster/connection/sql-failure.js';
 import type { Finding } from '../../../cluster/diagnosis/finding.js';
-import { about } from '../../../cluster/diagnosis/finding.js';
+import { about, problemOf } from '../../../cluster/diagnosis/finding.js';
 import { isReplaced } from '../../../cluster/diagnosis/subjects/hosts.js';
 import type { ClusterPoll } from '../../../cluster/polls/cluster-poll.js';
 import type { Reach, ServerFacts } from '../../../cluster/polls/server-facts.js';
@@ -42,13 +42,9 @@ export async function askPeers(cluster: ClusterPoll): Promise<Peers> {
             facts: [],
             reach: [],
             failed: [
-              about(
-                kind === 'too-many-connections' ? 'warning' : 'problem',
-                voter.name,
-                'reachability',
-                text,
-                fix,
-              ),
+              kind === 'too-many-connections'
+                ? about('warning', voter.name, 'reachability', text, fix)
+                : problemOf('maybe-election', voter.name, 'reachability', text, fix),
             ],
           };
         }

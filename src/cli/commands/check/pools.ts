@@ -1,7 +1,7 @@
 /** Checks that each configured PgBouncer answers, can be paused, and leads to the master. */
 
 import type { Session } from '../../../cluster/connection/session.js';
-import { about, type Finding } from '../../../cluster/diagnosis/finding.js';
+import { about, type Finding, unverified } from '../../../cluster/diagnosis/finding.js';
 import { answerOf, type ClusterPoll, masterOf } from '../../../cluster/polls/cluster-poll.js';
 import { consolesOf, pathProblem, pollEach } from '../../../cluster/polls/pool-poll.js';
 import { addressOf } from '../../../core/detection/suspicion.js';
@@ -13,6 +13,7 @@ import { localPlatform } from '../../../process/platform.js';
 import { type Capacity, capPerDatabase, maxSessionsOf, readCapacity } from '../../../proxy/pool-capacity.js';
 import { resolveAddresses } from '../../../settings/hba/known-logins.js';
 import type { LoadedSettings } from '../../../settings/load.js';
+import { maskedMessageOf } from '../../../text/error-text.js';
 import { poolPathFix } from '../../../text/proxy-advice.js';
 
 export async function poolFindings(
@@ -57,12 +58,16 @@ export async function poolFindings(
     );
   });
   const own = polls.flatMap(({ login }) => login ?? []).filter(isOwnPool);
-  const capacity =
-    own.length === 0 ? null : await readCapacity(client, cluster?.nodes.length ?? 1).catch(() => null);
-  return [
-    ...(await Promise.all(findings)),
-    ...(capacity === null ? [] : await capacityFindings(own, capacity)),
-  ];
+  const ofCapacity =
+    own.length === 0
+      ? []
+      : await readCapacity(client, cluster?.nodes.length ?? 1).then(
+          (capacity) => capacityFindings(own, capacity),
+          (error: unknown) => [
+            unverified(node, 'the connections that are left for the pools', maskedMessageOf(error)),
+          ],
+        );
+  return [...(await Promise.all(findings)), ...ofCapacity];
 }
 
 async function capacityFindings(logins: readonly string[], capacity: Capacity): Promise<readonly Finding[]> {

@@ -1,18 +1,20 @@
 /** Checks the replicas: their names, their settings, and their logical slots. */
 
-import { about, type Finding } from '../../../cluster/diagnosis/finding.js';
+import { about, type Finding, unverified } from '../../../cluster/diagnosis/finding.js';
 import { replicaLimitFindings } from '../../../cluster/diagnosis/prerequisites/limits.js';
 import { leftSlotFindings } from '../../../cluster/diagnosis/subjects/frozen-slots.js';
 import { answered, type ClusterPoll, type ReplicaPoll } from '../../../cluster/polls/cluster-poll.js';
 import { tryLogicalPoll } from '../../../cluster/polls/logical-poll.js';
 import {
-  openFor,
+  factsSession,
   readServerFacts,
   type ServerFacts,
   settingOf,
 } from '../../../cluster/polls/server-facts.js';
+import { withReusedClient } from '../../../postgres/client/reused-sessions.js';
 import { applyDelaySetting } from '../../../process/apply-delay.js';
 import { offOnReplica } from '../../../settings/cluster/replica-values.js';
+import { maskedMessageOf } from '../../../text/error-text.js';
 
 export async function replicaFindings(
   cluster: ClusterPoll,
@@ -21,7 +23,12 @@ export async function replicaFindings(
 ): Promise<readonly Finding[]> {
   const examine = async (replica: ReplicaPoll): Promise<readonly Finding[]> => {
     const { name } = replica.voter;
-    const found = [...nameFindings(replica), ...(await serverFindings(replica, master))];
+    const found = [
+      ...nameFindings(replica),
+      ...(await serverFindings(replica, master).catch((error: unknown) => [
+        unverified(name, 'its settings', maskedMessageOf(error)),
+      ])),
+    ];
     const isTroubled = diagnosed.some(({ node, topic }) => node === name && topic === 'replica');
     return isTroubled || found.length > 0
       ? found
@@ -51,12 +58,10 @@ async function serverFindings(
   master: ServerFacts | undefined,
 ): Promise<readonly Finding[]> {
   if (answered(replica)?.observation.inRecovery !== true) return [];
-  const client = await openFor(replica.voter.conninfo).catch(() => null);
-  if (client === null) return [];
-  const facts = await readServerFacts(client, replica.voter.name).catch(() => null);
-  const logical = await tryLogicalPoll(client);
-  client.end().catch(() => undefined);
-  if (facts === null) return [];
+  const { facts, logical } = await withReusedClient(replica.voter.conninfo, factsSession, async (client) => ({
+    facts: await readServerFacts(client, replica.voter.name),
+    logical: await tryLogicalPoll(client),
+  }));
   return [
     ...(master === undefined ? [] : replicaLimitFindings(master, facts)),
     ...replicaSettingFindings(facts),

@@ -1,6 +1,6 @@
 /** Checks that a node's replication host leads to its server, as seen from every other node. */
 
-import { about, type Finding } from '../../../cluster/diagnosis/finding.js';
+import { about, type Finding, problemOf, unverified } from '../../../cluster/diagnosis/finding.js';
 import { answered, type ClusterPoll } from '../../../cluster/polls/cluster-poll.js';
 import { openFor } from '../../../cluster/polls/server-facts.js';
 import { replicationConninfo } from '../../../core/detection/replication-host.js';
@@ -20,7 +20,13 @@ export async function replicationHostFindings(cluster: ClusterPoll): Promise<rea
     .filter((node) => node.voter.kind === 'node' && answered(node) !== null)
     .map(({ voter }) => voter);
   const separate = nodes.filter(({ replicationHost }) => replicationHost !== undefined);
-  return Promise.all(separate.map((node) => findingOf(node, nodes)));
+  return Promise.all(
+    separate.map((node) =>
+      findingOf(node, nodes).catch((error: unknown) =>
+        unverified(node.name, 'its replication host', classifyFailure(error).message),
+      ),
+    ),
+  );
 }
 
 async function findingOf(node: Voter, nodes: readonly Voter[]): Promise<Finding> {
@@ -31,8 +37,8 @@ async function findingOf(node: Voter, nodes: readonly Voter[]): Promise<Finding>
   );
   const found = troubles.filter((trouble) => trouble !== null);
   if (found.length === 0) return about('ok', name, topic, `standbys replicate from it at ${replicationHost}`);
-  return about(
-    'problem',
+  return problemOf(
+    'none',
     name,
     topic,
     `standbys cannot replicate from it at ${replicationHost}: ${found.join('; ')}`,
@@ -42,8 +48,7 @@ async function findingOf(node: Voter, nodes: readonly Voter[]): Promise<Finding>
 
 /** Null if the address works, or if `from` cannot reach `to` at all, which is reported elsewhere. */
 async function troubleOf(from: Voter, to: Voter): Promise<string | null> {
-  const client = await openFor(from.conninfo).catch(() => null);
-  if (client === null) return null;
+  const client = await openFor(from.conninfo);
   const identityAt = async (conninfo: string): Promise<string> => {
     const values = [withKeywords(conninfo, { connect_timeout: '2' })];
     const { rows } = await queryWithTimeout(client, identitySql, values, timeoutMs);

@@ -1,49 +1,27 @@
-/**
- * Predicts an election by applying the core's ranking and commit rule to a poll of the cluster. A running
- * master is treated as failed. Pure.
- */
+/** Predicts a failover from a poll of the cluster and its findings. A running master is treated as failed. Pure. */
 
-import { preferredOf } from '../../../core/election/candidacy.js';
-import { showsLostWal } from '../../../core/election/lost-wal.js';
-import {
-  type Candidate,
-  candidateOf,
-  compareWal,
-  rank,
-  restriction,
-  standbysKeepingUp,
-} from '../../../core/history/ranking.js';
-import { neededOf } from '../../../core/lease/lease.js';
 import { pauseOf } from '../../../core/model/plan.js';
-import type { Observation, Registry } from '../../../core/model/types.js';
-import {
-  answered,
-  answerOf,
-  type ClusterPoll,
-  masterOf,
-  type NodePoll,
-  type SyncMode,
-  syncOf,
-  unknownVoters,
-  workerStateOf,
-} from '../../polls/cluster-poll.js';
-import { durabilityOf, lagBlockOf, syncModeOf } from '../../polls/durability.js';
-import { quorumOf } from '../../polls/quorum.js';
-import type { Advice } from '../finding.js';
-import { awaitedOf, awaitedText } from './awaited.js';
+import type { Registry } from '../../../core/model/types.js';
+import { failureText } from '../../connection/failure-text.js';
+import { type ClusterPoll, masterOf, type NodePoll, unknownVoters } from '../../polls/cluster-poll.js';
+import { lagBlockOf } from '../../polls/durability.js';
+import { type Advice, type Finding, shortFix } from '../finding.js';
+import { awaitedText } from './awaited.js';
+import { type Election, electionAmong, lacksVotes } from './election.js';
 import { neverPromoted } from './never-promoted.js';
 import { type Obstacle, obstaclesOf } from './obstacles.js';
 import type { Outage } from './outage.js';
 import { outageOf } from './outage.js';
 import type { Rank } from './ranks.js';
-import { isVoter, rankedNode, whyFirst } from './ranks.js';
-import { staleBlockOf } from './stale-candidate.js';
+import { rankedNode, whyFirst } from './ranks.js';
+import { verdictOf } from './verdict.js';
 import { wayOutOf } from './way-out.js';
 
 /** A reason why no node would be promoted. */
 export interface Blocker {
   readonly code:
     | 'obstacle'
+    | 'finding'
     | 'no-candidate'
     | 'paused'
     | 'no-majority'
@@ -54,11 +32,15 @@ export interface Blocker {
   readonly text: string;
 }
 
-export interface Forecast {
+export interface Forecast extends Pick<Election, 'votes' | 'commits'> {
   readonly epoch: number;
   readonly master: string | null;
   /** The master answers and is writable. */
   readonly master_alive: boolean;
+  /** The one answer of `health`, `explain`, `check`, the metrics and the dashboard. Null if it is unknown. */
+  readonly can_fail_over: boolean | null;
+  /** Why it is false or unknown. */
+  readonly reason: string | null;
   readonly would_promote: string | null;
   readonly why: string;
   readonly places: readonly Rank[];
@@ -71,20 +53,6 @@ export interface Forecast {
   readonly lagging: Advice | null;
   /** The same if stale data are all that blocks the election. */
   readonly stale: Advice | null;
-  readonly votes: { readonly voters: number; readonly needed: number; readonly reachable: number };
-  readonly commits: {
-    readonly members: readonly string[];
-    readonly needed: number;
-    readonly must_be_present: number;
-    readonly present: number;
-    /** No acknowledged commit can be missing. */
-    readonly satisfied: boolean;
-    readonly awaited: readonly string[];
-    readonly sync: SyncMode;
-    readonly sync_mode: 'auto' | 'strict';
-    /** That of the best candidate; null = off. */
-    readonly max_failover_lag_bytes: number | null;
-  };
   readonly outage: Outage | null;
   /** The voters without a free connection, if `blockers` may exist only because they could not be polled. */
   readonly unknown: readonly string[];
@@ -95,6 +63,7 @@ export interface Forecast {
 export function forecastOf(
   cluster: ClusterPoll,
   found: readonly Obstacle[] = obstaclesOf(cluster),
+  findings: readonly Finding[] = [],
 ): Forecast {
   const { registry } = cluster;
   const masterAlive = masterOf(cluster) !== null;
@@ -104,8 +73,7 @@ export function forecastOf(
   );
   const isUsable = ({ voter }: NodePoll) => !lasting.some(({ node }) => node === voter.name);
   const election = electionAmong(cluster, others.filter(isUsable));
-  const { active, votes, commits } = election;
-  const [first] = active;
+  const { votes, commits } = election;
   // What is still missing once the operator has removed every obstacle.
   const cleared = electionAmong(cluster, others);
   const obstacles = found.map((one) => ({
@@ -115,20 +83,36 @@ export function forecastOf(
   const blocking = obstacles.filter(({ blocks }) => blocks);
   // Report causes only. Votes and commits that are missing because of an obstacle return with its fix.
   const remaining = blockersOf(cluster, blocking.length === 0 ? election : cleared, masterAlive);
-  const lagging = laggingOf(cluster, first?.name, masterAlive);
+  const lagging = laggingOf(cluster, election.active[0]?.name, masterAlive);
   const stale = lacksVotes(election) || !commits.satisfied ? null : election.stale;
-  const blockers = [
+  const polled = [
     ...blocking.map(({ text }): Blocker => ({ code: 'obstacle', text })),
     ...remaining,
     ...(lagging === null ? [] : [{ code: 'lagging', text: lagging.text } as const]),
     ...(stale === null ? [] : [{ code: 'stale', text: stale.text } as const]),
   ];
+  const verdict = verdictOf(
+    cluster,
+    others.filter(isUsable),
+    election.active,
+    polled.length > 0 ? [] : findings,
+  );
+  const active = election.active.filter(({ name }) => !verdict.unfit.has(name));
+  const [first] = active;
+  const blockers = [
+    ...polled,
+    ...verdict.blocking.map(({ sentence }): Blocker => ({ code: 'finding', text: sentence })),
+  ];
   const unpolled = unknownVoters(cluster);
   const mayHaveVotes = votes.reachable + unpolled.length >= votes.needed;
   const unknown = mayHaveVotes && blockers.length > 0 && blockers.every(isOfAbsence) ? unpolled : [];
+  // Only a new master proves that nothing else is in the way.
+  const pending = masterAlive || blockers.length > 0 ? [] : ['no master is in sight yet'];
+  const doubts = unknown.length > 0 ? [noSessionText(cluster, unknown)] : [...pending, ...verdict.doubts];
   const waitsForLost = !masterAlive && (lacksVotes(cleared) || !cleared.commits.satisfied);
   const waysOut = [
     ...blocking.map(({ fix }) => fix),
+    ...new Set(verdict.blocking.flatMap((one) => shortFix(one) ?? [])),
     wayOutOf(cluster, cleared.active[0]?.name, waitsForLost) ?? [],
     lagging?.fix ?? [],
     stale?.fix ?? [],
@@ -137,11 +121,17 @@ export function forecastOf(
     epoch: registry.epoch,
     master: registry.master,
     master_alive: masterAlive,
+    can_fail_over: doubts.length > 0 ? null : blockers.length === 0,
+    reason:
+      doubts.length > 0
+        ? `whether a failover would succeed is unknown: ${doubts.join('; ')}`
+        : blockers.map(({ text }) => text).join('; ') || null,
     would_promote: blockers.length === 0 ? (first?.name ?? null) : null,
     why: whyFirst(active, registry),
     places: others
       .filter((node) => node.voter.kind === 'node')
       .map((node) => rankedNode(cluster, node, active, lasting))
+      .map((rank) => ({ ...rank, reason: verdict.unfit.get(rank.name) ?? rank.reason }))
       .sort((a, b) => (a.place ?? 1000) - (b.place ?? 1000)),
     blockers,
     way_out: waysOut.length === 0 ? null : waysOut.join('\n'),
@@ -160,8 +150,11 @@ function isOfAbsence({ code }: Blocker): boolean {
   return code === 'no-candidate' || code === 'no-majority' || code === 'missing-commits';
 }
 
-export function unknownText({ unknown }: Pick<Forecast, 'unknown'>): string {
-  return `whether a failover would succeed is unknown: got no session on ${unknown.join(', ')}`;
+function noSessionText({ nodes }: ClusterPoll, names: readonly string[]): string {
+  const errors = nodes.flatMap(({ voter, poll }) =>
+    poll.kind === 'silent' && names.includes(voter.name) ? failureText(poll.failure) : [],
+  );
+  return `got no session on ${names.join(', ')} (${[...new Set(errors)].join('; ')})`;
 }
 
 function laggingOf(
@@ -177,83 +170,6 @@ function laggingOf(
   return { text, fix };
 }
 
-interface Election extends Pick<Forecast, 'votes' | 'commits' | 'stale'> {
-  /** The candidates whose worker runs, best first. */
-  readonly active: readonly Candidate[];
-}
-
-/** False for a former master that was restored from a backup. */
-function hasAllItsWal(former: Observation, nodes: readonly NodePoll[]): boolean {
-  const others = nodes.flatMap((node) => answered(node)?.observation ?? []);
-  return former.diverged !== true && !others.some((other) => showsLostWal(former, other));
-}
-
-/** Which of the standbys that keep up has the last bytes is chance, so a forecast treats them as equal. */
-function withEqualWal(cluster: ClusterPoll, candidates: readonly Candidate[]): readonly Candidate[] {
-  const master = masterOf(cluster);
-  const names = master === null ? [] : standbysKeepingUp(master.observation);
-  const [best] = candidates.filter(({ name }) => names.includes(name)).sort((a, b) => compareWal(b, a));
-  return candidates.map((one) =>
-    best !== undefined && names.includes(one.name) ? { ...one, received: best.received } : one,
-  );
-}
-
-/** An election in which only `nodes` take part. */
-function electionAmong(cluster: ClusterPoll, nodes: readonly NodePoll[]): Election {
-  const { registry } = cluster;
-  const counted = nodes.filter((node) => isCounted(node) && isVoter(registry, node));
-  const ranking = rank(
-    withEqualWal(
-      cluster,
-      nodes.flatMap((node) => candidateFor(registry, node) ?? []),
-    ),
-    preferredOf(registry),
-  );
-  const working = ranking.filter((candidate) => workerStateOf(cluster, candidate.name) !== null);
-  // If max_failover_lag rules out every candidate, the ranking still shows the operator whom to promote.
-  const withinLimit = working.filter(({ name }) => lagBlockOf(cluster, name) === null);
-  const active = withinLimit.length > 0 ? withinLimit : working;
-  const presentNodes = new Set(
-    counted.filter(({ voter }) => voter.kind === 'node').map(({ voter }) => voter.name),
-  );
-  const former = answerOf({ nodes }, registry.master)?.observation;
-  const verdict = restriction(
-    registry,
-    presentNodes,
-    former?.registry?.epoch === registry.epoch && former.readToEnd && hasAllItsWal(former, nodes),
-  );
-  return {
-    active,
-    stale: staleBlockOf(cluster, counted, active[0]?.name ?? ''),
-    votes: {
-      voters: registry.voters.length,
-      needed: neededOf(registry, quorumOf(cluster, active[0]?.name ?? null)),
-      reachable: counted.length,
-    },
-    commits: {
-      members: registry.syncMembers,
-      needed: registry.syncNeeded,
-      must_be_present: verdict.need,
-      present: verdict.have,
-      satisfied: verdict.satisfied,
-      awaited: awaitedOf(registry, verdict, presentNodes),
-      sync: syncOf(registry),
-      sync_mode: syncModeOf(cluster),
-      max_failover_lag_bytes: durabilityOf(cluster, active[0]?.name ?? '')?.maxFailoverLagBytes ?? null,
-    },
-  };
-}
-
-/** An election counts no voter that has no cluster state, or whose WAL cannot be compared with that of others. */
-function isCounted(node: NodePoll): boolean {
-  const observation = answered(node)?.observation;
-  return observation?.registry != null && observation.diverged !== true;
-}
-
-function lacksVotes({ votes }: Election): boolean {
-  return votes.reachable < votes.needed;
-}
-
 /** Whether `election` lacks something that `node` would bring: a vote, acknowledged commits, a candidate. */
 function isNeeded(registry: Registry, node: string, election: Election, cleared: Election): boolean {
   return (
@@ -261,13 +177,6 @@ function isNeeded(registry: Registry, node: string, election: Election, cleared:
     (!election.commits.satisfied && election.commits.awaited.includes(node)) ||
     (election.active.length === 0 && cleared.active.some(({ name }) => name === node))
   );
-}
-
-function candidateFor(registry: Registry, node: NodePoll): Candidate | null {
-  const poll = answered(node);
-  return poll === null || !isVoter(registry, node)
-    ? null
-    : candidateOf(node.voter, poll.observation, registry);
 }
 
 function blockersOf(cluster: ClusterPoll, election: Election, masterAlive: boolean): readonly Blocker[] {

@@ -21,7 +21,7 @@ export interface Loss extends Finding, LossKind {}
 /** `node` is null if the loss is the same at every target. */
 export function lossOf(kind: LossKind, node: string | null, { text, fix }: Advice): Loss {
   return {
-    ...findingOf(condition(kind.code, 'warning', kind.topic, ['explain']), node, text, fix),
+    ...findingOf(condition(kind.code, 'warning', kind.topic, 'none', ['explain']), node, text, fix),
     ...kind,
   };
 }

@@ -13,7 +13,7 @@ import { formatDuration } from '../../../text/duration.js';
 import { clusterNamesOf } from '../../polls/cluster-name.js';
 import { answered, type ClusterPoll, nodeOf, settingsOfNode } from '../../polls/cluster-poll.js';
 import type { ServerFacts } from '../../polls/server-facts.js';
-import { about, type Finding } from '../finding.js';
+import { about, type Finding, problemOf } from '../finding.js';
 
 export function findingsOfAgreement(cluster: ClusterPoll, facts: readonly ServerFacts[]): readonly Finding[] {
   return [
@@ -40,8 +40,8 @@ function timeFindings(cluster: ClusterPoll): readonly Finding[] {
     const { settings, problems } = settingsOfNode(poll, node.voter.name);
     for (const problem of problems)
       found.push(
-        about(
-          'problem',
+        problemOf(
+          'none',
           node.voter.name,
           'settings',
           problem,
@@ -68,8 +68,8 @@ function timeFindings(cluster: ClusterPoll): readonly Finding[] {
   if (longest === null || shortest === null) return found;
   if (longest.lease >= shortest.failover)
     found.push(
-      about(
-        'problem',
+      problemOf(
+        'none',
         null,
         'lease_ttl',
         `lease_ttl is ${formatDuration(longest.lease)} on ${longest.name}, but the failover timeout (keepalive_time * keepalive_count) is only ${formatDuration(shortest.failover)} on ${shortest.name}`,
@@ -152,8 +152,8 @@ function desiredSyncFindings({ registry }: ClusterPoll, facts: readonly ServerFa
     // An invalid value is reported elsewhere.
     if (own === null || theirs === null || own === theirs) return [];
     return [
-      about(
-        'problem',
+      problemOf(
+        'none',
         name,
         'synchronous_standby_names',
         `synchronous_standby_names is '${syncWish}' in its configuration and '${desiredSync}' ${there}: a failover to ${name} would change which standbys must confirm each commit`,

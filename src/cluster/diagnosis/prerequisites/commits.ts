@@ -5,7 +5,7 @@
 
 import { parseBoolean } from '../../../text/setting-values.js';
 import { type ServerFacts, settingOf } from '../../polls/server-facts.js';
-import { type Finding, finding } from '../finding.js';
+import { type Finding, finding, problemOf } from '../finding.js';
 
 export function commitFindings(facts: ServerFacts): readonly Finding[] {
   const isDesired = (facts.syncWish ?? settingOf(facts, 'synchronous_standby_names')) !== '';
@@ -39,5 +39,5 @@ function waitFindings(facts: ServerFacts): readonly Finding[] {
   }
   if (!waitsForNobody(value)) return [];
   const text = `${topic} is ${value}: commits do not wait for the standbys in synchronous_standby_names`;
-  return [finding('problem', facts, topic, text, fix)];
+  return [problemOf('none', facts.name, topic, text, fix)];
 }

@@ -2,7 +2,7 @@
 import { keywordOf, secretKeywords } from '../../../core/formats/conninfo.js';
 import { registeredConninfoProblem } from '../../../core/formats/conninfo-rules.js';
 import type { Voter } from '../../../core/model/types.js';
-import { about, type Finding } from '../finding.js';
+import { about, type Finding, problemOf } from '../finding.js';
 
 /** `readers` are the roles that can read the conninfos in the registry. */
 export function conninfoFindings(voters: readonly Voter[], readers: readonly string[]): readonly Finding[] {
@@ -14,7 +14,7 @@ function unusableFindings({ name, kind, conninfo }: Voter): readonly Finding[] {
   if (problem === null) return [];
   const fix = `on the master: UPDATE pgkeeper.${kind}_info SET conninfo = '...' WHERE name = '${name.replaceAll("'", "''")}';`;
   return [
-    about('problem', name, 'conninfo', `the workers cannot use its registered conninfo: ${problem}`, fix),
+    problemOf('none', name, 'conninfo', `the workers cannot use its registered conninfo: ${problem}`, fix),
   ];
 }
 

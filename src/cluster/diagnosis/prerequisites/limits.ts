@@ -3,7 +3,7 @@
 import { standbyLimits } from '../../../process/standby-limits.js';
 import { parseInteger } from '../../../text/setting-values.js';
 import type { ServerFacts } from '../../polls/server-facts.js';
-import { about, type Finding } from '../finding.js';
+import { about, type Finding, problemOf } from '../finding.js';
 
 export function limitFindings(facts: readonly ServerFacts[]): readonly Finding[] {
   const master = facts.find((one) => !one.inRecovery);
@@ -60,7 +60,7 @@ function limitFinding(name: string, master: ServerFacts, standby: ServerFacts): 
       : `on ${standby.name}: ALTER SYSTEM SET ${name} = ${wanted}; then restart it`;
   const values = `${name} is ${theirs.now} here and ${ours.now} on ${master.name}`;
   const rule = 'a standby needs at least the value of its master';
-  if (theirs.now < ours.now) return about('problem', standby.name, name, `${values}: ${rule}`, raise);
+  if (theirs.now < ours.now) return problemOf('none', standby.name, name, `${values}: ${rule}`, raise);
   if (theirs.now < ours.next) {
     const text = `${name} is ${theirs.now} here and becomes ${ours.next} on ${master.name} at its next restart: ${rule}`;
     return about('warning', standby.name, name, text, `before ${master.name} is restarted, ${raise}`);

@@ -2,9 +2,10 @@
 
 import pg from 'pg';
 import { majorOfNumber, since } from '../../../core/formats/postgres-versions.js';
+import type { FailoverEffect } from '../../../text/failover-effect.js';
 import { type Grantee, grantAdvice, grantsCommand } from '../../connection/grant-advice.js';
 import { type ServerFacts, settingOf } from '../../polls/server-facts.js';
-import { about, type Finding, finding } from '../finding.js';
+import { type Finding, finding, problemOf } from '../finding.js';
 
 /** The list is cut short, because a role without any rights would fill the screen. */
 const listedRights = 6;
@@ -38,7 +39,7 @@ function triggerFindings(facts: ServerFacts): readonly Finding[] {
   const name = 'session_replication_role';
   if (settingOf(facts, name) !== 'replica') return [];
   const text = `${name} = replica for role ${facts.role}: the triggers that keep the registry consistent do not fire`;
-  return [finding('problem', facts, name, text, alterRole(facts, name, 'origin'))];
+  return [problemOf('none', facts.name, name, text, alterRole(facts, name, 'origin'))];
 }
 
 /** The settings by which a statement reaches the server log, each with the value that turns it off. */
@@ -73,6 +74,19 @@ function limitFindings(facts: ServerFacts): readonly Finding[] {
   });
 }
 
+/** Every election fails without one of these. */
+const electionRights =
+  /pg_promote|pg_reload_conf|file_settings|primary_conninfo|wal_retrieve_retry_interval|UPDATE ON pgkeeper\.(cluster_state|node_info)/;
+/** These serve rejoins, reports and commands. */
+const otherRights =
+  /pg_backup_|pg_ls_dir|pg_stat_file|pg_read_binary_file|pg_hba_file_rules|pg_checkpoint|pg_use_reserved_connections|pg_log_standby_snapshot|pg_wal_replay_|log_min_error_statement|lc_messages|pgkeeper\.(events|node_state|lag_\w+|settings\w*|hba|upgrade|rebuilds|health|findings|\w*status|history)$/;
+
+/** A right that neither list has may be needed. */
+function effectOfMissing(rights: readonly string[]): FailoverEffect {
+  if (rights.some((right) => electionRights.test(right))) return 'promotion';
+  return rights.every((right) => otherRights.test(right)) ? 'none' : 'maybe-election';
+}
+
 export function missingRightFindings(
   node: string | null,
   grantee: Grantee,
@@ -80,7 +94,9 @@ export function missingRightFindings(
 ): readonly Finding[] {
   if (missing.length === 0) return [];
   const text = `role ${grantee.user} lacks rights that a worker needs: ${listed(missing)}`;
-  return [about('problem', node, 'rights', text, grantAdvice(grantee, missing).join('\n'))];
+  return [
+    problemOf(effectOfMissing(missing), node, 'rights', text, grantAdvice(grantee, missing).join('\n')),
+  ];
 }
 
 function publicRightFindings(facts: ServerFacts, grantee: Grantee): readonly Finding[] {
@@ -97,9 +113,9 @@ function rightFindings(facts: ServerFacts, context: RoleContext): readonly Findi
   const grantee = { user: facts.role, database: facts.database, port };
   if (majorOfNumber(facts.versionNum) < since.parameterPrivileges)
     found.push(
-      finding(
-        'problem',
-        facts,
+      problemOf(
+        'election',
+        facts.name,
         'rights',
         `role ${facts.role} is not a superuser, and before PostgreSQL 15 ALTER SYSTEM cannot be granted`,
         `ALTER ROLE "${facts.role}" SUPERUSER;`,
@@ -107,9 +123,9 @@ function rightFindings(facts: ServerFacts, context: RoleContext): readonly Findi
     );
   if (!facts.replication)
     found.push(
-      finding(
-        'problem',
-        facts,
+      problemOf(
+        'none',
+        facts.name,
         'rights',
         `role ${facts.role} may not stream: standbys pointed at this node with it would be refused`,
         `ALTER ROLE "${facts.role}" REPLICATION;`,
@@ -121,9 +137,9 @@ function rightFindings(facts: ServerFacts, context: RoleContext): readonly Findi
   );
   if (facts.dblink && !facts.dblinkWithoutPassword && !context.hasPassword)
     found.push(
-      finding(
-        'problem',
-        facts,
+      problemOf(
+        'maybe-promotion',
+        facts.name,
         'rights',
         `role ${facts.role} is not a superuser, so dblink connects only with a password in the conninfo, and there is none`,
         `register the node with password=... in its conninfo; or: ${grantsCommand(grantee)} -v without_password=1`,

@@ -7,7 +7,7 @@ import { counted } from '../../../terminal/output.js';
 import { unknownVersion } from '../../../text/unknown-version.js';
 import type { ServerContext } from '../../polls/server-facts.js';
 import { type ServerFacts, settingOf } from '../../polls/server-facts.js';
-import { type Finding, finding } from '../finding.js';
+import { type Finding, finding, problemOf, unverified } from '../finding.js';
 import { archivingFindings } from './archiving.js';
 import { commitFindings } from './commits.js';
 import { deadRowFindings } from './dead-rows.js';
@@ -31,6 +31,7 @@ export function findingsOfServer(facts: ServerFacts, context: ServerContext): re
     ...(facts.inRecovery ? standbyFindings(facts, context) : []),
     ...deadRowFindings(facts),
     ...connectionFindings(facts, context),
+    ...(facts.unread ?? []).map(({ what, error }) => unverified(facts.name, what, error)),
   ];
 }
 
@@ -39,7 +40,9 @@ function versionFindings(facts: ServerFacts, { registered }: ServerContext): rea
   const unknown = unknownVersion(major);
   // The diagnosis reports that of a registered server.
   if (unknown !== null)
-    return registered ? [] : [finding('problem', facts, 'version', `runs ${unknown.text}`, unknown.advice)];
+    return registered
+      ? []
+      : [problemOf('none', facts.name, 'version', `runs ${unknown.text}`, unknown.advice)];
   const waits = firstReleaseThatWaits.get(major);
   if (waits !== undefined && facts.versionNum < waits)
     return [
@@ -81,7 +84,7 @@ function walFindings(facts: ServerFacts): readonly Finding[] {
     const value = settingOf(facts, name);
     if (needs.includes(value) || (or !== undefined && settingOf(facts, or) === 'on')) return [];
     const fix = `ALTER SYSTEM SET ${name} = ${needs[0]}; ${reloads ? 'SELECT pg_reload_conf();' : 'then restart the server'}`;
-    return [finding('problem', facts, name, `${name} is ${value}: ${harm}`, fix)];
+    return [problemOf('none', facts.name, name, `${name} is ${value}: ${harm}`, fix)];
   });
   return found.length > 0
     ? found
@@ -103,9 +106,9 @@ function senderFindings(facts: ServerFacts, context: ServerContext): readonly Fi
   const fix = `ALTER SYSTEM SET max_wal_senders = ${Math.max(10, wanted)}; then restart the server, the master last`;
   if (senders < needed)
     return [
-      finding(
-        'problem',
-        facts,
+      problemOf(
+        'maybe-upstream',
+        facts.name,
         'max_wal_senders',
         `max_wal_senders is ${senders}, but ${counted(needed, 'other server')} must stream from it as master`,
         fix,
@@ -132,9 +135,9 @@ function fileFindings(facts: ServerFacts): readonly Finding[] {
   if (facts.fileMistake === null) return [];
   const text = `${facts.fileMistake}: a reload has no effect, and the server would not start again`;
   return [
-    finding(
-      'problem',
-      facts,
+    problemOf(
+      'election',
+      facts.name,
       'configuration files',
       text,
       'correct that line; then SELECT pg_reload_conf();',
@@ -163,7 +166,7 @@ function schemaFindings(facts: ServerFacts, context: ServerContext): readonly Fi
   const found: Finding[] = [];
   const verdict = checkSchemaVersion(facts.schema, context.programVersion);
   if (verdict.kind === 'unusable')
-    found.push(finding('problem', facts, 'objects', verdict.reason, verdict.fix));
+    found.push(problemOf('maybe-election', facts.name, 'objects', verdict.reason, verdict.fix));
   else if (verdict.kind === 'differs')
     found.push(
       finding('warning', facts, 'objects', `${verdict.reason}; automatic failover still works`, verdict.fix),
@@ -171,9 +174,9 @@ function schemaFindings(facts: ServerFacts, context: ServerContext): readonly Fi
   else found.push(finding('ok', facts, 'objects', `objects of version ${verdict.version}`));
   if (!facts.dblink)
     found.push(
-      finding(
-        'problem',
-        facts,
+      problemOf(
+        'maybe-promotion',
+        facts.name,
         'dblink',
         'the extension dblink is not installed: the workers cannot ask a node whether it reaches the master',
         facts.schema.kind === 'extension'
@@ -185,16 +188,20 @@ function schemaFindings(facts: ServerFacts, context: ServerContext): readonly Fi
 }
 
 /** The worker changes these settings with ALTER SYSTEM, so the command line must not override them. */
-const overridden = ['synchronous_standby_names', 'primary_conninfo', 'wal_retrieve_retry_interval'] as const;
+const overridden = {
+  synchronous_standby_names: 'maybe-clients',
+  primary_conninfo: 'election',
+  wal_retrieve_retry_interval: 'none',
+} as const;
 
 function overrideFindings(facts: ServerFacts): readonly Finding[] {
   const found: Finding[] = [];
-  for (const name of overridden) {
+  for (const [name, failover] of Object.entries(overridden)) {
     if (facts.settings[name]?.source !== 'command line') continue;
     found.push(
-      finding(
-        'problem',
-        facts,
+      problemOf(
+        failover,
+        facts.name,
         name,
         `${name} is given on the server's command line, so nothing can change it`,
         `start the server without -c ${name}=..., and put it into postgresql.conf`,
@@ -203,9 +210,9 @@ function overrideFindings(facts: ServerFacts): readonly Finding[] {
   }
   if (settingOf(facts, 'allow_alter_system') === 'off')
     found.push(
-      finding(
-        'problem',
-        facts,
+      problemOf(
+        'election',
+        facts.name,
         'allow_alter_system',
         'allow_alter_system is off: the worker cannot change any setting',
         'in postgresql.conf: allow_alter_system = on; then SELECT pg_reload_conf();',

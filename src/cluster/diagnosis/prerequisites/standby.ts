@@ -2,7 +2,7 @@
 
 import type { ServerContext } from '../../polls/server-facts.js';
 import { type ServerFacts, settingOf } from '../../polls/server-facts.js';
-import { type Finding, finding } from '../finding.js';
+import { condition, type Finding, finding, nodeFinding, problemOf } from '../finding.js';
 import { endApplyDelay } from '../forecast/obstacles.js';
 import { pausedByLimit } from './limits.js';
 
@@ -16,7 +16,7 @@ export function standbyFindings(facts: ServerFacts, context: ServerContext): rea
       : `see its log; ${set}`;
     // With a master, subjects/streaming.ts reports a registered node, and has PostgreSQL's error.
     if (!context.registered || context.master === undefined)
-      found.push(finding('problem', facts, 'streaming', 'the standby receives no WAL', fix));
+      found.push(problemOf('none', facts.name, 'streaming', 'the standby receives no WAL', fix));
   } else if (receiver.status === null)
     found.push(
       finding(
@@ -29,9 +29,9 @@ export function standbyFindings(facts: ServerFacts, context: ServerContext): rea
     );
   else if (receiver.name !== null && receiver.name !== facts.name && context.registered)
     found.push(
-      finding(
-        'problem',
-        facts,
+      problemOf(
+        'none',
+        facts.name,
         'application_name',
         `the standby streams as "${receiver.name}", not as "${facts.name}"`,
         set,
@@ -43,9 +43,9 @@ export function standbyFindings(facts: ServerFacts, context: ServerContext): rea
   const delay = settingOf(facts, 'recovery_min_apply_delay');
   if (delay !== '0' && delay !== '' && !context.registered)
     found.push(
-      finding(
-        'problem',
-        facts,
+      problemOf(
+        'none',
+        facts.name,
         'recovery_min_apply_delay',
         `recovery_min_apply_delay is ${delay}: when the master fails, this node follows the next one only after that time, and commits may wait just as long`,
         `${endApplyDelay} or do not register this standby as a node`,
@@ -54,20 +54,41 @@ export function standbyFindings(facts: ServerFacts, context: ServerContext): rea
   const timeline = settingOf(facts, 'recovery_target_timeline');
   if (timeline !== 'latest' && timeline !== '')
     found.push(
-      finding(
-        'problem',
-        facts,
+      problemOf(
+        'following',
+        facts.name,
         'recovery_target_timeline',
         `recovery_target_timeline is ${timeline}, left behind by a restore: this node would not follow the next master`,
         "ALTER SYSTEM SET recovery_target_timeline = 'latest'; then restart this standby",
       ),
     );
-  return found;
+  return [...found, ...freeSenderFindings(facts, context)];
+}
+
+const noFreeSender = condition('no-free-sender', 'warning', 'max_wal_senders', 'upstream', ['check']);
+const fewFreeSenders = condition('few-free-senders', 'warning', 'max_wal_senders', 'maybe-upstream', [
+  'check',
+]);
+
+/** The other standbys stream from a candidate before it is promoted. Trial logins end at once. */
+function freeSenderFindings(
+  facts: ServerFacts,
+  { others, witnesses = 0, registered }: ServerContext,
+): readonly Finding[] {
+  const used = facts.streaming.filter(
+    ({ name }) => !others.includes(name) && !name.startsWith('pgkeeper'),
+  ).length;
+  const max = Number(settingOf(facts, 'max_wal_senders'));
+  const followers = others.length - witnesses - 1;
+  if (!registered || used === 0 || max - used >= followers) return [];
+  const text = `uses ${used} of its max_wal_senders = ${max}, which leaves too few for the other standbys to follow it`;
+  const fix = 'end a stream that its pg_stat_replication shows, or raise max_wal_senders';
+  return [nodeFinding(used < max ? fewFreeSenders : noFreeSender, facts.name, text, fix)];
 }
 
 function pausedReplayFinding(facts: ServerFacts, master: ServerFacts | undefined): Finding {
   const byLimit = master === undefined ? null : pausedByLimit(facts, master);
-  if (byLimit !== null) return finding('problem', facts, 'replay', byLimit.text, byLimit.fix);
+  if (byLimit !== null) return problemOf('none', facts.name, 'replay', byLimit.text, byLimit.fix);
   const text = 'replay is paused: an election has to resume it, and to wait until all WAL is replayed';
   const resume = 'SELECT pg_wal_replay_resume();';
   // Without the master, the limits cannot be compared.
@@ -75,7 +96,7 @@ function pausedReplayFinding(facts: ServerFacts, master: ServerFacts | undefined
     master === undefined
       ? `if the log of this standby says that a limit such as max_connections is lower than on the master, raise it and restart the standby; otherwise: ${resume}`
       : resume;
-  return finding('problem', facts, 'replay', text, fix);
+  return problemOf('none', facts.name, 'replay', text, fix);
 }
 
 /** A worker's sessions on the master: the permanent one, LISTEN, upkeep, and short ones for probes. */
@@ -87,13 +108,13 @@ export function connectionFindings(facts: ServerFacts, context: ServerContext): 
   const wanted =
     sessionsPerWorker * (context.others.length + 1) + sessionsPerReplica * (context.replicas ?? 0);
   if (facts.freeConnections >= wanted) return [];
-  return [
-    finding(
-      'warning',
-      facts,
-      'max_connections',
-      `only ${Math.max(0, facts.freeConnections)} ordinary connections are free; the workers use up to ${wanted}`,
-      `pgkeeper set max_connections=${Number(settingOf(facts, 'max_connections')) + wanted}, then pgkeeper restart --pending`,
-    ),
-  ];
+  const found = finding(
+    'warning',
+    facts,
+    'max_connections',
+    `only ${Math.max(0, facts.freeConnections)} ordinary connections are free; the workers use up to ${wanted}`,
+    `pgkeeper set max_connections=${Number(settingOf(facts, 'max_connections')) + wanted}, then pgkeeper restart --pending`,
+  );
+  // Idle sessions survive a promotion.
+  return [facts.freeConnections > 0 ? found : { ...found, failover: 'maybe-clients' }];
 }

@@ -9,7 +9,7 @@ import { shownNameLength } from '../../../core/formats/worker-names.js';
 import type { Voter } from '../../../core/model/types.js';
 import type { ClusterPoll } from '../../polls/cluster-poll.js';
 import { type ServerFacts, settingOf } from '../../polls/server-facts.js';
-import { about, type Finding, finding } from '../finding.js';
+import { type Finding, finding, problemOf } from '../finding.js';
 
 export function traceFindings({ registry }: ClusterPoll, facts: readonly ServerFacts[]): readonly Finding[] {
   const nodes = registry.nodes.filter(({ kind }) => kind === 'node');
@@ -29,8 +29,8 @@ function likeAddressFindings(node: Voter, nodes: readonly Voter[]): readonly Fin
   );
   if (first === undefined || first === node) return [];
   return [
-    about(
-      'problem',
+    problemOf(
+      'none',
       node.name,
       'conninfo',
       `it has the host and port of ${first.name}: the workers cannot tell which of the two a standby streams from`,
@@ -43,8 +43,8 @@ function likeNameFindings(name: string, names: readonly string[]): readonly Find
   const first = names.find((other) => other.slice(0, shownNameLength) === name.slice(0, shownNameLength));
   if (first === name) return [];
   return [
-    about(
-      'problem',
+    problemOf(
+      'none',
       name,
       'node_name',
       `the first ${shownNameLength} characters of its name are those of ${first}: their workers cannot be told apart, and without synchronous replication neither may replace the other`,

@@ -13,7 +13,7 @@ import { validPermit } from '../subjects/master-lease.js';
 
 const topic = 'worker_grace';
 /** Such a cluster works as it always has, so this is no warning. */
-export const graceAdvice = condition('grace-advice', 'ok', topic, ['check']);
+export const graceAdvice = condition('grace-advice', 'ok', topic, 'none', ['check']);
 
 const cannot = 'worker_grace cannot keep a master up without its lease';
 const renewProxies = 'repeat pgkeeper proxy-config with its --out directory, and reload HAProxy';

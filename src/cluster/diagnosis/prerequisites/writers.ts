@@ -4,8 +4,7 @@ import type { Voter } from '../../../core/model/types.js';
 import type { Writer } from '../../polls/writers.js';
 import { type Advice, type Condition, condition, type Finding, findingOf } from '../finding.js';
 
-const otherWriters: Condition = condition('other-writers', 'warning', 'writers', ['check']);
-const writersUnknown: Condition = condition('writers-unknown', 'warning', 'writers', ['check']);
+const otherWriters: Condition = condition('other-writers', 'warning', 'writers', 'none', ['check']);
 
 const ways: Readonly<Record<Writer['way'], Advice>> = {
   grant: {
@@ -29,19 +28,7 @@ function powerOf(tables: readonly string[]): string {
 }
 
 /** One finding for all roles that can change the same tables in the same way. */
-export function writerFindings(
-  voters: readonly Voter[],
-  writers: readonly Writer[] | null,
-): readonly Finding[] {
-  if (writers === null)
-    return [
-      findingOf(
-        writersUnknown,
-        null,
-        'it is unknown which roles can change pgkeeper.settings',
-        'run pgkeeper check again',
-      ),
-    ];
+export function writerFindings(voters: readonly Voter[], writers: readonly Writer[]): readonly Finding[] {
   const workers = voters
     .filter(({ kind }) => kind !== 'witness')
     .map(({ conninfo }) => keywordOf(conninfo, 'user'));

@@ -2,8 +2,8 @@
 import { answeringNodes, type ClusterPoll } from '../../polls/cluster-poll.js';
 import { condition, type Finding, nodeFinding } from '../finding.js';
 
-const failing = condition('archive-failing', 'warning', 'archive');
-const suspended = condition('archive-suspended', 'warning', 'archive');
+const failing = condition('archive-failing', 'warning', 'archive', 'none');
+const suspended = condition('archive-suspended', 'warning', 'archive', 'none');
 
 const repairFix =
   'its server log has the reason; repair the archive, or correct archive_command with pgkeeper set';

@@ -4,7 +4,7 @@ import { type DiskTrouble, parseDiskNotice } from '../../../postgres/reports/dis
 import type { ClusterPoll } from '../../polls/cluster-poll.js';
 import { condition, type Finding, findingOf } from '../finding.js';
 
-const diskTrouble = condition('disk', 'problem', 'disk');
+const diskTrouble = condition('disk', 'problem', 'disk', 'election');
 
 const places: Readonly<Record<DiskTrouble['place'], string>> = {
   data: 'the data directory',

@@ -8,7 +8,11 @@ import { zoneModeOfNode } from '../../polls/zones.js';
 import type { Advice } from '../finding.js';
 import { about, condition, type Finding, findingOf } from '../finding.js';
 
-const idleStrictMode = condition('idle-strict-mode', 'warning', 'sync_mode', ['status', 'check', 'explain']);
+const idleStrictMode = condition('idle-strict-mode', 'warning', 'sync_mode', 'none', [
+  'status',
+  'check',
+  'explain',
+]);
 
 export function durabilityFindings(cluster: ClusterPoll): readonly Finding[] {
   const limitOf = (name: string): string | null => {

@@ -3,8 +3,8 @@ import type { WorkerState } from '../../../text/worker-state.js';
 import type { ClusterPoll } from '../../polls/cluster-poll.js';
 import { answeringNodes, workerStateOf } from '../../polls/cluster-poll.js';
 import type { Finding, View } from '../finding.js';
-import { about, condition, findingOf, nodeFinding } from '../finding.js';
-import { type Forecast, unknownText } from '../forecast/forecast.js';
+import { about, condition, findingOf, nodeFinding, problemOf } from '../finding.js';
+import type { Forecast } from '../forecast/forecast.js';
 import { missingCommitsText } from '../forecast/missing-commits.js';
 import { neverPromoted } from '../forecast/never-promoted.js';
 import type { Obstacle } from '../forecast/obstacles.js';
@@ -21,11 +21,11 @@ const topics: Readonly<Record<Obstacle['cause'], string>> = {
 };
 
 // `explain` and the verdict of `check` list the blockers of the forecast, so they need no finding for these three.
-const lagLimit = condition('lag-limit', 'problem', 'failover', ['status']);
-const staleData = condition('stale-data', 'problem', 'failover', ['status']);
-const noCandidate = condition('no-candidate', 'problem', 'failover', ['status']);
-const lacksCommits = condition('lacks-commits', 'problem', 'history', ['check', 'explain']);
-const slowElection = condition('slow-election', 'warning', 'failover', ['explain']);
+const lagLimit = condition('lag-limit', 'problem', 'failover', 'polled', ['status']);
+const staleData = condition('stale-data', 'problem', 'failover', 'polled', ['status']);
+const noCandidate = condition('no-candidate', 'problem', 'failover', 'polled', ['status']);
+const lacksCommits = condition('lacks-commits', 'problem', 'history', 'polled', ['check', 'explain']);
+const slowElection = condition('slow-election', 'warning', 'failover', 'none', ['explain']);
 
 export function failoverFindings(cluster: ClusterPoll, forecast: Forecast): readonly Finding[] {
   const { lagging, stale, obstacles } = forecast;
@@ -45,14 +45,14 @@ export function failoverFindings(cluster: ClusterPoll, forecast: Forecast): read
 
 function obstacleFinding({ blocks, node, cause, text, fix }: Forecast['obstacles'][number]): Finding {
   if (blocks) {
-    const blocking = findingOf(condition(cause, 'problem', topics[cause]), node, text, fix);
+    const blocking = findingOf(condition(cause, 'problem', topics[cause], 'polled'), node, text, fix);
     return { ...blocking, sentence: `failover is blocked: ${text}` };
   }
   const isPaused = cause === 'replay-paused';
   const level = isPaused || cause === 'vote-lock' ? 'problem' : 'warning';
   const views: readonly View[] =
     isPaused || cause === 'archive' ? ['status', 'check', 'explain'] : ['check', 'explain'];
-  return findingOf(condition(cause, level, topics[cause], views), node, text, fix);
+  return findingOf(condition(cause, level, topics[cause], 'polled', views), node, text, fix);
 }
 
 function missingCommitFindings(cluster: ClusterPoll): readonly Finding[] {
@@ -89,12 +89,18 @@ function delayFindings(cluster: ClusterPoll, forecast: Forecast): readonly Findi
  * successor or of the cluster suppresses the "ok".
  */
 export function verdictFindings(forecast: Forecast, found: readonly Finding[]): readonly Finding[] {
-  const { blockers, would_promote: next, master, way_out: wayOut } = forecast;
-  if (forecast.unknown.length > 0) return [about('warning', null, 'failover', unknownText(forecast))];
-  if (blockers.length > 0) {
-    const text = `a failover now would be blocked: ${blockers.map((one) => one.text).join('; ')}`;
-    return [about('problem', null, 'failover', text, wayOut ?? 'see pgkeeper explain')];
-  }
+  const { can_fail_over: canFailOver, reason, would_promote: next, master, way_out: wayOut } = forecast;
+  if (canFailOver === null) return [about('warning', null, 'failover', reason ?? '')];
+  if (!canFailOver)
+    return [
+      problemOf(
+        'polled',
+        null,
+        'failover',
+        `a failover now would be blocked: ${reason}`,
+        wayOut ?? 'see pgkeeper explain',
+      ),
+    ];
   const isDoubtful = found.some(({ level, node }) => level === 'problem' && (node === null || node === next));
   return isDoubtful
     ? []

@@ -4,14 +4,17 @@ import type { Following, Refusal } from '../../polls/following-probe.js';
 import type { Finding } from '../finding.js';
 import { about, condition, nodeFinding } from '../finding.js';
 
-const refusesStandbys = condition('refuses-standbys', 'problem', 'following', ['check', 'explain']);
+const refusesStandbys = condition('refuses-standbys', 'problem', 'following', 'upstream', [
+  'check',
+  'explain',
+]);
 
 /** One finding for each server that refuses, and each reason. */
 export function followingFindings(
-  { refusals, unverified }: Following,
+  { refusals, unverified, failures = [] }: Following,
   master: string | null = null,
 ): readonly Finding[] {
-  if (refusals.length === 0)
+  if (refusals.length + failures.length === 0)
     return [
       about(
         'ok',
@@ -27,10 +30,20 @@ export function followingFindings(
     const key = JSON.stringify([one.to, one.user, one.reason, one.isCertain]);
     groups.set(key, [...(groups.get(key) ?? []), one]);
   }
-  return [...groups.values()].flatMap((group) => {
+  const refused = [...groups.values()].flatMap((group) => {
     const [first] = group;
     return first === undefined ? [] : [evaluateGroup(first, group, master)];
   });
+  const unknown = failures.map(({ from, to, reason }) =>
+    about(
+      'warning',
+      from,
+      'following',
+      `whether it could stream from ${to} is unknown: ${reason}`,
+      'correct what the error names, and run pgkeeper check again',
+    ),
+  );
+  return [...refused, ...unknown];
 }
 
 function evaluateGroup(
@@ -51,7 +64,8 @@ function evaluateGroup(
     to === master
       ? `is the master, and refuses ${names}, which must stream from it as ${user} (${reason})`
       : `refuses ${names}, which would have to stream from it as ${user} if the master failed (${reason}); with synchronous replication it would not be promoted then`;
-  return nodeFinding(refusesStandbys, to, text, fixOf(to, user, reason, group));
+  const peers = group.map(({ from }) => from);
+  return { ...nodeFinding(refusesStandbys, to, text, fixOf(to, user, reason, group)), peers };
 }
 
 function fixOf(to: string, user: string, reason: string, group: readonly Refusal[]): string {

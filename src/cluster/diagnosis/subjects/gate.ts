@@ -21,7 +21,7 @@ function gateTroubles(cluster: ClusterPoll): readonly Finding[] {
   return nodesOf(cluster).flatMap(([name, { gate, inRecovery }]) => {
     const trouble = (level: Finding['level'], text: string, fix: string): readonly Finding[] => [
       findingOf(
-        condition(`gate-${gate?.state}`, level, topic),
+        condition(`gate-${gate?.state}`, level, topic, 'none'),
         name,
         `the commit gate of ${name} is ${text}`,
         fix,
@@ -55,7 +55,7 @@ function olderGates({ nodes }: ClusterPoll): readonly Finding[] {
     .filter((node) => node.voter.kind === 'node' && answered(node)?.hasOlderGate === true)
     .map(({ voter: { name } }) =>
       findingOf(
-        condition('gate-outdated', 'warning', topic),
+        condition('gate-outdated', 'warning', topic, 'none'),
         name,
         `${name} has loaded the commit gate of an older release, so a stalled checkpointer can let a commit pass without a standby`,
         `install the pg_keeper.so of this release there, and run: pgkeeper restart ${shellWord(name)}`,

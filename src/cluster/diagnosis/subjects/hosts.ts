@@ -1,6 +1,7 @@
 /** What the workers report about their servers' programs and systemd units. Pure. */
 
 import { type HostCondition, parseHostConditions } from '../../../postgres/reports/host-notices.js';
+import type { FailoverEffect } from '../../../text/failover-effect.js';
 import { howTo } from '../../../text/platform-advice.js';
 import { answered, type ClusterPoll, masterOf } from '../../polls/cluster-poll.js';
 import type { Advice, Condition } from '../finding.js';
@@ -45,28 +46,28 @@ export function hostFindings(cluster: ClusterPoll): readonly Finding[] {
 }
 
 function hostFinding(state: HostCondition, name: string, isReplica: boolean): Finding | null {
-  const kind = (topic: string): Condition =>
-    condition(state, 'warning', topic, ['status', 'check', 'explain']);
+  const kind = (topic: string, failover: FailoverEffect): Condition =>
+    condition(state, 'warning', topic, failover, ['status', 'check', 'explain']);
   switch (state) {
     case 'stopping':
       return null;
     case 'stopped':
       return findingOf(
-        kind('unit'),
+        kind('unit', 'polled'),
         name,
         `root or the package manager has stopped the unit of ${name}, so its worker does not start the server`,
         `start the unit on that host, for example with ${howTo('start-server', 'systemd')}`,
       );
     case 'replaced':
       return findingOf(
-        kind('program'),
+        kind('program', 'maybe-election'),
         name,
         `${name} runs a PostgreSQL program that was replaced on disk: PL/pgSQL and the WAL receiver may not load, and then a failover fails`,
         isReplica ? 'restart its server on its host' : 'run pgkeeper restart --pending',
       );
     case 'outside':
       return findingOf(
-        kind('unit'),
+        kind('unit', 'none'),
         name,
         `${name} runs outside its systemd unit: systemctl and apt do not reload or restart it`,
         `run pgkeeper install-units as root on that host, then ${isReplica ? 'stop and start the unit' : `pgkeeper restart ${name}`}`,

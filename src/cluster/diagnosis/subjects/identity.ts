@@ -3,11 +3,11 @@ import { howTo } from '../../../text/platform-advice.js';
 import type { ClusterPoll } from '../../polls/cluster-poll.js';
 import { answered, answeringNodes, masterOf } from '../../polls/cluster-poll.js';
 import type { Finding } from '../finding.js';
-import { about, condition, findingOf, nodeFinding } from '../finding.js';
+import { about, condition, findingOf, nodeFinding, problemOf } from '../finding.js';
 import { newAddressAdvice } from '../new-address-advice.js';
 
-const unregistered = condition('unregistered', 'warning', 'registry', ['status', 'explain']);
-const secondWritable = condition('second-writable', 'problem', 'streaming');
+const unregistered = condition('unregistered', 'warning', 'registry', 'none', ['status', 'explain']);
+const secondWritable = condition('second-writable', 'problem', 'streaming', 'polled');
 
 export function identityFindings(cluster: ClusterPoll): readonly Finding[] {
   return [...strangerFindings(cluster), ...writableFindings(cluster), ...nameFindings(cluster)];
@@ -52,8 +52,8 @@ function nameFindings(cluster: ClusterPoll): readonly Finding[] {
           ),
         ]
       : [
-          about(
-            'problem',
+          problemOf(
+            'maybe-election',
             name,
             'node_name',
             `pg_keeper.node_name is '${poll.observation.nodeName}' there, but it is registered as "${name}"`,

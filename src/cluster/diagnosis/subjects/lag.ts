@@ -10,7 +10,7 @@ import { condition, nodeFinding } from '../finding.js';
 import { replicaStatuses } from '../replica-status.js';
 
 /** `status` has a column for the lag. The dashboard must not say that all is well beside it. */
-export const farBehind = condition('far-behind', 'warning', 'lag', []);
+export const farBehind = condition('far-behind', 'warning', 'lag', 'none', []);
 
 /** Eight WAL segments of the default size. */
 const farBehindBytes = 128 * 1024 * 1024;

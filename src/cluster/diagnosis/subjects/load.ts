@@ -11,7 +11,7 @@ import {
 import type { LateRenewal } from '../../polls/late-renewals.js';
 import { about, condition, type Finding, nodeFinding } from '../finding.js';
 
-const overloaded = condition('overloaded', 'warning', 'load', ['status', 'check', 'explain']);
+const overloaded = condition('overloaded', 'warning', 'load', 'none', ['status', 'check', 'explain']);
 
 export function isOverloaded({ nodes }: ClusterPoll, name: string): boolean {
   return nodes.some((node) => answered(node)?.overloaded?.some((worker) => isSameNode(worker, name)));

@@ -9,16 +9,25 @@ import {
   firstOfEach,
 } from '../../../postgres/client/end-dates.js';
 import { groupFailures, type LoginFailure, loginName } from '../../../postgres/reports/login-report.js';
+import type { FailoverEffect } from '../../../text/failover-effect.js';
 import { changedPasswordFix, isWrongPassword } from '../../../text/password-advice.js';
 import { answered, type ClusterPoll, type NodePoll } from '../../polls/cluster-poll.js';
 import type { SeenEndDates } from '../../polls/login-poll.js';
-import { condition, type Finding, findingOf, nodeFinding } from '../finding.js';
+import { type Condition, condition, type Finding, findingOf, nodeFinding } from '../finding.js';
 
-const loginFails = condition('login-fails', 'problem', 'login', ['status', 'check', 'explain']);
+/** An election needs a new replication connection. It may do with the other sessions that are open. */
+const effects: Readonly<Record<LoginFailure['login'], Record<'rejected' | 'failed', FailoverEffect>>> = {
+  replication: { rejected: 'following', failed: 'maybe-following' },
+  worker: { rejected: 'maybe-upstream', failed: 'none' },
+  local: { rejected: 'maybe-clients', failed: 'none' },
+};
+const loginFails = ({ login }: LoginFailure): Condition =>
+  condition('login-fails', 'problem', 'login', effects[login].rejected, ['status', 'check', 'explain']);
 /** Load may be the cause, or only a replica is affected. */
-const loginInDoubt = condition('login-in-doubt', 'warning', 'login');
-const listenerClosed = condition('listener-closed', 'warning', 'listener', ['check']);
-const expiresSoon = condition('expires-soon', 'warning', 'expiry');
+const loginInDoubt = ({ login }: LoginFailure): Condition =>
+  condition('login-in-doubt', 'warning', 'login', effects[login].failed);
+const listenerClosed = condition('listener-closed', 'warning', 'listener', 'none', ['check']);
+const expiresSoon = condition('expires-soon', 'warning', 'expiry', 'none');
 
 export function loginFindings(cluster: ClusterPoll, seen: SeenEndDates, now: number): readonly Finding[] {
   return [
@@ -44,12 +53,8 @@ function failureFindings(node: NodePoll, isVoter: boolean): readonly Finding[] {
   return groupFailures(answered(node)?.logins?.failures ?? []).map((one) => {
     const effect = isVoter ? 'a failover may fail' : 'it may not follow the next master';
     const text = `cannot open ${loginName({ ...one, server: one.servers.join(', ') })}, so ${effect}: ${one.error}`;
-    return nodeFinding(
-      isVoter && one.isRejected ? loginFails : loginInDoubt,
-      name,
-      text,
-      fixOf(name, one, usesPassfile),
-    );
+    const kind = isVoter && one.isRejected ? loginFails(one) : loginInDoubt(one);
+    return { ...nodeFinding(kind, name, text, fixOf(name, one, usesPassfile)), peers: one.servers };
   });
 }
 

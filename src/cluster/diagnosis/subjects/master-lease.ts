@@ -6,7 +6,11 @@ import { type ClusterPoll, masterOf, workerStateOf } from '../../polls/cluster-p
 import { condition, type Finding, nodeFinding } from '../finding.js';
 import type { Forecast } from '../forecast/forecast.js';
 
-export const withoutLease = condition('without-lease', 'problem', 'lease', ['status', 'check', 'explain']);
+export const withoutLease = condition('without-lease', 'problem', 'lease', 'none', [
+  'status',
+  'check',
+  'explain',
+]);
 
 /** The master's permit, if it is valid. */
 export function validPermit(cluster: ClusterPoll): PermitState | null {

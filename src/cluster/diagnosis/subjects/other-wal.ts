@@ -7,7 +7,11 @@ import { answerOf, type ClusterPoll, workerStateOf } from '../../polls/cluster-p
 import type { OtherWal } from '../../polls/other-wal.js';
 import { condition, type Finding, nodeFinding } from '../finding.js';
 
-const walDiffers = condition('wal-differs', 'problem', 'streaming', ['status', 'check', 'explain']);
+const walDiffers = condition('wal-differs', 'problem', 'streaming', 'maybe-following', [
+  'status',
+  'check',
+  'explain',
+]);
 
 export function otherWalFindings(cluster: ClusterPoll): readonly Finding[] {
   const { master } = cluster.registry;

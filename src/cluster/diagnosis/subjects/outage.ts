@@ -6,7 +6,7 @@ import type { Reach } from '../../polls/server-facts.js';
 import { condition, type Finding, findingOf } from '../finding.js';
 
 /** `status` and `explain` say it in their first line. */
-export const noMaster = condition('no-master', 'problem', 'master', ['check']);
+export const noMaster = condition('no-master', 'problem', 'master', 'polled', ['check']);
 
 export function outageFindings(cluster: ClusterPoll, reach: readonly Reach[]): readonly Finding[] {
   const { master } = cluster.registry;

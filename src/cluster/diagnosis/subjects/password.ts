@@ -5,8 +5,8 @@ import type { PasswordOverride, PasswordReport } from '../../../postgres/reports
 import { answered, type ClusterPoll, type NodePoll } from '../../polls/cluster-poll.js';
 import { type Advice, condition, type Finding, findingOf, nodeFinding } from '../finding.js';
 
-const changeOpen = condition('password-change-open', 'warning', 'password');
-const overridden = condition('password-overridden', 'warning', 'password', ['check']);
+const changeOpen = condition('password-change-open', 'warning', 'password', 'none');
+const overridden = condition('password-overridden', 'warning', 'password', 'none', ['check']);
 
 export interface WorkersLogin {
   readonly role: string;

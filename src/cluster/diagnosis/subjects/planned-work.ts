@@ -6,11 +6,11 @@ import { answeringNodes } from '../../polls/cluster-poll.js';
 import type { Advice, Finding } from '../finding.js';
 import { condition, findingOf, nodeFinding } from '../finding.js';
 
-const paused = condition('paused', 'problem', 'pause');
-const inMaintenance = condition('maintenance', 'warning', 'maintenance');
+const paused = condition('paused', 'problem', 'pause', 'polled');
+const inMaintenance = condition('maintenance', 'warning', 'maintenance', 'polled');
 // `check` reports a pending restart by setting, where it matters.
-const pendingRestart = condition('pending-restart', 'warning', 'restart', ['status']);
-const requestOpen = condition('request-open', 'warning', 'request', ['status']);
+const pendingRestart = condition('pending-restart', 'warning', 'restart', 'none', ['status']);
+const requestOpen = condition('request-open', 'warning', 'request', 'none', ['status']);
 
 const pauses: Readonly<Record<'on' | 'ending', Advice>> = {
   on: {

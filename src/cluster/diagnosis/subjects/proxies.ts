@@ -3,7 +3,7 @@
 import { answeringNodes, type ClusterPoll } from '../../polls/cluster-poll.js';
 import { condition, type Finding, nodeFinding } from '../finding.js';
 
-const unknownToProxy = condition('unknown-to-proxy', 'warning', 'proxy');
+const unknownToProxy = condition('unknown-to-proxy', 'warning', 'proxy', 'none');
 const fix =
   'repeat pgkeeper proxy-config with its --out directory, and reload HAProxy; in containers, add the node to haproxy.cfg';
 

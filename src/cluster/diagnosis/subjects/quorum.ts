@@ -5,12 +5,12 @@ import type { ClusterPoll } from '../../polls/cluster-poll.js';
 import { answerOf, workerStateOf } from '../../polls/cluster-poll.js';
 import { mixedQuorum, votesOfMaster } from '../../polls/quorum.js';
 import type { Finding, Level, View } from '../finding.js';
-import { about, condition, findingOf } from '../finding.js';
+import { about, condition, findingOf, problemOf } from '../finding.js';
 import { lapseOf } from './master-lease.js';
 
 const everywhere: readonly View[] = ['status', 'check', 'explain'];
-export const twoNodes = condition('two-nodes', 'warning', 'quorum', everywhere);
-export const twoStrictNodes = condition('two-strict-nodes', 'problem', 'quorum', everywhere);
+export const twoNodes = condition('two-nodes', 'warning', 'quorum', 'none', everywhere);
+export const twoStrictNodes = condition('two-strict-nodes', 'problem', 'quorum', 'polled', everywhere);
 
 export function quorumFindings(cluster: ClusterPoll): readonly Finding[] {
   return [...modeFindings(cluster), ...sizeFindings(cluster), ...leaseFindings(cluster)];
@@ -21,7 +21,7 @@ function modeFindings(cluster: ClusterPoll): readonly Finding[] {
   const sameMode = 'give every node the same pg_keeper.quorum, and reload';
   const third = 'add a third node or a witness (pgkeeper add-witness NAME CONNINFO)';
   if (!areTwoNodes(cluster.registry.voters))
-    return mixed === null ? [] : [about('problem', null, 'quorum', mixed, sameMode)];
+    return mixed === null ? [] : [problemOf('none', null, 'quorum', mixed, sameMode)];
   if (mixed !== null)
     return [findingOf(twoStrictNodes, null, `${mixed}, but the other node may not`, `${sameMode}; ${third}`)];
   if (votesOfMaster(cluster).needed === 2) {
@@ -37,7 +37,7 @@ function modeFindings(cluster: ClusterPoll): readonly Finding[] {
 function sizeFindings(cluster: ClusterPoll): readonly Finding[] {
   const { voters, needed } = votesOfMaster(cluster);
   const report = (level: Level, text: string, fix: string): readonly Finding[] => [
-    about(level, null, 'quorum', text, fix),
+    findingOf(condition('quorum', level, 'quorum', 'polled', ['check']), null, text, fix),
   ];
   if (voters === 1)
     return report(
@@ -76,6 +76,6 @@ function leaseFindings(cluster: ClusterPoll): readonly Finding[] {
     return [about('warning', null, 'lease', text)];
   }
   return [
-    about('problem', null, 'lease', `${holds}${unseen}, and needs ${needed}`, 'see the log of its worker'),
+    problemOf('none', null, 'lease', `${holds}${unseen}, and needs ${needed}`, 'see the log of its worker'),
   ];
 }

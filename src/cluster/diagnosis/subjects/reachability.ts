@@ -12,15 +12,15 @@ import { rejectsWorkersPassword } from '../../connection/session.js';
 import { type ClusterPoll, masterOf, nodeOf, workerStateOf } from '../../polls/cluster-poll.js';
 import type { Reach } from '../../polls/server-facts.js';
 import type { Finding } from '../finding.js';
-import { about, condition, nodeFinding } from '../finding.js';
+import { about, condition, nodeFinding, problemOf } from '../finding.js';
 import { newAddressAdvice, setAddressAdvice } from '../new-address-advice.js';
 import { hostConditionsOf, startFailureOf } from './hosts.js';
 import { isOverloaded } from './load.js';
 
-const unreachable = condition('unreachable', 'problem', 'reachability');
+const unreachable = condition('unreachable', 'problem', 'reachability', 'polled');
 /** All other nodes reach the server, so only this host is affected. */
-const unreachableFromHere = condition('unreachable-from-here', 'warning', 'reachability');
-const full = condition('full', 'warning', 'reachability');
+const unreachableFromHere = condition('unreachable-from-here', 'warning', 'reachability', 'polled');
+const full = condition('full', 'warning', 'reachability', 'polled');
 
 export function reachabilityFindings(cluster: ClusterPoll, reach: readonly Reach[]): readonly Finding[] {
   const silent = cluster.nodes.flatMap(({ voter, poll }) =>
@@ -116,8 +116,8 @@ function fixOf(cluster: ClusterPoll, { kind, conninfo }: Voter, failure: Failure
 }
 
 function oneWayFinding({ from, to, problem }: Reach): Finding {
-  return about(
-    'problem',
+  return problemOf(
+    'none',
     from,
     'reachability',
     `does not reach ${to} with the conninfo registered for ${to}${problem === null ? '' : ` (${problem})`}`,

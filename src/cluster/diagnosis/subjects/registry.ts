@@ -8,7 +8,7 @@ import {
   foreignRowsText,
 } from '../../../postgres/registry/foreign-rows.js';
 import type { ClusterPoll } from '../../polls/cluster-poll.js';
-import { about, type Finding } from '../finding.js';
+import { about, type Finding, problemOf } from '../finding.js';
 
 const edit = 'SET pg_keeper.edit_node_info = on;';
 
@@ -21,8 +21,8 @@ export function registryFindings({ registry, registered }: ClusterPoll): readonl
     const marked = registered.filter((row) => row.is_master).map(({ name }) => name);
     const quoted = `'${(master ?? '').replaceAll("'", "''")}'`;
     found.push(
-      about(
-        'problem',
+      problemOf(
+        'none',
         null,
         'registry',
         `pgkeeper.node_info has is_master at ${marked.join(', ') || 'no node'}, but the master of epoch ${registry.epoch} is ${master ?? 'nobody'}: functions and views that read it give wrong results`,
@@ -32,8 +32,8 @@ export function registryFindings({ registry, registered }: ClusterPoll): readonl
   }
   if (master !== null && !registered.some(({ name }) => name === master))
     found.push(
-      about(
-        'problem',
+      problemOf(
+        'none',
         master,
         'registry',
         'is the master, and is not in pgkeeper.node_info',
@@ -53,8 +53,8 @@ export function registryFindings({ registry, registered }: ClusterPoll): readonl
   ];
   if (parts.length > 0)
     found.push(
-      about(
-        'problem',
+      problemOf(
+        'none',
         null,
         'registry',
         `the workers use the copy of node_info in cluster_state, and the two differ: ${parts.join('; ')}`,

@@ -23,7 +23,7 @@ function findingsOf(cluster: ClusterPoll, replica: ReplicaStatus, poll: Answered
   const { name, state, upstream, streams_from: sender, pending_restart: pending } = replica;
   const one = (text: string, fix: string, level: Level = 'warning'): readonly Finding[] => [
     {
-      ...nodeFinding(condition('replica', level, 'replica'), name, text, fix),
+      ...nodeFinding(condition('replica', level, 'replica', 'none'), name, text, fix),
       sentence: `replica ${name} ${text}`,
     },
   ];

@@ -3,7 +3,7 @@ import { isInMaintenance, priorityOf } from '../../../core/model/plan.js';
 import { answeringNodes, type ClusterPoll, masterOf, settingsOfNode } from '../../polls/cluster-poll.js';
 import { condition, type Finding, findingOf } from '../finding.js';
 
-const booting = condition('startup-grace', 'warning', 'failover', ['status', 'check', 'explain']);
+const booting = condition('startup-grace', 'warning', 'failover', 'none', ['status', 'check', 'explain']);
 
 /** `next` is the node that would be promoted. */
 export function startupGraceFindings(cluster: ClusterPoll, next: string): readonly Finding[] {

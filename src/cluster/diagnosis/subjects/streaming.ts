@@ -12,10 +12,10 @@ import type { Advice, Finding } from '../finding.js';
 import { condition, findingOf, nodeFinding } from '../finding.js';
 import { replayObstacles } from '../forecast/obstacles.js';
 
-const notStreaming = condition('not-streaming', 'problem', 'streaming');
-const sharedName = condition('shared-name', 'problem', 'application_name');
-const uncheckedStream = condition('unchecked-stream', 'warning', 'streaming');
-const lastContact = condition('last-contact', 'warning', 'streaming', ['status']);
+const notStreaming = condition('not-streaming', 'problem', 'streaming', 'maybe-following');
+const sharedName = condition('shared-name', 'problem', 'application_name', 'none');
+const uncheckedStream = condition('unchecked-stream', 'warning', 'streaming', 'none');
+const lastContact = condition('last-contact', 'warning', 'streaming', 'none', ['status']);
 
 export function streamingFindings(cluster: ClusterPoll): readonly Finding[] {
   const master = masterOf(cluster);

@@ -11,9 +11,13 @@ import type { Advice } from '../finding.js';
 import { about, condition, type Finding, findingOf } from '../finding.js';
 import { heldCommitsOf } from './held-commits.js';
 
-export const commitsWait = condition('commits-wait', 'problem', 'sync', ['status', 'check', 'explain']);
-const degraded = condition('degraded', 'problem', 'sync');
-const tooFewStandbys = condition('too-few-standbys', 'warning', 'sync');
+export const commitsWait = condition('commits-wait', 'problem', 'sync', 'none', [
+  'status',
+  'check',
+  'explain',
+]);
+const degraded = condition('degraded', 'problem', 'sync', 'polled');
+const tooFewStandbys = condition('too-few-standbys', 'warning', 'sync', 'none');
 
 export function syncFindings(cluster: ClusterPoll): readonly Finding[] {
   const { registry } = cluster;

@@ -3,7 +3,7 @@ import { runTopics } from '../../../postgres/reports/run-report.js';
 import { answered, type ClusterPoll } from '../../polls/cluster-poll.js';
 import { condition, type Finding, nodeFinding } from '../finding.js';
 
-export const notApplied = condition('not-applied', 'warning', 'not applied');
+export const notApplied = condition('not-applied', 'warning', 'not applied', 'none');
 
 export function unappliedFindings({ nodes }: ClusterPoll): readonly Finding[] {
   return nodes.flatMap((node) =>

@@ -5,9 +5,13 @@ import { unknownVersion } from '../../../text/unknown-version.js';
 import type { ClusterPoll } from '../../polls/cluster-poll.js';
 import { condition, type Finding, nodeFinding } from '../finding.js';
 
-const unknownServer = condition('unknown-version', 'problem', 'version', ['status', 'check', 'explain']);
+const unknownServer = condition('unknown-version', 'problem', 'version', 'none', [
+  'status',
+  'check',
+  'explain',
+]);
 /** No worker reads the files of a witness, and a witness that does not work shows as such. */
-const unknownWitness = condition('unknown-witness-version', 'warning', 'version', ['check']);
+const unknownWitness = condition('unknown-witness-version', 'warning', 'version', 'none', ['check']);
 
 const harm = 'a worker refuses a switchover, a rewind and a copy if it cannot read the files of its server';
 

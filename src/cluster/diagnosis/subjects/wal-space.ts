@@ -6,8 +6,8 @@ import { obstacleText } from '../../../text/wal-obstacle.js';
 import { answeringNodes, type ClusterPoll } from '../../polls/cluster-poll.js';
 import { condition, type Finding, nodeFinding } from '../finding.js';
 
-const short = condition('wal-room-short', 'warning', 'disk');
-const givenUp = condition('slot-given-up', 'warning', 'slots');
+const short = condition('wal-room-short', 'warning', 'disk', 'none');
+const givenUp = condition('slot-given-up', 'warning', 'slots', 'none');
 
 export function walSpaceFindings(cluster: ClusterPoll): readonly Finding[] {
   const servers = [...cluster.registry.nodes, ...replicasOf(cluster.registry)].map(({ name }) => name);

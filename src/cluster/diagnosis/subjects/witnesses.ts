@@ -9,7 +9,7 @@ import { answered } from '../../polls/cluster-poll.js';
 import type { Finding } from '../finding.js';
 import { about, condition, findingOf } from '../finding.js';
 
-const foreignWitness = condition('foreign-witness', 'problem', 'witness');
+const foreignWitness = condition('foreign-witness', 'problem', 'witness', 'election');
 
 /** Each witness must still be the server that was added, and must store the current cluster state. */
 export function witnessFindings(cluster: ClusterPoll): readonly Finding[] {

@@ -9,8 +9,8 @@ import type { Finding } from '../finding.js';
 import { about, condition, nodeFinding } from '../finding.js';
 import { validPermit } from './master-lease.js';
 
-const noWorker = condition('no-worker', 'problem', 'worker');
-const noVote = condition('no-vote', 'warning', 'votes');
+const noWorker = condition('no-worker', 'problem', 'worker', 'polled');
+const noVote = condition('no-vote', 'warning', 'votes', 'polled');
 
 export function workerFindings(cluster: ClusterPoll): readonly Finding[] {
   const { registry } = cluster;

@@ -23,13 +23,13 @@ import { zoneLossesOf } from '../forecast/zone-loss.js';
 import { zoneWaitOf } from './held-commits.js';
 
 const topic = 'zones';
-const oneZone = condition('one-zone', 'warning', topic);
-const idleZoneMode = condition('idle-zone-mode', 'warning', 'zone_mode');
-const ignoresZones = condition('ignores-zones', 'warning', topic, ['check']);
-const lacksZone = condition('lacks-zone', 'warning', topic, ['check']);
+const oneZone = condition('one-zone', 'warning', topic, 'none');
+const idleZoneMode = condition('idle-zone-mode', 'warning', 'zone_mode', 'none');
+const ignoresZones = condition('ignores-zones', 'warning', topic, 'none', ['check']);
+const lacksZone = condition('lacks-zone', 'warning', topic, 'none', ['check']);
 /** `check` prints these lines also if they are no warnings. */
-export const survivedLoss = condition('zone-loss', 'ok', topic, ['check']);
-const harmfulLoss = condition('zone-loss', 'warning', topic, ['check']);
+export const survivedLoss = condition('zone-loss', 'ok', topic, 'none', ['check']);
+const harmfulLoss = condition('zone-loss', 'warning', topic, 'none', ['check']);
 
 export function zoneFindings(cluster: ClusterPoll): readonly Finding[] {
   const ofMode = modeFindings(cluster);

@@ -55,13 +55,17 @@ function missingMaster(status: ClusterStatus, { votes }: Cluster): string {
   return `There is no master: ${last}, and ${next === null ? 'no node can' : `${next} is next to`} be promoted.`;
 }
 
-function weaknessOf(status: ClusterStatus, { warnings }: Cluster): string | null {
+function weaknessOf(status: ClusterStatus, { warnings, takeover }: Cluster): string | null {
   if (status.pause !== null) return 'the cluster is paused, so no node would take over';
   const down = status.nodes.filter(({ reachable }) => !reachable).map(({ name }) => name);
   const subject = down.length > 2 ? `${down.length} servers` : down.join(' and ');
   const facts = [
     ...(down.length === 0 ? [] : [`${subject} ${down.length === 1 ? 'does' : 'do'} not answer`]),
-    ...(status.would_promote === null ? ['no node could take over'] : []),
+    ...(takeover.doubt !== null
+      ? ['a failover may fail']
+      : status.would_promote === null
+        ? ['no node could take over']
+        : []),
   ];
   if (facts.length > 0) return facts.join(', and ');
   if (status.sync === 'degraded') return 'no synchronous standby confirms them';

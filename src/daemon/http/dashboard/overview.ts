@@ -3,7 +3,6 @@
 import type { ClusterStatus, NodeStatus, ReplicaStatus } from '../../../cluster/diagnosis/cluster-status.js';
 import { diagnose, troublesOf } from '../../../cluster/diagnosis/diagnose.js';
 import type { Forecast } from '../../../cluster/diagnosis/forecast/forecast.js';
-import { unknownText } from '../../../cluster/diagnosis/forecast/forecast.js';
 import { publishedFinding } from '../../../cluster/diagnosis/published.js';
 import { senderOf } from '../../../cluster/diagnosis/replica-status.js';
 import { statusFrom } from '../../../cluster/diagnosis/status.js';
@@ -126,7 +125,10 @@ function takeoverOf(forecast: Forecast): Takeover {
     why: forecast.why,
     places: forecast.places.map(({ name, place, reason }) => ({ name, place, reason: maskConninfo(reason) })),
     blockedBy:
-      forecast.unknown.length > 0 ? [unknownText(forecast)] : forecast.blockers.map(({ text }) => text),
+      forecast.unknown.length > 0
+        ? [maskConninfo(forecast.reason ?? '')]
+        : forecast.blockers.map(({ text }) => maskConninfo(text)),
+    doubt: forecast.can_fail_over === null ? maskConninfo(forecast.reason ?? '') : null,
     wayOut: forecast.way_out?.split('\n').map(maskConninfo) ?? [],
     outage: outage && {
       crashMs: outage.crash_ms + outage.fencing_command_ms,

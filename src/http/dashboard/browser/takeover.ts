@@ -4,20 +4,33 @@ import { h, type View } from './dom.js';
 import { durationText } from './format.js';
 import { icon, panel } from './parts.js';
 
-export function takeover({ isMasterAlive, next, why, places, blockedBy, wayOut, outage }: Takeover): View {
+export function takeover({
+  isMasterAlive,
+  next,
+  why,
+  places,
+  blockedBy,
+  doubt,
+  wayOut,
+  outage,
+}: Takeover): View {
   return panel(
     'takeover',
     isMasterAlive ? 'If the master failed now' : 'Who takes over',
     null,
-    next === null
-      ? h('p.verdict', {}, icon('problem'), `No node ${isMasterAlive ? 'would' : 'can'} be promoted`)
-      : h('p.verdict', {}, `${next} ${isMasterAlive ? 'would be' : 'is next to be'} promoted`),
-    next !== null && h('p.why', {}, `Why: ${why}.`),
+    doubt !== null && isMasterAlive
+      ? h('p.verdict', {}, icon('warning'), 'A failover may fail')
+      : next === null
+        ? h('p.verdict', {}, icon('problem'), `No node ${isMasterAlive ? 'would' : 'can'} be promoted`)
+        : h('p.verdict', {}, `${next} ${isMasterAlive ? 'would be' : 'is next to be'} promoted`),
+    next !== null &&
+      h('p.why', {}, doubt !== null && isMasterAlive ? `${next} ranks first, but ${doubt}.` : `Why: ${why}.`),
     places.length === 0
       ? h('p.why', {}, 'The cluster has no standby.')
       : blockedBy.map((text) => h('p.why', {}, `Blocked: ${text}.`)),
     wayOut.map((text) => h('p.remedy', {}, h('b', {}, 'Fix: '), text)),
     next !== null &&
+      doubt === null &&
       isMasterAlive &&
       outage !== null &&
       h(

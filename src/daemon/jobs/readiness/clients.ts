@@ -1,0 +1,76 @@
+/** Whether the master's present clients could write to this standby after its promotion. */
+import type pg from 'pg';
+import type { ServerFacts } from '../../../cluster/polls/server-facts.js';
+import { queryWithTimeout } from '../../../postgres/client/connect.js';
+import type { Fault } from '../../../postgres/reports/login-report.js';
+
+const timeoutMs = 3000;
+const readOnlySetting = 'default_transaction_read_only';
+
+interface Client {
+  readonly role: string;
+  readonly database: string;
+  readonly address: string;
+}
+
+export interface Clients {
+  /** The master's own default. */
+  readonly isReadOnly: boolean;
+  readonly logins: readonly Client[];
+}
+
+/** Monitors and the workers' role are no application, and a client at the master's own address is lost with it. */
+const clientsSql = `select (select reset_val = 'on' from pg_settings where name = '${readOnlySetting}') as "isReadOnly",
+  (select coalesce(json_agg(c), '[]') from (
+    select distinct a.usename as role, a.datname as database, host(a.client_addr) as address
+    from pg_stat_activity a join pg_roles r on r.oid = a.usesysid
+    where a.backend_type = 'client backend' and a.usename <> current_user and a.client_addr is not null
+      and (r.rolsuper or not pg_has_role(r.oid, 'pg_monitor', 'member'))
+      and (a.client_addr is distinct from inet_server_addr() or a.client_addr << '127/8' or a.client_addr = '::1')
+    order by 1, 2, 3 limit 100) c) as logins`;
+
+export async function readClients(master: pg.Client): Promise<Clients> {
+  return (await queryWithTimeout(master, clientsSql, [], timeoutMs)).rows[0] as Clients;
+}
+
+/** True, false, or null where only the server can tell: for groups, patterns and host names. */
+const namesSql = (column: string, name: string): string =>
+  `case when ${column} && array['all', ${name}] then true when not exists (select from unnest(${column}) n where n ~ '^([+/]|same)') then false end`;
+const matchesSql = `(${namesSql('h.database', 'c.database')} and ${namesSql('h.user_name', 'c.role')}
+  and case when h.address = 'all' then true when h.netmask is null then null when family(h.netmask::inet) <> family(c.address) then false
+    else host(c.address & h.netmask::inet) = host(h.address::inet & h.netmask::inet) end
+  and case when h.type = 'host' then true end)`;
+
+/** The clients that are refused for certain. A file with an error is not the one in force. */
+const refusedSql = `with h as materialized (select row_number() over () as place, * from pg_hba_file_rules)
+  select c.role, c.database, host(c.address) as address from json_to_recordset($1) c (role text, database text, address inet)
+  where not exists (select from h where error is not null) and coalesce((select h.auth_method = 'reject' from h
+    where h.type <> 'local' and coalesce(${matchesSql}, h.auth_method <> 'reject') order by h.place limit 1), true)`;
+
+export async function clientFaults(
+  standby: pg.Client,
+  { isReadOnly, logins }: Clients,
+  { valuesInForce, clientRules }: Pick<ServerFacts, 'valuesInForce' | 'clientRules'>,
+): Promise<readonly Fault[]> {
+  const faults: Fault[] = [];
+  if (!isReadOnly && valuesInForce?.[readOnlySetting]?.value === 'on')
+    faults.push({
+      topic: readOnlySetting,
+      failover: 'clients',
+      text: `${readOnlySetting} is on there and off on the master, so it would refuse writes after its promotion`,
+      fix: `on that node: ALTER SYSTEM SET ${readOnlySetting} = off; SELECT pg_reload_conf();`,
+    });
+  if (logins.length === 0 || clientRules === null) return faults;
+  const refused = (await queryWithTimeout(standby, refusedSql, [JSON.stringify(logins)], timeoutMs))
+    .rows as Client[];
+  const [first] = refused;
+  const isAll = refused.length === logins.length;
+  if (first !== undefined)
+    faults.push({
+      topic: 'pg_hba.conf',
+      failover: isAll ? 'clients' : 'none',
+      text: `its pg_hba.conf would refuse ${isAll ? 'all' : 'some'} of the master's clients, such as role ${JSON.stringify(first.role)} from ${first.address} in database ${JSON.stringify(first.database)}`,
+      fix: 'give every node the same rules, as pgkeeper hba does',
+    });
+  return faults;
+}

@@ -1,0 +1,175 @@
+/**
+ * Finds what would keep this standby from taking over or from following: once a minute, and after a reload. It also
+ * counts the elections that fail. The login report carries both to the diagnosis. No decision depends on it.
+ */
+import { ArchiveTrial, readRestoreCommand } from './archive.js';
+import type pg from 'pg';
+import { shortFix } from '../../../cluster/diagnosis/finding.js';
+import { findingsOfServer } from '../../../cluster/diagnosis/prerequisites/server.js';
+import { readServerFacts } from '../../../cluster/polls/server-facts.js';
+import { keywordOf, maskConninfo } from '../../../core/formats/conninfo.js';
+import { type Note, type ReasonCode, sentence } from '../../../core/model/reasons.js';
+import type { Registry } from '../../../core/model/types.js';
+import { classifyFailure, type FailureKind } from '../../../postgres/client/failure.js';
+import { type Fault, type LoginReport, loginRetryMs } from '../../../postgres/reports/login-report.js';
+import type { Settings } from '../../../settings/settings.js';
+import { programVersion } from '../../../terminal/version.js';
+import { abilityOf } from '../../../text/failover-effect.js';
+import type { Next, WithSession } from '../scheduler.js';
+import type { SharedSession } from '../shared-session.js';
+import type { Situation } from '../situation.js';
+import { type Clients, clientFaults, readClients } from './clients.js';
+import { fileFaults } from './files.js';
+
+const timeoutMs = 3000;
+/** Two candidates that meet may both give up, and succeed in the next round. */
+const maxFailedElections = 2;
+const electionFailures: readonly ReasonCode[] = [
+  'election-aborted',
+  'election-blocked',
+  'election-left-behind',
+  'election-stale',
+  'election-lagging',
+  'fencing-command-failed',
+  'promotion-failed',
+];
+/** The server is busy, or goes down. The last result stands. */
+const passing: readonly FailureKind[] = [
+  'timeout',
+  'statement-timeout',
+  'lock-timeout',
+  'cut',
+  'admin-shutdown',
+  'crash-shutdown',
+];
+
+export interface ReadinessWatchOptions {
+  readonly nodeName: string;
+  readonly dataDirectory: string;
+  readonly settings: () => Pick<Settings, 'fencingCommand'>;
+  readonly situation: () => Situation;
+  readonly registry: () => Registry | null;
+  readonly sessionOnMaster: SharedSession;
+  readonly masterConninfo: () => string | null;
+  readonly note: (note: Note) => void;
+  readonly onChange: () => void;
+}
+
+export class ReadinessWatch {
+  readonly #options: ReadinessWatchOptions;
+  readonly #archive: ArchiveTrial;
+  #seen: readonly Fault[] = [];
+  #reported: readonly Fault[] = [];
+  #failedElections = 0;
+  #electionError: string | undefined;
+
+  constructor(options: ReadinessWatchOptions) {
+    this.#options = options;
+    this.#archive = new ArchiveTrial(options.dataDirectory);
+  }
+
+  stop(): void {
+    this.#archive.stop();
+    this.#options.sessionOnMaster.end();
+  }
+
+  get report(): Pick<LoginReport, 'faults' | 'electionError'> {
+    return { faults: this.#reported, electionError: this.#electionError };
+  }
+
+  onDecision(record: Note): void {
+    if (!electionFailures.includes(record.code)) return;
+    this.#failedElections += 1;
+    if (this.#failedElections >= maxFailedElections) this.#setElectionError(maskConninfo(sentence(record)));
+  }
+
+  onSituation({ state }: Situation): void {
+    if (!state.isSettled) return;
+    this.#failedElections = 0;
+    this.#setElectionError(undefined);
+  }
+
+  #setElectionError(error: string | undefined): void {
+    if (error === this.#electionError) return;
+    this.#electionError = error;
+    this.#options.onChange();
+  }
+
+  async run(withSession: WithSession): Promise<Next> {
+    const { situation, dataDirectory, settings } = this.#options;
+    const { state, isCalm, isServing } = situation();
+    if (state.role === 'master' || state.role === 'replica') return 'idle';
+    const registry = this.#options.registry();
+    // A first election is not disturbed. After failed ones, the operator needs the cause.
+    if (registry === null || !isServing || !(isCalm || this.#failedElections > 0)) return loginRetryMs;
+    const clients = state.isSettled ? await this.#readClients() : null;
+    const examine = async (client: pg.Client) => ({
+      faults: await this.#serverFaults(client, registry, clients),
+      restoreCommand: await readRestoreCommand(client),
+    });
+    const server = await withSession((client) => examine(client).catch((error: unknown) => ({ faults: unexamined(error), restoreCommand: '' })));
+    if (server === undefined) return loginRetryMs;
+    this.#take([...server.faults, ...(await fileFaults(dataDirectory, settings().fencingCommand)), ...(await this.#archive.faults(server.restoreCommand))]);
+    return this.#seen.length > 0 ? loginRetryMs : 'idle';
+  }
+
+  /** The trial logins report a master that gives no session. */
+  async #readClients(): Promise<Clients | null> {
+    const conninfo = this.#options.masterConninfo();
+    if (conninfo === null) return null;
+    return this.#options.sessionOnMaster
+      .use((session) => session.run(conninfo, timeoutMs, readClients))
+      .catch(() => null);
+  }
+
+  /** Makes the tests of `pgkeeper check`, and keeps the findings that declare an effect on a failover. */
+  async #serverFaults(
+    client: pg.Client,
+    { nodes }: Registry,
+    clients: Clients | null,
+  ): Promise<readonly Fault[]> {
+    const { nodeName } = this.#options;
+    const facts = await readServerFacts(client, nodeName);
+    const found = findingsOfServer(facts, {
+      programVersion: programVersion(),
+      others: nodes.flatMap(({ name }) => (name === nodeName ? [] : name)),
+      witnesses: nodes.filter(({ kind }) => kind === 'witness').length,
+      registered: true,
+      hasPassword: nodes.some(({ conninfo }) => keywordOf(conninfo, 'password') !== undefined),
+    });
+    return [
+      ...found
+        .filter(({ failover }) => abilityOf(failover) !== undefined)
+        .map((one) => ({
+          topic: one.topic,
+          failover: one.failover,
+          text: one.text,
+          fix: shortFix(one) ?? 'run pgkeeper check',
+        })),
+      ...(clients === null ? [] : await clientFaults(client, clients, facts)),
+    ];
+  }
+
+  /** A fault counts from its second sighting, because somebody may be in the middle of a change. */
+  #take(found: readonly Fault[]): void {
+    const { note, onChange } = this.#options;
+    const [before, seen] = [this.#reported, this.#seen];
+    const isIn = (list: readonly Fault[], { topic, failover }: Fault): boolean =>
+      list.some((one) => one.topic === topic && one.failover === failover);
+    const reported = found.filter((one) => seen.some(({ topic }) => topic === one.topic));
+    this.#seen = found;
+    this.#reported = reported;
+    if (JSON.stringify(reported) !== JSON.stringify(before)) onChange();
+    for (const { topic, text } of before.filter((one) => !isIn(reported, one)))
+      note({ code: 'failover-risk-ended', details: { topic, detail: text } });
+    for (const { topic, text } of reported.filter((one) => !isIn(before, one)))
+      note({ code: 'failover-at-risk', details: { topic, detail: text } });
+  }
+}
+
+function unexamined(error: unknown): readonly Fault[] {
+  const { kind, message } = classifyFailure(error);
+  if (passing.includes(kind)) throw error;
+  const text = `its worker could not examine the server: ${message}`;
+  return [{ topic: 'unverified', failover: 'maybe-election', text, fix: 'correct what the error names' }];
+}
