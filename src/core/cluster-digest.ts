@@ -8,7 +8,7 @@ import { failoverTimeMs, type Observation } from './model/types.js';
 export interface ClusterDigest {
   /** Changes with the cluster state, and when a server, a worker, a stream or a vote comes or goes. */
   readonly members: string;
-  /** Changes when a standby falls behind or catches up, which a busy one does often. */
+  /** Changes when a standby falls behind or catches up, which a busy one does often, and when commits wait. */
   readonly progress: string;
 }
 
@@ -51,6 +51,7 @@ export function clusterDigest(k: Keeper): ClusterDigest {
         ({ observation }) =>
           observation && [
             observation.replayHeldUp,
+            observation.oldestCommit,
             overMaxLag(observation),
             standbysKeepingUp(observation).toSorted(),
           ],

@@ -112,6 +112,12 @@ function jobsOf(options: JobOptions, parts: Parts): readonly Job<JobName>[] {
       isFixed: true,
       run: () => takeOver.run(),
     },
+    {
+      name: 'second-master',
+      everyMs: 15_000,
+      when: isCalmMaster,
+      run: (withSession) => parts.secondMaster.run(withSession),
+    },
     { name: 'removal', everyMs: 5000, busyMs: 500, servesCommands: true, run: () => parts.removal.run() },
     {
       name: 'copied-node',

@@ -36,6 +36,7 @@ import { RebuildService } from './jobs/rebuild-service.js';
 import { RemovedNode } from './jobs/removed-node.js';
 import { RestartService } from './jobs/restart-service.js';
 import type { Scheduler } from './jobs/scheduler.js';
+import { SecondMasterWatch } from './jobs/second-master-watch.js';
 import { SettingsUpkeep } from './jobs/settings-upkeep.js';
 import { SharedSession } from './jobs/shared-session.js';
 import { ShutdownWatch } from './jobs/shutdown-watch.js';
@@ -54,6 +55,7 @@ const restartTimeoutMs = 3_600_000;
 
 export type JobName =
   | 'take-over'
+  | 'second-master'
   | 'removal'
   | 'copied-node'
   | 'shutdown'
@@ -115,6 +117,7 @@ export interface Parts {
   /** The jobs of a standby share it. */
   readonly sessionOnMaster: SharedSession;
   readonly takeOver: TakeOverWatch;
+  readonly secondMaster: SecondMasterWatch;
   readonly removal: RemovedNode;
   readonly shutdown: ShutdownWatch;
   readonly space: SpaceWatch;
@@ -183,6 +186,7 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
       isUrgent: () => worker.awaitsReplicas(),
       delayElection: (forMs) => queueMicrotask(() => worker.awaitReplicas(forMs)),
     }),
+    secondMaster: new SecondMasterWatch({ ...common, registry: () => worker.registry }),
     removal: new RemovedNode({ ...common, control, wake: () => scheduler.resume('removal') }),
     shutdown: new ShutdownWatch({ ...common, nodes: () => options.server.nodes() }),
     space: new SpaceWatch({

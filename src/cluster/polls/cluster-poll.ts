@@ -38,6 +38,7 @@ import {
   settingNames,
   type WorkerSession,
 } from './server-poll.js';
+import { type CommitWait, watchCommits } from './waiting-commits.js';
 
 export interface Silent {
   readonly kind: 'silent';
@@ -69,6 +70,8 @@ export interface ClusterPoll {
   readonly asked?: string | null;
   /** The standbys that have WAL which the master lacks, by name. */
   readonly otherWal?: ReadonlyMap<string, OtherWal>;
+  /** The master's commits that wait for a standby. Only a poll with the replicas looks for them. */
+  readonly commitWait?: CommitWait | null;
 }
 
 export interface Stranger {
@@ -83,16 +86,22 @@ type AskedNode = Omit<Stranger, 'removedAt'>;
 
 /** The timeout for one server. All servers are polled in parallel. */
 export const serverPollTimeoutMs = 2000;
-export const pollSession = { applicationName: 'pgkeeper', connectTimeoutMs: serverPollTimeoutMs } as const;
+/** A login takes several round trips and much CPU time, above all with TLS. A dead host never gets that far. */
+export const pollSession = {
+  applicationName: 'pgkeeper',
+  connectTimeoutMs: serverPollTimeoutMs,
+  startupTimeoutMs: 8000,
+} as const;
 
 /** Polls a server through its registered conninfo. Returns failures instead of throwing. */
 export async function pollDirectly(
   registry: Registry,
   voter: Voter,
   withRegistry: boolean,
+  needsEarlyAnswer = false,
 ): Promise<Answered | Silent> {
   try {
-    return await withReusedClient(voter.conninfo, pollSession, (client) =>
+    return await withReusedClient(voter.conninfo, { ...pollSession, needsEarlyAnswer }, (client) =>
       pollServer(client, withRegistry, witnessKeyOf(registry, voter), serverPollTimeoutMs),
     );
   } catch (error) {
@@ -191,8 +200,25 @@ export async function pollCluster(
     asked: nameOf(asked, nodes),
     nodes,
     otherWal: await pollOtherWal(newest, nodes),
+    commitWait: withReplicas ? await pollCommitWait(nodeOf({ nodes }, newest.master), session, asked) : null,
     replicas: await pollReplicas(newest),
   };
+}
+
+async function pollCommitWait(
+  master: NodePoll | undefined,
+  session: Session,
+  asked: Answered,
+): Promise<CommitWait | null> {
+  if (master?.poll.kind !== 'answered') return null;
+  const { observation, waitingCommits: commits = [] } = master.poll;
+  if (commits.length === 0) return null;
+  const watch = (client: pg.Client) => watchCommits(client, observation, commits);
+  const watched =
+    master.poll === asked
+      ? watch(session.client)
+      : withReusedClient(master.voter.conninfo, pollSession, watch);
+  return watched.catch((error: unknown) => ({ commits, senders: [], error: classifyFailure(error).message }));
 }
 
 async function pollOtherWal(
@@ -294,7 +320,11 @@ async function pollOrAsked(
   asked: Answered,
   withRegistry: boolean,
 ): Promise<Answered | Silent> {
-  const poll = await pollDirectly(registry, voter, withRegistry);
+  // A server whose worker is active and sees no fault is slow rather than frozen.
+  const seemsAlive = asked.workers.some(
+    (one) => isSameNode(one, voter.name) && one.state.isCalm && one.silentMs < serverPollTimeoutMs,
+  );
+  const poll = await pollDirectly(registry, voter, withRegistry, !seemsAlive);
   return poll.kind === 'silent' && asked.observation.nodeName === voter.name ? asked : poll;
 }
 

@@ -40,7 +40,9 @@ export async function pollLogical(cluster: ClusterPoll): Promise<LogicalCluster 
         poll.major < since.failoverSlots ? null : await readAwaitedSlots(client, serverPollTimeoutMs);
       return { name, poll, managesSlots, givenUp: seen?.walSpace?.givenUp ?? [], awaited };
     };
-    return withReusedClient(conninfo, pollSession, read).catch(() => null);
+    return withReusedClient(conninfo, { ...pollSession, needsEarlyAnswer: seen === null }, read).catch(
+      () => null,
+    );
   };
   const standbys = await Promise.all(nodes.filter((node) => node !== masterNode).map(ask));
   const master = await ask(masterNode);

@@ -8,7 +8,7 @@ import { queryWithTimeout, withClient } from '../../postgres/client/connect.js';
 import { isWorkerSessionSql } from '../../postgres/client/worker-role.js';
 import { isVoteLockSql } from '../../postgres/voting/vote-lock.js';
 import type { Session } from '../connection/session.js';
-import { pollAsked, serverPollTimeoutMs } from './cluster-poll.js';
+import { pollAsked, pollSession, serverPollTimeoutMs } from './cluster-poll.js';
 import { type NodeRole, standbyRole, type Vote, writableRole } from './node-role.js';
 import { parseWorkerName } from './server-poll.js';
 
@@ -35,7 +35,7 @@ async function pollOnce(session: Session): Promise<NodeRole> {
     voters: new Map<string, Vote>(),
     isMasterSilent: false,
   };
-  const options = { applicationName: 'pgkeeper', connectTimeoutMs: serverPollTimeoutMs };
+  const options = { ...pollSession, needsEarlyAnswer: true };
   return new Promise((resolve, reject) => {
     const polls = (registry?.voters ?? []).map(async ({ name, conninfo }) => {
       const read = (client: pg.Client) => readVote(client, systemIdentifier);

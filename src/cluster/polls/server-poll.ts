@@ -55,6 +55,7 @@ import {
 import { definitions } from '../../settings/settings.js';
 import { parseState, type WorkerState } from '../../text/worker-state.js';
 import { type ObstacleFacts, obstacleFactsSql } from './obstacle-facts.js';
+import { type WaitingCommit, waitingCommitsSql } from './waiting-commits.js';
 
 /** A worker, as seen in pg_stat_activity. */
 export interface WorkerSession {
@@ -136,6 +137,7 @@ export interface Answered {
   readonly archiver?: { readonly failsOn: string | null; readonly isSuspended: boolean } | null;
   /** sync_state of pg_stat_replication, by application_name. */
   readonly syncStates?: ReadonlyMap<string, string | null>;
+  readonly waitingCommits?: readonly WaitingCommit[];
 }
 
 /** The CTEs let the server plan and read each view once, and not for each subquery. */
@@ -157,6 +159,7 @@ select current_setting('server_version_num')::int as server_version,
   ${archiverStateSql} as archiver,
   json_build_object('command', current_setting('restore_command'), 'gateGuards', ${gateGuardsSql}) as restore,
   (select json_object_agg(coalesce(r.application_name, ''), r.sync_state) from pg_stat_replication r) as sync_states,
+  ${waitingCommitsSql} as waiting_commits,
   (select json_agg(a.application_name) from pg_stat_activity a
    where a.application_name like 'pgkeeper disk %' and ${isMonitorSql}) as disk_notices,
   (select json_agg(a.application_name) from pg_stat_activity a
@@ -198,6 +201,7 @@ interface DetailsRow {
   readonly has_logical_slots: boolean;
   readonly archiver: NonNullable<Answered['archiver']> | null;
   readonly sync_states: Readonly<Record<string, string | null>> | null;
+  readonly waiting_commits: readonly WaitingCommit[];
   readonly disk_notices: readonly string[] | null;
   readonly password_report: string | null;
   readonly host_notices: readonly string[] | null;
@@ -308,6 +312,7 @@ async function readDetails(
     diskNotices: details.disk_notices ?? [],
     hostNotices: details.host_notices ?? [],
     overloaded: details.overloaded.flatMap((name) => parseWorkerName(name) ?? []),
+    waitingCommits: details.waiting_commits,
     syncStates: new Map(Object.entries(details.sync_states ?? {})),
   };
 }

@@ -11,7 +11,7 @@ export const reasons = {
   'replica-diverged':
     '{why}; it is delayed or was promoted by hand, so it is left as it is: rescue the data that you need, then run pgkeeper rejoin on its host',
   'replica-promoted':
-    'this replica was promoted by hand; leaving it alone: nothing that is written here reaches the cluster',
+    'this replica was promoted; unless pgkeeper take-over did that, it is left alone, and nothing that is written here reaches the cluster',
   'former-master': 'this node was the last master and is now a standby (epoch {epoch}, {voters} voters)',
   'server-lost': 'lost the connection to the local PostgreSQL server ({failure}: {detail})',
   'server-stopped':
@@ -149,7 +149,7 @@ export const reasons = {
   'zone-wait':
     'no standby in another zone can confirm commits and zone_mode is strict, so commits wait; bring one back, or run pgkeeper set pg_keeper.zone_mode=auto',
   'standby-behind':
-    '{voter} has been at least 16 MB behind for {forMs} ms; it is no synchronous standby while others can take its place',
+    '{voter} has been at least 16 MB behind for {forMs} ms; commits that need it wait for it, and it leaves the synchronous set only if another standby can take its place',
   'standby-caught-up': '{voter} has caught up, and may be a synchronous standby again',
   'name-disputed':
     'another server confirms commits as {voter} (streams from {addresses}); {voter} is no synchronous standby until only its own server streams',
@@ -181,6 +181,10 @@ export const reasons = {
     "the master's worker is stopping: unless it is restarted within {leftMs} ms, another node takes over, and the guard kills this server if {condition}",
   'commits-left-behind':
     'this removed node has {commits} commits that {master} lacks, from {from} to {to}; keep its data until you have saved them',
+  'replica-took-over':
+    'a replica has taken over while this site runs: {master} is master of epoch {epoch}, so both sites take writes; stop one of them',
+  'removed-master-runs':
+    '{server} was removed by a take-over, but answers as master at {address}, so both sites may take writes; stop one of them',
   'site-replaced':
     'the cluster went on at a second site while this one was down: {master} is master of epoch {epoch}; this node takes no writes and stands for no election',
   removed:
@@ -291,6 +295,8 @@ const warnings: ReadonlySet<ReasonCode> = new Set<ReasonCode>([
   'removed',
   'commits-left-behind',
   'site-replaced',
+  'replica-took-over',
+  'removed-master-runs',
   'switchover-refused',
   'switchover-failed',
   'handover-broken-off',

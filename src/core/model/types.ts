@@ -234,6 +234,8 @@ export interface Observation {
   /** The lease_ttl of that server's worker; missing if no worker shows it. */
   readonly leaseTtlMs?: number | undefined;
   readonly replication: readonly ReplicationRow[];
+  /** When the oldest statement began whose commit waits for a standby, if that was seconds ago. Only for reports. */
+  readonly oldestCommit?: string;
   /** This cluster's workers that have a session on that server, and how long each has been silent. */
   readonly workers: readonly WorkerTrace[];
   /** The nodes whose workers report there that root is stopping their server, or has stopped it. */

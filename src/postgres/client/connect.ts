@@ -28,6 +28,8 @@ export interface OpenOptions {
    * would add to its load.
    */
   readonly startupTimeoutMs?: number;
+  /** The server must also begin to answer within connectTimeoutMs. The kernel accepts connections for a frozen one. */
+  readonly needsEarlyAnswer?: boolean;
   /**
    * Opens a replication connection, as pg_basebackup and WAL receivers do. With 'database' it also accepts
    * SQL. It counts against max_wal_senders, so it is available when clients have used up
@@ -92,6 +94,7 @@ function configFor(
         target,
         encryption,
         acceptTimeoutMs,
+        needsEarlyAnswer: options.needsEarlyAnswer === true,
         readsWal: replication === true,
       });
       if (replication !== true && options.adminConsole !== true && options.isLoginOnly !== true)

@@ -15,7 +15,10 @@ export const sessionLifeMs = 4000;
 /** A session that does not answer within this time is replaced. Only a new one shows that the server is silent. */
 const silentMs = 500;
 
-type Options = Pick<OpenOptions, 'applicationName' | 'connectTimeoutMs'>;
+type Options = Pick<
+  OpenOptions,
+  'applicationName' | 'connectTimeoutMs' | 'startupTimeoutMs' | 'needsEarlyAnswer'
+>;
 
 interface Reusable {
   readonly key: string;

@@ -27,6 +27,8 @@ export interface StreamPlan {
   readonly encryption: Encryption;
   /** How long the other host may take to accept the connection. Null leaves that to the client's timeout. */
   readonly acceptTimeoutMs: number | null;
+  /** That time is also the limit for the server's first byte. */
+  readonly needsEarlyAnswer?: boolean;
   /** A physical replication connection, on which the server may stream WAL. */
   readonly readsWal: boolean;
 }
@@ -58,18 +60,18 @@ export class ServerStream extends EventEmitter {
   }
 
   connect(): void {
-    const { target, acceptTimeoutMs: ms } = this.#plan;
+    const { target, acceptTimeoutMs: ms, needsEarlyAnswer } = this.#plan;
     const socket = this.#socket;
     if (ms !== null) {
-      const late = (): void =>
-        this.destroy(
-          new ConnectionError(
-            'timeout',
-            `timeout: the host did not accept the connection in ${Math.round(ms)} ms`,
-          ),
-        );
+      const late = (): void => {
+        if (socket.bytesRead > 0) return;
+        const what = socket.connecting ? 'the host did not accept the connection' : 'no answer';
+        this.destroy(new ConnectionError('timeout', `timeout: ${what} in ${Math.round(ms)} ms`));
+      };
       const cancel = onTimeout(ms, late);
-      for (const event of ['connect', 'close']) socket.once(event, cancel);
+      socket.once('close', cancel);
+      if (needsEarlyAnswer) this.once('data', cancel);
+      else socket.once('connect', cancel);
     }
     socket.once('connect', () => this.#guarded(() => this.#negotiate()));
     socket.connect(socketAddress(target));

@@ -4,4 +4,8 @@
  * joins. A newly promoted server plans every statement again, and would have to load those catalogs first.
  */
 export const activitySql = `pg_stat_activity as materialized (select pid, usesysid, application_name, state, state_change, backend_start,
-    backend_type, wait_event_type, wait_event, client_addr, client_port from pg_stat_get_activity(null))`;
+    query_start, backend_type, wait_event_type, wait_event, client_addr, client_port from pg_stat_get_activity(null))`;
+
+/** A condition on pg_stat_activity: a commit waits for a standby, and may have done so for some seconds. */
+export const isWaitingCommitSql = `wait_event = 'SyncRep'
+  and coalesce(query_start < clock_timestamp() - interval '3 seconds', true)`;

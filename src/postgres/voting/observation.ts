@@ -19,7 +19,7 @@ import {
 import { senderTimeoutSetting } from '../../core/switchover/sender-timeout.js';
 import { wholeConninfo } from '../client/node-address.js';
 import { isWorkerSql } from '../client/worker-role.js';
-import { activitySql } from './activity.js';
+import { activitySql, isWaitingCommitSql } from './activity.js';
 import { withChangesInUse } from './new-addresses.js';
 import { isOperatorsLock, resumeLockClass, resumeLockObject } from './operator-lock.js';
 import { isStaleSql } from './stale-notice.js';
@@ -161,6 +161,7 @@ select set_config('application_name', $1, false),
     'slot', (select min(slot_name::text) from pg_get_replication_slots() where active_pid = pid))) from pg_stat_replication) as replication,
   ${workersSql("'^pgk \\S+ (.*)$'")} as workers,
   ${stoppingSql} as stopping,
+  (select min(query_start)::text from pg_stat_activity where ${isWaitingCommitSql}) as oldest_commit,
   ${withRegistry ? overruledSql : 'false'} as overruled,
   ${withRegistry ? registrySql : 'null::json'} as registry
 from (select pg_is_in_recovery() as recovering offset 0) r`;
@@ -176,6 +177,7 @@ export interface ObservationRow {
   readonly replay_paused: boolean;
   readonly at_end: boolean;
   readonly held_up: boolean;
+  readonly oldest_commit?: string | null;
   readonly reads_archive: boolean;
   readonly is_archive_guarded: boolean;
   readonly is_delayed: boolean;
@@ -288,6 +290,7 @@ export function observationOf(row: ObservationRow): Observation {
     readToEnd: row.received !== null || row.at_end,
     replayPaused: row.replay_paused,
     waitsForWal: row.in_recovery && row.at_end,
+    ...(row.oldest_commit ? { oldestCommit: row.oldest_commit } : {}),
     replayHeldUp: row.replay_paused || row.held_up,
     readsArchive: row.reads_archive,
     ...(row.is_archive_guarded ? { isArchiveGuarded: true } : {}),

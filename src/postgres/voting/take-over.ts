@@ -1,6 +1,8 @@
 /** The SQL by which a replica becomes the master and only node of a cluster whose nodes are lost. */
+
 import { sql } from 'kysely';
 import type pg from 'pg';
+import { keywordOf } from '../../core/formats/conninfo.js';
 import { replicaAsServer, replicasOf } from '../../core/model/replicas.js';
 import type { Registry, Voter } from '../../core/model/types.js';
 import { registryOf } from './observation.js';
@@ -47,6 +49,19 @@ export function takenOver(
 const declareDrillSql = sql`update pgkeeper.cluster_state set system_identifier = null,
   promotions = jsonb_set(promotions, '{-1,drill}', to_jsonb(system_identifier)) where system_identifier is not null`;
 
+/** Where a node ran that the take-over has removed. The events must not hold its conninfo. */
+export interface RemovedAddress {
+  readonly name: string;
+  readonly host: string | null;
+  readonly hostaddr: string | null;
+  readonly port: string | null;
+}
+
+function addressOf({ name, conninfo }: Voter): RemovedAddress {
+  const part = (keyword: string): string | null => keywordOf(conninfo, keyword) ?? null;
+  return { name, host: part('host'), hostaddr: part('hostaddr'), port: part('port') };
+}
+
 /**
  * One transaction on the promoted server. Its events are those that pgkeeper.history reads. `drill` has the replicas
  * that join a drill.
@@ -62,6 +77,7 @@ export async function writeTakeOver(
     if (before === null) throw new Error('no node is registered');
     await sql`select set_config('pg_keeper.edit_promoted', 'on', true)`.execute(trx);
     const lost = before.nodes.map((node) => node.name);
+    const removed = before.nodes.filter(({ kind }) => kind === 'node').map(addressOf);
     const sync = { desiredSync: '', members: [], needed: 0, wished: 0 };
     const basis = takenOver(before, name, epoch, drill);
     const after = await beginEpoch(trx, row, name, {
@@ -81,7 +97,13 @@ export async function writeTakeOver(
           node: name,
           code: 'operator-failover',
           sentence: `an operator made this replica take over${drill === undefined ? '' : ' as a drill'}; going on without ${lost.join(', ')}`,
-          details: JSON.stringify({ acceptLoss: true, here: name, without: lost.join(', '), warning: true }),
+          details: JSON.stringify({
+            acceptLoss: true,
+            here: name,
+            without: lost.join(', '),
+            removed,
+            warning: true,
+          }),
         },
         {
           epoch,

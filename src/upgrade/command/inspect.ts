@@ -3,7 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
 import type { Session } from '../../cluster/connection/session.js';
 import { upgradeObstacles } from '../../cluster/diagnosis/moves/upgrade.js';
-import { answered, type ClusterPoll } from '../../cluster/polls/cluster-poll.js';
+import { answered, type ClusterPoll, pollSession } from '../../cluster/polls/cluster-poll.js';
 import { answerWithinMs } from '../../cluster/requests/node-sessions.js';
 import { isSocketHost } from '../../core/formats/conninfo-rules.js';
 import { serverMajorSql, since } from '../../core/formats/postgres-versions.js';
@@ -131,7 +131,7 @@ async function reportOf({ name, conninfo }: Voter, id: string): Promise<HostRepo
     }
     return failed('the check has not ended within an hour');
   };
-  const options = { applicationName: 'pgkeeper', connectTimeoutMs: 5000 };
+  const options = { ...pollSession, connectTimeoutMs: 5000 };
   return withClient(conninfo, options, read).catch((error: unknown) =>
     failed(`cannot be asked: ${maskedMessageOf(error)}`),
   );

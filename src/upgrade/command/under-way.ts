@@ -13,7 +13,12 @@ import { type Journal, journalName, parseJournal, readJournal } from '../../proc
 import { printStderr } from '../../terminal/output.js';
 import type { UpgradeOptions } from './options.js';
 
-export const commandSession = { applicationName: 'pgkeeper', connectTimeoutMs: 2000 } as const;
+export const commandSession = {
+  applicationName: 'pgkeeper',
+  connectTimeoutMs: 2000,
+  startupTimeoutMs: 8000,
+  needsEarlyAnswer: true,
+} as const;
 
 /** Between its worker and its new server, nothing listens on the master's port. */
 const silenceMs = 20_000;

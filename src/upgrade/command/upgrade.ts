@@ -5,10 +5,11 @@
 
 import { conninfoOf } from '../../cluster/connection/connection-options.js';
 import { ConnectionFailure, type Session, withSession } from '../../cluster/connection/session.js';
-import { type ClusterPoll, nodeOf, pollWithReplicas } from '../../cluster/polls/cluster-poll.js';
+import { type ClusterPoll, nodeOf } from '../../cluster/polls/cluster-poll.js';
 import { onMaster } from '../../cluster/polls/on-master.js';
 import { beginChange } from '../../cluster/requests/node-answers.js';
 import { newToken } from '../../cluster/requests/node-sessions.js';
+import { pollSettled } from '../../cluster/requests/settled-poll.js';
 import { serverMajorSql } from '../../core/formats/postgres-versions.js';
 import { pauseOf } from '../../core/model/plan.js';
 import { pollUntil } from '../../poll-until.js';
@@ -75,7 +76,7 @@ async function begin(
   options: UpgradeOptions & { readonly newBin: string },
 ): Promise<Upgrade | ExitCode> {
   const { client } = session;
-  const cluster = await pollWithReplicas(session);
+  const cluster = await pollSettled(session);
   if (cluster === null) throw refused('no node is registered', ['Upgrade a single server with pg_upgrade.']);
   if (await isCurrent(session, options)) return exitCodes.done;
   await table.readUpgrade(client).catch((error: unknown) => {

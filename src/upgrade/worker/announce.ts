@@ -7,9 +7,10 @@ import { randomBytes } from 'node:crypto';
 import type pg from 'pg';
 import type { Session } from '../../cluster/connection/session.js';
 import { upgradeObstacles } from '../../cluster/diagnosis/moves/upgrade.js';
-import { type ClusterPoll, pollWithReplicas } from '../../cluster/polls/cluster-poll.js';
+import type { ClusterPoll } from '../../cluster/polls/cluster-poll.js';
 import { answerWithinMs } from '../../cluster/requests/node-sessions.js';
 import { pauseCluster } from '../../cluster/requests/pause.js';
+import { pollSettled } from '../../cluster/requests/settled-poll.js';
 import { replicationConninfo } from '../../core/detection/replication-host.js';
 import { serverMajorSql } from '../../core/formats/postgres-versions.js';
 import { pauseOf } from '../../core/model/plan.js';
@@ -102,7 +103,7 @@ async function planOf(client: pg.Client, id: string): Promise<UpgradePlan> {
 }
 
 async function fitCluster(session: Session, master: string): Promise<ClusterPoll> {
-  const cluster = await pollWithReplicas(session);
+  const cluster = await pollSettled(session);
   if (cluster === null) throw new Error('no node is registered');
   const [obstacle] = upgradeObstacles(cluster, master);
   if (obstacle !== undefined) throw new Error(obstacle);

@@ -174,6 +174,45 @@ describe('standbys that fall behind', { concurrency: false }, () => {
     await three.assertNothingLost(n1);
   });
 
+  step('status waits for a slow login', async () => {
+    const { server } = three.node('n2');
+    await server.changeSettings({ pre_auth_delay: '3' });
+    const { nodes } = JSON.parse(await outputOf(three.node('n1'), 'status', '--json'));
+    await server.changeSettings({ pre_auth_delay: '0' });
+    assert.deepEqual(
+      nodes.map(({ reachable }: { reachable: boolean }) => reachable),
+      [true, true, true],
+    );
+  });
+
+  step('a commit that waits is reported, and a long statement with short commits is not', async () => {
+    const n1 = three.node('n1');
+    const client = await n1.server.connect();
+    const write = "pg_logical_emit_message(true, 'test', 'x')";
+    const onStandbys = (sql: string) =>
+      Promise.all(['n2', 'n3'].map((name) => three.node(name).server.query(sql)));
+    const published = async () =>
+      JSON.stringify(await n1.server.query('select message from pgkeeper.findings'));
+    try {
+      const load = client.query(`do $$ begin perform pg_sleep(3);
+        while clock_timestamp() < statement_timestamp() + '7 s' loop perform ${write}; commit; end loop; end $$`);
+      await delay(3000);
+      assert.doesNotMatch(await outputOf(n1, 'status'), /commits on n1/);
+      await load;
+      await onStandbys('select pg_wal_replay_pause()');
+      const commit = client.query(`set synchronous_commit = remote_apply; select pg_sleep(0.5), ${write}`);
+      commit.catch(() => undefined);
+      const said = /commits on n1 wait for n2, which has .* to replay, and for n3, .*running since 2/;
+      await until('the view has the wait', async () => said.test(await published()), 40_000, 500);
+      for (const command of ['status', 'check']) assert.match(await outputOf(n1, command), said);
+      await onStandbys('select pg_wal_replay_resume()');
+      await commit;
+      assert.doesNotMatch(await outputOf(n1, 'status'), /commits on n1/);
+    } finally {
+      await client.end();
+    }
+  });
+
   step('max_failover_lag blocks the election, also after a restart, until an operator decides', async () => {
     const [n1, n2, n3] = [three.node('n1'), three.node('n2'), three.node('n3')];
     await succeed(n1, 'set', 'synchronous_standby_names=');

@@ -126,13 +126,7 @@ cluster.step(
     await reload();
     await untilEvent('n2', 'login-fails', 'replication connection to n3.*pg_hba');
     assert.match(await metrics(), /^pgkeeper_login_failing\{server="n3",login="replication".* 1$/m);
-    // On a busy machine, a TLS login can take longer than status waits for a standby.
-    const isShown = async () => {
-      const { out } = await cluster.run(n1, 'status');
-      assert.match(out, /n2 cannot open a new replication connection to n3/);
-      return true;
-    };
-    await until('status shows the failing login', isShown, maxWaitMs);
+    assert.match((await cluster.run(n1, 'status')).out, /n2 cannot open a new replication connection to n3/);
     writeFileSync(join(n3.data, 'pg_hba.conf'), rules);
     await n3.query('select pg_reload_conf()');
     const { code, findings } = await check(n1);

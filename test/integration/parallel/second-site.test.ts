@@ -194,7 +194,7 @@ describe('a second site', { concurrency: false }, () => {
     await sites.assertNothingLost(sites.node('n1'));
   });
 
-  step('a drill on a replica does not stop a site that has kept running', async () => {
+  step('a take-over does not stop a site that has kept running, and both sites report it', async () => {
     await sites.node('r3').worker.kill();
     const client = await server('r3').connect();
     await requestPromotion(client);
@@ -211,6 +211,19 @@ describe('a second site', { concurrency: false }, () => {
       onTakeOver: (registry) => found.push(registry),
     });
     assert.deepEqual(found, []);
+    await server('r3').changeSettings({ synchronous_standby_names: '' });
+    sites.node('r3').worker.start();
+    for (const [name, code] of [
+      ['n1', 'replica-took-over'],
+      ['r3', 'removed-master-runs'],
+    ] as const) {
+      const sql = 'select from pgkeeper.events where code = $1 and node = $2';
+      await until(code, async () => (await server(name).poll(sql, [code, name])).length === 1, 60_000, 500);
+    }
+    const { out } = await pgkeeper(['check', '--json', '-d', conninfo('r3')]);
+    assert.deepEqual(out.match(/\w+ was removed by a take-over.{23}/g), [
+      'n1 was removed by a take-over, but answers as master',
+    ]);
     await on('n1', ['del-replica', 'r3']);
   });
 });

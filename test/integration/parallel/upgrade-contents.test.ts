@@ -124,10 +124,6 @@ describe('the contents after a major upgrade', { concurrency: false, skip: whyNo
     await succeeds(cluster.join(n2));
     n2.startWorker();
     await untilHealthy(cluster, 2);
-    // A new standby restarts its WAL receiver once, to use its slot.
-    const streams = `select count(*) from pg_replication_slots join pg_stat_replication on pid = active_pid
-      where slot_name = 'pgkeeper_node_n2' and state = 'streaming'`;
-    await until('n2 uses its slot', async () => (await psql(n1, 'postgres', streams)) === '1', 60_000, 200);
   });
 
   cluster.step('the check refuses a table that is being copied, and names the indexes', async () => {

@@ -164,3 +164,19 @@ test('random messages in answer to a statement never raise an uncaught error', a
       ),
   );
 });
+
+test('a server that has begun to answer gets the time for a login, and a frozen one does not', async () => {
+  const limits = { ...options, connectTimeoutMs: 500, startupTimeoutMs: 20_000, needsEarlyAnswer: true };
+  const open = (conninfo: string) => openClient(`${conninfo} sslmode=require`, limits);
+  await withServer(
+    () => undefined,
+    (conninfo) => assert.rejects(open(conninfo), /no answer in 500 ms/),
+  );
+  await withServer(
+    (socket) => {
+      socket.write('S');
+      setTimeout(() => socket.write('a late and faulty handshake'), 1000);
+    },
+    (conninfo) => assert.rejects(open(conninfo), /SSL error/),
+  );
+});

@@ -34,6 +34,7 @@ import { print, printJson } from '../../../terminal/output.js';
 import { programVersion } from '../../../terminal/version.js';
 import { collationFindings } from './collations.js';
 import { deniedRoleFindings } from './denied-roles.js';
+import { formerMasterFindings } from './former-masters.js';
 import { gateLibraryFindings } from './gate-library.js';
 import { guardFindings } from './guard.js';
 import { markerPathFindings } from './marker-path.js';
@@ -169,6 +170,7 @@ async function withClusterFindings(
     ...earlier,
     ...diagnosed,
     ...(await replicaFindings(cluster, master, diagnosed)),
+    ...(await formerMasterFindings(session, cluster.registry)),
     ...(await guardFindings(postmaster, facts, settings.dataDirectory, cluster.registry)),
     ...(await unitFindings(postmaster, facts.name, settings, cluster.registry)),
     ...ownWorkerFindings(settings, cluster),

@@ -16,13 +16,14 @@ import {
 import { predictSwitchover } from '../../../cluster/diagnosis/moves/switchover.js';
 import { isReplaced } from '../../../cluster/diagnosis/subjects/hosts.js';
 import { proxyFindings } from '../../../cluster/diagnosis/subjects/proxies.js';
-import { answered, type ClusterPoll, pollWithReplicas, syncOf } from '../../../cluster/polls/cluster-poll.js';
+import { answered, type ClusterPoll, syncOf } from '../../../cluster/polls/cluster-poll.js';
 import { loginOnMaster } from '../../../cluster/polls/master-login.js';
 import { pollMoveFacts } from '../../../cluster/polls/move-facts.js';
 import { notOnStandby } from '../../../cluster/polls/on-master.js';
 import { needsTwoZones } from '../../../cluster/polls/zones.js';
 import { answerWithinMs, Nodes } from '../../../cluster/requests/node-sessions.js';
 import { type Configuration, readConfiguration } from '../../../cluster/requests/pending-configuration.js';
+import { pollSettled } from '../../../cluster/requests/settled-poll.js';
 import { isInMaintenance, pauseOf, priorityOf } from '../../../core/model/plan.js';
 import { replicaNamed } from '../../../core/model/replicas.js';
 import { CommandFailure, exitCodes, wrongUsage } from '../../../terminal/exit-codes.js';
@@ -58,7 +59,7 @@ const refused = (message: string, ...hints: readonly string[]) =>
 
 /** `session` leads to the master, if there is one. */
 export async function planRestart(session: Session, selection: Selection): Promise<Plan> {
-  const cluster = await pollWithReplicas(session);
+  const cluster = await pollSettled(session);
   const master = cluster?.registry.master ?? null;
   if (cluster === null || master === null)
     throw refused('no node is registered', 'On the master: pgkeeper add-node NAME CONNINFO');

@@ -10,15 +10,21 @@ import { nodeNamesOf } from '../../polls/zones.js';
 import type { Advice } from '../finding.js';
 import { about, condition, type Finding, findingOf } from '../finding.js';
 import { heldCommitsOf } from './held-commits.js';
+import { slowCommitFindings, waitingSince } from './slow-commits.js';
 
 export const commitsWait = condition('commits-wait', 'problem', 'sync', ['status', 'check', 'explain']);
 const degraded = condition('degraded', 'problem', 'sync');
 const tooFewStandbys = condition('too-few-standbys', 'warning', 'sync');
 
 export function syncFindings(cluster: ClusterPoll): readonly Finding[] {
-  const { registry } = cluster;
   const held = heldCommitsOf(cluster);
-  if (held.length > 0) return held.map(({ text, fix }) => findingOf(commitsWait, null, text, fix));
+  if (held.length > 0)
+    return held.map(({ text, fix }) => findingOf(commitsWait, null, text + waitingSince(cluster), fix));
+  return [...slowCommitFindings(cluster), ...syncSetFindings(cluster)];
+}
+
+function syncSetFindings(cluster: ClusterPoll): readonly Finding[] {
+  const { registry } = cluster;
   if (syncOf(registry) === 'degraded')
     return [
       findingOf(
