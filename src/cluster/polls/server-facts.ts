@@ -3,6 +3,7 @@
  * diagnosis/prerequisites.
  */
 
+import { pollSession } from './cluster-poll.js';
 import type pg from 'pg';
 import { keywordOf } from '../../core/formats/conninfo.js';
 import { majorOfNumber, since } from '../../core/formats/postgres-versions.js';
@@ -370,10 +371,10 @@ async function failureOf(client: pg.Client, conninfo: string): Promise<string | 
   return (rows[0] as { readonly failure: string | null }).failure;
 }
 
-export const factsSession = { applicationName: 'pgkeeper', connectTimeoutMs: factsTimeoutMs } as const;
+export const factsSession = { ...pollSession, connectTimeoutMs: factsTimeoutMs } as const;
 
 export function openFor(conninfo: string): Promise<pg.Client> {
-  return openClient(conninfo, { applicationName: 'pgkeeper check', connectTimeoutMs: factsTimeoutMs });
+  return openClient(conninfo, { ...factsSession, applicationName: 'pgkeeper check' });
 }
 
 /** host:port of a conninfo, for messages. */

@@ -7,7 +7,7 @@ import { type ClusterPoll, masterOf } from '../../polls/cluster-poll.js';
 import type { SyncSender } from '../../polls/waiting-commits.js';
 import { type Advice, condition, type Finding, findingOf } from '../finding.js';
 
-const slowCommits = condition('slow-commits', 'warning', 'sync');
+const slowCommits = condition('slow-commits', 'warning', 'sync', 'none');
 
 export function slowCommitFindings(cluster: ClusterPoll): readonly Finding[] {
   const { commitWait: wait, registry } = cluster;

@@ -10,7 +10,6 @@ import { readsArchiveSql } from '../../../core/formats/restore-command.js';
 import { queryWithTimeout } from '../../../postgres/client/connect.js';
 import type { Fault } from '../../../postgres/reports/login-report.js';
 import { runArchiveCommand } from '../../../process/archive/archive-command.js';
-import { postmasterEnvironment } from '../../../process/postmaster.js';
 
 const file = { name: '7FFFFFFF.history', path: 'pg_stat_tmp/pgkeeper.trial' };
 const waitMs = 500;
@@ -63,13 +62,12 @@ export class ArchiveTrial {
     this.#call = null;
   }
 
-  /** Only the time counts. An exit code may come from the worker's sandbox. */
+  /** Only the time counts. An error may come from the worker's environment, which is not the server's. */
   async #start(command: string): Promise<void> {
     const call: Call = { command, abort: new AbortController(), tookMs: null };
     this.#call = call;
-    const environment = await postmasterEnvironment(this.#dataDirectory).catch(() => ({}));
     const began = performance.now();
-    await runArchiveCommand(this.#dataDirectory, command, file, { timeoutMs, environment, signal: call.abort.signal });
+    await runArchiveCommand(this.#dataDirectory, command, file, { timeoutMs, signal: call.abort.signal });
     call.tookMs = performance.now() - began;
     await removeEntryAsync(join(this.#dataDirectory, file.path)).catch(() => undefined);
   }
