@@ -25,14 +25,10 @@ export interface Health {
 export const promisesFailover = (all: readonly Health[]): boolean => all.some(({ value }) => value === true);
 
 /**
- * These workers see a reload within 2 s, try their logins 3 s later, and report the second failure 5 s after that. The
- * logins themselves get 2 s.
+ * These workers see a reload within 2 s, make their trials 3 s later, and report a fault 5 s after that. The master's
+ * worker reads the events every 4 s, and the standbys copy its diagnosis every 4 s. The rest is for the work itself.
  */
-const trialMs = 12_000;
-/** The standbys copy the master's diagnosis every 4 s. */
-const copyMs = 5000;
-/** The trial logins and the diagnosis each run once a minute. */
-const noticeMs = 60_000 + 5000 + 60_000 + copyMs;
+const noticeMs = 28_000;
 /** More than T and lease_ttl together. */
 const failoverMs = 20_000;
 
@@ -56,7 +52,6 @@ function makeFaultyCertificates(folder: string): void {
 
 export class ForecastCluster extends InstalledCluster {
   readonly #sessions = new Map<string, KeptSession>();
-  #priority = 100;
 
   constructor() {
     const settingsOf: Record<string, Record<string, string>> = {};
@@ -121,33 +116,9 @@ export class ForecastCluster extends InstalledCluster {
     return until('the cluster is healthy', find, 40_000, 500);
   }
 
-  /** Waits as long as the workers may need to notice a fault. */
+  /** Waits as long as the workers may need to notice a fault after a reload. */
   forecast(): Promise<readonly Health[]> {
-    return this.#watchHealth(noticeMs);
-  }
-
-  /**
-   * Like `forecast`, without the idle minutes, which no setting shortens. Call it after a reload, which brings the trial
-   * logins forward. A new priority of the master then brings the diagnosis forward, without WAL or a new session.
-   */
-  async promptedForecast({ server }: TestNode): Promise<readonly Health[]> {
-    const early = await this.#watchHealth(trialMs);
-    if (!promisesFailover(early)) return early;
-    const since = Date.now();
-    appendFileSync(
-      join(server.dataDirectory, 'postgresql.conf'),
-      `pg_keeper.priority = ${--this.#priority}\n`,
-    );
-    server.signalPostmaster('SIGHUP');
-    const sql = `select from pgkeeper.diagnosis(false) d where d ? 'unknown' or (d ->> 'writtenAt')::numeric > $1`;
-    await until(
-      'the diagnosis is renewed',
-      async () => (await server.poll(sql, [since])).length > 0,
-      noticeMs,
-      300,
-    );
-    const all = await this.#health();
-    return all.every(({ value }) => value === true) ? all : this.#watchHealth(copyMs);
+    return readUntil({ everyMs: 1000, timeoutMs: noticeMs }, () => this.#health(), (all) => !promisesFailover(all));
   }
 
   /** Commits a row as the application. */
@@ -191,14 +162,6 @@ export class ForecastCluster extends InstalledCluster {
       works: false,
       text: [`${promoted} is master after ${seconds} s`, ...errors.values()].join('; '),
     };
-  }
-
-  #watchHealth(timeoutMs: number): Promise<readonly Health[]> {
-    return readUntil(
-      { everyMs: 1000, timeoutMs },
-      () => this.#health(),
-      (all) => !promisesFailover(all),
-    );
   }
 
   #health(): Promise<readonly Health[]> {

@@ -24,7 +24,8 @@ begin
     select min(a.backend_start) as since, max(a.state_change) as polled into worker from pg_stat_get_activity(null) a
       where left('pgk ' || split_part(a.application_name, ' ', 2) || ' ' || coalesce(report ->> 'node', pgkeeper.own_name()), 63) = a.application_name
         and pg_has_role(a.usesysid, 'pg_monitor', 'member')
-        and has_function_privilege(a.usesysid, 'pg_catalog.pg_promote(boolean, integer)', 'execute');
+        and (pg_has_role(a.usesysid, 'pg_signal_backend', 'member')
+          or has_function_privilege(a.usesysid, 'pg_catalog.pg_promote(boolean, integer)', 'execute'));
     if worker.since is null or worker.polled < clock_timestamp() - (report ->> 'maxSilenceMs')::numeric * interval '1 ms' then
       why := 'no worker runs beside this server, so nobody keeps this answer current';
       exit;

@@ -11,7 +11,7 @@ export const isMonitorSql = `(${isCurrentRoleSql} or ${hasMonitorSql})`;
 
 /**
  * On a node, a worker's role may also terminate sessions and promote the server. Either right is enough here, so
- * that a missing grant hides no worker. The view pgkeeper.status and the functions vote_holder, worker_beside and
+ * that a missing grant hides no worker. The view pgkeeper.status and the functions diagnosis, vote_holder, worker_beside and
  * warn_without_worker repeat this condition.
  */
 export const isWorkerSql = `(${isCurrentRoleSql} or ${hasMonitorSql} and (pg_has_role(a.usesysid, 'pg_signal_backend', 'member')

@@ -2,7 +2,7 @@
  * Applies one misconfiguration at a time, reads `health.can_fail_over` on every node, and kills the master. The value must
  * never be true beside a failover that fails. A false alarm is only reported.
  *
- * PGKEEPER_TEST_CASES=NAME,NAME selects cases. PGKEEPER_TEST_UNPROMPTED=1 waits for the workers' own periods.
+ * PGKEEPER_TEST_CASES=NAME,NAME selects cases.
  */
 import assert from 'node:assert/strict';
 import { after, describe, type TestContext, test } from 'node:test';
@@ -16,7 +16,6 @@ import { withLogs } from '../../support/safety.js';
 const table = [control, ...misconfigurations];
 const named = (name: string) => table.find((one) => one.name === name) ?? assert.fail(`no case ${name}`);
 const cases = process.env['PGKEEPER_TEST_CASES']?.split(',').map(named) ?? table;
-const isPrompted = process.env['PGKEEPER_TEST_UNPROMPTED'] !== '1';
 
 const made: ForecastCluster[] = [];
 /** Clusters whose last fault is undone. */
@@ -69,7 +68,7 @@ async function compare(context: TestContext, one: Misconfiguration): Promise<voi
     cluster.reload();
     // The fault must lie dormant. The write also gives the standbys something to replay.
     await cluster.write(master);
-    const health = await (isPrompted ? cluster.promptedForecast(master) : cluster.forecast());
+    const health = await cluster.forecast();
     assert.ok(
       health.some(({ value }) => value !== undefined),
       JSON.stringify(health),
