@@ -12,7 +12,8 @@ import type { KnownNode } from '../process/known-nodes.js';
 import type { LocalServer } from '../process/own-server.js';
 import { localPlatform } from '../process/platform.js';
 import { SlotMemoryFile } from '../process/slot-memory.js';
-import { missingStartFile } from '../settings/cluster/missing-start-file.js';
+import { nextStartFaults } from '../settings/cluster/next-start.js';
+import { unverified } from '../settings/cluster/start-fault.js';
 import type { WorkerSources } from '../settings/cluster/validate.js';
 import type { Settings } from '../settings/settings.js';
 import type { CommandFailure } from '../terminal/exit-codes.js';
@@ -207,11 +208,11 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
       view: () => situation().view,
       restart: async () => control.restart(restartTimeoutMs, await logicalConsumers(ownConninfo)),
       whyNoRestart: () => control.whyNoRestart(),
-      missingStartFile: async () => {
+      startFaults: async (timeoutMs) => {
         const { dataDirectory, binDirectory, startCommand } = common.settings();
-        return dataDirectory === null || startCommand !== ''
-          ? null
-          : missingStartFile(dataDirectory, binDirectory);
+        return dataDirectory === null
+          ? [unverified('its worker does not know the data directory')]
+          : nextStartFaults({ dataDirectory, binDirectory, startCommand }, timeoutMs);
       },
       stop: options.stopForCluster,
       upgrade: (requests) => parts.upgrades.take(requests),

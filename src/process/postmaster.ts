@@ -40,3 +40,18 @@ export async function postmasterEnvironment(
     }),
   );
 }
+
+/** The user and the groups of the running postmaster, or null. */
+export async function postmasterIds(
+  dataDirectory: string,
+): Promise<{ readonly uid: number; readonly groups: readonly number[] } | null> {
+  const running = await runningPostmaster(dataDirectory);
+  const lines = running === null ? [] : (await readFileOrEmpty(`/proc/${running.pid}/status`)).split('\n');
+  const numbers = (key: string) =>
+    lines
+      .find((line) => line.startsWith(key))
+      ?.match(/\d+/g)
+      ?.map(Number) ?? [];
+  const [, uid] = numbers('Uid:');
+  return uid === undefined ? null : { uid, groups: [...numbers('Gid:'), ...numbers('Groups:')] };
+}

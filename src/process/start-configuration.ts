@@ -1,10 +1,12 @@
 /** Prepares a server start: clears recovery targets, corrects paths, and reads the server's environment. */
 
-import { dirname, join } from 'node:path';
+import { existsSync, realpathSync } from 'node:fs';
+import { dirname, join, resolve } from 'node:path';
 import { changeConfiguration } from './configuration-change.js';
 import { type FileEntry, lastValue } from './configuration-file.js';
 import {
   correctedOptions,
+  type DataDirectory,
   findDataDirectory,
   otherDataNamedBy,
   readDataDirectory,
@@ -132,4 +134,17 @@ export function settingsOfServer(dataDirectory: string): ReadonlyMap<string, str
   const directory = readDataDirectory(dataDirectory);
   const inFiles = directory.contents.entries.map(({ name, value }) => [name, value] as const);
   return new Map([...inFiles, ...commandLineSettings(dataDirectory)]);
+}
+
+/** As at the last start. By default the file is in the folder of -D, even if config_file leads elsewhere. */
+export function ruleFilePath(
+  { path, configFile, contents }: DataDirectory,
+  setting: string,
+  usual: string,
+): string {
+  const named = commandLineSettings(path).get(setting) ?? lastValue(contents.entries, setting);
+  const words = commandLineWords(path);
+  const given = words.includes('-D') ? words[words.indexOf('-D') + 1] : undefined;
+  const isInData = given !== undefined && existsSync(given) && realpathSync(given) === realpathSync(path);
+  return resolve(isInData ? path : dirname(configFile), named ?? usual);
 }

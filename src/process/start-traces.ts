@@ -13,6 +13,8 @@ import { pidFilePath, readPidFile } from './pid-file.js';
 import { readFileOrEmpty } from './read-file-or-empty.js';
 
 const maxBytes = 100_000;
+/** Clients get these around every stop and start. They would displace the cause. */
+const ofSession = /FATAL: {2}(the database system is|terminating .* due to administrator command)/;
 
 /** Reads what the server logs from now on, in pg_ctl's file and the collector's. Other logs are not read. */
 export class ServerLog {
@@ -38,8 +40,12 @@ export class ServerLog {
    * The log lines that show why the server did not start, with a leading separator. Empty if there are none.
    */
   complaints(): string {
-    const lines = this.#logs().flatMap((path) => this.#newLines(path));
-    const severe = lines.filter((line) => /FATAL|PANIC|ERROR|DETAIL|HINT(?!.*Future log output)/.test(line));
+    const lines = this.#logs()
+      .flatMap((path) => this.#newLines(path))
+      .filter((line) => !ofSession.test(line));
+    const severe = lines.filter((line) =>
+      /FATAL|PANIC|ERROR|DETAIL|LOG: {2}could not (bind|open)|HINT(?!.*Future log output)/.test(line),
+    );
     // Severities are translated. Without an English FATAL or PANIC, the end of the log is shown as it is.
     const isEnglish = lines.some((line) => /\b(FATAL|PANIC): /.test(line));
     const output = isEnglish ? severe.slice(-3) : lines.filter((line) => line !== '').slice(-6);

@@ -9,6 +9,7 @@ import type { Session } from '../../cluster/connection/session.js';
 import { answered, type ClusterPoll, pollWithReplicas } from '../../cluster/polls/cluster-poll.js';
 import { loginOnMaster } from '../../cluster/polls/master-login.js';
 import { onMaster } from '../../cluster/polls/on-master.js';
+import { nextStartOf, reportNextStart } from '../../cluster/requests/next-start.js';
 import { answerWithinMs, Nodes, newToken } from '../../cluster/requests/node-sessions.js';
 import { pauseCluster } from '../../cluster/requests/pause.js';
 import { readConfiguration } from '../../cluster/requests/pending-configuration.js';
@@ -34,6 +35,7 @@ interface StopPlan {
   readonly master: string | null;
   readonly others: readonly string[];
   readonly unreachable: readonly string[];
+  readonly warnings: readonly string[];
   readonly isPaused: boolean;
   readonly nodes: Nodes;
 }
@@ -50,17 +52,24 @@ export async function runStop(options: StopOptions): Promise<ExitCode> {
   const dryRun = options.dryRun === true;
   const plan = await onMaster(conninfoOf(options), (session) => planStop(session).catch(asResult));
   if (plan instanceof Error) throw plan;
-  const { master, others, unreachable } = plan;
+  const { master, others, unreachable, warnings } = plan;
   const order = [master ?? [], others].flat();
   for (const name of unreachable)
     printStderr(`warning: ${name} does not answer, so this command cannot stop it`);
+  for (const text of warnings) printStderr(`warning: ${text}`);
   printStderr(`this stops ${order.join(', ')}; clients can neither write nor read until pgkeeper start`);
   if (!dryRun) {
     if (options.yes !== true) await confirm('stop');
     await carryOut(plan, timeoutMs);
   }
   if (options.json === true)
-    printJson({ state: dryRun ? 'planned' : 'stopped', master, nodes: order, unreachable });
+    printJson({
+      state: dryRun ? 'planned' : 'stopped',
+      master,
+      nodes: order,
+      unreachable,
+      ...(warnings.length === 0 ? {} : { warnings }),
+    });
   else if (dryRun) print('dry run: nothing was changed');
   else
     print(
@@ -99,12 +108,13 @@ async function planStop(session: Session): Promise<StopPlan> {
     );
   const nodes = await logins(session, cluster, running);
   const names = running.map(({ voter }) => voter.name);
-  await Promise.all(names.map((name) => refuseUnableWorker(nodes, name)));
+  const warnings = (await Promise.all(names.map((name) => refuseUnableWorker(nodes, name)))).flat();
   const master = isMaster ? registry.master : null;
   return {
     master,
     others: names.filter((name) => name !== master),
     unreachable: servers.map(({ voter }) => voter.name).filter((name) => !names.includes(name)),
+    warnings,
     isPaused,
     nodes,
   };
@@ -129,7 +139,8 @@ async function logins(
   return new Nodes(conninfos);
 }
 
-async function refuseUnableWorker(nodes: Nodes, name: string): Promise<void> {
+/** Returns the worker's warnings about the next start. */
+async function refuseUnableWorker(nodes: Nodes, name: string): Promise<readonly string[]> {
   const answer = await nodes.probe(name, 'probe-stop');
   if (answer === null)
     throw refused(
@@ -137,6 +148,7 @@ async function refuseUnableWorker(nodes: Nodes, name: string): Promise<void> {
       'Start that worker. Workers before 0.4.0 cannot stop a server: upgrade pgkeeper on that host.',
     );
   if (answer.verdict !== 'ready') throw refused(`${name} refuses: ${answer.detail}; nothing was stopped`);
+  return reportNextStart(nextStartOf(name, answer));
 }
 
 async function carryOut({ master, others, isPaused, nodes }: StopPlan, timeoutMs: number): Promise<void> {

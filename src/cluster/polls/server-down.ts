@@ -200,7 +200,7 @@ export function localDirectory(conninfo: string): DataDirectory | null {
   return null;
 }
 
-function isThisHost(conninfo: string): boolean {
+export function isThisHost(conninfo: string): boolean {
   const { host } = parseTarget(conninfo);
   return process.platform === 'linux' && isAddressHere(host);
 }

@@ -63,13 +63,15 @@ export class Nodes {
   }
 
   /** Asks whether the node's worker takes requests for a restart, or for a stop. Null if it does not answer. */
-  probe(name: string, kind: 'probe' | 'probe-stop' = 'probe'): Promise<RestartAnswer | null> {
+  probe(
+    name: string,
+    kind: 'probe' | 'probe-stop' = 'probe',
+    token = newToken(),
+    withinMs = answerWithinMs,
+  ): Promise<RestartAnswer | null> {
     return this.on(name, async (client) => {
-      const token = newToken();
       await sendRequest(client, { kind, token });
-      return await pollUntil({ everyMs: answerPollMs, timeoutMs: answerWithinMs }, () =>
-        readAnswer(client, token),
-      );
+      return await pollUntil({ everyMs: answerPollMs, timeoutMs: withinMs }, () => readAnswer(client, token));
     });
   }
 

@@ -5,11 +5,15 @@
 import type pg from 'pg';
 import type { Logger } from '../../logging.js';
 import {
+  inquiryMark,
   type RestartAnswer,
   type RestartRequest,
   readRequests,
+  readyWith,
   showAnswer,
+  verifiedDetail,
 } from '../../postgres/reports/restart-request.js';
+import type { StartFault } from '../../settings/cluster/start-fault.js';
 import { maskedMessageOf } from '../../text/error-text.js';
 import { parseState } from '../../text/worker-state.js';
 import type { WorkerView } from '../../worker/worker.js';
@@ -18,8 +22,8 @@ export interface RestartServiceOptions {
   readonly view: () => WorkerView;
   readonly isReplaced: () => boolean;
   readonly whyNoRestart: () => string | null;
-  /** Runs the server's program, so only the probe before the first restart asks. Never rejects. */
-  readonly missingStartFile: () => Promise<string | null>;
+  /** Runs the server's program, so only probes ask. Never rejects. */
+  readonly startFaults: (timeoutMs: number) => Promise<readonly StartFault[]>;
   readonly restart: () => Promise<void>;
   /** Leaves the cluster and stops the server. Throws if it cannot. */
   readonly stop: (endsPause: boolean) => void;
@@ -48,6 +52,16 @@ export function restartRefusal(
   return fits ? null : `its state is ${view.state} now`;
 }
 
+/** A command waits 10 s for the answer, of which 3 s may pass before the worker sees the probe. */
+const trialTimeoutMs = 5500;
+
+function probeAnswer(faults: readonly StartFault[], mayRefuse: boolean): RestartAnswer {
+  if (faults.length === 0) return { verdict: 'ready', detail: verifiedDetail };
+  const detail = faults.map(({ text }) => text).join('; ');
+  if (mayRefuse && faults.some(({ kind }) => kind === 'certain')) return { verdict: 'refused', detail };
+  return readyWith(faults.every(({ kind }) => kind === 'unverified') ? 'note' : 'warning', detail);
+}
+
 export class RestartService {
   readonly #options: RestartServiceOptions;
   /** The tokens of the standing requests that were already handled. */
@@ -58,7 +72,7 @@ export class RestartService {
     this.#options = options;
   }
 
-  /** Reads the requests on the local server. Returns true if there is one. It does not wait for a restart. */
+  /** Reads the requests on the local server. Returns true if more may follow. It does not wait for a restart. */
   async poll(client: pg.Client): Promise<boolean> {
     const requests = (await readRequests(client)).filter(({ kind }) => kind !== 'start');
     const fresh = requests.filter(({ token }) => !this.#handled.includes(token));
@@ -69,7 +83,7 @@ export class RestartService {
       if (request.kind === 'upgrade-check')
         this.#answer([this.#options.ownConninfo()], request.token, { verdict: 'ready', detail: 'ready' });
       else if (!isUpgrade(request)) this.#handle(request);
-    return requests.length > 0;
+    return requests.some(({ token }) => !token.startsWith(inquiryMark));
   }
 
   /** Resolves when no restart is running. */
@@ -85,9 +99,7 @@ export class RestartService {
         ? (problem ?? restartRefusal(kind, view(), isReplaced()))
         : 'it is restarting already';
     if (refusal !== null) this.#answer([ownConninfo()], token, { verdict: 'refused', detail: refusal });
-    else if (kind === 'probe') void this.#probe(token);
-    else if (kind === 'probe-stop')
-      this.#answer([ownConninfo()], token, { verdict: 'ready', detail: 'ready' });
+    else if (kind === 'probe' || kind === 'probe-stop') void this.#probe(token, kind === 'probe');
     else if (kind === 'stop' || kind === 'stop-resume') this.#stop(token, kind === 'stop-resume');
     else
       this.#running = this.#restart(token).finally(() => {
@@ -95,12 +107,9 @@ export class RestartService {
       });
   }
 
-  async #probe(token: string): Promise<void> {
-    const problem = await this.#options.missingStartFile();
-    this.#answer([this.#options.ownConninfo()], token, {
-      verdict: problem === null ? 'ready' : 'refused',
-      detail: problem ?? 'ready',
-    });
+  async #probe(token: string, mayRefuse: boolean): Promise<void> {
+    const { startFaults, ownConninfo } = this.#options;
+    this.#answer([ownConninfo()], token, probeAnswer(await startFaults(trialTimeoutMs), mayRefuse));
   }
 
   #stop(token: string, endsPause: boolean): void {

@@ -14,11 +14,11 @@ import { readUnfinished } from '../../process/copy/unfinished-data.js';
 import { findMaster, type KnownNode } from '../../process/known-nodes.js';
 import { emptyNodeFix } from '../../text/copy-advice.js';
 import { howToReplaceData } from '../../text/platform-advice.js';
+import { shortStartError, withoutMiddle } from '../../text/start-error.js';
 import { howToJoinAgain, isEmptied, type LocalNode } from './emptied-node.js';
 import type { Next } from './scheduler.js';
 import type { Warnings } from './warnings.js';
 
-const maxErrorLength = 300;
 const session = { applicationName: 'pgkeeper upkeep', connectTimeoutMs: 3000 };
 
 export interface StartWatchOptions extends LocalNode {
@@ -85,14 +85,14 @@ export class StartWatch {
   #reportOf({ details }: ReasonRecord): StartFailure {
     const { nodeName: node, dataDirectory, platform } = this.#options;
     const registry = this.#options.registry();
-    // The lines of the server's log are at the end.
-    const error = String(details['detail']).slice(-maxErrorLength);
-    if (this.#isUnfinished()) return { node, error, repair: emptyNodeFix(node), isEmpty: true };
+    const detail = String(details['detail']);
+    if (this.#isUnfinished())
+      return { node, error: withoutMiddle(detail), repair: emptyNodeFix(node), isEmpty: true };
     if (registry !== null && isEmptied(dataDirectory)) {
       const repair = howToJoinAgain(registry, this.#options);
       return { node, error: 'its data directory has no PG_VERSION', repair, isEmpty: true };
     }
-    return { node, error, repair: howToReplaceData(node, dataDirectory, platform) };
+    return { node, error: shortStartError(detail), repair: howToReplaceData(node, dataDirectory, platform) };
   }
 
   async #record(failure: ReasonRecord): Promise<void> {

@@ -37,6 +37,22 @@ export interface RestartAnswer {
   readonly detail: string;
 }
 
+/** Begins the token of a probe that no request follows. Older workers answer it like any probe. */
+export const inquiryMark = '00000000';
+/** The detail of a probe that has found no fault. Workers up to 0.6.0 check less, and say `ready`. */
+export const verifiedDetail = 'verified';
+
+type RemarkLevel = 'warning' | 'note';
+
+/** Commands up to 0.6.0 ignore the remark. */
+export function readyWith(level: RemarkLevel, remark: string): RestartAnswer {
+  return { verdict: 'ready', detail: `${level}: ${remark}` };
+}
+
+export function remarkOf({ detail }: RestartAnswer, level: RemarkLevel): readonly string[] {
+  return detail.startsWith(`${level}: `) ? [detail.slice(level.length + 2)] : [];
+}
+
 const timeoutMs = 3000;
 /** How long an answer stays visible. The command polls several times a second. */
 const answerShownMs = 3000;

@@ -25,9 +25,12 @@ export interface TestStart {
   readonly values: ReadonlyMap<string, string>;
   /** The settings whose warnings count as problems. */
   readonly changed: readonly string[];
+  /** The variables that the server's unit sets. */
+  readonly environment?: Readonly<Record<string, string>>;
 }
 
 const timeoutMs = 20_000;
+const dataVariable = 'PGKEEPER_DATA_DIRECTORY';
 /** These would lead the trial to the files of the real server. */
 const leftOut = [
   'data_directory',
@@ -58,6 +61,9 @@ function configurationOf({ dataDirectory, values }: TestStart): Buffer {
   const lines = [...new Map([...defaults, ...values])]
     .filter(([name]) => !leftOut.includes(name))
     .map(([name, value]) => {
+      // The real server runs this command in its data directory.
+      if (name === 'ssl_passphrase_command' && value !== '')
+        return settingLine(name, `cd "$${dataVariable}"; ${value}`);
       const isPath = /^ssl_.*_(file|dir)$/.test(name) && value !== '';
       return settingLine(name, isPath ? resolve(dataDirectory, value) : value);
     });
@@ -75,7 +81,12 @@ async function problemsIn(folder: string, trial: TestStart): Promise<readonly st
     runProgram(trial.postgres, [...args, '-D', folder, ...fixedOptions.flatMap((one) => ['-c', one])], {
       timeoutMs,
       asOwnerOf: trial.dataDirectory,
-      environment: { ...serverEnvironment(trial.dataDirectory), LC_ALL: 'C' },
+      environment: {
+        ...trial.environment,
+        ...serverEnvironment(trial.dataDirectory),
+        LC_ALL: 'C',
+        [dataVariable]: trial.dataDirectory,
+      },
       readsAll: true,
     });
   const buffers = await run('-C', 'shared_buffers');

@@ -5,13 +5,14 @@ import { existsSync, realpathSync } from 'node:fs';
 import { isAbsolute, join } from 'node:path';
 import type { ServerUse } from '../../postgres/registry/cluster-settings.js';
 import { withRightsOfAsync } from '../../process/change-user.js';
-import { type DataDirectory, findDataDirectory } from '../../process/data-directory.js';
+import { type DataDirectory, findDataDirectory, readDataDirectory } from '../../process/data-directory.js';
 import { readDataMajor } from '../../process/data-version.js';
 import { findInstallation } from '../../process/find-postgres.js';
 import { commandLineSettings, configuredSettings } from '../../process/start-configuration.js';
 import { hostProblems } from '../../settings/cluster/host-problems.js';
 import { reservedNameProblem } from '../../settings/cluster/names.js';
 import { type Transition, unmetNeeds, useProblems, type Values } from '../../settings/cluster/needs.js';
+import { directoryFaults, fileFaults } from '../../settings/cluster/start-files.js';
 import { testStart } from '../../settings/cluster/test-start.js';
 import { changesTls, findTlsLoss, tlsDemands } from '../../settings/cluster/validate-tls.js';
 import { exitCodes, refused } from '../../terminal/exit-codes.js';
@@ -19,6 +20,7 @@ import { refusal } from '../../terminal/refusals.js';
 import { parseList } from '../../text/setting-values.js';
 import type { SettingValues } from '../host/options.js';
 import type { ServerOwner } from '../host/owner.js';
+import { startNotes } from '../node/local-server.js';
 import type { MasterFacts } from './facts.js';
 
 export interface InitValidation {
@@ -178,5 +180,15 @@ export async function refuseFailingStart(
   const isGiven = Object.keys(trial.given).some((name) => !name.startsWith('pg_keeper.'));
   if (problems.length > 0 && (isGiven || starts))
     throw refusal(isGiven ? exitCodes.usage : exitCodes.refused, problems);
-  return problems.map((problem) => `${problem}. Correct that before the next restart`);
+  const faults =
+    facts === null
+      ? []
+      : [
+          ...(await directoryFaults(dataDirectory)),
+          ...(await fileFaults(readDataDirectory(dataDirectory), trial.next, false)),
+        ];
+  return [
+    ...problems.map((problem) => `${problem}. Correct that before the next restart`),
+    ...startNotes(faults, starts),
+  ];
 }

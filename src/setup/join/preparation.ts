@@ -17,6 +17,7 @@ import { preloadSetting } from '../../process/gate-library.js';
 import { localPlatform } from '../../process/platform.js';
 import { workerRuns } from '../../process/single-worker.js';
 import { lastBinDirectory } from '../../process/start-configuration.js';
+import { nextStartFaults } from '../../settings/cluster/next-start.js';
 import { setFileName } from '../../settings/cluster/set-file.js';
 import {
   CommandFailure,
@@ -57,6 +58,7 @@ import {
   isRunning,
   isStandby,
   type LocalServer,
+  startNotes,
 } from '../node/local-server.js';
 import { type CloneSource, cloneSource } from '../standby/source.js';
 import {
@@ -72,7 +74,7 @@ import { readMasterAccess } from './master-rules.js';
 import { refuseOpenPasswordChange } from './open-password-change.js';
 import { planProtection } from './protection.js';
 import { delayOf, planReplica, type ReplicaPlan, refuseOtherKind } from './replica.js';
-import { type FilePlan, placeRules, type RuleFiles, withOwnLines } from './rules.js';
+import { type FilePlan, placeRules, type RuleFiles, withLostEntries, withOwnLines } from './rules.js';
 import { lastValues, neededByWorkers, protectingSettings, raisedLimits, sharedSettings } from './settings.js';
 import { type JoinOptions, type JoinSource, openSource, withPassword } from './source.js';
 
@@ -266,6 +268,7 @@ async function decide(
       ...notes,
       ...(inherited?.notes ?? []),
       ...(replica?.notes ?? []),
+      ...(!copies && runs ? startNotes(await nextStartFaults(files), needsRestart) : []),
       ...ready.rules.notes,
       ...ready.protection.notes,
       ...(services?.notes ?? []),
@@ -504,7 +507,7 @@ async function planRules({ source, target, copies, owner }: Situation, here: Rul
     lostLines = [],
   } = copies && target.configFile === null
     ? placed
-    : withOwnLines(placed, here.hba_file, copies ? null : source.role);
+    : withLostEntries(withOwnLines(placed, here.hba_file, copies ? null : source.role), here.hba_file);
   for (const [path, content] of contents) {
     const isCopied = copies && pathWithin(target.dataDirectory, path) !== null;
     if (!isCopied && !hasContent(path, content)) refuseForeignFile(path, owner.uid);

@@ -1,5 +1,5 @@
 /** `pgkeeper join`: where the master's pg_hba.conf, pg_ident.conf and the files that they name go on this host. */
-import { dirname, join, relative, resolve } from 'node:path';
+import { basename, dirname, join, relative, resolve } from 'node:path';
 import {
   authenticationFilesHere,
   contentHere,
@@ -7,6 +7,7 @@ import {
   type PathContents,
 } from '../../process/authentication-files.js';
 import { parseRuleLines } from '../../settings/hba/rules.js';
+import { maskRules } from '../../settings/hba/secrets.js';
 import { withoutSharedBlock } from '../../settings/hba/shared-block.js';
 import { type Reference, splitLogicalLines, withReferences } from '../../text/authentication-lines.js';
 import { backupEnding, withoutBlock } from '../host/marked-block.js';
@@ -21,7 +22,7 @@ export interface FilePlan {
   /** By path on this host. A file comes after those that it names. */
   readonly contents: PathContents;
   readonly notes: readonly string[];
-  /** The lines of this host's pg_hba.conf that go. */
+  /** The lines of this host's files that go. */
   readonly lostLines?: readonly string[];
 }
 
@@ -106,5 +107,33 @@ export function withOwnLines({ contents, notes }: FilePlan, path: string, keptRo
     contents: new Map([...contents, [path, { kind: 'file', text }]]),
     lostLines: lines.filter((line) => !kept.includes(line)),
     notes: gone === 0 ? notes : [...notes, note],
+  };
+}
+
+const linesOf = (content: PathContent): readonly string[] =>
+  content.kind === 'file' ? splitLogicalLines(content.text) : [];
+
+/** The lines of `own` that no file of `taken` has, each after the name of its file. */
+export function missingLines(own: PathContents, taken: Iterable<PathContent>): readonly string[] {
+  const known = new Set([...taken].flatMap(linesOf).flatMap(keysOf));
+  return [...own].flatMap(([path, content]) =>
+    linesOf(content)
+      .filter((line) => keysOf(line).some((key) => !known.has(key)))
+      .map((line) => `${basename(path)}: ${maskRules(line).trim().replace(/\s+/g, ' ')}`),
+  );
+}
+
+/** Names what this host loses in the other replaced files: pg_ident.conf, lists of names and included files. */
+export function withLostEntries({ contents, notes, lostLines = [] }: FilePlan, hbaFile: string): FilePlan {
+  const lost = [...contents]
+    .filter(([path]) => path !== hbaFile)
+    .flatMap(([path, taken]) =>
+      missingLines(new Map([[path, contentHere({ path, isFolder: false })]]), [taken]),
+    );
+  const note = `the master's files replace this host's, and lack these lines: ${lost.join('; ')}. Add those that are still needed on every node`;
+  return {
+    contents,
+    lostLines: [...lostLines, ...lost],
+    notes: lost.length === 0 ? notes : [...notes, note],
   };
 }

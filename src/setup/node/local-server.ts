@@ -1,7 +1,7 @@
 /** Starts, stops and restarts the local server for `init`, `join` and `uninstall`. */
 
-import { existsSync, realpathSync } from 'node:fs';
-import { dirname, join, resolve } from 'node:path';
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
 import { pollUntil } from '../../poll-until.js';
 import { lastValue } from '../../process/configuration-file.js';
 import { type DataDirectory, readDataDirectory } from '../../process/data-directory.js';
@@ -10,7 +10,8 @@ import { learnLogFile } from '../../process/log-file.js';
 import { hasFinishedStartup } from '../../process/pid-file.js';
 import { hasServerProcess } from '../../process/processes.js';
 import { createServerControl, type ServerControl } from '../../process/server-control.js';
-import { commandLineSettings, commandLineWords } from '../../process/start-configuration.js';
+import { ruleFilePath } from '../../process/start-configuration.js';
+import type { StartFault } from '../../settings/cluster/start-fault.js';
 import { askYesNo } from '../../terminal/confirmation.js';
 import { refused } from '../../terminal/exit-codes.js';
 import { refuseForeignFile } from '../host/foreign-file.js';
@@ -38,14 +39,9 @@ export function directoryAt(path: string): DataDirectory {
   return directory;
 }
 
-/** As at the last start. By default the file is in the folder of -D, even if config_file leads elsewhere. */
-function ruleFileOf({ path, configFile, contents }: DataDirectory, setting: string, usual: string): string {
-  const named = commandLineSettings(path).get(setting) ?? lastValue(contents.entries, setting);
-  const words = commandLineWords(path);
-  const given = words.includes('-D') ? words[words.indexOf('-D') + 1] : undefined;
-  const isInData = given !== undefined && existsSync(given) && realpathSync(given) === realpathSync(path);
-  const file = resolve(isInData ? path : dirname(configFile), named ?? usual);
-  refuseForeignFile(file, resolveRoute(path).endUid);
+function ruleFileOf(directory: DataDirectory, setting: string, usual: string): string {
+  const file = ruleFilePath(directory, setting, usual);
+  refuseForeignFile(file, resolveRoute(directory.path).endUid);
   return file;
 }
 
@@ -122,4 +118,11 @@ export async function refuseRestartWithoutConsent(options: SetupOptions, why: st
   throw refused(`the server must be restarted, for ${why}; nothing was changed`, [
     'Run this again with --restart, at a time when the sessions of its clients may end.',
   ]);
+}
+
+/** The notes of an adoption on the server's next start. Refuses a restart that would certainly leave it down. */
+export function startNotes(faults: readonly StartFault[], restarts: boolean): readonly string[] {
+  const certain = faults.find(({ kind }) => kind === 'certain');
+  if (restarts && certain !== undefined) throw refused(certain.text, ['Nothing was changed.']);
+  return faults.map(({ text }) => text);
 }

@@ -3,6 +3,7 @@
 import { formatConninfo, keywordOf } from '../../core/formats/conninfo.js';
 import { lastValue } from '../../process/configuration-file.js';
 import { debianUnit } from '../../process/systemd/installed-units.js';
+import { nextStartFaults } from '../../settings/cluster/next-start.js';
 import { type ExitCode, exitCodes, refused, wrongUsage } from '../../terminal/exit-codes.js';
 import { passwordInFile } from '../../terminal/given-password.js';
 import { printJson, printStderr } from '../../terminal/output.js';
@@ -128,6 +129,9 @@ async function beforeInit(
   const verdict = combined([
     own,
     await compareRules(inspection, () => upstreamOf(inspection)),
+    {
+      warnings: (await nextStartFaults({ dataDirectory: inspection.dataDirectory })).map(({ text }) => text),
+    },
     { lost: leavesTwo ? [`${pausedForGood}. To keep failover, give one join --witness CONNINFO`] : [] },
   ]);
   showVerdict(verdict);

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { execFileSync, spawnSync } from 'node:child_process';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { chmodSync, readFileSync, writeFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { unknownDcsKeys, unknownFileKeys } from '../../../src/setup/patroni/known-keys.js';
 import type { TestServer } from '../../../src/testbed/server.js';
@@ -72,12 +72,27 @@ test('pgkeeper takes over from Patroni 4 without a restart, and then survives a 
         );
         const hba = `${third.dataDirectory}/pg_hba.conf`;
         const rules = readFileSync(hba, 'utf8');
+        chmodSync(third.dataDirectory, 0o770);
         writeFileSync(hba, `${rules}host all reports all md5\n`);
+        const ident = `${third.dataDirectory}/pg_ident.conf`;
+        const maps = readFileSync(ident, 'utf8');
+        writeFileSync(ident, `${maps}staff ann reports\n`);
         const early = JSON.parse((await run(third, move(third, '--dry-run', '--json'))).out);
         writeFileSync(hba, rules);
+        writeFileSync(ident, maps);
+        chmodSync(third.dataDirectory, 0o700);
+        assert.match(early.warnings.join(), /would not start again: .*invalid permissions/);
+        assert.match(early.lost.join(), /pg_ident\.conf: staff ann reports/);
         assert.match(early.lost.join(), /the master lacks: host all reports/);
         assert.match(early.carriedOver.join('\n'), /pg_keeper\.priority = '0'/);
-        assert.equal((await run(leader, move(leader, '--dry-run'))).code, 0);
+        chmodSync(leader.dataDirectory, 0o770);
+        const planned = await run(leader, move(leader, '--dry-run'));
+        chmodSync(leader.dataDirectory, 0o700);
+        assert.deepEqual(
+          [planned.code, planned.err.match(/not start again: \w+ \w+/g)],
+          [0, ['not start again: data directory']],
+          planned.err,
+        );
         assert.doesNotMatch((await get(patroni.apis.get('pg-1') ?? assert.fail(), '/config')).body, /pause/);
         assert.deepEqual(await leader.query("select from pg_roles where rolname = 'pgkeeper'"), []);
       },

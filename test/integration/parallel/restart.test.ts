@@ -1,6 +1,6 @@
 /** `pgkeeper restart` on real servers, while a client writes. No acknowledged row may be lost. */
 import assert from 'node:assert/strict';
-import { existsSync, readFileSync } from 'node:fs';
+import { chmodSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -76,7 +76,7 @@ describe('the restart of three nodes', { concurrency: false }, () => {
     assert.match(lacking.err, /n1 refuses: .*"removed_module"/);
     assert.match(lacking.err, /n2 refuses: .*removed\.crt/);
     assert.equal(lacking.code, 4);
-    assert.match((await run(n1, 'check')).out, /would not start:[^!]*removed_module/);
+    assert.match((await run(n1, 'check')).out, /would not start again:[^!]*removed_module/);
     await n1.server.changeSettings({ shared_preload_libraries: '' });
     await three.cluster.node('n2').server.changeSettings({ ssl: 'off' });
 
@@ -127,6 +127,42 @@ describe('the restart of three nodes', { concurrency: false }, () => {
       );
     await three.untilWriting();
     await three.assertNothingLost(three.node('n2'));
+  });
+
+  step('each command names a server that would not start again, also through another node', async () => {
+    const [n1, n2] = [three.node('n1'), three.node('n2')];
+    const expect = async (code: number, text: RegExp, ...args: string[]): Promise<string> => {
+      const outcome = await run(n1, ...args);
+      assert.match(outcome.out + outcome.err, text);
+      assert.equal(outcome.code, code, outcome.out + outcome.err);
+      return outcome.err;
+    };
+    assert.doesNotMatch((await run(n1, 'check')).out, /not start again/);
+    await n1.server.changeSettings({ shared_buffers: '7TB' });
+    await expect(
+      0,
+      /warning: n1: the server may not start again: .*shared memory/,
+      'restart',
+      'n1',
+      '--dry-run',
+    );
+    await n1.server.changeSettings({ shared_buffers: '16MB' });
+
+    chmodSync(n2.server.dataDirectory, 0o770);
+    const forecast = /n2( refuses)?: the server would not start again: data directory/;
+    assert.match((await run(n1, 'check')).out, forecast);
+    await expect(4, forecast, 'restart');
+    await expect(0, forecast, 'stop', '--dry-run');
+    await expect(0, forecast, 'switchover', '--dry-run');
+    const failure = /n2 does not start: FATAL: +data directory/;
+    assert.match(await expect(0, forecast, 'switchover', 'n1'), failure);
+    const status = await run(n1, 'status');
+    assert.match(status.out + status.err, failure);
+    chmodSync(n2.server.dataDirectory, 0o700);
+    await three.untilAllVote('n1');
+    await until('n2 can take over', async () => (await run(n1, 'switchover', 'n2', '--dry-run')).code === 0);
+    await expect(0, /n1 is back/, 'switchover', 'n2');
+    await until('all can restart', async () => (await run(n2, 'restart', '--dry-run')).code === 0);
   });
 
   step('a failing start_command ends the restart, and the master keeps accepting writes', async () => {
@@ -182,6 +218,19 @@ for (const nodes of [1, 2])
       ]);
       assert.doesNotMatch(small.node('n1').server.log(), /not properly shut down/);
     });
+
+    if (nodes === 1)
+      stepsOn(() => small)("shows PostgreSQL's error if the only server stays down", async () => {
+        const { server } = small.node('n1');
+        writeFileSync(join(server.dataDirectory, 'backup_label'), 'left over\n');
+        const words = ['restart', '--timeout', '15s', '-d', server.conninfo(keeperRole)];
+        const { code, err } = await pgkeeper(words, { PGDATA: server.dataDirectory });
+        assert.match(
+          err,
+          /may not start again: .*backup_label.*n1 is down, and has logged: .*FATAL: .*backup_label/s,
+        );
+        assert.equal(code, 5);
+      });
   });
 
 test('a worker of 0.2.0 is named in a refusal, and a new worker restarts with the old SQL objects', async (context) => {

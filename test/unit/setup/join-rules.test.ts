@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import type { PathContent } from '../../../src/process/authentication-files.js';
 import { writeContents } from '../../../src/setup/join/files.js';
-import { placeRules, withOwnLines } from '../../../src/setup/join/rules.js';
+import { placeRules, withLostEntries, withOwnLines } from '../../../src/setup/join/rules.js';
 
 const file = (text: string): PathContent => ({ kind: 'file', text });
 const filesIn = (folder: string) => ({
@@ -84,4 +84,18 @@ test('a link is replaced, and its target stays as it is', (t) => {
     [path, target, `${path}.before-pgkeeper`].map((one) => readFileSync(one, 'utf8')),
     ['new', 'old', 'old'],
   );
+});
+
+test('the lost lines of pg_ident.conf and of a list are named', (t) => {
+  const folder = scratch(t);
+  const [{ hba_file, ident_file }, list] = [filesIn(folder), join(folder, 'admins')];
+  writeFileSync(ident_file, '# a comment\nstaff  ann app\nstaff bob app\n');
+  writeFileSync(list, 'ann\n');
+  const contents = new Map([
+    [ident_file, file('staff ann app # same')],
+    [list, file('bob')],
+  ]);
+  const { lostLines, notes } = withLostEntries({ contents, notes: [] }, hba_file);
+  assert.deepEqual(lostLines, ['pg_ident.conf: staff bob app', 'admins: ann']);
+  assert.match(notes.join(), /staff bob app/);
 });

@@ -90,6 +90,8 @@ async function examine(session: Session, settings: LoadedSettings): Promise<Repo
   const { dataDirectory } = settings;
   const postmaster = dataDirectory === null ? null : await postmasterHere(session, dataDirectory);
   const local = { session, settings, facts, postmaster };
+  const here =
+    postmaster === null || dataDirectory === null ? null : { ...settings.settings, name, dataDirectory };
   const peers = cluster === null ? { facts: [facts], reach: [], failed: [] } : await askPeers(cluster);
   const found = [
     ...settingFindings(settings, name),
@@ -101,10 +103,10 @@ async function examine(session: Session, settings: LoadedSettings): Promise<Repo
       : [
           ...(await otherManagerFindings(name, dataDirectory)),
           ...(await fileFindings(name, dataDirectory)),
-          ...(await nextStartFindings(name, dataDirectory, settings.settings?.startCommand ?? '')),
           ...gateLibraryFindings(name, dataDirectory),
           ...markerPathFindings(name, dataDirectory),
         ]),
+    ...(await nextStartFindings(cluster, session.conninfo, here)),
     ...(await poolFindings(settings, name, session, cluster)),
   ];
   const findings =

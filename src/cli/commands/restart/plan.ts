@@ -21,6 +21,7 @@ import { loginOnMaster } from '../../../cluster/polls/master-login.js';
 import { pollMoveFacts } from '../../../cluster/polls/move-facts.js';
 import { notOnStandby } from '../../../cluster/polls/on-master.js';
 import { needsTwoZones } from '../../../cluster/polls/zones.js';
+import { nextStartOf, reportNextStart } from '../../../cluster/requests/next-start.js';
 import { answerWithinMs, Nodes } from '../../../cluster/requests/node-sessions.js';
 import { type Configuration, readConfiguration } from '../../../cluster/requests/pending-configuration.js';
 import { isInMaintenance, pauseOf, priorityOf } from '../../../core/model/plan.js';
@@ -80,10 +81,10 @@ export async function planRestart(session: Session, selection: Selection): Promi
   refuseUnfitNodes(cluster, selected, configurations);
   const steps = orderOf(cluster, selected, configurations, selection.inPlace);
   if (selected.includes(master)) await refuseLowReplicas(cluster, configurations.get(master)?.next ?? {});
-  await refuseUnfitSteps(cluster, steps, nodes);
+  const ofStarts = await refuseUnfitSteps(cluster, steps, nodes);
   const replaced = selected.filter((name) => isReplaced(cluster, name));
   const losses = await lossesIn(cluster, steps);
-  const warnings = [...warningsOf(cluster, steps), ...losses.map(warningText)];
+  const warnings = [...ofStarts, ...warningsOf(cluster, steps), ...losses.map(warningText)];
   const losesData = losses.some(({ outlook }) => outlook !== 'curable');
   return { master, steps, skipped, warnings, losesData, configurations, replaced, nodes };
 }
@@ -192,7 +193,12 @@ function orderOf(
     .flatMap((master) => restartOrder(master, standbys));
 }
 
-async function refuseUnfitSteps(cluster: ClusterPoll, steps: readonly Step[], nodes: Nodes): Promise<void> {
+/** Returns the workers' warnings about the next start. */
+async function refuseUnfitSteps(
+  cluster: ClusterPoll,
+  steps: readonly Step[],
+  nodes: Nodes,
+): Promise<readonly string[]> {
   const refusals = new Refusals();
   const check = async (step: Step) => {
     if (step.action === 'switchover') {
@@ -201,7 +207,8 @@ async function refuseUnfitSteps(cluster: ClusterPoll, steps: readonly Step[], no
     }
     const answer = await nodes.probe(step.node);
     // A switchover works without an answer.
-    if (answer === null && step.action === 'switchover') return;
+    if (answer === null ? step.action === 'switchover' : answer.verdict === 'ready')
+      return reportNextStart(nextStartOf(step.node, answer));
     if (answer === null)
       refusals.add(
         refused(
@@ -209,10 +216,12 @@ async function refuseUnfitSteps(cluster: ClusterPoll, steps: readonly Step[], no
           'Workers before 0.3.0 cannot restart a server. Upgrade pgkeeper on that host and restart its worker.',
         ),
       );
-    else if (answer.verdict !== 'ready') refusals.add(refused(`${step.node} refuses: ${answer.detail}`));
+    else refusals.add(refused(`${step.node} refuses: ${answer.detail}`));
+    return [];
   };
-  await Promise.all(steps.map(check));
+  const warnings = await Promise.all(steps.map(check));
   refusals.complete({}, 'the restart');
+  return warnings.flat();
 }
 
 function warningsOf(cluster: ClusterPoll, steps: readonly Step[]): readonly string[] {

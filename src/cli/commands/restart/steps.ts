@@ -25,6 +25,7 @@ import { sendRequest } from '../../../postgres/reports/restart-request.js';
 import { CommandFailure, exitCodes } from '../../../terminal/exit-codes.js';
 import { printStderr } from '../../../terminal/output.js';
 import { formatDuration } from '../../../text/duration.js';
+import { watchLocalLog } from './local-log.js';
 import type { Step } from './order.js';
 import { stepProblem } from './step-problem.js';
 
@@ -41,6 +42,7 @@ export class StepRun {
   readonly #timeoutMs: number;
   readonly #until: number;
   readonly #token = newToken();
+  #loggedErrors = (): string => '';
 
   constructor(nodes: Nodes, master: string, step: Step, timeoutMs: number) {
     this.#nodes = nodes;
@@ -64,6 +66,10 @@ export class StepRun {
     const pauses =
       isOnlyNode(before, step.node) && pauseOf(before.registry) === null && (await this.#canPause());
     if (pauses) await this.#pause(before);
+    if (isOnlyNode(before, step.node))
+      this.#loggedErrors = await watchLocalLog(this.#nodes.conninfoOf(step.node)).catch(
+        () => this.#loggedErrors,
+      );
     if (step.action === 'switchover') await this.#switchOver(step.target);
     else await this.#restart(before);
     const master = step.action === 'switchover' ? step.target : this.#master;
@@ -175,7 +181,7 @@ export class StepRun {
           `the restart of ${this.#step.node} failed: ${answer.detail}`,
         );
       if (cluster !== null) this.#failOnOtherMaster(cluster);
-      const problem = cluster === null ? 'no node answers' : problemOf(cluster);
+      const problem = cluster === null ? this.#silence() : problemOf(cluster);
       if (problem === null) return cluster as ClusterPoll;
       const now = performance.now();
       if (now > this.#until) throw this.#timedOut(problem);
@@ -185,6 +191,11 @@ export class StepRun {
       last.isLogged = true;
       printStderr(`  waiting: ${problem}`);
     }
+  }
+
+  #silence(): string {
+    const errors = this.#loggedErrors();
+    return errors === '' ? 'no node answers' : `${this.#step.node} is down, and has logged: ${errors}`;
   }
 
   /** The rest of the plan does not fit another master. */

@@ -14,6 +14,7 @@ import { pollCluster } from '../../../cluster/polls/cluster-poll.js';
 import { pollMoveFacts } from '../../../cluster/polls/move-facts.js';
 import { isRefusal, onMaster } from '../../../cluster/polls/on-master.js';
 import { pollPools } from '../../../cluster/polls/pool-poll.js';
+import { masterStartWarnings } from '../../../cluster/requests/next-start.js';
 import { controlLayoutOf } from '../../../core/formats/postgres-versions.js';
 import { UnknownFormat } from '../../../core/formats/unknown-format.js';
 import type { Registry } from '../../../core/model/types.js';
@@ -61,6 +62,7 @@ export async function dryRunSwitchover(target: string | null, options: Switchove
   };
   const warnings = [
     ...lossesOf(await pollMoveFacts(cluster), result.target).map(warningText),
+    ...(result.would_be_done ? await masterStartWarnings(cluster, conninfo) : []),
     ...(await poolWarnings(pools, conninfo)),
   ];
   if (options.json === true) printJson({ ...result, ...(warnings.length === 0 ? {} : { warnings }) });

@@ -1,12 +1,18 @@
-/** After a switchover, waits a limited time until the former master streams as a standby. */
+/** Whether the former master returns as a standby: the forecast before a switchover, and a limited wait after it. */
 
 import { failureText } from '../../../cluster/connection/failure-text.js';
+import { withReusedSession } from '../../../cluster/connection/session.js';
+import { startFailureOf } from '../../../cluster/diagnosis/subjects/hosts.js';
+import { pollCluster } from '../../../cluster/polls/cluster-poll.js';
+import { masterStartWarnings } from '../../../cluster/requests/next-start.js';
 import { readUntil } from '../../../poll-until.js';
 import { queryWithTimeout } from '../../../postgres/client/connect.js';
 import { classifyFailure } from '../../../postgres/client/failure.js';
 import { withReusedClient } from '../../../postgres/client/reused-sessions.js';
 import { parseStreamingError, streamingErrorSql } from '../../../postgres/reports/streaming-error.js';
-import { messageOf } from '../../../text/error-text.js';
+import { unverified } from '../../../settings/cluster/start-fault.js';
+import { printStderr } from '../../../terminal/output.js';
+import { maskedMessageOf, messageOf } from '../../../text/error-text.js';
 
 export interface FormerMaster {
   readonly name: string;
@@ -72,5 +78,23 @@ async function pollServer(conninfo: string): Promise<string | null> {
 export function backLine({ name, back, waitedMs, seen }: Return): string {
   return back
     ? `${name} is back as a standby after ${(waitedMs / 1000).toFixed(1)} s`
-    : `${name} is not back yet: ${seen}. Its worker will bring it back; watch pgkeeper status on the new master`;
+    : `${name} is not back yet: ${seen}. Its worker tries to bring it back; watch pgkeeper status on the new master`;
+}
+
+/** `conninfo` leads to the master. Returns the printed warnings. */
+export async function warnOfNextStart(conninfo: string, timeoutMs: number): Promise<readonly string[]> {
+  const cluster = await withReusedSession(conninfo, pollCluster).catch((error: unknown) => {
+    printStderr(`note: ${unverified(maskedMessageOf(error)).text}`);
+    return null;
+  });
+  const warnings = cluster === null ? [] : await masterStartWarnings(cluster, conninfo, timeoutMs);
+  for (const text of warnings) printStderr(`warning: ${text}`);
+  return warnings;
+}
+
+/** Null unless the worker of `name` reports a failed start. `conninfo` leads to another node. */
+export async function failedStartLine(name: string, conninfo: string): Promise<string | null> {
+  const cluster = await withReusedSession(conninfo, pollCluster).catch(() => null);
+  const failure = cluster && startFailureOf(cluster, name);
+  return failure && `warning: ${name} ${failure.text}; ${failure.fix}`;
 }

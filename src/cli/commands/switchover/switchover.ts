@@ -27,7 +27,13 @@ import { parseTimeout } from '../../../terminal/timeout-option.js';
 import { unknownNode } from '../../../terminal/unknown-node.js';
 import { replaceMasterAdvice } from '../../../text/lease-advice.js';
 import { dryRunSwitchover, type SwitchoverOptions } from './dry-run.js';
-import { backLine, type FormerMaster, waitForFormerMaster } from './former-master.js';
+import {
+  backLine,
+  type FormerMaster,
+  failedStartLine,
+  waitForFormerMaster,
+  warnOfNextStart,
+} from './former-master.js';
 import { warnOfLosses } from './losses.js';
 import { poolWarnings } from './pools.js';
 
@@ -53,11 +59,14 @@ export async function runSwitchover(
   const { id, nodes, master, warnings, pools } = await onMaster(conninfoOf(options), async (session) => {
     const { client, conninfo } = session;
     await requireLease(session, 'switchover', replaceMasterAdvice);
-    const losses = await warnOfLosses(conninfo, target, timeoutMs);
+    const [losses, ofStart] = await Promise.all([
+      warnOfLosses(conninfo, target, timeoutMs),
+      warnOfNextStart(conninfo, timeoutMs / 4),
+    ]);
     const pools = await pollPools(conninfo).catch(() => []);
     const ofPools = await poolWarnings(pools, conninfo);
     for (const text of ofPools) printStderr(`warning: ${text}`);
-    const warnings = [...losses, ...ofPools];
+    const warnings = [...losses, ...ofStart, ...ofPools];
     try {
       const ask = async (text: string, values: readonly unknown[] = []) =>
         (await queryWithTimeout(client, text, values, answerTimeoutMs(until))).rows;
@@ -90,7 +99,7 @@ export async function runSwitchover(
     printStderr(withoutRepeatedReasons(request.reason));
     warnings.push(...(await verifyPools(pools, master, request.target)));
   }
-  return finish(request, id, options, nodes.find((node) => node.is_master) ?? null, until, warnings);
+  return finish(request, id, options, nodes, until, warnings);
 }
 
 /** On Ctrl-C, says that the request keeps running, and then lets the signal end the process. */
@@ -107,7 +116,7 @@ async function finish(
   request: RequestRow | null,
   id: number,
   options: SwitchoverOptions,
-  former: FormerMaster | null,
+  nodes: readonly NodeRow[],
   until: number,
   warnings: readonly string[],
 ): Promise<ExitCode> {
@@ -119,7 +128,9 @@ async function finish(
   const { target, state } = request;
   const reason = withoutRepeatedReasons(request.reason);
   const done = state === 'done';
-  const former_master = done && former !== null ? await waitFor(former, until) : null;
+  const former = nodes.find((node) => node.is_master);
+  const successor = nodes.find(({ name }) => name === target);
+  const former_master = done && former !== undefined ? await waitFor(former, successor, until) : null;
   if (options.json === true)
     printJson({
       request: id,
@@ -138,8 +149,10 @@ async function finish(
 }
 
 /** Waits for the former master. The switchover has succeeded whether or not that server comes back. */
-async function waitFor(former: FormerMaster, until: number): Promise<object> {
+async function waitFor(former: FormerMaster, successor: NodeRow | undefined, until: number): Promise<object> {
   const found = await waitForFormerMaster(former, until - performance.now());
-  printStderr(backLine(found));
+  const failure =
+    found.back || successor === undefined ? null : await failedStartLine(former.name, successor.conninfo);
+  printStderr(failure ?? backLine(found));
   return { name: former.name, back: found.back };
 }

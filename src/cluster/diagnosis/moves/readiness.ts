@@ -17,7 +17,7 @@ import {
 } from '../../polls/cluster-poll.js';
 import { quorumOf } from '../../polls/quorum.js';
 import { needsTwoZones, usesAutoSync } from '../../polls/zones.js';
-import { isReplaced } from '../subjects/hosts.js';
+import { isReplaced, startFailureOf } from '../subjects/hosts.js';
 import { validPermit } from '../subjects/master-lease.js';
 import { streamingFailure } from '../subjects/streaming.js';
 
@@ -60,7 +60,7 @@ export function masterProblem(cluster: ClusterPoll, master: string): string | nu
 export function standbyProblem(cluster: ClusterPoll, name: string): string | null {
   const { master } = cluster.registry;
   const poll = answerOf(cluster, name);
-  if (poll === null) return `${name} does not answer`;
+  if (poll === null) return `${name} ${startFailureOf(cluster, name)?.text ?? 'does not answer'}`;
   const state = workerStateOf(cluster, name);
   if (state === null) return `no worker runs on ${name}`;
   const source = observationOf(cluster, master);
