@@ -3,6 +3,7 @@
  * data directory, since PostgreSQL's programs refuse root.
  */
 
+import { shellWord } from '../text/shell-word.js';
 import { type ChildProcess, type SpawnOptions, spawn } from 'node:child_process';
 import { existsSync, statSync } from 'node:fs';
 import { messageOf } from '../text/error-text.js';
@@ -80,6 +81,23 @@ function switched(
   return { program: setpriv, args: [...user, program, ...args], identity: {} };
 }
 
+/**
+ * setpriv starts as root, and the server's user may have chosen a variable such as LD_PRELOAD. So a shell sets all
+ * variables but PostgreSQL's and pgkeeper's after the switch. They travel in a variable, because arguments are public.
+ */
+function withLateEnvironment(program: string, args: readonly string[], options: CommandOptions): { program: string; args: readonly string[]; options: CommandOptions } {
+  const all = Object.entries(options.environment ?? {});
+  const isEarly = ([name]: readonly [string, string]): boolean => /^(PG|LC_|LANG|HOME$)/.test(name);
+  if (all.every(isEarly)) return { program, args, options };
+  const late = all.filter((one) => !isEarly(one) && /^[a-z_]\w*$/i.test(one[0]));
+  const exports = late.map(([name, value]) => `export ${name}=${shellWord(value)};`).join('');
+  return {
+    program: '/bin/sh',
+    args: ['-c', 'eval "$PGKEEPER_EXPORTS"; unset PGKEEPER_EXPORTS; exec "$@"', 'sh', program, ...args],
+    options: { ...options, environment: { ...Object.fromEntries(all.filter(isEarly)), PGKEEPER_EXPORTS: exports } },
+  };
+}
+
 function environmentFor(options: CommandOptions, otherUser: boolean): NodeJS.ProcessEnv {
   const own = Object.entries(process.env);
   // A server outlives its worker and passes its environment on, so it must not get the worker's settings and
@@ -132,14 +150,15 @@ export function runProgram(
   options: CommandOptions,
 ): Promise<CommandResult> {
   const identity = identityOf(options.asOwnerOf);
-  const call = switched(program, args, identity);
+  const inner = identity.uid === undefined ? { program, args, options } : withLateEnvironment(program, args, options);
+  const call = switched(inner.program, inner.args, identity);
   return new Promise((resolve) => {
     let output = '';
     let timedOut = false;
     const child = started(call.program, call.args, {
       ...call.identity,
       cwd: options.cwd ?? '/',
-      env: environmentFor(options, identity.uid !== undefined),
+      env: environmentFor(inner.options, identity.uid !== undefined),
       stdio: ['ignore', 'pipe', 'pipe'],
       // A separate process group, so that the deadline also kills what the command has started.
       detached: true,

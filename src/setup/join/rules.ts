@@ -22,7 +22,7 @@ export interface FilePlan {
   /** By path on this host. A file comes after those that it names. */
   readonly contents: PathContents;
   readonly notes: readonly string[];
-  /** The lines of this host's files that go. */
+  /** The lines of this host's pg_hba.conf that go. */
   readonly lostLines?: readonly string[];
 }
 
@@ -123,7 +123,10 @@ export function missingLines(own: PathContents, taken: Iterable<PathContent>): r
   );
 }
 
-/** Names what this host loses in the other replaced files: pg_ident.conf, lists of names and included files. */
+/**
+ * Names what this host loses in the other replaced files: pg_ident.conf, lists of names and included files.
+ * That needs no consent, because scripts of earlier releases give none.
+ */
 export function withLostEntries({ contents, notes, lostLines = [] }: FilePlan, hbaFile: string): FilePlan {
   const lost = [...contents]
     .filter(([path]) => path !== hbaFile)
@@ -133,7 +136,7 @@ export function withLostEntries({ contents, notes, lostLines = [] }: FilePlan, h
   const note = `the master's files replace this host's, and lack these lines: ${lost.join('; ')}. Add those that are still needed on every node`;
   return {
     contents,
-    lostLines: [...lostLines, ...lost],
+    lostLines,
     notes: lost.length === 0 ? notes : [...notes, note],
   };
 }

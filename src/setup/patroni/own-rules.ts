@@ -43,7 +43,7 @@ export async function compareRules(
     const theirs = await withSession(withKeywords(leader(), { ...fallback, dbname: 'postgres' }), accessOn);
     const ours = await withSuperuser(directoryAt(dataDirectory), login, accessOn);
     const rules = ours.rules.filter((rule) => !theirs.rules.includes(rule));
-    return { lost: [...rules, ...missingLines(ours.maps, theirs.maps.values())].map(lostRuleText) };
+    return { lost: rules.map(lostRuleText), warnings: missingLines(ours.maps, theirs.maps.values()).map((line) => `the leader's files replace this member's, and lack ${line}`) };
   } catch (error) {
     return {
       warnings: [

@@ -82,7 +82,7 @@ test('pgkeeper takes over from Patroni 4 without a restart, and then survives a 
         writeFileSync(ident, maps);
         chmodSync(third.dataDirectory, 0o700);
         assert.match(early.warnings.join(), /would not start again: .*invalid permissions/);
-        assert.match(early.lost.join(), /pg_ident\.conf: staff ann reports/);
+        assert.match(early.warnings.join(), /pg_ident\.conf: staff ann reports/);
         assert.match(early.lost.join(), /the master lacks: host all reports/);
         assert.match(early.carriedOver.join('\n'), /pg_keeper\.priority = '0'/);
         chmodSync(leader.dataDirectory, 0o770);
