@@ -64,12 +64,15 @@ declare
       select 3, 'USAGE', 'ON LANGUAGE plpgsql', lanacl, has_language_privilege($1::name, oid, 'usage'), true, true
         from pg_language where lanname = 'plpgsql' and lanpltrusted
       union all
-      select 4, 'SELECT', 'ON pg_catalog.' || relname, relacl, has_table_privilege($1::name, oid, 'select'), true, true
+      -- Only pgkeeper check reads the publications.
+      select 4, 'SELECT', 'ON pg_catalog.' || relname, relacl, has_table_privilege($1::name, oid, 'select'),
+          relname !~ '^pg_publication', true
         from pg_class where relnamespace = 'pg_catalog'::regnamespace and relname = any ('{
           pg_am, pg_attrdef, pg_attribute, pg_auth_members, pg_available_extensions, pg_class, pg_collation, pg_database,
           pg_db_role_setting, pg_default_acl, pg_depend, pg_extension, pg_foreign_data_wrapper, pg_foreign_server,
           pg_foreign_table, pg_index, pg_init_privs, pg_language, pg_largeobject_metadata, pg_locks, pg_namespace, pg_opclass,
-          pg_parameter_acl, pg_prepared_xacts, pg_proc, pg_replication_origin, pg_replication_slots, pg_roles, pg_settings,
+          pg_parameter_acl, pg_prepared_xacts, pg_proc, pg_publication, pg_publication_namespace, pg_publication_rel,
+          pg_replication_origin, pg_replication_slots, pg_roles, pg_settings,
           pg_stat_activity, pg_stat_archiver, pg_stat_gssapi, pg_stat_progress_basebackup, pg_stat_replication, pg_stat_ssl,
           pg_stat_wal_receiver, pg_subscription_rel, pg_tables, pg_tablespace, pg_trigger, pg_ts_dict, pg_ts_template, pg_type}')
       union all

@@ -7,6 +7,7 @@ import { join, resolve } from 'node:path';
 import pg from 'pg';
 import type { Session } from '../cluster/connection/session.js';
 import { withClient } from '../postgres/client/connect.js';
+import { hideSecretsSql } from '../postgres/client/hide-secrets.js';
 import { scramVerifier } from '../postgres/client/new-password.js';
 import { removeEntry } from '../process/files/durable.js';
 import { withPrivateServer, withSocketFolder } from '../process/private-server.js';
@@ -111,6 +112,7 @@ async function createAccount({ client }: Session, { user, database, password }: 
   );
   const role = pg.escapeIdentifier(user);
   const secret = password === undefined ? '' : ` password ${pg.escapeLiteral(scramVerifier(password))}`;
+  await client.query(hideSecretsSql);
   await client.query(
     `${rows[0]?.role ? 'alter' : 'create'} role ${role} superuser createdb createrole replication bypassrls login${secret}`,
   );

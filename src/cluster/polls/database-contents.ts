@@ -1,12 +1,12 @@
-/**
- * Reads what the databases contain that a standby does not get, or cannot use. The catalogs are replicated, so
- * any node can answer.
- */
+/** Opens each database of one server. Reads what a standby does not get, and what this server cannot use. */
 
-import type pg from 'pg';
+import pg from 'pg';
 import { withKeywords } from '../../core/formats/conninfo.js';
 import { queryWithTimeout, withClient } from '../../postgres/client/connect.js';
-import { classifyFailure } from '../../postgres/client/failure.js';
+import { ConnectionError } from '../../postgres/client/failure.js';
+import { withReusedClient } from '../../postgres/client/reused-sessions.js';
+import { type Ask, type Fault, loadLocaleSql, type Probed, probeDatabase } from './database-probes.js';
+import { isUnexpected, type ReadFailure, readFailureOf } from './read-failure.js';
 
 export interface Subscription {
   readonly database: string;
@@ -29,25 +29,32 @@ export interface DatabaseContents {
   readonly unloggedCount: number;
   /** The extensions that need a library. */
   readonly extensions: readonly string[];
+  readonly changedCollations?: Probed['changedCollations'];
 }
 
-export interface UnreadDatabase {
+export interface DatabaseFault extends Fault {
+  /** The database's name. */
   readonly name: string;
-  /** The server refused the login. Otherwise it did not answer in time. */
-  readonly isRefused: boolean;
 }
 
 export interface Contents {
   readonly subscriptions: readonly Subscription[];
   readonly overrides: readonly CommitOverride[];
   readonly databases: readonly DatabaseContents[];
-  readonly unread: readonly UnreadDatabase[];
+  /** The databases that did not open, or whose catalogs could not be read. */
+  readonly unread: readonly DatabaseFault[];
+  /** The probes that failed. */
+  readonly faults?: readonly DatabaseFault[];
 }
 
 /** A session in a template would block CREATE DATABASE. A connection limit of -2 marks an invalid database. */
-const sharedSql = `select current_database() as own,
-  array(select datname::text from pg_database where datallowconn and not datistemplate and datconnlimit <> -2
-    order by datname <> current_database(), datname) as names,
+const namesSql = `select datname::text as name from pg_database
+  where datallowconn and not datistemplate and datconnlimit <> -2 order by datname <> current_database(), datname`;
+
+const sharedSql = `select array(${namesSql}) as names,
+  (select coalesce(json_object_agg(locale, names), '{}') from (select locale, array_agg(distinct datname) as names
+    from pg_database, unnest(array[datcollate, datctype]::text[]) locale
+    where datallowconn and datconnlimit <> -2 and locale not in ('C', 'POSIX') group by 1) l) as locales,
   (select coalesce(json_agg(json_build_object('database', d.datname, 'name', quote_ident(s.subname),
       'synchronousCommit', s.subsynccommit) order by d.datname, s.subname), '[]')
     from pg_subscription s join pg_database d on d.oid = s.subdbid) as subscriptions,
@@ -73,52 +80,120 @@ select array(select name from unlogged order by 1 limit 5) as unlogged,
       and d.deptype = 'e' and p.probin is not null) order by 1) as extensions`;
 
 interface SharedRow extends Pick<Contents, 'subscriptions' | 'overrides'> {
-  readonly own: string;
+  /** The databases that need each locale. */
+  readonly locales: Readonly<Record<string, readonly string[]>>;
   readonly names: readonly string[];
 }
 
 const sessionsAtOnce = 3;
 
+interface Search {
+  readonly conninfo: string;
+  readonly deadline: number;
+  readonly withProbes: boolean;
+}
+
+/** Without `contents`, the one fault says why. */
+interface Visit {
+  readonly contents: DatabaseContents | null;
+  readonly faults: readonly DatabaseFault[];
+}
+
 /** Databases that are not read within `timeoutMs` count as unread. Throws if the server does not answer. */
-export async function readContents(conninfo: string, timeoutMs: number): Promise<Contents> {
-  const until = performance.now() + timeoutMs;
-  const leftMs = (): number => Math.max(1, until - performance.now());
-  const inDatabase = <T>(place: string, work: (client: pg.Client) => Promise<T>): Promise<T> =>
-    withClient(place, { applicationName: 'pgkeeper', connectTimeoutMs: leftMs() }, work);
-  const rowOf = async <Row>(client: pg.Client, sql: string): Promise<Row> =>
-    (await queryWithTimeout(client, sql, [], leftMs())).rows[0] as Row;
-  const contentsOf = async (client: pg.Client, name: string): Promise<DatabaseContents> => ({
-    ...(await rowOf<DatabaseContents>(client, databaseSql)),
-    name,
-  });
-  const found = new Map<string, DatabaseContents>();
-  const refused = new Set<string>();
-  const { names, subscriptions, overrides } = await inDatabase(conninfo, async (client) => {
-    const shared = await rowOf<SharedRow>(client, sharedSql);
-    await contentsOf(client, shared.own).then(
-      (contents) => found.set(shared.own, contents),
-      () => undefined,
-    );
-    return shared;
-  });
-  const waiting = names.filter((name) => !found.has(name));
-  const readWaiting = async (): Promise<void> => {
-    while (performance.now() < until) {
-      const name = waiting.shift();
-      if (name === undefined) return;
-      try {
-        const place = withKeywords(conninfo, { dbname: name });
-        found.set(name, await inDatabase(place, (client) => contentsOf(client, name)));
-      } catch (error) {
-        if (['auth', 'privilege'].includes(classifyFailure(error).kind)) refused.add(name);
-      }
-    }
+export async function readContents(
+  conninfo: string,
+  timeoutMs: number,
+  withProbes: boolean,
+): Promise<Contents> {
+  const search = { conninfo, deadline: performance.now() + timeoutMs, withProbes };
+  const [shared] = await inRegistry(search)<SharedRow>(sharedSql);
+  const { names, locales, subscriptions, overrides } = shared as SharedRow;
+  const ofLocales = await localeFaults(search, locales);
+  const found = new Map<string, Visit>();
+  const waiting = names.values();
+  const visitWaiting = async (): Promise<void> => {
+    for (const name of waiting) found.set(name, await confirmedVisit(search, name));
   };
-  await Promise.all(Array.from({ length: sessionsAtOnce }, readWaiting));
+  await Promise.all(Array.from({ length: sessionsAtOnce }, visitWaiting));
+  const visits = names.flatMap((name) => found.get(name) ?? []);
+  const unread = visits.flatMap(({ contents, faults }) => (contents === null ? faults : []));
+  const isUntested = ({ name }: DatabaseFault): boolean =>
+    !found.has(name) || unread.some((one) => one.name === name && !isBroken(one));
   return {
     subscriptions,
     overrides,
-    databases: names.flatMap((name) => found.get(name) ?? []),
-    unread: names.filter((name) => !found.has(name)).map((name) => ({ name, isRefused: refused.has(name) })),
+    databases: visits.flatMap(({ contents }) => contents ?? []),
+    unread,
+    faults: [
+      ...ofLocales.filter(isUntested),
+      ...visits.flatMap(({ contents, faults }) => (contents === null ? [] : faults)),
+    ],
   };
+}
+
+const isBroken = ({ cause }: ReadFailure): boolean => cause === 'broken';
+
+function leftMs({ deadline }: Search): number {
+  const ms = deadline - performance.now();
+  if (ms < 1) throw new ConnectionError('timeout', 'no answer in time');
+  return ms;
+}
+
+const sessionOf = (search: Search) => ({ applicationName: 'pgkeeper', connectTimeoutMs: leftMs(search) });
+
+function askOf(search: Search, client: pg.Client): Ask {
+  return async (sql) => (await queryWithTimeout(client, sql, [], leftMs(search))).rows;
+}
+
+function inRegistry(search: Search): Ask {
+  return async <Row>(sql: string) =>
+    withReusedClient(search.conninfo, sessionOf(search), (client) => askOf(search, client)<Row>(sql));
+}
+
+/** This needs no login to the database, so it covers templates, and databases that refuse the role. */
+async function localeFaults(
+  search: Search,
+  locales: SharedRow['locales'],
+): Promise<readonly DatabaseFault[]> {
+  const faults: DatabaseFault[] = [];
+  for (const [locale, names] of Object.entries(locales))
+    await inRegistry(search)(`select ${loadLocaleSql(pg.escapeLiteral(locale))}`).catch((error: unknown) => {
+      for (const name of names)
+        faults.push({ ...readFailureOf(error), name, part: { kind: 'locale', name: locale } });
+    });
+  return faults;
+}
+
+async function visit(search: Search, name: string): Promise<Visit> {
+  try {
+    return await withClient(
+      withKeywords(search.conninfo, { dbname: name }),
+      sessionOf(search),
+      async (client) => {
+        const ask = askOf(search, client);
+        const [row] = await ask<DatabaseContents>(databaseSql);
+        const { faults, ...probed } = search.withProbes
+          ? await probeDatabase(ask, inRegistry(search))
+          : { faults: [] };
+        return {
+          contents: { ...(row as DatabaseContents), ...probed, name },
+          faults: faults.map((fault) => ({ ...fault, name })),
+        };
+      },
+    );
+  } catch (error) {
+    return { contents: null, faults: [{ ...readFailureOf(error), name }] };
+  }
+}
+
+/** A concurrent DROP gives the errors of a broken database. So an error counts only if its object is still there. */
+async function confirmedVisit(search: Search, name: string): Promise<Visit> {
+  const first = await visit(search, name);
+  if (!first.faults.some(isUnexpected)) return first;
+  const listed = await inRegistry(search)<{ name: string }>(namesSql).catch(() => null);
+  if (listed?.some((one) => one.name === name) === false) return { contents: null, faults: [] };
+  // A lost connection may mean a crash, which must not be repeated.
+  if (!first.faults.some(isBroken) || first.faults.some(({ cause }) => cause === 'unknown')) return first;
+  const second = await visit(search, name);
+  return second.faults.some(({ cause }) => cause === 'busy') ? first : second;
 }

@@ -8,6 +8,7 @@ import { withReusedClient } from '../../postgres/client/reused-sessions.js';
 import { pollLogicalSlots, readAwaitedSlots } from '../../postgres/upkeep/logical-slots.js';
 import type { ClusterPoll } from './cluster-poll.js';
 import { answered, pollSession, serverPollTimeoutMs, settingsOfNode } from './cluster-poll.js';
+import { type OnUnread, type ReadFailure, readFailureOf } from './read-failure.js';
 
 export interface LogicalNode {
   readonly name: string;
@@ -26,7 +27,7 @@ export interface LogicalCluster {
 }
 
 /** Null if the master does not answer or has no logical slot. */
-export async function pollLogical(cluster: ClusterPoll): Promise<LogicalCluster | null> {
+export async function pollLogical(cluster: ClusterPoll, onUnread: OnUnread): Promise<LogicalCluster | null> {
   const nodes = cluster.nodes.filter((node) => node.voter.kind === 'node' && answered(node) !== null);
   const masterNode = nodes.find(({ voter }) => voter.name === cluster.registry.master);
   if (masterNode === undefined || answered(masterNode)?.hasLogicalSlots !== true) return null;
@@ -40,7 +41,7 @@ export async function pollLogical(cluster: ClusterPoll): Promise<LogicalCluster 
         poll.major < since.failoverSlots ? null : await readAwaitedSlots(client, serverPollTimeoutMs);
       return { name, poll, managesSlots, givenUp: seen?.walSpace?.givenUp ?? [], awaited };
     };
-    return withReusedClient(conninfo, pollSession, read).catch(() => null);
+    return withReusedClient(conninfo, pollSession, read).catch(onUnread(name, 'the logical slots'));
   };
   const standbys = await Promise.all(nodes.filter((node) => node !== masterNode).map(ask));
   const master = await ask(masterNode);
@@ -48,7 +49,6 @@ export async function pollLogical(cluster: ClusterPoll): Promise<LogicalCluster 
   return { master, standbys: standbys.filter((one) => one !== null) };
 }
 
-/** Null if the server does not answer. */
-export function tryLogicalPoll(client: pg.Client): Promise<LogicalPoll | null> {
-  return pollLogicalSlots(client, serverPollTimeoutMs).catch(() => null);
+export function tryLogicalPoll(client: pg.Client): Promise<LogicalPoll | ReadFailure> {
+  return pollLogicalSlots(client, serverPollTimeoutMs).catch(readFailureOf);
 }

@@ -13,6 +13,7 @@ import { type Contents, readContents } from './database-contents.js';
 import type { LogicalCluster } from './logical-poll.js';
 import { pollLogical } from './logical-poll.js';
 import { type EquippedNode, readEquipment } from './node-equipment.js';
+import { type OnUnread, readFailureOf, type UnreadFact } from './read-failure.js';
 
 export interface ServerRules {
   readonly rules: readonly Rule[];
@@ -26,8 +27,11 @@ export interface MoveFacts {
   readonly rules: ReadonlyMap<string, ServerRules | null>;
   /** The nodes that answered. */
   readonly equipped?: readonly EquippedNode[];
-  /** Null if no node answered. */
+  /** The master's, or else another node's. Null if no node answered. */
   readonly contents?: Contents | null;
+  readonly contentsByNode?: ReadonlyMap<string, Contents>;
+  /** Why facts of a node that answers are missing above. */
+  readonly unread?: readonly UnreadFact[];
 }
 
 /** How long the databases may be searched. Writes wait during a failover, and systemd during a handover. */
@@ -40,34 +44,58 @@ export async function pollMoveFacts(
 ): Promise<MoveFacts> {
   const answering = answeringNodes(cluster);
   const nodes = masterOf(cluster) === null ? [] : answering;
-  const source = answering.find(({ voter }) => voter.name === cluster.registry.master) ?? answering[0];
+  const master = masterOf(cluster) === null ? null : cluster.registry.master;
+  const unread: UnreadFact[] = [];
+  const onUnread: OnUnread = (node, what) => (error) => {
+    unread.push({ ...readFailureOf(error), node, what });
+    return null;
+  };
+  const contentsOf = async ({ name, conninfo }: Voter) => {
+    // A move does not depend on what the old master's host has.
+    const withProbes = name !== master || searchMs >= searchTimeoutsMs.thorough;
+    const found = await readContents(conninfo, searchMs, withProbes).catch(onUnread(name, 'the databases'));
+    return found === null ? [] : [[name, found] as const];
+  };
   const [logical, rules, equipped, contents] = await Promise.all([
-    pollLogical(cluster),
-    Promise.all(nodes.map(async ({ voter }) => [voter.name, await rulesOf(voter)] as const)),
-    Promise.all(answering.map(({ voter, poll }) => readEquipment(voter, poll).catch(() => null))),
-    source === undefined ? null : readContents(source.voter.conninfo, searchMs).catch(() => null),
+    pollLogical(cluster, onUnread),
+    Promise.all(nodes.map(async ({ voter }) => [voter.name, await rulesOf(voter, onUnread)] as const)),
+    Promise.all(
+      answering.map(({ voter, poll }) =>
+        readEquipment(voter, poll, onUnread).catch(onUnread(voter.name, 'the slots and settings')),
+      ),
+    ),
+    Promise.all(answering.map(({ voter }) => contentsOf(voter))),
   ]);
+  const contentsByNode = new Map(contents.flat());
   return {
     cluster,
     logical,
     rules: new Map(rules),
     equipped: equipped.filter((node) => node !== null),
-    contents,
+    contents: contentsByNode.get(master ?? '') ?? [...contentsByNode.values()][0] ?? null,
+    contentsByNode,
+    unread,
   };
 }
 
-function rulesOf({ conninfo }: Voter): Promise<ServerRules | null> {
+function rulesOf({ name, conninfo }: Voter, onUnread: OnUnread): Promise<ServerRules | null> {
   return withReusedClient(conninfo, pollSession, async (client) => ({
     rules: (await readFileRules(client)).rules.map((row) => ruleOfRow(row, formatLocation(row))),
     memberships: await readMemberships(client),
-  })).catch(() => null);
+  })).catch(onUnread(name, 'the client rules'));
 }
 
 /**
- * Polls the cluster in a session of its own, because a poll that times out closes its session. Returns null for a
- * role that may request a switchover but may not poll.
+ * Polls the cluster in a session of its own, because a poll that times out closes its session. A role may
+ * request a switchover without the right to poll. Returns null if no node is registered.
  */
-export async function readMoveFacts(conninfo: string, searchMs?: number): Promise<MoveFacts | null> {
-  const cluster = await withReusedSession(conninfo, pollCluster).catch(() => null);
-  return cluster === null ? null : pollMoveFacts(cluster, searchMs);
+export function readMoveFacts(conninfo: string, searchMs?: number): Promise<MoveFacts | UnreadFact | null> {
+  return withReusedSession(conninfo, pollCluster).then(
+    (cluster) => (cluster === null ? null : pollMoveFacts(cluster, searchMs)),
+    (error: unknown) => ({
+      ...readFailureOf(error),
+      node: 'the master',
+      what: 'what a switchover would lose',
+    }),
+  );
 }

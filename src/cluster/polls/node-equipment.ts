@@ -1,6 +1,5 @@
 /** Reads what a server has of its own, because replication does not carry it: slots, settings and libraries. */
 
-import type pg from 'pg';
 import { isRepackSlotSql, majorOfNumber, since } from '../../core/formats/postgres-versions.js';
 import type { Voter } from '../../core/model/types.js';
 import type { Slot } from '../../core/replication/slot-plan.js';
@@ -8,6 +7,7 @@ import { queryWithTimeout } from '../../postgres/client/connect.js';
 import { withReusedClient } from '../../postgres/client/reused-sessions.js';
 import { pollSlots } from '../../postgres/upkeep/slots.js';
 import { pollSession, serverPollTimeoutMs, settingsOfNode } from './cluster-poll.js';
+import { type OnUnread, readFailureOf } from './read-failure.js';
 import { type ValueInForce, valuesInForceSql } from './server-facts.js';
 import type { Answered } from './server-poll.js';
 
@@ -31,7 +31,7 @@ export interface EquippedNode {
   readonly values: Readonly<Record<string, ValueInForce>>;
   /** The extensions whose files are installed. Null if unknown. */
   readonly extensions: readonly string[] | null;
-  /** By database, the version of its collation in this host's library. Empty before PostgreSQL 15. */
+  /** By database, the version of its collation in this host's library, or 'none'. Empty before PostgreSQL 15. */
   readonly collations: Readonly<Record<string, string>>;
 }
 
@@ -52,10 +52,14 @@ const equipmentSql = `select (${valuesInForceSql}) as "values", (${backupsSql}) 
 /** It fails on a damaged control file. */
 const extensionsSql = 'select array(select name::text from pg_available_extensions) as found';
 
-const collationsSql = `select json_strip_nulls(json_object_agg(datname, pg_database_collation_actual_version(oid))) as found
+const collationsSql = `select json_object_agg(datname, coalesce(pg_database_collation_actual_version(oid), 'none')) as found
   from pg_database where not datistemplate`;
 
-export function readEquipment({ name, conninfo }: Voter, poll: Answered): Promise<EquippedNode> {
+export function readEquipment(
+  { name, conninfo }: Voter,
+  poll: Answered,
+  onUnread: OnUnread,
+): Promise<EquippedNode> {
   const managesSlots = settingsOfNode(poll, name).settings?.manageSlots !== false;
   return withReusedClient(conninfo, pollSession, async (client) => {
     const { userSlots = [], isBounded = false } = await pollSlots(client, serverPollTimeoutMs);
@@ -64,10 +68,21 @@ export function readEquipment({ name, conninfo }: Voter, poll: Answered): Promis
       EquippedNode,
       'values' | 'backups' | 'freeSlots' | 'segmentBytes' | 'isLogical' | 'logicalSlots'
     >;
-    const extensions = await optional<readonly string[]>(client, extensionsSql);
+    let busyError: unknown;
+    const optional = async <T>(what: string, sql: string): Promise<T | null> => {
+      // A timeout has closed the session.
+      if (busyError !== undefined) return onUnread(name, what)(busyError);
+      try {
+        return (await queryWithTimeout(client, sql, [], serverPollTimeoutMs)).rows[0]?.found as T;
+      } catch (error) {
+        if (readFailureOf(error).cause === 'busy') busyError = error;
+        return onUnread(name, what)(error);
+      }
+    };
+    const extensions = await optional<readonly string[]>('the installed extensions', extensionsSql);
     const collations =
       majorOfNumber(poll.serverVersion) >= since.databaseCollationVersions
-        ? await optional<EquippedNode['collations']>(client, collationsSql)
+        ? await optional<EquippedNode['collations']>('the collation versions', collationsSql)
         : null;
     return {
       ...own,
@@ -80,11 +95,4 @@ export function readEquipment({ name, conninfo }: Voter, poll: Answered): Promis
       collations: collations ?? {},
     };
   });
-}
-
-function optional<T>(client: pg.Client, sql: string): Promise<T | null> {
-  return queryWithTimeout(client, sql, [], serverPollTimeoutMs).then(
-    ({ rows }) => rows[0]?.found as T,
-    () => null,
-  );
 }

@@ -7,6 +7,7 @@
 import type pg from 'pg';
 import { keywordOf, withKeywords } from '../../core/formats/conninfo.js';
 import { queryWithTimeout, withClient } from '../client/connect.js';
+import { hideSecretsSql } from '../client/hide-secrets.js';
 import { isVerifierOf, scramVerifier } from '../client/new-password.js';
 
 /** Also the name of the schema. */
@@ -64,14 +65,12 @@ grant execute on function ${poolRole}.login(text) to ${poolRole};
 comment on schema ${poolRole} is 'The login of the PgBouncers of pgkeeper proxy-config.';
 delete from ${poolRole}.secret`;
 
-const withoutLoggingSql = `set local log_statement = none; set local log_min_duration_statement = -1;
-  set local log_parameter_max_length = 0; set local search_path = pg_catalog, pg_temp`;
-
 /** Needs a superuser's session on the master, in the registry's database. It can be repeated. */
 export async function installPoolLogin(client: pg.Client, password: string): Promise<void> {
   const run = (sql: string, ...values: readonly string[]): Promise<unknown> =>
     queryWithTimeout(client, sql, values, installMs);
-  await run(`begin; ${withoutLoggingSql}`);
+  await run(hideSecretsSql);
+  await run('begin; set local search_path = pg_catalog, pg_temp');
   try {
     await run(objectsSql);
     await run(`insert into ${poolRole}.secret values ($1)`, password);

@@ -9,6 +9,7 @@ import {
 } from '../../cluster/connection/session.js';
 import { withKeywords } from '../../core/formats/conninfo.js';
 import { resolveClientConfig } from '../../postgres/client/connect.js';
+import { hideSecretsSql } from '../../postgres/client/hide-secrets.js';
 import type { MigrationOptions } from '../../postgres/registry/migrations.js';
 import { withRightsOfAsync } from '../../process/change-user.js';
 import { type DataDirectory, localConninfo } from '../../process/data-directory.js';
@@ -25,9 +26,8 @@ export interface Login {
   readonly fallback?: Readonly<Record<string, string>> | undefined;
 }
 
-/** Commits must not wait for standbys, which may be down. No statement is logged. */
-const sessionSql = `set synchronous_commit = local; set log_statement = none; set log_min_duration_statement = -1;
-  set log_min_error_statement = panic; set lock_timeout = '30s'`;
+/** Commits must not wait for standbys, which may be down. */
+const sessionSql = `set synchronous_commit = local; ${hideSecretsSql}; set lock_timeout = '30s'`;
 
 /** Tries the role that is named like the owner, and then postgres. Uses TCP if no rule admits them at the socket. */
 async function open(

@@ -5,6 +5,7 @@ import pg from 'pg';
 import type { Session } from '../../cluster/connection/session.js';
 import { withKeywords } from '../../core/formats/conninfo.js';
 import { majorOfNumber, since } from '../../core/formats/postgres-versions.js';
+import { hideSecretsSql } from '../../postgres/client/hide-secrets.js';
 import { scramVerifier } from '../../postgres/client/new-password.js';
 import { grantsFor } from '../../postgres/registry/grants.js';
 import { migrateUp } from '../../postgres/registry/migrations.js';
@@ -187,9 +188,14 @@ export async function createRegistry(
       ? `alter role ${workerRole} superuser`
       : `grant pg_read_server_files to ${workerRole}; ${grantsFor(workerRole, { withoutPassword: true })}`;
   const verifier = pg.escapeLiteral(scramVerifier(password));
+  await client.query(hideSecretsSql);
+  // After an error, the end of the session rolls back.
+  await client.query('begin');
   await client.query(
-    `${role ? 'alter' : 'create'} role ${workerRole} login replication password ${verifier}; ${rights}`,
+    `${role ? 'alter' : 'create'} role ${workerRole} login replication password ${verifier}`,
   );
+  await client.query(rights);
+  await client.query('commit');
 }
 
 export function report(

@@ -100,12 +100,40 @@ test('a handover prefers a node that has the slot, and goes on if none has it', 
 });
 
 test('check names unlogged tables once, and the databases that were not searched', () => {
-  const facts = factsOf({}, { ...withUnlogged, unread: [{ name: 'vault', isRefused: true }] });
+  const facts = factsOf(
+    {},
+    { ...withUnlogged, unread: [{ name: 'vault', cause: 'denied', error: 'permission denied' }] },
+  );
   assert.deepEqual(
     lossFindings(facts).map(({ code, level }) => `${level} ${code}`),
     ['warning lost-unlogged', 'warning unread-database'],
   );
   assert.match(textOf(lossesOf(facts, 'n2')), /public\.cart and 6 more.*\n.*may not connect: "vault"/);
+});
+
+test('an error on a standby is a warning that a handover avoids, unless load or a refusal explains it', () => {
+  for (const [cause, level, target] of [
+    ['broken', 'warning', 'n3'],
+    ['unknown', 'warning', 'n3'],
+    ['busy', 'ok', 'n2'],
+    ['denied', 'ok', 'n2'],
+  ] as const) {
+    const failure = { cause, error: 'its own words' };
+    const { contents } = factsOf({}, { unread: [{ ...failure, name: 'shop' }] });
+    for (const more of [
+      { contentsByNode: new Map([['n2', contents as Contents]]) },
+      { unread: [{ ...failure, node: 'n2', what: 'the client rules' }] },
+    ]) {
+      const facts = { ...factsOf({}), ...more };
+      assert.deepEqual(
+        lossFindings(facts).map((one) => one.level),
+        [level],
+      );
+      assert.match(textOf(lossFindings(facts)), /on n2: its own words/);
+      assert.equal(lossesOf(facts, 'n2').length, level === 'ok' ? 0 : 1);
+      assert.deepEqual(handoverTarget(facts, 'n1'), { target });
+    }
+  }
 });
 
 test('commits that wait for no standby are lost in a failover, and not in a switchover', () => {

@@ -43,6 +43,7 @@ import { postmasterHere } from './own-host.js';
 import type { Peers } from './peers.js';
 import { askPeers } from './peers.js';
 import { poolFindings } from './pools.js';
+import { publicationFindings } from './publications.js';
 import { replicaFindings } from './replicas.js';
 import { replicationHostFindings } from './replication-hosts.js';
 import { type Report, reportLines, settingRows } from './report.js';
@@ -175,6 +176,7 @@ async function withClusterFindings(
     ...workerGraceFindings(cluster),
     ...(await replicationHostFindings(cluster)),
     ...(await collationFindings(cluster)),
+    ...(await publicationFindings(facts.name, session.client)),
   ];
   return [...found, ...verdictFindings(diagnosis.forecast, found)];
 }
@@ -220,7 +222,7 @@ function ownFindings(
   if (registered === undefined) return findingsOfServer(own, context);
   if (registered === own || registered.role === own.role) return [];
   // Another superuser is the operator. Logging that role's statements cannot expose the workers' password.
-  return roleFindings(own, { hasPassword: context.hasPassword && !own.superuser });
+  return roleFindings(own, { hasPassword: context.hasPassword && !own.superuser, isOperator: own.superuser });
 }
 
 function contextOf(

@@ -2,8 +2,10 @@
 
 import pg from 'pg';
 import { about, type Finding } from '../../../cluster/diagnosis/finding.js';
+import { unreadFinding } from '../../../cluster/diagnosis/unread.js';
 import { type ClusterPoll, masterOf, nodeOf } from '../../../cluster/polls/cluster-poll.js';
 import { searchTimeoutsMs } from '../../../cluster/polls/move-facts.js';
+import { readFailureOf } from '../../../cluster/polls/read-failure.js';
 import {
   type Collation,
   collationsSql,
@@ -37,12 +39,20 @@ export async function collationFindings(cluster: ClusterPoll): Promise<readonly 
   const [poll, master] = [masterOf(cluster), nodeOf(cluster, cluster.registry.master)?.voter];
   if (poll === null || master === undefined) return [];
   const until = performance.now() + searchTimeoutsMs.thorough;
-  // Other findings name a server or a database that cannot be read.
+  const findings: Finding[] = [];
+  // Other findings name a server or a database that does not open.
   const read = async <Row>(conninfo: string, sql: string): Promise<readonly Row[] | null> => {
     const leftMs = until - performance.now();
     const session = { applicationName: 'pgkeeper', connectTimeoutMs: leftMs };
-    const rowsOf = async (client: pg.Client): Promise<Row[]> =>
-      (await queryWithTimeout(client, sql, [], leftMs)).rows;
+    const rowsOf = async (client: pg.Client): Promise<Row[]> => {
+      try {
+        return (await queryWithTimeout(client, sql, [], leftMs)).rows;
+      } catch (error) {
+        const what = `the collations of the database "${client.database}"`;
+        findings.push(unreadFinding({ ...readFailureOf(error), node: master.name, what }));
+        throw error;
+      }
+    };
     // No session stays in another database, where it would hold up CREATE DATABASE or DROP DATABASE.
     const withOne = conninfo === master.conninfo ? withReusedClient : withClient;
     return leftMs <= 0 ? null : withOne(conninfo, session, rowsOf).catch(() => null);
@@ -52,7 +62,6 @@ export async function collationFindings(cluster: ClusterPoll): Promise<readonly 
       ? 'pg_database_collation_actual_version(d.oid)'
       : 'null::text';
   type Database = { name: string; isOpen: boolean; changed: readonly Changed[] | null };
-  const findings: Finding[] = [];
   for (const database of (await read<Database>(master.conninfo, databasesSql(actual))) ?? []) {
     const there = withKeywords(master.conninfo, { dbname: database.name });
     const named = database.isOpen ? await read<Changed>(there, changedSql) : null;

@@ -3,8 +3,10 @@
 import { about, type Finding } from '../../../cluster/diagnosis/finding.js';
 import { replicaLimitFindings } from '../../../cluster/diagnosis/prerequisites/limits.js';
 import { leftSlotFindings } from '../../../cluster/diagnosis/subjects/frozen-slots.js';
+import { unreadFinding } from '../../../cluster/diagnosis/unread.js';
 import { answered, type ClusterPoll, type ReplicaPoll } from '../../../cluster/polls/cluster-poll.js';
 import { tryLogicalPoll } from '../../../cluster/polls/logical-poll.js';
+import { type ReadFailure, readFailureOf } from '../../../cluster/polls/read-failure.js';
 import {
   openFor,
   readServerFacts,
@@ -51,12 +53,14 @@ async function serverFindings(
   master: ServerFacts | undefined,
 ): Promise<readonly Finding[]> {
   if (answered(replica)?.observation.inRecovery !== true) return [];
-  const client = await openFor(replica.voter.conninfo).catch(() => null);
-  if (client === null) return [];
-  const facts = await readServerFacts(client, replica.voter.name).catch(() => null);
+  const { name, conninfo } = replica.voter;
+  const unread = (failure: ReadFailure) => [unreadFinding({ ...failure, node: name, what: 'the settings' })];
+  const client = await openFor(conninfo).catch(readFailureOf);
+  if ('error' in client) return unread(client);
+  const facts = await readServerFacts(client, name).catch(readFailureOf);
   const logical = await tryLogicalPoll(client);
   client.end().catch(() => undefined);
-  if (facts === null) return [];
+  if ('error' in facts) return unread(facts);
   return [
     ...(master === undefined ? [] : replicaLimitFindings(master, facts)),
     ...replicaSettingFindings(facts),

@@ -14,7 +14,8 @@ import { slotRisks } from '../subjects/logical-slots.js';
 import { proxyFindings } from '../subjects/proxies.js';
 import { formatFirstItems, type Loss, type LossKind, lossOf } from './loss.js';
 import { commitLosses, unloggedLosses } from './lost-contents.js';
-import { equipmentLosses } from './lost-equipment.js';
+import { databaseFindings, databaseLosses } from './lost-databases.js';
+import { equipmentLosses, namedCollationLosses } from './lost-equipment.js';
 import { leftUserSlotFindings, userSlotLosses } from './lost-user-slots.js';
 
 const lostSlot: LossKind = {
@@ -61,6 +62,7 @@ export function lossesOf(facts: MoveFacts, target: string | null): readonly Loss
   );
   const [master, standby] = [equippedMaster(facts), equippedNode(facts, target)];
   return [
+    ...databaseLosses(facts, target),
     ...clientLosses(facts, target),
     ...proxyFindings(cluster)
       .filter(({ node }) => node === target)
@@ -69,6 +71,7 @@ export function lossesOf(facts: MoveFacts, target: string | null): readonly Loss
     ...[master, standby].flatMap((node) => (node === null ? [] : backupLosses(node))),
     ...(master === null || standby === null ? [] : userSlotLosses(master, standby, cluster.registry)),
     ...(standby === null ? [] : equipmentLosses(master, standby, contents)),
+    ...namedCollationLosses(facts, target),
     ...(contents === null ? [] : unloggedLosses(contents)),
   ];
 }
@@ -95,6 +98,7 @@ export function lossFindings(facts: MoveFacts): readonly Finding[] {
     .flatMap(({ name }) => failoverLosses(facts, name))
     .filter((one) => !one.hasOwnCheck);
   return [
+    ...databaseFindings(facts, masterOf(facts.cluster) === null ? null : registry.master),
     ...losses
       .filter((loss, i) => losses.findIndex((other) => isDeepStrictEqual(other, loss)) === i)
       .map((loss): Finding => ({ ...loss, shownBy: ['check'] })),

@@ -1,7 +1,7 @@
 /** The data that no standby gets, or gets too late. These losses are the same at every target. Pure. */
 
 import type { Registry } from '../../../core/model/types.js';
-import type { CommitOverride, Contents, UnreadDatabase } from '../../polls/database-contents.js';
+import type { CommitOverride, Contents, DatabaseFault } from '../../polls/database-contents.js';
 import { waitsForNobody } from '../prerequisites/commits.js';
 import { formatFirstItems, type Loss, type LossKind, lossOf } from './loss.js';
 
@@ -27,28 +27,32 @@ export function unloggedLosses({ databases, unread }: Contents): readonly Loss[]
         fix: 'to keep the contents: ALTER TABLE ... SET LOGGED, or ALTER SEQUENCE ... SET LOGGED',
       }),
     );
-  const refused = unread.filter(({ isRefused }) => isRefused);
-  const late = unread.filter(({ isRefused }) => !isRefused);
-  return [
-    ...found,
-    ...unreadLosses(
-      refused,
-      "the workers' role may not connect",
-      'grant that role CONNECT on them, as pgkeeper migrate does, and admit it in pg_hba.conf',
-    ),
-    ...unreadLosses(
-      late,
-      'there was no answer in time',
-      'pgkeeper check allows more time than other commands',
-    ),
-  ];
+  return [...found, ...unreadLosses(unread)];
 }
 
-function unreadLosses(databases: readonly UnreadDatabase[], why: string, fix: string): readonly Loss[] {
-  if (databases.length === 0) return [];
-  const names = formatFirstItems(databases.map(({ name }) => `"${name}"`));
-  const text = `these databases were not searched for unlogged tables and extensions, because ${why}: ${names}`;
-  return [lossOf(unreadDatabase, null, { text, fix })];
+const unreadCauses = {
+  denied: [
+    "the workers' role may not connect",
+    'grant that role CONNECT on them, as pgkeeper migrate does, and admit it in pg_hba.conf',
+  ],
+  busy: ['the server was busy', 'pgkeeper check allows more time than other commands'],
+  unknown: ['of an error', "see the server's log"],
+  broken: ['they are broken', 'pgkeeper check names the nodes'],
+} as const;
+
+function unreadLosses(unread: readonly DatabaseFault[]): readonly Loss[] {
+  return Object.entries(unreadCauses).flatMap(([cause, [why, fix]]) => {
+    const databases = unread.filter((one) => one.cause === cause);
+    if (databases.length === 0) return [];
+    const names = formatFirstItems(databases.map(({ name, error }) => `"${name}" (${error})`));
+    const text = `these databases were not searched for unlogged tables and extensions, because ${why}: ${names}`;
+    return [
+      lossOf(cause === 'broken' ? { ...unreadDatabase, hasOwnCheck: true } : unreadDatabase, null, {
+        text,
+        fix,
+      }),
+    ];
+  });
 }
 
 /** Lost only in a failover. A master that stops cleanly first sends all its WAL. */

@@ -2,6 +2,7 @@
 
 import { parseList } from '../../../text/setting-values.js';
 import type { Contents } from '../../polls/database-contents.js';
+import type { MoveFacts } from '../../polls/move-facts.js';
 import type { EquippedNode } from '../../polls/node-equipment.js';
 import { driftingNames } from '../prerequisites/drift.js';
 import { formatFirstItems, type Loss, type LossKind, lossOf } from './loss.js';
@@ -49,15 +50,34 @@ function extensionLosses(
   return [lossOf(lostExtension, name, { text, fix: `install their packages on ${name}` })];
 }
 
+const collationFix =
+  'give all nodes the same C library and ICU; or run REINDEX right after the change of master';
+
 function collationLosses(master: EquippedNode, { name, collations }: EquippedNode): readonly Loss[] {
   const differing = Object.entries(master.collations).flatMap(([database, version]) => {
-    const own = collations[database] ?? version;
-    return own === version ? [] : [`"${database}" (${own}, not ${version})`];
+    // The target has not replayed the database yet, or the error of its poll is reported.
+    const own = collations[database];
+    return own === undefined || own === version ? [] : [`"${database}" (${own}, not ${version})`];
   });
   if (differing.length === 0) return [];
   const text = `${name} has another version of the collation library than ${master.name}, so indexes on text may miss rows there, in these databases: ${formatFirstItems(differing)}`;
-  const fix = 'give all nodes the same C library and ICU; or run REINDEX right after the change of master';
-  return [lossOf(otherCollation, name, { text, fix })];
+  return [lossOf(otherCollation, name, { text, fix: collationFix })];
+}
+
+/** The collations of columns and indexes. `check` has a finding of its own for those that have changed on the master. */
+export function namedCollationLosses(
+  { cluster, contentsByNode }: MoveFacts,
+  target: string,
+): readonly Loss[] {
+  const changedOn = (node: string | null): readonly string[] =>
+    (contentsByNode?.get(node ?? '')?.databases ?? []).flatMap(({ name, changedCollations = [] }) =>
+      changedCollations.map((collation) => `${collation} in "${name}"`),
+    );
+  const onMaster = changedOn(cluster.registry.master);
+  const changed = changedOn(target).filter((one) => !onMaster.includes(one));
+  if (changed.length === 0) return [];
+  const text = `${target} has other versions of collations than their indexes were built with, so these may miss rows there: ${formatFirstItems(changed)}`;
+  return [lossOf(otherCollation, target, { text, fix: collationFix })];
 }
 
 function valueIn({ values }: EquippedNode, name: string): string {

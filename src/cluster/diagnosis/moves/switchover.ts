@@ -9,10 +9,12 @@ import type { ClusterPoll } from '../../polls/cluster-poll.js';
 import { answered, answerOf, heldByMaster, nodeOf, workerStateOf } from '../../polls/cluster-poll.js';
 import type { MoveFacts } from '../../polls/move-facts.js';
 import { quorumOf } from '../../polls/quorum.js';
+import type { UnreadFact } from '../../polls/read-failure.js';
 import { lapseOf } from '../subjects/master-lease.js';
 import { proxyFindings } from '../subjects/proxies.js';
 import type { Loss } from './loss.js';
 import { lossesOf } from './losses.js';
+import { unverifiedLosses } from './lost-databases.js';
 
 export interface DryRun {
   readonly target: string | null;
@@ -94,6 +96,11 @@ export function bestOf(cluster: ClusterPoll, names: readonly string[]): string |
 }
 
 /** Without a target, these are the losses at the node that the master's worker would choose. */
-export function switchoverLosses(facts: MoveFacts | null, target: string | null): readonly Loss[] {
-  return facts === null ? [] : lossesOf(facts, target ?? predictSwitchover(facts.cluster, null).target);
+export function switchoverLosses(
+  facts: MoveFacts | UnreadFact | null,
+  target: string | null,
+): readonly Loss[] {
+  if (facts === null) return [];
+  if ('error' in facts) return unverifiedLosses([facts]);
+  return lossesOf(facts, target ?? predictSwitchover(facts.cluster, null).target);
 }

@@ -2,6 +2,7 @@
 
 import pg from 'pg';
 import { majorOfNumber, since } from '../../../core/formats/postgres-versions.js';
+import { parseList } from '../../../text/setting-values.js';
 import { type Grantee, grantAdvice, grantsCommand } from '../../connection/grant-advice.js';
 import { type ServerFacts, settingOf } from '../../polls/server-facts.js';
 import { about, type Finding, finding } from '../finding.js';
@@ -16,6 +17,8 @@ function listed(rights: readonly string[]): string {
 
 interface RoleContext {
   readonly hasPassword: boolean;
+  /** No worker uses this role. */
+  readonly isOperator?: boolean;
   readonly master?: ServerFacts | undefined;
 }
 
@@ -26,6 +29,7 @@ export function roleFindings(facts: ServerFacts, context: RoleContext): readonly
     ...limitFindings(facts),
     ...triggerFindings(facts),
     ...(context.hasPassword ? loggingFindings(facts) : []),
+    ...(context.isOperator === true ? [] : auditFindings(facts, context)),
   ];
 }
 
@@ -60,6 +64,33 @@ function loggingFindings(facts: ServerFacts): readonly Finding[] {
     const text = `${name} = ${value}: some statements of role ${facts.role} contain a conninfo, so its password can reach the server log${volume}`;
     return [finding('warning', facts, name, text, alterRole(facts, name, off))];
   });
+}
+
+/** In pgaudit.log, the last entry that covers a class decides. A minus sign excludes the class. */
+function isAudited(setting: string, auditClass: string): boolean {
+  const covering = ['all', auditClass, auditClass.replace('_set', '')];
+  const entries = parseList(setting.toLowerCase()).filter((entry) =>
+    covering.includes(entry.replace(/^-/, '')),
+  );
+  return entries.at(-1)?.startsWith('-') === false;
+}
+
+function auditFindings(facts: ServerFacts, { hasPassword }: RoleContext): readonly Finding[] {
+  const name = 'pgaudit.log';
+  const value = facts.valuesInForce?.[name]?.value ?? '';
+  const audits = (...classes: readonly string[]): boolean => classes.some((one) => isAudited(value, one));
+  const auditsPolls = audits('read', 'function', 'misc', 'misc_set');
+  const effects = [
+    ...(auditsPolls
+      ? ["the workers' polls are audited, which can add gigabytes a day to the log of an idle server"]
+      : []),
+    ...(hasPassword && (auditsPolls || audits('write', 'ddl'))
+      ? ['the password in a conninfo can reach the server log']
+      : []),
+  ];
+  if (effects.length === 0) return [];
+  const text = `${name} = ${value} for role ${facts.role}: ${effects.join('; ')}`;
+  return [finding('warning', facts, name, text, alterRole(facts, name, hasPassword ? 'role' : 'role, ddl'))];
 }
 
 /** No limit applies to a superuser. */

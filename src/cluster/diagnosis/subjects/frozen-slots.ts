@@ -3,7 +3,9 @@
  * synchronization stops there, and a standby refuses to drop a synchronized slot.
  */
 import { frozenSlots, type LogicalPoll, persistentSlots } from '../../../core/replication/logical-slots.js';
+import { isUnexpected, type ReadFailure } from '../../polls/read-failure.js';
 import { about, type Finding } from '../finding.js';
+import { unreadFinding } from '../unread.js';
 
 const harm = 'they keep WAL, and with hot_standby_feedback they hold back vacuum on the master';
 
@@ -20,17 +22,26 @@ export function frozenSlotsWarning(server: string, names: readonly string[]): st
   return `${frozenText(server, names)}. To remove them, ${frozenFix(names)}`;
 }
 
+function unreadWarnings(failure: ReadFailure): readonly string[] {
+  return isUnexpected(failure) ? [`it is unknown whether logical slots stay behind: ${failure.error}`] : [];
+}
+
 /** What stays on these standbys of `master` when they stop being nodes. They may be down, so they are not asked. */
-export function leavingWarnings(master: LogicalPoll | null, standbys: readonly string[]): readonly string[] {
-  const names = (master === null ? [] : persistentSlots(master))
+export function leavingWarnings(
+  master: LogicalPoll | ReadFailure,
+  standbys: readonly string[],
+): readonly string[] {
+  if ('error' in master) return unreadWarnings(master);
+  const names = persistentSlots(master)
     .filter(({ failover }) => failover)
     .map(({ name }) => name);
   return names.length === 0 ? [] : standbys.map((standby) => frozenSlotsWarning(standby, names));
 }
 
 /** What stays on a standby when its worker is removed. */
-export function uninstallWarnings(own: LogicalPoll | null): readonly string[] {
-  const slots = (own?.slots ?? []).filter(({ temporary }) => !temporary);
+export function uninstallWarnings(own: LogicalPoll | ReadFailure): readonly string[] {
+  if ('error' in own) return unreadWarnings(own);
+  const slots = own.slots.filter(({ temporary }) => !temporary);
   const synced = slots.filter(({ synced }) => synced).map(({ name }) => name);
   const unused = slots.filter(({ synced, active }) => !synced && !active).map(({ name }) => name);
   return [
@@ -50,10 +61,11 @@ function dropFix(names: readonly string[]): string {
 /** For a replica or a removed node. `ofMaster` has the names of the master's slots. */
 export function leftSlotFindings(
   server: string,
-  own: LogicalPoll | null,
+  own: LogicalPoll | ReadFailure,
   ofMaster: readonly string[],
 ): readonly Finding[] {
-  if (own === null || !own.inRecovery) return [];
+  if ('error' in own) return [unreadFinding({ ...own, node: server, what: 'the logical slots' })];
+  if (!own.inRecovery) return [];
   const frozen = frozenSlots(own);
   const copies = own.slots
     .filter(
