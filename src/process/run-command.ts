@@ -3,10 +3,10 @@
  * data directory, since PostgreSQL's programs refuse root.
  */
 
-import { shellWord } from '../text/shell-word.js';
 import { type ChildProcess, type SpawnOptions, spawn } from 'node:child_process';
 import { existsSync, statSync } from 'node:fs';
 import { messageOf } from '../text/error-text.js';
+import { shellWord } from '../text/shell-word.js';
 import { idsOf, lookUpAccount } from './accounts.js';
 import { ownerOfServers } from './default-owner.js';
 import type { Ids } from './files/access.js';
@@ -85,7 +85,11 @@ function switched(
  * setpriv starts as root, and the server's user may have chosen a variable such as LD_PRELOAD. So a shell sets all
  * variables but PostgreSQL's and pgkeeper's after the switch. They travel in a variable, because arguments are public.
  */
-function withLateEnvironment(program: string, args: readonly string[], options: CommandOptions): { program: string; args: readonly string[]; options: CommandOptions } {
+function withLateEnvironment(
+  program: string,
+  args: readonly string[],
+  options: CommandOptions,
+): { program: string; args: readonly string[]; options: CommandOptions } {
   const all = Object.entries(options.environment ?? {});
   const isEarly = ([name]: readonly [string, string]): boolean => /^(PG|LC_|LANG|HOME$)/.test(name);
   if (all.every(isEarly)) return { program, args, options };
@@ -94,7 +98,10 @@ function withLateEnvironment(program: string, args: readonly string[], options: 
   return {
     program: '/bin/sh',
     args: ['-c', 'eval "$PGKEEPER_EXPORTS"; unset PGKEEPER_EXPORTS; exec "$@"', 'sh', program, ...args],
-    options: { ...options, environment: { ...Object.fromEntries(all.filter(isEarly)), PGKEEPER_EXPORTS: exports } },
+    options: {
+      ...options,
+      environment: { ...Object.fromEntries(all.filter(isEarly)), PGKEEPER_EXPORTS: exports },
+    },
   };
 }
 
@@ -150,7 +157,8 @@ export function runProgram(
   options: CommandOptions,
 ): Promise<CommandResult> {
   const identity = identityOf(options.asOwnerOf);
-  const inner = identity.uid === undefined ? { program, args, options } : withLateEnvironment(program, args, options);
+  const inner =
+    identity.uid === undefined ? { program, args, options } : withLateEnvironment(program, args, options);
   const call = switched(inner.program, inner.args, identity);
   return new Promise((resolve) => {
     let output = '';

@@ -118,7 +118,11 @@ export class ForecastCluster extends InstalledCluster {
 
   /** Waits as long as the workers may need to notice a fault after a reload. */
   forecast(): Promise<readonly Health[]> {
-    return readUntil({ everyMs: 1000, timeoutMs: noticeMs }, () => this.#health(), (all) => !promisesFailover(all));
+    return readUntil(
+      { everyMs: 1000, timeoutMs: noticeMs },
+      () => this.#health(),
+      (all) => !promisesFailover(all),
+    );
   }
 
   /** Commits a row as the application. */

@@ -99,17 +99,6 @@ export function problemOf(
   return { ...about('warning', node, topic, text, fix), level: 'problem', failover };
 }
 
-/** A fact that could not be read. `error` has no password. */
-export function unverified(node: string | null, what: string, error: string): Finding {
-  return about(
-    'warning',
-    node,
-    'unverified',
-    `${what} could not be examined: ${error}`,
-    'correct what the error names, and run pgkeeper check again',
-  );
-}
-
 /** The fix in one line. Only `check` has room for the commands of a longer one. */
 export function shortFix({ fix }: Finding): string | null {
   return fix?.includes('\n') ? 'pgkeeper check shows how to fix it' : fix;

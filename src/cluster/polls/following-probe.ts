@@ -3,6 +3,7 @@
  * promoted, and pg_hba.conf, passwords and ~/.pgpass can differ between hosts. Each node's server therefore
  * opens a replication connection with the conninfo that a worker would give it.
  */
+
 import type pg from 'pg';
 import { followConninfo } from '../../core/detection/following.js';
 import { keywordOf, withKeywords } from '../../core/formats/conninfo.js';
@@ -11,6 +12,7 @@ import { ConninfoError, openClient, queryWithTimeout } from '../../postgres/clie
 import { classifyFailure, sqlStateOf } from '../../postgres/client/failure.js';
 import { failureText } from '../connection/failure-text.js';
 import { answered, type ClusterPoll, type NodePoll } from './cluster-poll.js';
+import { recordIn, type UnreadFact } from './read-failure.js';
 import { openFor } from './server-facts.js';
 
 export interface Refusal {
@@ -30,7 +32,7 @@ export interface Following {
   /** Nodes whose attempts had to be made from this host, with this host's password file. */
   readonly unverified: readonly string[];
   /** The attempts that could not be made. */
-  readonly failures?: readonly Pick<Refusal, 'from' | 'to' | 'reason'>[];
+  readonly failures?: readonly UnreadFact[];
 }
 
 interface Node {
@@ -112,13 +114,8 @@ async function followingOf(from: Node, nodes: readonly Node[], here: string | nu
   const found: Refusal[] = [];
   let isUnverified = false;
   const { name, conninfo: own } = from.voter;
-  const failures: Pick<Refusal, 'from' | 'to' | 'reason'>[] = [];
-  const failed =
-    (to: string) =>
-    (error: unknown): null => {
-      failures.push({ from: name, to, reason: failureText(classifyFailure(error)) });
-      return null;
-    };
+  const failures: UnreadFact[] = [];
+  const failed = (to: string) => recordIn(failures, name, `the replication login to ${to}`, null);
   const client = await openFor(own).catch(failed('the other nodes'));
   if (client === null) return { refusals: [], unverified: [], failures };
   try {

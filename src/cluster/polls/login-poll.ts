@@ -7,12 +7,12 @@ import { withReusedClient } from '../../postgres/client/reused-sessions.js';
 import { loginRetryMs } from '../../postgres/reports/login-report.js';
 import type { Session } from '../connection/session.js';
 import { answered, type ClusterPoll, pollSession, pollWithReplicas } from './cluster-poll.js';
-import { recordIn, type Unread } from './unread.js';
+import { recordIn, type UnreadFact } from './read-failure.js';
 
 /** The end dates that this command has seen itself, by the server that it logged in to. */
 export type SeenEndDates = ReadonlyMap<string, readonly EndDate[]>;
 
-export async function pollEndDates(cluster: ClusterPoll, unread: Unread[]): Promise<SeenEndDates> {
+export async function pollEndDates(cluster: ClusterPoll, unread: UnreadFact[]): Promise<SeenEndDates> {
   const servers = [...cluster.nodes, ...(cluster.replicas ?? [])].filter((one) => answered(one) !== null);
   const roles = servers
     .filter(({ voter }) => voter.kind === 'node')
@@ -26,7 +26,7 @@ export async function pollEndDates(cluster: ClusterPoll, unread: Unread[]): Prom
       for (const one of kind === 'witness' ? await passwordEndDates(client, []) : [])
         dates.push({ ...one, subject: `${one.subject} on ${name}` });
       return [[name, dates] as const];
-    }).catch(recordIn(unread, `the end dates on ${name}`, [])),
+    }).catch(recordIn(unread, name, 'the end dates', [])),
   );
   return new Map((await Promise.all(seen)).flat());
 }

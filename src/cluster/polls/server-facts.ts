@@ -3,7 +3,6 @@
  * diagnosis/prerequisites.
  */
 
-import { pollSession } from './cluster-poll.js';
 import type pg from 'pg';
 import { keywordOf } from '../../core/formats/conninfo.js';
 import { majorOfNumber, since } from '../../core/formats/postgres-versions.js';
@@ -22,8 +21,9 @@ import { pollThrough } from '../../postgres/voting/probe.js';
 import { programVersion } from '../../terminal/version.js';
 import { nameFieldsOf } from '../../text/authentication-lines.js';
 import { messageOf } from '../../text/error-text.js';
+import { pollSession } from './cluster-poll.js';
 import { readRights } from './missing-rights.js';
-import { recordIn, type Unread } from './unread.js';
+import { recordIn, type UnreadFact } from './read-failure.js';
 
 export interface ServerSetting {
   readonly value: string;
@@ -117,7 +117,7 @@ export interface ServerFacts {
    * none, or if this role cannot see it.
    */
   readonly fileMistake: string | null;
-  readonly unread?: readonly Unread[];
+  readonly unread?: readonly UnreadFact[];
   /** Ordinary connections still free. */
   readonly freeConnections: number;
   /** Lines of pg_hba.conf that let clients of other hosts in; null = hidden from this role. Print them with maskRules. */
@@ -258,28 +258,31 @@ export async function readServerFacts(client: pg.Client, name: string): Promise<
     row.superuser || majorOfNumber(row.version_num) < since.parameterPrivileges
       ? { missing: [], throughPublic: [] }
       : await readRights(ask, row.role, isComplete);
-  const unread: Unread[] = [];
-  const desiredSync = await ask(desiredSyncSql).catch(recordIn(unread, 'synchronous_standby_names', []));
-  const mistake = await ask(fileMistakeSql).catch(recordIn(unread, 'the configuration files', []));
-  const [archiving] = await ask(`select ${archiveFiguresSql} as figures`).catch(
-    recordIn(unread, 'the archiver', []),
+  const unread: UnreadFact[] = [];
+  const desiredSync = await ask(desiredSyncSql).catch(
+    recordIn(unread, name, 'synchronous_standby_names', []),
   );
-  const clientRules = await ask(clientRulesSql).catch(recordIn(unread, 'pg_hba.conf', null));
+  const mistake = await ask(fileMistakeSql).catch(recordIn(unread, name, 'the configuration files', []));
+  const [archiving] = await ask(`select ${archiveFiguresSql} as figures`).catch(
+    recordIn(unread, name, 'the archiver', []),
+  );
+  const clientRules = await ask(clientRulesSql).catch(recordIn(unread, name, 'pg_hba.conf', null));
   const retaining =
     majorOfNumber(row.version_num) < since.conflictDetectionSlot
       ? []
-      : await ask(retainingSql).catch(recordIn(unread, 'the subscriptions', []));
+      : await ask(retainingSql).catch(recordIn(unread, name, 'the subscriptions', []));
   const settings = { ...row.settings };
   // A physical WAL sender has the server's value, whatever its role has.
   if (sessionSources.includes(settings[senderTimeoutSetting]?.source)) {
     const [configured] = await ask(configuredSql, [senderTimeoutSetting]).catch(
-      recordIn(unread, 'wal_sender_timeout', []),
+      recordIn(unread, name, 'wal_sender_timeout', []),
     );
     settings[senderTimeoutSetting] = { value: String(configured?.['setting'] ?? '-1'), source: null };
   }
-  for (const { name, value } of await ask(afterRestartSql, [settingNames]).catch(
-    recordIn(unread, 'the settings for the next start', []),
-  )) {
+  const afterRestart = await ask(afterRestartSql, [settingNames]).catch(
+    recordIn(unread, name, 'the settings for the next start', []),
+  );
+  for (const { name, value } of afterRestart) {
     const setting = settings[String(name)];
     if (setting !== undefined) settings[String(name)] = { ...setting, afterRestart: String(value) };
   }

@@ -7,7 +7,7 @@ import { predictFailover } from '../../../src/cluster/diagnosis/moves/failover.j
 import { missingRightFindings } from '../../../src/cluster/diagnosis/prerequisites/role.js';
 import { publishedDiagnosis } from '../../../src/cluster/diagnosis/published.js';
 import type { ClusterPoll } from '../../../src/cluster/polls/cluster-poll.js';
-import { recordIn, type Unread } from '../../../src/cluster/polls/unread.js';
+import { recordIn, type UnreadFact } from '../../../src/cluster/polls/read-failure.js';
 import { overviewOf } from '../../../src/daemon/http/dashboard/overview.js';
 import { measuredFindings } from '../../../src/daemon/http/finding-metrics.js';
 import {
@@ -172,7 +172,7 @@ test('a missing right is harmless only if it is listed as such', () => {
 });
 
 test('the error of an optional query is kept', () => {
-  const unread: Unread[] = [];
-  assert.equal(recordIn(unread, 'the events', null)(new Error('invalid page')), null);
-  assert.deepEqual(unread, [{ what: 'the events', error: 'invalid page' }]);
+  const unread: UnreadFact[] = [];
+  assert.equal(recordIn(unread, 'n1', 'the events', null)(new Error('invalid page')), null);
+  assert.deepEqual(unread, [{ node: 'n1', cause: 'unknown', what: 'the events', error: 'invalid page' }]);
 });

@@ -46,3 +46,22 @@ test('a program run as a folder’s owner gets all of that user’s groups, whic
     rmSync(folder, { recursive: true });
   }
 });
+
+test('variables for the dynamic linker reach the program, and not root’s setpriv', { skip }, async (t) => {
+  assert.ok(user !== null);
+  const folder = mkdtempSync(join(tmpdir(), 'pgkeeper-variables-'));
+  t.after(() => rmSync(folder, { recursive: true }));
+  chownSync(folder, user.uid, user.gid);
+  const environment = { LD_SHOW_AUXV: '1', TEXT: "it's $(id)" };
+  const { output } = await runProgram('printenv', ['TEXT'], {
+    timeoutMs: 10_000,
+    asOwnerOf: folder,
+    readsAll: true,
+    environment,
+  });
+  assert.deepEqual(
+    [...output.matchAll(/AT_EUID: +(\d+)/g)].map(([, uid]) => Number(uid)),
+    [user.uid],
+  );
+  assert.ok(output.endsWith(environment.TEXT), output);
+});

@@ -96,6 +96,6 @@ test('the lost lines of pg_ident.conf and of a list are named', (t) => {
     [list, file('bob')],
   ]);
   const { lostLines, notes } = withLostEntries({ contents, notes: [] }, hba_file);
-  assert.deepEqual(lostLines, ['pg_ident.conf: staff bob app', 'admins: ann']);
-  assert.match(notes.join(), /staff bob app/);
+  assert.deepEqual(lostLines, [], 'they need no consent');
+  assert.match(notes.join(), /lines: pg_ident.conf: staff bob app; admins: ann\./);
 });

@@ -4,7 +4,7 @@ import { grantsCommand } from '../../../cluster/connection/grant-advice.js';
 import { connect, type Session } from '../../../cluster/connection/session.js';
 import { sqlFailure } from '../../../cluster/connection/sql-failure.js';
 import { diagnose, findingsFor } from '../../../cluster/diagnosis/diagnose.js';
-import { about, type Finding, problemOf, unverified } from '../../../cluster/diagnosis/finding.js';
+import { about, type Finding, problemOf } from '../../../cluster/diagnosis/finding.js';
 import { ownWorkerFindings } from '../../../cluster/diagnosis/prerequisites/agreement.js';
 import { conninfoFindings } from '../../../cluster/diagnosis/prerequisites/conninfos.js';
 import { roleFindings } from '../../../cluster/diagnosis/prerequisites/role.js';
@@ -13,6 +13,7 @@ import { workerGraceFindings } from '../../../cluster/diagnosis/prerequisites/wo
 import { writerFindings } from '../../../cluster/diagnosis/prerequisites/writers.js';
 import { verdictFindings } from '../../../cluster/diagnosis/subjects/failover.js';
 import { leftSlotFindings } from '../../../cluster/diagnosis/subjects/frozen-slots.js';
+import { unreadFinding } from '../../../cluster/diagnosis/unread.js';
 import { fileFindings } from '../../../cluster/file-obstacles.js';
 import type { ClusterPoll } from '../../../cluster/polls/cluster-poll.js';
 import { pollFollowing } from '../../../cluster/polls/following-probe.js';
@@ -20,11 +21,11 @@ import { readLateRenewal } from '../../../cluster/polls/late-renewals.js';
 import { tryLogicalPoll } from '../../../cluster/polls/logical-poll.js';
 import { pollEndDates, pollWithFreshLogins } from '../../../cluster/polls/login-poll.js';
 import { pollMoveFacts, searchTimeoutsMs } from '../../../cluster/polls/move-facts.js';
+import { recordIn, type UnreadFact } from '../../../cluster/polls/read-failure.js';
 import { refuseOtherDatabase } from '../../../cluster/polls/registry-database.js';
 import { withStopHint } from '../../../cluster/polls/server-down.js';
 import type { ServerContext } from '../../../cluster/polls/server-facts.js';
 import { conninfoReaders, readServerFacts, type ServerFacts } from '../../../cluster/polls/server-facts.js';
-import { recordIn, type Unread } from '../../../cluster/polls/unread.js';
 import { pollWriters } from '../../../cluster/polls/writers.js';
 import { keywordOf } from '../../../core/formats/conninfo.js';
 import { parseTarget } from '../../../postgres/client/connect.js';
@@ -45,6 +46,7 @@ import { postmasterHere } from './own-host.js';
 import type { Peers } from './peers.js';
 import { askPeers } from './peers.js';
 import { poolFindings } from './pools.js';
+import { publicationFindings } from './publications.js';
 import { replicaFindings } from './replicas.js';
 import { replicationHostFindings } from './replication-hosts.js';
 import { type Report, reportLines, settingRows } from './report.js';
@@ -78,7 +80,7 @@ interface Local {
   readonly facts: ServerFacts;
   /** Null if the server runs on another host. */
   readonly postmaster: number | null;
-  readonly unread: Unread[];
+  readonly unread: UnreadFact[];
 }
 
 async function examine(session: Session, settings: LoadedSettings): Promise<Report> {
@@ -149,12 +151,14 @@ async function serverFindings(
       : leftSlotFindings(local.name, await tryLogicalPoll(session.client), masterSlots)),
     ...conninfoFindings(
       nodes,
-      await conninfoReaders(session.client).catch(recordIn(unread, 'the readers of the registry', [])),
+      await conninfoReaders(session.client).catch(
+        recordIn(unread, local.name, 'the readers of the registry', []),
+      ),
     ),
     ...writerFindings(
       nodes,
       await pollWriters(session.client, local.versionNum).catch(
-        recordIn(unread, 'the writers of the registry', []),
+        recordIn(unread, local.name, 'the writers of the registry', []),
       ),
     ),
   ];
@@ -178,7 +182,9 @@ async function withClusterFindings(
     endDates: await pollEndDates(cluster, unread),
     known: earlier,
     foreignRows: await readForeignRows(session.client),
-    lateRenewal: await readLateRenewal(session.client).catch(recordIn(unread, 'the events', null)),
+    lateRenewal: await readLateRenewal(session.client).catch(
+      recordIn(unread, facts.name, 'the events', null),
+    ),
   });
   const diagnosed = findingsFor('check', diagnosis);
   const master = servers.find(({ inRecovery }) => !inRecovery);
@@ -192,8 +198,9 @@ async function withClusterFindings(
     ...ownWorkerFindings(settings, cluster),
     ...workerGraceFindings(cluster),
     ...(await replicationHostFindings(cluster)),
-    ...(await collationFindings(cluster, unread)),
-    ...unread.map(({ what, error }) => unverified(null, what, error)),
+    ...(await collationFindings(cluster)),
+    ...(await publicationFindings(facts.name, session.client)),
+    ...unread.map(unreadFinding),
   ];
   return [...found, ...verdictFindings(diagnosis.forecast, found)];
 }
@@ -239,7 +246,7 @@ function ownFindings(
   if (registered === undefined) return findingsOfServer(own, context);
   if (registered === own || registered.role === own.role) return [];
   // Another superuser is the operator. Logging that role's statements cannot expose the workers' password.
-  return roleFindings(own, { hasPassword: context.hasPassword && !own.superuser });
+  return roleFindings(own, { hasPassword: context.hasPassword && !own.superuser, isOperator: own.superuser });
 }
 
 /** This command may have another role than the workers. */

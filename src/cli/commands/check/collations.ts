@@ -2,8 +2,10 @@
 
 import pg from 'pg';
 import { about, type Finding } from '../../../cluster/diagnosis/finding.js';
+import { unreadFinding } from '../../../cluster/diagnosis/unread.js';
 import { type ClusterPoll, masterOf, nodeOf } from '../../../cluster/polls/cluster-poll.js';
 import { searchTimeoutsMs } from '../../../cluster/polls/move-facts.js';
+import { readFailureOf } from '../../../cluster/polls/read-failure.js';
 import {
   type Collation,
   collationsSql,
@@ -14,7 +16,6 @@ import {
   usesAny,
   versionChangeText,
 } from '../../../cluster/polls/text-indexes.js';
-import { recordIn, type Unread } from '../../../cluster/polls/unread.js';
 import { withKeywords } from '../../../core/formats/conninfo.js';
 import { majorOfNumber, since } from '../../../core/formats/postgres-versions.js';
 import { queryWithTimeout, withClient } from '../../../postgres/client/connect.js';
@@ -34,22 +35,26 @@ const databasesSql = (
 const changedSql = `select * from (select c.*, pg_collation_actual_version(oid::oid) as actual from (${collationsSql}) c
   where name is not null and version is not null) c where version <> actual`;
 
-export async function collationFindings(cluster: ClusterPoll, unread: Unread[]): Promise<readonly Finding[]> {
+export async function collationFindings(cluster: ClusterPoll): Promise<readonly Finding[]> {
   const [poll, master] = [masterOf(cluster), nodeOf(cluster, cluster.registry.master)?.voter];
   if (poll === null || master === undefined) return [];
   const until = performance.now() + searchTimeoutsMs.thorough;
+  const findings: Finding[] = [];
+  // Other findings name a server or a database that does not open.
   const read = async <Row>(conninfo: string, sql: string): Promise<readonly Row[] | null> => {
     const leftMs = until - performance.now();
     const session = { applicationName: 'pgkeeper', connectTimeoutMs: leftMs };
-    const rowsOf = async (client: pg.Client): Promise<Row[] | null> =>
-      queryWithTimeout(client, sql, [], leftMs).then(
-        ({ rows }) => rows,
-        (error: unknown) =>
-          performance.now() + 50 < until ? recordIn(unread, 'the collations', null)(error) : null,
-      );
+    const rowsOf = async (client: pg.Client): Promise<Row[]> => {
+      try {
+        return (await queryWithTimeout(client, sql, [], leftMs)).rows;
+      } catch (error) {
+        const what = `the collations of the database "${client.database}"`;
+        findings.push(unreadFinding({ ...readFailureOf(error), node: master.name, what }));
+        throw error;
+      }
+    };
     // No session stays in another database, where it would hold up CREATE DATABASE or DROP DATABASE.
     const withOne = conninfo === master.conninfo ? withReusedClient : withClient;
-    // Other findings name a database that does not open, and a search that runs out of time.
     return leftMs <= 0 ? null : withOne(conninfo, session, rowsOf).catch(() => null);
   };
   const actual =
@@ -57,7 +62,6 @@ export async function collationFindings(cluster: ClusterPoll, unread: Unread[]):
       ? 'pg_database_collation_actual_version(d.oid)'
       : 'null::text';
   type Database = { name: string; isOpen: boolean; changed: readonly Changed[] | null };
-  const findings: Finding[] = [];
   for (const database of (await read<Database>(master.conninfo, databasesSql(actual))) ?? []) {
     const there = withKeywords(master.conninfo, { dbname: database.name });
     const named = database.isOpen ? await read<Changed>(there, changedSql) : null;

@@ -1,9 +1,11 @@
 /** Checks that each configured PgBouncer answers, can be paused, and leads to the master. */
 
 import type { Session } from '../../../cluster/connection/session.js';
-import { about, type Finding, unverified } from '../../../cluster/diagnosis/finding.js';
+import { about, type Finding } from '../../../cluster/diagnosis/finding.js';
+import { unreadFinding } from '../../../cluster/diagnosis/unread.js';
 import { answerOf, type ClusterPoll, masterOf } from '../../../cluster/polls/cluster-poll.js';
 import { consolesOf, pathProblem, pollEach } from '../../../cluster/polls/pool-poll.js';
+import { readFailureOf } from '../../../cluster/polls/read-failure.js';
 import { addressOf } from '../../../core/detection/suspicion.js';
 import { formatHostPort } from '../../../core/formats/conninfo.js';
 import { parseTarget } from '../../../postgres/client/connect.js';
@@ -13,7 +15,6 @@ import { localPlatform } from '../../../process/platform.js';
 import { type Capacity, capPerDatabase, maxSessionsOf, readCapacity } from '../../../proxy/pool-capacity.js';
 import { resolveAddresses } from '../../../settings/hba/known-logins.js';
 import type { LoadedSettings } from '../../../settings/load.js';
-import { maskedMessageOf } from '../../../text/error-text.js';
 import { poolPathFix } from '../../../text/proxy-advice.js';
 
 export async function poolFindings(
@@ -64,7 +65,11 @@ export async function poolFindings(
       : await readCapacity(client, cluster?.nodes.length ?? 1).then(
           (capacity) => capacityFindings(own, capacity),
           (error: unknown) => [
-            unverified(node, 'the connections that are left for the pools', maskedMessageOf(error)),
+            unreadFinding({
+              node,
+              what: 'the connections that are left for the pools',
+              ...readFailureOf(error),
+            }),
           ],
         );
   return [...(await Promise.all(findings)), ...ofCapacity];

@@ -1,20 +1,20 @@
 /** Checks the replicas: their names, their settings, and their logical slots. */
 
-import { about, type Finding, unverified } from '../../../cluster/diagnosis/finding.js';
+import { about, type Finding } from '../../../cluster/diagnosis/finding.js';
 import { replicaLimitFindings } from '../../../cluster/diagnosis/prerequisites/limits.js';
 import { leftSlotFindings } from '../../../cluster/diagnosis/subjects/frozen-slots.js';
+import { unreadFinding } from '../../../cluster/diagnosis/unread.js';
 import { answered, type ClusterPoll, type ReplicaPoll } from '../../../cluster/polls/cluster-poll.js';
 import { tryLogicalPoll } from '../../../cluster/polls/logical-poll.js';
+import { type ReadFailure, readFailureOf } from '../../../cluster/polls/read-failure.js';
 import {
-  factsSession,
+  openFor,
   readServerFacts,
   type ServerFacts,
   settingOf,
 } from '../../../cluster/polls/server-facts.js';
-import { withReusedClient } from '../../../postgres/client/reused-sessions.js';
 import { applyDelaySetting } from '../../../process/apply-delay.js';
 import { offOnReplica } from '../../../settings/cluster/replica-values.js';
-import { maskedMessageOf } from '../../../text/error-text.js';
 
 export async function replicaFindings(
   cluster: ClusterPoll,
@@ -23,12 +23,7 @@ export async function replicaFindings(
 ): Promise<readonly Finding[]> {
   const examine = async (replica: ReplicaPoll): Promise<readonly Finding[]> => {
     const { name } = replica.voter;
-    const found = [
-      ...nameFindings(replica),
-      ...(await serverFindings(replica, master).catch((error: unknown) => [
-        unverified(name, 'its settings', maskedMessageOf(error)),
-      ])),
-    ];
+    const found = [...nameFindings(replica), ...(await serverFindings(replica, master))];
     const isTroubled = diagnosed.some(({ node, topic }) => node === name && topic === 'replica');
     return isTroubled || found.length > 0
       ? found
@@ -58,10 +53,14 @@ async function serverFindings(
   master: ServerFacts | undefined,
 ): Promise<readonly Finding[]> {
   if (answered(replica)?.observation.inRecovery !== true) return [];
-  const { facts, logical } = await withReusedClient(replica.voter.conninfo, factsSession, async (client) => ({
-    facts: await readServerFacts(client, replica.voter.name),
-    logical: await tryLogicalPoll(client),
-  }));
+  const { name, conninfo } = replica.voter;
+  const unread = (failure: ReadFailure) => [unreadFinding({ ...failure, node: name, what: 'the settings' })];
+  const client = await openFor(conninfo).catch(readFailureOf);
+  if ('error' in client) return unread(client);
+  const facts = await readServerFacts(client, name).catch(readFailureOf);
+  const logical = await tryLogicalPoll(client);
+  client.end().catch(() => undefined);
+  if ('error' in facts) return unread(facts);
   return [
     ...(master === undefined ? [] : replicaLimitFindings(master, facts)),
     ...replicaSettingFindings(facts),

@@ -1,7 +1,9 @@
 /** Checks that a node's replication host leads to its server, as seen from every other node. */
 
-import { about, type Finding, problemOf, unverified } from '../../../cluster/diagnosis/finding.js';
+import { about, type Finding, problemOf } from '../../../cluster/diagnosis/finding.js';
+import { unreadFinding } from '../../../cluster/diagnosis/unread.js';
 import { answered, type ClusterPoll } from '../../../cluster/polls/cluster-poll.js';
+import { readFailureOf } from '../../../cluster/polls/read-failure.js';
 import { openFor } from '../../../cluster/polls/server-facts.js';
 import { replicationConninfo } from '../../../core/detection/replication-host.js';
 import { withKeywords } from '../../../core/formats/conninfo.js';
@@ -23,7 +25,7 @@ export async function replicationHostFindings(cluster: ClusterPoll): Promise<rea
   return Promise.all(
     separate.map((node) =>
       findingOf(node, nodes).catch((error: unknown) =>
-        unverified(node.name, 'its replication host', classifyFailure(error).message),
+        unreadFinding({ node: node.name, what: 'the replication host', ...readFailureOf(error) }),
       ),
     ),
   );

@@ -7,7 +7,8 @@ import { counted } from '../../../terminal/output.js';
 import { unknownVersion } from '../../../text/unknown-version.js';
 import type { ServerContext } from '../../polls/server-facts.js';
 import { type ServerFacts, settingOf } from '../../polls/server-facts.js';
-import { type Finding, finding, problemOf, unverified } from '../finding.js';
+import { type Finding, finding, problemOf } from '../finding.js';
+import { unreadFinding } from '../unread.js';
 import { archivingFindings } from './archiving.js';
 import { commitFindings } from './commits.js';
 import { deadRowFindings } from './dead-rows.js';
@@ -31,7 +32,7 @@ export function findingsOfServer(facts: ServerFacts, context: ServerContext): re
     ...(facts.inRecovery ? standbyFindings(facts, context) : []),
     ...deadRowFindings(facts),
     ...connectionFindings(facts, context),
-    ...(facts.unread ?? []).map(({ what, error }) => unverified(facts.name, what, error)),
+    ...(facts.unread ?? []).map(unreadFinding),
   ];
 }
 

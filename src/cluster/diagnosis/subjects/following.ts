@@ -3,6 +3,7 @@
 import type { Following, Refusal } from '../../polls/following-probe.js';
 import type { Finding } from '../finding.js';
 import { about, condition, nodeFinding } from '../finding.js';
+import { unreadFinding } from '../unread.js';
 
 const refusesStandbys = condition('refuses-standbys', 'problem', 'following', 'upstream', [
   'check',
@@ -34,16 +35,7 @@ export function followingFindings(
     const [first] = group;
     return first === undefined ? [] : [evaluateGroup(first, group, master)];
   });
-  const unknown = failures.map(({ from, to, reason }) =>
-    about(
-      'warning',
-      from,
-      'following',
-      `whether it could stream from ${to} is unknown: ${reason}`,
-      'correct what the error names, and run pgkeeper check again',
-    ),
-  );
-  return [...refused, ...unknown];
+  return [...refused, ...failures.map(unreadFinding)];
 }
 
 function evaluateGroup(

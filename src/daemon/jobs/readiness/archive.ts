@@ -2,7 +2,7 @@
  * A standby that reads the archive asks it for the next timeline's history before it follows or is promoted, and
  * waits for the answer without a limit. This trial asks for a history file that no archive has.
  */
-import { removeEntryAsync } from '../../../process/files/durable-async.js';
+
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
@@ -10,6 +10,7 @@ import { readsArchiveSql } from '../../../core/formats/restore-command.js';
 import { queryWithTimeout } from '../../../postgres/client/connect.js';
 import type { Fault } from '../../../postgres/reports/login-report.js';
 import { runArchiveCommand } from '../../../process/archive/archive-command.js';
+import { removeEntryAsync } from '../../../process/files/durable-async.js';
 
 const file = { name: '7FFFFFFF.history', path: 'pg_stat_tmp/pgkeeper.trial' };
 const waitMs = 500;
@@ -51,7 +52,8 @@ export class ArchiveTrial {
   async faults(command: string): Promise<readonly Fault[]> {
     if (this.#call?.command !== command) this.stop();
     if (command === '') return [];
-    if (this.#call === null || (this.#call.tookMs ?? 0) > slowMs) await Promise.race([this.#start(command), delay(waitMs)]);
+    if (this.#call === null || (this.#call.tookMs ?? 0) > slowMs)
+      await Promise.race([this.#start(command), delay(waitMs)]);
     if (this.#call?.tookMs === null) return [slowArchive];
     this.#call = null;
     return [];

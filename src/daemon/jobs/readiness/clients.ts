@@ -43,7 +43,11 @@ const admittedSql = `select distinct r.rolname as role, d.datname as database, c
 export async function readClients(master: pg.Client): Promise<Clients> {
   const { mayReadRules, ...clients } = (await queryWithTimeout(master, clientsSql, [], timeoutMs)).rows[0];
   if (clients.logins.length > 0 || !mayReadRules) return clients;
-  return { ...clients, logins: (await queryWithTimeout(master, admittedSql, [], timeoutMs)).rows, isFromRules: true };
+  return {
+    ...clients,
+    logins: (await queryWithTimeout(master, admittedSql, [], timeoutMs)).rows,
+    isFromRules: true,
+  };
 }
 
 /** True, false, or null where only the server can tell: for groups, patterns and host names. */

@@ -2,7 +2,7 @@
  * Finds what would keep this standby from taking over or from following: once a minute, and after a reload. It also
  * counts the elections that fail. The login report carries both to the diagnosis. No decision depends on it.
  */
-import { ArchiveTrial, readRestoreCommand } from './archive.js';
+
 import type pg from 'pg';
 import { shortFix } from '../../../cluster/diagnosis/finding.js';
 import { findingsOfServer } from '../../../cluster/diagnosis/prerequisites/server.js';
@@ -18,6 +18,7 @@ import { abilityOf } from '../../../text/failover-effect.js';
 import type { Next, WithSession } from '../scheduler.js';
 import type { SharedSession } from '../shared-session.js';
 import type { Situation } from '../situation.js';
+import { ArchiveTrial, readRestoreCommand } from './archive.js';
 import { type Clients, clientFaults, readClients } from './clients.js';
 import { fileFaults } from './files.js';
 
@@ -107,9 +108,15 @@ export class ReadinessWatch {
       faults: await this.#serverFaults(client, registry, clients),
       restoreCommand: await readRestoreCommand(client),
     });
-    const server = await withSession((client) => examine(client).catch((error: unknown) => ({ faults: unexamined(error), restoreCommand: '' })));
+    const server = await withSession((client) =>
+      examine(client).catch((error: unknown) => ({ faults: unexamined(error), restoreCommand: '' })),
+    );
     if (server === undefined) return loginRetryMs;
-    this.#take([...server.faults, ...(await fileFaults(dataDirectory, settings().fencingCommand)), ...(await this.#archive.faults(server.restoreCommand))]);
+    this.#take([
+      ...server.faults,
+      ...(await fileFaults(dataDirectory, settings().fencingCommand)),
+      ...(await this.#archive.faults(server.restoreCommand)),
+    ]);
     return this.#seen.length > 0 ? loginRetryMs : 'idle';
   }
 
