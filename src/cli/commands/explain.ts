@@ -95,9 +95,9 @@ export function formatLines(forecast: Explanation): readonly string[] {
 }
 
 /** An estimate of the outage makes sense only if a node can be promoted. */
-function outageText({ outage, would_promote: next }: Explanation): readonly string[] {
+function outageText({ outage, would_promote: next, can_fail_over: works }: Explanation): readonly string[] {
   if (next === null) return ['Outage: until a node can be promoted.'];
-  if (outage === null) return [];
+  if (outage === null || works === false) return [];
   return ['Outage:', ...outageLines(outage).map((line) => `  ${wrapped(line, '  ')}`)];
 }
 
@@ -121,6 +121,7 @@ function headline(forecast: Explanation): readonly string[] {
   return [
     item(`${now} ${next} ${alive ? outlook : 'is next to be promoted'}: ${why}.`),
     ...(isUnknown ? [item(`But ${forecast.reason}.`)] : []),
+    ...(forecast.can_fail_over === false ? ['But clients could not write there.'] : []),
   ];
 }
 

@@ -51,7 +51,12 @@ export function statusFrom(diagnosis: Diagnosis): ClusterStatus {
       : { without_lease: { for_ms: lapse.withoutLeaseMs, grace_left_ms: lapse.graceLeftMs } }),
     nodes: cluster.nodes.map((node) => nodeStatus(diagnosis, node, master)),
     replicas: replicaStatuses(cluster),
-    warnings: findingsFor('status', diagnosis).map(warningText),
+    warnings: [
+      ...findingsFor('status', diagnosis).map(warningText),
+      ...(forecast.blockers.some(({ code }) => code === 'finding')
+        ? ['a failover would fail; pgkeeper explain shows why']
+        : []),
+    ],
   };
 }
 

@@ -31,8 +31,8 @@ export async function readFormerNodes(client: pg.Client, registry: Registry): Pr
   const registered = [...registry.nodes, ...replicasOf(registry)].map(({ conninfo }) =>
     formatHostPort(conninfo),
   );
-  // The address may belong to somebody else by now, who must not get the password in clear text.
-  const methods = keywordOf(master.conninfo, 'require_auth') || '!password';
+  // The address may belong to somebody else by now, who must not get the password or its MD5 hash.
+  const methods = keywordOf(master.conninfo, 'require_auth') || '!password,!md5';
   return (rows as { readonly node: RemovedAddress }[])
     .map(({ node: { name, host, hostaddr, port } }) => ({
       ...master,

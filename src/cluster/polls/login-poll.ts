@@ -36,7 +36,12 @@ export async function pollWithFreshLogins(session: Session): Promise<ClusterPoll
   const cluster = await pollWithReplicas(session);
   const servers = [...(cluster?.nodes ?? []), ...(cluster?.replicas ?? [])];
   const reports = servers.flatMap((one) => answered(one)?.logins ?? []);
-  if (!reports.some(({ failures, faults, listenerError }) => failures.length > 0 || faults || listenerError))
+  if (
+    !reports.some(
+      ({ failures, faults, listenerError }) =>
+        failures.length > 0 || faults?.some(({ failover }) => failover !== 'none') || listenerError,
+    )
+  )
     return cluster;
   await delay(loginRetryMs + 1500);
   return pollWithReplicas(session);

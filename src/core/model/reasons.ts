@@ -180,7 +180,7 @@ export const reasons = {
   'witness-changed':
     'another server answers in the place of witness {voter} (system identifier {identifier}, timeline {timeline}, address {address}, in recovery: {inRecovery}); its vote is void: add it under another name, then remove {voter}',
   'master-left':
-    "the master's worker is stopping: unless it is restarted within {leftMs} ms, another node takes over, and the guard kills this server if {condition}",
+    "the master's worker is stopping: unless it is restarted within {leftMs} ms, the guard kills this server for a failover, if {condition}",
   'commits-left-behind':
     'this removed node has {commits} commits that {master} lacks, from {from} to {to}; keep its data until you have saved them',
   'replica-took-over':

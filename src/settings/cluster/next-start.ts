@@ -60,7 +60,7 @@ async function* faultsOf(server: StartedServer): AsyncGenerator<StartFault> {
     dataDirectory,
     values: postmasterValues(values),
     changed: [],
-    environment: isDirect ? {} : await unitEnvironment(dataDirectory),
+    environment: isDirect ? {} : await postmasterEnvironment(dataDirectory),
   });
   for (const error of errors)
     yield trialFault(error, {
@@ -76,11 +76,6 @@ function postmasterValues(all: ReadonlyMap<string, string>): ReadonlyMap<string,
   for (const name of ['session_preload_libraries', 'local_preload_libraries', 'archive_library'])
     values.delete(name);
   return values;
-}
-
-/** Root takes none, because a variable such as LD_PRELOAD would act before the change of user. */
-async function unitEnvironment(dataDirectory: string): Promise<Readonly<Record<string, string>>> {
-  return process.getuid?.() === 0 ? {} : postmasterEnvironment(dataDirectory);
 }
 
 /** A unit may give the server further groups. */

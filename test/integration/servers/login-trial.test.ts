@@ -57,7 +57,9 @@ test("a standby's rules count against a client only if they refuse it for certai
   const logins = ['10.1.2.3', '10.2.0.1'].map((address) => ({ role: "o'app", database: 'shop', address }));
   for (const [lines, effect] of [
     ['host all all 10.0.0.0/8 md5', undefined],
-    [`hostssl shop "o'app" all md5`, undefined],
+    [`hostnossl shop "o'app" all md5`, undefined],
+    // This server has ssl off.
+    ['hostssl all all all md5', 'clients'],
     ['host all +apps app.example md5', undefined],
     ['hostnossl all all all reject\nhost all all samenet md5', undefined],
     ['nonsense', undefined],

@@ -41,8 +41,8 @@ function answerFor(cluster: ClusterPoll) {
     [explained(cluster).can_fail_over, explained(cluster).would_promote],
     [canFailOver, nextMaster],
   );
-  const { next, doubt } = overviewOf(cluster).cluster.takeover;
-  assert.equal(doubt === null ? next !== null : null, canFailOver);
+  const { blockedBy, doubt } = overviewOf(cluster).cluster.takeover;
+  assert.equal(doubt === null ? blockedBy.length === 0 : null, canFailOver);
   const level = measuredFindings(cluster).find(({ code }) => code === 'failover')?.level;
   assert.equal(level, canFailOver === null ? 'warning' : canFailOver ? undefined : 'problem');
   return health;
@@ -81,7 +81,7 @@ const cases: readonly (readonly [
     'successors that would all refuse them',
     { n2: lacking('clients'), n3: lacking('clients') },
     false,
-    null,
+    'n2',
     /broken/,
   ],
   ['a harmless fault', { n2: lacking('none') }, true, 'n2', /^$/],

@@ -41,6 +41,7 @@ export interface Forecast extends Pick<Election, 'votes' | 'commits'> {
   readonly can_fail_over: boolean | null;
   /** Why it is false or unknown. */
   readonly reason: string | null;
+  /** It is also named if it would then refuse the clients. */
   readonly would_promote: string | null;
   readonly why: string;
   readonly places: readonly Rank[];
@@ -126,7 +127,10 @@ export function forecastOf(
       doubts.length > 0
         ? `whether a failover would succeed is unknown: ${doubts.join('; ')}`
         : blockers.map(({ text }) => text).join('; ') || null,
-    would_promote: blockers.length === 0 ? (first?.name ?? null) : null,
+    would_promote:
+      polled.length === 0 && verdict.blocking.every(({ failover }) => failover === 'clients')
+        ? (first?.name ?? null)
+        : null,
     why: whyFirst(active, registry),
     places: others
       .filter((node) => node.voter.kind === 'node')

@@ -63,7 +63,7 @@ function weaknessOf(status: ClusterStatus, { warnings, takeover }: Cluster): str
     ...(down.length === 0 ? [] : [`${subject} ${down.length === 1 ? 'does' : 'do'} not answer`]),
     ...(takeover.doubt !== null
       ? ['a failover may fail']
-      : status.would_promote === null
+      : status.would_promote === null || takeover.blockedBy.length > 0
         ? ['no node could take over']
         : []),
   ];

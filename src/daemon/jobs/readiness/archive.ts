@@ -11,12 +11,15 @@ import { queryWithTimeout } from '../../../postgres/client/connect.js';
 import type { Fault } from '../../../postgres/reports/login-report.js';
 import { runArchiveCommand } from '../../../process/archive/archive-command.js';
 import { removeEntryAsync } from '../../../process/files/durable-async.js';
+import { postmasterEnvironment } from '../../../process/postmaster.js';
 
 const file = { name: '7FFFFFFF.history', path: 'pg_stat_tmp/pgkeeper.trial' };
 const waitMs = 500;
 /** An election asks several times, and gives a standby 10 s. */
 const slowMs = 5000;
 const timeoutMs = 60_000;
+/** Another fault makes the check run more often, which must not burden the archive. */
+const validMs = 45_000;
 
 const slowArchive: Fault = {
   topic: 'restore_command',
@@ -40,6 +43,7 @@ interface Call {
 export class ArchiveTrial {
   readonly #dataDirectory: string;
   #call: Call | null = null;
+  #passed = { command: '', until: 0 };
 
   constructor(dataDirectory: string) {
     this.#dataDirectory = dataDirectory;
@@ -51,11 +55,13 @@ export class ArchiveTrial {
    */
   async faults(command: string): Promise<readonly Fault[]> {
     if (this.#call?.command !== command) this.stop();
-    if (command === '') return [];
+    if (command === '' || (command === this.#passed.command && performance.now() < this.#passed.until))
+      return [];
     if (this.#call === null || (this.#call.tookMs ?? 0) > slowMs)
       await Promise.race([this.#start(command), delay(waitMs)]);
     if (this.#call?.tookMs === null) return [slowArchive];
     this.#call = null;
+    this.#passed = { command, until: performance.now() + validMs };
     return [];
   }
 
@@ -64,12 +70,17 @@ export class ArchiveTrial {
     this.#call = null;
   }
 
-  /** Only the time counts. An error may come from the worker's environment, which is not the server's. */
+  /** Only the time counts. An error may come from the worker's sandbox. */
   async #start(command: string): Promise<void> {
     const call: Call = { command, abort: new AbortController(), tookMs: null };
     this.#call = call;
+    const environment = await postmasterEnvironment(this.#dataDirectory).catch(() => ({}));
     const began = performance.now();
-    await runArchiveCommand(this.#dataDirectory, command, file, { timeoutMs, signal: call.abort.signal });
+    await runArchiveCommand(this.#dataDirectory, command, file, {
+      timeoutMs,
+      environment,
+      signal: call.abort.signal,
+    });
     call.tookMs = performance.now() - began;
     await removeEntryAsync(join(this.#dataDirectory, file.path)).catch(() => undefined);
   }

@@ -22,22 +22,24 @@ export interface Clients {
   readonly isFromRules?: true;
 }
 
-/** Monitors and the workers' role are no application, and a client at the master's own address is lost with it. */
+const isLoopbackSql = (address: string): string => `(${address} << '127.0.0.0/8' or ${address} = '::1')`;
+
+/** Superusers, monitors and the workers are no application, and a client on the master's host is lost with it. */
 const clientsSql = `select (select reset_val = 'on' from pg_settings where name = '${readOnlySetting}') as "isReadOnly",
   has_table_privilege('pg_hba_file_rules', 'select') and has_function_privilege('pg_hba_file_rules()', 'execute') as "mayReadRules",
   (select coalesce(json_agg(c), '[]') from (
     select distinct a.usename as role, a.datname as database, host(a.client_addr) as address
-    from pg_stat_activity a join pg_roles r on r.oid = a.usesysid
+    from pg_stat_activity a
     where a.backend_type = 'client backend' and a.usename <> current_user and a.usename !~ '^pgkeeper' and a.client_addr is not null
-      and (r.rolsuper or not pg_has_role(r.oid, 'pg_monitor', 'member'))
-      and (a.client_addr is distinct from inet_server_addr() or a.client_addr << '127/8' or a.client_addr = '::1')
+      and not pg_has_role(a.usesysid, 'pg_monitor', 'member')
+      and (${isLoopbackSql('inet_server_addr()')} or a.client_addr <> inet_server_addr() and not ${isLoopbackSql('a.client_addr')})
     order by 1, 2, 3 limit 100) c) as logins`;
 
 const loopbackSql = `('127.0.0.1', '::1', 'localhost')`;
 const admittedSql = `select distinct r.rolname as role, d.datname as database, case when h.netmask is not null and h.address not in ('0.0.0.0', '::') then h.address end as address
   from pg_hba_file_rules h join pg_roles r on h.user_name && array['all', r.rolname::text]
     join pg_database d on h.database && array['all', d.datname::text]
-  where h.type <> 'local' and h.auth_method <> 'reject' and h.address not in ${loopbackSql} and d.datallowconn and not d.datistemplate
+  where h.type <> 'local' and h.error is null and h.auth_method <> 'reject' and h.address not in ${loopbackSql} and d.datallowconn and not d.datistemplate
     and r.rolcanlogin and r.rolname !~ '^pgkeeper' and not pg_has_role(r.oid, 'pg_monitor', 'member') limit 100`;
 
 export async function readClients(master: pg.Client): Promise<Clients> {
@@ -59,11 +61,11 @@ const matchesSql = `(${namesSql('h.database', 'c.database')} and ${namesSql('h.u
     else host(c.address & h.netmask::inet) = host(h.address::inet & h.netmask::inet) end
   and case when h.type = 'host' then true end)`;
 
-/** The clients that are refused for certain. A file with an error is not the one in force. */
+/** The clients that are refused for certain. A file with a row without a type cannot be loaded, so it is not in force. */
 const refusedSql = `with h as materialized (select row_number() over () as place, * from pg_hba_file_rules)
   select c.role, c.database, host(c.address) as address from json_to_recordset($1) c (role text, database text, address inet)
-  where not exists (select from h where error is not null) and coalesce((select h.auth_method = 'reject' from h
-    where h.type <> 'local' and coalesce(${matchesSql}, h.auth_method <> 'reject') order by h.place limit 1), true)`;
+  where not exists (select from h where type is null) and coalesce((select h.auth_method = 'reject' from h
+    where h.type <> 'local' and h.error is null and coalesce(${matchesSql}, h.auth_method <> 'reject') order by h.place limit 1), true)`;
 
 export async function clientFaults(
   standby: pg.Client,

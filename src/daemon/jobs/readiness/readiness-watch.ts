@@ -6,6 +6,7 @@
 import type pg from 'pg';
 import { shortFix } from '../../../cluster/diagnosis/finding.js';
 import { findingsOfServer } from '../../../cluster/diagnosis/prerequisites/server.js';
+import { isUnexpected } from '../../../cluster/polls/read-failure.js';
 import { readServerFacts } from '../../../cluster/polls/server-facts.js';
 import { keywordOf, maskConninfo } from '../../../core/formats/conninfo.js';
 import { type Note, type ReasonCode, sentence } from '../../../core/model/reasons.js';
@@ -59,6 +60,7 @@ export interface ReadinessWatchOptions {
 export class ReadinessWatch {
   readonly #options: ReadinessWatchOptions;
   readonly #archive: ArchiveTrial;
+  #clients: Clients | null = null;
   #seen: readonly Fault[] = [];
   #reported: readonly Fault[] = [];
   #failedElections = 0;
@@ -99,34 +101,52 @@ export class ReadinessWatch {
   async run(withSession: WithSession): Promise<Next> {
     const { situation, dataDirectory, settings } = this.#options;
     const { state, isCalm, isServing } = situation();
-    if (state.role === 'master' || state.role === 'replica') return 'idle';
+    if (state.role === 'master' || state.role === 'replica') {
+      this.#archive.stop();
+      this.#take([]);
+      return 'idle';
+    }
     const registry = this.#options.registry();
     // A first election is not disturbed. After failed ones, the operator needs the cause.
     if (registry === null || !isServing || !(isCalm || this.#failedElections > 0)) return loginRetryMs;
-    const clients = state.isSettled ? await this.#readClients() : null;
+    const ofMaster = state.isSettled ? await this.#readClients() : [];
     const examine = async (client: pg.Client) => ({
-      faults: await this.#serverFaults(client, registry, clients),
+      faults: await this.#serverFaults(client, registry, this.#clients),
       restoreCommand: await readRestoreCommand(client),
     });
     const server = await withSession((client) =>
-      examine(client).catch((error: unknown) => ({ faults: unexamined(error), restoreCommand: '' })),
+      examine(client).catch((error: unknown) => ({
+        faults: unexamined('the server', error),
+        restoreCommand: '',
+      })),
     );
     if (server === undefined) return loginRetryMs;
     this.#take([
       ...server.faults,
+      ...ofMaster,
       ...(await fileFaults(dataDirectory, settings().fencingCommand)),
       ...(await this.#archive.faults(server.restoreCommand)),
     ]);
-    return this.#seen.length > 0 ? loginRetryMs : 'idle';
+    const isUrgent = (one: Fault): boolean => one.failover !== 'none' || !this.#reported.includes(one);
+    return this.#seen.some(isUrgent) ? loginRetryMs : 'idle';
   }
 
-  /** The trial logins report a master that gives no session. */
-  async #readClients(): Promise<Clients | null> {
-    const conninfo = this.#options.masterConninfo();
-    if (conninfo === null) return null;
-    return this.#options.sessionOnMaster
-      .use((session) => session.run(conninfo, timeoutMs, readClients))
-      .catch(() => null);
+  /** The last clients stand while the master is busy or gives no session, which the trial logins report. */
+  async #readClients(): Promise<readonly Fault[]> {
+    const { masterConninfo, sessionOnMaster } = this.#options;
+    const conninfo = masterConninfo();
+    if (conninfo === null) return [];
+    const read = async (master: pg.Client): Promise<readonly Fault[]> => {
+      this.#clients = await readClients(master);
+      return [];
+    };
+    return sessionOnMaster
+      .use((session) =>
+        session.run(conninfo, timeoutMs, (master) =>
+          read(master).catch((error: unknown) => unexamined("the master's clients", error)),
+        ),
+      )
+      .catch(() => []);
   }
 
   /** Makes the tests of `pgkeeper check`, and keeps the findings that declare an effect on a failover. */
@@ -153,6 +173,7 @@ export class ReadinessWatch {
           text: one.text,
           fix: shortFix(one) ?? 'run pgkeeper check',
         })),
+      ...(facts.unread ?? []).filter(isUnexpected).map(({ what, error }) => unverified(what, error)),
       ...(clients === null ? [] : await clientFaults(client, clients, facts)),
     ];
   }
@@ -174,9 +195,14 @@ export class ReadinessWatch {
   }
 }
 
-function unexamined(error: unknown): readonly Fault[] {
+/** Throws an error that passes. */
+function unexamined(what: string, error: unknown): readonly Fault[] {
   const { kind, message } = classifyFailure(error);
   if (passing.includes(kind)) throw error;
-  const text = `its worker could not examine the server: ${message}`;
-  return [{ topic: 'unverified', failover: 'maybe-election', text, fix: 'correct what the error names' }];
+  return [unverified(what, message)];
+}
+
+function unverified(what: string, error: string): Fault {
+  const text = `its worker could not examine ${what}: ${error}`;
+  return { topic: 'unverified', failover: 'maybe-election', text, fix: 'correct what the error names' };
 }

@@ -22,7 +22,9 @@ export function takeover({
       ? h('p.verdict', {}, icon('warning'), 'A failover may fail')
       : next === null
         ? h('p.verdict', {}, icon('problem'), `No node ${isMasterAlive ? 'would' : 'can'} be promoted`)
-        : h('p.verdict', {}, `${next} ${isMasterAlive ? 'would be' : 'is next to be'} promoted`),
+        : blockedBy.length > 0
+          ? h('p.verdict', {}, icon('problem'), `${next} would be promoted, and refuse the clients`)
+          : h('p.verdict', {}, `${next} ${isMasterAlive ? 'would be' : 'is next to be'} promoted`),
     next !== null &&
       h('p.why', {}, doubt !== null && isMasterAlive ? `${next} ranks first, but ${doubt}.` : `Why: ${why}.`),
     places.length === 0
@@ -31,6 +33,7 @@ export function takeover({
     wayOut.map((text) => h('p.remedy', {}, h('b', {}, 'Fix: '), text)),
     next !== null &&
       doubt === null &&
+      blockedBy.length === 0 &&
       isMasterAlive &&
       outage !== null &&
       h(
