@@ -256,6 +256,8 @@ function report(k: Keeper, turn: Turn): void {
   // then end each new session in turn.
   if (!seenSince(link, link.openedAt)) return;
   if (k.role.kind === 'master' && (k.role.change !== null || k.role.pending !== null)) return;
+  // A master without its lease may be cut off, and its rewind would then remove the events.
+  if (k.role.kind === 'master' && k.role.usesPermit) return;
   const state = stateName(k);
   if (k.journal.length === 0 && state === k.reportedState) return;
   if (!due(k, turn, k.reportAfter)) return;
