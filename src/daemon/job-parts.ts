@@ -12,7 +12,8 @@ import type { KnownNode } from '../process/known-nodes.js';
 import type { LocalServer } from '../process/own-server.js';
 import { localPlatform } from '../process/platform.js';
 import { SlotMemoryFile } from '../process/slot-memory.js';
-import { missingStartFile } from '../settings/cluster/missing-start-file.js';
+import { nextStartFaults } from '../settings/cluster/next-start.js';
+import { unverified } from '../settings/cluster/start-fault.js';
 import type { WorkerSources } from '../settings/cluster/validate.js';
 import type { Settings } from '../settings/settings.js';
 import type { CommandFailure } from '../terminal/exit-codes.js';
@@ -32,10 +33,12 @@ import { LoginWatch } from './jobs/login-watch.js';
 import { PasswordWatch } from './jobs/password-watch.js';
 import { PromotionWatch } from './jobs/promotion-watch.js';
 import { ProxyWatch } from './jobs/proxy-watch.js';
+import { ReadinessWatch } from './jobs/readiness/readiness-watch.js';
 import { RebuildService } from './jobs/rebuild-service.js';
 import { RemovedNode } from './jobs/removed-node.js';
 import { RestartService } from './jobs/restart-service.js';
 import type { Scheduler } from './jobs/scheduler.js';
+import { SecondMasterWatch } from './jobs/second-master-watch.js';
 import { SettingsUpkeep } from './jobs/settings-upkeep.js';
 import { SharedSession } from './jobs/shared-session.js';
 import { ShutdownWatch } from './jobs/shutdown-watch.js';
@@ -54,6 +57,7 @@ const restartTimeoutMs = 3_600_000;
 
 export type JobName =
   | 'take-over'
+  | 'second-master'
   | 'removal'
   | 'copied-node'
   | 'shutdown'
@@ -79,6 +83,7 @@ export type JobName =
   | 'streaming'
   | 'promotion'
   | 'logins'
+  | 'readiness'
   | 'proxies'
   | 'password'
   | 'diagnosis'
@@ -115,6 +120,7 @@ export interface Parts {
   /** The jobs of a standby share it. */
   readonly sessionOnMaster: SharedSession;
   readonly takeOver: TakeOverWatch;
+  readonly secondMaster: SecondMasterWatch;
   readonly removal: RemovedNode;
   readonly shutdown: ShutdownWatch;
   readonly space: SpaceWatch;
@@ -135,6 +141,7 @@ export interface Parts {
   readonly promotion: PromotionWatch;
   readonly proxies: ProxyWatch;
   readonly logins: LoginWatch;
+  readonly readiness: ReadinessWatch;
   readonly diagnosis: DiagnosisPublisher;
   readonly rebuilds: RebuildService;
   readonly password: PasswordWatch;
@@ -183,6 +190,7 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
       isUrgent: () => worker.awaitsReplicas(),
       delayElection: (forMs) => queueMicrotask(() => worker.awaitReplicas(forMs)),
     }),
+    secondMaster: new SecondMasterWatch({ ...common, registry: () => worker.registry }),
     removal: new RemovedNode({ ...common, control, wake: () => scheduler.resume('removal') }),
     shutdown: new ShutdownWatch({ ...common, nodes: () => options.server.nodes() }),
     space: new SpaceWatch({
@@ -207,11 +215,11 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
       view: () => situation().view,
       restart: async () => control.restart(restartTimeoutMs, await logicalConsumers(ownConninfo)),
       whyNoRestart: () => control.whyNoRestart(),
-      missingStartFile: async () => {
+      startFaults: async (timeoutMs) => {
         const { dataDirectory, binDirectory, startCommand } = common.settings();
-        return dataDirectory === null || startCommand !== ''
-          ? null
-          : missingStartFile(dataDirectory, binDirectory);
+        return dataDirectory === null
+          ? [unverified('its worker does not know the data directory')]
+          : nextStartFaults({ dataDirectory, binDirectory, startCommand }, timeoutMs);
       },
       stop: options.stopForCluster,
       upgrade: (requests) => parts.upgrades.take(requests),
@@ -241,8 +249,14 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
     promotion: new PromotionWatch(common),
     streaming: new StreamingWatch(common),
     proxies: new ProxyWatch({ ...common, onChange: () => void parts.logins.publish() }),
+    readiness: new ReadinessWatch({
+      ...common,
+      registry: () => worker.registry,
+      onChange: () => void parts.logins.publish(),
+    }),
     logins: new LoginWatch({
       ...common,
+      readiness: () => parts.readiness.report,
       proxyGaps: () => parts.proxies.gaps,
       registry: () => (situation().view.masterLeaves ? null : worker.registry),
       wake: (inMs) => scheduler.wake('logins', inMs),

@@ -3,6 +3,7 @@
  * promoted, and pg_hba.conf, passwords and ~/.pgpass can differ between hosts. Each node's server therefore
  * opens a replication connection with the conninfo that a worker would give it.
  */
+
 import type pg from 'pg';
 import { followConninfo } from '../../core/detection/following.js';
 import { keywordOf, withKeywords } from '../../core/formats/conninfo.js';
@@ -11,6 +12,7 @@ import { ConninfoError, openClient, queryWithTimeout } from '../../postgres/clie
 import { classifyFailure, sqlStateOf } from '../../postgres/client/failure.js';
 import { failureText } from '../connection/failure-text.js';
 import { answered, type ClusterPoll, type NodePoll } from './cluster-poll.js';
+import { recordIn, type UnreadFact } from './read-failure.js';
 import { openFor } from './server-facts.js';
 
 export interface Refusal {
@@ -29,6 +31,8 @@ export interface Following {
   readonly refusals: readonly Refusal[];
   /** Nodes whose attempts had to be made from this host, with this host's password file. */
   readonly unverified: readonly string[];
+  /** The attempts that could not be made. */
+  readonly failures?: readonly UnreadFact[];
 }
 
 interface Node {
@@ -44,6 +48,7 @@ export async function pollFollowing(cluster: ClusterPoll, here: string | null): 
   return {
     refusals: tried.flatMap(({ refusals }) => refusals),
     unverified: tried.flatMap(({ unverified }) => unverified),
+    failures: tried.flatMap(({ failures = [] }) => failures),
   };
 }
 
@@ -98,7 +103,7 @@ export async function refusalsAt(
     .map(async (from) => {
       const client = await openFor(from.voter.conninfo).catch(() => null);
       if (client === null) return [];
-      const reason = await tryThere(client, conninfoTowards(from, to), true);
+      const reason = await askThere(client, conninfoTowards(from, to), true).catch(() => null);
       client.end().catch(() => undefined);
       return reason === null || reason === 'unverified' ? [] : [{ from: from.voter.name, reason }];
     });
@@ -109,14 +114,15 @@ async function followingOf(from: Node, nodes: readonly Node[], here: string | nu
   const found: Refusal[] = [];
   let isUnverified = false;
   const { name, conninfo: own } = from.voter;
-  const client = await openFor(own).catch(() => null);
-  // An unreachable node is reported elsewhere.
-  if (client === null) return { refusals: [], unverified: [] };
+  const failures: UnreadFact[] = [];
+  const failed = (to: string) => recordIn(failures, name, `the replication login to ${to}`, null);
+  const client = await openFor(own).catch(failed('the other nodes'));
+  if (client === null) return { refusals: [], unverified: [], failures };
   try {
     for (const to of nodes) {
       if (to === from || to.observation.replication.some((row) => row.name === name)) continue;
       const conninfo = conninfoTowards(from, to);
-      const there = await tryThere(client, conninfo);
+      const there = await askThere(client, conninfo, false).catch(failed(to.voter.name));
       const reason = there === 'unverified' ? await tryHere(conninfo) : there;
       isUnverified ||= there === 'unverified' && name !== here;
       if (reason === null) continue;
@@ -136,7 +142,7 @@ async function followingOf(from: Node, nodes: readonly Node[], here: string | nu
   } finally {
     client.end().catch(() => undefined);
   }
-  return { refusals: found, unverified: isUnverified ? [name] : [] };
+  return { refusals: found, unverified: isUnverified ? [name] : [], failures };
 }
 
 /**
@@ -184,11 +190,6 @@ async function askThere(client: pg.Client, conninfo: string, countsTimeout: bool
   if (cause === 'connection') return failure;
   // If the conninfo has a password, this error means that the server let it in without asking for one.
   return keywordOf(conninfo, 'password') === undefined ? 'unverified' : null;
-}
-
-/** For callers that report a failure of the asked server elsewhere. */
-function tryThere(client: pg.Client, conninfo: string, countsTimeout = false): Promise<string | null> {
-  return askThere(client, conninfo, countsTimeout).catch(() => null);
 }
 
 async function tryHere(conninfo: string): Promise<string | null> {

@@ -21,7 +21,9 @@ import { pollThrough } from '../../postgres/voting/probe.js';
 import { programVersion } from '../../terminal/version.js';
 import { nameFieldsOf } from '../../text/authentication-lines.js';
 import { messageOf } from '../../text/error-text.js';
+import { pollSession } from './cluster-poll.js';
 import { readRights } from './missing-rights.js';
+import { recordIn, type UnreadFact } from './read-failure.js';
 
 export interface ServerSetting {
   readonly value: string;
@@ -115,6 +117,7 @@ export interface ServerFacts {
    * none, or if this role cannot see it.
    */
   readonly fileMistake: string | null;
+  readonly unread?: readonly UnreadFact[];
   /** Ordinary connections still free. */
   readonly freeConnections: number;
   /** Lines of pg_hba.conf that let clients of other hosts in; null = hidden from this role. Print them with maskRules. */
@@ -255,21 +258,31 @@ export async function readServerFacts(client: pg.Client, name: string): Promise<
     row.superuser || majorOfNumber(row.version_num) < since.parameterPrivileges
       ? { missing: [], throughPublic: [] }
       : await readRights(ask, row.role, isComplete);
-  const desiredSync = await ask(desiredSyncSql).catch(() => []);
-  const mistake = await ask(fileMistakeSql).catch(() => []);
-  const [archiving] = await ask(`select ${archiveFiguresSql} as figures`).catch(() => []);
-  const clientRules = await ask(clientRulesSql).catch(() => null);
+  const unread: UnreadFact[] = [];
+  const desiredSync = await ask(desiredSyncSql).catch(
+    recordIn(unread, name, 'synchronous_standby_names', []),
+  );
+  const mistake = await ask(fileMistakeSql).catch(recordIn(unread, name, 'the configuration files', []));
+  const [archiving] = await ask(`select ${archiveFiguresSql} as figures`).catch(
+    recordIn(unread, name, 'the archiver', []),
+  );
+  const clientRules = await ask(clientRulesSql).catch(recordIn(unread, name, 'pg_hba.conf', null));
   const retaining =
     majorOfNumber(row.version_num) < since.conflictDetectionSlot
       ? []
-      : await ask(retainingSql).catch(() => []);
+      : await ask(retainingSql).catch(recordIn(unread, name, 'the subscriptions', []));
   const settings = { ...row.settings };
   // A physical WAL sender has the server's value, whatever its role has.
   if (sessionSources.includes(settings[senderTimeoutSetting]?.source)) {
-    const [configured] = await ask(configuredSql, [senderTimeoutSetting]).catch(() => []);
+    const [configured] = await ask(configuredSql, [senderTimeoutSetting]).catch(
+      recordIn(unread, name, 'wal_sender_timeout', []),
+    );
     settings[senderTimeoutSetting] = { value: String(configured?.['setting'] ?? '-1'), source: null };
   }
-  for (const { name, value } of await ask(afterRestartSql, [settingNames]).catch(() => [])) {
+  const afterRestart = await ask(afterRestartSql, [settingNames]).catch(
+    recordIn(unread, name, 'the settings for the next start', []),
+  );
+  for (const { name, value } of afterRestart) {
     const setting = settings[String(name)];
     if (setting !== undefined) settings[String(name)] = { ...setting, afterRestart: String(value) };
   }
@@ -298,6 +311,7 @@ export async function readServerFacts(client: pg.Client, name: string): Promise<
     replayPaused: row.replay_paused,
     syncWish: (desiredSync[0]?.['setting'] as string | null | undefined) ?? null,
     fileMistake: (mistake[0]?.['mistake'] as string | undefined) ?? null,
+    unread,
     freeConnections: row.free_connections,
     clientRules:
       clientRules?.map(
@@ -307,10 +321,10 @@ export async function readServerFacts(client: pg.Client, name: string): Promise<
   };
 }
 
-/** The roles that can read the registered conninfos. Empty if this role may not use the schema. */
+/** The roles that can read the registered conninfos. */
 export async function conninfoReaders(client: pg.Client): Promise<readonly string[]> {
-  const result = await queryWithTimeout(client, conninfoReadersSql, [], factsTimeoutMs).catch(() => null);
-  return (result?.rows ?? []).map(({ name }) => String(name));
+  const result = await queryWithTimeout(client, conninfoReadersSql, [], factsTimeoutMs);
+  return result.rows.map(({ name }) => String(name));
 }
 
 /**
@@ -360,10 +374,10 @@ async function failureOf(client: pg.Client, conninfo: string): Promise<string | 
   return (rows[0] as { readonly failure: string | null }).failure;
 }
 
-export const factsSession = { applicationName: 'pgkeeper', connectTimeoutMs: factsTimeoutMs } as const;
+export const factsSession = { ...pollSession, connectTimeoutMs: factsTimeoutMs } as const;
 
 export function openFor(conninfo: string): Promise<pg.Client> {
-  return openClient(conninfo, { applicationName: 'pgkeeper check', connectTimeoutMs: factsTimeoutMs });
+  return openClient(conninfo, { ...factsSession, applicationName: 'pgkeeper check' });
 }
 
 /** host:port of a conninfo, for messages. */

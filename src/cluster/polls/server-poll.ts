@@ -55,6 +55,7 @@ import {
 import { definitions } from '../../settings/settings.js';
 import { parseState, type WorkerState } from '../../text/worker-state.js';
 import { type ObstacleFacts, obstacleFactsSql } from './obstacle-facts.js';
+import { type WaitingCommit, waitingCommitsSql } from './waiting-commits.js';
 
 /** A worker, as seen in pg_stat_activity. */
 export interface WorkerSession {
@@ -62,6 +63,8 @@ export interface WorkerSession {
   readonly state: WorkerState;
   /** The time since its last statement on this server. */
   readonly silentMs: number;
+  /** The age of the session. */
+  readonly ageMs?: number;
 }
 
 /** A row of node_info joined with node_state, as read on one server. */
@@ -136,6 +139,7 @@ export interface Answered {
   readonly archiver?: { readonly failsOn: string | null; readonly isSuspended: boolean } | null;
   /** sync_state of pg_stat_replication, by application_name. */
   readonly syncStates?: ReadonlyMap<string, string | null>;
+  readonly waitingCommits?: readonly WaitingCommit[];
 }
 
 /** The CTEs let the server plan and read each view once, and not for each subquery. */
@@ -157,12 +161,14 @@ select current_setting('server_version_num')::int as server_version,
   ${archiverStateSql} as archiver,
   json_build_object('command', current_setting('restore_command'), 'gateGuards', ${gateGuardsSql}) as restore,
   (select json_object_agg(coalesce(r.application_name, ''), r.sync_state) from pg_stat_replication r) as sync_states,
+  ${waitingCommitsSql} as waiting_commits,
   (select json_agg(a.application_name) from pg_stat_activity a
    where a.application_name like 'pgkeeper disk %' and ${isMonitorSql}) as disk_notices,
   (select json_agg(a.application_name) from pg_stat_activity a
    where a.application_name like 'pgkeeper host %' and ${isMonitorSql}) as host_notices,
   (select json_agg(json_build_object('name', a.application_name, 'silentMs',
-      extract(epoch from clock_timestamp() - coalesce(a.state_change, a.backend_start)) * 1000) order by a.backend_start)
+      extract(epoch from clock_timestamp() - coalesce(a.state_change, a.backend_start)) * 1000,
+      'ageMs', extract(epoch from clock_timestamp() - a.backend_start) * 1000) order by a.backend_start)
    from pg_stat_activity a where a.application_name like 'pgk %' and ${isWorkerSql}) as workers,
   (select a.application_name from pg_locks l join pg_stat_activity a using (pid)
    where l.granted and l.mode = 'ExclusiveLock' and ${isVoteLockSql('$2')}
@@ -198,10 +204,13 @@ interface DetailsRow {
   readonly has_logical_slots: boolean;
   readonly archiver: NonNullable<Answered['archiver']> | null;
   readonly sync_states: Readonly<Record<string, string | null>> | null;
+  readonly waiting_commits: readonly WaitingCommit[];
   readonly disk_notices: readonly string[] | null;
   readonly password_report: string | null;
   readonly host_notices: readonly string[] | null;
-  readonly workers: readonly { readonly name: string; readonly silentMs: number }[] | null;
+  readonly workers:
+    | readonly { readonly name: string; readonly silentMs: number; readonly ageMs: number }[]
+    | null;
   readonly overloaded: readonly string[];
   readonly holder: string | null;
   readonly obstacle_facts: ObstacleFacts;
@@ -279,9 +288,9 @@ async function readDetails(
     kind: 'answered',
     ...seen,
     registered: details.registered ?? [],
-    workers: (details.workers ?? []).flatMap(({ name, silentMs }) => {
+    workers: (details.workers ?? []).flatMap(({ name, ...times }) => {
       const worker = parseWorkerName(name);
-      return worker === null ? [] : [{ ...worker, silentMs }];
+      return worker === null ? [] : [{ ...worker, ...times }];
     }),
     voteHolder: details.holder === null ? null : (parseWorkerName(details.holder)?.node ?? details.holder),
     obstacleFacts: details.obstacle_facts,
@@ -308,6 +317,7 @@ async function readDetails(
     diskNotices: details.disk_notices ?? [],
     hostNotices: details.host_notices ?? [],
     overloaded: details.overloaded.flatMap((name) => parseWorkerName(name) ?? []),
+    waitingCommits: details.waiting_commits,
     syncStates: new Map(Object.entries(details.sync_states ?? {})),
   };
 }

@@ -11,7 +11,7 @@ export const reasons = {
   'replica-diverged':
     '{why}; it is delayed or was promoted by hand, so it is left as it is: rescue the data that you need, then run pgkeeper rejoin on its host',
   'replica-promoted':
-    'this replica was promoted by hand; leaving it alone: nothing that is written here reaches the cluster',
+    'this replica was promoted; unless pgkeeper take-over did that, it is left alone, and nothing that is written here reaches the cluster',
   'former-master': 'this node was the last master and is now a standby (epoch {epoch}, {voters} voters)',
   'server-lost': 'lost the connection to the local PostgreSQL server ({failure}: {detail})',
   'server-stopped':
@@ -149,7 +149,7 @@ export const reasons = {
   'zone-wait':
     'no standby in another zone can confirm commits and zone_mode is strict, so commits wait; bring one back, or run pgkeeper set pg_keeper.zone_mode=auto',
   'standby-behind':
-    '{voter} has been at least 16 MB behind for {forMs} ms; it is no synchronous standby while others can take its place',
+    '{voter} has been at least 16 MB behind for {forMs} ms; commits that need it wait for it, and it leaves the synchronous set only if another standby can take its place',
   'standby-caught-up': '{voter} has caught up, and may be a synchronous standby again',
   'name-disputed':
     'another server confirms commits as {voter} (streams from {addresses}); {voter} is no synchronous standby until only its own server streams',
@@ -163,6 +163,8 @@ export const reasons = {
   'node-lost': '{voter} does not answer ({failure})',
   'cannot-connect': 'cannot use {voter}: {detail}',
   'login-fails': 'this node cannot open {what}, so a failover may fail: {detail}',
+  'failover-at-risk': 'this standby has a fault that can harm a failover: {detail}',
+  'failover-risk-ended': 'this standby no longer has this fault: {detail}',
   'login-works': 'this node can open {what} again',
   'expires-soon': '{fact}; renew it, because new connections fail after that time',
   'expiry-ended': '{what} is no longer about to expire',
@@ -178,9 +180,13 @@ export const reasons = {
   'witness-changed':
     'another server answers in the place of witness {voter} (system identifier {identifier}, timeline {timeline}, address {address}, in recovery: {inRecovery}); its vote is void: add it under another name, then remove {voter}',
   'master-left':
-    "the master's worker is stopping: unless it is restarted within {leftMs} ms, another node takes over, and the guard kills this server if {condition}",
+    "the master's worker is stopping: unless it is restarted within {leftMs} ms, the guard kills this server for a failover, if {condition}",
   'commits-left-behind':
     'this removed node has {commits} commits that {master} lacks, from {from} to {to}; keep its data until you have saved them',
+  'replica-took-over':
+    'a replica has taken over while this site runs: {master} is master of epoch {epoch}, so both sites take writes; stop one of them',
+  'removed-master-runs':
+    '{server} was removed by a take-over, but answers as master at {address}, so both sites may take writes; stop one of them',
   'site-replaced':
     'the cluster went on at a second site while this one was down: {master} is master of epoch {epoch}; this node takes no writes and stands for no election',
   removed:
@@ -291,6 +297,8 @@ const warnings: ReadonlySet<ReasonCode> = new Set<ReasonCode>([
   'removed',
   'commits-left-behind',
   'site-replaced',
+  'replica-took-over',
+  'removed-master-runs',
   'switchover-refused',
   'switchover-failed',
   'handover-broken-off',
@@ -308,6 +316,7 @@ const warnings: ReadonlySet<ReasonCode> = new Set<ReasonCode>([
   'wal-differs',
   'cannot-connect',
   'login-fails',
+  'failover-at-risk',
   'expires-soon',
   'archive-gap',
   'clone-command-failed',

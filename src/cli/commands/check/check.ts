@@ -4,7 +4,7 @@ import { grantsCommand } from '../../../cluster/connection/grant-advice.js';
 import { connect, type Session } from '../../../cluster/connection/session.js';
 import { sqlFailure } from '../../../cluster/connection/sql-failure.js';
 import { diagnose, findingsFor } from '../../../cluster/diagnosis/diagnose.js';
-import { about, type Finding } from '../../../cluster/diagnosis/finding.js';
+import { about, type Finding, problemOf } from '../../../cluster/diagnosis/finding.js';
 import { ownWorkerFindings } from '../../../cluster/diagnosis/prerequisites/agreement.js';
 import { conninfoFindings } from '../../../cluster/diagnosis/prerequisites/conninfos.js';
 import { roleFindings } from '../../../cluster/diagnosis/prerequisites/role.js';
@@ -13,6 +13,7 @@ import { workerGraceFindings } from '../../../cluster/diagnosis/prerequisites/wo
 import { writerFindings } from '../../../cluster/diagnosis/prerequisites/writers.js';
 import { verdictFindings } from '../../../cluster/diagnosis/subjects/failover.js';
 import { leftSlotFindings } from '../../../cluster/diagnosis/subjects/frozen-slots.js';
+import { unreadFinding } from '../../../cluster/diagnosis/unread.js';
 import { fileFindings } from '../../../cluster/file-obstacles.js';
 import type { ClusterPoll } from '../../../cluster/polls/cluster-poll.js';
 import { pollFollowing } from '../../../cluster/polls/following-probe.js';
@@ -20,6 +21,7 @@ import { readLateRenewal } from '../../../cluster/polls/late-renewals.js';
 import { tryLogicalPoll } from '../../../cluster/polls/logical-poll.js';
 import { pollEndDates, pollWithFreshLogins } from '../../../cluster/polls/login-poll.js';
 import { pollMoveFacts, searchTimeoutsMs } from '../../../cluster/polls/move-facts.js';
+import { recordIn, type UnreadFact } from '../../../cluster/polls/read-failure.js';
 import { refuseOtherDatabase } from '../../../cluster/polls/registry-database.js';
 import { withStopHint } from '../../../cluster/polls/server-down.js';
 import type { ServerContext } from '../../../cluster/polls/server-facts.js';
@@ -34,6 +36,7 @@ import { print, printJson } from '../../../terminal/output.js';
 import { programVersion } from '../../../terminal/version.js';
 import { collationFindings } from './collations.js';
 import { deniedRoleFindings } from './denied-roles.js';
+import { formerMasterFindings } from './former-masters.js';
 import { gateLibraryFindings } from './gate-library.js';
 import { guardFindings } from './guard.js';
 import { markerPathFindings } from './marker-path.js';
@@ -43,6 +46,7 @@ import { postmasterHere } from './own-host.js';
 import type { Peers } from './peers.js';
 import { askPeers } from './peers.js';
 import { poolFindings } from './pools.js';
+import { publicationFindings } from './publications.js';
 import { replicaFindings } from './replicas.js';
 import { replicationHostFindings } from './replication-hosts.js';
 import { type Report, reportLines, settingRows } from './report.js';
@@ -76,6 +80,7 @@ interface Local {
   readonly facts: ServerFacts;
   /** Null if the server runs on another host. */
   readonly postmaster: number | null;
+  readonly unread: UnreadFact[];
 }
 
 async function examine(session: Session, settings: LoadedSettings): Promise<Report> {
@@ -89,7 +94,9 @@ async function examine(session: Session, settings: LoadedSettings): Promise<Repo
   const cluster = hasObjects ? await pollWithFreshLogins(session) : null;
   const { dataDirectory } = settings;
   const postmaster = dataDirectory === null ? null : await postmasterHere(session, dataDirectory);
-  const local = { session, settings, facts, postmaster };
+  const local: Local = { session, settings, facts, postmaster, unread: [] };
+  const here =
+    postmaster === null || dataDirectory === null ? null : { ...settings.settings, name, dataDirectory };
   const peers = cluster === null ? { facts: [facts], reach: [], failed: [] } : await askPeers(cluster);
   const found = [
     ...settingFindings(settings, name),
@@ -101,10 +108,10 @@ async function examine(session: Session, settings: LoadedSettings): Promise<Repo
       : [
           ...(await otherManagerFindings(name, dataDirectory)),
           ...(await fileFindings(name, dataDirectory)),
-          ...(await nextStartFindings(name, dataDirectory, settings.settings?.startCommand ?? '')),
           ...gateLibraryFindings(name, dataDirectory),
           ...markerPathFindings(name, dataDirectory),
         ]),
+    ...(await nextStartFindings(cluster, session.conninfo, here)),
     ...(await poolFindings(settings, name, session, cluster)),
   ];
   const findings =
@@ -116,7 +123,7 @@ async function examine(session: Session, settings: LoadedSettings): Promise<Repo
 
 /** The prerequisites of each server. */
 async function serverFindings(
-  { session, settings, facts: local }: Local,
+  { session, settings, facts: local, unread }: Local,
   cluster: ClusterPoll | null,
   servers: readonly ServerFacts[],
 ): Promise<readonly Finding[]> {
@@ -135,19 +142,32 @@ async function serverFindings(
     ...servers.flatMap((facts) => findingsOfServer(facts, context(facts))),
     ...(isReplica
       ? []
-      : [...ownFindings(local, servers, context(local)), ...unknownNameFindings(settings, registered)]),
+      : [
+          ...ownFindings(local, servers, context(local)).map(withoutEffect),
+          ...unknownNameFindings(settings, registered),
+        ]),
     ...(isReplica || registered.has(local.name)
       ? []
       : leftSlotFindings(local.name, await tryLogicalPoll(session.client), masterSlots)),
-    ...conninfoFindings(nodes, await conninfoReaders(session.client)),
-    ...writerFindings(nodes, await pollWriters(session.client, local.versionNum)),
+    ...conninfoFindings(
+      nodes,
+      await conninfoReaders(session.client).catch(
+        recordIn(unread, local.name, 'the readers of the registry', []),
+      ),
+    ),
+    ...writerFindings(
+      nodes,
+      await pollWriters(session.client, local.versionNum).catch(
+        recordIn(unread, local.name, 'the writers of the registry', []),
+      ),
+    ),
   ];
 }
 
 /** Adds the diagnosis, what only this host can see, and last the verdict on all of it. */
 async function withClusterFindings(
   earlier: readonly Finding[],
-  { session, settings, facts, postmaster }: Local,
+  { session, settings, facts, postmaster, unread }: Local,
   cluster: ClusterPoll,
   { facts: servers, reach }: Peers,
 ): Promise<readonly Finding[]> {
@@ -159,9 +179,12 @@ async function withClusterFindings(
     reach,
     following,
     moveFacts,
-    endDates: await pollEndDates(cluster),
+    endDates: await pollEndDates(cluster, unread),
+    known: earlier,
     foreignRows: await readForeignRows(session.client),
-    lateRenewal: await readLateRenewal(session.client),
+    lateRenewal: await readLateRenewal(session.client).catch(
+      recordIn(unread, facts.name, 'the events', null),
+    ),
   });
   const diagnosed = findingsFor('check', diagnosis);
   const master = servers.find(({ inRecovery }) => !inRecovery);
@@ -169,12 +192,15 @@ async function withClusterFindings(
     ...earlier,
     ...diagnosed,
     ...(await replicaFindings(cluster, master, diagnosed)),
+    ...(await formerMasterFindings(session, cluster.registry)),
     ...(await guardFindings(postmaster, facts, settings.dataDirectory, cluster.registry)),
     ...(await unitFindings(postmaster, facts.name, settings, cluster.registry)),
     ...ownWorkerFindings(settings, cluster),
     ...workerGraceFindings(cluster),
     ...(await replicationHostFindings(cluster)),
     ...(await collationFindings(cluster)),
+    ...(await publicationFindings(facts.name, session.client)),
+    ...unread.map(unreadFinding),
   ];
   return [...found, ...verdictFindings(diagnosis.forecast, found)];
 }
@@ -182,7 +208,7 @@ async function withClusterFindings(
 function settingFindings({ problems, notes }: LoadedSettings, node: string): readonly Finding[] {
   return [
     ...problems.map((text) =>
-      about('problem', node, 'settings', text, 'correct this setting, or the worker will not start'),
+      problemOf('none', node, 'settings', text, 'correct this setting, or the worker will not start'),
     ),
     ...notes.map((text) => about('warning', node, 'settings', text, 'correct the name, or remove it')),
   ];
@@ -197,8 +223,8 @@ function unknownNameFindings(
   if (name === undefined || registered.size === 0 || registered.has(name)) return [];
   const known = [...registered.keys()].join(', ');
   return [
-    about(
-      'problem',
+    problemOf(
+      'none',
       name,
       'registry',
       `no node is registered as ${name}; the nodes are ${known}`,
@@ -220,7 +246,12 @@ function ownFindings(
   if (registered === undefined) return findingsOfServer(own, context);
   if (registered === own || registered.role === own.role) return [];
   // Another superuser is the operator. Logging that role's statements cannot expose the workers' password.
-  return roleFindings(own, { hasPassword: context.hasPassword && !own.superuser });
+  return roleFindings(own, { hasPassword: context.hasPassword && !own.superuser, isOperator: own.superuser });
+}
+
+/** This command may have another role than the workers. */
+function withoutEffect(found: Finding): Finding {
+  return { ...found, failover: 'none' };
 }
 
 function contextOf(
@@ -245,7 +276,7 @@ function unregistered(hasObjects: boolean, own: ServerFacts): readonly Finding[]
   const fix = own.inRecovery
     ? 'register the master first: pgkeeper add-node NAME CONNINFO, on the master'
     : `pgkeeper add-node ${own.name === 'this server' ? 'NAME' : own.name} CONNINFO; then each standby`;
-  return [about('problem', null, 'registry', 'no node is registered', fix)];
+  return [problemOf('none', null, 'registry', 'no node is registered', fix)];
 }
 
 function jsonOf(report: Report, healthy: boolean): object {

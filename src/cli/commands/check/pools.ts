@@ -2,8 +2,10 @@
 
 import type { Session } from '../../../cluster/connection/session.js';
 import { about, type Finding } from '../../../cluster/diagnosis/finding.js';
+import { unreadFinding } from '../../../cluster/diagnosis/unread.js';
 import { answerOf, type ClusterPoll, masterOf } from '../../../cluster/polls/cluster-poll.js';
 import { consolesOf, pathProblem, pollEach } from '../../../cluster/polls/pool-poll.js';
+import { readFailureOf } from '../../../cluster/polls/read-failure.js';
 import { addressOf } from '../../../core/detection/suspicion.js';
 import { formatHostPort } from '../../../core/formats/conninfo.js';
 import { parseTarget } from '../../../postgres/client/connect.js';
@@ -57,12 +59,20 @@ export async function poolFindings(
     );
   });
   const own = polls.flatMap(({ login }) => login ?? []).filter(isOwnPool);
-  const capacity =
-    own.length === 0 ? null : await readCapacity(client, cluster?.nodes.length ?? 1).catch(() => null);
-  return [
-    ...(await Promise.all(findings)),
-    ...(capacity === null ? [] : await capacityFindings(own, capacity)),
-  ];
+  const ofCapacity =
+    own.length === 0
+      ? []
+      : await readCapacity(client, cluster?.nodes.length ?? 1).then(
+          (capacity) => capacityFindings(own, capacity),
+          (error: unknown) => [
+            unreadFinding({
+              node,
+              what: 'the connections that are left for the pools',
+              ...readFailureOf(error),
+            }),
+          ],
+        );
+  return [...(await Promise.all(findings)), ...ofCapacity];
 }
 
 async function capacityFindings(logins: readonly string[], capacity: Capacity): Promise<readonly Finding[]> {

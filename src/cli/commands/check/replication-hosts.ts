@@ -1,7 +1,9 @@
 /** Checks that a node's replication host leads to its server, as seen from every other node. */
 
-import { about, type Finding } from '../../../cluster/diagnosis/finding.js';
+import { about, type Finding, problemOf } from '../../../cluster/diagnosis/finding.js';
+import { unreadFinding } from '../../../cluster/diagnosis/unread.js';
 import { answered, type ClusterPoll } from '../../../cluster/polls/cluster-poll.js';
+import { readFailureOf } from '../../../cluster/polls/read-failure.js';
 import { openFor } from '../../../cluster/polls/server-facts.js';
 import { replicationConninfo } from '../../../core/detection/replication-host.js';
 import { withKeywords } from '../../../core/formats/conninfo.js';
@@ -20,7 +22,13 @@ export async function replicationHostFindings(cluster: ClusterPoll): Promise<rea
     .filter((node) => node.voter.kind === 'node' && answered(node) !== null)
     .map(({ voter }) => voter);
   const separate = nodes.filter(({ replicationHost }) => replicationHost !== undefined);
-  return Promise.all(separate.map((node) => findingOf(node, nodes)));
+  return Promise.all(
+    separate.map((node) =>
+      findingOf(node, nodes).catch((error: unknown) =>
+        unreadFinding({ node: node.name, what: 'the replication host', ...readFailureOf(error) }),
+      ),
+    ),
+  );
 }
 
 async function findingOf(node: Voter, nodes: readonly Voter[]): Promise<Finding> {
@@ -31,8 +39,8 @@ async function findingOf(node: Voter, nodes: readonly Voter[]): Promise<Finding>
   );
   const found = troubles.filter((trouble) => trouble !== null);
   if (found.length === 0) return about('ok', name, topic, `standbys replicate from it at ${replicationHost}`);
-  return about(
-    'problem',
+  return problemOf(
+    'none',
     name,
     topic,
     `standbys cannot replicate from it at ${replicationHost}: ${found.join('; ')}`,
@@ -42,8 +50,7 @@ async function findingOf(node: Voter, nodes: readonly Voter[]): Promise<Finding>
 
 /** Null if the address works, or if `from` cannot reach `to` at all, which is reported elsewhere. */
 async function troubleOf(from: Voter, to: Voter): Promise<string | null> {
-  const client = await openFor(from.conninfo).catch(() => null);
-  if (client === null) return null;
+  const client = await openFor(from.conninfo);
   const identityAt = async (conninfo: string): Promise<string> => {
     const values = [withKeywords(conninfo, { connect_timeout: '2' })];
     const { rows } = await queryWithTimeout(client, identitySql, values, timeoutMs);

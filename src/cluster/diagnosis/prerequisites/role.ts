@@ -2,9 +2,11 @@
 
 import pg from 'pg';
 import { majorOfNumber, since } from '../../../core/formats/postgres-versions.js';
+import type { FailoverEffect } from '../../../text/failover-effect.js';
+import { parseList } from '../../../text/setting-values.js';
 import { type Grantee, grantAdvice, grantsCommand } from '../../connection/grant-advice.js';
 import { type ServerFacts, settingOf } from '../../polls/server-facts.js';
-import { about, type Finding, finding } from '../finding.js';
+import { type Finding, finding, problemOf } from '../finding.js';
 
 /** The list is cut short, because a role without any rights would fill the screen. */
 const listedRights = 6;
@@ -16,6 +18,8 @@ function listed(rights: readonly string[]): string {
 
 interface RoleContext {
   readonly hasPassword: boolean;
+  /** No worker uses this role. */
+  readonly isOperator?: boolean;
   readonly master?: ServerFacts | undefined;
 }
 
@@ -26,6 +30,7 @@ export function roleFindings(facts: ServerFacts, context: RoleContext): readonly
     ...limitFindings(facts),
     ...triggerFindings(facts),
     ...(context.hasPassword ? loggingFindings(facts) : []),
+    ...(context.isOperator === true ? [] : auditFindings(facts, context)),
   ];
 }
 
@@ -38,7 +43,7 @@ function triggerFindings(facts: ServerFacts): readonly Finding[] {
   const name = 'session_replication_role';
   if (settingOf(facts, name) !== 'replica') return [];
   const text = `${name} = replica for role ${facts.role}: the triggers that keep the registry consistent do not fire`;
-  return [finding('problem', facts, name, text, alterRole(facts, name, 'origin'))];
+  return [problemOf('none', facts.name, name, text, alterRole(facts, name, 'origin'))];
 }
 
 /** The settings by which a statement reaches the server log, each with the value that turns it off. */
@@ -62,6 +67,33 @@ function loggingFindings(facts: ServerFacts): readonly Finding[] {
   });
 }
 
+/** In pgaudit.log, the last entry that covers a class decides. A minus sign excludes the class. */
+function isAudited(setting: string, auditClass: string): boolean {
+  const covering = ['all', auditClass, auditClass.replace('_set', '')];
+  const entries = parseList(setting.toLowerCase()).filter((entry) =>
+    covering.includes(entry.replace(/^-/, '')),
+  );
+  return entries.at(-1)?.startsWith('-') === false;
+}
+
+function auditFindings(facts: ServerFacts, { hasPassword }: RoleContext): readonly Finding[] {
+  const name = 'pgaudit.log';
+  const value = facts.valuesInForce?.[name]?.value ?? '';
+  const audits = (...classes: readonly string[]): boolean => classes.some((one) => isAudited(value, one));
+  const auditsPolls = audits('read', 'function', 'misc', 'misc_set');
+  const effects = [
+    ...(auditsPolls
+      ? ["the workers' polls are audited, which can add gigabytes a day to the log of an idle server"]
+      : []),
+    ...(hasPassword && (auditsPolls || audits('write', 'ddl'))
+      ? ['the password in a conninfo can reach the server log']
+      : []),
+  ];
+  if (effects.length === 0) return [];
+  const text = `${name} = ${value} for role ${facts.role}: ${effects.join('; ')}`;
+  return [finding('warning', facts, name, text, alterRole(facts, name, hasPassword ? 'role' : 'role, ddl'))];
+}
+
 /** No limit applies to a superuser. */
 function limitFindings(facts: ServerFacts): readonly Finding[] {
   return (['role', 'database'] as const).flatMap((kind) => {
@@ -73,6 +105,19 @@ function limitFindings(facts: ServerFacts): readonly Finding[] {
   });
 }
 
+/** Every election fails without one of these. */
+const electionRights =
+  /pg_promote|pg_reload_conf|file_settings|primary_conninfo|wal_retrieve_retry_interval|UPDATE ON pgkeeper\.(cluster_state|node_info)/;
+/** These serve rejoins, reports and commands. */
+const otherRights =
+  /pg_backup_|pg_ls_dir|pg_stat_file|pg_read_binary_file|pg_hba_file_rules|pg_checkpoint|pg_use_reserved_connections|pg_log_standby_snapshot|pg_wal_replay_|log_min_error_statement|lc_messages|pgkeeper\.(events|node_state|lag_\w+|settings\w*|hba|upgrade|rebuilds|health|findings|\w*status|history)$/;
+
+/** A right that neither list has may be needed. */
+function effectOfMissing(rights: readonly string[]): FailoverEffect {
+  if (rights.some((right) => electionRights.test(right))) return 'promotion';
+  return rights.every((right) => otherRights.test(right)) ? 'none' : 'maybe-election';
+}
+
 export function missingRightFindings(
   node: string | null,
   grantee: Grantee,
@@ -80,7 +125,9 @@ export function missingRightFindings(
 ): readonly Finding[] {
   if (missing.length === 0) return [];
   const text = `role ${grantee.user} lacks rights that a worker needs: ${listed(missing)}`;
-  return [about('problem', node, 'rights', text, grantAdvice(grantee, missing).join('\n'))];
+  return [
+    problemOf(effectOfMissing(missing), node, 'rights', text, grantAdvice(grantee, missing).join('\n')),
+  ];
 }
 
 function publicRightFindings(facts: ServerFacts, grantee: Grantee): readonly Finding[] {
@@ -97,9 +144,9 @@ function rightFindings(facts: ServerFacts, context: RoleContext): readonly Findi
   const grantee = { user: facts.role, database: facts.database, port };
   if (majorOfNumber(facts.versionNum) < since.parameterPrivileges)
     found.push(
-      finding(
-        'problem',
-        facts,
+      problemOf(
+        'election',
+        facts.name,
         'rights',
         `role ${facts.role} is not a superuser, and before PostgreSQL 15 ALTER SYSTEM cannot be granted`,
         `ALTER ROLE "${facts.role}" SUPERUSER;`,
@@ -107,9 +154,9 @@ function rightFindings(facts: ServerFacts, context: RoleContext): readonly Findi
     );
   if (!facts.replication)
     found.push(
-      finding(
-        'problem',
-        facts,
+      problemOf(
+        'none',
+        facts.name,
         'rights',
         `role ${facts.role} may not stream: standbys pointed at this node with it would be refused`,
         `ALTER ROLE "${facts.role}" REPLICATION;`,
@@ -121,9 +168,9 @@ function rightFindings(facts: ServerFacts, context: RoleContext): readonly Findi
   );
   if (facts.dblink && !facts.dblinkWithoutPassword && !context.hasPassword)
     found.push(
-      finding(
-        'problem',
-        facts,
+      problemOf(
+        'maybe-promotion',
+        facts.name,
         'rights',
         `role ${facts.role} is not a superuser, so dblink connects only with a password in the conninfo, and there is none`,
         `register the node with password=... in its conninfo; or: ${grantsCommand(grantee)} -v without_password=1`,
