@@ -40,6 +40,8 @@ export async function runWorker(request: LoadRequest, handover = false): Promise
     loaded = await loadSettings({ ...request, finishesCopies: true });
   let settings = usableSettings(loaded);
   const dataDirectory = settings.dataDirectory ?? '';
+  // `pgkeeper start` renames the mark as soon as it sees the claim.
+  const wasStopped = isMarkedStopped(dataDirectory);
   if (!(await claimDataDirectory(dataDirectory, async () => daemon?.beforeUnitStop())))
     throw refused(`another worker runs for ${settings.dataDirectory} on this host`, [
       `To start this one instead, stop that one first (${howTo('stop-worker', localPlatform(dataDirectory))}).`,
@@ -69,7 +71,7 @@ export async function runWorker(request: LoadRequest, handover = false): Promise
       if (!(await whileUpgrading(context, hasLeft))) return exitCodes.done;
       await reloadSettings();
     }
-    if (isMarkedStopped(dataDirectory)) {
+    if (isMarkedStopped(dataDirectory) || (wasStopped && !hasLeft)) {
       if (!(await whileStopped(host, settings, hasLeft))) return exitCodes.done;
       await reloadSettings();
     }

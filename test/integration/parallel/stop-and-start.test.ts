@@ -1,10 +1,13 @@
 /** `pgkeeper stop` and `start` on real servers. */
+
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
 import { serverProcesses } from '../../../src/process/processes.js';
+import { workerRuns } from '../../../src/process/single-worker.js';
+import { markStarting } from '../../../src/process/stop-mark.js';
 import { keeperRole, type TestNode } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import { pgkeeper } from '../../support/command-line.js';
@@ -80,5 +83,16 @@ describe('the stop and start of three nodes', { concurrency: false }, () => {
       { state: 'started', master: 'n1', paused: true },
       started.err,
     );
+  });
+
+  step('a start that comes as soon as the worker is seen starts the server', async () => {
+    const n1 = three.node('n1');
+    const { dataDirectory } = n1.server;
+    assert.equal((await run(n1, 'stop', '--yes')).code, 0);
+    await n1.worker.stop();
+    n1.worker.start();
+    await until('the worker is seen', () => workerRuns(dataDirectory), 30_000, 1);
+    markStarting(dataDirectory);
+    await until('its server runs', () => isRunning(n1), 30_000);
   });
 });
