@@ -16,8 +16,14 @@ import { minute, round } from './tests/rounds.mjs';
 import { finish } from './tests/summary.mjs';
 
 const usage = `npm run hosts [-- PATTERN]   (root only, except for the pattern applications)
-  PATTERN   run only the files of test/hosts whose path contains it`;
-const [pattern = ''] = readArguments({ usage, options: {}, positionals: 1 }).positionals;
+  PATTERN   run only the files of test/hosts whose path contains it
+  --case TEXT   run only the first step of a cluster, and those whose name contains TEXT`;
+const { values, positionals } = readArguments({
+  usage,
+  options: { case: { type: 'string', default: '' } },
+  positionals: 1,
+});
+const [pattern = ''] = positionals;
 const jobs = jobsIn('hosts', pattern);
 if (jobs.length === 0) wrongUsage(`no file of test/hosts has "${pattern}" in its path`, usage);
 const isOnLoopback = ({ name }) => name === 'hosts/applications';
@@ -97,6 +103,7 @@ async function runOnHosts() {
     }),
   });
   const environment = {
+    PGKEEPER_HOSTS_CASE: values.case,
     PGKEEPER_HOSTS_IMAGE: image,
     ...(onHosts.every(isRedHat) ? {} : forDebian()),
     ...(onHosts.some(isRedHat) ? forRedHat() : {}),

@@ -9,6 +9,7 @@ import { isAskedToPromote } from './history/ranking.js';
 import { hasLease, heldVoters, leaseUntil } from './lease/lease.js';
 import { isLeftAlone } from './lease/pause.js';
 import { allowsPermit } from './lease/permit.js';
+import { hasRestartedClosed } from './lease/restarted-master.js';
 import { linkOf, ownLink } from './links/links.js';
 import type { Election } from './model/election-state.js';
 import { phases } from './model/election-state.js';
@@ -29,7 +30,7 @@ export type GuardOrder =
       readonly kind: 'end-at';
       readonly at: number;
       readonly syncWished: boolean;
-      /** The deadline is backed by a lease. An unproven deadline never postpones an earlier one. */
+      /** The deadline is backed by a lease, or by the closed gate of a server that has just restarted. An unproven deadline never postpones an earlier one. */
       readonly proven: boolean;
       readonly sparing?: Sparing;
     }
@@ -85,7 +86,7 @@ export function guardOrder(k: Keeper): GuardOrder {
       if (role.giveUpAt !== null && isUndecided(role))
         return isNobodyElse(k, role, graceMs > 0)
           ? endAt(Math.min(role.giveUpAt, leaseUntil(k) + graceMs), true)
-          : endAt(role.giveUpAt, false);
+          : endAt(role.giveUpAt, hasRestartedClosed(k));
       // A claim without a deadline waits under the commit hold. The server acknowledges nothing, and other
       // nodes may be copying from it. The last phase releases the hold, so the guard must be armed before
       // then.

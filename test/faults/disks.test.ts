@@ -144,7 +144,11 @@ faultSuite(
         rmSync(file);
         await diskOf(standby, 'data').whileFrozen(async () => {
           scene.strike();
+          const starts = () => standby.worker.log().split('settings: T =').length;
+          const before = starts();
           standby.worker.start();
+          // The worker first asks its server for the settings, and that may wait for the disk until its timeout.
+          await until('the worker has started', () => starts() > before, 30_000);
           await scene.lasting(3000);
           assert.equal(await standby.worker.stop(), 0);
         });

@@ -29,6 +29,7 @@ export const debian: Layout = { data: debianData, unit: debianUnit };
 export const usrLocal: Layout = { data: '/usr/local/pgsql/data', unit: 'postgresql-pgkeeper.service' };
 
 export class PackagedCluster {
+  #steps = 0;
   hosts: readonly SystemdHost[] = [];
   #layouts: readonly Layout[] = [];
   #writer: Writer | null = null;
@@ -299,6 +300,8 @@ export class PackagedCluster {
 
   /** Declares a case. Afterwards the cluster must be whole, with every row, and every server in its unit. */
   step(name: string, work: (note: (text: string) => void) => Promise<void>, { inUnits = true } = {}) {
+    // The first step installs the cluster.
+    if (this.#steps++ > 0 && !name.includes(process.env['PGKEEPER_HOSTS_CASE'] ?? '')) return;
     test(name, async (context) => {
       const since = Math.floor(Date.now() / 1000);
       try {

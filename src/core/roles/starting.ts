@@ -6,6 +6,7 @@ import { newMaster } from '../election/new-master.js';
 import { hasLease, releaseVotes } from '../lease/lease.js';
 import { isLeftAlone } from '../lease/pause.js';
 import { isSpared } from '../lease/permit.js';
+import { hasRestartedClosed } from '../lease/restarted-master.js';
 import { isPromiseSeen } from '../lease/witness.js';
 import { heartbeatMs, observe, ownLink, voterNamed, votersOf } from '../links/links.js';
 import { note, type Turn } from '../links/turn.js';
@@ -60,7 +61,8 @@ export function decideStarting(k: Keeper, turn: Turn): void {
     // running, but acknowledges no commit until it has its votes again.
     return isLeftAlone(k) ? claimUnderHold(k, turn, k.now) : lapseWhileDown(k, turn);
   }
-  startElection(k, turn, 'claim', k.now, own.observedAt);
+  const extraMs = hasRestartedClosed(k) ? k.settings.leaseTtlMs : 0;
+  startElection(k, turn, 'claim', k.now + extraMs, own.observedAt);
 }
 
 function enterReplica(k: Keeper, turn: Turn): void {

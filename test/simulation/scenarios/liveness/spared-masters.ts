@@ -168,6 +168,28 @@ export const sparedMasters: readonly Scenario[] = [
       shows: /keeps its server/,
     },
   },
+  {
+    name: 'I22 all servers restart together, and the master is back first',
+    why: 'no voter grants a vote for lease_ttl after its restart',
+    setting: installed(),
+    script(stage) {
+      stop(stage, standbys);
+      restart(stage, ['n1'], 2000);
+      stage.run(2500);
+      const { incarnation } = stage.server('n1');
+      for (const name of standbys) stage.server(name).start();
+      stage.run(3 * failoverMs);
+      stage.expect(
+        'n1 keeps its server',
+        stage.server('n1').incarnation === incarnation && stage.isMaster('n1'),
+      );
+    },
+    without: {
+      rule: 'a restarted master with a closed gate gets more time for its claim',
+      replacements: one('core/lease/restarted-master.js', 'k.registry.syncNeeded === 0', 'true'),
+      shows: /keeps its server/,
+    },
+  },
   staying('the last standby restarts', 'the other one has announced nothing', (stage) => {
     stage.powerOff('n3');
     stage.run(3 * failoverMs);
