@@ -32,7 +32,8 @@ export function renderPage(all, { minutes, filesAtOnce, failedTests, passedInRer
       : `\nT was stretched for the speed of this machine, so the durations in the case names were ${stretch.toFixed(1)} times as long.`;
   const failures = [
     ...failedTests.map((name) => `\n\nFailed: ${name}.`),
-    ...passedInRerun.map((name) => `\n\nFailed in the full run, and passed in a rerun: ${name}.`),
+    ...(passedInRerun.length === 0 ? [] : ['\n\nThese failed in the full run, and passed in a rerun:\n']),
+    ...passedInRerun.map((name) => `\n- ${name}`),
   ].join('');
   const machine = `${cpus().length} x ${cpus()[0]?.model.trim() ?? '?'}, ${Math.round(totalmem() / 2 ** 30)} GiB`;
   return `# Faults on real hosts

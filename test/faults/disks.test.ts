@@ -1,7 +1,7 @@
 /** Frozen, slow or full disks. Each node has one disk for pg_wal, and one for its data and logs. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { existsSync, rmSync, symlinkSync } from 'node:fs';
+import { existsSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ClusterStatus } from '../../src/cluster/diagnosis/cluster-status.js';
 import type { ReasonCode } from '../../src/core/model/reasons.js';
@@ -144,11 +144,13 @@ faultSuite(
         rmSync(file);
         await diskOf(standby, 'data').whileFrozen(async () => {
           scene.strike();
-          const starts = () => standby.worker.log().split('settings: T =').length;
-          const before = starts();
           standby.worker.start();
           // The worker first asks its server for the settings, and that may wait for the disk until its timeout.
-          await until('the worker has started', () => starts() > before, 30_000);
+          await until(
+            'the worker has started',
+            () => readFileSync(`/proc/${standby.worker.pid}/cmdline`, 'utf8').startsWith('pg_keeper:'),
+            30_000,
+          );
           await scene.lasting(3000);
           assert.equal(await standby.worker.stop(), 0);
         });
