@@ -10,6 +10,7 @@ export class SparedServer {
   readonly #watch = newWatch(performance.now());
   #stoppingSince: number | null = null;
   #isReading = false;
+  hasSeenShutdown = false;
 
   constructor(dataDirectory: string) {
     this.#dataDirectory = dataDirectory;
@@ -33,6 +34,7 @@ export class SparedServer {
     this.#isReading = true;
     const pid = await stoppingPostmaster(this.#dataDirectory).catch(() => null);
     this.#stoppingSince = pid === null ? null : (this.#stoppingSince ?? performance.now());
+    this.hasSeenShutdown ||= pid !== null;
     this.#isReading = false;
   }
 }
