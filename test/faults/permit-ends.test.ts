@@ -47,7 +47,11 @@ permitSuite('a master from init without its worker', { 'pg_keeper.worker_grace':
       await scene.untilWriting(scene.master);
       scene.strike();
       await inject(scene);
-      await until('the guard has fenced the server', () => scene.decided('guard-ended-server') > 0);
+      await until(
+        'the guard has fenced the server',
+        () => scene.decided('guard-ended-server') + scene.decided('guard-fenced-server') > 0,
+      );
+      if (title.endsWith('clean stop')) assert.equal(scene.decided('guard-ends-server'), 0);
       return takenOver(scene, ['master-ready']);
     });
 });

@@ -202,10 +202,11 @@ class ServerGuard {
     await tryToCreateFileInThread(join(this.#path(), 'standby.signal'), signalTimeoutMs);
     const end = () => this.#endsProcesses(() => killServer(this.#path(), endTimeoutMs));
     let isEnded = end();
-    if (!hasShutDown) log(
-      'guard-ends-server',
-      `the deadline of this master passed ${lateMs} ms ago and its worker has not renewed it: killing the server`,
-    );
+    if (!hasShutDown)
+      log(
+        'guard-ends-server',
+        `the deadline of this master passed ${lateMs} ms ago and its worker has not renewed it: killing the server`,
+      );
     const marked = () => {
       try {
         writeFence(this.#path(), syncWished ? holdNames : null);
@@ -225,7 +226,11 @@ class ServerGuard {
     };
     if (!(await disk.responds('data', markTimeoutMs))) await markAfterThaw(disk, mark);
     for (let tries = 0; !isMarked && !marked() && tries < markTries; tries++) await delay(pollMs);
-    if (hasShutDown) log('guard-fenced-server', 'the server has stopped after the deadline of this master; it can restart only as a standby');
+    if (hasShutDown)
+      log(
+        'guard-fenced-server',
+        'the server has stopped after the deadline of this master; it can restart only as a standby',
+      );
     else log('guard-ended-server', 'the server was killed; it can restart only as a standby');
     this.#leave();
   }
