@@ -48,8 +48,7 @@ export const isHeavyFault = ({ name }) => heavyFaults.some((file) => name === `f
 export function roundOf(job) {
   const [folder] = job.name.split('/');
   if (['unit', 'simulation', 'packages'].includes(folder)) return folder;
-  // That table keeps two clusters busy with failing elections.
-  if (isHeavyFault(job) || job.name === 'integration/parallel/misconfigurations') return 'alone';
+  if (isHeavyFault(job)) return 'alone';
   return /^(faults|integration\/serial)\//.test(job.name) ? 'pairs' : 'together';
 }
 
