@@ -9,6 +9,12 @@ const given = await withServer(process.argv.slice(2));
 const runs = (cases) =>
   !given.some((one) => /^--(only|help)\b/.test(one)) || given.some((one) => cases.test(one));
 if (runs(/\bapplications\b/)) await Programs.prepare(['applications']);
+if (runs(/\bpeers\b/)) {
+  // That test names Patroni and etcd. The commit gate needs the server's headers.
+  const programs = await Programs.prepare([], [{ name: 'integration/parallel/from-patroni' }]);
+  const server = await programs.mainServer(given.includes('--bin') ? given[given.indexOf('--bin') + 1] : undefined);
+  Object.assign(process.env, server?.environment);
+}
 // The cases "upgrade" and "tables" go from the measured version to the newest.
 if (runs(/\b(upgrade|tables)\b/)) {
   if (given.includes('--bin')) process.env.PGKEEPER_TEST_BIN = given[given.indexOf('--bin') + 1];

@@ -10,6 +10,7 @@ import { whyNoApplications } from '../support/applications/scene.js';
 import { gateFolder, whyNoGate } from '../support/gate-module.js';
 import { whyNoHosts } from '../support/hosts.js';
 import { whyNoEviction } from '../support/page-cache.js';
+import { hasPatroni } from '../support/patroni.js';
 import { whyMissing } from '../support/shipped-config.js';
 import { whyNoSlowLinks } from '../support/slow-link.js';
 import { whyNoUpgrade } from '../support/upgrade-scene.js';
@@ -20,6 +21,8 @@ import { measureHaproxy } from './haproxy.js';
 import { measureCommits, measureIdle } from './idle.js';
 import { measureLoads, measureMaxLoads } from './load.js';
 import { measureManyNodes, measureSlowLinks, measureThreeNodes, measureUnderPgbench } from './outages.js';
+import { Comparison } from './peers/comparison.js';
+import { measurePeers, peerParts } from './peers/schedule.js';
 import { measurePoolReset } from './pool-reset.js';
 import { measureRandomFaults } from './random-faults.js';
 import { measureDetection, measureRelease } from './release.js';
@@ -78,6 +81,7 @@ const cases = {
     runs: 3,
     what: "five drivers' pools in a switchover, a rolling restart, a crash and a freeze",
   },
+  peers: { runs: 5, what: 'faults and the idle cost, beside Patroni; its CPU limit needs root' },
 } as const;
 type CaseName = keyof typeof cases;
 
@@ -92,6 +96,7 @@ const usage = `npm run bench [-- options]
   --tables N        the tables of tables (default 10000)
   --rows KIND       only the frozen or only the new rows of warm
   --gate on|off     load, maxload, sessions and watching only with or only without the commit gate
+  --peers PARTS     only these parts of peers: ${peerParts.join()}
   --bin DIR         PostgreSQL's programs in DIR
   --json FILE       writes every measured value there too
 
@@ -113,6 +118,7 @@ const { values } = readArguments({
     tables: { type: 'string', default: '10000' },
     rows: { type: 'string' },
     gate: { type: 'string' },
+    peers: { type: 'string' },
     only: { type: 'string' },
     bin: { type: 'string' },
     json: { type: 'string' },
@@ -130,6 +136,11 @@ if (rowKinds.length === 0) wrongUsage(`--rows takes frozen or new, not "${values
 
 const gates = ['off', 'on'].filter((one) => one === (values.gate ?? one));
 if (gates.length === 0) wrongUsage(`--gate takes on or off, not "${values.gate}"`, usage);
+
+const chosenPeerParts = (values.peers?.split(',') ?? peerParts).map(
+  (name) =>
+    peerParts.find((part) => part === name) ?? wrongUsage(`--peers: there is no part "${name}"`, usage),
+);
 
 /** 0 for a case that is left out. */
 function runsOf(name: CaseName): number {
@@ -236,11 +247,19 @@ await run(
 );
 await run(['haproxy'], throughHaproxy, () => whyMissing('haproxy'));
 await run(['applications'], (runs) => measureApplications(site, runs), whyNoApplications);
+const peers = new Comparison();
+await run(
+  ['peers'],
+  (runs) => measurePeers(site, installation, peers, chosenPeerParts, runs).then(() => []),
+  () => (hasPatroni() ? null : 'patroni-13 or etcd is missing'),
+);
 
 const machine = `${cpus().length} x ${cpus()[0]?.model.trim() ?? '?'}, ${Math.round(totalmem() / 2 ** 30)} GiB, PostgreSQL ${installation.version}, Node.js ${process.version}`;
 console.log(`\nMeasured on ${machine}. All servers, workers and clients share this machine.`);
 if (results.ratios.length > 0) console.log(`\n${ratioTable(results.ratios)}`);
 for (const table of figureTables(results.figures)) console.log(`\n${table}`);
+if (peers.notes.length > 0) console.log(`\n${peers.table()}`);
 for (const failure of failures) console.log(`\n${failure}`);
-if (values.json !== undefined) writeFileSync(values.json, JSON.stringify({ machine, ...results }, null, 2));
+if (values.json !== undefined)
+  writeFileSync(values.json, JSON.stringify({ machine, ...results, peers }, null, 2));
 process.exit(failures.length === 0 ? 0 : 1);

@@ -19,12 +19,13 @@ export class PatroniCluster extends ManagedServers {
   /** The REST API of each server. */
   readonly apis = new Map<string, Address>();
   readonly members = new Map<string, ChildProcess>();
+  etcd: ChildProcess | null = null;
 
   /** `tags` has the tags of each member. The first one is the leader. */
   async create(tags: Readonly<Record<string, object>>, dcs: object): Promise<void> {
     const client = `${host}:${await freePort(host)}`;
     const peer = `http://${host}:${await freePort(host)}`;
-    this.start(
+    this.etcd = this.start(
       this.folder,
       'etcd',
       `--data-dir=${join(this.folder, 'etcd')}`,
@@ -42,10 +43,14 @@ export class PatroniCluster extends ManagedServers {
       this.apis.set(name, { host, port });
       const config = { ...configOf(server, client, `${host}:${port}`, dcs), tags: tags[name] };
       writeFileSync(fileOf(server), stringify(config, { version: '1.1' }));
-      this.members.set(name, this.start(server.folder, 'patroni-13', 'patroni.yml'));
+      this.startMember(server);
       if (this.servers.length === 1) await runs(server);
     }
     await Promise.all(this.servers.map(runs));
+  }
+
+  startMember({ name, folder }: TestServer): void {
+    this.members.set(name, this.start(folder, 'patroni-13', 'patroni.yml'));
   }
 
   /** Waits until the members have these roles, and all standbys stream. */
@@ -64,9 +69,18 @@ export class PatroniCluster extends ManagedServers {
   }
 
   async changeConfig(patch: object) {
-    const { port } = this.apis.get(this.servers[0]?.name ?? '') as Address;
+    await this.request(this.servers[0] as TestServer, 'PATCH', '/config', patch);
+  }
+
+  /** Asks the REST API of that member. */
+  request({ name }: TestServer, method: string, path: string, body?: object): Promise<Response> {
+    const { port } = this.apis.get(name) as Address;
     const headers = { authorization: `Basic ${btoa('admin:rest-secret')}` };
-    await fetch(`http://${host}:${port}/config`, { method: 'PATCH', headers, body: JSON.stringify(patch) });
+    return fetch(`http://${host}:${port}${path}`, {
+      method,
+      headers,
+      body: body ? JSON.stringify(body) : null,
+    });
   }
 }
 
