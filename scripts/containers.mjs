@@ -8,23 +8,43 @@ import { condaInstall } from './conda.mjs';
 import { imageArchives } from './containers/image-archive.mjs';
 import { unpackContainerPrograms } from './containers/programs.mjs';
 import { version } from './package/project.mjs';
+import { runProgram } from './run-program.mjs';
 import { build, compile, installDependencies, root } from './setup.mjs';
 import { jobsIn, withEnvironment } from './tests/jobs.mjs';
 import { minute, round } from './tests/rounds.mjs';
 import { finish } from './tests/summary.mjs';
 
+const releases = ['0.4.0', '0.5.0', '0.6.0'];
 const usage = `npm run containers [-- PATTERN] [options]   (root only)
   PATTERN        run only the files of test/containers whose path contains it
   --no-build     take dist/ and the compiled tests as they are
-  --only-image   write the images to build/containers, and run no test`;
+  --only-image   write the images to build/containers, and run nothing
+  --bench LIST   run no test, and measure a kill of the master's container on Kubernetes for each of these
+                 versions, with commas: ${releases.join(', ')}, or tree for the working tree
+  --runs N       the kills for each version (default 5)`;
 const { values, positionals } = readArguments({
   usage,
-  options: { 'no-build': { type: 'boolean' }, 'only-image': { type: 'boolean' } },
+  options: {
+    'no-build': { type: 'boolean' },
+    'only-image': { type: 'boolean' },
+    bench: { type: 'string' },
+    runs: { type: 'string' },
+  },
   positionals: 1,
 });
 const [pattern = ''] = positionals;
-const jobs = values['only-image'] ? [] : jobsIn('containers', pattern);
-if (jobs.length === 0 && !values['only-image'])
+const { runs = '5' } = values;
+const measured = values.bench?.split(',');
+const unknown = measured?.find((one) => one !== 'tree' && !releases.includes(one));
+if (unknown !== undefined) wrongUsage(`--bench does not know the version "${unknown}"`, usage);
+if (measured !== undefined && pattern !== '') wrongUsage('--bench takes no PATTERN', usage);
+if (measured === undefined && values.runs !== undefined) wrongUsage('--runs needs --bench', usage);
+if (!/^[1-9]\d*$/.test(runs)) wrongUsage(`--runs takes a whole number from 1, not "${runs}"`, usage);
+const runsBench = measured !== undefined && !values['only-image'];
+const runsTests = measured === undefined && !values['only-image'];
+const jobs = runsTests ? jobsIn('containers', pattern) : [];
+const files = runsBench ? ['bench/kubernetes'] : jobs.map(({ name }) => name);
+if (runsTests && jobs.length === 0)
   wrongUsage(`no file of test/containers has "${pattern}" in its path`, usage);
 if (process.getuid() !== 0) wrongUsage('only root can start the container daemons', usage);
 const needs = { debootstrap: 'debootstrap', ip: 'iproute2' };
@@ -40,7 +60,7 @@ if (/^\/(var|etc)\//.test(folder))
 
 /** The bin folder of a conda package, if a chosen file has `topic` in its name. */
 function condaPrograms(topic, spec) {
-  if (!jobs.some(({ name }) => name.includes(topic))) return '';
+  if (!files.some((name) => name.includes(topic))) return '';
   return (
     condaInstall(spec, join(folder, topic)) ??
     wrongUsage(`the tests of ${topic} need micromamba, mamba or conda`, usage)
@@ -55,7 +75,8 @@ if (!values['no-build']) {
 unpackContainerPrograms(join(folder, 'debian'));
 const image = `localhost/pgkeeper:${version}`;
 const withOlderBase = jobs.some(({ name }) => name.includes('older-base'));
-const archives = await imageArchives(folder, image, ['0.4.0', '0.5.0', '0.6.0'], { withOlderBase });
+const neededReleases = releases.filter((one) => measured?.includes(one) ?? true);
+const archives = await imageArchives(folder, image, neededReleases, { withOlderBase });
 const environment = {
   PGKEEPER_CONTAINERS_COMPOSE_BIN: condaPrograms('compose', 'docker-compose'),
   // From 1.35 on, the kubelet refuses cgroup v1 by default.
@@ -68,7 +89,10 @@ const environment = {
   PGKEEPER_CONTAINERS_OLDER_BASE_IMAGE: archives.older,
   PGKEEPER_CONTAINERS_IMAGE_NAME: image,
 };
-if (jobs.length > 0) {
+if (runsBench) {
+  Object.assign(process.env, environment);
+  runProgram(join(root, 'build', 'test', 'bench', 'kubernetes.js'), [runs, ...measured]);
+} else if (runsTests) {
   await round('containers', withEnvironment(jobs, environment), { concurrency: 1, timeoutMs: 60 * minute });
   finish([]);
 }

@@ -17,17 +17,23 @@ let clients = 0;
 export interface Writes {
   /** Waits for a row that was sent after this call. */
   untilWritten(): Promise<void>;
+  /** Waits for a row from another server than the first. */
+  untilMasterChanged(): Promise<void>;
 }
 
-/**
- * Runs `fault` under a writing client, and waits until the release is whole. Fails if an acknowledged row is
- * lost, and prints the times. Returns how often the acknowledging server changed.
- */
-export async function whileWriting(
-  context: TestContext,
-  release: Release,
-  fault: (writes: Writes) => Promise<unknown>,
-): Promise<number> {
+type Fault = (writes: Writes) => Promise<unknown>;
+
+/** The times are in ms. */
+export interface WriteRecord {
+  readonly rows: number;
+  readonly durationMs: number;
+  readonly longestGapMs: number;
+  /** For each change of master: the old one's last row and the new one's first, on the wall clock. */
+  readonly changes: readonly { readonly from: number; readonly to: number }[];
+}
+
+/** Runs `fault` under a writing client, and waits until the release is whole. Fails if an acknowledged row is lost. */
+export async function recordWrites(release: Release, fault: Fault): Promise<WriteRecord> {
   await release.sql(`create table if not exists ${writesTable} (id bigint primary key)`);
   clients += 1;
   const args = [program, 'service', await release.address(), '5432', String(clients), '1', '1'];
@@ -39,11 +45,15 @@ export async function whileWriting(
     const since = now();
     await until('a row is acknowledged', () => (rows.at(-1)?.sentAt ?? 0) > since, 120_000);
   };
+  const untilMasterChanged = async (): Promise<void> => {
+    const hasChanged = (): boolean => rows.at(-1)?.serverStart !== rows[0]?.serverStart;
+    await until('another master acknowledges a row', hasChanged, 120_000);
+  };
   let began: number;
   try {
     await untilWritten();
     began = now();
-    await fault({ untilWritten });
+    await fault({ untilWritten, untilMasterChanged });
     await release.untilWhole();
     await untilWritten();
   } finally {
@@ -53,16 +63,33 @@ export async function whileWriting(
 
   assertRowsPresent(rows, (await release.sql(`select id from ${writesTable}`)).split('\n'), release.name);
   assertNoOverlap(overlapOf(rows));
+  const toWallClock = Date.now() - now();
   const changes = rows.flatMap((row, i) => {
     const before = rows[i - 1];
     return before === undefined || before.serverStart === row.serverStart
       ? []
-      : [Math.round(row.at - before.at)];
+      : [{ from: before.at + toWallClock, to: row.at + toWallClock }];
   });
   const ended = rows.at(-1)?.at ?? began;
-  context.diagnostic(
-    `${rows.length} rows in ${Math.round((ended - began) / 1000)} s, none lost; longest time without writes: ` +
-      `${Math.round(longestSilence(rows, began, ended))} ms; at each change of master: [${changes.join(', ')}] ms`,
+  return {
+    rows: rows.length,
+    durationMs: ended - began,
+    longestGapMs: longestSilence(rows, began, ended),
+    changes,
+  };
+}
+
+export function describeWrites({ rows, durationMs, longestGapMs, changes }: WriteRecord): string {
+  const gaps = changes.map(({ from, to }) => Math.round(to - from));
+  return (
+    `${rows} rows in ${Math.round(durationMs / 1000)} s, none lost; longest time without writes: ` +
+    `${Math.round(longestGapMs)} ms; at each change of master: [${gaps.join(', ')}] ms`
   );
-  return changes.length;
+}
+
+/** `recordWrites` for a test. Prints the times, and returns how often the acknowledging server changed. */
+export async function whileWriting(context: TestContext, release: Release, fault: Fault): Promise<number> {
+  const record = await recordWrites(release, fault);
+  context.diagnostic(describeWrites(record));
+  return record.changes.length;
 }
