@@ -2,7 +2,7 @@
 
 import { isNameTakenByMaster } from '../history/same-voter.js';
 import { noticePollAt } from '../lease/notice.js';
-import { heartbeatMs, observe, ownLink } from '../links/links.js';
+import { heartbeatMs, masterLink, observe, ownLink } from '../links/links.js';
 import { due, type Turn } from '../links/turn.js';
 import type { Keeper, Link } from '../model/state.js';
 
@@ -15,10 +15,20 @@ export function watchWithoutServer(k: Keeper, turn: Turn): void {
 /** `except`: the local link, when that server is polled in another way or not at all. */
 export function watchVoters(k: Keeper, turn: Turn, except: Link | null = null): void {
   const everyMs = heartbeatMs(k);
-  for (const link of k.links.values()) {
-    if (link === except) continue;
-    observe(k, turn, link, everyMs);
-    const soonerAt = noticePollAt(k, link);
-    if (soonerAt !== null && due(k, turn, soonerAt)) observe(k, turn, link, 0);
-  }
+  for (const link of k.links.values()) if (link !== except) watchVoter(k, turn, link, everyMs);
+}
+
+/**
+ * For a node that lets another candidate go first: N such nodes would send N x N polls in every heartbeat of that
+ * election. The interval still leaves no gap in which this worker would forget its ballots (links.ts).
+ */
+export function watchVotersSlowly(k: Keeper, turn: Turn): void {
+  for (const link of k.links.values())
+    watchVoter(k, turn, link, link === masterLink(k) ? heartbeatMs(k) : k.settings.leaseTtlMs / 2);
+}
+
+function watchVoter(k: Keeper, turn: Turn, link: Link, everyMs: number): void {
+  observe(k, turn, link, everyMs);
+  const soonerAt = noticePollAt(k, link);
+  if (soonerAt !== null && due(k, turn, soonerAt)) observe(k, turn, link, 0);
 }

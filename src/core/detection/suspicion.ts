@@ -284,19 +284,23 @@ export function evaluateSuspicion(k: Keeper, turn: Turn, role: Standby): Verdict
     if (answer === 'sees') return ended(k, turn, role, 'master-seen-by-peer', peer);
   }
   const late = due(k, turn, suspicion.deadline);
+  // The streams usually end within milliseconds of a crash.
+  const crashPollMs = Math.min(100, 10 + (k.now - suspicion.since) / 4);
   for (const voter of votersOf(k)) {
     const peer = linkOf(k, voter.name);
     if (peer === undefined || voter.name === master.name) continue;
     // After a crash, a server that has lost its stream has nothing more to show.
     const isDone =
       seenSince(peer, suspicion.since) && peer.observation !== null && !streamsFrom(peer.observation, master);
-    observe(k, turn, peer, !suspicion.fast ? 100 : isDone ? pollTimeoutMs(k.settings) : 10);
+    observe(k, turn, peer, !suspicion.fast ? 100 : isDone ? pollTimeoutMs(k.settings) : crashPollMs);
   }
   const hearer = noMore ? null : hearsMaster(k, suspicion, master);
   if (hearer !== null) {
-    // The last message of a silent master will soon be older than T. Keep the suspicion, so the verdict is on
-    // time.
-    const ageing = !suspicion.fast && k.now - suspicion.since < 2 * k.settings.keepaliveTimeMs;
+    // The last message of a silent master will soon be older than T, and the WAL senders of a crashed one will
+    // soon have exited. Keep the suspicion, so the verdict is on time.
+    const ageing =
+      (!suspicion.fast || hasCrashEvidence(k, link)) &&
+      k.now - suspicion.since < 2 * k.settings.keepaliveTimeMs;
     if (late && !ageing) return ended(k, turn, role, 'master-seen-by-peer', hearer.name);
     wake(k, turn, hearer.until);
     if (ageing) wake(k, turn, suspicion.since + 2 * k.settings.keepaliveTimeMs);

@@ -2,7 +2,7 @@
  * The `gather` phase of an election: polls every reachable voter and decides whether this node goes first.
  */
 
-import { watchVoters } from '../detection/polling.js';
+import { watchVotersSlowly } from '../detection/polling.js';
 import { matchesNodeName } from '../formats/worker-names.js';
 import {
   candidateOf,
@@ -15,7 +15,16 @@ import {
 } from '../history/ranking.js';
 import { isSameVoter } from '../history/same-voter.js';
 import { msUntilLocalServerMayVote, neededVotes } from '../lease/lease.js';
-import { isAwaited, linkOf, masterLink, observe, ownLink, seenSince, votersOf } from '../links/links.js';
+import {
+  heartbeatMs,
+  isAwaited,
+  linkOf,
+  masterLink,
+  observe,
+  ownLink,
+  seenSince,
+  votersOf,
+} from '../links/links.js';
 import { due, isIdle, note, randomBetween, send, type Turn } from '../links/turn.js';
 import type { Election } from '../model/election-state.js';
 import { forbidsPromotion } from '../model/plan.js';
@@ -202,8 +211,8 @@ function goesFirst(k: Keeper, turn: Turn, e: Election, registry: Registry): bool
   if (due(k, turn, e.since + waitMs)) return true;
   // These two servers show how the better candidate gets on. More polls would take CPU from it.
   for (const link of [ownLink(k), first ?? ownLink(k)])
-    observe(k, turn, link, (rankDelayMs / 2) * Math.max(1, place));
-  watchVoters(k, turn);
+    observe(k, turn, link, Math.min(heartbeatMs(k), (rankDelayMs / 2) * Math.max(1, place)));
+  watchVotersSlowly(k, turn);
   return false;
 }
 

@@ -30,6 +30,7 @@ export const voteTimeoutMs = 400;
 const handedVoteTimeoutMs = 3000;
 const handedPauseMs = 100;
 const remainingVotesTimeoutMs = 100;
+const nextGrantMs = 15;
 const roundTripsPerVote = 10;
 /** Long enough for a competing candidate to free its votes, which it does after `voteTimeoutMs`. */
 const rivalsTimeoutMs = 1500;
@@ -47,15 +48,16 @@ export function stepVote(k: Keeper, turn: Turn, e: Election): void {
     tryVotes(k, turn, asked, claim ? 50 : votePauseMs(k, e), claim ? 0 : voteWaitMs(k));
   const needed = neededVotes(k);
   const held = heldVoters(k);
-  // Send the polls that the `freeze` phase needs while the other votes are still on their way.
-  for (const voter of held) {
+  const awaitsMore = awaitRemainingVotes(k, turn, e, asked);
+  // Send the polls that the `freeze` phase needs. Each further grant would outdate them (`isFresh`).
+  for (const voter of awaitsMore ? [] : held) {
     const link = linkOf(k, voter.name);
     if (link !== undefined && !isFresh(k, e, link)) observe(k, turn, link, 0);
   }
   const tookMs = Math.round(k.now - e.phaseAt);
   const ownHeld = held.some((voter) => voter.name === k.settings.name);
   if (ownHeld && held.length >= needed) {
-    if (awaitRemainingVotes(k, turn, e, asked)) return;
+    if (awaitsMore) return;
     if (wantsMore && !due(k, turn, e.phaseAt + timeoutMs)) return;
     if (!e.sent.has('held'))
       note(k, turn, 'votes-held', { held: held.length, voters: voters.length, needed, tookMs });
@@ -71,7 +73,7 @@ export function stepVote(k: Keeper, turn: Turn, e: Election): void {
 }
 
 /**
- * True while the holder of a majority waits for the other votes. With all of them a claim keeps its epoch.
+ * True while a candidate waits for the other votes. With all of them a claim keeps its epoch.
  *
  * A restarted worker claims while its server commits, and with sync on a new epoch would hold those commits. So it
  * waits longer, also for its first login on a voter. The majority has postponed the guard's deadline by then.
@@ -86,7 +88,12 @@ function awaitRemainingVotes(k: Keeper, turn: Turn, e: Election, asked: readonly
   const timeoutMs = isCommitting
     ? Math.min(voteTimeoutMs, pollTimeoutMs(k.settings))
     : remainingVotesTimeoutMs;
-  return undecided.length > 0 && !due(k, turn, e.phaseAt + timeoutMs);
+  if (undecided.length > 0 && !due(k, turn, e.phaseAt + timeoutMs)) return true;
+  // The old master frees all votes at once, so the other grants follow closely on the first.
+  const grantedAt = Math.max(...links.flatMap(({ vote }) => vote?.grantedAt ?? []));
+  return (
+    links.some(({ busy }) => busy?.command.kind === 'try-vote') && !due(k, turn, grantedAt + nextGrantMs)
+  );
 }
 
 /**
@@ -122,7 +129,7 @@ function votePauseMs(k: Keeper, e: Election): number {
 
 /** A try waits on the voter, so the vote passes to this worker as soon as the old master frees it. */
 function voteWaitMs(k: Keeper): number {
-  return Math.min(50, Math.floor(pollTimeoutMs(k.settings) / 4));
+  return Math.min(125, Math.floor(pollTimeoutMs(k.settings) / 4));
 }
 
 /**
