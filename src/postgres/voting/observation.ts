@@ -19,7 +19,7 @@ import {
 import { senderTimeoutSetting } from '../../core/switchover/sender-timeout.js';
 import { wholeConninfo } from '../client/node-address.js';
 import { isWorkerSql } from '../client/worker-role.js';
-import { activitySql, isWaitingCommitSql } from './activity.js';
+import { clusterActivitySql, isWaitingCommitSql } from './activity.js';
 import { withChangesInUse } from './new-addresses.js';
 import { isOperatorsLock, resumeLockClass, resumeLockObject } from './operator-lock.js';
 import { isStaleSql } from './stale-notice.js';
@@ -96,7 +96,7 @@ const walReceiverSql = `(select json_build_object('status', status, 'host', send
  * whether all WAL has been read, then the received position, then the replayed one. The cluster state is read
  * last, by observeSql.
  */
-export const progressSql = `with ${activitySql} select ${walReceiverSql} as wal_receiver, ${waitsForWalSql} as at_end,
+export const progressSql = `with ${clusterActivitySql} select ${walReceiverSql} as wal_receiver, ${waitsForWalSql} as at_end,
   pg_last_wal_receive_lsn()::text as received, pg_last_wal_replay_lsn()::text as position`;
 
 /** The loaded module knows permits. In an older one, anybody could define their settings. */
@@ -118,7 +118,7 @@ export const identifierSql = (known: string): string =>
  * one needs room in the lock table, which an application can fill.
  */
 export const observeSql = (withRegistry: boolean): string => `
-with ${activitySql}, ${replicationSql}
+with ${clusterActivitySql}, ${replicationSql}
 select set_config('application_name', $1, false),
   ${withRegistry ? markPauseSql : 'null'} as pause_mark,
   pg_backend_pid() as pid,

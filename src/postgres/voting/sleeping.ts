@@ -1,5 +1,5 @@
 /** Statements that wait on the server. That saves a round trip for each look, and the worker's CPU time. */
-import { activitySql } from './activity.js';
+import { clusterActivitySql } from './activity.js';
 import { waitsForWalSql } from './observation.js';
 
 export const stepMs = 2;
@@ -11,7 +11,10 @@ export const stepMs = 2;
  * A subquery in the condition must refer to `step`, or PostgreSQL runs it only once. A standby that has WAL to
  * replay gets one evaluation, because the statement's snapshot could hold up the replay.
  */
-export const stepsSql = (condition: string, timeoutMs: string): string => `with recursive ${activitySql},
+export const stepsSql = (
+  condition: string,
+  timeoutMs: string,
+): string => `with recursive ${clusterActivitySql},
   steps (step, is_met) as (select 0, false
     union all select step + 1, coalesce(${condition}, false) from steps where case
       when step = 0 then true
