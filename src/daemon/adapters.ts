@@ -30,7 +30,7 @@ export interface Adapters {
 export function createAdapters(
   { control, logger }: Host,
   live: LiveSettings,
-  { isServing, isStarved }: Readonly<Record<'isServing' | 'isStarved', () => boolean>>,
+  { isServing, isMaster, isStarved }: Readonly<Record<'isServing' | 'isMaster' | 'isStarved', () => boolean>>,
   emit: Emit,
 ): Adapters {
   const { nodeName, ownConninfo } = live.settings;
@@ -52,20 +52,22 @@ export function createAdapters(
     warn: (message) => logger.warn(message),
     onTroubles: (troubles) => notices.show(troubles),
   });
+  const voters = new PostgresVoterSessions(
+    {
+      nodeName,
+      ownConninfo,
+      leaseTtlMs: () => live.settings.leaseTtlMs,
+      connectTimeoutMs: timeoutMs,
+      startupTimeoutMs: () => loginTimeoutMs(live.core),
+      endsWithinRecord: (poll) => walTail.endsWithinRecord(poll),
+      warn: (message) => logger.warn(message),
+    },
+    emit,
+  );
+  void server.postmaster.run(isMaster, () => voters.cut(nodeName, 'the postmaster has died'));
   const ports: Adapters['ports'] = {
     clock: systemClock,
-    voters: new PostgresVoterSessions(
-      {
-        nodeName,
-        ownConninfo,
-        leaseTtlMs: () => live.settings.leaseTtlMs,
-        connectTimeoutMs: timeoutMs,
-        startupTimeoutMs: () => loginTimeoutMs(live.core),
-        endsWithinRecord: (poll) => walTail.endsWithinRecord(poll),
-        warn: (message) => logger.warn(message),
-      },
-      emit,
-    ),
+    voters,
     probe: new PostgresProbe(ownConninfo, () => progress.isEvident(), emit),
     guard: new GuardLink({
       dataDirectory,

@@ -125,7 +125,7 @@ export class Daemon {
     const { ports, server, disk, diskProbe } = createAdapters(
       host,
       this.#live,
-      { isServing: () => this.#situation.isServing, isStarved },
+      { isServing: () => this.#situation.isServing, isMaster: () => this.#situation.isMaster, isStarved },
       emit,
     );
     this.#diskProbe = diskProbe;

@@ -1,10 +1,12 @@
 /** Kills all processes of one PostgreSQL server. No timeout here prevents a signal: it only limits the wait for their exit. */
 import { setTimeout as delay } from 'node:timers/promises';
-import { hasServerProcess, type ServerProcess, scanServerProcesses } from './processes.js';
+import { findServerProcess, hasServerProcess, type ServerProcess, scanServerProcesses } from './processes.js';
 import { readFileOrEmpty } from './read-file-or-empty.js';
 
 /** A process that waits for a healthy disk is gone sooner than this after SIGKILL. */
 const stuckAfterMs = 100;
+/** While killed processes exit, a scan for new ones follows after this time, and a millisecond for each. */
+const rescanAfterMs = 10;
 const sigkillBit = 1n << 8n;
 
 /** Signals each process as soon as the scan finds it. Returns them. */
@@ -42,29 +44,50 @@ export function suspendServer(dataDirectory: string): void {
 }
 
 /**
- * Returns whether there was a process. All are stopped first, so that none reacts to the death of another. It would
+ * Returns the pids that it found. All are stopped first, so that none reacts to the death of another. It would
  * log that, and with the log on a hung disk it would block there and keep its connection open. Exiting processes
  * would also take the CPU from this one, while others still commit.
  */
-function killOnce(dataDirectory: string): boolean {
+function killOnce(dataDirectory: string): number[] {
   const stopped = stopAll(dataDirectory);
   // The postmaster goes last. A process that hides its working directory is recognised only by its parent.
   const parents = new Set(stopped.map(({ parent }) => parent));
   const pids = stopped.map(({ pid }) => pid).sort((a, b) => Number(parents.has(a)) - Number(parents.has(b)));
   // Each is examined again. Worker and guard may both be killing, so even a stopped process can lose its pid.
   signalEach(scanServerProcesses(dataDirectory, pids), 'SIGKILL');
-  return stopped.length > 0;
+  return pids;
 }
 
-/** Sends SIGKILL until no process is left. False if some remain `timeoutMs` after all have got their first signal. */
-export async function endAllProcesses(dataDirectory: string, timeoutMs: number): Promise<boolean> {
-  let deadline: number | undefined;
-  while (killOnce(dataDirectory)) {
-    deadline ??= performance.now() + timeoutMs;
-    await delay(2);
-    if (performance.now() > deadline) return !killOnce(dataDirectory);
+/**
+ * Kills until no process is left that `isAwaited`. False if one remains `timeoutMs` after all have got their first
+ * signal. Between two scans it watches one process at a time, because a scan takes CPU time from those that exit.
+ */
+async function killUntilEnded(
+  dataDirectory: string,
+  timeoutMs: number,
+  isAwaited: (one: ServerProcess, waitedMs: number) => boolean,
+): Promise<boolean> {
+  let pids = killOnce(dataDirectory);
+  const since = performance.now();
+  const remains = (pid: number): boolean => {
+    const one = findServerProcess(dataDirectory, pid);
+    return one !== null && isAwaited(one, performance.now() - since);
+  };
+  while (pids.length > 0) {
+    const rescanAt = Math.min(since + timeoutMs, performance.now() + rescanAfterMs + pids.length);
+    for (const pid of pids) while (performance.now() < rescanAt && remains(pid)) await delay(2);
+    const killed = new Set(pids);
+    pids = killOnce(dataDirectory);
+    // A new process may have started another one during that scan.
+    if (pids.every((pid) => killed.has(pid) && !remains(pid))) break;
+    if (performance.now() > since + timeoutMs) return false;
   }
   return true;
+}
+
+/** Sends SIGKILL until no process is left. False if some remain after `timeoutMs`. */
+export function endAllProcesses(dataDirectory: string, timeoutMs: number): Promise<boolean> {
+  return killUntilEnded(dataDirectory, timeoutMs, () => true);
 }
 
 const readStatus = ({ pid }: ServerProcess): string => readFileOrEmpty(`/proc/${pid}/status`);
@@ -92,10 +115,10 @@ export function canServerRun(dataDirectory: string): boolean {
  * Like endAllProcesses, but killed processes that wait for a disk count as ended. That is enough for fencing.
  * It is not enough for changing or starting the data directory.
  */
-export async function killServer(dataDirectory: string, timeoutMs: number): Promise<boolean> {
-  const deadline = performance.now() + timeoutMs;
-  do {
-    if ((await endAllProcesses(dataDirectory, stuckAfterMs)) || !canServerRun(dataDirectory)) return true;
-  } while (performance.now() < deadline);
-  return false;
+export function killServer(dataDirectory: string, timeoutMs: number): Promise<boolean> {
+  return killUntilEnded(
+    dataDirectory,
+    timeoutMs,
+    (one, waitedMs) => waitedMs < stuckAfterMs || !countsAsEnded(one),
+  );
 }

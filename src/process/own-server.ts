@@ -17,6 +17,7 @@ import type { Disk } from './disk/disk.js';
 import { markAfterThaw, markTimeoutMs } from './disk/frozen-fence.js';
 import { isKilled, killServer, suspendServer } from './kill.js';
 import { isRemembered, type KnownNode, NoMasterFound } from './known-nodes.js';
+import { PostmasterWatch } from './postmaster-watch.js';
 import { hasServerProcess } from './processes.js';
 import { unknownControlFormat } from './readable-formats.js';
 import {
@@ -41,6 +42,7 @@ interface Marks {
 }
 
 export class LocalServer implements OwnServer {
+  readonly postmaster: PostmasterWatch;
   readonly #control: ServerControl;
   readonly #nodeName: string;
   readonly #emit: Emit;
@@ -78,11 +80,13 @@ export class LocalServer implements OwnServer {
     this.#nodeName = own.nodeName;
     this.#ownConninfo = own.ownConninfo;
     this.#disk = own.disk;
+    this.postmaster = new PostmasterWatch(own.disk.dataDirectory);
     this.#emit = emit;
   }
 
   inspect(): void {
-    this.#control.inspect().then(
+    const inspected = this.#control.inspect(() => this.postmaster.hasCrashed());
+    inspected.then(
       (server) => {
         if (server.kind === 'running')
           return this.#emit({ kind: 'server-inspected', server: 'running', standby: false });

@@ -27,18 +27,24 @@ function isRunning(data: string): boolean {
   return second !== undefined || !first?.title.endsWith(': logger');
 }
 
-export function inspectServer(data: string): ServerCondition {
+/**
+ * A master whose postmaster has crashed counts as stopped at once, because its fence kills the backends that are left.
+ * A standby is only started again, and that fails until they have exited.
+ */
+export function inspectServer(data: string, hasPostmasterCrashed?: () => boolean): ServerCondition {
+  const hasSignal = (): boolean => existsSync(join(data, 'standby.signal'));
+  const runs = (): boolean => !(hasPostmasterCrashed?.() === true && !hasSignal()) && isRunning(data);
   finishSwap(data);
-  if (isRunning(data)) return { kind: 'running' };
+  if (runs()) return { kind: 'running' };
   restoreFromAside(data);
   if (readUnfinished(data) !== null)
     return { kind: 'stopped', clean: false, standbySignal: true, fenced: true, unfinished: true };
   const handingOver = wasHandingOver(data);
   // The standby.signal of a handover does not mean that the server was a standby.
-  const standbySignal = !handingOver && existsSync(join(data, 'standby.signal'));
+  const standbySignal = !handingOver && hasSignal();
   const clean = isCleanEnd(readControlHead(data).state);
   // Check again after reading the files, because the server may have been started meanwhile.
-  if (isRunning(data)) return { kind: 'running' };
+  if (runs()) return { kind: 'running' };
   const fenced = isMarkedFenced(data) || handingOver;
   return { kind: 'stopped', clean, standbySignal, fenced, unfinished: false };
 }

@@ -89,7 +89,7 @@ interface CopyOptions extends Pick<CopyRequest, 'onProgress' | 'earlierPlan'> {
 }
 
 export interface ServerControl {
-  inspect(): Promise<ServerCondition>;
+  inspect(hasPostmasterCrashed?: () => boolean): Promise<ServerCondition>;
   endAllProcesses(timeoutMs: number): Promise<boolean>;
   /** From now on nobody can start this server as a master. */
   forbidWritableStart(): void;
@@ -206,8 +206,8 @@ class LocalServerControl implements ServerControl {
     return join(this.#data, 'postgresql.auto.conf');
   }
 
-  async inspect(): Promise<ServerCondition> {
-    return inspectServer(this.#data);
+  async inspect(hasPostmasterCrashed?: () => boolean): Promise<ServerCondition> {
+    return inspectServer(this.#data, hasPostmasterCrashed);
   }
 
   endAllProcesses(timeoutMs: number): Promise<boolean> {

@@ -32,7 +32,8 @@ const milestones: readonly (readonly [reason: string, what: string])[] = [
   ['master-ready', 'commits released'],
 ];
 
-export type Fault = 'kill' | 'freeze';
+/** `kill` ends every process of the server, and `kill-postmaster` leaves the backends to exit by themselves. */
+export type Fault = 'kill' | 'kill-postmaster' | 'freeze';
 
 /** Kills or freezes the master while `writer` writes. Waits until another server acknowledges a write. */
 export async function failOver(
@@ -46,6 +47,7 @@ export async function failOver(
   const wall = Date.now();
   const at = performance.now();
   if (fault === 'kill') oldMaster.server.kill();
+  else if (fault === 'kill-postmaster') oldMaster.server.signalPostmaster('SIGKILL');
   else {
     oldMaster.worker.freeze();
     oldMaster.server.freeze();

@@ -15,6 +15,8 @@ import { warmUp } from './warm-up.js';
 
 const usualLimits = { timeoutMs: 3000, tries: 5 };
 
+type End = 'kill' | 'kill-postmaster' | 'stop';
+
 export class ByHand {
   readonly #site: Site;
   readonly #cluster: TestCluster;
@@ -44,14 +46,24 @@ export class ByHand {
   }
 
   /** The same after a checkpoint and a fast shutdown, from the old master's last acknowledged write. */
-  async switchover(): Promise<number> {
-    const ms = await this.#failOver(true);
+  switchover(): Promise<number> {
+    return this.#once('stop');
+  }
+
+  /** Like `crash`, but only the postmaster is killed. */
+  killPostmaster(): Promise<number> {
+    return this.#once('kill-postmaster');
+  }
+
+  async #once(end: End): Promise<number> {
+    const ms = await this.#failOver(end);
     await this.#replaceStandbys();
     if (ms === null) throw new Error('by hand, the promoted server acknowledged no write');
     return ms;
   }
 
-  async #failOver(isPlanned = false): Promise<number | null> {
+  async #failOver(end: End = 'kill'): Promise<number | null> {
+    const isPlanned = end === 'stop';
     const old = this.#master;
     const [next, other] = await this.#standbysByPosition();
     const [onNext, onOther] = await Promise.all([next.connect(), other.connect()]);
@@ -60,7 +72,8 @@ export class ByHand {
       if (isPlanned) await old.query('checkpoint');
       const at = performance.now();
       if (isPlanned) await old.stop();
-      else old.kill();
+      else if (end === 'kill') old.kill();
+      else old.signalPostmaster('SIGKILL');
       await Promise.all([onNext.query('select pg_promote(false)'), repoint(onOther, other, next)]);
       this.#master = next;
       const probe = () => writer.firstSince(at, old.name);

@@ -10,6 +10,12 @@ import { untilReplicasStream } from './replicas.js';
 import { keepaliveMsOf, type Layout, type Site } from './site.js';
 import { warmUp, writingMs } from './warm-up.js';
 
+/**
+ * The least time between two faults. A restarted server votes only once it has run for lease_ttl, and every worker
+ * tries all its logins some seconds after a change of master.
+ */
+const restMs = 7000;
+
 export class WithPgkeeper {
   readonly #site: Site;
   readonly #cluster: TestCluster;
@@ -45,6 +51,11 @@ export class WithPgkeeper {
     const master = await this.#restedMaster();
     const run = () => this.#failOver(master, 'kill');
     return isBusy ? underPgbench(master.server, run) : run();
+  }
+
+  /** Like `crash`, but only the postmaster is killed. */
+  async killPostmaster(): Promise<number> {
+    return this.#failOver(await this.#restedMaster(), 'kill-postmaster');
   }
 
   /** From SIGSTOP for the server and its worker, at a random moment between two polls, to the first acknowledged write, minus T. */
@@ -96,8 +107,9 @@ export class WithPgkeeper {
   }
 
   async #restedMaster(): Promise<TestNode> {
-    // Rest for T between two faults. A restarted server votes only once it has run for lease_ttl.
-    await delay(Math.max(0, this.#settledAt + 3 * this.#keepaliveMs - writingMs - performance.now()));
+    await delay(
+      Math.max(0, this.#settledAt + Math.max(restMs, 3 * this.#keepaliveMs) - writingMs - performance.now()),
+    );
     return until('there is a master', () => this.#cluster.master());
   }
 

@@ -210,6 +210,12 @@ export class PostgresVoterSessions implements VoterSessions {
     if (session.client !== null) discardClient(session.client);
   }
 
+  /** Reports the session as cut before its connection shows that. */
+  cut(voter: string, detail: string): void {
+    const session = this.#sessions.get(voter);
+    if (session !== undefined) this.#lose(session, new ConnectionError('cut', detail));
+  }
+
   command(voter: string, id: number, command: Command, timeoutMs: number, noticeCheck: NoticeCheck): void {
     const session = this.#sessions.get(voter);
     if (session?.context === null || session?.context === undefined) return;
