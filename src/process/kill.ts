@@ -1,9 +1,15 @@
 /** Kills all processes of one PostgreSQL server. No timeout here prevents a signal: it only limits the wait for their exit. */
 import { setTimeout as delay } from 'node:timers/promises';
-import { findServerProcess, hasServerProcess, type ServerProcess, scanServerProcesses } from './processes.js';
+import {
+  findServerProcess,
+  hasExited,
+  hasServerProcess,
+  type ServerProcess,
+  scanServerProcesses,
+} from './processes.js';
 import { readFileOrEmpty } from './read-file-or-empty.js';
 
-/** A process that waits for a healthy disk is gone sooner than this after SIGKILL. */
+/** A killed process is gone sooner than this, unless it waits for a hung disk or behind hundreds of others. */
 const stuckAfterMs = 100;
 /** While killed processes exit, a scan for new ones follows after this time, and a millisecond for each. */
 const rescanAfterMs = 10;
@@ -93,17 +99,17 @@ export function endAllProcesses(dataDirectory: string, timeoutMs: number): Promi
 const readStatus = ({ pid }: ServerProcess): string => readFileOrEmpty(`/proc/${pid}/status`);
 
 /** SIGKILL is pending. */
-export function isKilled(one: ServerProcess): boolean {
+function isKilled(one: ServerProcess): boolean {
   const pending = [...readStatus(one).matchAll(/^(?:SigPnd|ShdPnd):\s+([0-9a-f]+)$/gm)];
   return pending.some(([, mask]) => (BigInt(`0x${mask}`) & sigkillBit) !== 0n);
 }
 
 /**
- * Killed and in uninterruptible sleep, as on a frozen file system. Such a process never runs its own code
- * again, so it acknowledges nothing. It may still finish the write that it is waiting for.
+ * Killed or exiting. Such a process never runs its own code again, so it acknowledges nothing. It may still finish
+ * the write that it has begun.
  */
 export function countsAsEnded(one: ServerProcess): boolean {
-  return isKilled(one) && /^State:\s+D/m.test(readStatus(one));
+  return isKilled(one) || hasExited(one.pid);
 }
 
 /** Whether a process of the server can still run its code. */
@@ -112,8 +118,8 @@ export function canServerRun(dataDirectory: string): boolean {
 }
 
 /**
- * Like endAllProcesses, but killed processes that wait for a disk count as ended. That is enough for fencing.
- * It is not enough for changing or starting the data directory.
+ * Like endAllProcesses, but killed processes that wait for a disk or the CPU count as ended. That is enough for
+ * fencing. It is not enough for changing or starting the data directory.
  */
 export function killServer(dataDirectory: string, timeoutMs: number): Promise<boolean> {
   return killUntilEnded(

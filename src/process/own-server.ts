@@ -15,7 +15,7 @@ import { isUnwritableError } from './configuration-change.js';
 import { clearStaleMark, hasStaleMark } from './copy/stale-mark.js';
 import type { Disk } from './disk/disk.js';
 import { markAfterThaw, markTimeoutMs } from './disk/frozen-fence.js';
-import { isKilled, killServer, suspendServer } from './kill.js';
+import { countsAsEnded, killServer, suspendServer } from './kill.js';
 import { isRemembered, type KnownNode, NoMasterFound } from './known-nodes.js';
 import { PostmasterWatch } from './postmaster-watch.js';
 import { hasServerProcess } from './processes.js';
@@ -165,7 +165,8 @@ export class LocalServer implements OwnServer {
     await this.#lateMark;
     await this.#clearing;
     const { dataDirectory } = this.#disk;
-    while (existsSync(dataDirectory) && hasServerProcess(dataDirectory, isKilled)) await delay(killedPollMs);
+    while (existsSync(dataDirectory) && hasServerProcess(dataDirectory, countsAsEnded))
+      await delay(killedPollMs);
   }
 
   /**

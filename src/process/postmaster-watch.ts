@@ -2,25 +2,14 @@
  * Notices the death of a master's postmaster. Its backends then exit in any order, and among a thousand of them
  * the worker's own session can stay open for seconds.
  */
-import { readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import { readPidFile } from './pid-file.js';
 import { runningPostmaster } from './postmaster.js';
+import { hasExited } from './processes.js';
 import { untilTickMs } from './tick.js';
 
 const watchEveryMs = 125;
 const searchEveryMs = 1000;
-
-/** Any other error, such as a lack of file descriptors, proves nothing. */
-function hasExited(pid: number): boolean {
-  try {
-    const line = readFileSync(`/proc/${pid}/stat`, 'utf8');
-    return /[ZX]/.test(line.charAt(line.lastIndexOf(')') + 2));
-  } catch (error) {
-    const { code } = error as NodeJS.ErrnoException;
-    return code === 'ENOENT' || code === 'ESRCH';
-  }
-}
 
 export class PostmasterWatch {
   readonly #dataDirectory: string;

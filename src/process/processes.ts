@@ -106,7 +106,25 @@ export function runningDataDirectories(): readonly string[] {
   return [...found];
 }
 
-/** Has room for the pid, the name, the state and the parent. */
+/** PF_EXITING. */
+const exitingFlag = 4;
+
+/**
+ * True once the process has entered the kernel's exit. It becomes a zombie only later: a postmaster first wakes all
+ * its backends, and then waits for the CPU behind them. It is false except on Linux.
+ */
+export function hasExited(pid: number): boolean {
+  if (process.platform !== 'linux') return false;
+  try {
+    const line = statLineOf(String(pid));
+    return (Number(line.slice(line.lastIndexOf(')')).split(' ')[7]) & exitingFlag) !== 0;
+  } catch (error) {
+    // Any other error, such as a lack of file descriptors, proves nothing.
+    return codeOf(error) === 'ENOENT' || codeOf(error) === 'ESRCH';
+  }
+}
+
+/** Has room for the fields from the pid to the flags. */
 const statBuffer = Buffer.alloc(128);
 
 /** A failover waits for scans of all processes, and readFileSync would take three times as long. */

@@ -6,8 +6,8 @@ import { copyFileSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, mock, test } from 'node:test';
-import { endAllProcesses, killServer, suspendServer } from '../../../src/process/kill.js';
-import { findServerProcess, serverProcesses } from '../../../src/process/processes.js';
+import { canServerRun, endAllProcesses, killServer, suspendServer } from '../../../src/process/kill.js';
+import { findServerProcess, hasExited, serverProcesses } from '../../../src/process/processes.js';
 import { readFileOrEmpty } from '../../../src/process/read-file-or-empty.js';
 import { killProcessesIn } from '../../../src/testbed/leftovers.js';
 import { until } from '../../../src/testbed/until.js';
@@ -86,7 +86,8 @@ describe('killing a server', { skip: process.platform !== 'linux' && 'the test r
     await once(postmaster, 'exit');
     assert.equal(pids().length, 5);
     assert.ok(await killServer(data, 10_000));
-    assert.deepEqual(pids(), []);
+    assert.equal(canServerRun(data), false);
+    await untilGone();
   });
 
   test('the first signal precedes the end of the scan, and a pid that changes hands gets no more', async () => {
@@ -110,6 +111,19 @@ describe('killing a server', { skip: process.platform !== 'linux' && 'the test r
     });
     assert.equal(await killServer(data, 1), false);
     await until('only that one is left', () => pids().join() === `${refusing}`);
+  });
+
+  test('only a process that is gone has exited, and not one that sleeps or is stopped', async () => {
+    const { pid = 0 } = await startServer(1);
+    assert.equal(hasExited(pid), false);
+    suspendServer(data);
+    assert.deepEqual([hasExited(pid), canServerRun(data)], [false, true]);
+    kill(pid, 'SIGKILL');
+    // This process is the parent, and reaps nothing while it blocks.
+    while (stateOf(pid) !== 'Z') block(10);
+    assert.equal(hasExited(pid), true);
+    await until('it is reaped', () => stateOf(pid) === undefined);
+    assert.equal(hasExited(pid), true);
   });
 
   test('a suspended server keeps its processes, so that no supervisor restarts it', async () => {

@@ -1,4 +1,4 @@
-/** What an operator sees of a master from `init` whose logins wait, and of a stall that nearly ends its lease. */
+/** What an operator sees of a master from `init` whose logins wait, whose lease nearly ends, or whose postmaster fails. */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -75,4 +75,16 @@ test('neither /proc nor a ping shows progress of a stopped postmaster', async ()
   server.signalPostmaster('SIGSTOP');
   assert.deepEqual([await ping(500), progress.isEvident()], [false, false]);
   server.signalPostmaster('SIGCONT');
+});
+
+test('a dead postmaster is fenced at once, although none of its backends exits', async () => {
+  await cluster.untilSettled('n1');
+  const { server, worker } = cluster.node('n1');
+  const since = Date.now();
+  server.freeze();
+  server.signalPostmaster('SIGKILL');
+  await worker.untilDecision('server-retired', since);
+  assert.match(worker.log(), /the postmaster has died/);
+  assert.doesNotMatch(worker.log(), /server-frozen|guard-ends-server/);
+  await until('another node is master', async () => /n[23]/.test((await cluster.master())?.name ?? ''));
 });
