@@ -4,7 +4,7 @@
 const inFolder = (folder, names) => names.split(/\s+/).map((name) => `${folder}/${name}`);
 
 export const alwaysInCi = [
-  ...inFolder('simulation', 'new-epoch new-desired-sync scenarios spin/protocol storms'),
+  ...inFolder('simulation', 'failover-cost new-epoch new-desired-sync scenarios spin/protocol storms'),
   ...inFolder('faults', 'busy-master'),
   ...inFolder('integration/parallel', 'major-upgrade rolling-upgrade'),
   ...inFolder(

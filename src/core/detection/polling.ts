@@ -19,12 +19,14 @@ export function watchVoters(k: Keeper, turn: Turn, except: Link | null = null): 
 }
 
 /**
- * For a node that lets another candidate go first: N such nodes would send N x N polls in every heartbeat of that
+ * For a node that waits until another one is master: N such nodes would send N x N polls in every heartbeat of that
  * election. The interval still leaves no gap in which this worker would forget its ballots (links.ts).
  */
 export function watchVotersSlowly(k: Keeper, turn: Turn): void {
-  for (const link of k.links.values())
-    watchVoter(k, turn, link, link === masterLink(k) ? heartbeatMs(k) : k.settings.leaseTtlMs / 2);
+  for (const link of k.links.values()) {
+    const isPeer = link !== masterLink(k) && link !== ownLink(k);
+    watchVoter(k, turn, link, isPeer ? k.settings.leaseTtlMs / 2 : heartbeatMs(k));
+  }
 }
 
 function watchVoter(k: Keeper, turn: Turn, link: Link, everyMs: number): void {

@@ -2,7 +2,7 @@
 
 import { followsNobody, isMarkedAsCopy } from '../detection/following.js';
 import { reportMasterLease } from '../detection/master-lease.js';
-import { watchVoters } from '../detection/polling.js';
+import { watchVoters, watchVotersSlowly } from '../detection/polling.js';
 import { isMyTurn, isOutOfTurn, yieldsUntil } from '../detection/succession.js';
 import { evaluateSuspicion, watchMaster } from '../detection/suspicion.js';
 import { startElection } from '../election/election-round.js';
@@ -44,7 +44,8 @@ export function decideStandby(k: Keeper, turn: Turn, role: Standby): void {
     if (own.session === 'late') watchVoters(k, turn);
     return;
   }
-  watchVoters(k, turn);
+  if (isMasterUnderHold(k)) watchVotersSlowly(k, turn);
+  else watchVoters(k, turn);
   const { observation } = own;
   if (observation === null || !seenSince(own, Number.NEGATIVE_INFINITY)) return;
   if (!observation.inRecovery) return startElection(k, turn, 'claim', k.now, k.now);
@@ -114,6 +115,12 @@ export function decideStandby(k: Keeper, turn: Turn, role: Standby): void {
   }
   if (isTwoNodeAuto(k)) note(k, turn, 'two-nodes');
   startElection(k, turn, 'failover', null, since);
+}
+
+/** True for a new master, until a poll shows that it has released the commits. */
+function isMasterUnderHold(k: Keeper): boolean {
+  const link = masterLink(k);
+  return link?.session === 'open' && link.observation?.names === holdNames;
 }
 
 const holdEveryMs = 10_000;

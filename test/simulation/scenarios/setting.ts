@@ -17,6 +17,7 @@ export interface Setting {
   readonly neverMaster?: readonly string[];
   /** Every node has the commit gate. 'local' adds clients with synchronous_commit = local. */
   readonly gate?: true | 'local';
+  readonly latencyMs?: number;
   readonly settings?: Partial<CoreSettings>;
 }
 
@@ -33,7 +34,7 @@ export function clusterOf(
     zones: setting.zones,
     desiredSync: names,
     settings: { ...defaultSettings, ...settings },
-    latencyMs: 0.5,
+    latencyMs: setting.latencyMs ?? 0.5,
     clockError: 0.001,
   };
   const cluster = new Cluster(topology, seed, workerClass, recording);
