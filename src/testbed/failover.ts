@@ -14,6 +14,8 @@ export interface FailoverStep {
 export interface Failover {
   readonly oldMaster: TestNode;
   readonly newMaster: TestNode;
+  /** On the wall clock. */
+  readonly faultAt: number;
   /** From the fault to the first acknowledged write elsewhere, ms. */
   readonly outageMs: number;
   readonly first: Acknowledged;
@@ -64,5 +66,5 @@ export async function failOver(
     const found = decisions.find((decision) => decision.reason === reason);
     return found === undefined ? [] : [{ what, reason, atMs: found.time - wall }];
   });
-  return { oldMaster, newMaster, outageMs: first.at - at, first, steps };
+  return { oldMaster, newMaster, faultAt: wall, outageMs: first.at - at, first, steps };
 }

@@ -17,6 +17,9 @@ const usualLimits = { timeoutMs: 3000, tries: 5 };
 
 type End = 'kill' | 'kill-postmaster' | 'stop';
 
+/** The re-pointed standby was ahead of the promoted one. */
+export class StandbyDidNotFollow extends Error {}
+
 export class ByHand {
   readonly #site: Site;
   readonly #cluster: TestCluster;
@@ -42,7 +45,9 @@ export class ByHand {
       await this.#replaceStandbys();
       if (ms !== null) return ms;
     }
-    throw new Error(`by hand, the other standby did not follow the promoted one in ${tries} tries`);
+    throw new StandbyDidNotFollow(
+      `by hand, the other standby did not follow the promoted one in ${tries} tries`,
+    );
   }
 
   /** The same after a checkpoint and a fast shutdown, from the old master's last acknowledged write. */
@@ -58,7 +63,7 @@ export class ByHand {
   async #once(end: End): Promise<number> {
     const ms = await this.#failOver(end);
     await this.#replaceStandbys();
-    if (ms === null) throw new Error('by hand, the promoted server acknowledged no write');
+    if (ms === null) throw new StandbyDidNotFollow('by hand, the promoted server acknowledged no write');
     return ms;
   }
 

@@ -28,8 +28,9 @@ import { measureRandomFaults } from './random-faults.js';
 import { measureDetection, measureRelease } from './release.js';
 import { measureRoleChecks } from './role-checks.js';
 import { measureSecondFaults } from './second-faults.js';
-import { measureSessions } from './sessions.js';
+import { measureSessions, sessionCases } from './sessions.js';
 import { Site } from './site.js';
+import { measureStatements } from './statements.js';
 import { measureManyTables, measureUpgrade } from './upgrade.js';
 import { measureWarming } from './warm.js';
 import { measureWatching } from './watching.js';
@@ -44,7 +45,8 @@ const cases = {
   },
   freeze1s: { runs: 9, what: 'the same at T = 1 s' },
   nodes5: { runs: 3, what: 'a crash with 5 nodes, against 3 nodes' },
-  nodes9: { runs: 3, what: 'a crash with 9 nodes, against 3 nodes' },
+  nodes9: { runs: 5, what: 'a crash with 9 nodes, against 3 nodes' },
+  statements: { runs: 3, what: 'the statements of a crash with 3 and with 9 nodes' },
   replicas: { runs: 3, what: 'a crash with 3 nodes and 8 replicas, against 3 nodes alone' },
   pgbench: { runs: 5, what: 'a crash under pgbench, against the same by hand' },
   slow: {
@@ -62,9 +64,14 @@ const cases = {
     what: 'the same loads, doubled until the master is killed, against the last release; needs root',
   },
   sessions: {
-    runs: 3,
+    runs: 5,
     what: 'a crash and a switchover with 100 and 1,000 sessions, against the same by hand',
   },
+  postmaster: {
+    runs: 5,
+    what: 'a dead postmaster with 1,000 sessions, against the same by hand; needs root',
+  },
+  standbys: { runs: 5, what: 'a crash with 1,000 sessions on each standby, against the same by hand' },
   watching: {
     runs: 1,
     what: "an idle master's statements, logins and CPU after init, against the last release",
@@ -95,7 +102,7 @@ const usage = `npm run bench [-- options]
   --http SECONDS    the length of a run of http (default 10)
   --tables N        the tables of tables (default 10000)
   --rows KIND       only the frozen or only the new rows of warm
-  --gate on|off     load, maxload, sessions and watching only with or only without the commit gate
+  --gate on|off     the cases from load to watching only with or only without the commit gate
   --peers PARTS     only these parts of peers: ${peerParts.join()}
   --bin DIR         PostgreSQL's programs in DIR
   --json FILE       writes every measured value there too
@@ -201,6 +208,7 @@ await run(['crash', 'switchover', 'freeze', 'freeze1s'], () =>
 );
 await run(['nodes5'], (runs) => measureManyNodes(site, { nodes: 5 }, 1.5, runs));
 await run(['nodes9'], (runs) => measureManyNodes(site, { nodes: 9 }, 3, runs));
+await run(['statements'], (runs) => measureStatements(site, runs));
 await run(['replicas'], (runs) => measureManyNodes(site, { nodes: 3, replicas: 8 }, 2, runs));
 await run(['pgbench'], (runs) => measureUnderPgbench(site, runs));
 await run(
@@ -227,7 +235,12 @@ for (const hasGate of gates.map((one) => one === 'on')) {
   const whyNoLoad = () => (process.getuid?.() === 0 ? whyNot() : 'only root can favour a worker');
   await run(['load'], (runs) => measureLoads(site, hasGate, runs), whyNoLoad);
   await run(['maxload'], () => measureMaxLoads(site, hasGate), whyNoLoad);
-  await run(['sessions'], (runs) => measureSessions(site, hasGate, runs), whyNot);
+  for (const name of ['sessions', 'postmaster', 'standbys'] as const)
+    await run(
+      [name],
+      (runs) => measureSessions(site, sessionCases[name], hasGate, runs),
+      name === 'postmaster' ? whyNoLoad : whyNot,
+    );
   await run(['watching'], () => measureWatching(site, hasGate), whyNot);
 }
 await run(['idle'], (runs) => measureIdle(site, Number(values.idle), runs));

@@ -23,6 +23,7 @@ export class WithPgkeeper {
   /** Of the crashes: ms from the kill to each step. */
   readonly #steps = new Map<string, number[]>();
   #settledAt = performance.now();
+  #lastFaultAt = 0;
   #lostRows = 0;
   #announcedWins = 0;
 
@@ -30,6 +31,11 @@ export class WithPgkeeper {
     this.#keepaliveMs = keepaliveMsOf(layout);
     this.#site = site;
     this.#cluster = cluster;
+  }
+
+  /** On the wall clock. */
+  get lastFaultAt(): number {
+    return this.#lastFaultAt;
   }
 
   /** Acknowledged rows that a new master lacked, in all runs. */
@@ -94,7 +100,8 @@ export class WithPgkeeper {
     );
     // T counts from the last answered poll. After a fixed wait, every run would hit the same point between two polls.
     if (fault === 'freeze') await delay(Math.random() * this.#keepaliveMs);
-    const { newMaster, outageMs, steps } = await failOver(this.#cluster, writer, fault, 60_000);
+    const { newMaster, faultAt, outageMs, steps } = await failOver(this.#cluster, writer, fault, 60_000);
+    this.#lastFaultAt = faultAt;
     if (fault === 'freeze') {
       master.worker.thaw();
       master.server.thaw();
