@@ -1,4 +1,5 @@
 /** Kills all processes of one PostgreSQL server. No timeout here prevents a signal: it only limits the wait for their exit. */
+import { existsSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import {
   findServerProcess,
@@ -13,6 +14,7 @@ import { readFileOrEmpty } from './read-file-or-empty.js';
 const stuckAfterMs = 100;
 /** While killed processes exit, a scan for new ones follows after this time, and a millisecond for each. */
 const rescanAfterMs = 10;
+const killedPollMs = 100;
 const sigkillBit = 1n << 8n;
 
 /** Signals each process as soon as the scan finds it. Returns them. */
@@ -127,4 +129,10 @@ export function killServer(dataDirectory: string, timeoutMs: number): Promise<bo
     timeoutMs,
     (one, waitedMs) => waitedMs < stuckAfterMs || !countsAsEnded(one),
   );
+}
+
+/** Waits for the processes that `killServer` has left. They hold the shared memory, and may still finish a write. */
+export async function untilKilledHaveExited(dataDirectory: string): Promise<void> {
+  while (existsSync(dataDirectory) && hasServerProcess(dataDirectory, countsAsEnded))
+    await delay(killedPollMs);
 }

@@ -1,7 +1,5 @@
 /** Implements the OwnServer port with ServerControl. Reports the outcome of each request as an event. */
 
-import { existsSync } from 'node:fs';
-import { setTimeout as delay } from 'node:timers/promises';
 import type { Lsn } from '../core/formats/lsn.js';
 import { UnknownFormat } from '../core/formats/unknown-format.js';
 import type { RejoinMode } from '../core/model/effects.js';
@@ -15,10 +13,9 @@ import { isUnwritableError } from './configuration-change.js';
 import { clearStaleMark, hasStaleMark } from './copy/stale-mark.js';
 import type { Disk } from './disk/disk.js';
 import { markAfterThaw, markTimeoutMs } from './disk/frozen-fence.js';
-import { countsAsEnded, killServer, suspendServer } from './kill.js';
+import { killServer, suspendServer, untilKilledHaveExited } from './kill.js';
 import { isRemembered, type KnownNode, NoMasterFound } from './known-nodes.js';
 import { PostmasterWatch } from './postmaster-watch.js';
-import { hasServerProcess } from './processes.js';
 import { unknownControlFormat } from './readable-formats.js';
 import {
   copyReasons,
@@ -31,7 +28,6 @@ import type { ServerControl } from './server-control.js';
 
 const endTimeoutMs = 10_000;
 const startTimeoutMs = 60_000;
-const killedPollMs = 100;
 /** A kill waits this long to learn whether the disk responds. A new process would take as long. */
 const quickWriteMs = 15;
 
@@ -164,9 +160,7 @@ export class LocalServer implements OwnServer {
     await this.#disk.untilResponding();
     await this.#lateMark;
     await this.#clearing;
-    const { dataDirectory } = this.#disk;
-    while (existsSync(dataDirectory) && hasServerProcess(dataDirectory, countsAsEnded))
-      await delay(killedPollMs);
+    await untilKilledHaveExited(this.#disk.dataDirectory);
   }
 
   /**

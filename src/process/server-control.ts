@@ -32,7 +32,7 @@ import { markStale } from './copy/stale-mark.js';
 import { endOrphanedRewind, finishSwap, readUnfinished, type Unfinished } from './copy/unfinished-data.js';
 import { forgetHandover, writeFence, writeStandbySignal } from './fence-files.js';
 import { dropMissingGate } from './gate-library.js';
-import { endAllProcesses } from './kill.js';
+import { endAllProcesses, untilKilledHaveExited } from './kill.js';
 import { type KnownNode, knownNodes, rememberNodes } from './known-nodes.js';
 import { learnLogFile, logFileForStart } from './log-file.js';
 import { postmasterEnvironment } from './postmaster.js';
@@ -262,6 +262,7 @@ class LocalServerControl implements ServerControl {
     if (as === 'standby') removeConflictSlot(this.#data);
     if (as === 'standby' && this.#keepsStandbyDown) return new Promise(() => undefined);
     const fencings = this.#fencings;
+    await untilKilledHaveExited(this.#data);
     const logFile = await logFileForStart(this.#data);
     if (as === 'master') await this.#refuseStoppedUnit();
     // A start as master would remove the fence.

@@ -20,12 +20,16 @@ export function watchVoters(k: Keeper, turn: Turn, except: Link | null = null): 
 
 /**
  * For a node that waits until another one is master: N such nodes would send N x N polls in every heartbeat of that
- * election. The interval still leaves no gap in which this worker would forget its ballots (links.ts).
+ * election. Once a peer is late, all are polled as usual, because the next candidates may be lost with it.
  */
 export function watchVotersSlowly(k: Keeper, turn: Turn): void {
-  for (const link of k.links.values()) {
-    const isPeer = link !== masterLink(k) && link !== ownLink(k);
-    watchVoter(k, turn, link, isPeer ? k.settings.leaseTtlMs / 2 : heartbeatMs(k));
+  const isPeer = (link: Link): boolean => link !== masterLink(k) && link !== ownLink(k);
+  const links = [...k.links.values()];
+  if (links.some((link) => isPeer(link) && link.session === 'late')) return watchVoters(k, turn);
+  for (const link of links) {
+    // A gap in the polls would make this worker forget its ballot (links.ts).
+    const isSlow = isPeer(link) && link.foughtFor === 0;
+    watchVoter(k, turn, link, isSlow ? k.settings.leaseTtlMs / 2 : heartbeatMs(k));
   }
 }
 

@@ -302,6 +302,9 @@ export function evaluateSuspicion(k: Keeper, turn: Turn, role: Standby): Verdict
       (!suspicion.fast || hasCrashEvidence(k, link)) &&
       k.now - suspicion.since < 2 * k.settings.keepaliveTimeMs;
     if (late && !ageing) return ended(k, turn, role, 'master-seen-by-peer', hearer.name);
+    // The peers get their time to answer when the stream has ended.
+    if (ageing && suspicion.fast)
+      role.suspicion = { ...suspicion, deadline: k.now + pollTimeoutMs(k.settings) };
     wake(k, turn, hearer.until);
     if (ageing) wake(k, turn, suspicion.since + 2 * k.settings.keepaliveTimeMs);
     return 'pending';

@@ -45,7 +45,7 @@ export function stepVote(k: Keeper, turn: Turn, e: Election): void {
     needsMoreVotes(k) || lacksMembers(k, e) || [...k.links.values()].some((link) => isNoticeEnding(k, link));
   const timeoutMs = voteTimeoutOf(k, e, wantsMore);
   if (!due(k, turn, e.phaseAt + timeoutMs))
-    tryVotes(k, turn, asked, claim ? 50 : votePauseMs(k, e), claim ? 0 : voteWaitMs(k));
+    tryVotes(k, turn, asked, claim ? 50 : votePauseMs(k, e), claim ? 0 : voteWaitMs(k, e));
   const needed = neededVotes(k);
   const held = heldVoters(k);
   const awaitsMore = awaitRemainingVotes(k, turn, e, asked);
@@ -128,8 +128,10 @@ function votePauseMs(k: Keeper, e: Election): number {
 }
 
 /** A try waits on the voter, so the vote passes to this worker as soon as the old master frees it. */
-function voteWaitMs(k: Keeper): number {
-  return Math.min(125, Math.floor(pollTimeoutMs(k.settings) / 4));
+function voteWaitMs(k: Keeper, e: Election): number {
+  // The holder of a majority waits for the first refusals.
+  const maxMs = k.now - e.phaseAt < 50 ? 50 : 125;
+  return Math.min(maxMs, Math.floor(pollTimeoutMs(k.settings) / 4));
 }
 
 /**

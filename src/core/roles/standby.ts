@@ -117,10 +117,11 @@ export function decideStandby(k: Keeper, turn: Turn, role: Standby): void {
   startElection(k, turn, 'failover', null, since);
 }
 
-/** True for a new master, until a poll shows that it has released the commits. */
+/** True until a poll shows that the master has released the commits. A poll from an older epoch precedes its promotion. */
 function isMasterUnderHold(k: Keeper): boolean {
   const link = masterLink(k);
-  return link?.session === 'open' && link.observation?.names === holdNames;
+  if (link?.session !== 'open' || link.observation?.names !== holdNames) return false;
+  return !link.observation.inRecovery || link.observation.registry?.epoch !== k.registry?.epoch;
 }
 
 const holdEveryMs = 10_000;

@@ -23,8 +23,9 @@ export const resumeLockObject = '(version % 2147483647)::int';
 /**
  * A condition on pg_locks `l`: this lock is an operator's request. Any role can take any advisory lock. So
  * the holder must be the worker's role, or a role that may call the function that takes the lock.
+ * A poll's pg_stat_activity lacks that session (activity.ts).
  */
 export const isOperatorsLock = (lockClass: number, functionName: string): string => `l.locktype = 'advisory'
     and l.granted and l.objsubid = 2 and l.classid = ${lockClass}
-    and exists (select from pg_stat_activity o where o.pid = l.pid and (pg_get_userbyid(o.usesysid) = current_user
+    and exists (select from pg_stat_get_activity(l.pid) o where o.pid = l.pid and (pg_get_userbyid(o.usesysid) = current_user
       or has_function_privilege(o.usesysid, to_regprocedure('${functionName}')::oid, 'execute')))`;

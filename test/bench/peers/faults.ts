@@ -1,4 +1,6 @@
 /** The faults of the comparison. Each is the same for all contenders. */
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { signalProcess } from '../../../src/process/processes.js';
 import type { TestNode } from '../../../src/testbed/cluster.js';
@@ -74,7 +76,8 @@ export const killedDaemon: Fault = {
 };
 
 function recordStay({ master, successor, record }: Scene): void {
-  record('the master stays', 'yes', Number(successor() === undefined && master.isRunning()));
+  const isMaster = master.isRunning() && !existsSync(join(master.dataDirectory, 'standby.signal'));
+  record('the master stays', 'yes', Number(successor() === undefined && isMaster));
 }
 
 export function withoutDaemons(signal: 'SIGTERM' | 'SIGKILL'): Fault {

@@ -87,7 +87,7 @@ export async function measurePeers(
     await inTurns(contenders, [
       ...times('crash', crash, runs),
       ...times('switchover', switchover, runs),
-      ...times('daemons', stoppedDaemon, 1),
+      ...times('daemons', stoppedDaemon, runs),
       ...times('cpu', cpuLimit, whyNoLimit === null ? 1 : 0),
     ]);
     // Timers decide the rest. The daemons get three more clusters, so that their waits overlap those of the lost hosts.
