@@ -189,6 +189,9 @@ begin
       then 'grant select, insert, update, delete on pgkeeper.rebuilds to %1$s' end,
     case when to_regclass('pgkeeper.health') is not null
       then 'grant select on pgkeeper.health, pgkeeper.findings to %1$s' end,
+    -- since version 0.7.0
+    case when to_regclass('pgkeeper.backups') is not null
+      then 'grant select, insert, update, delete on pgkeeper.backups to %1$s' end,
     'grant usage, select, update on all sequences in schema pgkeeper to %1$s',
     'grant execute on all functions in schema pgkeeper to %1$s',
 

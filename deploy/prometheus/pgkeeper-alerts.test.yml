@@ -473,7 +473,7 @@ tests:
           - exp_labels: { severity: warning, cluster_name: 'c' }
             exp_annotations:
               summary: 'Cluster c has no recent backup.'
-              description: 'Read the log of the backup job on the master. Check that the job writes pg_keeper.backup_status_file.'
+              description: 'Run pgkeeper status. For a backup job of your own or of the chart, read its log, and check that it writes pg_keeper.backup_status_file.'
       - alertname: PgkeeperBackupOverdue
         eval_time: 135m
         exp_alerts: []
@@ -493,4 +493,4 @@ tests:
           - exp_labels: { severity: warning, cluster_name: 'c' }
             exp_annotations:
               summary: 'Cluster c has no recent backup.'
-              description: 'Read the log of the backup job on the master. Check that the job writes pg_keeper.backup_status_file.'
+              description: 'Run pgkeeper status. For a backup job of your own or of the chart, read its log, and check that it writes pg_keeper.backup_status_file.'

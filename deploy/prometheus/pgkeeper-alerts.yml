@@ -193,7 +193,7 @@ groups:
           severity: warning
         annotations:
           summary: 'Cluster {{ $labels.cluster_name }} has no recent backup.'
-          description: 'Read the log of the backup job on the master. Check that the job writes pg_keeper.backup_status_file.'
+          description: 'Run pgkeeper status. For a backup job of your own or of the chart, read its log, and check that it writes pg_keeper.backup_status_file.'
 
       - alert: PgkeeperArchiveGap
         expr: increase(pgkeeper_decisions_total{code="archive-gap"}[1h]) > 0

@@ -4,6 +4,19 @@
 
 set local search_path = pg_catalog, pg_temp;
 
+create table pgkeeper.backups (
+  started_at        timestamptz not null,
+  ended_at          timestamptz,
+  node              text        not null,
+  type              text        not null,
+  state             text        not null default 'running',
+  detail            text        not null default '',
+  system_identifier bigint      not null,
+  constraint backups_pkey primary key (started_at),
+  constraint backups_type_check check (type in ('full', 'incr')),
+  constraint backups_state_check check (state in ('running', 'done', 'failed', 'interrupted'))
+) with (vacuum_truncate = off);
+
 create or replace function pgkeeper.version() returns text
 language sql immutable parallel safe
 set search_path = pg_catalog, pg_temp
@@ -278,3 +291,79 @@ create or replace view pgkeeper.history as
     offset 0) stop on true
   where u.code = 'upgraded'
   order by epoch, last_event;
+
+comment on table pgkeeper.backups is 'The runs of pg_keeper.backup_command. The backup tool may have expired some of them.';
+
+comment on column pgkeeper.backups.started_at is 'When the command started, by the clock of its node.';
+
+comment on column pgkeeper.backups.ended_at is 'When the command ended, or when a master found it interrupted.';
+
+comment on column pgkeeper.backups.node is 'Name of the master that ran the command.';
+
+comment on column pgkeeper.backups.type is 'What the command was asked for: full or incr.';
+
+comment on column pgkeeper.backups.state is 'running, then done, failed or interrupted.';
+
+comment on column pgkeeper.backups.detail is 'The end of the output, or the reason for the state.';
+
+comment on column pgkeeper.backups.system_identifier is 'That of the cluster. A major upgrade changes it, and earlier rows then do not count.';
+
+-- Roles that may use an old object of the kind may use the new one.
+do $do$
+declare
+  given record;
+begin
+  for given in
+    select pg_catalog.format('grant %s on %s %s to %I', x.privilege_type, n.kind, n.made, r.rolname) as statement
+    from (values ('table', 'pgkeeper.backups', 'pgkeeper.node_state')) as n(kind, made, alike)
+    cross join lateral (
+      select c.relacl as acl, c.relowner as owner from pg_catalog.pg_class c
+        where c.oid = case when n.kind <> 'function' then pg_catalog.to_regclass(n.alike) end
+      union all
+      select p.proacl, p.proowner from pg_catalog.pg_proc p
+        where p.oid = case when n.kind = 'function' then pg_catalog.to_regprocedure(n.alike) end) old
+    cross join lateral pg_catalog.aclexplode(old.acl) x
+    join pg_catalog.pg_roles r on r.oid = x.grantee
+    where x.grantee <> old.owner
+  loop
+    execute given.statement;
+  end loop;
+end
+$do$;
+
+do $do$
+declare
+  in_use boolean := exists (select from pgkeeper.node_info);
+  given  record;
+begin
+  for given in
+    with schemas as (select * from pg_namespace n where n.nspname in ('pgkeeper', 'pgkeeper_migrations')),
+    objects (type, name, schema, owner, acl) as (
+      select 'n', 'schema ' || s.oid::regnamespace::text, s.oid, s.nspowner, s.nspacl from schemas s
+      union all
+      select case c.relkind when 'S' then 'S' else 'r' end,
+          case c.relkind when 'S' then 'sequence ' else 'table ' end || c.oid::regclass::text, s.oid, c.relowner, c.relacl
+        from schemas s join pg_class c on c.relnamespace = s.oid
+      union all
+      select 'f', 'function ' || p.oid::regprocedure::text, s.oid, p.proowner, p.proacl
+        from schemas s join pg_proc p on p.pronamespace = s.oid)
+    select case a.grantee when 0 then 'public' else a.grantee::regrole::text end as grantee,
+        array_agg(format('%s on %s', a.privilege_type, o.name)) as rights
+      from objects o, aclexplode(o.acl) a
+      where a.grantee <> o.owner and o.name in ('table pgkeeper.backups')
+        and case a.grantee when 0 then true else not has_function_privilege(a.grantee, 'pg_promote(boolean, integer)', 'execute') end
+        and not (in_use and (a.privilege_type in ('SELECT', 'EXECUTE') or o.type = 'n' and a.privilege_type = 'USAGE'))
+        and exists (
+          select from pg_default_acl d, aclexplode(d.defaclacl) x
+          where d.defaclrole in (select e.owner from objects e) and d.defaclnamespace in (0, o.schema)
+            and d.defaclobjtype::text = o.type and x.grantee = a.grantee and x.privilege_type = a.privilege_type)
+      group by a.grantee
+  loop
+    execute (select string_agg(format('revoke %s from %s cascade', r, given.grantee), '; ') from unnest(given.rights) r);
+    if in_use then
+      raise warning 'role % could change the objects of pgkeeper through default privileges; those rights are revoked', given.grantee
+        using hint = 'Review pgkeeper.settings. If that role needs the rights, grant them again.';
+    end if;
+  end loop;
+end
+$do$;

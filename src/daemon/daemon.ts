@@ -184,6 +184,7 @@ export class Daemon {
         settings: () => this.settings,
         otherNodes: () => this.#worker.otherNodes(),
         hostConditions: () => this.#jobs.parts.hostWatch.conditions,
+        backup: () => this.#jobs.parts.backupWatch.status(),
         logins: () => this.#jobs.parts.logins.figures,
       },
       this.#logger,

@@ -44,6 +44,7 @@ export class JobList {
     const { sessionOnMaster, slots, archive, logical, space, streaming } = this.parts;
     const { masterLeaves, nodes } = now.view;
     slots.show(before, now);
+    this.parts.backups.onSituation(before, now);
     this.parts.readiness.onSituation(now);
     if (now.state.role !== before.state.role) scheduler.wake('readiness', loginPeriods.soonMs);
     if (masterLeaves && !before.view.masterLeaves) {
@@ -82,11 +83,14 @@ export class JobList {
 
   /** A reload may have changed pg_hba.conf, a certificate or a setting that an election needs. */
   onReload(): void {
+    this.parts.backups.refresh();
     this.parts.logins.soon();
     this.#options.scheduler.wake('readiness', loginPeriods.soonMs);
   }
 
   onSettings(): void {
+    this.parts.backups.review();
+    for (const name of ['backup', 'backup-watch'] as const) this.#options.scheduler.resume(name);
     this.parts.keepWarm.review();
     this.#upkeepSoon();
     this.#options.scheduler.resume('durability');
@@ -233,6 +237,9 @@ function jobsOf(options: JobOptions, parts: Parts): readonly Job<JobName>[] {
       when: isCalmMaster,
       run: (withSession) => withSession((client) => sampleLag(client, lag)),
     },
+    // It has no `stop`: the next worker adopts a running backup.
+    { name: 'backup', first: 0, everyMs: 1000, run: (withSession) => parts.backups.run(withSession) },
+    { name: 'backup-watch', everyMs: 2000, when: isCalmNode, run: () => parts.backupWatch.run() },
     {
       name: 'keep-warm',
       everyMs: 5000,

@@ -22,6 +22,8 @@ import type { Worker } from '../worker/worker.js';
 import { AddressWatch } from './jobs/address-watch.js';
 import { ArchiveAccess } from './jobs/archive-access.js';
 import { ArchiveUpkeep } from './jobs/archive-upkeep.js';
+import { BackupService } from './jobs/backups/backup-service.js';
+import { BackupWatch } from './jobs/backups/backup-watch.js';
 import { ClusterStart } from './jobs/cluster-start.js';
 import { DiagnosisPublisher } from './jobs/diagnosis-publisher.js';
 import { DurabilityNotice } from './jobs/durability-notice.js';
@@ -74,6 +76,8 @@ export type JobName =
   | 'requests'
   | 'settings'
   | 'lag'
+  | 'backup'
+  | 'backup-watch'
   | 'keep-warm'
   | 'durability'
   | 'zones'
@@ -131,6 +135,8 @@ export interface Parts {
   readonly archiveAccess: ArchiveAccess;
   readonly restarts: RestartService;
   readonly clusterSettings: SettingsUpkeep;
+  readonly backups: BackupService;
+  readonly backupWatch: BackupWatch;
   readonly keepWarm: KeepWarm;
   readonly durability: DurabilityNotice;
   readonly zoneNotice: NoticeSessions;
@@ -182,6 +188,7 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
     mayRun: () => situation().isCalm,
     givenUp: async () => ((await memory.read()).givenUp ?? []).map(({ name }) => name),
   });
+  const backups = new BackupService(common);
   const parts: Parts = {
     sessionOnMaster,
     logical,
@@ -232,6 +239,12 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
       readsArchiveByDefault: () => parts.archiveAccess.readsByDefault(),
       onReload: () => options.onAnswer(true),
     }),
+    backups,
+    backupWatch: new BackupWatch({
+      ...common,
+      service: backups,
+      onChange: () => void parts.logins.publish().then(() => parts.diagnosis.refresh()),
+    }),
     keepWarm: new KeepWarm({ ...common, registry: () => worker.registry }),
     durability: new DurabilityNotice(() => ({
       ...settings(),
@@ -257,6 +270,7 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
     logins: new LoginWatch({
       ...common,
       readiness: () => parts.readiness.report,
+      backup: () => parts.backupWatch.report,
       proxyGaps: () => parts.proxies.gaps,
       registry: () => (situation().view.masterLeaves ? null : worker.registry),
       wake: (inMs) => scheduler.wake('logins', inMs),

@@ -26,7 +26,7 @@ export interface HookOptions extends HookContext {
 }
 
 export interface HookRun extends Pick<HookCall, 'oldMaster' | 'newMaster' | 'epoch'> {
-  readonly hook: HookCall['hook'] | 'role' | 'event';
+  readonly hook: HookCall['hook'] | 'role' | 'event' | 'backup';
   readonly event: string;
   /** Variables without a placeholder. A new letter would change existing commands, such as `date +%s`. */
   readonly environment?: Readonly<Record<string, string>>;
@@ -63,15 +63,11 @@ export class CommandHooks implements Hooks {
 
 /** Runs one command and logs its outcome. Never rejects. */
 export async function runHook(command: string, run: HookRun, context: HookContext): Promise<HookOutcome> {
-  const values = valuesOf(run, context);
+  const { line, environment } = prepareHook(command, run, context);
   const started = performance.now();
   const timeoutMs = context.timeoutMs();
-  const environment = {
-    ...Object.fromEntries(Object.entries(values).map(([name, { value }]) => [`PGKEEPER_${name}`, value])),
-    ...run.environment,
-  };
   const runner = runnerFor(command, context.dataDirectory(), context.callersCommands?.());
-  const result = await runShell(fillPlaceholders(command, values), { timeoutMs, environment, ...runner });
+  const result = await runShell(line, { timeoutMs, environment, ...runner });
   const detail = result.ok ? result.output : describeFailure(`${run.hook}_command`, result, timeoutMs);
   const tookMs = Math.round(performance.now() - started);
   const outcome = { hook: run.hook, event: run.event, ok: result.ok, detail: maskConninfo(detail), tookMs };
@@ -79,7 +75,23 @@ export async function runHook(command: string, run: HookRun, context: HookContex
   return outcome;
 }
 
-function valuesOf(run: HookRun, context: HookContext): Readonly<Record<string, HookValue>> {
+type HookNode = Pick<HookContext, 'nodeName' | 'dataDirectory' | 'conninfoOf'>;
+
+/** The command with its placeholders filled, and its variables. */
+export function prepareHook(
+  command: string,
+  run: HookRun,
+  node: HookNode,
+): { readonly line: string; readonly environment: Readonly<Record<string, string>> } {
+  const values = valuesOf(run, node);
+  const environment = {
+    ...Object.fromEntries(Object.entries(values).map(([name, { value }]) => [`PGKEEPER_${name}`, value])),
+    ...run.environment,
+  };
+  return { line: fillPlaceholders(command, values), environment };
+}
+
+function valuesOf(run: HookRun, context: HookNode): Readonly<Record<string, HookValue>> {
   const subject = run.hook === 'fencing' ? (run.oldMaster ?? '') : context.nodeName;
   const address = addressOf(context.conninfoOf(subject) ?? '');
   return {

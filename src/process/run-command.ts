@@ -38,6 +38,8 @@ export interface CommandOptions {
   readonly readsAll?: boolean;
   /** Kills the program and the processes that it has started. */
   readonly signal?: AbortSignal;
+  /** The child leads a process group. */
+  readonly onSpawn?: (child: ChildProcess) => void;
 }
 
 const keptOutput = 4000;
@@ -175,6 +177,7 @@ export function runProgram(
       resolve({ ok: false, output: '', timedOut: false, exitCode: null, exit: child.message });
       return;
     }
+    options.onSpawn?.(child);
     const take = (chunk: Buffer) => {
       const text = chunk.toString('utf8');
       options.onOutput?.(text);

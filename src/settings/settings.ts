@@ -13,6 +13,7 @@ import {
   directory,
   duration,
   integer,
+  interval,
   listenAddress,
   oneOf,
   onOff,
@@ -20,6 +21,7 @@ import {
   sampleInterval,
   size,
   sizeLimit,
+  timeOfDay,
   type ValueType,
 } from './value-types.js';
 
@@ -36,6 +38,7 @@ const longestGraceMs = 86_400_000;
 /** What a new cluster gets, and what `check` advises. */
 export const usualWorkerGrace = '60s';
 const longestWarmingMs = 3_600_000;
+const longestBackupIntervalMs = 366 * 86_400_000;
 /** 100 years. No timer uses this value, so it may exceed the usual limit. */
 const longestRetentionMs = 36_500 * 86_400_000;
 
@@ -168,6 +171,25 @@ export const settingsTable = {
     command,
     '',
     'shell command that restores a backup into the empty directory %d (default pg_basebackup)',
+  ),
+  backupCommand: setting(
+    'backup_command',
+    command,
+    '',
+    'shell command with which the master takes a backup; %v is full or incr',
+  ),
+  backupEveryMs: setting('backup_every', interval(longestBackupIntervalMs), '1d', 'time between backups'),
+  backupFullEveryMs: setting(
+    'backup_full_every',
+    interval(longestBackupIntervalMs),
+    '7d',
+    'time between full backups',
+  ),
+  backupAtMs: setting(
+    'backup_at',
+    timeOfDay,
+    '02:00',
+    'time of day, in UTC, from which the times between backups count',
   ),
   readArchive: setting(
     'read_archive',
@@ -308,7 +330,7 @@ export const settingsTable = {
     'backup_status_file',
     anyText('FILE'),
     '',
-    'file in which a backup job records its last backup, for the metrics',
+    'file in which a backup job of your own records its last backup',
   ),
   ownConninfo: setting(
     'conninfo',

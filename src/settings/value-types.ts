@@ -97,6 +97,27 @@ export const sampleInterval: ValueType<number> = {
   },
 };
 
+/** In ms. It needs a unit: a 7 that was meant as days would run a job every 7 seconds. */
+export function interval(maxMs: number): ValueType<number> {
+  return {
+    placeholder: 'DURATION',
+    parse: (text, refuse) =>
+      /^[\s\d.+]+$/.test(text)
+        ? refusedNumber(refuse, 'needs a unit, as in 6h or 7d')
+        : duration(1000, maxMs).parse(text, refuse),
+  };
+}
+
+/** In ms after midnight. */
+export const timeOfDay: ValueType<number> = {
+  placeholder: 'HH:MM',
+  parse: (text, refuse) => {
+    const match = /^([01]?\d|2[0-3]):([0-5]\d)( ?UTC)?$/i.exec(text.trim());
+    if (match === null) return refusedNumber(refuse, 'must be a time of day in UTC, as in 02:00');
+    return (Number(match[1]) * 60 + Number(match[2])) * 60_000;
+  },
+};
+
 /** In bytes. */
 export const size: ValueType<number> = {
   placeholder: 'SIZE',

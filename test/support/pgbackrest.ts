@@ -26,11 +26,15 @@ export class PgBackRest {
   /** The start of each command line. */
   readonly tool: string;
 
-  constructor(cluster: { readonly folder: string }) {
+  /** `more` are lines for the section [global]. */
+  constructor(cluster: { readonly folder: string }, more = '') {
     const repository = freshFolder(cluster.folder, 'repository');
     const file = join(cluster.folder, 'pgbackrest.conf');
     const options = `repo1-path=${repository}\nlock-path=${repository}/lock\nspool-path=${repository}/spool`;
-    writeFileSync(file, `[global]\n${options}\nlog-level-file=off\ncompress-type=lz4\nstart-fast=y\n`);
+    writeFileSync(
+      file,
+      `[global]\n${options}\nlog-level-file=off\ncompress-type=lz4\nstart-fast=y\n${more}\n`,
+    );
     this.repository = repository;
     this.tool = `pgbackrest --config=${file} --stanza=main`;
   }

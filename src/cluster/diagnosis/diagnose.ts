@@ -18,6 +18,7 @@ import { failoverLosses, lossFindings } from './moves/losses.js';
 import { comparisonFindings } from './prerequisites/comparison.js';
 import { archiveFindings } from './subjects/archive.js';
 import { archiveReaderFindings } from './subjects/archive-readers.js';
+import { backupFindings } from './subjects/backups.js';
 import { clockFindings } from './subjects/clocks.js';
 import { diskFindings } from './subjects/disks.js';
 import { durabilityFindings } from './subjects/durability.js';
@@ -106,6 +107,7 @@ function factFindings({
     ...walSpaceFindings(cluster),
     ...archiveFindings(cluster),
     ...archiveReaderFindings(cluster),
+    ...backupFindings(cluster),
     ...proxyFindings(cluster),
     ...hostFindings(cluster),
     ...unappliedFindings(cluster),

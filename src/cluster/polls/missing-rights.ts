@@ -27,6 +27,7 @@ const tableRights = pairs({
   hba: everyRow,
   upgrade: everyRow,
   rebuilds: everyRow,
+  backups: everyRow,
   health: 'SELECT',
   findings: 'SELECT',
   cluster_state: 'SELECT, UPDATE',

@@ -120,6 +120,8 @@ export const reasons = {
   'wal-archived': 'archived {count} WAL segments that were still pending on this former master: {segments}',
   'archive-gap':
     'the WAL archive may lack {segments}: {why}; point-in-time recovery cannot cross a gap, so take a new base backup',
+  'backup-failed': 'the backup failed, and will be retried: {detail}',
+  'backup-overdue': 'backup overdue: {detail}',
   'clone-command-failed': '{detail}; copying the master directly instead',
   'logical-slot-lost':
     'the logical slot {slot} of database {database} did not survive the change of master from {master}; create it again and resynchronize its consumer',
@@ -319,6 +321,8 @@ const warnings: ReadonlySet<ReasonCode> = new Set<ReasonCode>([
   'failover-at-risk',
   'expires-soon',
   'archive-gap',
+  'backup-failed',
+  'backup-overdue',
   'clone-command-failed',
   'logical-slot-lost',
   'logical-slot-left',

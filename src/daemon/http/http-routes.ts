@@ -1,13 +1,10 @@
 /** Every path of the HTTP listener, wired to its source. */
 
-import { resolve } from 'node:path';
-import type { BackupStatus } from '../../http/metrics/backup-metrics.js';
 import { metricsRoute } from '../../http/metrics/metrics-route.js';
 import { roleChecks } from '../../http/role-checks.js';
 import type { Routes } from '../../http/route.js';
 import { serverFiguresReader } from '../../postgres/upkeep/server-figures.js';
 import type { NodeAddress } from './any-node.js';
-import { readBackupStatus } from './backup-status.js';
 import { clusterRoutes } from './cluster-routes.js';
 import { ClusterSnapshot } from './cluster-snapshot.js';
 import { dashboardRoutes } from './dashboard/routes.js';
@@ -20,10 +17,6 @@ export { listen } from '../../http/listener.js';
 export function createRoutes(sources: RouteSources): Routes {
   const snapshot = new ClusterSnapshot(() => serversOf(sources));
   const figures = serverFiguresReader(() => sources.settings().ownConninfo);
-  const backup = async (): Promise<BackupStatus | null> => {
-    const { backupStatusFile, dataDirectory } = sources.settings();
-    return backupStatusFile === '' ? null : readBackupStatus(resolve(dataDirectory ?? '', backupStatusFile));
-  };
   return new Map([
     ...roleChecks(sources),
     ...clusterRoutes(sources, snapshot, () => serversOf(sources)),
@@ -31,7 +24,7 @@ export function createRoutes(sources: RouteSources): Routes {
     ['/in-service', inServiceRoute(sources)],
     [
       '/metrics',
-      metricsRoute(sources, sources.tally, figures, sources.hostConditions, sources.logins, backup),
+      metricsRoute(sources, sources.tally, figures, sources.hostConditions, sources.logins, sources.backup),
     ],
     ['/metrics/cluster', findingMetricsRoute(sources, snapshot)],
   ]);

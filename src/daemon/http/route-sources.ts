@@ -1,4 +1,5 @@
 /** What the routes of the HTTP listener read from the worker. */
+import type { BackupStatus } from '../../http/metrics/backup-metrics.js';
 import type { DecisionTally } from '../../http/metrics/decision-tally.js';
 import type { LoginFigures } from '../../http/metrics/login-metrics.js';
 import type { NodeSource } from '../../http/route.js';
@@ -10,6 +11,7 @@ export interface RouteSources extends NodeSource {
   readonly settings: () => Settings;
   readonly tally: DecisionTally;
   readonly hostConditions: () => readonly HostCondition[];
+  readonly backup: () => Promise<BackupStatus | null>;
   readonly logins: () => LoginFigures;
   /** The other registered nodes, those that answer first. */
   readonly otherNodes: () => readonly NodeAddress[];

@@ -65,6 +65,7 @@ export class DiagnosisPublisher {
   #events = { lastId: '0', isNew: false, readAt: 0 };
   #uncopiedSince: number | null = null;
   #masterSince: number | null = null;
+  #isOutdated = false;
 
   constructor(options: DiagnosisPublisherOptions) {
     this.#options = options;
@@ -87,6 +88,11 @@ export class DiagnosisPublisher {
     }
     this.#uncopiedSince ??= now;
     return now - this.#uncopiedSince < waitForMasterMs ? this.#withdraw('busy') : this.#poll();
+  }
+
+  /** This worker's own report has changed without an event. */
+  refresh(): void {
+    this.#isOutdated = true;
   }
 
   stop(): void {
@@ -132,8 +138,9 @@ export class DiagnosisPublisher {
       // Each attempt of a blocked election changes the digest.
       if (hasChanged && ageMs < (worker.isMaster() ? pollAfterMs.change : waitForMasterMs)) return 'busy';
       const hasProgressed = digest.progress !== last.digest.progress && ageMs > pollAfterMs.progress;
-      if (!hasChanged && !hasProgressed && ageMs < last.againMs) return 'idle';
+      if (!hasChanged && !hasProgressed && !this.#isOutdated && ageMs < last.againMs) return 'idle';
     }
+    this.#isOutdated = false;
     const { ownConninfo: conninfo, nodeName } = settings();
     const cluster = await this.#session
       .run(conninfo, timeoutMs, (client) => pollCluster({ client, conninfo }, null, true, { name: nodeName }))

@@ -56,6 +56,7 @@ export interface LoginWatchOptions {
   readonly listenerDates: () => readonly EndDate[];
   readonly listenerError: () => string | undefined;
   readonly proxyGaps: () => readonly ProxyGap[];
+  readonly backup?: () => LoginReport['backup'];
   readonly readiness: () => Pick<LoginReport, 'faults' | 'electionError'>;
   readonly note: (note: Note) => void;
   /** Asks for an early run. */
@@ -171,6 +172,7 @@ export class LoginWatch {
       endDates: this.#endDates.filter((one) => endsSoon(one, Date.now())),
       listenerError: listenerError(),
       proxyGaps: proxyGaps(),
+      backup: this.#options.backup?.(),
       ...readiness(),
     };
     this.#published = this.#published

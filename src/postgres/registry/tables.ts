@@ -214,6 +214,16 @@ export interface RebuildsTable {
   readonly changed_at: Generated<Date>;
 }
 
+export interface BackupsTable {
+  readonly started_at: Date;
+  readonly ended_at: Date | null;
+  readonly node: string;
+  readonly type: string;
+  readonly state: Generated<string>;
+  readonly detail: Generated<string>;
+  readonly system_identifier: string;
+}
+
 /** The view; never written. */
 export interface ReplStatusView {
   readonly name: ColumnType<string, never, never>;
@@ -272,6 +282,7 @@ export interface Database {
   readonly health: HealthView;
   readonly findings: FindingsView;
   readonly rebuilds: RebuildsTable;
+  readonly backups: BackupsTable;
   readonly repl_status: ReplStatusView;
   readonly lag_samples: LagSamplesTable;
   readonly settings: SettingsTable;

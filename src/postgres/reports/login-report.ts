@@ -9,7 +9,9 @@ import { type FailoverEffect, parseEffect } from '../../text/failover-effect.js'
 import { oneLine } from '../../text/one-line.js';
 import { queryWithTimeout } from '../client/connect.js';
 import { type EndDate, endDateName } from '../client/end-dates.js';
+import { KeptSession } from '../client/kept-session.js';
 import { isWorkerSql } from '../client/worker-role.js';
+import type { BackupReport } from './backup-report.js';
 
 export const loginReportSession = 'pgkeeper logins';
 /** A login that has failed is tried again after this time. */
@@ -44,6 +46,8 @@ export interface LoginReport {
   /** Why the last of several elections in a row has failed. */
   readonly electionError?: string | undefined;
   readonly proxyGaps?: readonly ProxyGap[];
+  /** Null if no backup setting is set. Undefined if the worker does not know yet, or is older than 0.7.0. */
+  readonly backup?: BackupReport | null | undefined;
   readonly failures: readonly LoginFailure[];
   /** Only those that are near. */
   readonly endDates: readonly EndDate[];
@@ -84,6 +88,8 @@ type Entry =
   | readonly ['election', string]
   | readonly ['fault', string, string, string, string]
   | readonly ['more']
+  | readonly ['no-backups']
+  | readonly ['backup', number, number, boolean, boolean, number | null, string | null]
   | readonly ['failure', LoginFailure['login'], boolean, string, ...string[]]
   | readonly ['date', EndDate['kind'], string, number]
   | readonly ['proxy', string, ...string[]]
@@ -118,12 +124,21 @@ export function reportComment(report: LoginReport): string {
   ];
   if (listenerError !== undefined) entries.push(['listener', listenerError.slice(0, maxErrorCharacters)]);
   for (const { proxy, nodes } of proxyGaps) entries.push(['proxy', proxy, ...nodes]);
+  if (report.backup !== undefined) entries.push(backupEntry(report.backup));
   const kept: Entry[] = [];
   for (const entry of entries) if (inAscii([...kept, entry]).length <= maxCharacters) kept.push(entry);
   const lacksFault = entries.some(
     (one) => !kept.includes(one) && (one[0] === 'fault' || one[0] === 'failure'),
   );
   return inAscii(lacksFault ? [...kept, ['more']] : kept);
+}
+
+function backupEntry(backup: BackupReport | null): Entry {
+  if (backup === null) return ['no-backups'];
+  const { endedAt, intervalMs, isScheduled, isOverdue, runningSince, failure } = backup;
+  const error =
+    failure && failure.length > maxFaultCharacters ? `${failure.slice(0, maxFaultCharacters)}...` : failure;
+  return ['backup', endedAt, intervalMs, isScheduled, isOverdue, runningSince, error];
 }
 
 /** ASCII passes every server encoding. */
@@ -141,12 +156,24 @@ export async function showLoginReport(client: pg.Client, report: LoginReport): P
 export const loginReportSql = `(select substring(a.query from '^select -- (.*)$') from pg_stat_activity a
     where a.application_name = '${loginReportSession}' and ${isWorkerSql} order by a.backend_start desc limit 1)`;
 
+/** The report of the worker beside that server. */
+export async function fetchLoginReport(conninfo: string): Promise<LoginReport> {
+  const session = new KeptSession('pgkeeper report');
+  const { rows } = await session
+    .run(conninfo, timeoutMs, (client) =>
+      queryWithTimeout(client, `select ${loginReportSql} as comment`, [], timeoutMs),
+    )
+    .finally(() => session.end());
+  return parseLoginReport((rows[0]?.['comment'] ?? null) as string | null);
+}
+
 /** An entry of a newer release is left out. A comment that was cut counts as a fault. */
 export function parseLoginReport(comment: string | null): LoginReport {
   const report = { failures: [] as LoginFailure[], endDates: [] as EndDate[] };
   const errors: { listenerError?: string; electionError?: string } = {};
   const faults: Fault[] = [];
   const proxyGaps: ProxyGap[] = [];
+  let backup: LoginReport['backup'];
   try {
     for (const entry of JSON.parse(comment ?? '[]') as readonly Entry[]) {
       if (entry[0] === 'failure') {
@@ -164,7 +191,18 @@ export function parseLoginReport(comment: string | null): LoginReport {
           text: oneLine(text),
           fix: oneLine(fix),
         });
-      } else if (entry[0] === 'more') faults.push(incomplete);
+      } else if (entry[0] === 'backup') {
+        const [, endedAt, intervalMs, isScheduled, isOverdue, runningSince, error] = entry;
+        backup = {
+          endedAt,
+          intervalMs,
+          isScheduled,
+          isOverdue,
+          runningSince,
+          failure: error && oneLine(error),
+        };
+      } else if (entry[0] === 'no-backups') backup = null;
+      else if (entry[0] === 'more') faults.push(incomplete);
       else if (entry[0] === 'election') errors.electionError = oneLine(entry[1]);
       else if (entry[0] === 'proxy') proxyGaps.push({ proxy: oneLine(entry[1]), nodes: entry.slice(2) });
       else if (entry[0] === 'listener') errors.listenerError = oneLine(entry[1]);
@@ -172,6 +210,7 @@ export function parseLoginReport(comment: string | null): LoginReport {
     return {
       ...report,
       ...errors,
+      ...(backup !== undefined && { backup }),
       ...(faults.length > 0 && { faults }),
       ...(proxyGaps.length > 0 && { proxyGaps }),
     };

@@ -17,6 +17,7 @@ const groups: Readonly<Record<string, readonly string[]>> = {
   PgBouncer: keeper('pgbouncer'),
   'the jobs of pg_cron': [cronSwitch],
   clone_command: keeper('clone_command'),
+  'scheduled backups': keeper('backup_command'),
   'the HTTP listener': keeper('http_listen'),
   'waiting for the old standbys': ['synchronous_standby_names', 'synchronized_standby_slots'],
   primary_conninfo: ['primary_conninfo'],

@@ -235,7 +235,9 @@ function report(
   if (options.json === true)
     printJson({ state: 'upgraded', from, to, master, linked, copied, paused, warnings });
   else print(`the cluster runs PostgreSQL ${to}; the master is ${master}`);
-  printStderr('Take a base backup now: no older backup can be recovered past this upgrade.');
+  printStderr(
+    'Take a base backup now: no older backup can be recovered past this upgrade. If pg_keeper.backup_command is set, the master does that.',
+  );
   return exitCodes.done;
 }
 

@@ -124,6 +124,13 @@ describe('the values of the chart', { skip: whyNoHelm() }, () => {
       );
   });
 
+  test('backups get no second schedule', () => {
+    const own = 'settings: {pg_keeper.backup_command: my-backup}';
+    assert.match(settingsOf(own), /backup_command = 'my-backup'/);
+    assert.doesNotMatch(settingsOf(backup), /backup_command/);
+    assert.throws(() => settingsOf(backup + own), /schedules the backups already/);
+  });
+
   test('backups bring an archive_timeout, which a setting overrides', () => {
     const timeouts = (values: string): unknown => settingsOf(values).match(/^archive_timeout.*/gim);
     assert.equal(timeouts(''), null);

@@ -22,6 +22,8 @@ describe('a major upgrade by copies', { concurrency: false, skip: whyNoUpgrade }
   ];
   // As stanza-upgrade does, this gives the new version a place of its own in the archive.
   const prepare = `mv ${archive} ${archive}.old && mkdir ${archive} && echo 'WARN: no backup yet'`;
+  const backups = async (): Promise<string> =>
+    (await n1.query('select * from pgkeeper.backups order by 1')).map((r) => `${r.type} ${r.state}`).join();
 
   after(async () => {
     await replica.remove();
@@ -35,6 +37,7 @@ describe('a major upgrade by copies', { concurrency: false, skip: whyNoUpgrade }
       await scene.begin(
         // Its worker must not run beside pg_upgrade.
         ...['--set', 'shared_preload_libraries=pg_prewarm'],
+        ...['--set', 'pg_keeper.backup_command=true', '--set', 'pg_keeper.backup_every=366d'],
         '--set',
         'archive_mode=on',
         '--set',
@@ -104,6 +107,7 @@ describe('a major upgrade by copies', { concurrency: false, skip: whyNoUpgrade }
         new RegExp(`runs PostgreSQL ${target.major}, but nothing is archived until.*not today`),
       );
       assert.deepEqual(readdirSync(archive), segments);
+      assert.equal(await backups(), 'full done');
       assert.match(
         (await scene.run(n1, 'status')).out.replace(/\s+/g, ' '),
         /n1 has archive_mode on and no archive_command/,
@@ -118,6 +122,7 @@ describe('a major upgrade by copies', { concurrency: false, skip: whyNoUpgrade }
     assert.deepEqual([result.state, result.linked, result.copied], ['upgraded', [], ['n2', 'n3', 'r1']]);
     assert.match(result.warnings.join('\n'), /on n1: the command of --keep-archive: WARN: no backup yet/);
     assert.match(readdirSync(archive).join(), /^00000001/);
+    await until('the new version has a full backup', async () => (await backups()) === 'full done,full done');
     assert.deepEqual(
       await scene.majors(),
       hosts.map(() => target.major),

@@ -151,6 +151,15 @@ const described: Described = {
     message: ['text', 'NOT NULL', 'never given'],
     fix: ['text', 'NOT NULL', 'never given'],
   },
+  backups: {
+    started_at: ['timestamp with time zone', 'NOT NULL', 'must be given'],
+    ended_at: ['timestamp with time zone', 'NULL', 'may be left out'],
+    node: ['text', 'NOT NULL', 'must be given'],
+    type: ['text', 'NOT NULL', 'must be given'],
+    state: ['text', 'NOT NULL', 'may be left out'],
+    detail: ['text', 'NOT NULL', 'may be left out'],
+    system_identifier: ['bigint', 'NOT NULL', 'must be given'],
+  },
   rebuilds: {
     name: ['text', 'NOT NULL', 'must be given'],
     state: ['text', 'NOT NULL', 'may be left out'],

@@ -43,6 +43,10 @@ back_up() {
   ! query 'show transaction_timeout' > /dev/null || PGOPTIONS+=' -c transaction_timeout=0'
   pgbackrest stanza-create && info=$(pgbackrest info --output=json) || return 1
   has_backup FDI "$1" && return 0
+  if [ "$(query "select trim(current_setting('pg_keeper.backup_command', true)) <> ''")" = t ]; then
+    echo 'pg_keeper.backup_command is set, so this backup is left to the worker.'
+    return 0
+  fi
   has_backup F "$(due_since "$FULL_EVERY")" || type=full
   pgbackrest backup --type=$type && echo "The $type backup is complete."
 }

@@ -75,6 +75,9 @@
 {{- $fixed := list "port" "listen_addresses" "data_directory" "hba_file" "unix_socket_directories" "ssl" "ssl_cert_file" "ssl_key_file" "pg_keeper.node_name" "pg_keeper.http_listen" "pg_keeper.http_cert_file" "pg_keeper.http_key_file" }}
 {{- if .Values.backup.enabled }}{{ $fixed = concat $fixed (list "archive_mode" "archive_command") }}{{ end }}
 {{- range keys .Values.settings }}
+{{- if and $.Values.backup.enabled (regexMatch "^pg_keeper[.]backup_(command|every|full_every|at)$" (lower .)) }}
+{{- fail (printf "backup.enabled schedules the backups already. Remove %s from settings, and use backup.every, backup.fullEvery and backup.at." .) }}
+{{- end }}
 {{- if has (lower .) $fixed }}
 {{- fail (printf "The chart sets %s itself. Remove it from settings." .) }}
 {{- end }}

@@ -1,6 +1,6 @@
 /** Reads backup_status_file, in which a backup job records its last backup. */
 import { readFile, stat } from 'node:fs/promises';
-import { type BackupStatus, unknownBackup } from '../../http/metrics/backup-metrics.js';
+import { type BackupStatus, unknownBackup } from '../../../http/metrics/backup-metrics.js';
 
 const largestBytes = 100;
 /** Ten digits refuse a time in milliseconds, which would never be overdue. */

@@ -1,0 +1,22 @@
+/** When the next backup is due, and of which type. Pure. The chart's back-up.sh has the same periods. */
+import type { BackupHistory, BackupType } from '../../../postgres/upkeep/backups.js';
+import type { Settings } from '../../../settings/settings.js';
+
+export type Schedule = Pick<Settings, 'backupEveryMs' | 'backupFullEveryMs' | 'backupAtMs'>;
+
+/** Periods count from a Sunday, so that a weekly backup falls on one. */
+const firstSunday = Date.UTC(1970, 0, 4);
+const firstRetryMs = 60_000;
+const maxRetryMs = 3_600_000;
+
+/** Null if none is due. Any number of missed periods makes one backup due. */
+export function dueBackup(history: BackupHistory, schedule: Schedule, now: number): BackupType | null {
+  const { lastStartedAt, lastFullStartedAt, lastFailure, failures } = history;
+  const { backupEveryMs, backupFullEveryMs, backupAtMs } = schedule;
+  const isInPeriod = (at: number | null, periodMs: number): boolean =>
+    at !== null && at >= now - ((now - firstSunday - backupAtMs) % periodMs);
+  if (history.awaitsArchive || isInPeriod(lastStartedAt, backupEveryMs)) return null;
+  const retryMs = Math.min(firstRetryMs * 2 ** (failures - 1), maxRetryMs, backupEveryMs);
+  if (lastFailure !== null && now < lastFailure.endedAt + retryMs) return null;
+  return isInPeriod(lastFullStartedAt, backupFullEveryMs) ? 'incr' : 'full';
+}

@@ -1,0 +1,181 @@
+/**
+ * One run of backup_command. It outlives its worker, because a backup may take hours. A file in the data directory
+ * gives the next worker its process and its result. The run never outlives the postmaster.
+ */
+import { constants } from 'node:fs';
+import { open, readFile, unlink } from 'node:fs/promises';
+import { getPriority } from 'node:os';
+import { join } from 'node:path';
+import type { BackupOutcome } from '../postgres/upkeep/backups.js';
+import { oneLine } from '../text/one-line.js';
+import { shellCommandOf } from './raw-text.js';
+import { type CommandResult, runProgram } from './run-command.js';
+
+/** Backup tools and pg_rewind skip names that begin with pgsql_tmp. */
+const fileName = 'pgsql_tmp_backup';
+const maxOutputBytes = 4000;
+/** The time between SIGTERM and SIGKILL. */
+const killDelayMs = 1000;
+/** A daemon that the command has started may keep the output open for ever. */
+const outputWaitMs = 3000;
+
+/** The file gets "STARTED_AT PID", then "EXIT_CODE UNIX_TIME", then the end of the output. */
+const supervisor = `started_at=$1 file=$2 niceness=$3 command=$4
+read -r postmaster < "$PGKEEPER_DATA_DIRECTORY/postmaster.pid" || exit
+mask=$(umask); umask 077; rm -f "$file"; exec 3>> "$file"; umask "$mask"
+echo "$started_at $$" >&3 || exit
+exec > /dev/null 2>&1
+case $(cat /proc/self/oom_score_adj) in -*) echo 0 > /proc/self/oom_score_adj ;; esac
+(
+  trap '' TERM
+  while kill -0 "$postmaster" && kill -0 $$; do sleep 1; done
+  kill -TERM 0; sleep 1; kill -KILL 0
+) &
+watcher=$!
+{ nice -n "$niceness" /bin/sh -c "$command" 3>&-; echo "$? $(date +%s)" >&3; } 2>&1 | tail -c ${maxOutputBytes} >&3
+kill -KILL $watcher`;
+
+interface RunFile {
+  readonly startedAt: number;
+  readonly pid: number;
+  readonly end: { readonly exitCode: number; readonly at: number; readonly output: string } | null;
+}
+
+export class BackupProcess {
+  readonly startedAt: number;
+  readonly #path: string;
+  /** Null once the process has ended, because another one may get the number. */
+  #pid: number | null = null;
+  #isChild = false;
+  #result: CommandResult | null = null;
+  #interruption: string | null = null;
+
+  private constructor(dataDirectory: string, startedAt: number) {
+    this.#path = join(dataDirectory, fileName);
+    this.startedAt = startedAt;
+  }
+
+  static start(
+    dataDirectory: string,
+    startedAt: number,
+    command: string,
+    environment: Readonly<Record<string, string>>,
+  ): BackupProcess {
+    const run = new BackupProcess(dataDirectory, startedAt);
+    const values = [
+      String(startedAt),
+      run.#path,
+      String(Math.max(0, -getPriority())),
+      shellCommandOf(command),
+    ];
+    run.#isChild = true;
+    void runProgram('/bin/sh', ['-c', supervisor, 'pgkeeper-backup', ...values], {
+      timeoutMs: null,
+      asOwnerOf: dataDirectory,
+      environment,
+      onSpawn: (child) => {
+        run.#pid = child.pid ?? null;
+        child.unref();
+      },
+    }).then((result) => {
+      run.#pid = null;
+      run.#result = result;
+    });
+    return run;
+  }
+
+  /** The run that an earlier worker has left, which may have ended. */
+  static async adopt(dataDirectory: string): Promise<BackupProcess | null> {
+    const file = await readRunFile(join(dataDirectory, fileName));
+    if (file === null) return null;
+    const run = new BackupProcess(dataDirectory, file.startedAt);
+    if (await isSupervisor(file.pid, file.startedAt)) run.#pid = file.pid;
+    return run;
+  }
+
+  /** Ends the process group. It returns at once, and needs no disk. */
+  interrupt(reason: string): void {
+    const pid = this.#pid;
+    if (pid === null || this.#interruption !== null) return;
+    this.#interruption = reason;
+    signalGroup(pid, 'SIGTERM');
+    setTimeout(signalGroup, killDelayMs, pid, 'SIGKILL').unref();
+  }
+
+  /** Null while the command runs. */
+  async outcome(): Promise<BackupOutcome | null> {
+    if (!this.#isChild && this.#pid !== null && !(await isSupervisor(this.#pid, this.startedAt)))
+      this.#pid = null;
+    const isRunning = this.#pid !== null;
+    const file = await readRunFile(this.#path);
+    const end = file?.startedAt === this.startedAt ? file.end : null;
+    if (isRunning && (end === null || Date.now() < end.at + outputWaitMs)) return null;
+    const endedAt = end?.at ?? Date.now();
+    if (this.#interruption !== null) return { state: 'interrupted', endedAt, detail: this.#interruption };
+    if (end?.exitCode === 0) return { state: 'done', endedAt, detail: summaryOf(end.output) };
+    if (end !== null) {
+      const detail = [`exit code ${end.exitCode}`, summaryOf(end.output)].filter(Boolean).join(': ');
+      return { state: 'failed', endedAt, detail };
+    }
+    const result = this.#result;
+    if (result === null || result.exit.startsWith('signal'))
+      return { state: 'interrupted', endedAt, detail: 'its server stopped, or it was killed' };
+    const why = result.ok ? `its result is missing from ${this.#path}` : result.output || result.exit;
+    return { state: 'failed', endedAt, detail: oneLine(why) };
+  }
+
+  /** A file that stays does no harm: its row is no longer running. */
+  async forget(): Promise<void> {
+    await unlink(this.#path).catch(() => undefined);
+  }
+}
+
+/** The last error with its hints, or else the last lines. A tool's other output must not fill a short message. */
+function summaryOf(output: string): string {
+  const lines = output.trim().split('\n');
+  const error = lines.findLastIndex((line) => /\b(error|fatal):/i.test(line));
+  const kept =
+    error < 0
+      ? lines.slice(-3)
+      : lines.slice(error).filter((line, i) => i === 0 || /\b(hint|detail):/i.test(line));
+  // pgBackRest begins a line with the time and its process.
+  return oneLine(kept.map((line) => line.replace(/^[\d :.-]+P\d+ /, '')).join(' | '));
+}
+
+/** The worker may be root, and the server's user owns the directory. So no link is followed. */
+async function readRunFile(path: string): Promise<RunFile | null> {
+  const file = await open(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK).catch(
+    (error: NodeJS.ErrnoException) => (error.code === 'ENOENT' ? null : Promise.reject(error)),
+  );
+  if (file === null) return null;
+  const { buffer, bytesRead } = await file
+    .read({ buffer: Buffer.alloc(2 * maxOutputBytes) })
+    .finally(() => file.close());
+  const match = /^(\d{1,14}) (\d+)\n(?:(\d+) (\d{1,11})\n(.*))?/s.exec(buffer.toString('utf8', 0, bytesRead));
+  if (match === null) return null;
+  const [, startedAt, pid, exitCode, seconds, output = ''] = match;
+  const end =
+    exitCode === undefined ? null : { exitCode: Number(exitCode), at: Number(seconds) * 1000, output };
+  return { startedAt: Number(startedAt), pid: Number(pid), end };
+}
+
+async function isSupervisor(pid: number, startedAt: number): Promise<boolean> {
+  const words =
+    process.platform === 'linux'
+      ? await readFile(`/proc/${pid}/cmdline`, 'utf8').catch(() => '')
+      : (
+          await runProgram('ps', ['-ww', '-o', 'args=', '-p', String(pid)], {
+            timeoutMs: 5000,
+            readsAll: true,
+          })
+        ).output;
+  return words.replaceAll('\0', ' ').includes(` pgkeeper-backup ${startedAt} `);
+}
+
+function signalGroup(pid: number, signal: NodeJS.Signals): void {
+  try {
+    process.kill(-pid, signal);
+  } catch {
+    // The group has already exited.
+  }
+}
