@@ -40,6 +40,7 @@ export const testsOfFolders = {
   'src/proxy/': parallel('haproxy', 'last-master', 'proxy-second-day'),
   'src/upgrade/': parallel('major-upgrade'),
   'src/setup/restore/': parallel('from-backup'),
+  'src/setup/restore-copy/': parallel('restore-copy'),
   'src/setup/set-address/': parallel('new-addresses'),
   'src/setup/': [...mainPaths['init and join'], ...parallel('empty-hosts')],
   'src/daemon/http/': mainPaths.HTTP,

@@ -14,6 +14,7 @@ import { addPassword } from './password-command.js';
 import { addPlannedWork } from './planned-commands.js';
 import { addProxyConfig } from './proxy-command.js';
 import { addReplicas, addTakeOver } from './replica-commands.js';
+import { addRestore } from './restore-command.js';
 import { addSet } from './set-command.js';
 import { addInstallation, addNewNode } from './setup-commands.js';
 import { addClone, addRebuild, addRejoin } from './standby-commands.js';
@@ -54,6 +55,7 @@ function addCommands(program: Command, finish: Finish): void {
   addTakeOver(program, finish);
   addRebuild(program, finish);
   addRejoin(program, finish);
+  addRestore(program, finish);
 
   program.commandsGroup('Nodes and witnesses:');
   addNodes(program, finish);

@@ -2,9 +2,11 @@
  * Asks pgBackRest whether a new cluster may archive into its repository. If the stanza has a cluster, all volumes were
  * lost. An empty cluster would hide that from the applications, and could never archive.
  */
+
 import { dirname } from 'node:path';
 import { runShell } from '../process/run-command.js';
 import type { SettingValues } from '../setup/host/options.js';
+import { pgBackRestCallOf } from '../setup/restore/pgbackrest-call.js';
 import { oneLine } from '../text/one-line.js';
 import { parseBoolean } from '../text/setting-values.js';
 
@@ -18,24 +20,8 @@ const waysOn =
 /** The `info` command for the repository of archive_command. Null if that does not call pgBackRest. */
 export function infoCommandOf(settings: SettingValues): string | null {
   if (parseBoolean(settings['archive_mode'] ?? 'off') === false) return null;
-  const command = settings['archive_command'] ?? '';
-  const environment: string[] = [];
-  for (const call of command.match(/(?:"[^"]*"|'[^']*'|[^;&|"'])+/g) ?? []) {
-    const words: readonly string[] =
-      call
-        .replace(/^(\s*((if|then|else|do|!|\{)\s|\())+|\)\s*$/g, '')
-        .match(/(?:"[^"]*"|'[^']*'|[^\s"'])+/g) ?? [];
-    const at = words.findIndex((word) => /^([^=]*\/)?pgbackrest["']?$/.test(word));
-    if (['.', 'export', 'set'].includes(words[0] ?? '')) environment.push(`${call.trim()};`);
-    if (at < 0 || !words.includes('archive-push')) continue;
-    // `info` refuses most other options of archive-push. A value may follow its option as a word of its own.
-    const isKept = (word: string, i: number): boolean =>
-      i <= at ||
-      /^--(no-)?(config|stanza|repo)/.test(word) ||
-      /^--(config|stanza|repo)[^=]*$/.test(words[i - 1] ?? '');
-    return [...environment, ...words.filter(isKept), '--output=json', 'info'].join(' ').replaceAll('%%', '%');
-  }
-  return null;
+  const call = pgBackRestCallOf(settings['archive_command'] ?? '');
+  return call === null ? null : `${call} --output=json info`.replaceAll('%%', '%');
 }
 
 interface Status {

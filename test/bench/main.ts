@@ -11,6 +11,7 @@ import { gateFolder, whyNoGate } from '../support/gate-module.js';
 import { whyNoHosts } from '../support/hosts.js';
 import { whyNoEviction } from '../support/page-cache.js';
 import { hasPatroni } from '../support/patroni.js';
+import { whyNoPgBackRest } from '../support/pgbackrest.js';
 import { whyMissing } from '../support/shipped-config.js';
 import { whyNoSlowLinks } from '../support/slow-link.js';
 import { whyNoUpgrade } from '../support/upgrade-scene.js';
@@ -26,6 +27,7 @@ import { measurePeers, peerParts } from './peers/schedule.js';
 import { measurePoolReset } from './pool-reset.js';
 import { measureRandomFaults } from './random-faults.js';
 import { measureDetection, measureRelease } from './release.js';
+import { measureRestore } from './restore.js';
 import { measureRoleChecks } from './role-checks.js';
 import { measureSecondFaults } from './second-faults.js';
 import { measureSessions, sessionCases } from './sessions.js';
@@ -81,6 +83,7 @@ const cases = {
   http: { runs: 1, what: 'the latency of GET /primary' },
   upgrade: { runs: 3, what: 'a major upgrade to 18 at two sizes, against pg_upgrade --link alone' },
   tables: { runs: 1, what: "a major upgrade of many tables: pgkeeper's own time, and the workers' memory" },
+  restore: { runs: 3, what: 'restore open of 100 MB and 1 GB, against the same restore by hand' },
   warm: { runs: 3, what: 'reads of 750 MB after a switchover to a cold and to a warmed standby' },
   reset: { runs: 3, what: "what the reset of a pool's sessions costs" },
   haproxy: { runs: 5, what: 'what HAProxy adds to a crash' },
@@ -101,6 +104,7 @@ const usage = `npm run bench [-- options]
   --idle SECONDS    the length of a run of idle (default 45)
   --http SECONDS    the length of a run of http (default 10)
   --tables N        the tables of tables (default 10000)
+  --megabytes N     only this size in restore
   --rows KIND       only the frozen or only the new rows of warm
   --gate on|off     the cases from load to watching only with or only without the commit gate
   --peers PARTS     only these parts of peers: ${peerParts.join()}
@@ -114,7 +118,7 @@ ${Object.entries(cases)
 
 const { values } = readArguments({
   usage,
-  numbers: ['runs', 'freezes', 'switchovers', 'seed', 'idle', 'http', 'tables'],
+  numbers: ['runs', 'freezes', 'switchovers', 'seed', 'idle', 'http', 'tables', 'megabytes'],
   options: {
     runs: { type: 'string' },
     freezes: { type: 'string' },
@@ -123,6 +127,7 @@ const { values } = readArguments({
     idle: { type: 'string', default: '45' },
     http: { type: 'string', default: '10' },
     tables: { type: 'string', default: '10000' },
+    megabytes: { type: 'string' },
     rows: { type: 'string' },
     gate: { type: 'string' },
     peers: { type: 'string' },
@@ -252,6 +257,12 @@ await run(
   (runs) => measureManyTables(Number(values.tables), runs),
   () => whyNoUpgrade || null,
 );
+for (const megabytes of values.megabytes === undefined ? [100, 1024] : [Number(values.megabytes)])
+  await run(
+    ['restore'],
+    (runs) => measureRestore(megabytes, runs),
+    () => whyNoPgBackRest() || null,
+  );
 await run(['warm'], (runs) => measureWarming(site, rowKinds, runs), whyNoEviction);
 await run(
   ['reset'],

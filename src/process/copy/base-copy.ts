@@ -34,6 +34,7 @@ import {
   type Replacement,
   type ReplacementPlan,
 } from './replacement.js';
+import { discardInnerCopy } from './restore-copy.js';
 import { linkToPlaces, moveToPlaces, nestedPlaces, removeStaged, stagedOptions } from './staging.js';
 import {
   clearUnfinished,
@@ -83,6 +84,7 @@ export async function prepareCopy(request: CopyRequest): Promise<ReplacementPlan
     await endCloneCommand(folder);
   }
   finishSwap(dataDirectory);
+  await discardInnerCopy(dataDirectory);
   for (const folder of [copyFolderOf(dataDirectory), ...insideCopyFolders(dataDirectory)])
     if (existsSync(folder)) await removeEntryAsync(folder);
   // If the data directory is empty, the old folder may hold the only data. Keep it until the copy is done.

@@ -33,6 +33,7 @@ import {
 } from './kept-files.js';
 import { moveOwnFilesAside, moveOwnFilesBack, removeLogs } from './own-files.js';
 import { logPaths } from './own-logs.js';
+import { discardInnerCopy } from './restore-copy.js';
 import { hastenCheckpoint, sourceProblem } from './source-fitness.js';
 import { withSourceWatch } from './source-watch.js';
 import { clearUnfinished, endOrphanedRewind, markUnfinished, readUnfinished } from './unfinished-data.js';
@@ -75,6 +76,7 @@ export async function rewindTo(request: RewindRequest): Promise<RewindOutcome> {
   if (!existsSync(program)) return { kind: 'failed', reason: `${program} does not exist` };
   const unfit = await sourceProblem(source);
   if (unfit !== null) return { kind: 'failed', reason: unfit };
+  await discardInnerCopy(dataDirectory);
   const { lockedFolders, relock } = await unlockFiles(dataDirectory);
   try {
     if (lockedFolders.length > 0)

@@ -9,7 +9,7 @@ import { dirname, resolve } from 'node:path';
 import { flushAsync } from '../files/durable-async.js';
 import { besideOf } from './unfinished-data.js';
 
-export type SidePurpose = 'own-files' | 'pending-wal';
+export type SidePurpose = 'own-files' | 'pending-wal' | 'restore';
 
 function placesOf(dataDirectory: string, purpose: SidePurpose): readonly string[] {
   const id = createHash('sha256').update(resolve(dataDirectory)).digest('hex').slice(0, 16);

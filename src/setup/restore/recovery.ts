@@ -1,8 +1,10 @@
 /** Replays the archive on a restored backup, up to the target, and leaves a cleanly stopped master on a new timeline. */
-import { existsSync, statSync } from 'node:fs';
+
+import { existsSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { formatLsn, type Lsn } from '../../core/formats/lsn.js';
 import { runArchiveCommand } from '../../process/archive/archive-command.js';
+import { historyName } from '../../process/archive/unarchived-timelines.js';
 import { readControlFile, readControlFileAt } from '../../process/control-file.js';
 import { ownHistory } from '../../process/copy/timelines.js';
 import { writtenSegments } from '../../process/copy/wal-files.js';
@@ -15,6 +17,7 @@ import { shellWord } from '../../terminal/command-advice.js';
 import { ageText } from '../../text/duration.js';
 import type { SettingValues } from '../host/options.js';
 import { type Fetch, FetchLog, fetchFunction, isSegment } from './fetch-log.js';
+import { confineTablespaces, confiningScript } from './new-tablespaces.js';
 import { evaluateRecoveryEnd } from './recovery-end.js';
 import {
   incompleteRecovery,
@@ -38,15 +41,17 @@ export interface Recovered {
   readonly notes: readonly string[];
 }
 
+/** The names of the settings that replay takes from the backup, beside the libraries. */
+export const replayNames =
+  /^(shared_buffers|max_wal_size|dynamic_library_path|extension_control_path|(?!pg_keeper\.).*\..*)$/;
+
 const progressMs = 5000;
 const retrySeconds = 0.5;
 
 /** The settings that the private server takes from the backup. An extension may be needed to replay its WAL. */
 export function replaySettings(folder: string, values: ReadonlyMap<string, string>): SettingValues {
-  const needed =
-    /^(shared_buffers|max_wal_size|dynamic_library_path|extension_control_path|(?!pg_keeper\.).*\..*)$/;
   return {
-    ...Object.fromEntries([...values].filter(([name]) => needed.test(name))),
+    ...Object.fromEntries([...values].filter(([name]) => replayNames.test(name))),
     ...Object.fromEntries(readControlFile(folder).limits.map(({ name, value }) => [name, String(value)])),
     [preloadSetting]: withoutGate(values.get(preloadSetting) ?? ''),
   };
@@ -70,7 +75,10 @@ function targetSettings(values: ReadonlyMap<string, string>, time: TargetTime | 
  * The replay of CREATE TABLESPACE uses the old master's folder, and would damage a server that runs there. So a
  * segment with such a record is refused. An exit code above 125 ends recovery with an error.
  */
-function wrapped(command: string, { sockets, binDirectory }: PrivateServerPaths): string {
+function wrapped(
+  command: string,
+  { sockets, binDirectory, confinesTablespaces }: PrivateServerPaths,
+): string {
   const word = (text: string): string => shellWord(text).replaceAll('%', '%%');
   const segment = `${word(sockets)}/%f`;
   return [
@@ -79,6 +87,9 @@ function wrapped(command: string, { sockets, binDirectory }: PrivateServerPaths)
     // The failure may be a passing error of the network. Most history files do not exist, so those get no pause.
     `fetch || { status=$?; test $status -lt 126 || exit $status; case %f in *.*) ;; *) sleep ${retrySeconds};; esac; fetch; } || exit`,
     'case %f in *.*) exit 0;; esac',
+    ...(confinesTablespaces === true
+      ? confiningScript(word(sockets), word(join(binDirectory, 'pg_waldump')))
+      : []),
     `ln -sf "$PWD/%p" ${segment}`,
     `${word(join(binDirectory, 'pg_waldump'))} -r Tablespace ${segment} 2>/dev/null |`,
     `sed -n 's/.* desc: CREATE \\([0-9]*\\) "\\(.*\\)"$/\\1 \\2/p' | while read -r oid place; do`,
@@ -127,6 +138,7 @@ export async function recover(
       restore_command: wrapped(command || 'exit 1', place),
     };
     const onLine = (line: string): void => {
+      if (confineTablespaces(place, line)) return;
       progress.read(line);
       fetchLog.read(line);
     };
@@ -138,7 +150,9 @@ export async function recover(
       if (time !== null && time.ms < begunMs + 1000 && lastCommit === null)
         throw targetBeforeBackup(target, context.begun);
       const { timeline: newTimeline } = readControlFile(folder);
-      const { timeline, end } = ownHistory(folder, newTimeline).past.at(-1) ?? {
+      const { past } = ownHistory(folder, newTimeline);
+      correctHistory(folder, newTimeline);
+      const { timeline, end } = past.at(-1) ?? {
         timeline: 1,
         end: 0n as Lsn,
       };
@@ -155,7 +169,7 @@ export async function recover(
         fetches: fetchLog.fetches,
         log: server.log,
         hasTarget: ofTool !== undefined,
-        history: { timeline, past: ownHistory(folder, newTimeline).past.slice(0, -1) },
+        history: { timeline, past: past.slice(0, -1) },
         followsLatest: (targets['recovery_target_timeline'] ?? 'latest') === 'latest',
         newTimeline,
         start: before.checkpoint as Lsn,
@@ -175,6 +189,20 @@ export async function recover(
     if (Number(replaySettings(folder, values)[limit]) <= Number(settings[limit]))
       throw recoveryFailure(server.log, { ...context, failed });
   }
+}
+
+/**
+ * PostgreSQL copies the whole history of the target timeline, also the forks after the target. A backup from after the
+ * target would then pass for an ancestor. So the file ends on the timeline where replay has stopped.
+ */
+function correctHistory(folder: string, newTimeline: number): void {
+  const { past } = ownHistory(folder, newTimeline);
+  const last = past.findIndex(({ end }) => end >= (past.at(-1)?.end ?? 0n));
+  if (last === past.length - 1) return;
+  const file = join(folder, 'pg_wal', historyName(newTimeline));
+  const lines = readFileSync(file, 'utf8').match(/^\d+\t.*/gm) ?? [];
+  const end = lines.at(-1)?.replace(/^\d+/, String(past[last]?.timeline));
+  replaceFile(file, `${[...lines.slice(0, last), end].join('\n\n')}\n`);
 }
 
 /** Runs restore_command as the server would, and discards the file. */

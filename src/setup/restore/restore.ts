@@ -3,8 +3,8 @@
  * which is moved up when it is complete. So the data directory never holds a server with the old cluster's
  * settings, which a boot could start.
  */
+
 import { createHash } from 'node:crypto';
-import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { refuseUnknownVersion } from '../../cluster/requests/known-version.js';
 import { historyName, listUnarchived, setArchiveStatus } from '../../process/archive/unarchived-timelines.js';
@@ -14,15 +14,11 @@ import { forgetAside } from '../../process/copy/kept-files.js';
 import { clearUnfinished } from '../../process/copy/unfinished-data.js';
 import { readDataMajor } from '../../process/data-version.js';
 import { removeEntry, replaceFile } from '../../process/files/durable.js';
-import { fillPlaceholders } from '../../process/hook.js';
 import { withPrivateServer, withSocketFolder } from '../../process/private-server.js';
-import { hasServerProcess } from '../../process/processes.js';
 import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
-import { describeFailure, runShell } from '../../process/run-command.js';
 import { claimDataDirectory, releaseDataDirectory } from '../../process/single-worker.js';
-import { environmentBeside, writeFirstOptions } from '../../process/start-configuration.js';
+import { writeFirstOptions } from '../../process/start-configuration.js';
 import { CommandFailure, exitCodes, refused } from '../../terminal/exit-codes.js';
-import { ageText } from '../../text/duration.js';
 import { messageOf } from '../../text/error-text.js';
 import { refuseMissingDblink } from '../host/contrib.js';
 import { makeDataDirectory, moveIntoPlace } from '../host/new-server.js';
@@ -31,6 +27,7 @@ import { makePrivate } from '../host/owner.js';
 import { storePassword, workerRole } from '../host/password.js';
 import type { Login } from '../host/superuser.js';
 import { type CloneTarget, programsFor } from '../standby/target.js';
+import { type RestoreControl, runBackupCommand } from './backup-command.js';
 import {
   begunAt,
   hasNoData,
@@ -66,11 +63,6 @@ export interface RestoreRequest {
   readonly passfile: string;
 }
 
-export interface RestoreControl {
-  readonly signal: AbortSignal;
-  readonly onProgress: (text: string) => void;
-}
-
 /** It stays in the data directory until the node is registered, so that a second run need not restore again. */
 export interface Restored extends Recovered, Omit<RestoredRegistry, 'stored'>, IsolatedFiles {
   readonly key: string;
@@ -82,7 +74,6 @@ export interface Restored extends Recovered, Omit<RestoredRegistry, 'stored'>, I
 }
 
 const recordName = 'pgkeeper.restored';
-const progressMs = 10_000;
 
 export function keyOf({
   command,
@@ -144,7 +135,12 @@ async function fill(request: RestoreRequest, control: RestoreControl, folder: st
   const { target, login, given, password, passfile } = request;
   makeDataDirectory(login.owner, folder);
   const warnings = new Warnings(control.onProgress);
-  const environment = await runCommand(request, control, folder, warnings);
+  const environment = await runBackupCommand(
+    { ...request, configFile: target.configFile },
+    control,
+    folder,
+    warnings,
+  );
   if (originOfFiles(target.dataDirectory) === 'linked')
     throw refused(
       'the command of --from-backup has made hard links, so recovery would change the backup itself',
@@ -186,58 +182,6 @@ async function fill(request: RestoreRequest, control: RestoreControl, folder: st
   control.signal.throwIfAborted();
   storePassword(login.owner, passfile, workerRole, password);
   return restored;
-}
-
-/** The command has no time limit. Returns its environment, which restore_command gets too. */
-async function runCommand(
-  { command, nodeName, targetTime, target }: RestoreRequest,
-  { signal, onProgress }: RestoreControl,
-  folder: string,
-  warnings: Warnings,
-): Promise<Readonly<Record<string, string>>> {
-  const values = {
-    EVENT: { letter: 'v', value: 'clone' },
-    NODE: { letter: 'n', value: nodeName },
-    // There is no server to follow.
-    HOST: { letter: 'h', value: '' },
-    PORT: { letter: 'p', value: '' },
-    DATA_DIRECTORY: { letter: 'd', value: folder },
-    TARGET_TIME: { letter: 't', value: targetTime?.text ?? '' },
-  };
-  const environment = {
-    ...(target.configFile === null ? {} : environmentBeside(target.configFile)),
-    ...Object.fromEntries(Object.entries(values).map(([name, { value }]) => [`PGKEEPER_${name}`, value])),
-    PGKEEPER_SOURCE: '',
-  };
-  const startedAt = performance.now();
-  const timer = setInterval(
-    () => onProgress(`the command has run for ${ageText(performance.now() - startedAt)}`),
-    progressMs,
-  );
-  let rest = '';
-  const onOutput = (text: string): void => {
-    const lines = (rest + text).split(/[\r\n]/);
-    rest = lines.pop() ?? '';
-    for (const line of lines) warnings.ofTool('the command of --from-backup', line);
-  };
-  const result = await runShell(fillPlaceholders(command, values), {
-    timeoutMs: null,
-    asOwnerOf: folder,
-    environment,
-    signal,
-    onOutput,
-  });
-  clearInterval(timer);
-  onOutput('\n');
-  if (!result.ok) throw new Error(describeFailure('the command of --from-backup', result, null));
-  if (hasServerProcess(folder))
-    throw new Error('the command of --from-backup has started a server; it must only restore the files');
-  const missing = ['PG_VERSION', 'global/pg_control'].find((name) => !existsSync(join(folder, name)));
-  if (missing !== undefined)
-    throw new Error(
-      `the command of --from-backup succeeded, but ${folder} has no ${missing}; it must restore a backup into %d`,
-    );
-  return environment;
 }
 
 /** The major version of a configuration in Debian's layout. */

@@ -1,4 +1,5 @@
 /** Takes the old cluster out of the databases of a recovered backup, and makes the registry ready for a first node. */
+
 import type pg from 'pg';
 import { type Session, withSession } from '../../cluster/connection/session.js';
 import { parseConninfo } from '../../core/formats/conninfo.js';
@@ -15,6 +16,7 @@ import { readMasterFacts } from '../init/facts.js';
 import { createRegistry } from '../init/init.js';
 import { type ForeignServer, readForeignServers } from './foreign-servers.js';
 import { isOfOldNode, reachesOutside, type Subscription } from './isolation.js';
+import { readLostChoices } from './lost-choices.js';
 
 export interface RestoredRegistry {
   /** The database of the registry. */
@@ -50,10 +52,11 @@ export async function resetRegistry(
   const found: string[] = [];
   const foreignServers: ForeignServer[] = [];
   const oldReplicas: OldReplica[] = [];
+  const lost: string[] = [];
   for (const name of databases)
     await withSession(conninfoOf(name), async ({ client }) => {
       foreignServers.push(...(await readForeignServers(client)));
-      const replicas = await removeMembers(client);
+      const replicas = await removeMembers(client, lost);
       if (replicas !== null) found.push(name);
       oldReplicas.push(...(replicas ?? []));
     });
@@ -69,6 +72,7 @@ export async function resetRegistry(
     if (!hasDblink)
       throw refused('the extension dblink is not available', ["Install PostgreSQL's contrib package."]);
     const notes = [
+      ...lost,
       ...(dbname === login.dbname
         ? []
         : [`the registry stays in the database ${dbname}, where the backup has it`]),
@@ -142,8 +146,11 @@ const resets: Readonly<Record<string, string>> = {
     promotions = '[]', voters = '[]', nodes = '[]', sync_wish = '', sync_members = '{}', sync_needed = 0, sync_wished = 0`,
 };
 
-/** Works on the tables of every release. Returns the removed replicas, or null if this database has no registry. */
-async function removeMembers(client: pg.Client): Promise<readonly OldReplica[] | null> {
+/**
+ * Works on the tables of every release. Returns the removed replicas, or null if this database has no registry.
+ * Adds the notes on what is removed to `lost`.
+ */
+async function removeMembers(client: pg.Client, lost: string[]): Promise<readonly OldReplica[] | null> {
   // The owner of a database can create that schema. This superuser's session must not run its functions.
   const { rows } = await client.query<{ name: string }>(
     `select c.relname as name from pg_class c join pg_namespace n on n.oid = c.relnamespace
@@ -154,6 +161,12 @@ async function removeMembers(client: pg.Client): Promise<readonly OldReplica[] |
     async (sql) => (await client.query<Record<string, unknown>>(sql)).rows,
   );
   if (kind !== 'extension' && kind !== 'migration') return null;
+  lost.push(
+    ...(await readLostChoices(
+      client,
+      rows.map(({ name }) => name),
+    )),
+  );
   const replicas = rows.some(({ name }) => name === 'replica_info')
     ? (
         await client.query<{ name: string; conninfo: string }>(

@@ -18,6 +18,10 @@ export interface PrivateServerPaths {
   readonly environment: Readonly<Record<string, string>>;
   readonly signal: AbortSignal;
   readonly warnings: Warnings;
+  /** These replace the settings of the backup. */
+  readonly overrides?: SettingValues;
+  /** Tablespaces that the WAL creates are put into `folder`. */
+  readonly confinesTablespaces?: boolean;
 }
 
 const isolation = {
@@ -33,13 +37,13 @@ const isolation = {
 };
 
 export function restoredServer(
-  { folder, sockets, binDirectory, environment, warnings }: PrivateServerPaths,
+  { folder, sockets, binDirectory, environment, warnings, overrides }: PrivateServerPaths,
   settings: SettingValues,
   onLine: (line: string) => void = () => undefined,
 ): PrivateServerOptions {
   return {
     ...{ name: 'the restored server', folder, sockets, binDirectory, environment },
-    settings: { ...settings, ...isolation },
+    settings: { ...settings, ...overrides, ...isolation },
     isNoise: isFetchMark,
     onLine: (line) => {
       warnings.ofServer(line);
@@ -48,10 +52,10 @@ export function restoredServer(
   };
 }
 
-/** The role that initdb made. Single-user mode needs no role to find it. The server must be stopped. */
+/** The oldest superuser that can log in. Single-user mode needs no role to find it. The server must be stopped. */
 export async function firstSuperuser(place: PrivateServerPaths, settings: SettingValues): Promise<string> {
   const { folder, binDirectory, environment } = place;
-  const sql = `select pg_catalog.encode(pg_catalog.namesend(rolname), 'hex') as superuser from pg_catalog.pg_authid where oid operator(pg_catalog.=) 10`;
+  const sql = `select pg_catalog.encode(pg_catalog.namesend(rolname), 'hex') as superuser from pg_catalog.pg_authid where rolsuper and rolcanlogin order by oid limit 1`;
   const single = ['--single', ...configurePrivateServer(restoredServer(place, settings)), 'template1'];
   const args = ['-c', 'printf "%s\\n" "$0" | "$@"', sql, join(binDirectory, 'postgres'), ...single];
   const result = await runProgram('/bin/sh', args, {

@@ -19,14 +19,14 @@ export class Warnings {
 
   /** A line of the backup tool. Its INFO lines repeat its options, which may have any word. */
   ofTool(tool: string, line: string): void {
-    if (complaint.test(line) && !/\bINFO: /.test(line)) this.#add(`${tool}: ${line.trim()}`);
+    if (complaint.test(line) && !/\bINFO: /.test(line)) this.add(`${tool}: ${line.trim()}`);
   }
 
   ofServer(line: string): void {
-    if (/^WARNING: {2}/.test(line)) this.#add(`PostgreSQL: ${line}`);
+    if (/^WARNING: {2}/.test(line)) this.add(`PostgreSQL: ${line}`);
   }
 
-  #add(text: string): void {
+  add(text: string): void {
     if (this.#found.has(text)) return;
     this.#show(`warning: ${text}`);
     if (this.#found.size < maxKept) this.#found.add(text);

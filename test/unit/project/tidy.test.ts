@@ -82,7 +82,10 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   postgres: 'client registry voting upkeep reports'.split(' '),
   cluster: 'connection polls diagnosis requests .'.split(' '),
   upgrade: 'host worker command'.split(' '),
-  setup: 'standby host units node init join patroni restore set-address install-units uninstall'.split(' '),
+  setup:
+    'standby host units node init join patroni restore restore-copy set-address install-units uninstall'.split(
+      ' ',
+    ),
   daemon: 'hooks http jobs .'.split(' '),
   cli: 'commands .'.split(' '),
 };
@@ -214,6 +217,7 @@ function writesOf(text: string): string {
 const otherWrites: Readonly<Record<string, string>> = {
   // These write nothing that is needed after a boot.
   'src/cli/store-bytecode.ts': 'writeFile',
+  'src/setup/restore-copy/open.ts': 'writeFile',
   'src/setup/install-units/install-units.ts': 'mkdir rm writeFile',
   'src/setup/host/server-settings.ts': 'mkdtemp rm writeFile',
   'src/cli/commands/proxy-config/files.ts': 'mkdtemp',

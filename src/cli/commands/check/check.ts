@@ -50,6 +50,7 @@ import { publicationFindings } from './publications.js';
 import { replicaFindings } from './replicas.js';
 import { replicationHostFindings } from './replication-hosts.js';
 import { type Report, reportLines, settingRows } from './report.js';
+import { restoreCopyFindings } from './restore-copy.js';
 import { unitFindings } from './unit.js';
 
 export interface CheckOptions {
@@ -110,6 +111,7 @@ async function examine(session: Session, settings: LoadedSettings): Promise<Repo
           ...(await fileFindings(name, dataDirectory)),
           ...gateLibraryFindings(name, dataDirectory),
           ...markerPathFindings(name, dataDirectory),
+          ...(await restoreCopyFindings(name, dataDirectory)),
         ]),
     ...(await nextStartFindings(cluster, session.conninfo, here)),
     ...(await poolFindings(settings, name, session, cluster)),

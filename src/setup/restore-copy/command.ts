@@ -1,0 +1,97 @@
+/** `pgkeeper restore open` and `pgkeeper restore close`. Both act as the owner of the node's data. */
+import { existsSync, realpathSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { readGivenDirectory } from '../../cluster/connection/server-owner.js';
+import { switchUser } from '../../process/change-user.js';
+import {
+  closeCommand,
+  describeCopy,
+  findRestoreCopy,
+  removeRestoreCopy,
+} from '../../process/copy/restore-copy.js';
+import { besideOf } from '../../process/copy/unfinished-data.js';
+import { resolveDataPath } from '../../process/data-directory.js';
+import { claimDataDirectory } from '../../process/single-worker.js';
+import { type ExitCode, exitCodes, refused, wrongUsage } from '../../terminal/exit-codes.js';
+import { print, printJson, printStderr } from '../../terminal/output.js';
+import { shellWord } from '../../text/shell-word.js';
+import { isRoot, ownerFor } from '../host/owner.js';
+import { type OpenCopy, openCopy } from './open.js';
+import { type CopyRequest, type RestoreOptions, readRequest } from './request.js';
+import { copyPort } from './server.js';
+
+export async function runRestore(step: 'open' | 'close', options: RestoreOptions): Promise<ExitCode> {
+  const given = resolve(options.dataDirectory);
+  const path = resolveDataPath(given);
+  const owner = ownerFor(path);
+  const asOwner = !isRoot()
+    ? []
+    : process.env['SUDO_USER']
+      ? ['sudo', '-u', owner.name]
+      : ['runuser', '-u', owner.name, '--'];
+  if (isRoot()) switchUser(owner);
+  // A copy can be closed after its node has been removed.
+  if ((await findRestoreCopy(path)) === null) readGivenDirectory(given);
+  const dataDirectory = existsSync(path) ? realpathSync(path) : path;
+  if (!(await claimDataDirectory(besideOf(dataDirectory, 'pgkeeper-restore-lock'))))
+    throw refused(`another pgkeeper restore runs for ${path}`, ['Wait for it, or interrupt it.']);
+  if (step === 'close') await close(dataDirectory, options);
+  else {
+    const earlier = await findRestoreCopy(dataDirectory);
+    if (earlier !== null)
+      throw refused(describeCopy(earlier), [`When nobody needs it any more, run: ${closeCommand(given)}`]);
+    const request = readRequest(options);
+    report(request, await openCopy(request), options, asOwner);
+  }
+  return exitCodes.done;
+}
+
+async function close(dataDirectory: string, options: RestoreOptions): Promise<void> {
+  if (Object.keys(options).some((name) => !['dataDirectory', 'json', 'timeout'].includes(name)))
+    throw wrongUsage('restore close takes only -D and --json', ['It finds the copy by itself.']);
+  const copy = await findRestoreCopy(dataDirectory);
+  const kept = copy === null ? [] : await removeRestoreCopy(copy);
+  if (options.json === true) printJson({ closed: copy !== null, directory: copy?.folder ?? null, kept });
+  else if (copy === null) print(`No copy is open for ${dataDirectory}.`);
+  else print(`The copy of ${copy.targetTime} is closed and removed.`);
+  for (const path of kept) printStderr(`note: ${path} is kept, because restore open has not made it`);
+}
+
+function report(
+  { binDirectory }: CopyRequest,
+  { copy, master, user, databases, ...facts }: OpenCopy,
+  options: RestoreOptions,
+  asOwner: readonly string[],
+): void {
+  const call = (program: string, host: string, port: number, ...more: readonly string[]): string =>
+    [...asOwner, join(binDirectory, program), '-h', host, '-p', String(port), '-U', user, ...more, 'DATABASE']
+      .map((word) => shellWord(word))
+      .join(' ');
+  const load = call(
+    'psql',
+    master?.host ?? 'MASTER',
+    master?.port ?? copyPort,
+    '-X1',
+    '-v',
+    'ON_ERROR_STOP=1',
+    '-f',
+    '-',
+  );
+  const copyBack = `${call('pg_dump', copy.sockets, copyPort, '-t', 'TABLE')} | ${load}`;
+  const { targetTime, folder } = copy;
+  const commit =
+    facts.lastCommit === null
+      ? 'It has no commit after its backup'
+      : `Its last commit is of ${facts.lastCommit}`;
+  if (options.json === true) printJson({ ...facts, targetTime, directory: folder, databases, copyBack });
+  else
+    print(`A read-only copy of ${targetTime} is open. ${commit}.
+Its databases: ${databases.join(', ')}
+
+To look at it:
+    ${call('psql', copy.sockets, copyPort)}
+To copy a dropped table back to the master:
+    ${copyBack}
+To remove the copy:
+    ${asOwner[0] === 'sudo' ? 'sudo ' : ''}${closeCommand(resolve(options.dataDirectory))}`);
+}

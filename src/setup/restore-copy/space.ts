@@ -1,0 +1,50 @@
+/** Keeps a copy from filling its disk, which may be the node's. */
+import { statfs } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { ampleBytes } from '../../core/replication/wal-space.js';
+import { bytesAt } from '../../process/copy/needed-space.js';
+import { listTablespaces } from '../../process/copy/outside-paths.js';
+import { defaultSegmentBytes, freeBytes } from '../../process/disk/free-space.js';
+import { refused } from '../../terminal/exit-codes.js';
+import { formatBytes } from '../../text/bytes.js';
+
+export interface Space {
+  readonly disk: string;
+  readonly reserveBytes: number;
+  /** The node's size now. The backup may be larger, because it has the dropped tables. */
+  readonly expectedBytes: number;
+}
+
+const advice = ['Put the copy on another disk with --copy-directory DIR.'];
+const watchMs = 50;
+
+/** Refuses a copy that will not fit. The reserve lies above the level at which the worker gives up slots. */
+export async function measureSpace(dataDirectory: string, folder: string): Promise<Space> {
+  const disk = dirname(folder);
+  const { blocks, bsize } = await statfs(disk);
+  const reserveBytes = Math.min(2 * ampleBytes(0), Math.max(8 * defaultSegmentBytes, (blocks * bsize) / 3));
+  let expectedBytes = 0;
+  for (const path of [join(dataDirectory, 'base'), ...listTablespaces(dataDirectory)])
+    expectedBytes += await bytesAt(path);
+  const free = await freeBytes(disk);
+  if (free !== null && free < expectedBytes + reserveBytes)
+    throw refused(
+      `the copy needs about ${formatBytes(expectedBytes)}, and ${formatBytes(reserveBytes)} must stay free, but ${disk} has only ${formatBytes(free)}`,
+      advice,
+    );
+  return { disk, reserveBytes, expectedBytes };
+}
+
+/** Aborts when the reserve is reached. Returns the function that ends the watch. */
+export function watchSpace({ disk, reserveBytes }: Space, controller: AbortController): () => void {
+  const timer = setInterval(async () => {
+    if (((await freeBytes(disk)) ?? reserveBytes) < reserveBytes)
+      controller.abort(
+        refused(
+          `the copy was given up, because less than ${formatBytes(reserveBytes)} were left free at ${disk}`,
+          advice,
+        ),
+      );
+  }, watchMs);
+  return () => clearInterval(timer);
+}
