@@ -195,6 +195,22 @@ export class PackagedCluster {
     return Math.round(times.reduce((longest, at, i) => Math.max(longest, at - (times[i - 1] ?? at)), 0));
   }
 
+  /** How many writes of a client without a timeout fail during `work`. */
+  async failedWritesDuring(work: () => Promise<unknown>) {
+    const writer = new Writer({ servers: this.hosts, number: 2, pauseMs: 50, maxWaitMs: 60_000 });
+    writer.start();
+    try {
+      await until('the client writes', () => writer.firstSince(0));
+      await work();
+      const end = performance.now();
+      await until('the client still writes', () => writer.firstSince(end));
+    } finally {
+      await writer.stop();
+    }
+    const ids = writer.acknowledged.map(({ id }) => id);
+    return (ids.at(-1) ?? 0) - (ids[0] ?? 0) + 1 - ids.length;
+  }
+
   async postmaster(host: SystemdHost) {
     return host.run(`head -1 ${this.layoutOf(host).data}/postmaster.pid`);
   }
