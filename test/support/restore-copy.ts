@@ -9,6 +9,7 @@ import { runningDataDirectories } from '../../src/process/processes.js';
 import { until } from '../../src/testbed/until.js';
 import type { Outcome } from './command-line.js';
 import { type LoopbackCluster, succeeds } from './loopback-cluster.js';
+import { withLogs } from './safety.js';
 import { installation, type SetupHost } from './setup-host.js';
 
 interface Opened {
@@ -76,6 +77,9 @@ export async function untilSynchronous(master: SetupHost): Promise<void> {
 
 /** Switches the master off after a write that its standby lacks, so that it needs a rewind. */
 export async function failOver(cluster: LoopbackCluster, old: SetupHost, next: SetupHost): Promise<void> {
+  const isReady = (): boolean =>
+    old.workerLog.includes(`next master is ${next.name}`) && !existsSync(join(next.data, 'pgkeeper.stale'));
+  await until(`${next.name} can take over`, isReady, 60_000);
   const [{ pid }] = await old.query('select pid from pg_stat_replication where application_name = $1', [
     next.name,
   ]);
@@ -87,5 +91,13 @@ export async function failOver(cluster: LoopbackCluster, old: SetupHost, next: S
     async () => (await cluster.run(next, 'role', '--is', 'master')).code === 0,
     60_000,
     1000,
-  );
+  ).catch((error: unknown) => Promise.reject(withLogs(error, old.workerLog + next.workerLog)));
+}
+
+/** `pgkeeper rebuild` would refuse the only standby. */
+export async function rebuild(host: SetupHost): Promise<void> {
+  await host.killWorker();
+  await host.switchOff();
+  await succeeds(host.run(['rejoin', '-D', host.data, '--copy']));
+  host.startWorker();
 }

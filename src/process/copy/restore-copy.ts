@@ -51,8 +51,9 @@ export async function findRestoreCopy(dataDirectory: string): Promise<RestoreCop
   const side = exists ? await findSideFolder(real, 'restore') : `${real}.pgkeeper-restore`;
   for (const home of [...(side === null ? [] : [side]), innerFolderOf(real)]) {
     const copy = recordIn(home);
-    // The node may have moved, together with its side folder.
-    if (copy !== null) return { ...copy, home, folder: copy.folder === copy.home ? home : copy.folder };
+    if (copy === null) continue;
+    // A record that was moved or copied with its node must not lead to the folders of the original.
+    return [copy.home, copy.folder].includes(home) ? copy : { ...copy, home, folder: home, sockets: home };
   }
   return null;
 }

@@ -9,7 +9,7 @@ import { pageBytes, pageHeader, recordHeader } from '../../postgres/voting/wal-p
 import { crc32c } from '../../process/crc32c.js';
 import { replaceFile } from '../../process/files/durable.js';
 import { messageOf } from '../../text/error-text.js';
-import { takenTablespaceMark } from './recovery-failure.js';
+import { fixedTablespaceMark } from './recovery-failure.js';
 import type { PrivateServerPaths } from './restored-server.js';
 
 const mark = 'pgkeeper-tablespace-records ';
@@ -37,7 +37,7 @@ export function confiningScript(sockets: string, waldump: string): readonly stri
     `for previous in "$PWD"/pg_wal/????????$number; do ln -sf "$previous" ${sockets}/$1$number; done`,
     'found=$found$(created -s $(lsn $from) -e $(lsn $to) $1$number %f)',
     `rm -f ${sockets}/%f ${sockets}/$1$number`,
-    `test -z "$found" || { echo "${takenTablespaceMark}the directory that its record at $found names" >&2; exit 255; }`,
+    `test -z "$found" || { echo "${fixedTablespaceMark}$found" >&2; exit 255; }`,
     'exit 0',
   ];
 }

@@ -6,6 +6,8 @@ import { describeFetch, type Fetch } from './fetch-log.js';
 
 /** restore_command writes this and a folder into the server's log, when it refuses a segment. */
 export const takenTablespaceMark = 'tablespace in use: ';
+/** Likewise, with the position of a CREATE TABLESPACE that could not be relocated. */
+export const fixedTablespaceMark = 'tablespace not relocated: ';
 
 /** The commit time of the last transaction that recovery has replayed. */
 export function lastCommitIn(log: readonly string[]): string | null {
@@ -77,6 +79,12 @@ export function recoveryFailure(
     return failed(
       `the WAL creates a tablespace in ${taken}, which holds the files of another server`,
       'Restore on another host, or restore a backup that has this tablespace, and let the command relocate it.',
+    );
+  const fixed = log.find((line) => line.startsWith(fixedTablespaceMark))?.slice(fixedTablespaceMark.length);
+  if (fixed !== undefined)
+    return failed(
+      `the WAL creates a tablespace at ${fixed} that cannot be kept inside the copy, as when its record spans two segments`,
+      'Restore this time on another host, with pgkeeper init --from-backup.',
     );
   const lacksWal = has(
     /^(FATAL|PANIC): .*(checkpoint record|WAL ends before|could not restore file|has wrong size)/,

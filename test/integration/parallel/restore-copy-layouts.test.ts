@@ -15,6 +15,7 @@ import {
   now,
   openCopy,
   read,
+  rebuild,
   removeCopy,
   restore,
   untilSynchronous,
@@ -137,7 +138,7 @@ describe("a server with Debian's layout and a linked pg_wal", { concurrency: fal
     await closeCopy(host);
     const reachable = time;
     const second = await tablespaceAcross(2 ** 20);
-    await failsToOpen(host, [...plain, '--target-time', time], 1, /creates a tablespace/);
+    await failsToOpen(host, [...plain, '--target-time', time], 1, /spans two segments/);
     assert.deepEqual(
       [first, second].flatMap((place) => readdirSync(place)),
       [],
@@ -211,7 +212,7 @@ test('a copy inside a small mount point gives way to its node', async (context) 
   await closeCopy(n1);
 
   await openCopy(n1, ...plainBackup(folder));
-  await succeeds(cluster.run(n2, 'rebuild', 'n1', '--yes'));
+  await rebuild(n1);
   await untilSynchronous(n2);
   await closeCopy(n1);
 

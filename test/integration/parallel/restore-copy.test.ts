@@ -19,11 +19,13 @@ import {
   now,
   openCopy,
   read,
+  rebuild,
   removeCopy,
   restore,
   untilSynchronous,
 } from '../../support/restore-copy.js';
 import { SetupHost } from '../../support/setup-host.js';
+import { target, whyNoUpgrade } from '../../support/upgrade-scene.js';
 
 describe('restore open', { concurrency: false, skip: whyNoPgBackRest() }, () => {
   const cluster = new LoopbackCluster();
@@ -128,7 +130,7 @@ describe('restore open', { concurrency: false, skip: whyNoPgBackRest() }, () => 
         );
         assert.equal(read(copy, "select count(*) from pg_stat_activity where backend_type ~ 'logical'"), '0');
         assert.throws(() => read(copy, 'delete from t'), /read-only/);
-        await succeeds(cluster.run(n2, 'rebuild', 'n1', '--yes'));
+        await rebuild(n1);
         await untilSynchronous(n2);
         assert.equal(read(copy, rows), '{1,2}');
         appendFileSync(join(copy.directory, 'dump.sql'), '');
@@ -200,6 +202,11 @@ describe('restore open', { concurrency: false, skip: whyNoPgBackRest() }, () => 
       );
       const copy = await openCopy(n2, '--target-time', time);
       assert.equal(read(copy, 'select * from early, late'), '1|1');
+      if (!whyNoUpgrade) {
+        const check = await cluster.run(n2, 'upgrade', '--check', '--new-bin', target.binDirectory);
+        assert.notEqual(check.code, 0);
+        assert.match(check.out + check.err, /a\s+restored\s+copy/);
+      }
       const { err } = await succeeds(n2.run(['uninstall', '-D', n2.data, '--yes']));
       assert.match(err, /pgkeeper restore close/);
       await closeCopy(n2);
