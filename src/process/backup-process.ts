@@ -3,9 +3,9 @@
  * gives the next worker its process and its result. The run never outlives the postmaster.
  */
 import { constants } from 'node:fs';
-import { open, readFile, unlink } from 'node:fs/promises';
+import { open, readFile } from 'node:fs/promises';
 import { getPriority } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import type { BackupOutcome } from '../postgres/upkeep/backups.js';
 import { oneLine } from '../text/one-line.js';
 import { shellCommandOf } from './raw-text.js';
@@ -126,7 +126,8 @@ export class BackupProcess {
 
   /** A file that stays does no harm: its row is no longer running. */
   async forget(): Promise<void> {
-    await unlink(this.#path).catch(() => undefined);
+    // On a frozen file system, a thread that writes would keep the worker from exiting.
+    await runProgram('rm', ['-f', this.#path], { timeoutMs: null, asOwnerOf: dirname(this.#path) });
   }
 }
 

@@ -88,7 +88,8 @@ describe('init --from-backup', { concurrency: false, skip: whyNoPgBackRest() }, 
 
     // Only the WAL has what follows.
     const hook = `pg_keeper.role_command=echo %n >> ${hookLog}`;
-    await succeeds(cluster.run(n1, 'set', hook, 'temp_buffers=9MB'));
+    await succeeds(cluster.run(n1, 'set', hook, 'temp_buffers=9MB', 'pg_keeper.backup_command=true'));
+    await until('a backup is recorded', async () => (await n1.query('table pgkeeper.backups')).length > 0);
     const rules = join(folder, 'rules');
     writeFileSync(rules, 'host all reporter 127.0.0.1/32 reject\n');
     await succeeds(cluster.run(n1, 'hba', '--file', rules));
@@ -180,8 +181,15 @@ describe('init --from-backup', { concurrency: false, skip: whyNoPgBackRest() }, 
       );
       assert.deepEqual(
         [...off.keys()],
-        ['archiving', 'hooks', 'clone_command', 'the subscription feed in the database postgres'],
+        [
+          'archiving',
+          'hooks',
+          'clone_command',
+          'scheduled backups',
+          'the subscription feed in the database postgres',
+        ],
       );
+      assert.deepEqual(await r1.query('table pgkeeper.backups'), []);
       assert.deepEqual(await r1.query('select subenabled, subslotname from pg_subscription'), [
         { subenabled: false, subslotname: null },
       ]);

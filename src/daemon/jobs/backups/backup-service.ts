@@ -94,6 +94,7 @@ export class BackupService {
       [this.#history, this.#error, this.#readAt, this.#triedCommand] = [null, null, -Infinity, ''];
       return 'asleep';
     }
+    if (!situation().isMaster) this.#triedCommand = settings().backupCommand;
     const keepMs = Math.min(
       this.#history?.awaitsArchive ? upgradeRefreshMs : refreshMs,
       settings().backupEveryMs / 4,
@@ -105,6 +106,7 @@ export class BackupService {
       const detail = this.#mayWrite() ? maskedMessageOf(error) : null;
       if (detail !== null && detail !== this.#error) note({ code: 'backup-failed', details: { detail } });
       this.#error = detail;
+      this.refresh();
       return afterErrorMs;
     };
     const isCalm = (): boolean => situation().isCalm && situation().isServing;
@@ -116,6 +118,7 @@ export class BackupService {
       await recordBackupEnd(client, this.#process.startedAt, outcome);
       await this.#finish(outcome);
     }
+    this.#readAt = performance.now();
     this.#history = await readBackupHistory(client);
     if (this.#history.runningSince !== null && this.#process === null && this.#mayWrite()) {
       const detail = 'its node stopped being master before it recorded a result';
@@ -124,7 +127,7 @@ export class BackupService {
     }
     const type = this.#dueType();
     if (type !== null) this.#history = { ...this.#history, runningSince: await this.#start(client, type) };
-    [this.#error, this.#readAt] = [null, performance.now()];
+    this.#error = null;
     return 'idle';
   }
 

@@ -34,6 +34,7 @@ export class BackupWatch {
   readonly #options: BackupWatchOptions;
   #report: BackupReport | null | undefined;
   #watchedSince: number | null = null;
+  #watchedFile = '';
   /** The newest backup in another node's file. */
   #endedElsewhereAt = 0;
   #askedAt = -Infinity;
@@ -66,6 +67,12 @@ export class BackupWatch {
       this.#show(null);
       return 'asleep';
     }
+    if (settings().backupStatusFile !== this.#watchedFile)
+      [this.#watchedFile, this.#watchedSince, this.#endedElsewhereAt] = [
+        settings().backupStatusFile,
+        null,
+        0,
+      ];
     this.#watchedSince ??= Date.now();
     const status = worker.isDrill() ? null : await this.status();
     if (status === null || this.#awaitsTable()) {

@@ -1,0 +1,74 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { dueBackup, type Schedule } from '../../../src/daemon/jobs/backups/schedule.js';
+import { parseLoginReport, reportComment } from '../../../src/postgres/reports/login-report.js';
+import type { BackupHistory } from '../../../src/postgres/upkeep/backups.js';
+import { settingsTable } from '../../../src/settings/settings.js';
+
+const [minute, hour, day] = [60_000, 3_600_000, 86_400_000];
+const usual: Schedule = { backupEveryMs: day, backupFullEveryMs: 7 * day, backupAtMs: 2 * hour };
+const sunday = Date.parse('2026-03-01T02:00Z');
+const empty: BackupHistory = {
+  firstAttemptAt: null,
+  lastStartedAt: null,
+  lastEndedAt: null,
+  lastFullStartedAt: null,
+  failures: 0,
+  lastFailure: null,
+  runningSince: null,
+  awaitsArchive: false,
+};
+
+test('the first backup is full, and waits only for the archive of a major upgrade', () => {
+  assert.equal(dueBackup(empty, usual, sunday - hour), 'full');
+  assert.equal(dueBackup({ ...empty, awaitsArchive: true }, usual, sunday), null);
+});
+
+test("a backup is due daily at backup_at, and Sunday's is full, also when it is late", () => {
+  const history = { ...empty, lastStartedAt: sunday, lastFullStartedAt: sunday };
+  assert.deepEqual(
+    [0, day - 1, day, 7 * day - 1, 7 * day, 9 * day].map((ms) => dueBackup(history, usual, sunday + ms)),
+    [null, null, 'incr', 'incr', 'full', 'full'],
+  );
+  assert.equal(
+    dueBackup({ ...history, lastStartedAt: sunday + 4 * day }, usual, sunday + 4 * day + hour),
+    null,
+  );
+});
+
+test('the wait for a retry doubles up to an hour, and never exceeds the interval', () => {
+  const lastFailure = { state: 'failed', endedAt: sunday, detail: '' } as const;
+  for (const [failures, backupEveryMs, waitMs] of [
+    [1, day, minute],
+    [3, day, 4 * minute],
+    [1000, day, hour],
+    [3, 5000, 5000],
+  ] as const) {
+    const dueAfter = (ms: number) =>
+      dueBackup({ ...empty, failures, lastFailure }, { ...usual, backupEveryMs }, sunday + ms);
+    assert.deepEqual([dueAfter(waitMs - 1), dueAfter(waitMs)], [null, 'full']);
+  }
+});
+
+test('an interval needs a unit, and a time of day is in UTC', () => {
+  const [every, at] = [settingsTable.backupEveryMs.type, settingsTable.backupAtMs.type];
+  assert.equal(every.parse('30d', assert.fail), 30 * day);
+  assert.equal(at.parse('2:30 UTC', assert.fail), 150 * minute);
+  for (const text of ['7', '0', '500ms', '400d', 'daily', '0 2 * * *'])
+    assert.throws(() => every.parse(text, assert.fail));
+  for (const text of ['24:00', '02:60', '2', '02:00+01'])
+    assert.throws(() => at.parse(text, assert.fail), /UTC/);
+});
+
+test('the report tells backups that are off from a worker that does not report them', () => {
+  const failing = {
+    endedAt: sunday,
+    intervalMs: day,
+    isScheduled: true,
+    isOverdue: true,
+    runningSince: null,
+    failure: 'no "répo"',
+  };
+  for (const backup of [undefined, null, failing])
+    assert.deepEqual(parseLoginReport(reportComment({ failures: [], endDates: [], backup })).backup, backup);
+});
