@@ -1,3 +1,4 @@
+/** When a backup is due, the settings for that, and the report of the last one. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { dueBackup, type Schedule } from '../../../src/daemon/jobs/backups/schedule.js';

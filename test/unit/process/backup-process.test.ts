@@ -1,3 +1,4 @@
+/** One run of backup_command, with real shells. This process stands in for the postmaster. */
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

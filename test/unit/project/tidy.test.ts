@@ -218,6 +218,7 @@ const otherWrites: Readonly<Record<string, string>> = {
   'src/setup/host/server-settings.ts': 'mkdtemp rm writeFile',
   'src/cli/commands/proxy-config/files.ts': 'mkdtemp',
   'src/run/followed-log.ts': 'open',
+  'src/process/backup-process.ts': 'open',
   'src/run/pool/run-pool.ts': 'mkdtemp rm writeFile',
   'src/terminal/password-prompt.ts': 'open',
   'src/postgres/client/server-stream.ts': 'appendFile',
