@@ -187,7 +187,8 @@ describe('scheduled backups', { concurrency: false, skip: whyNoPgBackRest() }, (
       rmSync(hold);
       master = n1;
       await untilLast('n2 full interrupted');
-      await age('1 min');
+      // It is the second interruption in a row, so the wait has doubled.
+      await age('2 min');
       await untilLast('n2 full interrupted', 'n1 full done');
       assert.deepEqual(
         labels().map((label) => oldest.includes(label)),

@@ -1,5 +1,6 @@
 /** One run of backup_command, with real shells. This process stands in for the postmaster. */
 import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
 import { mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -59,4 +60,13 @@ test('after a boot, another process with the same pid is not taken for the backu
   rmSync(file);
   writeFileSync(file, `1 ${process.pid}\n`);
   assert.match(await endOf(await BackupProcess.adopt(data)), /^interrupted/);
+});
+
+test('the command ends with the postmaster, without the help of a worker', async () => {
+  const postmaster = spawn('sleep', ['600']);
+  writeFileSync(join(data, 'postmaster.pid'), `${postmaster.pid}\n`);
+  const run = start('trap "" TERM; echo $$ > "$PGKEEPER_DATA_DIRECTORY/orphan"; exec sleep 600');
+  const pid = await pidIn('orphan').finally(() => postmaster.kill());
+  assert.match(await endOf(run), /^interrupted: its server stopped/);
+  await until('it is gone', () => (readStat(pid)?.state ?? 'Z') === 'Z');
 });
