@@ -11,8 +11,8 @@ import { oneLine } from '../text/one-line.js';
 import { shellCommandOf } from './raw-text.js';
 import { type CommandResult, runProgram } from './run-command.js';
 
-/** Backup tools and pg_rewind skip names that begin with pgsql_tmp. */
-const fileName = 'pgsql_tmp_backup';
+/** Backup tools skip names that begin with pgsql_tmp, and pg_rewind does below the top level. */
+const fileName = 'pg_logical/pgsql_tmp_backup';
 const maxOutputBytes = 4000;
 /** The time between SIGTERM and SIGKILL. */
 const killDelayMs = 1000;
@@ -33,7 +33,7 @@ case $(cat /proc/self/oom_score_adj) in -*) echo 0 > /proc/self/oom_score_adj ;;
 ) &
 watcher=$!
 { nice -n "$niceness" /bin/sh -c "$command" 3>&-; echo "$? $(date +%s)" >&3; } 2>&1 | tail -c ${maxOutputBytes} >&3
-kill -KILL $watcher`;
+kill -KILL $watcher; wait`;
 
 interface RunFile {
   readonly startedAt: number;
@@ -48,7 +48,7 @@ export class BackupProcess {
   #pid: number | null = null;
   #isChild = false;
   #result: CommandResult | null = null;
-  #interruption: string | null = null;
+  #interruption: { readonly reason: string; readonly at: number } | null = null;
 
   private constructor(dataDirectory: string, startedAt: number) {
     this.#path = join(dataDirectory, fileName);
@@ -97,7 +97,7 @@ export class BackupProcess {
   interrupt(reason: string): void {
     const pid = this.#pid;
     if (pid === null || this.#interruption !== null) return;
-    this.#interruption = reason;
+    this.#interruption = { reason, at: Date.now() };
     signalGroup(pid, 'SIGTERM');
     setTimeout(signalGroup, killDelayMs, pid, 'SIGKILL').unref();
   }
@@ -111,7 +111,9 @@ export class BackupProcess {
     const end = file?.startedAt === this.startedAt ? file.end : null;
     if (isRunning && (end === null || Date.now() < end.at + outputWaitMs)) return null;
     const endedAt = end?.at ?? Date.now();
-    if (this.#interruption !== null) return { state: 'interrupted', endedAt, detail: this.#interruption };
+    // The file has whole seconds.
+    if (this.#interruption !== null && this.#interruption.at < endedAt + 1000)
+      return { state: 'interrupted', endedAt, detail: this.#interruption.reason };
     if (end?.exitCode === 0) return { state: 'done', endedAt, detail: summaryOf(end.output) };
     if (end !== null) {
       const detail = [`exit code ${end.exitCode}`, summaryOf(end.output)].filter(Boolean).join(': ');

@@ -3,7 +3,7 @@
  * other folder that `open` has made. A folder without the record is never removed.
  */
 import { existsSync, readdirSync, realpathSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { pollUntil } from '../../poll-until.js';
 import { shellWord } from '../../text/shell-word.js';
 import { removeEntryAsync } from '../files/durable-async.js';
@@ -26,8 +26,9 @@ export interface RestoreCopy {
 
 export const copyRecordName = 'pgkeeper-restore.json';
 
-/** For a data directory without room beside it. Backups skip names with this prefix. */
-export const innerFolderOf = (dataDirectory: string): string => join(dataDirectory, 'pgsql_tmp_restore');
+/** For a data directory without room beside it. Backups skip names with this prefix, and pg_rewind does below the top level. */
+export const innerFolderOf = (dataDirectory: string): string =>
+  join(dataDirectory, 'pg_logical', 'pgsql_tmp_restore');
 
 export const dataOf = ({ folder }: Pick<RestoreCopy, 'folder'>): string => join(folder, 'data');
 
@@ -105,7 +106,11 @@ export async function removeRestoreCopy(copy: RestoreCopy): Promise<readonly str
 /** A rewind or a fresh copy removes all unknown files in the data directory, and would fail on those of a running server. */
 export async function discardInnerCopy(dataDirectory: string): Promise<void> {
   const folder = innerFolderOf(dataDirectory);
-  if (isLink(folder) || recordIn(folder) === null) return;
+  const copy = [dirname(folder), folder].some(isLink) ? null : recordIn(folder);
+  if (copy === null) return;
+  // Without this record, nobody would find the other folders. Root does not trust the paths in it.
+  if (copy.home === realpathSync(folder) && process.getuid?.() !== 0)
+    return void (await removeRestoreCopy(copy));
   await stopRestoreCopy({ folder: realpathSync(folder) });
   await removeFolder(folder);
 }

@@ -6,7 +6,7 @@ import { isServerData } from '../../process/copy/data-layout.js';
 import { isLink } from '../../process/copy/outside-paths.js';
 import { copyRecordName, dataOf, type RestoreCopy } from '../../process/copy/restore-copy.js';
 import { readDataMajor } from '../../process/data-version.js';
-import { makeFolder, moveEntry, removeEntry } from '../../process/files/durable.js';
+import { makeFolder, moveEntry, removeEntry, replaceFile } from '../../process/files/durable.js';
 import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
 import { refused } from '../../terminal/exit-codes.js';
 import { pathWithin } from '../join/files.js';
@@ -22,6 +22,13 @@ export function refuseOtherCluster(data: string, dataDirectory: string): void {
     );
   if (readIdentity(data).systemIdentifier !== readIdentity(dataDirectory).systemIdentifier)
     throw refused('the backup is of another cluster', hints);
+}
+
+/** An archive that was begun after a failover lacks the history file, and recovery needs that of its target timeline. */
+export function addHistoryFiles(data: string, dataDirectory: string): void {
+  for (const name of readdirSync(join(dataDirectory, 'pg_wal')))
+    if (/^[0-9A-F]{8}\.history$/.test(name) && !existsSync(join(data, 'pg_wal', name)))
+      replaceFile(join(data, 'pg_wal', name), readFileOrEmpty(join(dataDirectory, 'pg_wal', name)));
 }
 
 /** Refuses data that the copy would share with the node or with the backup. Removes other links that lead outside. */

@@ -1,5 +1,6 @@
 /** `pgkeeper restore open` and `pgkeeper restore close`. Both act as the owner of the node's data. */
 import { existsSync, realpathSync } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { readGivenDirectory } from '../../cluster/connection/server-owner.js';
 import { switchUser } from '../../process/change-user.js';
@@ -29,6 +30,14 @@ export async function runRestore(step: 'open' | 'close', options: RestoreOptions
     : process.env['SUDO_USER']
       ? ['sudo', '-u', owner.name]
       : ['runuser', '-u', owner.name, '--'];
+  // When memory runs out, the kernel then kills the copy before the node. Only Linux has this file,
+  // and it is not writable after the change of user.
+  await writeFile('/proc/self/oom_score_adj', '1000').catch(() => undefined);
+  const credentials = Object.keys(process.env).filter((name) => /^(AWS|AZURE|GOOGLE|WALG)_/.test(name));
+  if (isRoot() && step === 'open' && credentials.length > 0)
+    printStderr(
+      `note: root's ${credentials.join(', ')} are not passed on. If the backup tool needs them, run this as ${owner.name}`,
+    );
   if (isRoot()) switchUser(owner);
   // A copy can be closed after its node has been removed.
   if ((await findRestoreCopy(path)) === null) readGivenDirectory(given);
@@ -50,6 +59,8 @@ async function close(dataDirectory: string, options: RestoreOptions): Promise<vo
   if (Object.keys(options).some((name) => !['dataDirectory', 'json', 'timeout'].includes(name)))
     throw wrongUsage('restore close takes only -D and --json', ['It finds the copy by itself.']);
   const copy = await findRestoreCopy(dataDirectory);
+  if (copy !== null && !existsSync(copy.folder))
+    printStderr(`warning: ${copy.folder} is missing. If its disk is not mounted, remove that folder later`);
   const kept = copy === null ? [] : await removeRestoreCopy(copy);
   if (options.json === true) printJson({ closed: copy !== null, directory: copy?.folder ?? null, kept });
   else if (copy === null) print(`No copy is open for ${dataDirectory}.`);
@@ -67,17 +78,9 @@ function report(
     [...asOwner, join(binDirectory, program), '-h', host, '-p', String(port), '-U', user, ...more, 'DATABASE']
       .map((word) => shellWord(word))
       .join(' ');
-  const load = call(
-    'psql',
-    master?.host ?? 'MASTER',
-    master?.port ?? copyPort,
-    '-X1',
-    '-v',
-    'ON_ERROR_STOP=1',
-    '-f',
-    '-',
-  );
-  const copyBack = `${call('pg_dump', copy.sockets, copyPort, '-t', 'TABLE')} | ${load}`;
+  // Unlike psql, pg_restore notices a dump that ends early.
+  const load = call('pg_restore', master?.host ?? 'MASTER', master?.port ?? copyPort, '-1', '-d');
+  const copyBack = `${call('pg_dump', copy.sockets, copyPort, '-Fc', '-Z0', '-t', 'TABLE')} | ${load}`;
   const { targetTime, folder } = copy;
   const commit =
     facts.lastCommit === null

@@ -1,5 +1,4 @@
 /** The steps of `restore open`. After a failure or an interruption, nothing of the copy is left. */
-import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { bytesAt } from '../../process/copy/needed-space.js';
 import {
@@ -19,7 +18,7 @@ import { recover, replaySettings } from '../restore/recovery.js';
 import { prepareFiles } from '../restore/restored-files.js';
 import { firstSuperuser } from '../restore/restored-server.js';
 import { Warnings } from '../restore/warnings.js';
-import { confineFiles, keepMovedFiles, refuseOtherCluster } from './backup-files.js';
+import { addHistoryFiles, confineFiles, keepMovedFiles, refuseOtherCluster } from './backup-files.js';
 import { chooseFolder, makeFolders, planCopy, tablespacesOf } from './folders.js';
 import { type ArchiveSource, archiveUpToNow } from './master.js';
 import type { CopyRequest } from './request.js';
@@ -39,15 +38,13 @@ const signals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 
 export async function openCopy(request: CopyRequest): Promise<OpenCopy> {
   const folder = chooseFolder(request);
-  const space = await measureSpace(request.dataDirectory, folder);
+  const space = await measureSpace(request, folder);
   const copy = await planCopy(request, folder);
   const controller = new AbortController();
   const interrupt = (): void => controller.abort(new Error('the restore was interrupted'));
   for (const signal of signals) process.on(signal, interrupt);
   // A lost terminal must not end this process, which watches the disk and cleans up.
   process.stderr.on('error', () => undefined);
-  // When memory runs out, the kernel then kills the copy before the node. Only Linux has this file.
-  await writeFile('/proc/self/oom_score_adj', '1000').catch(() => undefined);
   const endWatch = watchSpace(space, controller);
   try {
     printStderr(`opening a copy of ${copy.targetTime} (UTC) in ${folder}`);
@@ -101,6 +98,7 @@ async function fill(
   refuseOtherCluster(folder, dataDirectory);
   makePrivate(ownerFor(folder), folder);
   const values = recoveryValues(request, folder, timeline);
+  addHistoryFiles(folder, dataDirectory);
   const overrides = await overridesOf(request, space);
   const place = {
     folder,

@@ -81,6 +81,11 @@ function parseSetting(text: string): readonly [string, string] {
 }
 
 function validateCommand(command: string): string {
+  const [, option] = /\bpgbackrest\b[^;&|]*\s(--delta|--force)\b/.exec(command) ?? [];
+  if (option !== undefined)
+    throw refused(`with ${option}, pgBackRest could overwrite the node's tablespaces or WAL`, [
+      'Leave it out. The folder of the copy is empty.',
+    ]);
   if (/%d|\bPGKEEPER_DATA_DIRECTORY\b/.test(command.replaceAll('%%', ''))) return command;
   throw refused("the command of --from-backup has no %d, so it could restore into the node's own directory", [
     'Let it restore into %d. For pgBackRest, add: --pg1-path=%d',

@@ -15,29 +15,41 @@ import type { PrivateServerPaths } from './restored-server.js';
 const mark = 'pgkeeper-tablespace-records ';
 const answerName = 'confined';
 
+const refuseFound = `test -z "$found" || { echo "${fixedTablespaceMark}$found" >&2; exit 255; }`;
+
+/**
+ * Lines that precede the fetch. If that fails, PostgreSQL replays the backup's own segment, so it must have no such
+ * record. pg_waldump exits with 1 at the end of the WAL. Any other failure of it ends the recovery.
+ */
+export function beforeFetchScript(waldump: string): readonly string[] {
+  return [
+    `created() { { LC_ALL=C ${waldump} -r Tablespace "$@" 2>/dev/null || test $? = 1 || kill -KILL $$; } | LC_ALL=C sed -n 's/.* lsn: \\([^,]*\\),.* desc: CREATE [0-9]* "\\/.*/\\1/p'; }`,
+    `trap 'if test $? != 0 && test -f pg_wal/%f; then found=$(created -p pg_wal %f); ${refuseFound}; fi' EXIT`,
+  ];
+}
+
 /**
  * Lines for restore_command, with quoted arguments. They report such records, wait for `confineTablespaces`, and
  * end the recovery if one is left. That happens to a record that begins in the previous segment, which is already read.
  */
-export function confiningScript(sockets: string, waldump: string): readonly string[] {
+export function confiningScript(sockets: string): readonly string[] {
   const answer = `${sockets}/${answerName}`;
   return [
-    `created() { LC_ALL=C ${waldump} -r Tablespace -p ${sockets} "$@" 2>/dev/null | LC_ALL=C sed -n 's/.* lsn: \\([^,]*\\),.* desc: CREATE [0-9]* "\\/.*/\\1/p'; }`,
     `ln -sf "$PWD/%p" ${sockets}/%f || exit 255`,
-    'found=$(created %f)',
+    `found=$(created -p ${sockets} %f)`,
     'if test -n "$found"; then',
     `  echo ${mark}$found >&2`,
     `  for i in $(seq 600); do rm ${answer} 2>/dev/null && break; sleep 0.1; done`,
-    '  found=$(created %f)',
+    `  found=$(created -p ${sockets} %f)`,
     'fi',
     'size=$(wc -c < "%p"); set -- $(echo %f | sed "s/......../& /g"); start=$(((0x$2 << 32) + 0x$3 * size))',
     `from=$((start - ${pageBytes})); to=$((start + ${pageBytes}))`,
     'number=$(printf %%08X%%08X $((from >> 32)) $(((from & 0xFFFFFFFF) / size)))',
     'lsn() { printf %%X/%%X $(($1 >> 32)) $(($1 & 0xFFFFFFFF)); }',
     `for previous in "$PWD"/pg_wal/????????$number; do ln -sf "$previous" ${sockets}/$1$number; done`,
-    'found=$found$(created -s $(lsn $from) -e $(lsn $to) $1$number %f)',
+    `found=$found$(created -p ${sockets} -s $(lsn $from) -e $(lsn $to) $1$number %f)`,
     `rm -f ${sockets}/%f ${sockets}/$1$number`,
-    `test -z "$found" || { echo "${fixedTablespaceMark}$found" >&2; exit 255; }`,
+    refuseFound,
     'exit 0',
   ];
 }

@@ -83,7 +83,7 @@ export function recoveryFailure(
   const fixed = log.find((line) => line.startsWith(fixedTablespaceMark))?.slice(fixedTablespaceMark.length);
   if (fixed !== undefined)
     return failed(
-      `the WAL creates a tablespace at ${fixed} that cannot be kept inside the copy, as when its record spans two segments`,
+      `the WAL creates a tablespace at ${fixed} that cannot be kept inside the copy, as when its record spans two segments or is not in the archive`,
       'Restore this time on another host, with pgkeeper init --from-backup.',
     );
   const lacksWal = has(

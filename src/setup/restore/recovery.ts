@@ -17,7 +17,7 @@ import { shellWord } from '../../terminal/command-advice.js';
 import { ageText } from '../../text/duration.js';
 import type { SettingValues } from '../host/options.js';
 import { type Fetch, FetchLog, fetchFunction, isSegment } from './fetch-log.js';
-import { confineTablespaces, confiningScript } from './new-tablespaces.js';
+import { beforeFetchScript, confineTablespaces, confiningScript } from './new-tablespaces.js';
 import { evaluateRecoveryEnd } from './recovery-end.js';
 import {
   incompleteRecovery,
@@ -43,7 +43,7 @@ export interface Recovered {
 
 /** The names of the settings that replay takes from the backup, beside the libraries. */
 export const replayNames =
-  /^(shared_buffers|max_wal_size|dynamic_library_path|extension_control_path|(?!pg_keeper\.).*\..*)$/;
+  /^(shared_buffers|max_wal_size|max_replication_slots|max_active_replication_origins|dynamic_library_path|extension_control_path|(?!pg_keeper\.).*\..*)$/;
 
 const progressMs = 5000;
 const retrySeconds = 0.5;
@@ -83,13 +83,12 @@ function wrapped(
   const segment = `${word(sockets)}/%f`;
   return [
     `case %f in *.history) cp global/pg_control ${word(savedControlOf(sockets))};; esac`,
+    ...(confinesTablespaces === true ? beforeFetchScript(word(join(binDirectory, 'pg_waldump'))) : []),
     fetchFunction(shellWord(command)),
     // The failure may be a passing error of the network. Most history files do not exist, so those get no pause.
     `fetch || { status=$?; test $status -lt 126 || exit $status; case %f in *.*) ;; *) sleep ${retrySeconds};; esac; fetch; } || exit`,
     'case %f in *.*) exit 0;; esac',
-    ...(confinesTablespaces === true
-      ? confiningScript(word(sockets), word(join(binDirectory, 'pg_waldump')))
-      : []),
+    ...(confinesTablespaces === true ? confiningScript(word(sockets)) : []),
     `ln -sf "$PWD/%p" ${segment}`,
     `${word(join(binDirectory, 'pg_waldump'))} -r Tablespace ${segment} 2>/dev/null |`,
     `sed -n 's/.* desc: CREATE \\([0-9]*\\) "\\(.*\\)"$/\\1 \\2/p' | while read -r oid place; do`,

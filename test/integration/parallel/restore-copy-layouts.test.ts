@@ -4,6 +4,7 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
+import { innerFolderOf } from '../../../src/process/copy/restore-copy.js';
 import { runShell } from '../../../src/process/run-command.js';
 import { freshFolder } from '../../../src/testbed/owned-folder.js';
 import { gateFolder, gateSettings } from '../../support/gate-module.js';
@@ -136,6 +137,8 @@ describe("a server with Debian's layout and a linked pg_wal", { concurrency: fal
     const first = await tablespaceAcross(8192);
     assert.equal(read(await openCopy(host, ...plain, '--target-time', time), 'table t'), '2');
     await closeCopy(host);
+    const unarchived = [...changed(`cp ${folder}/archive/* pg_wal`), '--set', 'restore_command=false'];
+    await failsToOpen(host, [...unarchived, '--target-time', time], 1, /is not in the archive/);
     const reachable = time;
     const second = await tablespaceAcross(2 ** 20);
     await failsToOpen(host, [...plain, '--target-time', time], 1, /spans two segments/);
@@ -190,7 +193,7 @@ test('a copy inside a small mount point gives way to its node', async (context) 
   rmSync(join(n1.data, 'large'));
 
   const copy = await openCopy(n1, ...plainBackup(folder));
-  assert.equal(copy.directory, join(n1.data, 'pgsql_tmp_restore'));
+  assert.equal(copy.directory, join(n1.data, 'pg_logical/pgsql_tmp_restore'));
   await succeeds(
     cluster.join(
       n2,
@@ -201,14 +204,17 @@ test('a copy inside a small mount point gives way to its node', async (context) 
   );
   n2.startWorker();
   await untilSynchronous(n1);
-  assert.ok(!existsSync(join(n2.data, 'pgsql_tmp_restore')));
+  assert.ok(!existsSync(join(n2.data, 'pg_logical/pgsql_tmp_restore')));
   assert.equal(read(copy, 'table t'), '1');
   await failOver(cluster, n1, n2);
+  // pg_rewind must not bring a copy of its source along.
+  await shell(folder, `mkdir ${innerFolderOf(n2.data)}; touch ${innerFolderOf(n2.data)}/file`);
   await n1.boot();
   n1.startWorker();
   await untilSynchronous(n2);
   assert.match(n1.workerLog, /rejoined as a standby.*(rewound|pg_rewind)/);
   assert.ok(!existsSync(copy.directory));
+  rmSync(innerFolderOf(n2.data), { recursive: true });
   await closeCopy(n1);
 
   await openCopy(n1, ...plainBackup(folder));

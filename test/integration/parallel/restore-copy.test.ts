@@ -129,6 +129,7 @@ describe('restore open', { concurrency: false, skip: whyNoPgBackRest() }, () => 
           'off||64MB|0',
         );
         assert.equal(read(copy, "select count(*) from pg_stat_activity where backend_type ~ 'logical'"), '0');
+        assert.equal(read(copy, "select pg_read_file('/proc/self/oom_score_adj')::int"), '1000');
         assert.throws(() => read(copy, 'delete from t'), /read-only/);
         await rebuild(n1);
         await untilSynchronous(n2);
@@ -145,6 +146,12 @@ describe('restore open', { concurrency: false, skip: whyNoPgBackRest() }, () => 
     await failsToOpen(n2, ['--target-time', '2999-01-01 00:00'], 2, /in the future/);
     await failsToOpen(n2, ['--target-time', '2020-01-01 00:00'], 1, /backup set|before the backup/);
     await failsToOpen(n2, ['--from-backup', 'true'], 4, /has no %d/);
+    await failsToOpen(
+      n2,
+      ['--from-backup', 'pgbackrest --delta --pg1-path=%d restore'],
+      4,
+      /could overwrite/,
+    );
     await failsToOpen(n2, ['--set', 'archive_mode=on'], 2, /cannot be given/);
     await failsToOpen(n2, ['--copy-directory', join(n2.data, 'base')], 4, /lies in the node's/);
     await failsToOpen(n2, ['--copy-directory', join(folder, 'none')], 4, /not a directory/);
@@ -195,7 +202,8 @@ describe('restore open', { concurrency: false, skip: whyNoPgBackRest() }, () => 
       const contents = (): Buffer[] => files.map(({ path }) => readFileSync(join(n2.data, path)));
       const before = contents();
       const spool = join(backups.repository, 'spool/archive/main/out');
-      await backups.shell(`mkdir -p ${spool}`);
+      // An archive that was begun after the failover has no history file.
+      await backups.shell(`mkdir -p ${spool} && rm ${backups.repository}/archive/main/*/*.history`);
       appendFileSync(
         join(folder, 'pgbackrest.conf'),
         `delta=y\nlink-all=y\ntablespace-map=early=${folder}/early\nlink-map=pg_wal=${n2.data}/pg_wal\n`,

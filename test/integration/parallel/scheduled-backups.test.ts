@@ -153,7 +153,7 @@ describe('scheduled backups', { concurrency: false, skip: whyNoPgBackRest() }, (
     await untilLast('n1 full interrupted');
     await age('1 min');
     await untilLast('n1 full interrupted', 'n2 full done');
-    assert.ok(!existsSync(join(n1.data, 'pgsql_tmp_backup')));
+    assert.ok(!existsSync(join(n1.data, 'pg_logical/pgsql_tmp_backup')));
     await untilSynchronous();
   });
 

@@ -1,7 +1,7 @@
 /** One run of backup_command, with real shells. This process stands in for the postmaster. */
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
-import { mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
@@ -11,7 +11,8 @@ import { readFileOrEmpty } from '../../../src/process/read-file-or-empty.js';
 import { until } from '../../../src/testbed/until.js';
 
 const data = mkdtempSync(join(tmpdir(), "pgkeeper it's "));
-const file = join(data, 'pgsql_tmp_backup');
+mkdirSync(join(data, 'pg_logical'));
+const file = join(data, 'pg_logical/pgsql_tmp_backup');
 writeFileSync(join(data, 'postmaster.pid'), `${process.pid}\n`);
 after(() => rmSync(data, { recursive: true }));
 

@@ -43,7 +43,8 @@ back_up() {
   ! query 'show transaction_timeout' > /dev/null || PGOPTIONS+=' -c transaction_timeout=0'
   pgbackrest stanza-create && info=$(pgbackrest info --output=json) || return 1
   has_backup FDI "$1" && return 0
-  if [ "$(query "select trim(current_setting('pg_keeper.backup_command', true)) <> ''")" = t ]; then
+  # The worker of an image before 0.7.0 ignores the setting.
+  if [ "$(query "select trim(current_setting('pg_keeper.backup_command', true)) <> ''")" = t ] && ! pgkeeper --version | grep -Eq '(^| )0\.[1-6]\.'; then
     echo 'pg_keeper.backup_command is set, so this backup is left to the worker.'
     return 0
   fi

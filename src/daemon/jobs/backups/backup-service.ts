@@ -126,7 +126,11 @@ export class BackupService {
       this.#history = await readBackupHistory(client);
     }
     const type = this.#dueType();
-    if (type !== null) this.#history = { ...this.#history, runningSince: await this.#start(client, type) };
+    if (type !== null) {
+      const history = { ...this.#history, firstAttemptAt: this.#history.firstAttemptAt ?? Date.now() };
+      this.#history = history;
+      this.#history = { ...history, runningSince: await this.#start(client, type) };
+    }
     this.#error = null;
     return 'idle';
   }

@@ -39,6 +39,7 @@ export class BackupWatch {
   #endedElsewhereAt = 0;
   #askedAt = -Infinity;
   #isAnnounced = false;
+  #hadBackup = false;
 
   constructor(options: BackupWatchOptions) {
     this.#options = options;
@@ -79,6 +80,9 @@ export class BackupWatch {
       this.#show(undefined);
       return 'idle';
     }
+    // An emptied table, as after a major upgrade, starts a new interval.
+    if (status.endedAt === 0 && this.#hadBackup) this.#watchedSince = Date.now();
+    this.#hadBackup = status.endedAt > 0 && this.#options.service.isOn;
     const isMaster = situation().isMaster && situation().isCalm;
     let report = this.#reportOf(status, this.#watchedSince);
     const waitMs = settings().backupStatusFile === '' ? 0 : Math.min(maxReportWaitMs, report.intervalMs);
