@@ -14,7 +14,7 @@ import { warmUp, writingMs } from './warm-up.js';
  * The least time between two faults. A restarted server votes only once it has run for lease_ttl, and every worker
  * tries all its logins some seconds after a change of master.
  */
-const restMs = 7000;
+const restMs = (nodes: number): number => 2500 + 1500 * nodes;
 
 export class WithPgkeeper {
   readonly #site: Site;
@@ -115,7 +115,7 @@ export class WithPgkeeper {
 
   async #restedMaster(): Promise<TestNode> {
     await delay(
-      Math.max(0, this.#settledAt + Math.max(restMs, 3 * this.#keepaliveMs) - writingMs - performance.now()),
+      Math.max(0, this.#settledAt + Math.max(restMs(this.#cluster.nodes.length), 3 * this.#keepaliveMs) - writingMs - performance.now()),
     );
     return until('there is a master', () => this.#cluster.master());
   }

@@ -77,7 +77,7 @@ export async function runTrial(comparison: Comparison, contender: Contender, fau
     const times = [...writes().flatMap(({ at }) => (at > start ? [at] : [])), performance.now()];
     const gaps = times.map((at, i) => at - (times[i - 1] ?? start));
     scene.record('longest time without writes', 's', Math.max(...gaps) / 1000);
-    if ((gaps.at(-1) ?? 0) > 10_000) scene.record('still without writes at the end', 'yes', 1);
+    scene.record('still without writes at the end', 'yes', Number((gaps.at(-1) ?? 0) > 10_000));
   } finally {
     await Promise.all(writers.map((writer) => writer.stop()));
   }
