@@ -33,10 +33,12 @@ export async function runRestore(step: 'open' | 'close', options: RestoreOptions
   // When memory runs out, the kernel then kills the copy before the node. Only Linux has this file,
   // and it is not writable after the change of user.
   await writeFile('/proc/self/oom_score_adj', '1000').catch(() => undefined);
-  const credentials = Object.keys(process.env).filter((name) => /^(AWS|AZURE|GOOGLE|WALG)_/.test(name));
+  const credentials = Object.keys(process.env).filter((name) =>
+    /^(WALG_|(AWS|AZURE|GOOGLE)_.*(KEY|TOKEN|CREDENTIALS|PROFILE))/.test(name),
+  );
   if (isRoot() && step === 'open' && credentials.length > 0)
     printStderr(
-      `note: root's ${credentials.join(', ')} are not passed on. If the backup tool needs them, run this as ${owner.name}`,
+      `note: these variables of root are not passed on: ${credentials.join(', ')}. If the backup tool needs them, run this as ${owner.name}`,
     );
   if (isRoot()) switchUser(owner);
   // A copy can be closed after its node has been removed.
