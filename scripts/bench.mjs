@@ -12,7 +12,9 @@ if (runs(/\bapplications\b/)) await Programs.prepare(['applications']);
 if (runs(/\bpeers\b/)) {
   // That test names Patroni and etcd. The commit gate needs the server's headers.
   const programs = await Programs.prepare([], [{ name: 'integration/parallel/from-patroni' }]);
-  const server = await programs.mainServer(given.includes('--bin') ? given[given.indexOf('--bin') + 1] : undefined);
+  const server = await programs.mainServer(
+    given.includes('--bin') ? given[given.indexOf('--bin') + 1] : undefined,
+  );
   Object.assign(process.env, server?.environment);
 }
 // The cases "upgrade" and "tables" go from the measured version to the newest.

@@ -115,7 +115,13 @@ export class WithPgkeeper {
 
   async #restedMaster(): Promise<TestNode> {
     await delay(
-      Math.max(0, this.#settledAt + Math.max(restMs(this.#cluster.nodes.length), 3 * this.#keepaliveMs) - writingMs - performance.now()),
+      Math.max(
+        0,
+        this.#settledAt +
+          Math.max(restMs(this.#cluster.nodes.length), 3 * this.#keepaliveMs) -
+          writingMs -
+          performance.now(),
+      ),
     );
     return until('there is a master', () => this.#cluster.master());
   }

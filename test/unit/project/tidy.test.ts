@@ -217,7 +217,7 @@ function writesOf(text: string): string {
 const otherWrites: Readonly<Record<string, string>> = {
   // These write nothing that is needed after a boot.
   'src/cli/store-bytecode.ts': 'writeFile',
-  'src/setup/restore-copy/open.ts': 'writeFile',
+  'src/setup/restore-copy/command.ts': 'writeFile',
   'src/setup/install-units/install-units.ts': 'mkdir rm writeFile',
   'src/setup/host/server-settings.ts': 'mkdtemp rm writeFile',
   'src/cli/commands/proxy-config/files.ts': 'mkdtemp',
