@@ -1,5 +1,6 @@
 /** Reads and writes pgkeeper.backups. Times are in milliseconds since 1970, by the workers' clocks. */
 import type pg from 'pg';
+import { withClient } from '../client/connect.js';
 import { queriesWithin, unavailable } from '../client/optional-objects.js';
 import { upkeepLimitsSql } from './housekeeping.js';
 
@@ -66,6 +67,20 @@ export async function readBackupHistory(client: pg.Client): Promise<BackupHistor
   if (access?.granted !== true)
     throw new Error(unavailable(access ? 'missing-privilege' : 'missing-object', 'pgkeeper.backups').message);
   return (await query<BackupHistory>(historySql, []))[0] as BackupHistory;
+}
+
+/** False from a promotion until the end of its checkpoint. pgBackRest refuses a backup meanwhile. */
+export async function hasCheckpointOnTimeline(client: pg.Client): Promise<boolean> {
+  const sql = `select from pg_control_checkpoint()
+    where timeline_id = ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::int`;
+  return (await queriesWithin(client, timeoutMs)(sql, [])).length > 0;
+}
+
+/** It has its own connection, because it may take minutes. */
+export async function checkpointForBackup(conninfo: string): Promise<void> {
+  await withClient(conninfo, { applicationName: 'pgkeeper checkpoint', connectTimeoutMs: 10_000 }, (client) =>
+    client.query('set statement_timeout = 0; checkpoint'),
+  );
 }
 
 export function recordBackupStart(

@@ -6,6 +6,8 @@ import {
   type BackupHistory,
   type BackupOutcome,
   type BackupType,
+  checkpointForBackup,
+  hasCheckpointOnTimeline,
   readBackupHistory,
   recordBackupEnd,
   recordBackupStart,
@@ -22,6 +24,7 @@ import { dueBackup } from './schedule.js';
 
 const refreshMs = 60_000;
 const upgradeRefreshMs = 3000;
+const checkpointPollMs = 2000;
 const afterErrorMs = 10_000;
 
 export interface BackupServiceOptions {
@@ -40,6 +43,7 @@ export class BackupService {
   #process: BackupProcess | null | undefined;
   #history: BackupHistory | null = null;
   #error: string | null = null;
+  #checkpointEpoch: number | null = null;
   #readAt = -Infinity;
   /** A corrected command does not wait for the next retry. */
   #triedCommand: string;
@@ -126,6 +130,10 @@ export class BackupService {
       this.#history = await readBackupHistory(client);
     }
     const type = this.#dueType();
+    if (type !== null && !(await hasCheckpointOnTimeline(client))) {
+      this.#requestCheckpoint();
+      return checkpointPollMs;
+    }
     if (type !== null) {
       const history = { ...this.#history, firstAttemptAt: this.#history.firstAttemptAt ?? Date.now() };
       this.#history = history;
@@ -133,6 +141,16 @@ export class BackupService {
     }
     this.#error = null;
     return 'idle';
+  }
+
+  /** Once is enough, because the promotion's own checkpoint also ends without it. */
+  #requestCheckpoint(): void {
+    const { settings, worker, logger } = this.#options;
+    if (this.#checkpointEpoch === worker.view().epoch) return;
+    this.#checkpointEpoch = worker.view().epoch;
+    checkpointForBackup(settings().ownConninfo).catch((error: unknown) =>
+      logger.info(`the backup waits for the next checkpoint: ${maskedMessageOf(error)}`),
+    );
   }
 
   #dueType(): BackupType | null {
