@@ -94,7 +94,10 @@ export const outdatedClusterStates: readonly Scenario[] = [
     },
     without: {
       rule: 'every held voter is polled after the last vote was granted',
-      replacements: one('core/election/election-round.js', '...grants', 'link.vote.grantedAt'),
+      replacements: [
+        ...one('core/election/election-round.js', '...grants', 'link.vote.grantedAt'),
+        ...one('core/election/voting.js', 'awaitsMore ? [] : held', 'held'),
+      ],
       shows: /S1|S2/,
     },
   },

@@ -140,8 +140,8 @@ export const bypassedPromotions: readonly Scenario[] = [
     why: "the new master has freed its votes for the copies, so only the node's own worker can end that stream",
     setting: five,
     script(stage) {
-      stage.host('n2').copyMs = 300;
-      promotedIsCopiedFirst(stage, 300);
+      stage.host('n2').copyMs = 100;
+      promotedIsCopiedFirst(stage, 100);
     },
     without: {
       rule: 'a standby of another history leaves its source before it waits for the rejoin',
