@@ -9,6 +9,7 @@ import { archiveDefaultFile } from '../../src/process/archive/archive-access.js'
 import { isMarkedFenced } from '../../src/process/clean-stop.js';
 import { Disk, type DiskPath } from '../../src/process/disk/disk.js';
 import { countsAsEnded } from '../../src/process/kill.js';
+import { readStat } from '../../src/process/process-stat.js';
 import { serverProcesses } from '../../src/process/processes.js';
 import { makeServers, type TestCluster, type TestNode } from '../../src/testbed/cluster.js';
 import { until } from '../../src/testbed/until.js';
@@ -200,6 +201,7 @@ faultSuite(
         await worker.kill();
         const expected = await takenOver(scene, ['master-ready']);
         assert.ok(serverProcesses(server.dataDirectory).every(countsAsEnded));
+        for (const { pid } of serverProcesses(server.dataDirectory)) assert.equal(readStat(pid)?.state, 'D');
         return expected;
       });
       await until('the guard has fenced the server', () => isMarkedFenced(server.dataDirectory));
