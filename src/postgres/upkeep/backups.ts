@@ -3,6 +3,7 @@ import type pg from 'pg';
 import { withClient } from '../client/connect.js';
 import { queriesWithin, unavailable } from '../client/optional-objects.js';
 import { upkeepLimitsSql } from './housekeeping.js';
+import { timelineSettledSql } from './promotion-checkpoint.js';
 
 const timeoutMs = 3000;
 const maxRows = 1000;
@@ -69,11 +70,10 @@ export async function readBackupHistory(client: pg.Client): Promise<BackupHistor
   return (await query<BackupHistory>(historySql, []))[0] as BackupHistory;
 }
 
-/** False from a promotion until the end of its checkpoint. pgBackRest refuses a backup meanwhile. */
+/** pgBackRest refuses a backup while this is false. */
 export async function hasCheckpointOnTimeline(client: pg.Client): Promise<boolean> {
-  const sql = `select from pg_control_checkpoint()
-    where timeline_id = ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::int`;
-  return (await queriesWithin(client, timeoutMs)(sql, [])).length > 0;
+  const [row] = await queriesWithin(client, timeoutMs)<{ readonly settled: boolean }>(timelineSettledSql, []);
+  return row?.settled === true;
 }
 
 /** It has its own connection, because it may take minutes. */

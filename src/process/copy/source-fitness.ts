@@ -9,6 +9,7 @@ import { serverMajorSql, since } from '../../core/formats/postgres-versions.js';
 import { pollUntil } from '../../poll-until.js';
 import { queryWithTimeout, withClient } from '../../postgres/client/connect.js';
 import { classifyFailure } from '../../postgres/client/failure.js';
+import { timelineSettledSql } from '../../postgres/upkeep/promotion-checkpoint.js';
 import { messageOf } from '../../text/error-text.js';
 import { postgresFolders } from './data-layout.js';
 
@@ -94,9 +95,7 @@ export async function settleTimeline(
   { timeoutMs, pauseMs } = checkpointTimeouts,
 ): Promise<string | null> {
   const isSettled = async () => {
-    const { rows } = await ask(
-      `select ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::int = (pg_control_checkpoint()).timeline_id as settled`,
-    );
+    const { rows } = await ask(timelineSettledSql);
     return (rows[0] as { readonly settled: boolean } | undefined)?.settled === true;
   };
   const until = performance.now() + timeoutMs;

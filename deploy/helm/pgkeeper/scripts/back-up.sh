@@ -49,6 +49,8 @@ back_up() {
     return 0
   fi
   has_backup F "$(due_since "$FULL_EVERY")" || type=full
+  # pgBackRest refuses a new master until a checkpoint has put its timeline into pg_control.
+  [ "$(query "select timeline_id = ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::int from pg_control_checkpoint()")" != f ] || query checkpoint
   pgbackrest backup --type=$type && echo "The $type backup is complete."
 }
 
