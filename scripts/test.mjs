@@ -18,6 +18,7 @@ import {
   wholePassFile,
 } from './tests/git.mjs';
 import { withEnvironment } from './tests/jobs.mjs';
+import { addToLedger, beginLedger, readLedger } from './tests/ledger.mjs';
 import { keepServersInMemory } from './tests/memory-folder.mjs';
 import { measurePace } from './tests/pace.mjs';
 import { allRuns, describeRuns, isInMainPart, restRuns } from './tests/plan.mjs';
@@ -25,7 +26,7 @@ import { fallbackMajor, Programs } from './tests/programs.mjs';
 import { mergePureUnits } from './tests/pure-units.mjs';
 import { expectRuns, minute, round } from './tests/rounds.mjs';
 import { runOnServers, withServers } from './tests/server-rounds.mjs';
-import { durations, finish, recordFailure, total } from './tests/summary.mjs';
+import { durations, finish, onPass, recordFailure, total } from './tests/summary.mjs';
 import { needsNewest, newestMajor } from './tests/versions.mjs';
 
 const usage = `npm test [-- [PATTERN] [options]]
@@ -37,6 +38,7 @@ const usage = `npm test [-- [PATTERN] [options]]
   --all              every file, also on the other versions of PostgreSQL and from older releases, and the packages
   PATTERN            the test files whose path contains it, on one version of PostgreSQL,
                      and with all seeds of the simulation
+  --resume           with --rest or --all: only the files that have failed or not run since the last of these began
   --bin DIR          use only the PostgreSQL programs in DIR
   --list             print the chosen files, and run nothing
   --no-build         use what the previous run has compiled and built
@@ -50,6 +52,7 @@ const { values, positionals } = readArguments({
     changed: flag,
     quick: flag,
     all: flag,
+    resume: flag,
     bin: { type: 'string' },
     list: flag,
     'no-build': flag,
@@ -66,6 +69,13 @@ if (values['save-durations'] && (values.quick || pattern !== ''))
 const onlyMain = values.bin !== undefined;
 if (values['save-durations'] && onlyMain)
   wrongUsage('--save-durations records the times of the usual versions: leave out --bin', usage);
+const isWhole = (part === 'rest' || part === 'all') && pattern === '' && !onlyMain;
+if (values.resume && !isWhole)
+  wrongUsage('--resume needs --rest or --all, without a pattern and --bin', usage);
+const ledgerPath = join(root, 'build', 'whole-run.txt');
+const resumed = values.resume
+  ? (readLedger(ledgerPath) ?? wrongUsage('--resume needs an earlier --rest or --all in this clone', usage))
+  : null;
 
 const isIn = (folder) => (job) => job.name.startsWith(`${folder}/`);
 const [isUnit, isSimulation] = [isIn('unit'), isIn('simulation')];
@@ -80,7 +90,7 @@ function changedTests() {
 }
 
 const changed = part === 'changed' ? changedTests() : null;
-const commit = headCommit();
+const commit = resumed === null ? headCommit() : resumed.commit;
 const changedForCi = part === 'ci' ? changedSinceWholePass() : null;
 const ciChoice = part === 'ci' ? chooseForCi({ commit, changedPaths: changedForCi ?? [] }) : null;
 
@@ -98,7 +108,9 @@ const runsOfPart = {
 }[part];
 
 const chosenOn = (mainMajor, newest = newestMajor) =>
-  runsOfPart({ mainMajor, newest, onlyMain }).filter(({ name }) => `test/${name}.test.ts`.includes(pattern));
+  runsOfPart({ mainMajor, newest, onlyMain }).filter(
+    ({ name, title }) => `test/${name}.test.ts`.includes(pattern) && !resumed?.passed.has(title),
+  );
 
 function describeLeftOut(mainMajor) {
   if (part === 'main') return ['Left to `npm test -- --rest`:', ...describeRuns(restRuns({ mainMajor }))];
@@ -146,6 +158,10 @@ if (values.list) {
   for (const { title } of expected) console.log(title);
   process.exit(0);
 }
+if (resumed !== null && expected.length === 0) {
+  console.log('Every file has passed already.');
+  process.exit(0);
+}
 if (pattern === '' && part !== 'rest' && part !== 'ci') lint();
 if (!values['no-build']) {
   console.log('== types and build');
@@ -163,6 +179,9 @@ const units = pattern === '' ? mergePureUnits(jobs.filter(isUnit)) : jobs.filter
 expectRuns(units.length + jobs.filter(isSimulation).length + onServers.length, {
   showsTests: pattern !== '',
 });
+if (isWhole && resumed === null) beginLedger(ledgerPath, values['no-build'] ? null : commit);
+// A file that lacks a program passes by skipping its tests.
+if (isWhole && programs.advice().length === 0) onPass((job) => addToLedger(ledgerPath, job));
 const paceOf = onServers.length > 0 ? measurePace() : null;
 const simulation = paceOf === null ? null : simulate(jobs.filter(isSimulation), true);
 await round('unit tests', units, {
@@ -177,13 +196,14 @@ else {
 if (values['save-durations']) saveDurations(durations);
 const advice = programs.advice();
 if (advice.length > 0 && process.env.CI === 'true') recordFailure('with CI=true, no program may be missing');
-const isWhole = (part === 'rest' || part === 'all') && pattern === '' && !onlyMain && advice.length === 0;
-const isWholePass = isWhole && total.failed === 0 && commit !== null && !values['no-build'];
+const isWholePass =
+  isWhole && advice.length === 0 && total.failed === 0 && commit !== null && !values['no-build'];
 if (isWholePass) recordWholePass(commit);
 finish([
   ...programs.substitutes(),
   ...advice,
   ...describeLeftOut(main?.major ?? fallbackMajor),
+  ...(isWhole && total.failed > 0 ? [`After a fix, run \`npm test -- --${part} --resume\`.`] : []),
   ...(isWholePass
     ? [`Commit ${wholePassFile}, so that CI prefers the tests of what changes from now on.`]
     : []),

@@ -9,6 +9,10 @@ export const failedTests = [];
 const failures = [];
 const firstFailures = [];
 const skips = [];
+const passListeners = [];
+
+/** Calls `listener` with each job that has run without a failure. */
+export const onPass = (listener) => passListeners.push(listener);
 
 /** The start of an error message states the failure. The logs of servers and workers follow. */
 function describeFailure(title, { name, reason, isUnsafe }) {
@@ -24,6 +28,7 @@ export function record(job, { outcomes, seconds, cpuSeconds }, failedAtFirst = [
   const has = (wanted) => outcomes.some(({ outcome }) => outcome === wanted);
   const isComplete = !has('failed') && (has('passed') || !has('skipped'));
   durations.push({ job, seconds, cpuSeconds, isComplete });
+  if (!has('failed')) for (const listener of passListeners) listener(job);
   firstFailures.push(...failedAtFirst.map((failure) => describeFailure(job.title, failure)));
   for (const test of outcomes) {
     total[test.outcome] += 1;

@@ -1,0 +1,19 @@
+// Remembers which runs of `--rest` or `--all` have passed, so that `--resume` runs only the others.
+import { appendFileSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
+
+/** The file has the commit at which the whole run began, and then one title a line. */
+export function beginLedger(path, commit) {
+  writeFileSync(path, `${commit ?? ''}\n`);
+}
+
+/** Null if no whole run has begun in this clone. */
+export function readLedger(path) {
+  if (!existsSync(path)) return null;
+  const [commit, ...titles] = readFileSync(path, 'utf8').trimEnd().split('\n');
+  return { commit: commit || null, passed: new Set(titles) };
+}
+
+/** It writes at once, because the run may be interrupted. */
+export function addToLedger(path, { title }) {
+  appendFileSync(path, `${title}\n`);
+}
