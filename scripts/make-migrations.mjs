@@ -12,7 +12,7 @@
 // migration's Down drops each object without CASCADE, so a user's dependent object stops the removal instead
 // of being dropped.
 //
-// For a release, copy the joined script (make -C extension) to extension/released, then raise the version.
+// CONTRIBUTING.md says how a release is frozen.
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { extensionSteps, upgradeSteps } from './upgrade-steps.mjs';
