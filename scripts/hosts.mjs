@@ -6,6 +6,7 @@ import { mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from 'node:f
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { readArguments, wrongUsage } from './arguments.mjs';
+import { debian13Proxies } from './debian-13.mjs';
 import { baseImage } from './hosts/base-image.mjs';
 import { redHatTools, withRedHatServer } from './hosts/red-hat.mjs';
 import { version } from './package/project.mjs';
@@ -83,6 +84,13 @@ function newerServer() {
   return condaServer(17) ?? wrongUsage('the major upgrade needs micromamba, mamba or conda', usage);
 }
 
+/** The folder with Debian 13's PgBouncer, which the guide needs. */
+function newerProxies() {
+  if (!jobs.some(({ name }) => name === 'hosts/guide')) return '';
+  const place = join(root, 'build', 'programs', 'debian-13-proxies');
+  return debian13Proxies(place) === null ? wrongUsage("the guide needs Debian 13's PgBouncer", usage) : place;
+}
+
 async function runOnHosts() {
   mkdirSync(folder, { recursive: true });
   const image = baseImage(join(folder, 'image'));
@@ -108,6 +116,7 @@ async function runOnHosts() {
     ...(onHosts.every(isRedHat) ? {} : forDebian()),
     ...(onHosts.some(isRedHat) ? forRedHat() : {}),
     PGKEEPER_HOSTS_NEW_BIN: newerServer(),
+    PGKEEPER_HOSTS_PROXIES: newerProxies(),
   };
   await round('hosts with systemd', withEnvironment(onHosts, environment), {
     concurrency: 1,

@@ -6,7 +6,11 @@ import { bootstrap } from '../debian-root.mjs';
 // There is no dbus, because pgkeeper must not need it.
 const tools = 'systemd,systemd-sysv,sudo,procps,iproute2,locales,perl,ca-certificates,curl';
 const serverPackages = ['postgresql-15', 'postgresql-client-15', 'libpq5'];
-const downloads = { patroni: 'patroni python3-etcd etcd-server haproxy', pgbackrest: 'pgbackrest' };
+const downloads = {
+  patroni: 'patroni python3-etcd etcd-server haproxy',
+  pgbackrest: 'pgbackrest',
+  guide: 'haproxy pgbouncer pgbackrest cron openssh-server',
+};
 
 /**
  * The image has the older of the two minor versions that Debian offers, and no cluster. The packages of both

@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ComposeProject } from '../support/compose.js';
-import { dropAndRecover, manualBlock, scheduleBackups } from '../support/dropped-table.js';
+import { dropAndRecover, scheduleBackups } from '../support/dropped-table.js';
+import { manualBlock } from '../support/manual.js';
 import { applicationSql, errorsDuring } from '../support/pool-client.js';
 
 test('from an empty cluster to a recovered table, beside a client that gets no error', async (context) => {
@@ -20,7 +21,7 @@ test('from an empty cluster to a recovered table, beside a client that gets no e
     await operator.sql(applicationSql);
     await project.untilPoolIsListed(true);
     const errors = await errorsDuring(context, project.application(6432), async () => {
-      await operator.shell(manualBlock('backups.md', 'stanza-create'));
+      await operator.shell(manualBlock('guide.md', 'stanza-create').replace('runuser -u postgres -- ', ''));
       await scheduleBackups(operator);
       context.diagnostic(await dropAndRecover(operator, 'orders'));
     });

@@ -1,7 +1,8 @@
 /** Scheduled backups and `restore open` under systemd, as the manual gives them. */
 import assert from 'node:assert/strict';
 import { after } from 'node:test';
-import { dropAndRecover, manualBlock, scheduleBackups, untilBackups } from '../support/dropped-table.js';
+import { dropAndRecover, scheduleBackups, untilBackups } from '../support/dropped-table.js';
+import { manualBlock } from '../support/manual.js';
 import { asPostgres, debian, PackagedCluster } from '../support/packaged-cluster.js';
 
 const cluster = new PackagedCluster();
@@ -16,9 +17,9 @@ cluster.step('the first backup is taken at once', async () => {
   await cluster.onAll((host) =>
     host.run(`set -e; dpkg -i /srv/pgbackrest/*.deb
       install -d -o postgres /srv/share/backups; ln -s /srv/share/backups /mnt/backups
-      echo '${adapt(manualBlock('backups.md', '[global]'))}' > /etc/pgbackrest.conf`),
+      ${adapt(manualBlock('guide.md', '[global]'))}`),
   );
-  await shell(`${asPostgres} ${manualBlock('backups.md', 'stanza-create')}`);
+  await shell(manualBlock('guide.md', 'stanza-create'));
   await scheduleBackups(operator);
 });
 

@@ -1,15 +1,7 @@
 /** The manual's way from a cluster without backups to a recovered table. The commands are read from its pages. */
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
 import { until } from '../../src/testbed/until.js';
-
-/** The first indented block of the page that contains `text`. */
-export function manualBlock(page: string, text: string): string {
-  const source = readFileSync(new URL(`../../../docs/${page}`, import.meta.url), 'utf8');
-  const block = source.match(/^ {4}.*(\n+ {4}.*)*/gm)?.find((one) => one.includes(text));
-  assert.ok(block !== undefined, `${page} has no example with ${text}`);
-  return block.replace(/^ {4}/gm, '');
-}
+import { manualBlock } from './manual.js';
 
 /** Each acts on the present master. */
 export interface Operator {
@@ -29,7 +21,7 @@ export async function untilBackups({ sql }: Operator, count: number) {
 }
 
 export async function scheduleBackups(operator: Operator) {
-  await operator.shell(`set -e\n${manualBlock('backups.md', 'archive_mode=on')}`);
+  await operator.shell(`set -e\n${manualBlock('guide.md', 'archive_mode=on')}`);
   await untilBackups(operator, 1);
 }
 

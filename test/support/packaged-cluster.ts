@@ -51,11 +51,17 @@ export class PackagedCluster {
     await this.initAndJoin();
   }
 
-  /** Boots the hosts, and installs the package. The hosts' names begin with `prefix`. */
-  async boot(release: Release, layouts: readonly Layout[], prefix = 'n') {
+  /** The hosts' names begin with `prefix`. Returns the folder that they share. */
+  async bootEmpty(layouts: readonly Layout[], prefix = 'n') {
     const { hosts, share } = await bootHosts(layouts.length, prefix);
     this.hosts = hosts;
     this.#layouts = layouts;
+    return share;
+  }
+
+  /** Boots the hosts, and installs the package. */
+  async boot(release: Release, layouts: readonly Layout[], prefix = 'n') {
+    const share = await this.bootEmpty(layouts, prefix);
     if (layouts.every(({ data }) => data === redHat.data))
       await this.onAll((host) => installRedHatLayout(host, release));
     else await this.#installDeb(release, share);
@@ -84,13 +90,17 @@ export class PackagedCluster {
       await host.run(
         `pgkeeper join --from ${first.host} --password-file /srv/share/password -D ${this.layoutOf(host).data} --name ${host.name} --force`,
       );
+    await this.admitWriter();
+  }
+
+  /** Admits this machine, and starts the client once the cluster is whole. */
+  async admitWriter() {
     await this.onAll((host) =>
       host.run(
         `${asPostgres} psql -Atc 'show hba_file' | xargs sed -i '1i host all postgres ${network}.254/32 trust' && ${asPostgres} psql -c 'select pg_reload_conf()'`,
       ),
     );
-    await this.untilWhole();
-    await this.startWriter(first);
+    await this.startWriter((await this.untilWhole()).master);
   }
 
   async startWriter(master: SystemdHost) {

@@ -1,4 +1,4 @@
-/** The set-up of docs/backups.md with pgBackRest: new nodes, a failover and a fresh copy. */
+/** The set-up of docs/guide.md with pgBackRest: new nodes, a failover and a fresh copy. */
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';

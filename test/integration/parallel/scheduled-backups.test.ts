@@ -1,4 +1,4 @@
-/** backup_command with pgBackRest and the retention of docs/backups.md, on two nodes. */
+/** backup_command with pgBackRest and the retention of docs/guide.md, on two nodes. */
 import assert from 'node:assert/strict';
 import { appendFileSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -11,7 +11,7 @@ import { LoopbackCluster, succeeds } from '../../support/loopback-cluster.js';
 import { PgBackRest, whyNoPgBackRest } from '../../support/pgbackrest.js';
 import type { SetupHost } from '../../support/setup-host.js';
 
-const manual = readFileSync(new URL('../../../../docs/backups.md', import.meta.url), 'utf8');
+const manual = readFileSync(new URL('../../../../docs/guide.md', import.meta.url), 'utf8');
 
 describe('scheduled backups', { concurrency: false, skip: whyNoPgBackRest() }, () => {
   const cluster = new LoopbackCluster();

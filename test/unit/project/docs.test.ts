@@ -104,6 +104,28 @@ test('SPEC.md has at most 3,000 words, leads to every page of internals, and nam
     assert.ok(existsSync(join(root, 'src/core', path)), path);
 });
 
+test('the guide has at most 3,500 words, and the README leads there first', () => {
+  assert.ok(text('docs/guide.md').trim().split(/\s+/).length <= 3500);
+  assert.equal(/\]\((.*?)\)/.exec(text('README.md'))?.[1], 'docs/guide.md');
+});
+
+test("SECURITY.md lists every function that runs with its owner's rights", () => {
+  const sources = ['extension/sql', 'src', 'deploy'].flatMap((folder) =>
+    readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' })
+      .filter((name) => /\.(sql|ts)$/.test(name))
+      .map((name) => text(join(folder, name)).replace(/\$\{poolRole\}/g, 'pgkeeper_pool')),
+  );
+  const definers = sources
+    .flatMap((source) => source.split(/create (?:or replace )?(?:function|procedure) /i))
+    .filter((definition) => /security\s+definer/i.test(definition))
+    .map((definition) => `\`${definition.split('(')[0]}\``);
+  const table = /\| function \| gives[\s\S]*?\n\n/.exec(text('SECURITY.md'))?.[0] ?? '';
+  assert.deepEqual(
+    rowsOf(table).map(([name]) => name),
+    definers.sort(),
+  );
+});
+
 /** The anchors that GitHub generates for the headings. */
 function anchorsOf(markdown: string): readonly string[] {
   return [...markdown.matchAll(/^#+ (.*)$/gm)].map(([, heading = '']) =>
