@@ -35,7 +35,7 @@ export function replicaStatus(cluster: ClusterPoll, replica: ReplicaPoll): Repli
     reachable: poll !== null,
     worker: reported !== null,
     upstream: replica.upstream,
-    streams_from: senderOf(cluster, replica),
+    streams_from: upstreamNameOf(cluster, replica),
     timeline: own?.timeline ?? null,
     lsn: own === undefined ? null : formatLsn(own.replayed),
     lag_bytes: hasLag ? Math.max(0, Number(master.received - own.replayed)) : null,
@@ -50,7 +50,7 @@ export function replicaStatus(cluster: ClusterPoll, replica: ReplicaPoll): Repli
  * The node or replica from which `server` streams. Prefers the sender's pg_stat_replication, which also knows
  * a standby that this host cannot reach, or that uses another address than the registered one.
  */
-export function senderOf({ nodes, replicas = [] }: ClusterPoll, server: NodePoll): string | null {
+export function upstreamNameOf({ nodes, replicas = [] }: ClusterPoll, server: NodePoll): string | null {
   const { name } = server.voter;
   const own = answered(server)?.observation;
   if (own !== undefined && own.walReceiver?.status !== 'streaming') return null;

@@ -20,7 +20,7 @@ import { flushAsync, moveEntryAsync, removeEntryAsync } from '../files/durable-a
 import { isServerData } from './data-layout.js';
 import { type KeptFiles, makeFolder } from './kept-files.js';
 import { oddFiles } from './odd-files.js';
-import { isWithin, type LogPaths, listLogs } from './own-logs.js';
+import { isBelowAny, type LogPaths, listLogs } from './own-logs.js';
 import { findSideFolder, makeSideFolder } from './side-folder.js';
 
 /** Entries of the side folder are named by their encoded path, in which this name cannot occur. */
@@ -37,7 +37,7 @@ export async function moveOwnFilesAside(
     .filter(({ kind, stats }) => kind !== 'read-only' && !stats.isDirectory())
     .map(({ path }) => path)
     .filter((path) => !kept.has(path) && !isServerData(path) && path !== 'standby.signal')
-    .filter((path) => !logs.includes(path) && !isWithin(path, logs));
+    .filter((path) => !logs.includes(path) && !isBelowAny(path, logs));
   const left: string[] = [];
   for (const path of [...logs, ...strays]) {
     try {

@@ -53,10 +53,10 @@ export function listLogs(dataDirectory: string, { folders, files }: LogPaths): r
     );
   const all = [...new Set([...folders.filter(isHere), ...named])];
   const present = folders.filter(isHere);
-  return all.filter((path) => !isWithin(path, present));
+  return all.filter((path) => !isBelowAny(path, present));
 }
 
-export function isWithin(path: string, folders: readonly string[]): boolean {
+export function isBelowAny(path: string, folders: readonly string[]): boolean {
   return folders.some((folder) => path.startsWith(`${folder}/`));
 }
 

@@ -16,7 +16,7 @@ import {
 import { ownerFor } from '../host/owner.js';
 import { directoryToRead } from '../node/local-server.js';
 import { refuseLostOptions, type Services } from '../units/services.js';
-import { command, oneLine, serverUnit, unitPath } from '../units/unit-files.js';
+import { command, rejectControlCharacters, serverUnit, unitPath } from '../units/unit-files.js';
 
 export function newInstallation(binDirectory: string): PostgresInstallation {
   const target = readInstallation(binDirectory, (message) => wrongUsage(`--new-bin: ${message}`));
@@ -60,7 +60,7 @@ export async function upgradeFiles(
 
 function upgradeService({ major, data, unit }: PreparedPlan, program: readonly string[]): string {
   const conditions = [...new Set([data.from, data.to])].map(
-    (path) => `ConditionPathExists=|${oneLine(requestFileOf(path)).replaceAll('%', '%%')}`,
+    (path) => `ConditionPathExists=|${rejectControlCharacters(requestFileOf(path)).replaceAll('%', '%%')}`,
   );
   return `[Unit]
 Description=pgkeeper: change of ${unit.from} to PostgreSQL ${major}

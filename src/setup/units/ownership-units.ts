@@ -9,7 +9,7 @@ import {
   runtimePathsOf,
   unitMark,
 } from '../../process/systemd/installed-units.js';
-import { command, oneLine, unitPath } from './unit-files.js';
+import { command, rejectControlCharacters, unitPath } from './unit-files.js';
 
 export interface Ownership {
   readonly dataDirectory: string;
@@ -156,7 +156,7 @@ SyslogIdentifier=pgkeeper
 /** Lines for the section [Unit]. `stem` is the worker's unit, without ".service". */
 export function startConditions(dataDirectory: string, stem: string): string {
   const unfinished = unfinishedPaths(dataDirectory).map(
-    (path) => `ConditionFileNotEmpty=!${oneLine(path).replaceAll('%', '%%')}`,
+    (path) => `ConditionFileNotEmpty=!${rejectControlCharacters(path).replaceAll('%', '%%')}`,
   );
   return `# Skip a start during a rewind or a copy. The worker starts the server afterwards.
 ConditionPathExists=!${runtimePathsOf(stem).rejoinMark}

@@ -13,7 +13,7 @@ export interface UnitFacts {
 }
 
 /** A line break would begin a new setting, which systemd would carry out as root. */
-export function oneLine(text: string): string {
+export function rejectControlCharacters(text: string): string {
   if (/\p{Cc}/u.test(text))
     throw new Error(
       `${JSON.stringify(text)} contains a control character, so it cannot stand in a unit; rename it`,
@@ -23,14 +23,14 @@ export function oneLine(text: string): string {
 
 /** Quotes a word for a command line of systemd, which expands % and $. */
 export function unitWord(text: string): string {
-  return `"${oneLine(text).replace(/[\\"]/g, '\\$&').replace(/[%$]/g, '$&$&')}"`;
+  return `"${rejectControlCharacters(text).replace(/[\\"]/g, '\\$&').replace(/[%$]/g, '$&$&')}"`;
 }
 
 export const command = (words: readonly string[]): string => words.map(unitWord).join(' ');
 
 /** Quotes a path for a setting in which systemd expands only %. */
 export function unitPath(path: string): string {
-  return `"${oneLine(path).replace(/[\\"]/g, '\\$&').replaceAll('%', '%%')}"`;
+  return `"${rejectControlCharacters(path).replace(/[\\"]/g, '\\$&').replaceAll('%', '%%')}"`;
 }
 
 export type FenceFacts = Pick<UnitFacts, 'program' | 'dataDirectory'>;

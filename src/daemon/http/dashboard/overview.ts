@@ -4,7 +4,7 @@ import type { ClusterStatus, NodeStatus, ReplicaStatus } from '../../../cluster/
 import { diagnose, troublesOf } from '../../../cluster/diagnosis/diagnose.js';
 import type { Forecast } from '../../../cluster/diagnosis/forecast/forecast.js';
 import { publishedFinding } from '../../../cluster/diagnosis/published.js';
-import { senderOf } from '../../../cluster/diagnosis/replica-status.js';
+import { upstreamNameOf } from '../../../cluster/diagnosis/replica-status.js';
 import { statusFrom } from '../../../cluster/diagnosis/status.js';
 import { farBehind } from '../../../cluster/diagnosis/subjects/lag.js';
 import { commitsWait } from '../../../cluster/diagnosis/subjects/sync.js';
@@ -60,7 +60,7 @@ function streamOf(poll: ClusterPoll, sender: string | null): Pick<Member, 'upstr
 
 function memberOf(poll: ClusterPoll, node: NodeStatus, isMasterAlive: boolean, isFarBehind: boolean): Member {
   const polled = nodeOf(poll, node.name);
-  const stream = streamOf(poll, polled === undefined ? null : senderOf(poll, polled));
+  const stream = streamOf(poll, polled === undefined ? null : upstreamNameOf(poll, polled));
   const reported = poll.registered.find(({ name }) => name === node.name)?.state ?? '';
   const lacksWorker = node.reachable && !node.worker && node.role !== 'witness';
   const state = lacksWorker ? 'no worker' : node.state;
