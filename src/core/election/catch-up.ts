@@ -43,7 +43,7 @@ export function yieldOrCatchUp(k: Keeper, turn: Turn, e: Election, ahead: Link):
   }
   note(k, turn, 'peer-ahead', { ...details, what: 'streaming the missing WAL from it' });
   e.aheadOf = ahead.voter;
-  e.marks.set('target', Number(observation.received));
+  e.catchUpTarget = { lsn: observation.received, chosenMs: Math.round(k.now - e.since) };
   enterPhase(k, e, 'catch-up');
 }
 

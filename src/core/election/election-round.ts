@@ -64,14 +64,15 @@ export function startElection(
     flushedAt: null,
     sync: null,
     judgedBy: null,
-    marks: new Map(),
+    phaseEndsMs: new Map(),
+    catchUpTarget: null,
   };
   k.leads = false;
   wake(k, turn, k.now);
 }
 
 export function enterPhase(k: Keeper, e: Election, phase: ElectionPhase): void {
-  e.marks.set(e.phase, Math.round(k.now - e.since));
+  e.phaseEndsMs.set(e.phase, Math.round(k.now - e.since));
   e.phase = phase;
   e.phaseAt = k.now;
   e.sent.clear();

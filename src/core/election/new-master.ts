@@ -1,6 +1,6 @@
 /** The initial state of the master role, and the end of an election that was won. */
 
-import { noLsn } from '../formats/lsn.js';
+import { formatLsn, noLsn } from '../formats/lsn.js';
 import { note, type Turn } from '../links/turn.js';
 import type { Election } from '../model/election-state.js';
 import type { Master } from '../model/master-state.js';
@@ -88,13 +88,15 @@ export function enterMaster(k: Keeper, turn: Turn, e: Election): void {
   const promoted = e.cause === 'failover';
   if (!e.keepEpoch) {
     const sync = e.sync === null ? '-' : describeSync(e.sync);
-    const marks = Object.fromEntries([...e.marks].map(([phase, ms]) => [`${phase}Ms`, ms]));
+    const target = e.catchUpTarget;
+    const phaseEnds = Object.fromEntries([...e.phaseEndsMs].map(([phase, ms]) => [`${phase}Ms`, ms]));
     note(k, turn, 'master-ready', {
       epoch: e.epoch,
       sync,
       tookMs: Math.round(k.now - e.since),
       since: promoted ? 'the election began' : 'the claim began',
-      ...marks,
+      ...phaseEnds,
+      ...(target === null ? {} : { targetMs: target.chosenMs, targetLsn: formatLsn(target.lsn) }),
     });
   }
   k.brokenElections = 0;

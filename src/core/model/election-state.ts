@@ -56,21 +56,28 @@ export type ElectionStep =
   | 'names';
 
 export interface Election extends Confirmation {
+  /** Tells this role from the others. */
   readonly kind: 'electing';
   /**
    * failover: the master is gone. claim: the local server is writable and asks to stay master, after a start
    * of the worker or a lapse of the lease.
    */
   readonly cause: 'failover' | 'claim';
+  /** Begins as `gather`. Only `enterPhase` changes it. */
   phase: ElectionPhase;
   /** This round uses only polls sent after this time. */
   startedAt: number;
+  /** When this phase was entered. The phase's timeouts count from here. */
   phaseAt: number;
+  /** When the election began. A new round does not change it. */
   readonly since: number;
   /** A claim must succeed by then, or the server is fenced. */
   readonly giveUpAt: number | null;
+  /** Rises each time a claim frees its votes to try again. A claim that needs the commit hold starts above 0. */
   round: number;
+  /** The `gather` phase waits until then. Set when a claim frees its votes. */
   pauseUntil: number;
+  /** The master in the cluster state when the election began. */
   oldMaster: string | null;
   /** The epoch whose master is gone. A cluster state of a newer epoch ends this election. */
   readonly baseEpoch: number;
@@ -80,9 +87,11 @@ export interface Election extends Confirmation {
   keepEpoch: boolean;
   /** Voters whose ballots are known to be below `epoch`. */
   outbid: Set<string>;
+  /** Nodes that were seen re-pointed to this one under its ballot. Cleared when re-pointing must be repeated. */
   frozen: Set<string>;
   /** Nodes whose primary_conninfo was seen with this election's ballot. */
   balloted: Set<string>;
+  /** The node that has more WAL, and from which this one streams. Set when `catch-up` begins. */
   aheadOf: string | null;
   /** The better candidate that this node lets go first. */
   waitsFor: string | null;
@@ -90,10 +99,13 @@ export interface Election extends Confirmation {
   roundTripMs: number;
   /** synchronous_standby_names in the local server's configuration files. */
   file: string | null;
+  /** The local server has answered `read-desired-sync`, so `file` is valid. */
   desiredSyncRead: boolean;
+  /** This election has started fencing_command. */
   hookAsked: boolean;
   /** The claim sets the commit hold at once, whatever synchronous_standby_names it finds. */
   mustHold: boolean;
+  /** When the commit hold or its proof was last requested. It spaces the attempts. */
   holdAskedAt: number;
   /** This election wrote the commit hold and has seen it take effect. */
   holdWritten: boolean;
@@ -117,12 +129,20 @@ export interface Election extends Confirmation {
    * resume replay; told to stream without their slot.
    */
   readonly sentTo: Readonly<Record<'pointed' | 'stopped' | 'resumed' | 'slotless', Set<string>>>;
+  /** The WAL position of the new epoch's cluster state. Set each time that write returns. */
   writtenLsn: Lsn | null;
+  /** The synchronous set of the new epoch. Chosen before the write, and again if members are left out. */
   sync: SyncState | null;
   /**
    * The cluster state in force when re-pointing ended. It is kept because the vote of the witness that stored
    * it may be lost before the new epoch is written.
    */
   judgedBy: Registry | null;
-  readonly marks: Map<string, number>;
+  /** For each phase, the time from `since` until it last ended. Only `master-ready` reads it. */
+  readonly phaseEndsMs: Map<ElectionPhase, number>;
+  /**
+   * The end of the WAL of `aheadOf` when the last `catch-up` began, and the time from `since` until then. Only
+   * `master-ready` reads it.
+   */
+  catchUpTarget: { readonly lsn: Lsn; readonly chosenMs: number } | null;
 }

@@ -25,8 +25,20 @@ export const blockedElections: readonly Scenario[] = [
       stage.expectOn(commit, ['n1', 'n3']);
       stage.powerOff('n1');
       stage.untilMaster('n2', 30_000);
-      stage.expectDecided('peer-ahead', 'n2');
+      const ahead = stage.expectDecided('peer-ahead', 'n2');
       stage.expect('the commit is there', stage.has('n2', commit));
+      stage.untilDecided('n2', 'master-ready');
+      const { at, details } = stage.expectDecided('master-ready', 'n2');
+      const chosenMs = Number(details['tookMs']) - (at - ahead.at);
+      stage.expect(
+        'targetMs is when the catch-up began',
+        Math.abs(Number(details['targetMs']) - chosenMs) <= 2,
+      );
+      stage.expect('the catch-up ended later', Number(details['catch-upMs']) > Number(details['targetMs']));
+      stage.expect(
+        "targetLsn is the end of n3's WAL",
+        ahead.details['theirs'] === `1:${details['targetLsn']}`,
+      );
     },
     without: {
       rule: 'the difference is streamed from the node that is ahead',
