@@ -10,6 +10,7 @@ import type pg from 'pg';
 import { majorOfNumber, since } from '../../core/formats/postgres-versions.js';
 import { discardClient, openClient } from '../../postgres/client/connect.js';
 import { replaceFile } from '../files/durable.js';
+import { filesWhere } from '../worker-files.js';
 import type { FillOptions } from './fill-options.js';
 import { makeFolder } from './kept-files.js';
 
@@ -28,7 +29,8 @@ const skippedContents: ReadonlySet<string> = new Set([
   'pg_subtrans',
 ]);
 const skippedFiles =
-  /^(postmaster\.(pid|opts)|pg_internal\.init.*|pgsql_tmp.*|standby\.signal|recovery\.signal|backup_label|tablespace_map|current_logfiles(\.tmp)?|pgkeeper-start\.log|pgkeeper\.(guard|unfinished|boot|stderr|pending)|\.s\.PGSQL\..*|.*\.pgkeeper)$/;
+  /^(postmaster\.(pid|opts)|pg_internal\.init.*|pgsql_tmp.*|standby\.signal|recovery\.signal|backup_label|tablespace_map|current_logfiles(\.tmp)?|\.s\.PGSQL\..*|.*\.pgkeeper)$/;
+const skippedPaths: readonly string[] = ['global/pg_control', ...filesWhere('sqlCopy', 'skip')];
 
 export async function copyThroughFunctions(
   source: string,
@@ -127,7 +129,7 @@ async function copyFolder(copier: Copier, from: string, to: string): Promise<voi
   );
   for (const { name, isdir } of rows) {
     const path = from === '.' ? name : `${from}/${name}`;
-    if (isdir === null || skippedFiles.test(name) || path === 'global/pg_control') continue;
+    if (isdir === null || skippedFiles.test(name) || skippedPaths.includes(path)) continue;
     if (!isdir) await copyFile(copier, path, join(to, name));
     else if (from === '.' && skippedContents.has(name)) makeFolder(join(to, name));
     else await copyFolder(copier, path, join(to, name));

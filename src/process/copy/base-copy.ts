@@ -13,6 +13,7 @@ import { messageOf } from '../../text/error-text.js';
 import { moveEntry, removeEntry, replaceFile } from '../files/durable.js';
 import { removeEntryAsync } from '../files/durable-async.js';
 import { removeStaleLocks } from '../start-traces.js';
+import { filesWhere } from '../worker-files.js';
 import { endCloneCommand } from './clone-command.js';
 import { fillCopy } from './fill-copy.js';
 import { usesCommand } from './fill-options.js';
@@ -236,7 +237,7 @@ async function finish(request: CopyRequest, folder: string, { kept, logs }: OwnF
   restoreConfiguration(folder, kept);
   if (kept.size > 0) removeOtherKeys(folder, kept);
   replaceFile(join(folder, 'standby.signal'), '');
-  const own = ['recovery.signal', 'postmaster.pid', 'backup_manifest', 'pgkeeper.unfinished', insideCopy];
+  const own = ['recovery.signal', 'postmaster.pid', 'backup_manifest', ...filesWhere('afterCopy', 'remove')];
   for (const name of own) removeEntry(join(folder, name));
   request.finish?.(folder);
 }

@@ -22,6 +22,7 @@ import { readUsersFile } from '../files/user-rights.js';
 import { hostEntriesHere } from '../hosts-file.js';
 import { endAllProcesses } from '../kill.js';
 import { configuredSettings } from '../start-configuration.js';
+import { filesWhere } from '../worker-files.js';
 import { isServerData } from './data-layout.js';
 import { insideCopyFolders, isLink } from './outside-paths.js';
 import {
@@ -41,13 +42,9 @@ type KeptFile = Buffer | { readonly linkTo: string };
 
 export type KeptFiles = ReadonlyMap<string, KeptFile>;
 
-/**
- * The files to keep. Beside the configuration, these are postmaster.opts, which records how the server is
- * started, and the list of nodes (known-nodes.ts). The guard's secret is kept too: with another secret the
- * next worker would not find the armed guard.
- */
-const kinds =
-  /\.(conf|crt|cer|key|pem|der|crl|keytab)$|^\.pgpass$|^postmaster\.opts$|^pgkeeper\.(addresses|archive|guard|no-archive|nodes|run\.json|run\.ca|stale|stderr|unfinished|upgrade)$/;
+/** The configuration files, and postmaster.opts, which records how the server is started. */
+const kinds = /\.(conf|crt|cer|key|pem|der|crl|keytab)$|^\.pgpass$|^postmaster\.opts$/;
+const keptWorkerFiles = filesWhere('rewind', 'keep');
 /** Settings that point to configuration files, which may have any name. */
 const fileSettings = `hba_file ident_file krb_server_keyfile ssl_ca_file ssl_cert_file ssl_crl_file
   ssl_dh_params_file ssl_key_file pg_keeper.http_cert_file pg_keeper.http_key_file pg_keeper.http_token_file`.split(
@@ -84,7 +81,7 @@ function filesByKind(dataDirectory: string, folder = '', depth = 0): readonly st
   return entriesOf(join(dataDirectory, folder)).flatMap((entry) => {
     const name = join(folder, entry.name);
     if (entry.isSymbolicLink()) return isServerData(name) ? [] : [name];
-    if (!entry.isDirectory()) return kinds.test(entry.name) ? [name] : [];
+    if (!entry.isDirectory()) return kinds.test(entry.name) || keptWorkerFiles.includes(name) ? [name] : [];
     const mayHoldSome = depth < deepest && !dataFolders.test(entry.name);
     return mayHoldSome ? filesByKind(dataDirectory, name, depth + 1) : [];
   });

@@ -8,6 +8,7 @@ import { readdir } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { nearestExisting } from '../disk/free-space.js';
 import { describeFailure, runProgram } from '../run-command.js';
+import { filesWhere } from '../worker-files.js';
 import { askSource, type CopySource, tryStreaming } from './copy-source.js';
 import { hasBaseBackup } from './fill-copy.js';
 import { type FillOptions, usesCommand } from './fill-options.js';
@@ -132,12 +133,17 @@ export function listContents(folder: string): readonly string[] {
 }
 
 /** What a running worker writes again after an operator has emptied its data directory. */
-const workerFiles =
-  /^(pgkeeper\.(archive|boot|guard|nodes|probe|slots|stderr)|pgkeeper-start\.log|pgsql_tmp|pg_stat_tmp|standby\.signal|postgresql\.auto\.conf)$/;
+const writtenAgain: readonly string[] = [
+  ...filesWhere('emptyCheck', 'ignore'),
+  'pgsql_tmp',
+  'pg_stat_tmp',
+  'standby.signal',
+  'postgresql.auto.conf',
+];
 
 /** True if the directory is missing or empty, or has only such files. */
 export function holdsNoServer(dataDirectory: string): boolean {
-  return listContents(dataDirectory).every((name) => workerFiles.test(name));
+  return listContents(dataDirectory).every((name) => writtenAgain.includes(name));
 }
 
 /**

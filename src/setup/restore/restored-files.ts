@@ -13,6 +13,7 @@ import { makeFolder } from '../../process/copy/kept-files.js';
 import { isLink } from '../../process/copy/outside-paths.js';
 import { moveEntry, removeEntry, replaceFile } from '../../process/files/durable.js';
 import { bytesOfText } from '../../process/raw-text.js';
+import { removedByRestore } from '../../process/worker-files.js';
 import { parseSetFile, type SetLine, setFileName, unappliedRows } from '../../settings/cluster/set-file.js';
 import { backupEnding, fileText } from '../host/marked-block.js';
 import type { SettingValues } from '../host/options.js';
@@ -142,13 +143,10 @@ function isolatedText(text: string): string {
 
 /** The worker's files and the old copies of edited files hold the addresses and passwords of the old nodes. */
 function removeNodeFiles(folder: string, settings: readonly { readonly value: string | null }[]): void {
-  const isConfiguration = (name: string): boolean =>
-    name.endsWith('.conf') ||
-    name === 'pgkeeper.included' ||
-    settings.some(({ value }) => basename(value ?? '') === name);
-  for (const name of readdirSync(folder))
-    if (name.includes(backupEnding) || (/^pgkeeper[.-]/.test(name) && !isConfiguration(name)))
-      removeEntry(join(folder, name));
+  const entries = readdirSync(folder);
+  const isInUse = (name: string): boolean => settings.some(({ value }) => basename(value ?? '') === name);
+  for (const name of removedByRestore(entries)) if (!isInUse(name)) removeEntry(join(folder, name));
+  for (const name of entries) if (name.includes(backupEnding)) removeEntry(join(folder, name));
 }
 
 /** A pg_hba.conf that the old node did not use may admit anybody, so it must not come into force. */

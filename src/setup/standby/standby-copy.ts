@@ -17,6 +17,7 @@ import {
   withoutRecoveryTarget,
   writeFirstOptions,
 } from '../../process/start-configuration.js';
+import { filesWhere } from '../../process/worker-files.js';
 import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
 import { printStderr } from '../../terminal/output.js';
 import type { CopyDisplay } from './copy-display.js';
@@ -163,6 +164,7 @@ function makeStandby(folder: string, source: CloneSource, target: CloneTarget, p
     'pg_keeper.node_name': ownName === plan.name ? null : plan.name,
     ...plan.settings,
   });
-  if (!isOldNode(source, target)) removeEntry(join(folder, 'pgkeeper.guard'));
+  if (!isOldNode(source, target))
+    for (const name of filesWhere('afterCopy', 'same-node')) removeEntry(join(folder, name));
   writeFirstOptions(folder, plan.binDirectory, target);
 }

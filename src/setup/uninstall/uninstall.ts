@@ -20,6 +20,7 @@ import { guardAnswers } from '../../process/guard/guard-probe.js';
 import { readPatroniConfig, superuserOf } from '../../process/managers/patroni-config.js';
 import { reloadBySignal } from '../../process/reload.js';
 import { workerPid, workerRuns } from '../../process/single-worker.js';
+import { filesWhere } from '../../process/worker-files.js';
 import { keepAsPlainSettings } from '../../settings/cluster/plain-settings.js';
 import { withoutSharedMarks } from '../../settings/hba/shared-block.js';
 import { confirm } from '../../terminal/confirmation.js';
@@ -42,6 +43,7 @@ import {
 } from '../units/services.js';
 import { leavingSteps, type Membership, readMembership, resetReplication, waitOrFail } from './leaving.js';
 import { poolLeftovers, savedRegistryIn, saveRegistry, witnessLeftovers } from './saved-registry.js';
+import { unarchivedWalNotes } from './unarchived-wal.js';
 
 export interface UninstallOptions {
   readonly dataDirectory: string;
@@ -53,23 +55,6 @@ export interface UninstallOptions {
   readonly dryRun?: boolean;
   readonly json?: boolean;
 }
-
-const workerFiles = [
-  'guard',
-  'probe',
-  'archive',
-  'stderr',
-  'boot',
-  'nodes',
-  'slots',
-  'handover',
-  'gate',
-  'hba.json',
-  'stopped',
-  'starting',
-  'joining',
-  'patroni.json',
-].map((one) => `pgkeeper.${one}`);
 
 export async function runUninstall(options: UninstallOptions): Promise<ExitCode> {
   const timeoutMs = parseTimeout(options);
@@ -117,6 +102,7 @@ export async function runUninstall(options: UninstallOptions): Promise<ExitCode>
       ...(copy === null
         ? []
         : [`${describeCopy(copy)}, and stays until you run: ${closeCommand(directory.path)}`]),
+      ...(await unarchivedWalNotes(directory.path, membership.name)),
       ...(endsCluster ? [clusterNote(membership)] : []),
       ...(options.dryRun === true ? leftovers : []),
       ...(unit === null ? [] : [unitNote(unit)]),
@@ -221,7 +207,7 @@ async function removeTraces(given: DataDirectory, hbaFile: string): Promise<void
       );
   removeFromAutoConf(directory.path, isOurs);
   editFile(hbaFile, (text) => withoutBlock(withoutSharedMarks(text), (line) => !line.startsWith('local ')));
-  for (const name of workerFiles) removeEntry(join(directory.path, name));
+  for (const name of filesWhere('uninstall', 'remove')) removeEntry(join(directory.path, name));
   await reloadBySignal(directory.path);
 }
 

@@ -19,6 +19,7 @@ import {
 } from '../../process/files/durable.js';
 import { listNames, realOf } from '../../process/files/lookup.js';
 import { hasServerProcess } from '../../process/processes.js';
+import { filesWhere } from '../../process/worker-files.js';
 import { type Change, clusterOf, isWithin, type RelocationPlan, withNewNames } from './relocation-plan.js';
 
 /** Tells the new configuration folder from one that apt or an operator has made. */
@@ -126,9 +127,7 @@ function correctDataFiles(plan: RelocationPlan): void {
     if (existsSync(path) && !corrected(plan, path).equals(readFileSync(path)))
       rewriteFile(path, corrected(plan, path));
   };
-  // With its old path, pgkeeper.boot would no longer fence the server after a boot.
-  for (const name of ['postmaster.opts', 'pgkeeper.boot', 'pgkeeper.stderr'])
-    correct(join(plan.data.to, name));
+  for (const name of ['postmaster.opts', ...filesWhere('upgrade', 'edit')]) correct(join(plan.data.to, name));
   const directory = readDataDirectory(plan.data.to);
   for (const path of new Set(directory.contents.entries.map((entry) => entry.path)))
     if (isWithin(path, plan.data.to)) correct(path);

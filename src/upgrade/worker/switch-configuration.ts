@@ -11,6 +11,7 @@ import { extendFileAsync } from '../../process/files/durable-async.js';
 import { readUsersFile } from '../../process/files/user-rights.js';
 import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
 import type { Journal, Upgrade } from '../../process/upgrade-journal.js';
+import { filesWhere } from '../../process/worker-files.js';
 import {
   includeSetFile,
   parseSetFile,
@@ -30,8 +31,7 @@ const outdatedFiles = [
   'recovery.signal',
   'backup_label',
   'tablespace_map',
-  'pgkeeper.slots',
-  'pgkeeper.handover',
+  ...filesWhere('upgrade', 'remove'),
 ];
 
 const archiveSettings = ['archive_command', 'archive_library'];
