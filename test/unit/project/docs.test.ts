@@ -4,6 +4,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
+import { reasonPage } from '../../../src/cli/commands/reference/reason-page.js';
 import { isWarning, type ReasonCode, reasons } from '../../../src/core/model/reasons.js';
 import { definitions } from '../../../src/settings/settings.js';
 
@@ -59,6 +60,10 @@ test('reason-codes.md explains every reason code, in the sentence that is logged
     reasons[code],
   ]);
   assert.deepEqual(explained, known);
+});
+
+test('reason-codes.md is up to date', () => {
+  assert.equal(text('docs/reason-codes.md'), reasonPage(), 'run node scripts/reason-page.mjs');
 });
 
 test('settings.md lists every setting with its default', () => {
