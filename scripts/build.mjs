@@ -1,4 +1,5 @@
 // Builds dist/: the entry point pgkeeper.js, a bundle for the guard, a bundle for all else, and the bytecode of both.
+// The texts of `pgkeeper help` have a third bundle, which is small and needs no bytecode.
 // src/cli/bundles.ts runs them. A package that looks for files in its own folder is not bundled, and loads from node_modules.
 import { execFileSync } from 'node:child_process';
 import { chmodSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -59,7 +60,8 @@ chmodSync(`${root}/dist/pgkeeper.js`, 0o755);
 
 const { outputFiles: bundles } = await build({
   ...forNode,
-  entryPoints: ['src/cli/main.ts', 'src/cli/guard-main.ts'],
+  entryPoints: ['src/cli/main.ts', 'src/cli/guard-main.ts', 'src/cli/commands/reference/help-topics.ts'],
+  entryNames: '[name]',
   write: false,
   plugins,
   define: {

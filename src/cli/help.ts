@@ -6,6 +6,7 @@ import { programVersion } from '../terminal/version.js';
 const examples = `\
   pgkeeper status -h db1 -U pgkeeper -d postgres
   pgkeeper events --follow
+  pgkeeper help server-frozen
   pgkeeper switchover n2 --dry-run
   pgkeeper clone --from "host=db1 user=pgkeeper" -D /data --name n4 --register`;
 
@@ -14,7 +15,8 @@ Examples:
 ${examples}
 
 Connect as with psql: -h, -p, -U, -d, the PG* variables and ~/.pgpass.
-Run "pgkeeper COMMAND --help" for the options of a command.`;
+Run "pgkeeper COMMAND --help" for the options of a command.
+Run "pgkeeper help NAME" to look up a reason code of the log, or a setting.`;
 
 /** A command's own options come before those that it shares with other commands. */
 function ownOptionsFirst<T extends Command | Option>(
@@ -49,13 +51,46 @@ export function configureHelp(program: Command): void {
 export function addHelp(program: Command): void {
   program
     .command('help')
-    .description('Show the help of a command')
-    .argument('[command]', 'name of the command')
-    .action((name: string | undefined) => {
-      const asked = name === undefined ? program : program.commands.find((one) => one.name() === name);
-      if (asked === undefined) refuseCommand(program, name ?? '');
-      else asked.outputHelp();
-    });
+    .summary('Explain a command, a reason code or a setting')
+    .description(
+      'Explain a command, a reason code of the log, the events or the history, or a setting. A setting may ' +
+        'be spelt as in postgresql.conf, as a flag or as an environment variable. No server is needed.',
+    )
+    .argument('[topic]', 'such as switchover, server-frozen or lease_ttl')
+    // The flag of a setting is a topic too.
+    .allowUnknownOption()
+    .action((word: string | undefined) =>
+      word === undefined ? program.outputHelp() : showTopic(program, word),
+    );
+}
+
+type Topics = typeof import('./commands/reference/help-topics.js');
+
+async function loadTopics(): Promise<Topics> {
+  const { runBundle } = await import('./bundles.js');
+  return runBundle('help-topics.js').exports as Topics;
+}
+
+async function showTopic(program: Command, word: string): Promise<void> {
+  const { namesakeNote, nearestNames, topicHelp } = await loadTopics();
+  const command = program.commands.find((one) => one.name() === word);
+  if (command !== undefined) {
+    command.outputHelp();
+    const note = namesakeNote(word);
+    if (note !== null) print(`\n${note}`);
+    return;
+  }
+  const text = topicHelp(word);
+  if (text !== null) return print(text);
+  if (pointers.has(word)) refuseCommand(program, word);
+  const commands = program.createHelp().visibleCommands(program);
+  const near = nearestNames(
+    word,
+    commands.map((one) => one.name()),
+  );
+  const lines = ['No reason code and no setting of pgkeeper has that name either.'];
+  if (near.length > 0) lines.push(['The nearest names are:', ...near].join('\n  '));
+  refuseCommand(program, word, lines.join('\n'));
 }
 
 export function addVersion(program: Command): void {
@@ -76,7 +111,7 @@ export function addCompletion(program: Command): void {
     .addArgument(new Argument('<shell>', 'the shell').choices(['bash', 'zsh', 'fish']))
     .action(async (shell: 'bash' | 'zsh' | 'fish') => {
       const { completionScript } = await import('./commands/reference/completion.js');
-      print(completionScript(shell, program));
+      print(completionScript(shell, program, (await loadTopics()).topicNames));
     });
 }
 
@@ -112,8 +147,11 @@ const pointers: ReadonlyMap<string, string> = new Map([
   ],
 ]);
 
-function refuseCommand(program: Command, name: string): never {
-  const pointer = pointers.get(name);
+function refuseCommand(
+  program: Command,
+  name: string,
+  pointer: string | undefined = pointers.get(name),
+): never {
   const message = `error: unknown command '${name}'${pointer === undefined ? '' : `\n${pointer}`}`;
   return program.error(message, { code: 'commander.unknownCommand' });
 }

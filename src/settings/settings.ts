@@ -84,7 +84,7 @@ export const settingsTable = {
     'lease_ttl',
     duration(shortestLeaseMs),
     null,
-    'how long a master may keep writing without renewing its votes; less than T (default 2/3 of T)',
+    "how long a master's lease lasts without a renewal of its votes; less than T (default 2/3 of T)",
   ),
   workerGraceMs: setting(
     'worker_grace',
@@ -316,9 +316,9 @@ export const settingsTable = {
     'http_cert_file',
     anyText('FILE'),
     '',
-    'certificate of the listener, which then speaks HTTPS',
+    'certificate of the HTTP listener, which then speaks HTTPS',
   ),
-  httpKeyFile: setting('http_key_file', anyText('FILE'), '', 'private key of that certificate'),
+  httpKeyFile: setting('http_key_file', anyText('FILE'), '', 'private key of http_cert_file'),
   httpTokenFile: setting(
     'http_token_file',
     anyText('FILE'),
@@ -410,6 +410,12 @@ export function parseSetting<T>(
 export function environmentName(name: string): string {
   return `PGKEEPER_${name.toUpperCase()}`;
 }
+
+/**
+ * Settings without a flag. The connection flags already cover conninfo. Both settings can contain passwords,
+ * and every user can read a command line.
+ */
+export const withoutFlag: ReadonlySet<string> = new Set(['conninfo', 'pgbouncer']);
 
 /** keepalive-time */
 export function flagName(name: string): string {

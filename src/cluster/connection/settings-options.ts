@@ -1,19 +1,19 @@
 /** Derives a flag for each setting from the table of settings, and builds the request to load them. */
 import { type Command, Option } from 'commander';
 import type { LoadRequest } from '../../settings/load.js';
-import { type Definition, definitions, flagName, type SettingName } from '../../settings/settings.js';
+import {
+  type Definition,
+  definitions,
+  flagName,
+  type SettingName,
+  withoutFlag,
+} from '../../settings/settings.js';
 import type { SettingEntry } from '../../settings/sources.js';
 import { type ConnectionOptions, conninfoOf } from './connection-options.js';
 
 export interface SettingsOptions extends ConnectionOptions {
   readonly config?: string;
 }
-
-/**
- * Settings without a flag. The connection flags already cover conninfo. Both settings can contain passwords,
- * and every user can read a command line.
- */
-const withoutFlag: ReadonlySet<string> = new Set(['conninfo', 'pgbouncer']);
 
 function flagsOf({ name, type }: Definition): string {
   const short = name === 'data_directory' ? '-D, ' : '';

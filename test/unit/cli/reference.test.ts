@@ -29,6 +29,8 @@ const cases: readonly (readonly [typed: string, completed: string])[] = [
   ['maintenance -h db1 --port=5432 n2 of', 'off'],
   ['completion z', 'zsh'],
   ['help expl', 'explain'],
+  ['help server-fro', 'server-frozen'],
+  ['help worker_gr', 'worker_grace'],
   ['clone -D data-', 'data-folder/'],
   ['check --config data-fi', 'data-file'],
 ];

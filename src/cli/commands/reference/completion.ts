@@ -4,8 +4,12 @@ import { type CommandOutline, type OptionOutline, type Outline, outlineOf, type 
 
 const writers = { bash: bashScript, zsh: zshScript, fish: fishScript } as const;
 
-export function completionScript(shell: keyof typeof writers, program: Command): string {
-  return writers[shell](outlineOf(program));
+export function completionScript(
+  shell: keyof typeof writers,
+  program: Command,
+  topics: readonly string[],
+): string {
+  return writers[shell](outlineOf(program, topics));
 }
 
 /** Quotes for bash and zsh. */

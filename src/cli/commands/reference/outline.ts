@@ -36,9 +36,11 @@ export interface Outline {
   readonly commands: readonly CommandOutline[];
 }
 
-export function outlineOf(program: Command): Outline {
+/** `topics` are the names that `help` explains besides the commands. */
+export function outlineOf(program: Command, topics: readonly string[] = []): Outline {
   const help = program.createHelp();
   const commands = help.visibleCommands(program);
+  const helpWords = [...new Set([...commands.map((command) => command.name()), ...topics])];
   const optionsOf = (command: Command): readonly OptionOutline[] =>
     help.visibleOptions(command).map((option) => ({
       flags: [option.short, option.long].filter((flag) => flag !== undefined),
@@ -58,7 +60,7 @@ export function outlineOf(program: Command): Outline {
         name: argument.name(),
         isVariadic: argument.variadic,
         description: help.argumentDescription(argument),
-        values: splitWords(argument, commands),
+        values: splitWords(argument, helpWords),
       })),
       options: optionsOf(command),
     })),
@@ -73,9 +75,9 @@ function takenValue({ flags, optional, argChoices }: Option): OptionOutline['val
 }
 
 /** An argument named like <on|off> lists its own words. In <number|default>, "number" is a placeholder. */
-function splitWords(argument: Argument, commands: readonly Command[]): readonly string[] {
+function splitWords(argument: Argument, helpWords: readonly string[]): readonly string[] {
   const name = argument.name();
-  if (name === 'command') return commands.map((command) => command.name());
+  if (name === 'topic') return helpWords;
   return (
     argument.argChoices ?? (name.includes('|') ? name.split('|').filter((word) => word !== 'number') : [])
   );

@@ -1,0 +1,58 @@
+/**
+ * Finds the reason codes and settings that `pgkeeper help` explains. This is the entry of a separate bundle, because
+ * a worker keeps the whole main bundle in memory.
+ */
+import { distance, inFile } from '../../../settings/misspellings.js';
+import { definitionOf, definitions } from '../../../settings/settings.js';
+import { codeHelp } from './code-help.js';
+import { type Code, otherCodes, workerCodes } from './codes.js';
+import { gateHelp, settingHelp } from './setting-help.js';
+
+const codes: readonly Code[] = [...workerCodes, ...otherCodes];
+const maxSuggestions = 8;
+
+export const topicNames: readonly string[] = [
+  ...new Set([...codes, ...definitions].map(({ name }) => name)),
+  'gate',
+];
+
+/** Reduces every spelling to one: a flag, a variable, a name with a prefix or a value, and the log's [code]. */
+function keyOf(word: string): string {
+  return word
+    .toLowerCase()
+    .replace(/=.*/s, '')
+    .trim()
+    .replace(/^\[(.*)\]$/, '$1')
+    .replace(/^(--|pg_?keeper[._])/, '')
+    .replace(/[- ]/g, '_');
+}
+
+/** Null if the word is neither a code nor a setting. */
+export function topicHelp(word: string): string | null {
+  const key = keyOf(word);
+  if (key === 'gate') return gateHelp();
+  const definition = definitionOf(key);
+  const texts = codes.filter(({ name }) => keyOf(name) === key).map(codeHelp);
+  if (definition !== undefined) texts.push(settingHelp(definition));
+  return texts.length === 0 ? null : texts.join('\n\n');
+}
+
+/** What follows the help of a command if a setting or a code has the same name. */
+export function namesakeNote(command: string): string | null {
+  const setting = definitionOf(keyOf(command))?.name;
+  if (setting !== undefined) return `${setting} is also a setting: see "pgkeeper help ${inFile(setting)}".`;
+  const code = codes.find(({ name }) => name === command);
+  return code === undefined ? null : `${command} is also a ${code.kind}:\n  ${code.meaning}`;
+}
+
+/** The names that contain the word or differ by a few typing errors, the nearest first. */
+export function nearestNames(word: string, commands: readonly string[]): readonly string[] {
+  const key = keyOf(word);
+  if (key.length < 3) return [];
+  return [...new Set([...commands, ...topicNames])]
+    .map((name) => ({ name, errors: distance(key, keyOf(name)) }))
+    .filter(({ name, errors }) => errors <= Math.min(3, key.length / 3) || keyOf(name).includes(key))
+    .sort((a, b) => a.errors - b.errors)
+    .slice(0, maxSuggestions)
+    .map(({ name }) => name);
+}

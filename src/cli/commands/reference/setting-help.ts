@@ -1,0 +1,81 @@
+/** What `pgkeeper help` prints for a setting. */
+import { nameProblem } from '../../../settings/cluster/names.js';
+import { inFile } from '../../../settings/misspellings.js';
+import {
+  type Definition,
+  environmentName,
+  flagName,
+  type SettingName,
+  withoutFlag,
+} from '../../../settings/settings.js';
+import { manualLines, paragraph, timeNote } from './topic-layout.js';
+
+const needsRestart: readonly SettingName[] = ['node_name', 'conninfo', 'data_directory'];
+const timing: readonly SettingName[] = ['keepalive_time', 'keepalive_count', 'lease_ttl'];
+const sameEverywhere: readonly SettingName[] = [...timing, 'quorum', 'pgbouncer'];
+
+/** Defaults that the table's row does not tell in full. */
+const defaults: Readonly<Partial<Record<SettingName, string>>> = {
+  hold_time: 'T, which is also the minimum',
+  conninfo: "libpq's defaults",
+};
+
+const writtenByInit: readonly SettingName[] = [
+  'worker_grace',
+  'auto_sync',
+  'handover_on_stop',
+  'handover_on_worker_stop',
+];
+
+function pageOf(name: SettingName): string {
+  if (timing.includes(name)) return 'settings.md#changing-t';
+  return name === 'worker_grace' ? 'settings.md#turning-on-worker_grace' : 'settings.md';
+}
+
+export function settingHelp({ name, type, fallback, meaning }: Definition): string {
+  // A default that is no fixed value ends the meaning.
+  const [, purpose = meaning, described] = /^(.*) \(default:? (.*)\)$/.exec(meaning) ?? [];
+  const shown = defaults[name] ?? described ?? (fallback || 'none');
+  const full = inFile(name);
+  return [
+    `${full}: setting`,
+    paragraph(purpose),
+    ...timeNote(meaning),
+    '',
+    `Value:   ${type.placeholder}`,
+    `Default: ${shown}${writtenByInit.includes(name) ? '; "pgkeeper init" turns it on for a new cluster' : ''}`,
+    '',
+    ...(nameProblem(full) === null
+      ? ['To change it on every node:', `  pgkeeper set ${full}=VALUE`, '']
+      : []),
+    'To change it on one node (the first of these wins):',
+    ...(withoutFlag.has(name) ? [] : [`  worker's flag    --${flagName(name)} VALUE`]),
+    `  environment      ${environmentName(name)}=VALUE`,
+    `  postgresql.conf  ${full} = 'VALUE'`,
+    '',
+    needsRestart.includes(name)
+      ? 'A change needs a restart of the worker.'
+      : 'The file needs a reload. A flag or a variable needs a restart of the worker.',
+    ...(timing.includes(name) ? ['Prefer "pgkeeper set", which changes the nodes in a safe order.'] : []),
+    ...(sameEverywhere.includes(name) ? ['The value must be the same on every node.'] : []),
+    '"pgkeeper check --verbose" shows the current value and its source.',
+    ...manualLines([pageOf(name)]),
+  ].join('\n');
+}
+
+/** The server reads this setting, so the table of the worker's settings lacks it. */
+export function gateHelp(): string {
+  return [
+    'pg_keeper.gate: setting',
+    paragraph(
+      'the switch of the commit gate; only the server reads it, so it has no flag and no environment variable',
+    ),
+    '',
+    'Value:   on|off',
+    'Default: on',
+    '',
+    'To change it on every node:',
+    '  pgkeeper set pg_keeper.gate=VALUE',
+    ...manualLines(['gate.md#when-the-gate-is-closed']),
+  ].join('\n');
+}

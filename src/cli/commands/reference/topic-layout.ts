@@ -1,0 +1,23 @@
+/** Lays out a topic of `pgkeeper help` for a terminal. */
+import { existsSync } from 'node:fs';
+import { wrapped } from '../../../terminal/output.js';
+import { shippedFile } from '../../../terminal/version.js';
+
+/** Wraps to the width of the commands' help. */
+export function paragraph(text: string): string {
+  return `  ${wrapped(text, '  ', 80)}`;
+}
+
+/** The lines that define T, if the text uses it. */
+export function timeNote(text: string): readonly string[] {
+  return /\bT\b/.test(text) && !text.includes('keepalive_count')
+    ? [paragraph('T is the failover time: keepalive_time x keepalive_count.')]
+    : [];
+}
+
+/** The lines that lead to pages of the manual. The .deb and the .rpm keep it apart from the program. */
+export function manualLines(pages: readonly string[]): readonly string[] {
+  const folder =
+    [shippedFile('docs'), '/usr/share/doc/pgkeeper/docs'].find((one) => existsSync(one)) ?? 'docs';
+  return pages.length === 0 ? [] : ['', 'Manual:', ...pages.map((page) => `  ${folder}/${page}`)];
+}

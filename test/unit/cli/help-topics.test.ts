@@ -1,0 +1,86 @@
+/** `pgkeeper help` for reason codes and settings. No server is needed. */
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { test } from 'node:test';
+import { workerCodes } from '../../../src/cli/commands/reference/codes.js';
+import { nearestNames, topicHelp, topicNames } from '../../../src/cli/commands/reference/help-topics.js';
+import { isWarning } from '../../../src/core/model/reasons.js';
+import { guardCodes } from '../../../src/text/other-codes.js';
+import { pgkeeper, program } from '../../support/command-line.js';
+import { failed } from '../../support/outcomes.js';
+
+const fromDist = (path: string): string => readFileSync(join(dirname(program), path), 'utf8');
+const helpOf = (word: string): string => topicHelp(word) ?? assert.fail(`no help for ${word}`);
+
+test('every warning has advice that is more than a link', () => {
+  for (const { name, advice } of workerCodes.filter((code) => isWarning(code.name)))
+    assert.match(advice ?? '', /^(?!See \[)./, name);
+});
+
+test('every code of the guard is explained', () => {
+  const logged = fromDist('../src/process/guard/guard.ts').match(/(?<=')guard-[a-z-]+(?=')/g);
+  assert.deepEqual(new Set(logged), new Set(Object.keys(guardCodes)));
+});
+
+test('no topic shows Markdown, and all but the paths fits 80 columns', () => {
+  for (const name of topicNames) {
+    assert.doesNotMatch(helpOf(name), /\]\(|[`{}]|\*\*/, name);
+    assert.doesNotMatch(helpOf(name), /^(?!.*\.md).{81}/m, name);
+  }
+});
+
+test('a code shows its message, its advice and its page', async () => {
+  const { code, out } = await pgkeeper(['help', 'disk-full']);
+  assert.equal(code, 0);
+  assert.match(
+    out,
+    /warning.*<path> is full.*Free up space, but.*docs\/troubleshooting\.md#disk-and-wal\n$/s,
+  );
+  assert.equal(helpOf('[disk-full]'), helpOf('disk-full'));
+});
+
+test('a setting is found by each of its spellings', async () => {
+  const { code, out } = await pgkeeper(['help', '--lease-ttl']);
+  assert.equal(code, 0);
+  assert.match(out, /Default: 2\/3 of T\n.*pgkeeper set pg_keeper\.lease_ttl=VALUE/s);
+  for (const word of [
+    'lease_ttl',
+    'lease-ttl',
+    'pgkeeper.lease_ttl',
+    'pg_keeper.lease_ttl',
+    'PGKEEPER_LEASE_TTL=2s',
+  ])
+    assert.equal(`${helpOf(word)}\n`, out, word);
+  assert.equal(helpOf('keepalives_time'), helpOf('keepalive_time'));
+});
+
+test('a setting offers only the ways that can change it', () => {
+  assert.doesNotMatch(helpOf('node_name'), /pgkeeper set/);
+  assert.doesNotMatch(helpOf('pgbouncer'), /--pgbouncer/);
+  assert.doesNotMatch(helpOf('gate'), /--gate|PGKEEPER_GATE/);
+});
+
+test('a command wins, and names its namesake', async () => {
+  assert.deepEqual(await pgkeeper(['help', 'status']), await pgkeeper(['status', '--help']));
+  assert.match(
+    (await pgkeeper(['help', 'priority'])).out,
+    /^Usage: pgkeeper priority .*"pgkeeper help pg_keeper\.priority"/s,
+  );
+});
+
+test('an unknown word is a usage error with the nearest names', async () => {
+  failed(await pgkeeper(['help', 'server-frozn']), 2, /nearest names are:\n {2}server-frozen\n/);
+  assert.deepEqual(nearestNames('staus', ['status']), ['status']);
+  assert.deepEqual(nearestNames('keepalive', []), ['keepalive_time', 'keepalive_count']);
+  for (const word of ['', 'constructor'])
+    assert.deepEqual([topicHelp(word), nearestNames(word, [])], [null, []]);
+});
+
+test('the bundles of the worker and the guard lack the advice', () => {
+  for (const table of ['reasonAdvice', 'guardCodes'])
+    assert.deepEqual(
+      ['main.js', 'guard-main.js', 'help-topics.js'].filter((name) => fromDist(name).includes(table)),
+      ['help-topics.js'],
+    );
+});
