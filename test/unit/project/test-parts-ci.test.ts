@@ -110,6 +110,20 @@ test('a file gets the programs that it or its fixtures name', () => {
   assert.ok(!programs('from-patroni').includes('chromium'));
 });
 
+test('a resumed run knows the first commit and the files that have passed, until a new run begins', async (context) => {
+  const { addToLedger, beginLedger, readLedger } = await script('ledger.mjs');
+  const folder = mkdtempSync(join(tmpdir(), 'pgkeeper-ledger-'));
+  context.after(() => rmSync(folder, { recursive: true, force: true }));
+  const path = join(folder, 'ledger');
+  assert.equal(readLedger(path), null);
+  for (const commit of ['abc', null]) {
+    beginLedger(path, commit);
+    assert.deepEqual(readLedger(path), { commit, passed: new Set() });
+    addToLedger(path, { title: 'gate on 19' });
+    assert.deepEqual(readLedger(path), { commit, passed: new Set(['gate on 19']) });
+  }
+});
+
 test('changes count from the last whole pass, and are unknown without its commit', (context) => {
   const folder = mkdtempSync(join(tmpdir(), 'pgkeeper-history-'));
   context.after(() => rmSync(folder, { recursive: true, force: true }));
