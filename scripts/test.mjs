@@ -162,6 +162,8 @@ if (resumed !== null && expected.length === 0) {
   console.log('Every file has passed already.');
   process.exit(0);
 }
+// This precedes lint and build, or --resume after their failure would count the passes of an older run.
+if (isWhole && resumed === null) beginLedger(ledgerPath, values['no-build'] ? null : commit);
 if (pattern === '' && part !== 'rest' && part !== 'ci') lint();
 if (!values['no-build']) {
   console.log('== types and build');
@@ -179,7 +181,6 @@ const units = pattern === '' ? mergePureUnits(jobs.filter(isUnit)) : jobs.filter
 expectRuns(units.length + jobs.filter(isSimulation).length + onServers.length, {
   showsTests: pattern !== '',
 });
-if (isWhole && resumed === null) beginLedger(ledgerPath, values['no-build'] ? null : commit);
 // A file that lacks a program passes by skipping its tests.
 if (isWhole && programs.advice().length === 0) onPass((job) => addToLedger(ledgerPath, job));
 const paceOf = onServers.length > 0 ? measurePace() : null;

@@ -1,8 +1,10 @@
 // Remembers which runs of `--rest` or `--all` have passed, so that `--resume` runs only the others.
-import { appendFileSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { appendFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { dirname } from 'node:path';
 
 /** The file has the commit at which the whole run began, and then one title a line. */
 export function beginLedger(path, commit) {
+  mkdirSync(dirname(path), { recursive: true });
   writeFileSync(path, `${commit ?? ''}\n`);
 }
 
