@@ -6,7 +6,14 @@ import { streamOf, switchoverChecks } from '../../../core/switchover/switchover-
 import { bestTarget } from '../../../core/switchover/target-order.js';
 import { regainLeaseAdvice } from '../../../text/lease-advice.js';
 import type { ClusterPoll } from '../../polls/cluster-poll.js';
-import { answered, answerOf, heldByMaster, nodeOf, workerStateOf } from '../../polls/cluster-poll.js';
+import {
+  answered,
+  answerOf,
+  heldByMaster,
+  isSameNode,
+  nodeOf,
+  workerStateOf,
+} from '../../polls/cluster-poll.js';
 import type { MoveFacts } from '../../polls/move-facts.js';
 import { quorumOf } from '../../polls/quorum.js';
 import type { UnreadFact } from '../../polls/read-failure.js';
@@ -64,6 +71,8 @@ export function predictSwitchover(cluster: ClusterPoll, target: string | null): 
           .map(({ name }) => name)
       : [target];
   const held = heldByMaster(cluster);
+  // The master's worker sees only the workers that have a session on its own server.
+  const sessions = answered(masterNode)?.workers ?? [];
   const able: string[] = [];
   for (const name of names) {
     const poll = answerOf(cluster, name);
@@ -72,7 +81,7 @@ export function predictSwitchover(cluster: ClusterPoll, target: string | null): 
       target: name,
       master,
       standby: poll?.observation ?? null,
-      workerSeen: workerStateOf(cluster, name) !== null,
+      workerSeen: workerStateOf(cluster, name) !== null && sessions.some((one) => isSameNode(one, name)),
       held,
       quorum: quorumOf(cluster, registry.master),
     });
