@@ -175,6 +175,13 @@ describe('what keeps a node out of an election', { concurrency: false }, () => {
   step('a standby that was promoted by hand is named, and never recommended', async () => {
     const [master, whole, promoted] = await roles();
     await promoted.worker.stop();
+    // A worker counts as running while any server has a session of it, and a busy backend outlives its client.
+    const sessionsSql = `select from pg_stat_activity where application_name like 'pgk % ${promoted.name}'`;
+    for (const { name, server } of three.cluster.nodes)
+      await until(
+        `the worker has no session on ${name}`,
+        async () => (await server.poll(sessionsSql)).length === 0,
+      );
     await promoted.server.query('select pg_promote()');
     await promoted.server.query(
       'set synchronous_commit = local; create table own as select generate_series(1, 100000)',
@@ -182,7 +189,11 @@ describe('what keeps a node out of an election', { concurrency: false }, () => {
     await three.untilWriting();
     const forecast = await forecastOn(master);
     assert.equal(forecast.would_promote, null);
-    assert.match(forecast.way_out ?? '', new RegExp(`^start the worker of ${promoted.name} `));
+    assert.match(
+      forecast.way_out ?? '',
+      new RegExp(`^start the worker of ${promoted.name} `),
+      JSON.stringify(forecast),
+    );
     const lacks = new RegExp(`${promoted.name} may lack acknowledged commits: .* is on .*${whole.name}`);
     assert.match(forecast.warnings.join('\n'), lacks);
     assert.match((await findingsOn(master)).find(({ topic }) => topic === 'history')?.text ?? '', lacks);
