@@ -205,15 +205,10 @@ export class TestCluster {
 
   async register(name: string, onMaster: TestServer): Promise<void> {
     const { server } = this.node(name);
-    await until(
-      `${name} is registered`,
-      async () => {
-        await onMaster.query('select pgkeeper.add_node($1, $2)', [name, server.conninfo(keeperRole)]);
-        return true;
-      },
-      30_000,
-      200,
-    );
+    const streamSql = `select from pg_stat_replication where application_name = $1 and state = 'streaming'`;
+    if (server !== onMaster)
+      await until(`${name} streams`, async () => (await onMaster.poll(streamSql, [name])).length > 0);
+    await onMaster.query('select pgkeeper.add_node($1, $2)', [name, server.conninfo(keeperRole)]);
   }
 
   /**

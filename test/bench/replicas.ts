@@ -9,12 +9,7 @@ export async function addReplica(cluster: TestCluster, name: string): Promise<vo
   await server.copyOf(master, keeperRole);
   await server.start();
   const values = [name, server.conninfo(keeperRole)];
-  await until(
-    `${name} is registered`,
-    () => master.query('select pgkeeper.add_replica($1, $2)', values),
-    30_000,
-    200,
-  );
+  await master.query('select pgkeeper.add_replica($1, $2)', values);
   worker.start();
 }
 

@@ -5,7 +5,7 @@ import { chmodSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { flush } from '../../src/process/files/durable.js';
-import { until } from '../../src/testbed/until.js';
+import { repeatWhileRefused } from '../support/expected-refusal.js';
 import { keepRecord } from '../support/fault-record.js';
 import { facts } from '../support/fault-scene.js';
 import { partOfName, quickOnly } from '../support/fault-suite.js';
@@ -100,7 +100,7 @@ const steps: readonly Step[] = [
     async start(scene) {
       for (const host of scene.nodes) if (!host.workerRuns) host.startWorker();
       const start = () => scene.cluster.run(scene.master, 'start', '-D', scene.master.data);
-      await until('the cluster starts', async () => (await start()).code === 0, 90_000, 500);
+      await repeatWhileRefused(/no worker runs for the server/, () => succeeds(start()));
     },
   },
   {

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { until } from '../../src/testbed/until.js';
 import { DebianHost, whyNoDebianHost } from '../support/debian-host.js';
+import { repeatWhileRefused } from '../support/expected-refusal.js';
 import { assertDemoWorked, buildPackage, isInstalled, scratchFolder, succeed } from '../support/packaging.js';
 import { skipLoudly } from '../support/skip.js';
 
@@ -98,8 +99,9 @@ test('the .deb on a clean Debian 12', async (t) => {
 
   await t.test('removal leaves no file once the workers and guards have ended', async () => {
     host.run(`systemctl stop ${units}`);
-    const isRemoved = () => host.run('dpkg --purge pgkeeper');
-    await until('the guards have ended, and the package is removed', isRemoved, 60_000, 1000);
+    await repeatWhileRefused(/not removed, because pgkeeper is running/, () =>
+      host.run('dpkg --purge pgkeeper'),
+    );
     assert.equal(host.run("find /usr -name '*pgkeeper*' -o -name 'pg_keeper*'"), '');
   });
 });

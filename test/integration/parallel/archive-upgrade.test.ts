@@ -58,7 +58,7 @@ describe('a cluster of 0.5.0', { concurrency: false, skip: release === null && '
       worker.start();
     }
     await cluster.run(master, 'migrate');
-    await until('the pause ends', async () => (await cluster.attempt(master, 'resume')).code === 0);
+    await cluster.run(master, 'resume', '--timeout', '60s');
     await cluster.untilSettled('n1');
     assert.match(await cluster.run(master, 'set'), /work_mem +7MB( +applied){3}/);
     assert.match(await cluster.run(master, 'hba'), /host all first/);

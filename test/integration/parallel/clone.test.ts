@@ -14,6 +14,7 @@ import { pgkeeper, start } from '../../support/command-line.js';
 import { FailoverCluster, installation, stepsOn } from '../../support/failover-cluster.js';
 import { heldStart, removeOldWal } from '../../support/long-copy.js';
 import { giveAway } from '../../support/owned-files.js';
+import { reloadAndWait } from '../../support/server-waits.js';
 import { skipLoudly } from '../../support/skip.js';
 
 const hasBaseBackup = existsSync(join(installation.binDirectory, 'pg_basebackup'));
@@ -259,11 +260,9 @@ describe('pgkeeper clone', { concurrency: false }, () => {
     const rules = readFileSync(hba, 'utf8');
     writeFileSync(hba, `host replication barred all reject\n${rules}`);
     await master.server.query('create role barred login replication');
-    await master.server.query('select pg_reload_conf()');
-    const barred = await until('the pg_hba.conf rule is in effect', async () => {
-      const result = await clone(master.server.conninfo('barred'), '--name', 'n9');
-      return result.code === 4 ? result : null;
-    });
+    await reloadAndWait(master.server);
+    const barred = await clone(master.server.conninfo('barred'), '--name', 'n9');
+    assert.equal(barred.code, 4, barred.err);
     assert.match(barred.err, /pg_hba\.conf there needs a line/);
     writeFileSync(hba, rules);
     await master.server.query('select pg_reload_conf()');

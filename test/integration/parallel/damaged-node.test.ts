@@ -48,7 +48,7 @@ cluster.step('rejoin needs --copy, and a master with its majority', async () => 
   assert.match((await rejoin('--copy')).text, /no majority confirms the source/);
   assert.ok(existsSync(inData('evidence')));
   master.worker.start();
-  await until('the pause ends', async () => (await cluster.attempt(master, 'resume')).code === 0);
+  await cluster.run(master, 'resume', '--timeout', '60s');
 });
 
 cluster.step('a new node streams through its slot meanwhile', async () => {

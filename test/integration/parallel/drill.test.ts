@@ -8,6 +8,7 @@ import { until } from '../../../src/testbed/until.js';
 import { type Outcome, pgkeeper } from '../../support/command-line.js';
 import { FailoverCluster, stepsOn } from '../../support/failover-cluster.js';
 import { ReleasedProgram, whyNoNodesOf } from '../../support/released-program.js';
+import { untilUsesSlot } from '../../support/server-waits.js';
 import { watchForTakeOver } from '../../support/take-over-watch.js';
 
 describe('a declared drill', { concurrency: false }, () => {
@@ -75,8 +76,10 @@ describe('a declared drill', { concurrency: false }, () => {
     assert.deepEqual({ drill, followers }, { drill: true, followers: ['r2'] });
     await on('r1', ['take-over', '--drill', '--yes'], 0, /the master already/);
     await on('r1', ['take-over', '--yes'], 4, /belongs to a drill/);
-    await until('r2 is a node', () => on('r1', ['make-node', 'r2']), 60_000, 1000);
-    await until('r2 is the master', () => on('r1', ['switchover', 'r2']), 60_000, 1000);
+    await untilUsesSlot(server('r2'));
+    await on('r1', ['make-node', 'r2']);
+    await until('r2 can take over', () => on('r1', ['switchover', 'r2', '--dry-run'], 0, /^/), 60_000, 1000);
+    await on('r1', ['switchover', 'r2']);
     await server('r2').query('create table of_drill ()');
     await untilHas('r1', 'of_drill');
     assert.ok(!existsSync(hookFile()));

@@ -61,9 +61,13 @@ test('pgkeeper refuses beside repmgrd, and then takes over with its priorities a
     const daemons = await createCluster(cluster, [100, 0, 50]);
     const [primary, never, third] = cluster.servers as [TestServer, TestServer, TestServer];
     await cluster.startWriter(primary);
-    await until('repmgrd can be paused', () =>
-      cluster.run(primary, 'repmgr', '-f', fileOf(primary), 'service', 'pause').then(() => true),
-    );
+    const startedSql = 'select where repmgr.get_local_node_id() > 0';
+    for (const server of cluster.servers)
+      await until(
+        `repmgrd runs on ${server.name}`,
+        async () => (await server.query(startedSql, [], 'postgres', 'repmgr')).length > 0,
+      );
+    await cluster.run(primary, 'repmgr', '-f', fileOf(primary), 'service', 'pause');
     for (const server of [primary, never]) {
       const { code, err } = await pgkeeper(cluster.adoptionWords(server), server.environment);
       assert.deepEqual([code, /repmgrd manages this server.*service pause/s.test(err)], [4, true], err);

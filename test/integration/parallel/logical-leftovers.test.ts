@@ -11,6 +11,7 @@ import { since } from '../../../src/core/formats/postgres-versions.js';
 import { until } from '../../../src/testbed/until.js';
 import { pgkeeper } from '../../support/command-line.js';
 import { FailoverCluster, installation, stepsOn } from '../../support/failover-cluster.js';
+import { reloadAndWait } from '../../support/server-waits.js';
 
 const timeoutMs = 40_000;
 const skip = installation.major < 17 && 'failover slots need PostgreSQL 17';
@@ -188,8 +189,8 @@ describe('a node with a synchronized slot leaves', { concurrency: false, skip },
     await server.query('select pg_reload_conf()');
     await untilSettings('off', 'off');
     await server.query('alter system reset recovery_min_apply_delay');
-    await server.query('select pg_reload_conf()');
-    await until('n3 is a node', () => succeed('make-node', 'n3').then(() => true), timeoutMs, 1000);
+    await reloadAndWait(server);
+    await succeed('make-node', 'n3');
     await untilSettings('on', 'on');
   });
 

@@ -10,6 +10,7 @@ import type { TestServer } from '../../../src/testbed/server.js';
 import { until } from '../../../src/testbed/until.js';
 import { writesTable } from '../../../src/testbed/writer.js';
 import { pgkeeper } from '../../support/command-line.js';
+import { repeatWhileRefused } from '../../support/expected-refusal.js';
 import { FailoverCluster, installation, stepsOn } from '../../support/failover-cluster.js';
 import { Receiver, subscriberOf } from '../../support/logical-consumers.js';
 import { assertNoneLost } from '../../support/safety.js';
@@ -267,7 +268,9 @@ describe(`logical slots on PostgreSQL ${major}`, { concurrency: false }, () => {
   step('the copies of a dropped slot are dropped', async () => {
     const master = three.node('n3');
     await receiver?.stop();
-    await until('the slot is dropped', () => master.server.query(`select pg_drop_replication_slot('recv')`));
+    await repeatWhileRefused(/slot "recv" is active/, () =>
+      master.server.query(`select pg_drop_replication_slot('recv')`),
+    );
     for (const node of others(master))
       await until(
         `${node.name} has dropped its copy`,

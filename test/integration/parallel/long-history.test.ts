@@ -5,8 +5,11 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import type { TestNode } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
+import { pgkeeper } from '../../support/command-line.js';
 import { FailoverCluster, registryOf } from '../../support/failover-cluster.js';
+import { succeeds } from '../../support/loopback-cluster.js';
 import { requestSwitchover } from '../../support/requests.js';
+import { untilUsesSlot } from '../../support/server-waits.js';
 
 const changes = 12;
 
@@ -18,6 +21,9 @@ async function switchOver(three: FailoverCluster): Promise<void> {
   const isHeld = 'select where pgkeeper.vote_holder() = $1';
   for (const { name, server } of nodes)
     await until(`${name} votes`, async () => (await server.poll(isHeld, [master.name])).length > 0);
+  await untilUsesSlot(target.server);
+  const dryRun = ['switchover', target.name, '--dry-run', '-d', master.server.conninfo()];
+  await until(`${target.name} can take over`, () => succeeds(pgkeeper(dryRun)), 60_000);
   const id = await requestSwitchover(master, target.name);
   const finished = `select state, reason from pgkeeper.requests
     where id = $1 and state in ('done', 'failed', 'refused', 'timed-out')`;
@@ -39,9 +45,7 @@ test('after twelve switchovers, a crashed master is still replaced and rejoined'
   });
   try {
     const { epoch } = await registryOf(await three.master());
-    // A request is refused while the target is between two WAL receivers, so it is repeated.
-    for (let done = 0; done < changes; done++)
-      await until(`switchover ${done + 1} is done`, () => switchOver(three).then(() => true), 90_000, 250);
+    for (let done = 0; done < changes; done++) await switchOver(three);
     const old = await three.master();
     assert.ok((await registryOf(old)).epoch >= epoch + changes);
     await three.untilAllVote(old.name);

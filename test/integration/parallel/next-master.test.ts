@@ -5,6 +5,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { TestNode } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import { program } from '../../support/command-line.js';
+import { repeatWhileRefused } from '../../support/expected-refusal.js';
 import { InstalledCluster } from '../../support/installed-cluster.js';
 import { installation } from '../../support/setup-host.js';
 
@@ -62,7 +63,7 @@ after(() => cluster.remove());
 
 async function reset(): Promise<void> {
   master = await cluster.untilMaster();
-  await until('the plans are reset', () =>
+  await repeatWhileRefused(/was promoted, and is not the master yet/, () =>
     master.server.query(
       `select pgkeeper.set_priority(name, 100), pgkeeper.set_zone(name, null), pgkeeper.set_maintenance(name, false) from pgkeeper.node_info`,
     ),

@@ -22,6 +22,8 @@ import { until } from '../../../src/testbed/until.js';
 import { pgkeeper } from '../../support/command-line.js';
 import { FailoverCluster, installation, stepsOn } from '../../support/failover-cluster.js';
 import { backInCluster, deposed, lostWalFolder } from '../../support/former-master.js';
+import { succeeds } from '../../support/loopback-cluster.js';
+import { untilUsesSlot } from '../../support/server-waits.js';
 
 const hasRewind = existsSync(join(installation.binDirectory, 'pg_rewind'));
 
@@ -108,11 +110,8 @@ describe('rejoining as a standby', { concurrency: false }, () => {
       assert.match(running.err, /a worker runs for/);
       const [standby] = three.cluster.nodes.filter(({ name }) => name !== master.name);
       assert.ok(standby !== undefined);
-      // Retry, because the standby briefly stops streaming when it switches to its slot.
-      await until(
-        'rejoin finds nothing to do on a streaming standby with a worker',
-        async () => (await rejoin(standby)).code === 0,
-      );
+      await untilUsesSlot(standby.server);
+      await succeeds(rejoin(standby));
       await standby.worker.stop();
       const foreign = await rejoin(standby, '--from', 'host=127.0.0.1 port=1 user=nobody');
       assert.equal(foreign.code, 3, foreign.err);

@@ -42,13 +42,11 @@ describe('three nodes and three replicas', { concurrency: false }, () => {
       await server.start();
       httpPorts.set(name, await freePort('127.0.0.1'));
       await server.changeSettings({ 'pg_keeper.http_listen': `127.0.0.1:${httpPorts.get(name)}` });
-      await until(`${name} is registered`, () =>
-        master.query('select pgkeeper.add_replica($1, $2, $3)', [
-          name,
-          server.conninfo(keeperRole),
-          upstream,
-        ]),
-      );
+      await master.query('select pgkeeper.add_replica($1, $2, $3)', [
+        name,
+        server.conninfo(keeperRole),
+        upstream,
+      ]);
       worker.start();
     }
     await site.node('delayed').server.changeSettings({ recovery_min_apply_delay: '2s' });

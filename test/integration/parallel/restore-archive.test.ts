@@ -249,20 +249,22 @@ describe('a restore and its archive', { concurrency: false, skip: whyNoPgBackRes
     r2.startWorker();
     await succeeds(r3.setUp('join', ...(await place()), '--from', conninfo, '--password-file', passfile));
     r3.startWorker();
-    await until('r3 takes over', () => succeeds(r2.run(['switchover', 'r3', '-d', conninfo])), 60_000, 1000);
+    const untilPossible = (...args: readonly string[]) =>
+      until(
+        `${args.join(' ')} is possible`,
+        () => succeeds(r2.run([...args, '--dry-run', '-d', conninfo])),
+        60_000,
+        1000,
+      );
+    await untilPossible('switchover', 'r3');
+    await succeeds(r2.run(['switchover', 'r3', '-d', conninfo]));
     const own = freshFolder(folder, 'own');
     const written = readdirSync(join(r2.data, 'pg_wal')).filter((name) =>
       /^00000003[0-9A-F]{16}$/.test(name),
     );
-    await until(
-      'archiving is on',
-      () =>
-        follow(archivingCommand(second), { NEW_ARCHIVE: `test ! -f ${own}/%f && cp %p ${own}/%f` }).then(
-          () => true,
-        ),
-      120_000,
-      1000,
-    );
+    await untilPossible('switchover', 'r2');
+    await untilPossible('restart');
+    await follow(archivingCommand(second), { NEW_ARCHIVE: `test ! -f ${own}/%f && cp %p ${own}/%f` });
     const wanted = ['00000003.history', '00000004.history', written.sort()[0] ?? ''];
     await until(`${wanted} are archived`, () => wanted.every((name) => existsSync(join(own, name))), 60_000);
     await Promise.all([r2, r3].map((host) => host.switchOff()));

@@ -7,7 +7,9 @@ import { after, before, describe } from 'node:test';
 import { keeperRole, type TestNode } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import { pgkeeper } from '../../support/command-line.js';
+import { masterWorkerNotReady, repeatWhileRefused } from '../../support/expected-refusal.js';
 import { stepsOn } from '../../support/failover-cluster.js';
+import { succeeds } from '../../support/loopback-cluster.js';
 import { givenUpBy, holdingSlots, SmallWalDisks, whyNoSmallDisks } from '../../support/small-wal-disks.js';
 
 describe('three nodes with 384 MB for WAL', { concurrency: false, skip: whyNoSmallDisks }, () => {
@@ -44,14 +46,8 @@ describe('three nodes with 384 MB for WAL', { concurrency: false, skip: whyNoSma
     assert.equal(code, 0);
     const advice = /pgkeeper set (max_slot_wal_keep_size=\w+)/.exec(text)?.[1] ?? assert.fail(text);
     const set = (...args: readonly string[]) =>
-      until(
-        'set succeeds',
-        async () => {
-          const { code, text } = await untilPrinted(n1, ['set', ...args]);
-          return code === 0 || assert.fail(text);
-        },
-        60_000,
-        500,
+      repeatWhileRefused(masterWorkerNotReady, () =>
+        succeeds(pgkeeper(['set', ...args, '-d', n1.server.conninfo()])),
       );
     await set(advice);
     await untilPrinted(n1, ['check'], /docs\/gate.md\s+(ADVICE .*)?0 problems, 1 warning\b/);

@@ -17,6 +17,7 @@ import { until } from '../../../src/testbed/until.js';
 import { pgkeeper, startOnTerminal } from '../../support/command-line.js';
 import { FailoverCluster, registryOf, stepsOn } from '../../support/failover-cluster.js';
 import { assertSafe } from '../../support/safety.js';
+import { reloadAndWait } from '../../support/server-waits.js';
 import { Witness, witnessRole } from '../../support/witness.js';
 
 describe('two nodes and a witness', { concurrency: false }, () => {
@@ -74,9 +75,10 @@ describe('two nodes and a witness', { concurrency: false }, () => {
     const { server, folder } = witness;
     const rules = join(server.dataDirectory, 'pg_hba.conf');
     writeFileSync(rules, `host all guarded 127.0.0.1/32 scram-sha-256\n${readFileSync(rules, 'utf8')}`);
-    await server.query(`create role guarded login password 'it''s secret'; select pg_reload_conf()`);
+    await server.query(`create role guarded login password 'it''s secret'`);
     const args = ['add-witness', 'w', server.conninfo('guarded'), ...(await on())];
-    await until('a password is demanded', async () => /--password-file/.test((await pgkeeper(args)).err));
+    await reloadAndWait(server);
+    assert.match((await pgkeeper(args)).err, /--password-file/);
     // The role lacks a privilege, which shows only after a successful login.
     const loggedIn = /may not see when the server was started/;
     const file = join(folder, 'password');

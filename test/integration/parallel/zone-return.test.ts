@@ -9,7 +9,9 @@ import { until } from '../../../src/testbed/until.js';
 import { untilReplayed } from '../../support/advice.js';
 import { program } from '../../support/command-line.js';
 import { InstalledCluster } from '../../support/installed-cluster.js';
+import { untilUsesSlot } from '../../support/server-waits.js';
 import { installation } from '../../support/setup-host.js';
+import { startKilled } from '../../support/start-killed.js';
 
 const settings = {
   'pg_keeper.quorum': 'STRICT',
@@ -94,7 +96,9 @@ cluster.step('the nodes join again with their zone, and without a password in th
     node.worker.start();
   }
   await cluster.untilSettled('n3');
-  await until('the master is back in its zone', () => succeed(n3, 'switchover', 'n1'));
+  await untilUsesSlot(n1.server);
+  await until('n1 can take over', () => succeed(n3, 'switchover', 'n1', '--dry-run'));
+  await succeed(n3, 'switchover', 'n1');
   await cluster.untilPrinted(n1, 'check', /if zone b is lost, n1 stays master.* 0 problems/);
   const sql = `select string_agg(zone, '' order by name) as zones from pgkeeper.zones join pgkeeper.node_info using (name) where conninfo !~ 'password='`;
   assert.deepEqual(await n1.server.query(sql), [{ zones: 'aab' }]);
@@ -104,10 +108,11 @@ cluster.step('a replaced site waits for a slow replica, elects nobody, and stops
   await succeed(n1, 'make-replica', 'n3');
   for (const node of [n2, n3]) await untilReplayed(n1, node);
   await Promise.all([n1, n2].map((node) => cluster.switchOff(node)));
-  await until('n3 takes over', () => succeed(n3, 'take-over', '--yes'));
+  await until('n3 can take over', () => succeed(n3, 'take-over', '--dry-run'));
+  await succeed(n3, 'take-over', '--yes');
   const since = Date.now();
   writeFileSync(join(n1.server.dataDirectory, 'standby.signal'), '');
-  for (const { server } of [n1, n2]) await until('it boots', () => server.start().then(() => true));
+  for (const { server } of [n1, n2]) await startKilled(server);
   // Their votes are ready at once then.
   await n1.server.query('select pg_sleep(4)');
   n3.server.signalPostmaster('SIGSTOP');

@@ -11,6 +11,7 @@ import { until } from '../../../src/testbed/until.js';
 import { TestWorker } from '../../../src/testbed/worker-process.js';
 import { pgkeeper, program } from '../../support/command-line.js';
 import { failed, parsed } from '../../support/outcomes.js';
+import { startKilled } from '../../support/start-killed.js';
 
 const installation = findPostgres(process.env['PGKEEPER_TEST_BIN'] ?? null);
 
@@ -150,13 +151,7 @@ describe('commands on a server that is not part of a cluster', { concurrency: fa
     worker.start(['--node-name', 'alone']);
     try {
       await worker.untilDecision('server-lost', 0);
-      // The kernel may not have finished cleaning up the killed process.
-      await until('the server starts', () =>
-        server.start().then(
-          () => true,
-          () => false,
-        ),
-      );
+      await startKilled(server);
       await worker.untilDecision('not-registered', 0);
       assert.deepEqual(await server.query('select pg_is_in_recovery() as standby'), [{ standby: false }]);
       assert.ok(!worker.decisions(0).some(({ reason }) => reason === 'server-crashed'));

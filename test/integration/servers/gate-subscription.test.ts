@@ -5,6 +5,7 @@ import { until } from '../../../src/testbed/until.js';
 import { gateControls } from '../../support/gate-controls.js';
 import { gateFolder, gateSettings, whyNoGate } from '../../support/gate-module.js';
 import { installation, ServerPair } from '../../support/server-pair.js';
+import { startKilled } from '../../support/start-killed.js';
 
 const folder = gateFolder(installation);
 const skip = folder === null && whyNoGate;
@@ -113,7 +114,7 @@ describe('the commit gate on a subscriber', { concurrency: false, skip }, () => 
     killPostmaster();
     await until('the worker has exited', async () => (await slots('active')) === 0);
     assert.equal(await isConfirmed(lsn), false);
-    await until('the server starts again', () => pair.master.start().then(() => true), 30_000, 500);
+    await startKilled(pair.master);
     await untilWorkerWaits('Extension');
     await order('forever');
     await untilWorkerWaits('SyncRep');

@@ -9,6 +9,7 @@ import { until } from '../../../src/testbed/until.js';
 import { gateControls } from '../../support/gate-controls.js';
 import { gateFolder, gateSettings } from '../../support/gate-module.js';
 import { installation, ServerPair } from '../../support/server-pair.js';
+import { startKilled } from '../../support/start-killed.js';
 
 const folder = gateFolder(installation);
 const skip = folder === null && 'the commit gate needs make, a C compiler and the headers of the server';
@@ -378,7 +379,7 @@ describe('the commit gate', { concurrency: false, skip }, () => {
     await until('the commit waits for the gate', async () => (await run(atGate)).length > 0);
     killPostmaster();
     assert.match(await outcome, /Connection terminated/);
-    await until('the server starts again', () => pair.master.start().then(() => true), 30_000, 500);
+    await startKilled(pair.master);
     assert.doesNotMatch(pair.master.log(), /PANIC/);
   });
 

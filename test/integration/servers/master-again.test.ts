@@ -18,6 +18,7 @@ import { serverProcesses } from '../../../src/process/processes.js';
 import { createServerControl } from '../../../src/process/server-control.js';
 import { until } from '../../../src/testbed/until.js';
 import { installation, RegistryServers } from '../../support/registry-servers.js';
+import { startKilled } from '../../support/start-killed.js';
 
 const timeoutMs = 30_000;
 const servers = new RegistryServers();
@@ -38,9 +39,8 @@ async function stopForHandover(): Promise<void> {
   await (await control.stopCleanly(timeoutMs)).untilGone(true);
 }
 
-/** Retries, because the last processes of the previous server can block the start for a moment. */
-const startAgain = () =>
-  until('the server starts again', () => servers.master.start().then(() => true), timeoutMs, 200);
+/** The last processes of the previous server can block the start for a moment. */
+const startAgain = () => startKilled(servers.master);
 
 async function assertStaysStandby(): Promise<void> {
   await assert.rejects(control.start(timeoutMs, 'master'), /somebody else has started the server/);

@@ -16,6 +16,7 @@ import { endForeignLockers } from '../../../src/postgres/voting/vote-lock.js';
 import { until } from '../../../src/testbed/until.js';
 import { RegistryServers } from '../../support/registry-servers.js';
 import { contextOf } from '../../support/session-context.js';
+import { startKilled } from '../../support/start-killed.js';
 import { VoteSession } from '../../support/vote-session.js';
 
 const servers = new RegistryServers();
@@ -379,8 +380,7 @@ describe('a standby whose master is gone', { concurrency: false }, () => {
   });
 
   test('is promoted although an old query blocks its replay (B6)', async () => {
-    // A killed postmaster blocks the start until its process has been reaped.
-    await until('the master is up again', () => servers.master.start().then(() => true), 30_000, 200);
+    await startKilled(servers.master);
     await servers.master.query('create table t as select generate_series(1, 1000) as i');
     await servers.untilStreaming('n2');
     await servers.get('n2').changeSettings({ max_standby_streaming_delay: '-1' });
