@@ -113,9 +113,24 @@ cluster.step('back up', () =>
   }),
 );
 
-cluster.step('a crash causes a failover and an alert', async () => {
+cluster.step('a healthy cluster sends no alert, and a failing archive does', async () => {
   pager.listen(8080, `${network}.254`);
   await follow('page-dba', 'event_command');
+  const { master } = await cluster.untilWhole();
+  const checkCluster = () => master.run('runuser -l postgres -c check-cluster');
+  await checkCluster();
+  assert.equal(alerts.join('\n'), '');
+  await master.run('chmod 0 /mnt/backups/archive');
+  try {
+    await cluster.query(master, 'select pg_switch_wal()');
+    const isReported = () => checkCluster().then(() => alerts.some((one) => /archiv/.test(one)));
+    await until('the archive is reported', isReported, 150_000, 5000);
+  } finally {
+    await master.run('chmod 750 /mnt/backups/archive');
+  }
+});
+
+cluster.step('a crash causes a failover and an alert', async () => {
   const { master } = await cluster.untilWhole();
   await follow('-m immediate');
   await assertWritesFrom(await cluster.untilWrites(master));
@@ -165,6 +180,23 @@ cluster.step('two hosts are lost', async (note) => {
   }
   await cluster.untilWhole();
   note(await n3.run('pgkeeper check'));
+});
+
+test('all hosts are lost', async () => {
+  const { master } = await cluster.untilWhole();
+  await cluster.end();
+  const [{ file }] = await cluster.query(master, 'select pg_walfile_name(pg_switch_wal()) as file');
+  await until('the WAL is archived', () => master.run(`ls /mnt/backups/archive/main/*/*/${file}-*`), 90_000);
+  for (const host of cluster.hosts) host.cutPower();
+  const n1 = cluster.named('n1');
+  await n1.create(process.env['PGKEEPER_HOSTS_IMAGE'] ?? '');
+  await prepareEmptyHost(n1);
+  for (const words of ['apt install', '[global]'])
+    await run(manualBlock('guide.md', words).replace('each host', 'n1'));
+  await follow('--from-backup');
+  await cluster.admitThisMachine(n1);
+  await until('n1 admits this machine', () => cluster.query(n1, 'select'));
+  await cluster.assertNothingLost(n1);
 });
 
 test('no example is left out', () => assert.deepEqual(blocks, []));

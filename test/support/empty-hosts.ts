@@ -8,7 +8,8 @@ export async function prepareEmptyHost(host: SystemdHost) {
   await host.run(`set -e; cd /srv/guide; cp /srv/old/*.deb .
     for file in *.deb; do
       name=$(echo "$file" | tr % _); [ "$name" = "$file" ] || mv "$file" "$name"
-      dpkg-deb -f "$name"; echo "Filename: ./$name"; stat -c 'Size: %s' "$name"; echo
+      dpkg-deb -f "$name"; echo "Filename: ./$name"; stat -c 'Size: %s' "$name"
+      echo "SHA256: $(sha256sum "$name" | cut -c-64)"; echo
     done > Packages
     echo 'deb [trusted=yes] file:/srv/guide ./' > /etc/apt/sources.list
     apt-get update; apt-get -y purge postgresql-15; apt-get -y install openssh-server

@@ -93,13 +93,15 @@ export class PackagedCluster {
     await this.admitWriter();
   }
 
-  /** Admits this machine, and starts the client once the cluster is whole. */
-  async admitWriter() {
-    await this.onAll((host) =>
-      host.run(
-        `${asPostgres} psql -Atc 'show hba_file' | xargs sed -i '1i host all postgres ${network}.254/32 trust' && ${asPostgres} psql -c 'select pg_reload_conf()'`,
-      ),
+  admitThisMachine(host: SystemdHost) {
+    return host.run(
+      `${asPostgres} psql -Atc 'show hba_file' | xargs sed -i '1i host all postgres ${network}.254/32 trust' && ${asPostgres} psql -c 'select pg_reload_conf()'`,
     );
+  }
+
+  /** Starts the client once the cluster is whole. */
+  async admitWriter() {
+    await this.onAll((host) => this.admitThisMachine(host));
     await this.startWriter((await this.untilWhole()).master);
   }
 

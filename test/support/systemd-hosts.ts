@@ -56,7 +56,9 @@ export class SystemdHost {
     return children.find((child) => readFileOrEmpty(`/proc/${child}/comm`).trim() === 'systemd') ?? null;
   }
 
+  /** Also replaces a host whose power is cut. */
   async create(image: string) {
+    execFileSync('rm', ['-rf', '--one-file-system', this.#root]);
     execFileSync('cp', ['-a', image, this.#root]);
     writeFileSync(join(this.#root, 'etc/machine-id'), `${randomUUID().replaceAll('-', '')}\n`);
     writeFileSync(join(this.#root, 'etc/hostname'), `${this.name}\n`);
