@@ -9,7 +9,7 @@ export async function reloadAndWait(server: TestServer): Promise<void> {
   await until(`${server.name} has reloaded`, async () => (await server.query(sql, [sent?.at])).length > 0);
 }
 
-/** A new standby interrupts its stream once, to switch to its slot. A dry run cannot foresee that. */
+/** A new standby interrupts its stream once, to switch to its slot. */
 export async function untilUsesSlot(standby: TestServer): Promise<void> {
   const sql = `select from pg_stat_wal_receiver where status = 'streaming' and slot_name <> ''`;
   await until(

@@ -210,7 +210,7 @@ const conninfoReadersSql = `select r.rolname as name from pg_roles r
         or has_column_privilege(g.oid, 'pgkeeper.cluster_state', 'voters', 'select')))
   order by 1`;
 
-const fileMistakeSql = `select concat(sourcefile, ' line ', sourceline, ': ' || name, ': ', error) as mistake from pg_file_settings
+export const fileMistakeSql = `select concat(sourcefile, ' line ', sourceline, ': ' || name, ': ', error) as mistake from pg_file_settings
   where error is not null and not exists (select from pg_file_settings where applied) order by seqno limit 1`;
 
 const clientRulesSql = `

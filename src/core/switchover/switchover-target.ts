@@ -102,7 +102,7 @@ function isVoteOnItsWay(k: Keeper, turn: Turn): boolean {
 /**
  * A standby that answers but does not stream may be restarting its WAL receiver, so keep polling for a while.
  */
-function isStreamOnItsWay(
+export function isStreamOnItsWay(
   k: Keeper,
   turn: Turn,
   observation: Observation,

@@ -22,6 +22,7 @@ import {
   arePolled,
   evaluateRequest,
   isAtRest,
+  isStreamOnItsWay,
   lateNodes,
   pollLateNodes,
   problemOf,
@@ -260,6 +261,7 @@ function decideMark(
     observe(k, turn, ownLink(k), 0);
     return false;
   }
+  if (isStreamOnItsWay(k, turn, observation, [target], h.since)) return false;
   const problem = problemOf(k, registry, observation, target);
   if (problem !== null) {
     fail(k, turn, h, problem);

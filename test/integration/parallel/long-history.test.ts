@@ -9,7 +9,6 @@ import { pgkeeper } from '../../support/command-line.js';
 import { FailoverCluster, registryOf } from '../../support/failover-cluster.js';
 import { succeeds } from '../../support/loopback-cluster.js';
 import { requestSwitchover } from '../../support/requests.js';
-import { untilUsesSlot } from '../../support/server-waits.js';
 
 const changes = 12;
 
@@ -21,7 +20,6 @@ async function switchOver(three: FailoverCluster): Promise<void> {
   const isHeld = 'select where pgkeeper.vote_holder() = $1';
   for (const { name, server } of nodes)
     await until(`${name} votes`, async () => (await server.poll(isHeld, [master.name])).length > 0);
-  await untilUsesSlot(target.server);
   const dryRun = ['switchover', target.name, '--dry-run', '-d', master.server.conninfo()];
   await until(`${target.name} can take over`, () => succeeds(pgkeeper(dryRun)), 60_000);
   const id = await requestSwitchover(master, target.name);

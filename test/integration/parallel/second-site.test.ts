@@ -9,7 +9,6 @@ import { keeperRole } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import { type Outcome, pgkeeper } from '../../support/command-line.js';
 import { FailoverCluster, failoverTimeMs, leaseTtlMs, stepsOn } from '../../support/failover-cluster.js';
-import { untilUsesSlot } from '../../support/server-waits.js';
 import { startKilled } from '../../support/start-killed.js';
 import { watchForTakeOver } from '../../support/take-over-watch.js';
 
@@ -188,7 +187,6 @@ describe('a second site', { concurrency: false }, () => {
     await sites.cluster.untilSettled('r1');
     await on('r1', ['make-replica', 'r3', '--upstream', 'r2'], 0, /is a replica and has no vote any more/);
     await untilStreams('r3', 'r2');
-    await untilUsesSlot(server('n1'));
     await until('n1 can take over', () => on('r1', ['switchover', 'n1', '--dry-run'], 0, /^/), 30_000, 1000);
     await on('r1', ['switchover', 'n1']);
     await server('n1').query('create table moved_back ()');

@@ -3,10 +3,13 @@
  * switchover-exceptions.test.ts has the other cases.
  */
 import assert from 'node:assert/strict';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { after, before, describe } from 'node:test';
 import { standbyLimits } from '../../../src/process/standby-limits.js';
 import type { TestNode } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
+import { pgkeeper } from '../../support/command-line.js';
 import { FailoverCluster, registryOf, stepsOn, syncModes } from '../../support/failover-cluster.js';
 import { requestSwitchover, untilFinished } from '../../support/requests.js';
 
@@ -55,6 +58,18 @@ for (const [title, syncNames] of syncModes) {
         );
       },
     );
+
+    step("the dry run refuses an error in the master's files, as the worker does", async () => {
+      const { server } = await three.master();
+      const path = join(server.dataDirectory, 'postgresql.conf');
+      const valid = readFileSync(path, 'utf8');
+      writeFileSync(path, `${valid}\nwork_men = 1MB\n`);
+      const { code, out } = await pgkeeper(['switchover', '--dry-run', '-d', server.conninfo()]).finally(() =>
+        writeFileSync(path, valid),
+      );
+      assert.match(out, /^NOT +the master's configuration files contain an error: .*work_men/m);
+      assert.equal(code, 4);
+    });
 
     step('if the target crashes after it received the votes, the cluster still gets a master', async () => {
       const old = await three.master();

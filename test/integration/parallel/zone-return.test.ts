@@ -9,7 +9,6 @@ import { until } from '../../../src/testbed/until.js';
 import { untilReplayed } from '../../support/advice.js';
 import { program } from '../../support/command-line.js';
 import { InstalledCluster } from '../../support/installed-cluster.js';
-import { untilUsesSlot } from '../../support/server-waits.js';
 import { installation } from '../../support/setup-host.js';
 import { startKilled } from '../../support/start-killed.js';
 
@@ -96,7 +95,6 @@ cluster.step('the nodes join again with their zone, and without a password in th
     node.worker.start();
   }
   await cluster.untilSettled('n3');
-  await untilUsesSlot(n1.server);
   await until('n1 can take over', () => succeed(n3, 'switchover', 'n1', '--dry-run'));
   await succeed(n3, 'switchover', 'n1');
   await cluster.untilPrinted(n1, 'check', /if zone b is lost, n1 stays master.* 0 problems/);

@@ -91,6 +91,7 @@ import { lateHoldProofs } from './liveness/late-hold-proofs.js';
 import { longCopies } from './liveness/long-copies.js';
 import { missingWal } from './liveness/missing-wal.js';
 import { pausedPools } from './liveness/paused-pools.js';
+import { reconnectingTarget } from './liveness/reconnecting-target.js';
 import { removedNodes } from './liveness/removed-nodes.js';
 import { secondFaults } from './liveness/second-faults.js';
 import { slowRecovery } from './liveness/slow-recovery.js';
@@ -192,6 +193,7 @@ export const scenariosByFolder: Readonly<Record<string, readonly Scenario[]>> = 
     ...blockedElections,
     ...brokenConfigurationFiles,
     ...pausedPools,
+    ...reconnectingTarget,
     ...expiredPromotionRequests,
     ...fenceReports,
     ...hungServers,

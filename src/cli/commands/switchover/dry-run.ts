@@ -14,6 +14,7 @@ import { pollCluster } from '../../../cluster/polls/cluster-poll.js';
 import { pollMoveFacts } from '../../../cluster/polls/move-facts.js';
 import { isRefusal, onMaster } from '../../../cluster/polls/on-master.js';
 import { pollPools } from '../../../cluster/polls/pool-poll.js';
+import { fileMistakeSql } from '../../../cluster/polls/server-facts.js';
 import { masterStartWarnings } from '../../../cluster/requests/next-start.js';
 import { controlLayoutOf } from '../../../core/formats/postgres-versions.js';
 import { UnknownFormat } from '../../../core/formats/unknown-format.js';
@@ -34,10 +35,10 @@ export async function dryRunSwitchover(target: string | null, options: Switchove
   const poll = async (session: Session) => ({
     cluster: await pollCluster(session),
     conninfo: session.conninfo,
-    unreadable: await unreadableControlFile(session),
+    obstacles: [await unreadableControlFile(session), await configurationError(session)],
   });
   // A dry run only reads, so it also serves a role that cannot log in on the master.
-  const { cluster, conninfo, unreadable } = await onMaster(conninfoOf(options), poll).catch(
+  const { cluster, conninfo, obstacles } = await onMaster(conninfoOf(options), poll).catch(
     (error: unknown) => {
       if (!isRefusal(error)) throw error;
       printStderr(
@@ -53,7 +54,7 @@ export async function dryRunSwitchover(target: string | null, options: Switchove
   const judged = predictSwitchover(cluster, target);
   const further = [
     ...pools.filter(({ isStopped }) => !isStopped),
-    ...(unreadable === null ? [] : [{ ok: false, text: unreadable }]),
+    ...obstacles.flatMap((text) => (text === null ? [] : [{ ok: false, text }])),
   ];
   const result: DryRun = {
     ...judged,
@@ -82,6 +83,15 @@ async function unreadableControlFile({ client }: Session): Promise<string | null
   );
   const unknown = rows.find(({ format }) => controlLayoutOf(format) === null);
   return unknown === undefined ? null : new UnknownFormat('pg_control', String(unknown.format)).message;
+}
+
+/** The master's worker refuses while its files have an error. Null also on a standby, and for a role that may not read them. */
+async function configurationError({ client }: Session): Promise<string | null> {
+  const access = await client.query(`select where not pg_is_in_recovery()
+    and has_table_privilege('pg_file_settings', 'select') and has_function_privilege('pg_show_all_file_settings()', 'execute')`);
+  if (access.rows.length === 0) return null;
+  const [row] = (await client.query<{ mistake: string }>(fileMistakeSql)).rows;
+  return row === undefined ? null : `the master's configuration files contain an error: ${row.mistake}`;
 }
 
 /** Refuses the same targets as pgkeeper.switchover() does. */
