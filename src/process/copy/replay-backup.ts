@@ -99,6 +99,12 @@ function onSourceHistory({ restoreCommand, history, facts }: Replay): string {
 const positionSql = `select replay_lsn::text as replayed, replay_lsn between $2::pg_lsn and sent_lsn as done
   from pg_stat_replication where application_name = $1 and state in ('catchup', 'streaming')`;
 
+/**
+ * A source that archives cannot stream a segment with two forks, because its promotion has renamed the middle
+ * timeline's file to .partial. The archive gets that segment once it is closed.
+ */
+const switchWalSql = 'select pg_switch_wal() where not pg_is_in_recovery()';
+
 interface Position {
   readonly replayed: string | null;
   readonly done: boolean | null;
@@ -118,15 +124,20 @@ async function untilCaughtUp({ server, folder, name, errors }: Replaying, replay
   const failure = (what: string): Error =>
     errors.count === 0 ? server.failure(what) : new Error(`${subject} ${what} (${errors.last.join(' | ')})`);
   let last = { segment: 0, replayed: '', at: performance.now(), errors: 0 };
+  const ask = (sql: string, parameters: readonly string[]) =>
+    session
+      .run(replay.source, askTimeoutMs, (client) => queryWithTimeout(client, sql, parameters, askTimeoutMs))
+      .catch(() => ({ rows: [] }));
+  let maySwitchWal = replay.restoreCommand !== '';
   try {
     for (; ; await delay(pollMs)) {
       if (replay.signal?.aborted === true) throw new Error('the copy was interrupted');
       if (server.hasEnded) throw failure('cannot be recovered');
-      const { rows } = await session
-        .run(replay.source, askTimeoutMs, (client) =>
-          queryWithTimeout(client, positionSql, values, askTimeoutMs),
-        )
-        .catch(() => ({ rows: [] }));
+      if (maySwitchWal && errors.count > 0) {
+        maySwitchWal = false;
+        await ask(switchWalSql, []);
+      }
+      const { rows } = await ask(positionSql, values);
       const position = rows[0] as Position | undefined;
       if (position?.done === true) return;
       const [segment, replayed] = [segmentIn(folder), position?.replayed ?? last.replayed];

@@ -78,4 +78,15 @@ describe('pgBackRest', { concurrency: false, skip: whyNoPgBackRest() }, () => {
       await until('n1 has every row', async () => (await rowsOf(n1)).length === 6);
     },
   );
+
+  cluster.step('a copy from the backup crosses two failovers within one segment', async () => {
+    for (let failovers = 0; failovers < 2; failovers++) {
+      await master.crash();
+      master = await cluster.untilWhole(master);
+    }
+    const standby = master === n2 ? n3 : n2;
+    await succeeds(cluster.run(master, 'rebuild', standby.name, '--yes'));
+    assert.match(standby.text('backup_label.old'), /LABEL: pgBackRest/);
+    assert.equal((await rowsOf(standby)).length, 6);
+  });
 });
