@@ -8,7 +8,6 @@ import { until } from '../../../src/testbed/until.js';
 import { type Outcome, pgkeeper } from '../../support/command-line.js';
 import { FailoverCluster, stepsOn } from '../../support/failover-cluster.js';
 import { ReleasedProgram, whyNoNodesOf } from '../../support/released-program.js';
-import { untilUsesSlot } from '../../support/server-waits.js';
 import { watchForTakeOver } from '../../support/take-over-watch.js';
 
 describe('a declared drill', { concurrency: false }, () => {
@@ -76,7 +75,8 @@ describe('a declared drill', { concurrency: false }, () => {
     assert.deepEqual({ drill, followers }, { drill: true, followers: ['r2'] });
     await on('r1', ['take-over', '--drill', '--yes'], 0, /the master already/);
     await on('r1', ['take-over', '--yes'], 4, /belongs to a drill/);
-    await untilUsesSlot(server('r2'));
+    await server('r1').query('create table after_take_over ()');
+    await untilHas('r2', 'after_take_over');
     await on('r1', ['make-node', 'r2']);
     await until('r2 can take over', () => on('r1', ['switchover', 'r2', '--dry-run'], 0, /^/), 60_000, 1000);
     await on('r1', ['switchover', 'r2']);

@@ -66,8 +66,12 @@ describe('the history of a cluster', { concurrency: false }, () => {
   });
 
   step('a crash is one line, and the new master takes over the sampling', async () => {
+    const old = three.node('n1');
+    await three.untilFollowedAtOnce(old);
     const since = performance.now();
-    const next = await three.crash(three.node('n1'));
+    // The worker stays. If it died too, a standby could notice that first, and report a silent worker.
+    old.server.kill();
+    const next = await three.untilTakenOver(old, since);
     const change = await lastChange(next, 1);
     assert.deepEqual(
       [change.old_master, change.new_master, change.reason, change.timeline],

@@ -80,10 +80,15 @@ describe('pgBackRest', { concurrency: false, skip: whyNoPgBackRest() }, () => {
   );
 
   cluster.step('a copy from the backup crosses two failovers within one segment', async () => {
+    const allVote = async () => /votes held 3 of 3/.test((await cluster.run(master, 'status')).out);
     for (let failovers = 0; failovers < 2; failovers++) {
+      await until('all nodes vote', allVote, 60_000, 1000);
+      // A fork at the very start of a segment leaves no .partial file.
+      await master.query('update t set g = g');
       await master.crash();
       master = await cluster.untilWhole(master);
     }
+    await until('all nodes vote', allVote, 60_000, 1000);
     const standby = master === n2 ? n3 : n2;
     await succeeds(cluster.run(master, 'rebuild', standby.name, '--yes'));
     assert.match(standby.text('backup_label.old'), /LABEL: pgBackRest/);
