@@ -8,13 +8,3 @@ export async function reloadAndWait(server: TestServer): Promise<void> {
   const sql = 'select where pg_conf_load_time() >= $1';
   await until(`${server.name} has reloaded`, async () => (await server.query(sql, [sent?.at])).length > 0);
 }
-
-/** A new standby interrupts its stream once, to switch to its slot. */
-export async function untilUsesSlot(standby: TestServer): Promise<void> {
-  const sql = `select from pg_stat_wal_receiver where status = 'streaming' and slot_name <> ''`;
-  await until(
-    `${standby.name} streams through its slot`,
-    async () => (await standby.poll(sql)).length > 0,
-    60_000,
-  );
-}

@@ -6,7 +6,7 @@ import { isManualPromotion } from '../../core/history/ranking.js';
 import type { WitnessKey } from '../../core/model/effects.js';
 import type { Observation } from '../../core/model/types.js';
 import { backstopFor, queryWithTimeout, usesWalSender } from '../../postgres/client/connect.js';
-import { configuredStandbyNamesSql } from '../../postgres/client/file-settings.js';
+import { configuredStandbyNamesSql, mayReadFileSettingsSql } from '../../postgres/client/file-settings.js';
 import { isMonitorSql, isWorkerSessionSql, isWorkerSql } from '../../postgres/client/worker-role.js';
 import {
   type Durability,
@@ -152,7 +152,7 @@ select current_setting('server_version_num')::int as server_version,
   (select json_object_agg(n.name, nullif(current_setting('pg_keeper.' || n.name, true), ''))
    from unnest($1::text[]) as n(name)) as keeper_settings,
   ${shownNameSql} as worker_shows, ${durabilityNoticeSql} as durability_notice, ${zoneModeSql} as zone_mode,
-  has_table_privilege('pg_file_settings', 'select') and has_function_privilege('pg_show_all_file_settings()', 'execute') as may_read_files,
+  ${mayReadFileSettingsSql} as may_read_files,
   ${streamingErrorSql} as streaming_error, ${loginReportSql} as login_report, ${startFailuresSql} as start_failures,
   ${spaceNoticeSql} as room_notice, ${unappliedSql} as unapplied, ${overloadedSql} as overloaded, ${passwordReportSql} as password_report,
   array(select name from pg_settings where pending_restart order by name) as pending_restart,

@@ -1,5 +1,7 @@
 /** SQL for pg_file_settings, which shows each parameter name in the letter case in which it was typed. */
 
+export const mayReadFileSettingsSql = `has_table_privilege('pg_file_settings', 'select') and has_function_privilege('pg_show_all_file_settings()', 'execute')`;
+
 /** The name as PostgreSQL compares it. The database's collation could map I to a dotless i. */
 export const fileSettingNameSql = 'lower(name collate "C")';
 

@@ -23,7 +23,6 @@ import { pgkeeper } from '../../support/command-line.js';
 import { FailoverCluster, installation, stepsOn } from '../../support/failover-cluster.js';
 import { backInCluster, deposed, lostWalFolder } from '../../support/former-master.js';
 import { succeeds } from '../../support/loopback-cluster.js';
-import { untilUsesSlot } from '../../support/server-waits.js';
 
 const hasRewind = existsSync(join(installation.binDirectory, 'pg_rewind'));
 
@@ -110,7 +109,7 @@ describe('rejoining as a standby', { concurrency: false }, () => {
       assert.match(running.err, /a worker runs for/);
       const [standby] = three.cluster.nodes.filter(({ name }) => name !== master.name);
       assert.ok(standby !== undefined);
-      await untilUsesSlot(standby.server);
+      await three.untilStreamingBySlot();
       await succeeds(rejoin(standby));
       await standby.worker.stop();
       const foreign = await rejoin(standby, '--from', 'host=127.0.0.1 port=1 user=nobody');

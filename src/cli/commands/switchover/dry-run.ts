@@ -19,6 +19,7 @@ import { masterStartWarnings } from '../../../cluster/requests/next-start.js';
 import { controlLayoutOf } from '../../../core/formats/postgres-versions.js';
 import { UnknownFormat } from '../../../core/formats/unknown-format.js';
 import type { Registry } from '../../../core/model/types.js';
+import { mayReadFileSettingsSql } from '../../../postgres/client/file-settings.js';
 import { type ExitCode, exitCodes, refused, wrongUsage } from '../../../terminal/exit-codes.js';
 import { print, printJson, printStderr } from '../../../terminal/output.js';
 import { unknownNode } from '../../../terminal/unknown-node.js';
@@ -87,8 +88,7 @@ async function unreadableControlFile({ client }: Session): Promise<string | null
 
 /** The master's worker refuses while its files have an error. Null also on a standby, and for a role that may not read them. */
 async function configurationError({ client }: Session): Promise<string | null> {
-  const access = await client.query(`select where not pg_is_in_recovery()
-    and has_table_privilege('pg_file_settings', 'select') and has_function_privilege('pg_show_all_file_settings()', 'execute')`);
+  const access = await client.query(`select where not pg_is_in_recovery() and ${mayReadFileSettingsSql}`);
   if (access.rows.length === 0) return null;
   const [row] = (await client.query<{ mistake: string }>(fileMistakeSql)).rows;
   return row === undefined ? null : `the master's configuration files contain an error: ${row.mistake}`;
