@@ -30,6 +30,12 @@ export class KeptSession {
     }
   }
 
+  /** Replaces the session. Throws if the server accepts no new one. */
+  async reconnect(conninfo: string, timeoutMs: number): Promise<void> {
+    this.end();
+    await this.#open(conninfo, timeoutMs);
+  }
+
   end(): void {
     if (this.#client !== null) this.#giveUp(this.#client);
   }

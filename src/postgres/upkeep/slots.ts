@@ -156,6 +156,9 @@ export async function reconcileSlots(
   // The slots of the nodes come first, because max_replication_slots may not be enough for all.
   for (const action of [...planSlots(own, poll, node), ...copies.actions]) {
     try {
+      // The change ends the stream. A master in a smart shutdown answers old sessions, but refuses a new stream.
+      if (action.kind === 'stream-by' && action.slot !== '' && master !== undefined)
+        await toMaster.reconnect(wholeConninfo(master.conninfo), timeoutMs);
       const invalidation = row.slots?.find(({ name }) => name === action.slot)?.invalidation;
       if (await perform(client, action, row, timeoutMs))
         done.push(invalidation ? { ...action, invalidation } : action);

@@ -139,8 +139,6 @@ for (const nodes of [1, 2])
   test(`new sessions write again with ${nodes} node(s) and sync off`, async (context) => {
     const small = await FailoverCluster.create({ nodes, settings });
     context.after(() => small.remove());
-    // A standby that switched to its slot during the shutdown could not connect again.
-    await small.untilStreamingBySlot();
     await small.untilAllVote('n1');
     const { server, worker } = small.node('n1');
     server.beginSmartShutdown();
