@@ -1,54 +1,74 @@
-/** A release of the last chart takes this version, while an application writes through its pools. */
+/** A release of each of the last two charts takes this version, while an application writes through its pools. */
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
+import { after, before, describe, test } from 'node:test';
 import { until } from '../../src/testbed/until.js';
 import { imageName, Kubernetes } from '../support/kubernetes.js';
 import { namespace, Release } from '../support/kubernetes-release.js';
 import { type Application, applicationSql, errorsDuring } from '../support/pool-client.js';
 import { withLogs } from '../support/safety.js';
 
-const lastRelease = '0.5.0';
-let kubernetes: Kubernetes;
-let db: Release;
-let application: Application;
+// The pools of 0.5.0 have PgBouncer's own defaults.
+for (const [release, hasLimits] of [
+  ['0.5.0', false],
+  ['0.6.0', true],
+] as const)
+  describe(`the chart of ${release}`, { concurrency: false }, () => {
+    let kubernetes: Kubernetes;
+    let db: Release;
+    let application: Application;
 
-const version = (): Promise<string> => db.sql('select pgkeeper.version()');
+    const version = (): Promise<string> => db.sql('select pgkeeper.version()');
 
-async function failWithLogs(error: unknown): Promise<never> {
-  throw withLogs(error, (await db.logs()) + (await db.logs('pool')));
-}
+    async function failWithLogs(error: unknown): Promise<never> {
+      throw withLogs(error, (await db.logs()) + (await db.logs('pool')));
+    }
 
-before(async () => {
-  kubernetes = await Kubernetes.start();
-  await kubernetes.importReleasedImage(lastRelease);
-  await kubernetes.addNamespace(namespace);
-  await kubernetes.addVolumes(3);
-  db = new Release(kubernetes, 'pgkeeper');
-  await db.installReleased(lastRelease, {
-    pooler: { enabled: true, image: `localhost/pgkeeper:${lastRelease}` },
+    before(async () => {
+      kubernetes = await Kubernetes.start();
+      await kubernetes.importReleasedImage(release);
+      await kubernetes.addNamespace(namespace);
+      await kubernetes.addVolumes(3);
+      db = new Release(kubernetes, 'pgkeeper');
+      await db.installReleased(release, {
+        pooler: { enabled: true, image: `localhost/pgkeeper:${release}` },
+      });
+      await db.untilPoolsAreListed(2);
+      await db.sql(applicationSql);
+      const uri = `postgresql://app:app@${await db.address(`${db.name}-pool`)}/postgres`;
+      application = { box: kubernetes.box, uri, sql: (query) => db.sql(query) };
+    });
+    after(() => kubernetes?.box.stop());
+
+    test('the nodes and pools are replaced without a lost row, and the pools keep their settings', async (context) => {
+      assert.equal(await version(), release);
+      await errorsDuring(context, application, async () => {
+        await db.reuseValues(`pooler.image=${imageName()}`);
+        await db.kubectl('rollout', 'status', `statefulset/${db.name}-pool`, '--timeout=200s');
+        await db.untilWhole();
+        await until(
+          'the objects are new',
+          async () => imageName().endsWith(`:${await version()}`),
+          60_000,
+          1000,
+        );
+      }).catch(failWithLogs);
+      const pools = JSON.stringify(await db.pods('pool'));
+      assert.ok(pools.includes(imageName()));
+      for (const setting of ['max_db_connections', 'server_reset_query'])
+        assert.equal(pools.includes(setting), hasLimits, setting);
+    });
+
+    test('the new pools hide a switchover, and check passes', async (context) => {
+      await db.untilPoolsAreListed(2);
+      assert.deepEqual(
+        await errorsDuring(context, application, () => db.switchOver()).catch(failWithLogs),
+        [],
+      );
+      await until(
+        'check passes',
+        () => db.exec(db.node(0), 'pgkeeper', 'check').then(() => true),
+        60_000,
+        1000,
+      );
+    });
   });
-  await db.untilPoolsAreListed(2);
-  await db.sql(applicationSql);
-  const uri = `postgresql://app:app@${await db.address(`${db.name}-pool`)}/postgres`;
-  application = { box: kubernetes.box, uri, sql: (query) => db.sql(query) };
-});
-after(() => kubernetes?.box.stop());
-
-test('the nodes and pools of 0.5.0 are replaced without a lost row, and the pools keep their settings', async (context) => {
-  assert.equal(await version(), lastRelease);
-  await errorsDuring(context, application, async () => {
-    await db.reuseValues(`pooler.image=${imageName()}`);
-    await db.kubectl('rollout', 'status', `statefulset/${db.name}-pool`, '--timeout=200s');
-    await db.untilWhole();
-    await until('the objects are new', async () => imageName().endsWith(`:${await version()}`), 60_000, 1000);
-  }).catch(failWithLogs);
-  const pools = JSON.stringify(await db.pods('pool'));
-  assert.ok(pools.includes(imageName()));
-  assert.doesNotMatch(pools, /max_db_connections|server_reset_query/);
-});
-
-test('the new pools hide a switchover, and check passes', async (context) => {
-  await db.untilPoolsAreListed(2);
-  assert.deepEqual(await errorsDuring(context, application, () => db.switchOver()).catch(failWithLogs), []);
-  await until('check passes', () => db.exec(db.node(0), 'pgkeeper', 'check').then(() => true), 60_000, 1000);
-});
