@@ -23,7 +23,7 @@ import {
   type Voter,
 } from '../model/types.js';
 import { ingestRenewal } from './renewal.js';
-import { adopt, followTrace, lastSeenOf, noteMaster } from './signs-of-life.js';
+import { adopt, followTrace, lastSeenOf, noteMaster, noteOwnWorker } from './signs-of-life.js';
 import { due, isIdle, note, send, type Turn, wake } from './turn.js';
 
 export function linkOf(k: Keeper, name: string): Link | undefined {
@@ -365,6 +365,7 @@ export function ingestLink(k: Keeper, turn: Turn, event: KeeperEvent): Arrived |
     const isApart = isDrill(observation.registry) && !isDrill(k.registry) && link !== k.own;
     if (observation.registry !== null && !isApart) adopt(k, observation.registry);
     followTrace(k, link, observation);
+    noteOwnWorker(link, observation);
     noteMaster(k, link, observation);
   }
   // set-names is answered only once the session shows the new value. Update the older observation, or the

@@ -27,22 +27,31 @@ export function followTrace(k: Keeper, link: Link, observation: Observation): vo
   k.seenByPeerAt = Math.max(k.seenByPeerAt, loggedAt);
 }
 
+/** Records since when a server has had no session of its own worker. */
+export function noteOwnWorker(link: Link, observation: Observation): void {
+  if (Number.isFinite(silenceMs(observation, link.voter))) link.workerGoneSince = null;
+  else link.workerGoneSince ??= link.observedAt;
+}
+
 /**
  * What the last poll of a lost session showed, for pgkeeper.history. The old master may never report why it
  * was lost. A working master renews its own vote after a third of lease_ttl.
  */
 export function lastSeenOf(
   k: Keeper,
-  { voter, observation, observedAt }: Link,
+  { voter, observation, observedAt, workerGoneSince }: Link,
 ): Readonly<Record<string, boolean>> {
   if (voter !== k.registry?.master) return {};
   if (observation === null || observation.inRecovery || !Number.isFinite(observedAt))
     return { writable: false };
   const { state, permit } = observation.gate ?? {};
   const withoutLease = permit?.state === 'in-use' || (permit?.state === 'spent' && state === 'closed');
+  const { leaseTtlMs } = k.settings;
+  // A poll can fall between the ends of a worker and its server, when one fault kills both.
+  const diedTogether = workerGoneSince !== null && k.now - workerGoneSince < 0.15 * leaseTtlMs;
   return {
     writable: true,
-    workerSilent: silenceMs(observation, voter) > 0.45 * k.settings.leaseTtlMs,
+    workerSilent: !diedTogether && silenceMs(observation, voter) > 0.45 * leaseTtlMs,
     ...(withoutLease ? { withoutLease } : {}),
   };
 }

@@ -33,6 +33,7 @@ export function newLink(voter: string, now: number): Link {
     observedAt: Number.NEGATIVE_INFINITY,
     observationDoneAt: Number.NEGATIVE_INFINITY,
     trace: null,
+    workerGoneSince: null,
     recognised: null,
     loggedForeign: null,
     comparedWithStart: null,

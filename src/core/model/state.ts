@@ -106,6 +106,8 @@ export interface Link {
    * when the poll that showed it was sent (`seenAt`).
    */
   trace: { readonly master: string; readonly loggedAt: number; readonly seenAt: number } | null;
+  /** Since when the polls of that server show no session of its own worker; null = the last one did. */
+  workerGoneSince: number | null;
   /**
    * `recognised`: the `startedAt` of the expected server when last seen. `loggedForeign`: what was last logged
    * about another server in its place, so that only a change is logged again.

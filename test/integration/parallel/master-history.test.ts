@@ -69,9 +69,7 @@ describe('the history of a cluster', { concurrency: false }, () => {
     const old = three.node('n1');
     await three.untilFollowedAtOnce(old);
     const since = performance.now();
-    // The worker stays. If it died too, a standby could notice that first, and report a silent worker.
-    old.server.kill();
-    const next = await three.untilTakenOver(old, since);
+    const next = await three.crash(old);
     const change = await lastChange(next, 1);
     assert.deepEqual(
       [change.old_master, change.new_master, change.reason, change.timeline],
