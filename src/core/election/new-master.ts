@@ -37,6 +37,7 @@ export function newMaster(
     appliedNames: null,
     holdProven: false,
     filesWork: true,
+    filesCheckedAt: Number.NEGATIVE_INFINITY,
     refusedDesiredSync: null,
     unservedSince: null,
     desiredMembers: [],

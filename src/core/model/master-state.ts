@@ -56,6 +56,8 @@ export interface Master {
    * The configuration files have no error. With one, no setting takes effect and the server cannot restart.
    */
   filesWork: boolean;
+  /** When the read that set `filesWork` was sent. */
+  filesCheckedAt: number;
   refusedDesiredSync: string | null;
   /** Since when the desired configuration lists only unregistered standbys, and too few of them stream. */
   unservedSince: number | null;

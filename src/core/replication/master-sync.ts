@@ -303,11 +303,12 @@ function noteAsync(k: Keeper, turn: Turn, m: Master, registry: Registry): void {
 export function ingestSync(k: Keeper, turn: Turn, m: Master, arrived: Arrived): void {
   if (arrived.voter !== k.settings.name) return;
   const { answer } = arrived;
-  if (answer.kind === 'desired-sync') m.filesWork = answer.readable;
-  if (answer.kind === 'desired-sync' && k.registry !== null)
-    m.neededByZones = neededForTwoZones(k.registry, k.settings.name);
-  if (answer.kind === 'desired-sync' && (answer.readable || m.desiredSyncText === null))
-    ingestDesiredSync(k, turn, m, answer);
+  if (answer.kind === 'desired-sync') {
+    m.filesWork = answer.readable;
+    m.filesCheckedAt = arrived.sentAt;
+    if (k.registry !== null) m.neededByZones = neededForTwoZones(k.registry, k.settings.name);
+    if (answer.readable || m.desiredSyncText === null) ingestDesiredSync(k, turn, m, answer);
+  }
   if (arrived.command.kind === 'set-names' && answer.kind !== 'busy' && isManaged(k.registry)) {
     const { names } = arrived.command;
     if (names !== null && names !== holdNames) m.appliedNames = names;

@@ -41,6 +41,7 @@ export function evaluateRequest(
   since: number,
   late: boolean,
 ): Verdict {
+  if (m.filesCheckedAt < since && !late) return { kind: 'wait' };
   if (!m.filesWork)
     return refused(
       `the configuration files of ${k.settings.name} contain an error, so it could not restart; pgkeeper check names the line`,

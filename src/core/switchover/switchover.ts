@@ -59,6 +59,8 @@ export function decideHandover(k: Keeper, turn: Turn, m: Master, observation: Ob
   if (m.handover === null) {
     if (request === null) return false;
     m.handover = newHandover(k, request);
+    // The configuration files may have been edited since the last read.
+    m.desiredSyncReadAt = Number.NEGATIVE_INFINITY;
     // A request from an earlier epoch may be an hour old, and nobody waits for it any more.
     if (request.state !== 'asked' || request.epoch < registry.epoch) {
       evaluateLeftover(k, turn, m.handover, request, registry);

@@ -59,6 +59,18 @@ for (const [title, syncNames] of syncModes) {
       },
     );
 
+    step("the dry run refuses an error in the master's files, as the worker does", async () => {
+      const { server } = await three.master();
+      const path = join(server.dataDirectory, 'postgresql.conf');
+      const valid = readFileSync(path, 'utf8');
+      writeFileSync(path, `${valid}\nwork_men = 1MB\n`);
+      const { code, out } = await pgkeeper(['switchover', '--dry-run', '-d', server.conninfo()]).finally(() =>
+        writeFileSync(path, valid),
+      );
+      assert.match(out, /^NOT +the master's configuration files contain an error: .*work_men/m);
+      assert.equal(code, 4);
+    });
+
     step('if the target crashes after it received the votes, the cluster still gets a master', async () => {
       const old = await three.master();
       await three.untilAllVote(old.name);
@@ -79,19 +91,6 @@ for (const [title, syncNames] of syncModes) {
       const sql = `select name from pg_file_settings where name = any ($1) and sourcefile like '%auto.conf'`;
       for (const { server } of three.cluster.nodes)
         assert.deepEqual(await server.query(sql, [standbyLimits]), []);
-    });
-
-    // This comes last, because the worker refuses switchovers until it has read the files again.
-    step("the dry run refuses an error in the master's files, as the worker does", async () => {
-      const { server } = await three.master();
-      const path = join(server.dataDirectory, 'postgresql.conf');
-      const valid = readFileSync(path, 'utf8');
-      writeFileSync(path, `${valid}\nwork_men = 1MB\n`);
-      const { code, out } = await pgkeeper(['switchover', '--dry-run', '-d', server.conninfo()]).finally(() =>
-        writeFileSync(path, valid),
-      );
-      assert.match(out, /^NOT +the master's configuration files contain an error: .*work_men/m);
-      assert.equal(code, 4);
     });
   });
 }

@@ -198,6 +198,38 @@ export const brokenConfigurationFiles: readonly Scenario[] = [
     },
   },
   {
+    name: "I28 an operator fixes the master's files, and requests a switchover at once",
+    why: 'the worker would refuse for an error that is gone',
+    setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
+    script(stage) {
+      stage.run(5000);
+      const fix = breakFilesOf(stage, 'n1');
+      stage.run(12_000);
+      fix();
+      askSwitchover(stage, 'n2');
+      stage.run(10_000);
+      stage.expect('n2 is master', stage.isMaster('n2'));
+    },
+    without: {
+      rule: 'the files are read again for each request',
+      replacements: one('core/switchover/switchover-target.js', 'm.filesCheckedAt < since', 'false'),
+      shows: /n2 is master/,
+    },
+  },
+  {
+    name: "I28 an operator makes an error in the master's files, and requests a switchover at once",
+    why: 'the master would stop, and not start again',
+    setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
+    script(stage) {
+      stage.run(7000);
+      const fix = breakFilesOf(stage, 'n1');
+      askSwitchover(stage, 'n2');
+      stage.run(10_000);
+      stage.expect('n1 is master', stage.isMaster('n1'));
+      fix();
+    },
+  },
+  {
     name: "I10 the master's files have an error, its only standby is away for a while, and the master is lost later",
     why: 'the cluster state would say degraded while commits still wait, so the standby could not lead although it has them all',
     setting: { nodes: 2, witnesses: 1, names: 'ANY 1 (n1, n2)' },
