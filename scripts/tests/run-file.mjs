@@ -20,8 +20,8 @@ import { CpuMeter } from './cpu-time.mjs';
 import { SharedMemoryTracker } from './shared-memory.mjs';
 
 const reporter = new URL('./outcome-reporter.mjs', import.meta.url).href;
-/** The time that a file gets to clean up after SIGTERM. */
-const cleanUpMs = 20_000;
+/** The time that a file gets to clean up after SIGTERM. Removing three hosts can take two minutes. */
+const cleanUpMs = 180_000;
 
 const folder = mkdtempSync(join(tmpdir(), 'pgkeeper-results-'));
 const running = new Set();
