@@ -417,6 +417,15 @@ export function environmentName(name: string): string {
  */
 export const withoutFlag: ReadonlySet<string> = new Set(['conninfo', 'pgbouncer']);
 
+/** Settings that the worker reads only at its start. */
+export const needsRestart: readonly SettingName[] = ['node_name', 'conninfo', 'data_directory'];
+
+/** Settings that determine T and the lease. */
+export const timingSettings: readonly SettingName[] = ['keepalive_time', 'keepalive_count', 'lease_ttl'];
+
+/** Settings that must have one value on all nodes. */
+export const sameEverywhere: readonly SettingName[] = [...timingSettings, 'quorum', 'pgbouncer'];
+
 /** keepalive-time */
 export function flagName(name: string): string {
   return name.replaceAll('_', '-');

@@ -5,14 +5,13 @@ import {
   type Definition,
   environmentName,
   flagName,
+  needsRestart,
   type SettingName,
+  sameEverywhere,
+  timingSettings,
   withoutFlag,
 } from '../../../settings/settings.js';
 import { manualLines, paragraph, timeNote } from './topic-layout.js';
-
-const needsRestart: readonly SettingName[] = ['node_name', 'conninfo', 'data_directory'];
-const timing: readonly SettingName[] = ['keepalive_time', 'keepalive_count', 'lease_ttl'];
-const sameEverywhere: readonly SettingName[] = [...timing, 'quorum', 'pgbouncer'];
 
 /** Defaults that the table's row does not tell in full. */
 const defaults: Readonly<Partial<Record<SettingName, string>>> = {
@@ -28,7 +27,7 @@ const writtenByInit: readonly SettingName[] = [
 ];
 
 function pageOf(name: SettingName): string {
-  if (timing.includes(name)) return 'settings.md#changing-t';
+  if (timingSettings.includes(name)) return 'settings.md#changing-t';
   return name === 'worker_grace' ? 'settings.md#turning-on-worker_grace' : 'settings.md';
 }
 
@@ -56,7 +55,9 @@ export function settingHelp({ name, type, fallback, meaning }: Definition): stri
     needsRestart.includes(name)
       ? 'A change needs a restart of the worker.'
       : 'The file needs a reload. A flag or a variable needs a restart of the worker.',
-    ...(timing.includes(name) ? ['Prefer "pgkeeper set", which changes the nodes in a safe order.'] : []),
+    ...(timingSettings.includes(name)
+      ? ['Prefer "pgkeeper set", which changes the nodes in a safe order.']
+      : []),
     ...(sameEverywhere.includes(name) ? ['The value must be the same on every node.'] : []),
     '"pgkeeper check --verbose" shows the current value and its source.',
     ...manualLines([pageOf(name)]),
