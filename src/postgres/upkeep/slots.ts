@@ -140,8 +140,8 @@ export async function reconcileSlots(
   const failures: string[] = [];
   const master = nodes.find(({ name, is_master }) => is_master && name !== node.name);
   let poll: SlotPoll | null = null;
-  if (!own.inRecovery) toMaster.end();
-  else if (managesOwnSlots(own.nodes, node) && master !== undefined)
+  if (!own.inRecovery || !managesOwnSlots(own.nodes, node)) toMaster.end();
+  else if (master !== undefined)
     poll = await slotsOf(toMaster, wholeConninfo(master.conninfo), timeoutMs).catch((error: unknown) => {
       failures.push(`could not read the replication slots of ${master.name}: ${messageOf(error)}`);
       return null;
@@ -153,11 +153,13 @@ export async function reconcileSlots(
   await store
     .write(copies.memory)
     .catch((error: unknown) => failures.push(`could not note the copies of slots: ${messageOf(error)}`));
+  // A removed node gives up its slot in any case.
+  const hasStreamToKeep = own.receives && own.nodes.includes(node.name);
   // The slots of the nodes come first, because max_replication_slots may not be enough for all.
   for (const action of [...planSlots(own, poll, node), ...copies.actions]) {
     try {
       // The change ends the stream. A master in a smart shutdown answers old sessions, but refuses a new stream.
-      if (action.kind === 'stream-by' && action.slot !== '' && master !== undefined)
+      if (action.kind === 'stream-by' && (action.slot !== '' || hasStreamToKeep) && master !== undefined)
         await toMaster.reconnect(wholeConninfo(master.conninfo), timeoutMs);
       const invalidation = row.slots?.find(({ name }) => name === action.slot)?.invalidation;
       if (await perform(client, action, row, timeoutMs))
