@@ -24,7 +24,8 @@ export const guardCodes = {
       'Start the worker, or let it reach a majority. See [A master without its lease](failures.md#a-master-without-its-lease).',
   },
   'guard-fenced-server': {
-    meaning: "The master's shutdown ended after its deadline, so the server can restart only as a standby.",
+    meaning:
+      "The master's deadline has passed, and its server has crashed or shut down. It can restart only as a standby.",
     advice: 'Start the worker if it does not run. It brings the server back.',
   },
   'guard-failed': {

@@ -47,11 +47,11 @@ permitSuite('a master from init without its worker', { 'pg_keeper.worker_grace':
       await scene.untilWriting(scene.master);
       scene.strike();
       await inject(scene);
-      const shutsDown = title === 'is restarted' || title.endsWith('clean stop');
+      const mayBeDown = ['crashes', 'is restarted'].includes(title) || title.endsWith('clean stop');
       await until(
         'the guard has fenced the server',
         () =>
-          scene.decided('guard-ended-server') + (shutsDown ? scene.decided('guard-fenced-server') : 0) > 0,
+          scene.decided('guard-ended-server') + (mayBeDown ? scene.decided('guard-fenced-server') : 0) > 0,
       );
       if (title.endsWith('clean stop')) assert.equal(scene.decided('guard-ends-server'), 0);
       return takenOver(scene, ['master-ready']);

@@ -26,7 +26,8 @@ create view pgkeeper.history as
               when outage.worker_silent then 'silent-worker'
               -- And one whose worker runs, but got no majority before its permit was spent.
               when outage.without_lease and fault.code is distinct from 'server-crashed' then 'lost-lease'
-              when fault.code = 'server-found-fenced' then 'silent-worker'
+              -- The guard also fences a server that died with its worker, so the new master's view comes first.
+              when outage.worker_silent is null and fault.code = 'server-found-fenced' then 'silent-worker'
               when fault.code = 'server-crashed' or outage.failure = 'cut' or suspicion.code = 'master-crashed'
                 or suspicion.details ->> 'failure' = 'refused' then 'crash'
               when suspicion.code is not null then 'silent-master' end as reason,

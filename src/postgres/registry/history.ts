@@ -81,7 +81,7 @@ const changesSql = `select ${isoTimeSql('at')} as at, epoch::float8 as epoch, ol
 
 /** The old master's events that belong to a change with that reason. */
 const oldMasterCodes: Readonly<Partial<Record<ChangeReason, readonly string[]>>> = {
-  crash: ['server-crashed'],
+  crash: ['server-crashed', 'server-found-fenced'],
   shutdown: ['server-stopped'],
   'hung-server': ['server-frozen'],
   'unusable-server': ['server-unusable'],

@@ -195,14 +195,14 @@ class ServerGuard {
     this.#ending = true;
     const { log } = this.#options;
     suspendServer(this.#path());
-    // A shutdown that was spared ends after the deadline. Only the fence is then left to do.
-    const hasShutDown = this.#spared?.hasSeenShutdown === true && this.#isServerGone();
+    // The server may have crashed or shut down. Only the fence is then left to do.
+    const wasDown = this.#isServerGone();
     // Create standby.signal next, so that a supervisor cannot restart the server as a master. The kill must
     // not wait for a disk or for a reader of the log. The fence is made durable afterwards, with retries.
     await tryToCreateFileInThread(join(this.#path(), 'standby.signal'), signalTimeoutMs);
     const end = () => this.#endsProcesses(() => killServer(this.#path(), endTimeoutMs));
     let isEnded = end();
-    if (!hasShutDown)
+    if (!wasDown)
       log(
         'guard-ends-server',
         `the deadline of this master passed ${lateMs} ms ago and its worker has not renewed it: killing the server`,
@@ -226,10 +226,10 @@ class ServerGuard {
     };
     if (!(await disk.responds('data', markTimeoutMs))) await markAfterThaw(disk, mark);
     for (let tries = 0; !isMarked && !marked() && tries < markTries; tries++) await delay(pollMs);
-    if (hasShutDown)
+    if (wasDown)
       log(
         'guard-fenced-server',
-        'the server has stopped after the deadline of this master; it can restart only as a standby',
+        'the deadline of this master has passed and its server is down; it can restart only as a standby',
       );
     else log('guard-ended-server', 'the server was killed; it can restart only as a standby');
     this.#leave();

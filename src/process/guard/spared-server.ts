@@ -10,7 +10,6 @@ export class SparedServer {
   readonly #watch = newWatch(performance.now());
   #stoppingSince: number | null = null;
   #isReading = false;
-  hasSeenShutdown = false;
 
   constructor(dataDirectory: string) {
     this.#dataDirectory = dataDirectory;
@@ -34,7 +33,6 @@ export class SparedServer {
     this.#isReading = true;
     const pid = await stoppingPostmaster(this.#dataDirectory).catch(() => null);
     this.#stoppingSince = pid === null ? null : (this.#stoppingSince ?? performance.now());
-    this.hasSeenShutdown ||= pid !== null;
     this.#isReading = false;
   }
 }

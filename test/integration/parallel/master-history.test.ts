@@ -150,8 +150,28 @@ describe('the history of a cluster', { concurrency: false }, () => {
     old.worker.start();
   });
 
+  step('a server that dies with its worker is a crash, although the guard fences it', async () => {
+    const old = await three.master();
+    const logged = old.worker.decisions().length;
+    await reasonAfter(5, async ({ worker, server }) => {
+      const killed = worker.kill();
+      server.kill();
+      await killed;
+    });
+    await old.worker.untilDecision('guard-fenced-server', logged);
+    old.worker.start();
+    const next = await three.master();
+    const reported = `select from pgkeeper.events where code = 'server-found-fenced' and node = $1
+      and id > (select max(last_event) from pgkeeper.history)`;
+    await until(
+      'the fence is reported',
+      async () => (await next.server.query(reported, [old.name])).length > 0,
+    );
+    assert.equal((await lastChange(next, 5)).reason, 'crash');
+  });
+
   step('a reboot, which stops the worker and then the server, is a shutdown', async () => {
-    const reason = await reasonAfter(5, async ({ worker, server }) => {
+    const reason = await reasonAfter(6, async ({ worker, server }) => {
       await worker.stop();
       await server.stop();
     });

@@ -242,6 +242,16 @@ describe('the history of masters', { concurrency: false }, () => {
       [first, cut, crashed, ...elected, ...ofOldMaster('server-found-fenced', 'server-retired')],
       ['n1', 'n2', 'silent-worker', 500],
     ],
+    'a server that died with its worker, and that the guard then fenced': [
+      [
+        first,
+        loss(100, { failure: 'cut', writable: true, workerSilent: false }),
+        crashed,
+        ...elected,
+        ...ofOldMaster('server-found-fenced'),
+      ],
+      ['n1', 'n2', 'crash', 500],
+    ],
     'an aborted handover is not the reason': [
       [first, [5, 1, 'n2', 'handover-received', { master: 'n1' }], cut, crashed, ...elected],
       ['n1', 'n2', 'crash', 500],
