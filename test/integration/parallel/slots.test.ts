@@ -217,6 +217,11 @@ describe('replication slots of three servers', { concurrency: false }, () => {
         return (await redoOf(next)) > wanted + 8 * segment;
       });
       assert.ok(Number((await slotOf(away.name, next)).restart) <= wanted);
+      // An election waits for a member of the synchronous set, which could have the only copy of a commit.
+      await until(
+        'the stopped standby has left the synchronous set',
+        async () => !(await registryOf(next)).syncMembers.includes(away.name),
+      );
       // One of three servers is already down, so the election needs the old master back as a voter.
       await old.worker.kill();
       for (const pid of guardsOf(old)) process.kill(pid, 'SIGKILL');
