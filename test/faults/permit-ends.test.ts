@@ -47,6 +47,7 @@ permitSuite('a master from init without its worker', { 'pg_keeper.worker_grace':
       await scene.untilWriting(scene.master);
       scene.strike();
       await inject(scene);
+      // The guard notices a crash at once, so it may still find processes to kill.
       const mayBeDown = ['crashes', 'is restarted'].includes(title) || title.endsWith('clean stop');
       await until(
         'the guard has fenced the server',

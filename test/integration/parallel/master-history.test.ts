@@ -152,13 +152,12 @@ describe('the history of a cluster', { concurrency: false }, () => {
 
   step('a server that dies with its worker is a crash, although the guard fences it', async () => {
     const old = await three.master();
-    const logged = old.worker.decisions().length;
+    const since = Date.now();
     await reasonAfter(5, async ({ worker, server }) => {
-      const killed = worker.kill();
+      worker.killNow();
       server.kill();
-      await killed;
     });
-    await old.worker.untilDecision('guard-fenced-server', logged);
+    await old.worker.untilDecision('guard-fenced-server', since);
     old.worker.start();
     const next = await three.master();
     const reported = `select from pgkeeper.events where code = 'server-found-fenced' and node = $1

@@ -42,7 +42,7 @@ for (const givesUp of [false, true])
       await until('the shutdown has begun', () => master.log().includes('received smart shutdown request'));
       assert.match(
         (await reconcile(true, !givesUp)).failures.join(),
-        /streaming (through|without a) slot.*shutting down/,
+        givesUp ? /streaming without a slot.*shutting down/ : /streaming through slot .*shutting down/,
       );
       await application.query('create table late ()');
       const arrived = `select from pg_class where relname = 'late'`;
