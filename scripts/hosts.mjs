@@ -98,7 +98,7 @@ async function runOnHosts() {
   const forDebian = () => ({
     PGKEEPER_HOSTS_DEB: buildPackage(root, version, 'deb'),
     PGKEEPER_HOSTS_RELEASED_DEBS: JSON.stringify({
-      '0.6.0': releasedPackage('0.6.0', '8f9ca95a', 'deb'),
+      '0.7.0': releasedPackage('0.7.0', 'eab39ff8', 'deb'),
       '0.4.0': releasedPackage('0.4.0', 'dfc1c4ea', 'deb'),
       '0.3.0': releasedPackage('0.3.0', 'dca8a8db', 'deb'),
     }),

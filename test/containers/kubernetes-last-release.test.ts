@@ -1,4 +1,4 @@
-/** A release of each of the last two charts takes this version, while an application writes through its pools. */
+/** A release of each chart since 0.5.0 takes this version, while an application writes through its pools. */
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
 import { until } from '../../src/testbed/until.js';
@@ -11,6 +11,7 @@ import { withLogs } from '../support/safety.js';
 for (const [release, hasLimits] of [
   ['0.5.0', false],
   ['0.6.0', true],
+  ['0.7.0', true],
 ] as const)
   describe(`the chart of ${release}`, { concurrency: false }, () => {
     let kubernetes: Kubernetes;

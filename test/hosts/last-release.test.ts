@@ -1,4 +1,4 @@
-/** Follows docs/upgrade.md from the .deb of release 0.6.0, and then uses what is new. */
+/** Follows docs/upgrade.md from the .deb of release 0.7.0, and then uses what is new. */
 import assert from 'node:assert/strict';
 import { after } from 'node:test';
 import { until } from '../../src/testbed/until.js';
@@ -7,7 +7,7 @@ import { asPostgres, debian, PackagedCluster } from '../support/packaged-cluster
 const cluster = new PackagedCluster();
 after(() => cluster.end());
 
-cluster.step('init and join of release 0.6.0', () => cluster.install('0.6.0', [debian, debian, debian]));
+cluster.step('init and join of release 0.7.0', () => cluster.install('0.7.0', [debian, debian, debian]));
 
 cluster.step('the upgrade restarts no server, and health then answers on every node', async () => {
   const { master, standbys, epoch } = await cluster.untilWhole();
@@ -37,7 +37,7 @@ cluster.step('restart refuses a master whose unit is masked, and then loads the 
   await cluster.untilWhole();
   const check = await master.run('pgkeeper check');
   assert.match(check, /^0 problems/m);
-  assert.match(check, /^ADVICE .*worker_grace is 0.*pgkeeper set pg_keeper.worker_grace=60s/ms);
+  assert.doesNotMatch(check, /worker_grace is 0/);
 });
 
 cluster.step('a rebuilt standby runs in its unit', async () => {

@@ -17,7 +17,7 @@ export const debianData = '/var/lib/postgresql/15/main';
 export const debianUnit = 'postgresql@15-main.service';
 export const asPostgres = 'cd / && sudo -u postgres';
 
-type Release = 'new' | '0.6.0' | '0.4.0' | '0.3.0';
+type Release = 'new' | '0.7.0' | '0.4.0' | '0.3.0';
 
 interface Layout {
   readonly data: string;

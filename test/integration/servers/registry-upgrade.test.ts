@@ -59,6 +59,10 @@ const fourthRows = `${thirdRows}; insert into pgkeeper.hba values ('current', 'h
 const fifthGrants = `${fourthGrants}; grant select, insert, update, delete on pgkeeper.zones to ${role}`;
 const fifthRows = `${fourthRows}; insert into pgkeeper.zones values ('n1', 'east')`;
 
+const sixthGrants = `${fifthGrants}; grant select, insert, update, delete on pgkeeper.rebuilds to ${role};
+  grant select on pgkeeper.health, pgkeeper.findings to ${role}`;
+const sixthRows = `${fifthRows}; insert into pgkeeper.rebuilds (name, state) values ('n2', 'done')`;
+
 /** `count` is the number of migrations that the release had. `rows` fills the tables that it added. */
 const releases = [
   { version: '0.1.0', count: 1, grants: firstGrants, rows: '' },
@@ -66,12 +70,12 @@ const releases = [
   { version: '0.3.0', count: 3, grants: thirdGrants, rows: thirdRows },
   { version: '0.4.0', count: 4, grants: fourthGrants, rows: fourthRows },
   { version: '0.5.0', count: 5, grants: fifthGrants, rows: fifthRows },
+  { version: '0.6.0', count: 6, grants: sixthGrants, rows: sixthRows },
   {
-    version: '0.6.0',
-    count: 6,
-    grants: `${fifthGrants}; grant select, insert, update, delete on pgkeeper.rebuilds to ${role};
-      grant select on pgkeeper.health, pgkeeper.findings to ${role}`,
-    rows: `${fifthRows}; insert into pgkeeper.rebuilds (name, state) values ('n2', 'done')`,
+    version: '0.7.0',
+    count: 7,
+    grants: `${sixthGrants}; grant select, insert, update, delete on pgkeeper.backups to ${role}`,
+    rows: `${sixthRows}; insert into pgkeeper.backups (started_at, node, type, system_identifier) values (now(), 'n1', 'full', 1)`,
   },
 ] as const;
 

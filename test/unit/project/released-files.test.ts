@@ -37,6 +37,11 @@ const released = {
   'extension/upgrades/pg_keeper--0.5.0--0.6.0.sql':
     'd56a6c65b92b1991ce1ee1ac24deff9c00841985b2d5940761f419d04967ab8c',
   'migrations/0006_pg_keeper-0.6.0.sql': '6fe60c01ae8078613d35df85af7f93723d455cc95c7724a7ef024c63f1d4b758',
+  'extension/released/pg_keeper--0.7.0.sql':
+    '8bade429fdc40595ebc95caaa86cc26913bb27506e0f3ea833f34c7c6aec0341',
+  'extension/upgrades/pg_keeper--0.6.0--0.7.0.sql':
+    '1d61cd1b9b06f94ec350f51da85ef61991aeb2755ddfd94393e79a110063bb0f',
+  'migrations/0007_pg_keeper-0.7.0.sql': 'd81b6eefcef9784b3e26d3204bbaa6445c248a7e615ab888f57bf0ee1ced3a9d',
 };
 
 test('the scripts and migrations of earlier releases are unchanged, and all are listed', () => {
