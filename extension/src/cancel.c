@@ -8,6 +8,10 @@
  * once, although no standby has the row.  So the request must not reach the
  * wait at all.
  *
+ * Other libraries handle SIGINT too, and call the handler that they found.  In
+ * PostgreSQL 17 that can be a wrapper that calls them again.  So this handler
+ * is installed only during a commit, and never calls another one.
+ *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
@@ -16,66 +20,67 @@
 
 #include "access/xact.h"
 #include "miscadmin.h"
+#include "storage/ipc.h"
+#include "storage/latch.h"
 
 #include "gate.h"
 
-static volatile sig_atomic_t is_ignoring = false;
-static bool is_installed = false;
+static volatile sig_atomic_t is_installed = false;
 static struct sigaction prev_action;
+
+static void handle_cancel(int signo);
+
+/* A library that was loaded during the commit keeps its handler. */
+static void
+uninstall_handler(void)
+{
+	struct sigaction replaced;
+
+	if (sigaction(SIGINT, &prev_action, &replaced) == 0 && replaced.sa_handler != handle_cancel)
+		sigaction(SIGINT, &replaced, NULL);
+	is_installed = false;
+}
 
 /*
  * A commit holds interrupts from just before its record.  Until then it may
  * wait for a lock, and can be cancelled as usual.
  */
 static void
-handle_cancel(int signo, siginfo_t *info, void *context)
+handle_cancel(int signo)
 {
-	if (is_ignoring && InterruptHoldoffCount > 0 && GateIsArmed())
-		return;
-	if (prev_action.sa_flags & SA_SIGINFO)
-		prev_action.sa_sigaction(signo, info, context);
-	else
-		prev_action.sa_handler(signo);
-}
+	int			saved_errno = errno;
 
-/*
- * A process sets up its signals after the module was loaded.  PostgreSQL 19
- * uses SA_SIGINFO, and older versions do not.  If the handler cannot be
- * installed, the commit fails before its record is written.
- */
-static void
-install_handler(void)
-{
-	struct sigaction action;
-
-	if (sigaction(SIGINT, NULL, &prev_action) != 0)
-		elog(ERROR, "the commit gate of pgkeeper could not read the handler of SIGINT: %m");
-
-	/* Without a handler, the signal cannot cancel a wait. */
-	if (prev_action.sa_handler == SIG_IGN || prev_action.sa_handler == SIG_DFL)
-		return;
-
-	action = prev_action;
-	action.sa_flags |= SA_SIGINFO;
-	action.sa_sigaction = handle_cancel;
-	if (sigaction(SIGINT, &action, NULL) != 0)
-		elog(ERROR, "the commit gate of pgkeeper could not install its handler of SIGINT: %m");
-	is_installed = true;
+	if (!is_installed)
+	{
+		/* Such a library has called it in the place of PostgreSQL's handler. */
+		if (!proc_exit_inprogress)
+			InterruptPending = QueryCancelPending = true;
+		SetLatch(MyLatch);
+	}
+	else if (InterruptHoldoffCount == 0 || !GateIsArmed())
+	{
+		uninstall_handler();
+		raise(SIGINT);
+	}
+	errno = saved_errno;
 }
 
 /* Does nothing unless the coming commit will wait for standbys. */
 void
 GateIgnoreCancel(void)
 {
-	if (!GateNeedsStandbys())
+	struct sigaction action = {.sa_handler = handle_cancel,.sa_flags = SA_RESTART};
+
+	if (is_installed || !GateNeedsStandbys())
 		return;
-	if (!is_installed)
-		install_handler();
-	is_ignoring = true;
+	sigemptyset(&action.sa_mask);
+	is_installed = true;
+	sigaction(SIGINT, &action, &prev_action);
 }
 
 void
 GateAllowCancel(void)
 {
-	is_ignoring = false;
+	if (is_installed)
+		uninstall_handler();
 }

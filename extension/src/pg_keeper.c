@@ -144,7 +144,7 @@ gate_object_access(ObjectAccessType access, Oid classId, Oid objectId,
 static const char *
 show_version(void)
 {
-	return "4";
+	return "5";
 }
 
 /*

@@ -130,8 +130,8 @@ export interface Answered {
   readonly walSpace?: WalSpace | null;
   /** The settings whose new values need a restart of the server. */
   readonly pendingRestart?: readonly string[];
-  /** The loaded commit gate is of a release before 0.5.0. */
-  readonly hasOlderGate?: boolean;
+  /** The loaded commit gate's version: 1 before 0.5.0, then 2, 3, 4, and 5 from 0.8.0 on. Null without the gate. */
+  readonly gateVersion?: number | null;
   /** `command` is restore_command, and may hold a secret. */
   readonly restore?: { readonly command: string; readonly gateGuards: boolean };
   readonly hasLogicalSlots?: boolean;
@@ -157,7 +157,8 @@ select current_setting('server_version_num')::int as server_version,
   ${spaceNoticeSql} as room_notice, ${unappliedSql} as unapplied, ${overloadedSql} as overloaded, ${passwordReportSql} as password_report,
   array(select name from pg_settings where pending_restart order by name) as pending_restart,
   exists (select from pg_replication_slots where slot_type = 'logical') as has_logical_slots,
-  current_setting('pg_keeper.gate_run', true) is not null and current_setting('pg_keeper.gate_version', true) is null as has_older_gate,
+  case when current_setting('pg_keeper.gate_run', true) is not null
+    then coalesce(current_setting('pg_keeper.gate_version', true), '1') end as gate_version,
   ${archiverStateSql} as archiver,
   json_build_object('command', current_setting('restore_command'), 'gateGuards', ${gateGuardsSql}) as restore,
   (select json_object_agg(coalesce(r.application_name, ''), r.sync_state) from pg_stat_replication r) as sync_states,
@@ -199,7 +200,7 @@ interface DetailsRow {
   readonly unapplied: UnappliedComments;
   readonly room_notice: string | null;
   readonly pending_restart: readonly string[];
-  readonly has_older_gate: boolean;
+  readonly gate_version: string | null;
   readonly restore: NonNullable<Answered['restore']>;
   readonly has_logical_slots: boolean;
   readonly archiver: NonNullable<Answered['archiver']> | null;
@@ -310,7 +311,7 @@ async function readDetails(
     unapplied: parseUnapplied(details.unapplied),
     walSpace: parseSpaceNotice(details.room_notice),
     pendingRestart: details.pending_restart,
-    hasOlderGate: details.has_older_gate,
+    gateVersion: Number(details.gate_version) || null,
     hasLogicalSlots: details.has_logical_slots,
     archiver: details.archiver,
     restore: details.restore,

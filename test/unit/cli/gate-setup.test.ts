@@ -147,3 +147,17 @@ test('check warns where only the kill prevents two masters', () => {
     assert.equal(gateFindings(clusterOf({ n1: gated, n2: gated, n3: gated }, sync))[0]?.level, 'ok');
   }
 });
+
+test('check warns of the known faults of an older gate', () => {
+  const found = (gateVersion: number, serverVersion: number): string => {
+    const observation = { gate: { state: 'open', run: '1' } } as const;
+    const n2 = { observation, poll: { gateVersion, serverVersion } };
+    return gateFindings(clusterOf({ n1: { observation }, n2, n3: { observation } }))
+      .map(({ level, text, fix }) => `${level}: ${text}; ${fix}`)
+      .join('\n');
+  };
+  assert.match(found(4, 170_012), /^warning: n2 .* crash the server.*PostGIS; .*pgkeeper restart n2$/);
+  assert.match(found(1, 170_012), /^warning: n2 .* crash the server.*stalled checkpointer/);
+  assert.match(found(1, 160_009), /^warning: n2 .* older release, so a stalled checkpointer/);
+  for (const sound of [found(5, 170_012), found(4, 160_009), found(4, 180_006)]) assert.match(sound, /^ok: /);
+});

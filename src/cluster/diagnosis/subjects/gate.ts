@@ -3,6 +3,7 @@
 import type { Observation } from '../../../core/model/types.js';
 import { shellWord } from '../../../terminal/command-advice.js';
 import { answered, type ClusterPoll, syncOf } from '../../polls/cluster-poll.js';
+import type { Answered } from '../../polls/server-poll.js';
 import { nodeNamesOf } from '../../polls/zones.js';
 import { about, condition, type Finding, findingOf } from '../finding.js';
 
@@ -49,18 +50,31 @@ function gateTroubles(cluster: ClusterPoll): readonly Finding[] {
   });
 }
 
+function knownFaults({ gateVersion, serverVersion }: Answered): readonly string[] {
+  if (typeof gateVersion !== 'number') return [];
+  const canCrash = gateVersion < 5 && Math.floor(serverVersion / 10_000) === 17;
+  return [
+    ...(canCrash
+      ? ['a client may crash the server by cancelling a query beside a library such as PostGIS']
+      : []),
+    ...(gateVersion < 2 ? ['a stalled checkpointer can let a commit pass without a standby'] : []),
+  ];
+}
+
 /** A server keeps the module that it loaded at its start, also after an upgrade of pgkeeper. */
 function olderGates({ nodes }: ClusterPoll): readonly Finding[] {
-  return nodes
-    .filter((node) => node.voter.kind === 'node' && answered(node)?.hasOlderGate === true)
-    .map(({ voter: { name } }) =>
-      findingOf(
-        condition('gate-outdated', 'warning', topic, 'none'),
-        name,
-        `${name} has loaded the commit gate of an older release, so a stalled checkpointer can let a commit pass without a standby`,
-        `install the pg_keeper.so of this release there, and run: pgkeeper restart ${shellWord(name)}`,
-      ),
+  return nodes.flatMap((node) => {
+    const { name, kind } = node.voter;
+    const poll = answered(node);
+    const faults = kind === 'node' && poll ? knownFaults(poll) : [];
+    if (faults.length === 0) return [];
+    return findingOf(
+      condition('gate-outdated', 'warning', topic, 'none'),
+      name,
+      `${name} has loaded the commit gate of an older release, so ${faults.join(', and ')}`,
+      `install the pg_keeper.so of this release there, and run: pgkeeper restart ${shellWord(name)}`,
     );
+  });
 }
 
 function missingGate({ registry }: ClusterPoll): Finding {
