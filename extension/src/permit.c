@@ -53,6 +53,7 @@ PermitShmemInit(void)
 		pg_atomic_init_u32(&permit->status, PERMIT_NONE);
 		pg_atomic_init_u32(&permit->permitted_version, 0);
 		pg_atomic_init_u32(&permit->watcher_pid, 0);
+		pg_atomic_init_u64(&permit->watched_until, 0);
 		pg_atomic_init_u64(&permit->leased_until, 0);
 		pg_atomic_init_u64(&permit->polled_at, 0);
 		permit->lock = &GetNamedLWLockTranche(PERMIT_NAME)->lock;
@@ -128,8 +129,10 @@ state_name(bool is_valid, bool has_lease)
 {
 	uint32		status = pg_atomic_read_u32(&permit->status);
 
+	if (is_valid && !has_lease)
+		return "in-use";
 	if (is_valid)
-		return has_lease ? "ready" : "in-use";
+		return GateNow() < pg_atomic_read_u64(&permit->watched_until) ? "ready" : "no-watcher";
 	if (status == PERMIT_NONE || !GateIsArmed())
 		return "none";
 	return status == PERMIT_NO_WATCHER ? "no-watcher" : "spent";

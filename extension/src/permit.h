@@ -59,6 +59,8 @@ typedef struct Permit
 	pg_atomic_uint32 status;
 	pg_atomic_uint32 permitted_version;
 	pg_atomic_uint32 watcher_pid;
+	/* The watcher counts as running before this time.  0 once it has exited. */
+	pg_atomic_uint64 watched_until;
 	/* When the last lease ends or has ended. */
 	pg_atomic_uint64 leased_until;
 	/* The last poll of a standby's worker. */
@@ -99,6 +101,7 @@ extern int	PermitCountStreams(void);
 extern void PermitFindNewSenders(void);
 
 /* watcher.c */
+extern void WatcherOpenLibrary(void);
 extern bool WatcherStart(void);
 
 #endif							/* PG_KEEPER_PERMIT_H */

@@ -189,6 +189,14 @@ define_report(const char *name, const char *description, char **variable,
 void
 _PG_init(void)
 {
+	/* Every release defines this setting with this flag, which a placeholder lacks. */
+	if (GetConfigOptionFlags("pg_keeper.gate_run", true) & GUC_DISALLOW_IN_FILE)
+	{
+		ereport(WARNING,
+				(errcode(ERRCODE_DUPLICATE_OBJECT),
+				 errmsg("ignoring a second copy of pg_keeper.so, because the commit gate is already loaded")));
+		return;
+	}
 	if (!process_shared_preload_libraries_in_progress)
 	{
 		ereport(WARNING,
@@ -234,6 +242,7 @@ _PG_init(void)
 				  &gate_version, show_version);
 	GateWatchStandbyNames();
 	GateGuardRestoreCommand();
+	WatcherOpenLibrary();
 
 #if PG_VERSION_NUM >= 150000
 	prev_shmem_request_hook = shmem_request_hook;

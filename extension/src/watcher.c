@@ -15,7 +15,10 @@
 #include "postgres.h"
 
 #include <time.h>
+#include <unistd.h>
 #ifdef __linux__
+#include <dlfcn.h>
+#include <fcntl.h>
 #include <sys/prctl.h>
 #endif
 
@@ -26,9 +29,11 @@
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "postmaster/bgworker.h"
+#include "postmaster/interrupt.h"
 #include "storage/ipc.h"
 #include "storage/latch.h"
 #include "tcop/tcopprot.h"
+#include "utils/guc.h"
 #include "utils/wait_event.h"
 
 #include "gate.h"
@@ -41,6 +46,26 @@
 
 extern PGDLLEXPORT void GateWatcherMain(Datum run);
 
+/* The file from which the postmaster has loaded this module, or else -1. */
+static int	library_fd = -1;
+
+/*
+ * PostgreSQL looks for a worker's library at each start of the worker.  By then
+ * the name may lead to another file or to none, and a path may be too long for
+ * the registration.  So every process inherits the open file, and PostgreSQL
+ * recognizes it as loaded by its inode.
+ */
+void
+WatcherOpenLibrary(void)
+{
+#ifdef __linux__
+	Dl_info		library;
+
+	if (dladdr(&library_fd, &library) != 0)
+		library_fd = open(library.dli_fname, O_RDONLY | O_CLOEXEC);
+#endif
+}
+
 /* Returns false if max_worker_processes is exhausted, or there is no /proc. */
 bool
 WatcherStart(void)
@@ -52,12 +77,12 @@ WatcherStart(void)
 		.bgw_flags = BGWORKER_SHMEM_ACCESS | BGWORKER_BACKEND_DATABASE_CONNECTION,
 		.bgw_start_time = BgWorkerStart_RecoveryFinished,
 		.bgw_restart_time = 1,
-		.bgw_library_name = "pg_keeper",
 		.bgw_function_name = "GateWatcherMain",
 	};
 
 	worker.bgw_main_arg = UInt32GetDatum((uint32) GateRun());
-	return RegisterDynamicBackgroundWorker(&worker, NULL);
+	snprintf(worker.bgw_library_name, sizeof(worker.bgw_library_name), "/proc/self/fd/%d", library_fd);
+	return access(worker.bgw_library_name, F_OK) == 0 && RegisterDynamicBackgroundWorker(&worker, NULL);
 #else
 	return false;
 #endif
@@ -170,15 +195,29 @@ sleep_time_ms(int failover_ms)
 	return Max(REPORT_TICK_MS, Min(MAX_SLEEP_MS, sleep_ms));
 }
 
+static void
+report_exit(int code, Datum arg)
+{
+	pg_atomic_write_u64(&permit->watched_until, 0);
+}
+
 void
 GateWatcherMain(Datum run)
 {
 	int64		last = GateNow();
 	int			sleep_ms = 0;
 
+	/* The module of 0.7.0 looks for its watcher by name, and may find this copy. */
+	if (library_fd < 0)
+		ereport(ERROR,
+				(errmsg("the pgkeeper watcher is not in the pg_keeper.so that this server has loaded"),
+				 errhint("Restart the server.")));
+
 	/* The postmaster restarts a watcher after a crash too, which ends the permit. */
 	if (DatumGetUInt32(run) != (uint32) GateRun() || RecoveryInProgress())
 		proc_exit(0);
+	before_shmem_exit(report_exit, 0);
+	pqsignal(SIGHUP, SignalHandlerForConfigReload);
 	pqsignal(SIGTERM, die);
 	BackgroundWorkerUnblockSignals();
 	/* Without a database.  This shows the process in pg_stat_activity. */
@@ -191,6 +230,12 @@ GateWatcherMain(Datum run)
 		bool		probes = false;
 
 		CHECK_FOR_INTERRUPTS();
+		/* Its flushes go by fsync and wal_sync_method. */
+		if (ConfigReloadPending)
+		{
+			ConfigReloadPending = false;
+			ProcessConfigFile(PGC_SIGHUP);
+		}
 		if (PermitIsValid())
 		{
 			PermitFindNewSenders();
@@ -202,6 +247,7 @@ GateWatcherMain(Datum run)
 		report(failover_ms,
 			   probes ? Max(0, failover_ms + permit->silent_ms - permit->terms.hold_ms) : 0);
 		pg_atomic_write_u32(&permit->watcher_pid, MyProcPid);
+		pg_atomic_write_u64(&permit->watched_until, now + Max(failover_ms, permit->terms.hold_ms));
 		if (probes)
 		{
 			write_probe();

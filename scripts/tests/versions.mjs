@@ -28,8 +28,10 @@ const versionFiles = [
   'servers/gate',
   'servers/gate-archive',
   'servers/gate-build',
+  'servers/gate-neighbours',
   'servers/gate-permit',
   'servers/gate-subscription',
+  'servers/gate-watcher',
   'servers/half-rewound',
   'servers/harmful-settings',
   'servers/hba-trial',
@@ -60,6 +62,9 @@ const alsoOn = {
   // Only there can another process hold up a promotion.
   'serial/failover': newestMajor,
   'servers/promotion-watch': newestMajor,
+  // Only there does a signal handler find a wrapper, and a second copy of the module its own variables.
+  'servers/gate-neighbours': 17,
+  'servers/gate-watcher': 17,
   // Parallel apply workers, and failover slots.
   'servers/gate-subscription': newestMajor,
   'parallel/logical-slots': newestMajor,

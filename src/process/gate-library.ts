@@ -1,7 +1,7 @@
 /** The commit gate's library on this host, and its entry in shared_preload_libraries. */
 
 import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { noArchiveFile } from '../core/formats/restore-command.js';
 import type { Note } from '../core/model/reasons.js';
 import { parseList } from '../text/setting-values.js';
@@ -20,8 +20,13 @@ export function namesGate(list: string | undefined): boolean {
   return parseList(list ?? '').some(isGate);
 }
 
+/** Also true for an entry with another path, beside which a second entry would name a second copy. */
+export function loadsGate(list: string): boolean {
+  return parseList(list).some((library) => isGate(basename(library)));
+}
+
 export function withGate(list: string): string {
-  if (namesGate(list)) return list;
+  if (loadsGate(list)) return list;
   return list.trim() === '' ? 'pg_keeper' : `${list}, pg_keeper`;
 }
 

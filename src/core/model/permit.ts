@@ -35,10 +35,10 @@ export interface PermitOrder {
 /** What `pg_keeper.permit_state` shows. */
 export interface PermitState {
   /**
-   * - ready: the permit is valid, and so is the lease.
+   * - ready: the permit and the lease are valid, and the watcher runs.
    * - in-use: the permit is valid, and the lease has ended.
    * - spent: a limit has passed, or synchronous_standby_names has changed.
-   * - no-watcher: the server could not start the watcher, because max_worker_processes is exhausted.
+   * - no-watcher: the watcher does not run, as when max_worker_processes is exhausted.
    */
   readonly state: 'none' | 'ready' | 'in-use' | 'spent' | 'no-watcher';
   /** The pid of the last watcher; 0 = none has started. */

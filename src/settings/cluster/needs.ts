@@ -7,7 +7,7 @@ import {
   senderTimeoutSetting,
 } from '../../core/switchover/sender-timeout.js';
 import type { ServerUse } from '../../postgres/registry/cluster-settings.js';
-import { namesGate, preloadSetting, withGate } from '../../process/gate-library.js';
+import { loadsGate, preloadSetting, withGate } from '../../process/gate-library.js';
 import { unitMs } from '../../text/duration.js';
 import { inBaseUnit, parseBoolean, parseInteger, parseQuantity } from '../../text/setting-values.js';
 import { gateSetting } from '../sources.js';
@@ -141,7 +141,7 @@ export function unmetNeeds({ changed, now, next }: Transition, server: RunningSe
 /** The module may leave the list only while the gate is off. `listed` is the list before the change. */
 export function gateProblems(listed: string | undefined, next: Values): readonly string[] {
   const list = next.get(preloadSetting) ?? '';
-  if (!namesGate(listed) || namesGate(list) || isOff(next, gateSetting)) return [];
+  if (!loadsGate(listed ?? '') || loadsGate(list) || isOff(next, gateSetting)) return [];
   return [
     `${preloadSetting} would lose pg_keeper, the commit gate; set it to '${withGate(list)}', or add ${gateSetting}=off to do without the gate`,
   ];

@@ -87,6 +87,7 @@ test('check says how to turn worker_grace on, or why it has no effect', () => {
     [allWith(none, sized(1)), /^$/],
     [allWith(none), /^ok .*has given no permit/],
     [allWith(withPermit({ state: 'no-watcher' })), /^warning .*max_worker_processes/],
+    [allWith(withPermit({ watcher: 0 })), /^warning .*watcher .* does not run/],
     [allWith(withPermit({ graceMs: 15_000 })), /^ok .*after T = 15s.*stepped-down/],
   ];
   for (const [cluster, pattern] of cases) {

@@ -1,6 +1,6 @@
 /** Keeps the commit gate in a new shared_preload_libraries, because the list replaces the former one. Pure. */
 import type { Changes } from '../../../postgres/registry/cluster-settings.js';
-import { namesGate, preloadSetting, withGate } from '../../../process/gate-library.js';
+import { loadsGate, preloadSetting, withGate } from '../../../process/gate-library.js';
 import { gateSetting } from '../../../settings/sources.js';
 import { parseBoolean } from '../../../text/setting-values.js';
 
@@ -16,7 +16,7 @@ export interface Completed {
 export function keepingGate(changes: Changes, states: readonly (string | undefined)[]): Completed {
   const list = changes[preloadSetting];
   const isOn = parseBoolean(changes[gateSetting] ?? '') ?? states.some((state) => state !== 'off');
-  if (typeof list !== 'string' || namesGate(list) || !isOn || states.includes(undefined))
+  if (typeof list !== 'string' || loadsGate(list) || !isOn || states.includes(undefined))
     return { changes, warnings: [] };
   return {
     changes: { ...changes, [preloadSetting]: withGate(list) },

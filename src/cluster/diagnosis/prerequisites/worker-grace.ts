@@ -1,6 +1,7 @@
 /** Whether a healthy master outlasts its worker or its lease, and what that would take. Only `check` shows it. Pure. */
 import { type PermitObstacle, permitObstacle } from '../../../core/lease/permit.js';
 import { allServers } from '../../../core/links/links.js';
+import type { PermitState } from '../../../core/model/permit.js';
 import { pauseOf } from '../../../core/model/plan.js';
 import type { Observation, Registry } from '../../../core/model/types.js';
 import { usualWorkerGrace } from '../../../settings/settings.js';
@@ -78,6 +79,11 @@ function clusterObstacle(obstacle: PermitObstacle, registry: Registry): Advice {
   }
 }
 
+/** The module of 0.7.0 shows `ready` also if its watcher has never started. */
+function lacksWatcher(permit: PermitState | undefined): boolean {
+  return permit?.state === 'no-watcher' || (permit?.state === 'ready' && permit.watcher === 0);
+}
+
 /** For a master whose settings, module and cluster state allow a permit. */
 function permitFindings(cluster: ClusterPoll): readonly Finding[] {
   const { master: name } = cluster.registry;
@@ -85,17 +91,10 @@ function permitFindings(cluster: ClusterPoll): readonly Finding[] {
   const settings = master && settingsOfNode(master, name ?? '').settings;
   // A paused master needs no permit.
   if (settings === null || pauseOf(cluster.registry) !== null) return [];
-  if (master?.observation.gate?.permit?.state === 'no-watcher') {
-    const fix = 'raise max_worker_processes with pgkeeper set, and run: pgkeeper restart --pending';
-    return [
-      about(
-        'warning',
-        name,
-        topic,
-        `${cannot}: max_worker_processes is exhausted, so the watcher cannot start`,
-        fix,
-      ),
-    ];
+  if (lacksWatcher(master?.observation.gate?.permit)) {
+    const fix =
+      "if max_worker_processes is exhausted, raise it with pgkeeper set, and run: pgkeeper restart --pending. The server's log has any other cause";
+    return [about('warning', name, topic, `${cannot}: the watcher of its commit gate does not run`, fix)];
   }
   const permit = validPermit(cluster);
   if (permit === null) {
