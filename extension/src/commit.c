@@ -13,18 +13,18 @@
 
 #include "access/xact.h"
 #include "access/xlog.h"
+#include "executor/instrument.h"
 #include "miscadmin.h"
 #include "replication/logicalworker.h"
 #include "replication/syncrep.h"
 #include "replication/walsender_private.h"
 #include "storage/ipc.h"
 #include "storage/lwlock.h"
+#include "storage/proc.h"
+#include "tcop/pquery.h"
 #include "tcop/tcopprot.h"
 #include "utils/acl.h"
 #include "utils/guc.h"
-#if PG_VERSION_NUM >= 160000
-#include "utils/guc_hooks.h"
-#endif
 
 #include "gate.h"
 #include "permit.h"
@@ -34,18 +34,33 @@
 /* After a longer wait, a subscription's publisher may have ended the connection. */
 #define MAX_QUICK_WAIT_MS 1000
 
-/* The session's synchronous_commit while a permit has raised it, or else -1. */
-static int	own_commit_level = -1;
-static uint64 raised_at;
+/* What the gate knows of the present transaction. */
+typedef struct CommitState
+{
+	/* It has done what a rollback would not undo. */
+	bool		must_commit;
+	/* It is a COMMIT PREPARED or a ROLLBACK PREPARED. */
+	bool		finishes_prepared;
+	/* It has passed the first check, and needs the second. */
+	bool		is_admitted;
+	/* Other libraries may still write in it, after the gate's last callback. */
+	bool		may_write_late;
+	/* It had written at that callback, and is not being prepared. */
+	bool		has_commit_record;
+	/* How many WAL records this process had written at that callback. */
+	int64		wal_records;
+	/* When a permit raised its synchronous_commit, or else 0. */
+	uint64		raised_at;
+} CommitState;
 
-/* The present transaction has done what a rollback would not undo. */
-static bool must_commit = false;
+static CommitState xact;
 
 /*
  * The worker must write the registry to get a lease at all, and an operator's
  * commands must be able to repair a cluster.  Any client can choose their
  * application_name, so the role must also have the right to give orders.
- * On a server without a free connection, such a session is a WAL sender.
+ * On a server without a free connection, such a session is a WAL sender.  One
+ * without a database cannot read that right, and writes nothing.
  */
 bool
 GateIsPgkeeperSession(void)
@@ -53,6 +68,7 @@ GateIsPgkeeperSession(void)
 	const char *name = application_name;
 
 	if ((MyBackendType != B_BACKEND && MyBackendType != B_WAL_SENDER) ||
+		!OidIsValid(MyDatabaseId) ||
 		(strncmp(name, "pgk ", 4) != 0 && strncmp(name, "pgkeeper ", 9) != 0 &&
 		 strcmp(name, "pgkeeper") != 0))
 		return false;
@@ -115,46 +131,47 @@ void
 GateBeforeIrreversible(void)
 {
 	if (GateAsk(true) && !IsTransactionBlock())
-		must_commit = true;
+		xact.must_commit = true;
 }
 
-/* The hook chooses the queue in which a commit waits. */
+/*
+ * The gate cannot see whether a logical message is transactional.  On a permit
+ * both kinds get a transaction ID, so that the standbys must confirm them.
+ */
+void
+GateBeforeMessage(void)
+{
+	if (GateAsk(false) && !GateHasLease() && !IsInParallelMode())
+		(void) GetTopTransactionId();
+}
+
+/*
+ * The first check.  It refuses nothing after it has once passed, because another
+ * library may have committed elsewhere since.
+ */
 static void
-set_commit_level(int level)
+admit(void)
 {
-	assign_synchronous_commit(level, NULL);
-	synchronous_commit = level;
+	if (!xact.is_admitted)
+		xact.is_admitted = xact.must_commit ? gate_applies() : GateAsk(false);
 }
 
-/* The first check.  Returns true if GateAfterCommit() must follow. */
-bool
-GateBeforeCommit(void)
+/*
+ * Only PostgreSQL's own wait keeps the rows invisible until the standbys have
+ * them.  A retry could otherwise succeed on a row that is then lost.
+ */
+static void
+require_wait_for_standbys(void)
 {
-	if (!(must_commit ? gate_applies() : GateAsk(false)))
-		return false;
-
-	/*
-	 * Only PostgreSQL's own wait keeps the rows invisible until the standbys
-	 * have them.  A retry could otherwise succeed on a row that is then lost.
-	 */
 	if (synchronous_commit < SYNCHRONOUS_COMMIT_REMOTE_FLUSH && PermitIsValid() && !GateHasLease())
 	{
-		own_commit_level = synchronous_commit;
-		raised_at = GateNow();
-		set_commit_level(SYNCHRONOUS_COMMIT_REMOTE_FLUSH);
+		/* As with SET LOCAL, every end of the transaction restores the session's value. */
+		(void) set_config_option("synchronous_commit", "on", PGC_USERSET, PGC_S_SESSION,
+								 GUC_ACTION_LOCAL, true, 0, false);
+		xact.raised_at = GateNow();
 	}
-	GateIgnoreCancel();
-	return true;
-}
-
-/* Undoes GateBeforeCommit(), before PostgreSQL restores the transaction's settings. */
-static void
-end_wait_for_standbys(void)
-{
-	if (own_commit_level >= 0)
-		set_commit_level(own_commit_level);
-	own_commit_level = -1;
-	GateAllowCancel();
+	if (GateNeedsStandbys())
+		GateDeferCancel(xact.finishes_prepared);
 }
 
 /* Only WAL senders advance these positions.  Only a commit waits for replay. */
@@ -221,6 +238,7 @@ wait_to_answer(XLogRecPtr lsn, bool *is_late)
 {
 	for (int pause_ms = 1; !GateHasLease(); pause_ms = Min(MAX_POLL_MS, 2 * pause_ms))
 	{
+		GateDeferCancel(xact.finishes_prepared);
 		if (!PermitIsValid())
 		{
 			*is_late = true;
@@ -241,13 +259,12 @@ wait_to_answer(XLogRecPtr lsn, bool *is_late)
 }
 
 /* The second check.  Interrupts must be held. */
-void
-GateAfterCommit(XLogRecPtr lsn, bool is_commit)
+static void
+confirm(XLogRecPtr lsn, bool is_commit)
 {
-	bool		is_late = own_commit_level >= 0 && GateNow() - raised_at > MAX_QUICK_WAIT_MS;
+	bool		is_late = xact.raised_at != 0 && GateNow() - xact.raised_at > MAX_QUICK_WAIT_MS;
 
 	wait_for_standbys(lsn, is_commit);
-	end_wait_for_standbys();
 
 	/*
 	 * A termination or the postmaster's death has cut that wait short.  For
@@ -277,47 +294,94 @@ GateFlushPosition(void)
 
 /*
  * A transaction without an ID or without WAL has changed nothing that a standby
- * gets.  PostgreSQL does not wait for it either.
+ * gets.  PostgreSQL does not wait for it either.  VACUUM has an ID only for the
+ * lock with which it truncates a file.
  */
 static bool
 has_written(void)
 {
 	return TransactionIdIsValid(GetTopTransactionIdIfAny()) &&
-		XactLastRecEnd != InvalidXLogRecPtr;
+		XactLastRecEnd != InvalidXLogRecPtr && (MyProc->statusFlags & PROC_IN_VACUUM) == 0;
+}
+
+/* NOTIFY also takes its ID that late, but writes only the commit record. */
+static bool
+has_written_late(void)
+{
+	return xact.may_write_late && TransactionIdIsValid(GetTopTransactionIdIfAny()) &&
+		pgWalUsage.wal_records > xact.wal_records + 1;
+}
+
+/* Runs before the callbacks of other libraries, and perhaps more than once. */
+void
+GateBeginCommit(void)
+{
+	/* A statement that commits again has gone on. */
+	if (ActivePortal != NULL)
+		GateCheckDeferredCancel();
+	if (has_written())
+		admit();
+}
+
+/* Runs once for each commit, after the callbacks of all libraries but the earlier ones. */
+void
+GateBeforeRecord(bool is_prepare, bool has_earlier_libraries)
+{
+	GateBeginCommit();
+	if (is_prepare || GateSubscriptionWillConfirm())
+		admit();
+	xact.has_commit_record = !is_prepare && has_written();
+	xact.may_write_late = !is_prepare && !xact.has_commit_record && has_earlier_libraries && gate_applies();
+	xact.wal_records = pgWalUsage.wal_records;
+	if (xact.is_admitted || xact.may_write_late)
+		require_wait_for_standbys();
+}
+
+/* A statement in an earlier library's callback can still be refused. */
+void
+GateAfterStatement(void)
+{
+	if (xact.may_write_late && has_written())
+		admit();
+}
+
+/* Runs after the record, and does nothing the second time.  Interrupts must be held. */
+void
+GateEndCommit(void)
+{
+	if (xact.has_commit_record ? xact.is_admitted : has_written_late())
+		confirm(XactLastCommitEnd, true);
+	else if (xact.is_admitted)
+		/* The record's end is no longer known, but it is flushed. */
+		confirm(GateFlushPosition(), false);
+	GateAllowCancel(false);
+	xact = (CommitState) {0};
 }
 
 void
-GateXactCallback(XactEvent event, void *arg)
+GateAbortCommit(void)
 {
-	/* The transaction has passed the first check, and needs the second. */
-	static bool is_gated = false;
-	static bool has_commit_record = false;
+	GateAllowCancel(true);
+	xact = (CommitState) {0};
+}
 
-	switch (event)
-	{
-		case XACT_EVENT_PRE_COMMIT:
-			has_commit_record = has_written();
-			is_gated = (GateSubscriptionWillConfirm() || has_commit_record) &&
-				GateBeforeCommit();
-			break;
-		case XACT_EVENT_PRE_PREPARE:
-			has_commit_record = false;
-			is_gated = GateBeforeCommit();
-			break;
-		case XACT_EVENT_COMMIT:
-		case XACT_EVENT_PREPARE:
-			must_commit = false;
-			if (is_gated && has_commit_record)
-				GateAfterCommit(XactLastCommitEnd, true);
-			else if (is_gated)
-				/* The record's end is no longer known, but it is flushed. */
-				GateAfterCommit(GateFlushPosition(), false);
-			break;
-		case XACT_EVENT_ABORT:
-			must_commit = false;
-			end_wait_for_standbys();
-			break;
-		default:
-			break;
-	}
+/* COMMIT PREPARED and ROLLBACK PREPARED write their record without any callback. */
+void
+GateBeforeFinishPrepared(void)
+{
+	xact.finishes_prepared = true;
+	admit();
+	if (xact.is_admitted)
+		require_wait_for_standbys();
+}
+
+void
+GateAfterFinishPrepared(void)
+{
+	HOLD_INTERRUPTS();
+	if (xact.is_admitted)
+		confirm(XactLastRecEnd, false);
+	GateAllowCancel(false);
+	xact = (CommitState) {0};
+	RESUME_INTERRUPTS();
 }

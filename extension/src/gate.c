@@ -288,7 +288,8 @@ GateReportClosed(void)
 		ereport(ERROR,
 				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
 				 errmsg("cannot run this statement while the pgkeeper worker has no lease"),
-				 errdetail("A rollback would not undo it. Other transactions commit as long as the standbys confirm them."),
+				 errdetail("Statements of this kind can have effects that a rollback does not undo. "
+						   "Other transactions commit as long as the standbys confirm them."),
 				 errhint("Run \"pgkeeper status\", and start the worker on this host.")));
 	ereport(ERROR,
 			(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),

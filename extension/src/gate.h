@@ -40,21 +40,31 @@ extern int	GateReadMark(void);
 extern bool GateWriteMark(int wait_ms, int elevel);
 
 /* commit.c */
-extern void GateXactCallback(XactEvent event, void *arg);
 extern bool GateIsPgkeeperSession(void);
 extern XLogRecPtr GateFlushPosition(void);
 extern bool GateAsk(bool needs_lease);
 extern void GateBeforeIrreversible(void);
-extern bool GateBeforeCommit(void);
-extern void GateAfterCommit(XLogRecPtr lsn, bool is_commit);
+extern void GateBeforeMessage(void);
+extern void GateBeginCommit(void);
+extern void GateBeforeRecord(bool is_prepare, bool has_earlier_libraries);
+extern void GateAfterStatement(void);
+extern void GateEndCommit(void);
+extern void GateAbortCommit(void);
+extern void GateBeforeFinishPrepared(void);
+extern void GateAfterFinishPrepared(void);
+
+/* callbacks.c */
+extern void GateRegisterCallback(void);
+extern void GateLeadCallbacks(bool is_top_level);
 
 /* cancel.c */
-extern void GateIgnoreCancel(void);
-extern void GateAllowCancel(void);
+extern void GateDeferCancel(bool finishes_prepared);
+extern void GateAllowCancel(bool has_failed);
+extern void GateCheckDeferredCancel(void);
 
 /* irreversible.c */
 extern bool GateIsIrreversibleStatement(Node *stmt);
-extern bool GateIsIrreversibleFunction(Oid function);
+extern void GateBeforeFunction(Oid function);
 
 /* restore_command.c */
 extern void GateGuardRestoreCommand(void);

@@ -19,6 +19,7 @@
 #include "access/xact.h"
 #include "access/xlog.h"
 #include "catalog/objectaccess.h"
+#include "executor/executor.h"
 #include "fmgr.h"
 #include "miscadmin.h"
 #include "storage/ipc.h"
@@ -51,6 +52,8 @@ static shmem_request_hook_type prev_shmem_request_hook;
 #endif
 static shmem_startup_hook_type prev_shmem_startup_hook;
 static ProcessUtility_hook_type prev_ProcessUtility;
+static ExecutorStart_hook_type prev_ExecutorStart;
+static ExecutorEnd_hook_type prev_ExecutorEnd;
 static object_access_hook_type prev_object_access_hook;
 
 static void
@@ -74,12 +77,13 @@ gate_shmem_startup(void)
 	GateBeforeRecovery();
 }
 
+/* PostgreSQL refuses it inside a transaction block or a function. */
 static bool
-finishes_prepared(Node *stmt)
+finishes_prepared(Node *stmt, ProcessUtilityContext context)
 {
 	TransactionStmtKind kind;
 
-	if (!IsA(stmt, TransactionStmt))
+	if (!IsA(stmt, TransactionStmt) || context != PROCESS_UTILITY_TOPLEVEL || IsTransactionBlock())
 		return false;
 	kind = ((TransactionStmt *) stmt)->kind;
 	return kind == TRANS_STMT_COMMIT_PREPARED ||
@@ -97,11 +101,8 @@ gives_order(Node *stmt)
 }
 
 /*
- * COMMIT PREPARED and ROLLBACK PREPARED write their record without calling the
- * transaction callbacks, so they are checked here.
- *
- * An order takes effect here too, once SET has checked the privilege.  An
- * assign hook would also run when a transaction restores an older value.
+ * An order takes effect here, once SET has checked the privilege.  An assign
+ * hook would also run when a transaction restores an older value.
  */
 static void
 gate_ProcessUtility(PlannedStmt *pstmt, const char *queryString,
@@ -111,22 +112,38 @@ gate_ProcessUtility(PlannedStmt *pstmt, const char *queryString,
 {
 	/* The statement may be freed when it has run. */
 	bool		is_order = gives_order(pstmt->utilityStmt);
-	bool		is_gated = finishes_prepared(pstmt->utilityStmt) && GateBeforeCommit();
+	bool		is_finish = finishes_prepared(pstmt->utilityStmt, context);
 
+	GateCheckDeferredCancel();
+	if (is_finish)
+		GateBeforeFinishPrepared();
 	if (GateIsIrreversibleStatement(pstmt->utilityStmt))
 		GateBeforeIrreversible();
 
 	(prev_ProcessUtility ? prev_ProcessUtility : standard_ProcessUtility)
 		(pstmt, queryString, readOnlyTree, context, params, queryEnv, dest, qc);
 
-	if (is_gated)
-	{
-		HOLD_INTERRUPTS();
-		GateAfterCommit(XactLastRecEnd, false);
-		RESUME_INTERRUPTS();
-	}
+	if (is_finish)
+		GateAfterFinishPrepared();
 	if (is_order)
 		GateTakeOrder(gate_order, gate_permit);
+	GateLeadCallbacks(context == PROCESS_UTILITY_TOPLEVEL);
+	GateAfterStatement();
+}
+
+static void
+gate_ExecutorStart(QueryDesc *queryDesc, int eflags)
+{
+	GateCheckDeferredCancel();
+	(prev_ExecutorStart ? prev_ExecutorStart : standard_ExecutorStart) (queryDesc, eflags);
+}
+
+static void
+gate_ExecutorEnd(QueryDesc *queryDesc)
+{
+	(prev_ExecutorEnd ? prev_ExecutorEnd : standard_ExecutorEnd) (queryDesc);
+	GateLeadCallbacks(false);
+	GateAfterStatement();
 }
 
 /* PostgreSQL calls this when it prepares the call of a function. */
@@ -136,8 +153,8 @@ gate_object_access(ObjectAccessType access, Oid classId, Oid objectId,
 {
 	if (prev_object_access_hook)
 		prev_object_access_hook(access, classId, objectId, subId, arg);
-	if (access == OAT_FUNCTION_EXECUTE && GateIsIrreversibleFunction(objectId))
-		GateAsk(true);
+	if (access == OAT_FUNCTION_EXECUTE)
+		GateBeforeFunction(objectId);
 }
 
 /* The modules before pgkeeper 0.5.0 show none, and count as version 1. */
@@ -254,7 +271,11 @@ _PG_init(void)
 	shmem_startup_hook = gate_shmem_startup;
 	prev_ProcessUtility = ProcessUtility_hook;
 	ProcessUtility_hook = gate_ProcessUtility;
+	prev_ExecutorStart = ExecutorStart_hook;
+	ExecutorStart_hook = gate_ExecutorStart;
+	prev_ExecutorEnd = ExecutorEnd_hook;
+	ExecutorEnd_hook = gate_ExecutorEnd;
 	prev_object_access_hook = object_access_hook;
 	object_access_hook = gate_object_access;
-	RegisterXactCallback(GateXactCallback, NULL);
+	GateRegisterCallback();
 }

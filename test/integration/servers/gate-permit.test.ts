@@ -2,14 +2,13 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, before, describe, test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
-import pg from 'pg';
-import type { PermitTerms } from '../../../src/core/model/permit.js';
-import { formatPermit } from '../../../src/postgres/voting/gate-link.js';
+import type pg from 'pg';
 import { isConfirmedMaster, WatcherReader } from '../../../src/process/watcher.js';
 import { until } from '../../../src/testbed/until.js';
 import { gateControls } from '../../support/gate-controls.js';
 import { gateFolder, gateSettings, whyNoGate } from '../../support/gate-module.js';
 import { permitOf, untilPermit } from '../../support/permit.js';
+import { names, permitControls } from '../../support/permit-controls.js';
 import { installation, ServerPair } from '../../support/server-pair.js';
 
 const folder = gateFolder(installation);
@@ -19,40 +18,8 @@ if (skip) console.error(`!! NOT TESTED: ${skip}`);
 describe('the permit', { concurrency: false, skip }, () => {
   const pair = new ServerPair();
   const { run, show, has, order, session, waiting, waitFor, switchGate, endSessions } = gateControls(pair);
-  const names = 'ANY 1 (n2)';
+  const { state, untilRow, send, permitText, lapse } = permitControls(pair);
   const closed = { code: '25006', message: /commit gate of pgkeeper is closed/ };
-  const state = async () => (await permitOf(pair.master)).state;
-  const untilRow = (sql: string) => until(sql, async () => (await pair.master.poll(sql))[0]);
-
-  async function send(permit: string, leaseEnd: 0 | 'forever'): Promise<void> {
-    await run(`set pg_keeper.gate_permit = ${pg.escapeLiteral(permit)};
-      set pg_keeper.gate_order = '${await show('gate_run')} 1000 ${leaseEnd}'`);
-  }
-
-  async function permitText(changes: Partial<PermitTerms> = {}, address = '127.0.0.1'): Promise<string> {
-    const row = await untilRow(
-      `select pid from pg_stat_replication where sync_state = 'quorum' and state = 'streaming'`,
-    );
-    const senders = [{ name: 'N2', pid: row['pid'], address }];
-    const terms = {
-      names,
-      senders,
-      needed: 1,
-      neededForElection: 1,
-      holdMs: 600_000,
-      graceMs: 600_000,
-      ...changes,
-    };
-    return formatPermit({ terms, renewedAt: Number(await show('gate_clock')), probes: false }, 0);
-  }
-
-  /** Gives a permit, and ends the lease. */
-  async function lapse(...changes: Parameters<typeof permitText>): Promise<void> {
-    await send(await permitText(...changes), 'forever');
-    await untilPermit(pair.master, 'ready');
-    await send(`${await show('gate_clock')} 1`, 0);
-  }
-
   /** Polls for half a second, under the name of a standby's worker. */
   async function poll(user: string, more = ''): Promise<pg.Client> {
     const client = await session(user);
@@ -119,6 +86,61 @@ describe('the permit', { concurrency: false, skip }, () => {
   test('does not cover what a rollback would not undo', async () => {
     for (const sql of [`select setval('s', 9)`, 'create database other'])
       await assert.rejects(run(sql), { code: '25006', message: /while the pgkeeper worker has no lease/ });
+  });
+
+  test('covers the forms of those statements that change only the catalog', async () => {
+    await run('alter database postgres connection limit 500');
+    assert.equal((await run('select from pg_database where datconnlimit = 500')).length, 1);
+  });
+
+  test('lets a logical message return once the standby has it', async () => {
+    const client = await session();
+    await client.query('set synchronous_commit = off');
+    for (const sql of [
+      `insert into t values (4); select pg_logical_emit_message(true, 'outbox', 'x')`,
+      `select pg_logical_emit_message(true, 'outbox', 'x'::bytea)`,
+      `select pg_logical_emit_message(false, 'heartbeat', 'x')`,
+    ]) {
+      pair.standby.freeze();
+      const commit = await waiting(client, sql, 'SyncRep');
+      pair.standby.thaw();
+      assert.equal(await commit.outcome, 'success');
+    }
+  });
+
+  test('lets statement_timeout stop a loop that commits', async () => {
+    const client = await session();
+    await client.query('set synchronous_commit = off; set statement_timeout = 100');
+    for (const write of ['insert into t values (5)', 'made := lo_create(0)'])
+      for (let i = 0; i < 5; i++)
+        await assert.rejects(
+          client.query(`do $$ declare made oid; began timestamptz = clock_timestamp(); begin
+            while clock_timestamp() < began + '20 s' loop ${write}; commit; end loop; end $$`),
+          { code: '57014', message: /statement timeout/ },
+        );
+  });
+
+  test('leaves synchronous_commit as the session has set it, after every kind of failure', async () => {
+    await run('create table checked (id int unique deferrable initially deferred)');
+    const finish = `commit prepared 'missing'`;
+    for (const statements of [
+      ['begin', 'savepoint a', finish, 'rollback to a', 'commit'],
+      ['begin', finish, 'rollback'],
+      [finish],
+      [`do $$ begin execute $q$${finish}$q$; exception when others then null; end $$`],
+      ['insert into checked values (1), (1)'],
+      ['begin', 'create temporary table scratch ()', `prepare transaction 'refused'`],
+    ]) {
+      const client = await session();
+      const level = async () => (await client.query('show synchronous_commit')).rows[0].synchronous_commit;
+      await client.query('set synchronous_commit = off');
+      for (const sql of statements)
+        await client.query(sql).catch((error) => assert.match(error.code, /^(25001|42704|23505|0A000)$/));
+      assert.equal(await level(), 'off', statements.join('; '));
+      await client.query('set synchronous_commit = on');
+      await client.query('insert into t values (6)');
+      assert.equal(await level(), 'on', statements.join('; '));
+    }
   });
 
   test('counts a standby that connects again, but only from its verified address', async () => {
@@ -203,6 +225,8 @@ describe('the permit', { concurrency: false, skip }, () => {
     await lapse({ graceMs: 100, neededForElection: 2 });
     await poll('postgres');
     assert.equal(await state(), 'in-use');
+    await assert.rejects(run('alter subscription sub refresh publication'), { code: '25006' });
+    await run('alter subscription sub disable');
     await run('alter system set max_logical_replication_workers = 0');
   });
 

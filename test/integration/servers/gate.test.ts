@@ -89,6 +89,18 @@ describe('the commit gate', { concurrency: false, skip }, () => {
     assert.equal((await run(`select from pg_class where relname = 'scratch'`)).length, 0);
   });
 
+  test('lets VACUUM truncate a table', async () => {
+    await order('forever');
+    await run('create table emptied with (autovacuum_enabled = off) as select generate_series(1, 1000)');
+    await run('delete from emptied');
+    await order(0, 20);
+    await until('the table is truncated', async () => {
+      await run('vacuum emptied');
+      return (await run(`select where pg_relation_size('emptied') = 0`)).length > 0;
+    });
+    for (const sql of ['vacuum full t', 'analyze t']) await assert.rejects(run(sql), closed, sql);
+  });
+
   test('refuses what a rollback would not undo before it acts', async () => {
     const [used, spare] = ['used', 'spare'].map((name) => join(pair.folder, name)) as [string, string];
     await order('forever');
@@ -226,8 +238,36 @@ describe('the commit gate', { concurrency: false, skip }, () => {
     assert.deepEqual([await has(10), await has(11), await has(12)], [false, false, false]);
     await waitFor('n2');
     await run(`set synchronous_commit = local; insert into t values (14)`);
-    assert.deepEqual(await Promise.all(waits.map(({ outcome }) => outcome)), Array(4).fill('success'));
+    const outcomes = await Promise.all(waits.map(({ outcome }) => outcome));
+    assert.deepEqual(outcomes, ['success', '57014', 'success', 'success']);
+    assert.deepEqual([await has(12), await has(-12)], [true, false]);
     await run(`commit prepared 'two'`);
+  });
+
+  test('lets a deferred cancel request stop only work that follows the commit', async () => {
+    const commit = 'insert into t values (50); commit';
+    const client = await session();
+    const notices: unknown[] = [];
+    client.on('notice', ({ message }) => notices.push(message));
+    // Writing to the log makes PostgreSQL look for a cancel request.
+    await client.query('set log_min_duration_statement = 0');
+    for (const [sql, expected] of [
+      ['insert into t values (50)', 'success'],
+      [`begin; ${commit}`, 'success'],
+      [`do $$ begin ${commit}; end $$`, 'success'],
+      [`begin; ${commit}; insert into t values (-50)`, '57014'],
+      [`do $$ begin ${commit}; create table never (); end $$`, '57014'],
+      [`do $$ begin ${commit}; loop end loop; end $$`, '57014'],
+    ] as const) {
+      pair.standby.freeze();
+      const wait = await waiting(client, sql, 'SyncRep');
+      await run(`select pg_cancel_backend(${wait.pid})`);
+      await wait.untilWaiting().finally(() => pair.standby.thaw());
+      assert.equal(await wait.outcome, expected, sql);
+      await client.query('select pg_sleep(0.15)');
+    }
+    assert.deepEqual([(await run('select from t where g = 50')).length, await has(-50)], [6, false]);
+    assert.deepEqual(notices, []);
   });
 
   test('makes commits wait for standbys while the checkpointer has not read the setting', async () => {
@@ -291,7 +331,7 @@ describe('the commit gate', { concurrency: false, skip }, () => {
     for (const { outcome } of waits) assert.equal(await outcome, 'success');
   });
 
-  test('does not let statement_timeout end a wait for standbys', async () => {
+  test('lets statement_timeout stop a procedure only after its wait for standbys', async () => {
     await waitFor('absent');
     const [client, clock] = [await session(), await session()];
     for (const one of [client, clock]) await one.query(`set statement_timeout = '1s'`);
@@ -300,7 +340,8 @@ describe('the commit gate', { concurrency: false, skip }, () => {
     await wait.untilWaiting();
     assert.equal(await has(18), false);
     await waitFor('');
-    assert.equal(await wait.outcome, 'success');
+    assert.equal(await wait.outcome, '57014');
+    assert.deepEqual([await has(18), await has(-18)], [true, false]);
   });
 
   test('lets a client cancel a commit that waits for a lock, and the statement after a commit', async () => {
@@ -310,6 +351,11 @@ describe('the commit gate', { concurrency: false, skip }, () => {
     const second = await waiting(await session(), 'insert into t values (17); notify a', 'object');
     await run(`select pg_cancel_backend(${second.pid})`);
     assert.equal(await second.outcome, '57014');
+    const notifying = 'insert into t values (17); notify a';
+    await assert.rejects(run(`set lock_timeout = 50; ${notifying}`), { code: '55P03' });
+    const timed = await session();
+    await timed.query('set statement_timeout = 500');
+    await assert.rejects(timed.query(`do $$ begin ${notifying}; commit; end $$`), { code: '57014' });
     await waitFor('');
     assert.equal(await first.outcome, 'success');
     const sleep = await waiting(client, 'select pg_sleep(60)', 'PgSleep');
