@@ -17,12 +17,14 @@
 
 #include "access/xact.h"
 #include "fmgr.h"
+#include "nodes/execnodes.h"
 
 #include "gate.h"
 
 /*
  * A statement may run inside another library's callback, where PostgreSQL does
- * not allow the removal of ours.  So they accumulate, up to this number.
+ * not allow the removal of ours.  So they accumulate, up to this number.  Writes
+ * to foreign tables may add as many again.
  */
 #define MAX_LEADING_CALLBACKS 1000
 
@@ -86,18 +88,36 @@ GateRegisterCallback(void)
 	RegisterXactCallback(trailing_callback, NULL);
 }
 
+static bool
+has_foreign_table(List *result_relations)
+{
+	ListCell   *cell;
+
+	foreach(cell, result_relations)
+		if (((ResultRelInfo *) lfirst(cell))->ri_FdwRoutine != NULL)
+			return true;
+	return false;
+}
+
+bool
+GateWritesForeignTable(EState *estate)
+{
+	return has_foreign_table(estate->es_opened_result_relations) ||
+		has_foreign_table(estate->es_tuple_routing_result_relations);
+}
+
 /*
  * Call it after each statement, which may have made a library register its
  * callback.  A top-level statement never runs inside a callback.
  */
 void
-GateLeadCallbacks(bool is_top_level)
+GateLeadCallbacks(bool is_top_level, bool is_foreign)
 {
 	if (!TransactionIdIsValid(GetTopTransactionIdIfAny()))
 		return;
 	if (is_top_level)
 		remove_leading_callbacks();
-	if (leading_count < MAX_LEADING_CALLBACKS)
+	if (leading_count < MAX_LEADING_CALLBACKS * (is_foreign ? 2 : 1))
 	{
 		RegisterXactCallback(leading_callback, NULL);
 		leading_count++;

@@ -26,6 +26,7 @@
 #include "miscadmin.h"
 #include "storage/ipc.h"
 #include "storage/latch.h"
+#include "storage/proc.h"
 #include "tcop/pquery.h"
 #include "tcop/tcopprot.h"
 #include "utils/timeout.h"
@@ -35,7 +36,7 @@
 /* A statement that still runs this long after its commit does more than return. */
 #define RECHECK_MS 50
 
-/* From GateDeferCancel() to GateAllowCancel(). */
+/* From GateDeferCancel() to GateAllowCancel().  Only then is prev_action complete. */
 static volatile sig_atomic_t is_deferring = false;
 static volatile sig_atomic_t is_installed = false;
 static struct sigaction prev_action;
@@ -87,7 +88,7 @@ handle_cancel(int signo)
 		return;
 	}
 	has_request = true;
-	if (!is_too_late() || !GateIsArmed())
+	if (is_deferring && (!is_too_late() || !GateIsArmed()))
 	{
 		uninstall_handler();
 		raise(SIGINT);
@@ -112,13 +113,20 @@ deliver_request(void)
 	raise(SIGINT);
 }
 
+/* A statement has no active portal yet while it waits for the locks of its plan. */
+static bool
+is_working(void)
+{
+	return IsTransactionState() && (ActivePortal != NULL || MyProc->waitLock != NULL);
+}
+
 /* Finds work that starts no further statement, such as a loop or an index build. */
 static void
 recheck_request(void)
 {
 	if (!has_current_request())
 		return;
-	if (is_deferring ? !is_too_late() : ActivePortal != NULL && IsTransactionState())
+	if (is_deferring ? !is_too_late() : is_working())
 		deliver_request();
 	else if (debug_query_string != NULL)
 		enable_timeout_after(recheck_timeout, RECHECK_MS);
@@ -152,8 +160,11 @@ GateDeferCancel(bool finishes_prepared)
 
 	is_for_prepared = finishes_prepared;
 	sigemptyset(&action.sa_mask);
-	is_deferring = is_installed = true;
+	/* The handler can run before the C library has stored the previous one. */
+	is_deferring = false;
+	is_installed = true;
 	sigaction(SIGINT, &action, &prev_action);
+	is_deferring = true;
 	take_pending_request();
 }
 

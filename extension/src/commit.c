@@ -165,9 +165,10 @@ require_wait_for_standbys(void)
 {
 	if (synchronous_commit < SYNCHRONOUS_COMMIT_REMOTE_FLUSH && PermitIsValid() && !GateHasLease())
 	{
-		/* As with SET LOCAL, every end of the transaction restores the session's value. */
+		/* Every end of the transaction leaves this level, and restores the value with its source. */
+		(void) NewGUCNestLevel();
 		(void) set_config_option("synchronous_commit", "on", PGC_USERSET, PGC_S_SESSION,
-								 GUC_ACTION_LOCAL, true, 0, false);
+								 GUC_ACTION_SAVE, true, 0, false);
 		xact.raised_at = GateNow();
 	}
 	if (GateNeedsStandbys())

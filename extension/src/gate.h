@@ -54,8 +54,11 @@ extern void GateBeforeFinishPrepared(void);
 extern void GateAfterFinishPrepared(void);
 
 /* callbacks.c */
+struct EState;
+
 extern void GateRegisterCallback(void);
-extern void GateLeadCallbacks(bool is_top_level);
+extern bool GateWritesForeignTable(struct EState *estate);
+extern void GateLeadCallbacks(bool is_top_level, bool is_foreign);
 
 /* cancel.c */
 extern void GateDeferCancel(bool finishes_prepared);

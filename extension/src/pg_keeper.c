@@ -127,7 +127,7 @@ gate_ProcessUtility(PlannedStmt *pstmt, const char *queryString,
 		GateAfterFinishPrepared();
 	if (is_order)
 		GateTakeOrder(gate_order, gate_permit);
-	GateLeadCallbacks(context == PROCESS_UTILITY_TOPLEVEL);
+	GateLeadCallbacks(context == PROCESS_UTILITY_TOPLEVEL, false);
 	GateAfterStatement();
 }
 
@@ -141,8 +141,10 @@ gate_ExecutorStart(QueryDesc *queryDesc, int eflags)
 static void
 gate_ExecutorEnd(QueryDesc *queryDesc)
 {
+	bool		is_foreign = queryDesc->estate != NULL && GateWritesForeignTable(queryDesc->estate);
+
 	(prev_ExecutorEnd ? prev_ExecutorEnd : standard_ExecutorEnd) (queryDesc);
-	GateLeadCallbacks(false);
+	GateLeadCallbacks(false, is_foreign);
 	GateAfterStatement();
 }
 

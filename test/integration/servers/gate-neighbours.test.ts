@@ -117,6 +117,19 @@ describe('the commit gate beside other libraries', { concurrency: false, skip },
     });
   }
 
+  test('lets a session follow the configuration again after it has reset its settings on a permit', async () => {
+    await run(`alter role postgres set synchronous_commit = off`);
+    await lapse();
+    const client = await session();
+    for (const sql of ['set synchronous_commit = on', 'discard all', 'insert into t values (0)'])
+      await client.query(sql);
+    const { rows } = await client.query(
+      `select setting, source from pg_settings where name = 'synchronous_commit'`,
+    );
+    await run('alter role postgres reset synchronous_commit');
+    assert.deepEqual(rows, [{ setting: 'off', source: 'user' }]);
+  });
+
   test('leaves reads, NOTIFY and VACUUM alone, although a library might write at their commit', async () => {
     await run('create table emptied as select generate_series(1, 1000); delete from emptied');
     await order(0, 20);
@@ -150,7 +163,7 @@ describe('the commit gate beside other libraries', { concurrency: false, skip },
       `begin; ${foreign}; ${local}; commit`,
       `with near as (${local}) ${foreign}`,
       `do $$ begin ${local}; ${foreign}; commit; end $$`,
-      `do $$ begin for i in 1 .. 2000 loop ${local}; end loop; ${foreign}; end $$`,
+      `do $$ begin for i in 1 .. 2500 loop ${local}; end loop; ${foreign}; commit; end $$`,
       'insert into deferred values (1)',
     ])
       await assert.rejects(run(sql), closed, sql);

@@ -247,6 +247,8 @@ describe('the commit gate', { concurrency: false, skip }, () => {
   test('lets a deferred cancel request stop only work that follows the commit', async () => {
     const commit = 'insert into t values (50); commit';
     const client = await session();
+    await run('create table locked ()');
+    await (await session()).query('begin; lock locked');
     const notices: unknown[] = [];
     client.on('notice', ({ message }) => notices.push(message));
     // Writing to the log makes PostgreSQL look for a cancel request.
@@ -258,6 +260,7 @@ describe('the commit gate', { concurrency: false, skip }, () => {
       [`begin; ${commit}; insert into t values (-50)`, '57014'],
       [`do $$ begin ${commit}; create table never (); end $$`, '57014'],
       [`do $$ begin ${commit}; loop end loop; end $$`, '57014'],
+      [`begin; ${commit}; table locked`, '57014'],
     ] as const) {
       pair.standby.freeze();
       const wait = await waiting(client, sql, 'SyncRep');
@@ -266,8 +269,25 @@ describe('the commit gate', { concurrency: false, skip }, () => {
       assert.equal(await wait.outcome, expected, sql);
       await client.query('select pg_sleep(0.15)');
     }
-    assert.deepEqual([(await run('select from t where g = 50')).length, await has(-50)], [6, false]);
+    assert.deepEqual([(await run('select from t where g = 50')).length, await has(-50)], [7, false]);
     assert.deepEqual(notices, []);
+  });
+
+  test("survives a flood of cancel requests during each session's first commit", async () => {
+    const before = await show('gate_run');
+    for (let i = 0; i < 40; i++) {
+      const client = await session();
+      const [{ pid }] = (await client.query('select pg_backend_pid() as pid')).rows;
+      await client.query('begin; insert into t values (51)');
+      const outcome = client.query('commit').then(
+        () => 'success',
+        ({ code, message }) => code ?? message,
+      );
+      for (const end = performance.now() + 3; performance.now() < end; ) process.kill(pid, 'SIGINT');
+      assert.match(await outcome, /^(success|57014)$/);
+      await client.end();
+    }
+    assert.equal(await show('gate_run'), before);
   });
 
   test('makes commits wait for standbys while the checkpointer has not read the setting', async () => {
