@@ -1,14 +1,18 @@
 // Installs programs of Debian 13 into a folder. Debian 12's PgBouncer is too old for prepared statements.
 import { mkdirSync, readdirSync, readlinkSync, realpathSync, rmSync, symlinkSync } from 'node:fs';
+import { machine } from 'node:os';
 import { basename, join } from 'node:path';
 import { downloadDebianPackages, downloadWithDependencies } from './debian-files.mjs';
 import { installOnce, output, settingsForSuites, useOwnLibraries, writeLauncher } from './debian-release.mjs';
 
-/** Unpacks `packages` into `place`, with those of their dependencies whose file names match `dependencies`. */
-function unpack(packages, dependencies, place, work) {
-  const command = [...downloadWithDependencies, ...packages];
-  const isNeeded = (name) => dependencies.test(name) || packages.includes(name.split('_')[0]);
-  for (const file of downloadDebianPackages([command], work, settingsForSuites(['trixie'], work)))
+/**
+ * Unpacks `packages` into `place`, with those of their dependencies whose file names match `dependencies`.
+ * The packages of `alone` come without their dependencies.
+ */
+function unpack(packages, dependencies, place, work, alone = []) {
+  const commands = [[...downloadWithDependencies, ...packages], ...alone.map((name) => ['download', name])];
+  const isNeeded = (name) => dependencies.test(name) || [...packages, ...alone].includes(name.split('_')[0]);
+  for (const file of downloadDebianPackages(commands, work, settingsForSuites(['trixie'], work)))
     if (isNeeded(basename(file))) output('dpkg-deb', ['--extract', file, place]);
 }
 
@@ -92,4 +96,30 @@ export function debian13Drivers(place) {
     },
   );
   return isInstalled ? bin : null;
+}
+
+/**
+ * PostgreSQL 17 with its headers, PostGIS, pg_cron, pgaudit, pgvector and PL/Python, or null if they cannot be had.
+ * PL/Python finds its standard library only with `environment`. The first call installs them.
+ */
+export function debian13Server(place) {
+  const binDirectory = join(place, 'usr/lib/postgresql/17/bin');
+  const packages = [
+    ...['', '-postgis-3', '-cron', '-pgaudit', '-pgvector'].map((end) => `postgresql-17${end}`),
+    'postgresql-plpython3-17',
+  ];
+  const source = { what: 'PostgreSQL 17 and its extensions', from: 'Debian 13', place };
+  const isInstalled = installOnce(source, (work) => {
+    const headers = ['postgresql-server-dev-17', 'libpq-dev'];
+    unpack(packages, /^(lib(?!perl|.*-perl_)|zlib|postgresql-(client-)?17)/, place, work, headers);
+    keepLinksInside(place);
+    // Debian's update-alternatives would make these links, and those to BLAS and LAPACK.
+    const extensions = join(place, 'usr/share/postgresql/17/extension');
+    for (const name of readdirSync(extensions).filter((one) => one.endsWith('-3.control')))
+      symlinkSync(name, join(extensions, name.replace('-3.', '.')));
+    const algebra = ['blas', 'lapack'].map((name) => join(place, `usr/lib/${machine()}-linux-gnu`, name));
+    const programs = readdirSync(binDirectory).map((name) => join(binDirectory, name));
+    useOwnLibraries(programs, place, work, algebra);
+  });
+  return isInstalled ? { binDirectory, environment: { PYTHONHOME: join(place, 'usr') } } : null;
 }

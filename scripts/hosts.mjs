@@ -1,6 +1,6 @@
 // `npm run hosts [-- PATTERN]`: installs the .deb or .rpm on Debian hosts with systemd as PID 1, and runs test/hosts.
 // The hosts are systemd-nspawn containers in network namespaces, so this needs root.
-// test/hosts/applications runs real drivers against a cluster on loopback, and needs neither those hosts nor root.
+// test/hosts/applications and test/hosts/libraries run on loopback, and need neither those hosts nor root.
 import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -16,7 +16,7 @@ import { Programs } from './tests/programs.mjs';
 import { minute, round } from './tests/rounds.mjs';
 import { finish } from './tests/summary.mjs';
 
-const usage = `npm run hosts [-- PATTERN]   (root only, except for the pattern applications)
+const usage = `npm run hosts [-- PATTERN]   (root only, except for the patterns applications and libraries)
   PATTERN   run only the files of test/hosts whose path contains it
   --case TEXT   run only the first step of a cluster, and those whose name contains TEXT`;
 const { values, positionals } = readArguments({
@@ -27,8 +27,9 @@ const { values, positionals } = readArguments({
 const [pattern = ''] = positionals;
 const jobs = jobsIn('hosts', pattern);
 if (jobs.length === 0) wrongUsage(`no file of test/hosts has "${pattern}" in its path`, usage);
-const isOnLoopback = ({ name }) => name === 'hosts/applications';
-const onHosts = jobs.filter((job) => !isOnLoopback(job));
+const withApplications = jobs.filter(({ name }) => name === 'hosts/applications');
+const withLibraries = jobs.filter(({ name }) => name.startsWith('hosts/libraries'));
+const onHosts = jobs.filter((job) => ![...withApplications, ...withLibraries].includes(job));
 if (onHosts.length > 0 && process.getuid() !== 0) wrongUsage('only root can boot the hosts', usage);
 const needs = {
   debootstrap: 'debootstrap',
@@ -124,18 +125,29 @@ async function runOnHosts() {
   });
 }
 
-async function runOnLoopback() {
+async function runApplications() {
   await Programs.prepare(['applications']);
   const environment = { PGKEEPER_TEST_BIN: process.env.PGKEEPER_TEST_BIN ?? (await anyServer()) ?? '' };
-  await round('applications with real drivers', withEnvironment(jobs.filter(isOnLoopback), environment), {
+  await round('applications with real drivers', withEnvironment(withApplications, environment), {
     concurrency: 1,
     timeoutMs: 10 * minute,
+  });
+}
+
+async function runLibraries() {
+  const environment =
+    (await Programs.prepare(['mainPaths'])).serverWithLibraries() ??
+    wrongUsage("the libraries need Debian 13's PostgreSQL, which apt fetches", usage);
+  await round('the commit gate beside other libraries', withEnvironment(withLibraries, environment), {
+    concurrency: 1,
+    timeoutMs: 15 * minute,
   });
 }
 
 installDependencies();
 compile();
 build();
-if (jobs.some(isOnLoopback)) await runOnLoopback();
+if (withApplications.length > 0) await runApplications();
+if (withLibraries.length > 0) await runLibraries();
 if (onHosts.length > 0) await runOnHosts();
 finish([]);

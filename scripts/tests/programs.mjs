@@ -4,7 +4,7 @@ import { chmodSync, existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } 
 import { machine } from 'node:os';
 import { delimiter, dirname, join, resolve } from 'node:path';
 import { condaInstall } from '../conda.mjs';
-import { debian13Drivers, debian13Patroni, debian13Proxies } from '../debian-13.mjs';
+import { debian13Drivers, debian13Patroni, debian13Proxies, debian13Server } from '../debian-13.mjs';
 import { debianManagers, debianServerHeaders, unpackDebianPackages } from '../debian-files.mjs';
 import { quoted, writeLauncher } from '../debian-release.mjs';
 import { debianUnstableServer, toolsOf } from '../debian-server.mjs';
@@ -218,6 +218,12 @@ export class Programs {
       condaServer(newestMajor, this.#folder, { isOptional: true }) ??
       debianUnstableServer(newestMajor, join(this.#folder, 'servers', `debian-${newestMajor}`))
     );
+  }
+
+  /** The environment for Debian 13's PostgreSQL with the libraries of test/hosts/libraries, or null. */
+  serverWithLibraries() {
+    const server = debian13Server(join(this.#folder, 'programs', 'debian-13-server'));
+    return server === null ? null : { ...server.environment, PGKEEPER_TEST_BIN: server.binDirectory };
   }
 
   /** The newest major version that can be had. */
