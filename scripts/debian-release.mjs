@@ -18,10 +18,13 @@ function mirror() {
   return uri;
 }
 
-/** Settings with which apt knows only these suites, and takes no package for installed. */
-export function settingsForSuites(suites, work, preferences = '') {
+/**
+ * Settings with which apt knows only these suites, and takes no package for installed.
+ * With the `type` deb-src, it knows their source packages instead.
+ */
+export function settingsForSuites(suites, work, { preferences = '', type = 'deb' } = {}) {
   const files = {
-    SourceList: suites.map((suite) => `deb [signed-by=${keyring}] ${mirror()} ${suite} main\n`).join(''),
+    SourceList: suites.map((suite) => `${type} [signed-by=${keyring}] ${mirror()} ${suite} main\n`).join(''),
     Preferences: preferences,
     Status: '',
   };

@@ -16,7 +16,7 @@ function download(major, work) {
   return downloadDebianPackages(
     commands,
     work,
-    settingsForSuites(['sid', 'experimental'], work, preferences),
+    settingsForSuites(['sid', 'experimental'], work, { preferences }),
   );
 }
 

@@ -77,7 +77,9 @@ export class InstalledCluster extends TestCluster {
   #execute({ server, worker }: TestNode, args: readonly string[]) {
     const onHost = server.namespace === null ? [] : ['ip', 'netns', 'exec', server.namespace];
     const [program = '', ...rest] = [...onHost, process.execPath, worker.program, ...args];
-    return promisify(execFile)(program, rest, { env: environment({ PGDATA: server.dataDirectory }) });
+    return promisify(execFile)(program, rest, {
+      env: environment({ ...server.environment, PGDATA: server.dataDirectory }),
+    });
   }
 
   protected override workerConninfo(): null {

@@ -19,6 +19,7 @@ function run(script: string, ...args: readonly string[]) {
 const programs = [
   ['scripts/test.mjs', 'npm test'],
   ['scripts/faults.mjs', 'npm run faults'],
+  ['scripts/regress.mjs', 'npm run regress'],
   ['build/test/simulation/runs/soak.js', 'npm run soak'],
   ['build/test/bench/main.js', 'npm run bench'],
 ] as const;
@@ -44,6 +45,7 @@ test('a non-numeric value, a folder without programs and an extra argument are r
     ['build/test/bench/main.js', ['--bin', '/nowhere'], /^--bin: \/nowhere holds no initdb\n/],
     ['scripts/test.mjs', ['--rest', '--changed'], /^--rest and --changed exclude each other\n/],
     ['scripts/faults.mjs', ['--records'], /^Option '--records <value>' argument missing\n/],
+    ['scripts/regress.mjs', ['--major', '9'], /^--major takes a version from \d+ to \d+, not "9"\n/],
   ] as const) {
     const { status, stderr } = run(script, ...args);
     assert.equal(status, 2, stderr);

@@ -1,0 +1,63 @@
+/*
+ * A library that refuses what the manual lists for a master on its permit, and
+ * does nothing else.  It shares no code with the commit gate, so a server with
+ * it shows what the suites must print on the permit.
+ */
+#include "postgres.h"
+
+#include "catalog/objectaccess.h"
+#include "fmgr.h"
+#include "tcop/utility.h"
+#include "utils/fmgroids.h"
+
+PG_MODULE_MAGIC;
+
+void		_PG_init(void);
+
+static void
+refuse(void)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
+			 errmsg("cannot run this statement while the pgkeeper worker has no lease")));
+}
+
+static bool
+is_listed(Node *stmt)
+{
+	if (IsA(stmt, CopyStmt))
+		return ((CopyStmt *) stmt)->is_from && ((CopyStmt *) stmt)->is_program;
+	return IsA(stmt, CreatedbStmt) || IsA(stmt, AlterDatabaseStmt) || IsA(stmt, DropdbStmt) ||
+		IsA(stmt, CreateTableSpaceStmt) || IsA(stmt, DropTableSpaceStmt) ||
+		IsA(stmt, CreateSubscriptionStmt) || IsA(stmt, AlterSubscriptionStmt) ||
+		IsA(stmt, DropSubscriptionStmt);
+}
+
+static void
+check_statement(PlannedStmt *pstmt, const char *queryString,
+				bool readOnlyTree, ProcessUtilityContext context,
+				ParamListInfo params, QueryEnvironment *queryEnv,
+				DestReceiver *dest, QueryCompletion *qc)
+{
+	if (is_listed(pstmt->utilityStmt))
+		refuse();
+	standard_ProcessUtility(pstmt, queryString, readOnlyTree, context, params,
+							queryEnv, dest, qc);
+}
+
+/* The suites call none of the manual's other functions. */
+static void
+check_function(ObjectAccessType access, Oid classId, Oid objectId,
+			   int subId, void *arg)
+{
+	if (access == OAT_FUNCTION_EXECUTE &&
+		(objectId == F_SETVAL_REGCLASS_INT8 || objectId == F_SETVAL_REGCLASS_INT8_BOOL))
+		refuse();
+}
+
+void
+_PG_init(void)
+{
+	ProcessUtility_hook = check_statement;
+	object_access_hook = check_function;
+}

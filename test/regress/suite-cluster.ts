@@ -1,0 +1,79 @@
+/** The cluster for PostgreSQL's suites: three nodes from `init` and `join`, with the gate and with sync on. */
+import assert from 'node:assert/strict';
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import type { TestServer } from '../../src/testbed/server.js';
+import { until } from '../../src/testbed/until.js';
+import { program } from '../support/command-line.js';
+import { gateFolder, gateSettings, whyNoGate } from '../support/gate-module.js';
+import { InstalledCluster } from '../support/installed-cluster.js';
+import { installation } from '../support/setup-host.js';
+import { createDatabase, resultsFolder, suites } from './suite.js';
+
+const crash =
+  /^.*(TRAP: |PANIC: |was terminated by signal|terminating any other active server processes).*/gm;
+
+/** A crash restart keeps the postmaster, but replaces the checkpointer. */
+const identitySql = `select pg_postmaster_start_time()::text as started, pg_is_in_recovery() as is_standby,
+  (select pid from pg_stat_activity where backend_type = 'checkpointer') as checkpointer`;
+
+export class SuiteCluster extends InstalledCluster {
+  #identities: unknown;
+
+  constructor(settings: Readonly<Record<string, string>> = {}) {
+    super({
+      nodes: 3,
+      installation,
+      program,
+      syncNames: 'ANY 1 (*)',
+      // The suite's subscriptions name no host. They must not reach another server of this machine.
+      environmentOf: () => ({ PGHOST: this.folder }),
+      settings: {
+        ...gateSettings(gateFolder(installation) ?? assert.fail(whyNoGate)),
+        max_prepared_transactions: '10',
+        log_line_prefix: '%m [%p] %a %e ',
+        ...settings,
+      },
+    });
+  }
+
+  get masterServer(): TestServer {
+    return this.node('n1').server;
+  }
+
+  override async create(): Promise<void> {
+    await super.create();
+    const sql = `select current_setting('debug_assertions') as assertions, current_setting('pg_keeper.gate_state') as gate`;
+    assert.deepEqual(await this.masterServer.query(sql), [{ assertions: 'on', gate: 'open' }]);
+    this.#identities = await this.#readIdentities();
+    for (const suite of suites) await createDatabase(suite, this.masterServer);
+  }
+
+  /** No server has crashed, restarted or changed its role, and the standbys have replayed all WAL. */
+  async assertUnharmed(): Promise<void> {
+    for (const { name, server } of this.nodes) {
+      assert.match(server.log(), /database system is ready to accept/, `${name} logs elsewhere`);
+      assert.deepEqual(server.log().match(crash), null, `${name} has crashed`);
+    }
+    assert.deepEqual(await this.#readIdentities(), this.#identities);
+    const [end] = await this.masterServer.query('select pg_current_wal_flush_lsn() as lsn');
+    for (const { name, server } of this.nodes.filter((node) => node.server !== this.masterServer)) {
+      const sql = 'select where pg_last_wal_replay_lsn() >= $1';
+      const hasReplayed = async () => (await server.poll(sql, [end?.['lsn']])).length > 0;
+      await until(`${name} has replayed all WAL`, hasReplayed, 120_000);
+    }
+  }
+
+  saveLogs(label: string): void {
+    const folder = join(resultsFolder, `${label}-logs`);
+    mkdirSync(folder, { recursive: true });
+    for (const { name, server, worker } of this.nodes) {
+      writeFileSync(join(folder, `${name}-server.log`), server.log());
+      writeFileSync(join(folder, `${name}-worker.log`), worker.log());
+    }
+  }
+
+  #readIdentities(): Promise<unknown> {
+    return Promise.all(this.nodes.map(({ server }) => server.query(identitySql)));
+  }
+}
