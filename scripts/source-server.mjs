@@ -52,6 +52,8 @@ function install(major, { source, prefix }, work) {
   make();
   for (const suite of ['regress', 'isolation']) make('-C', `src/test/${suite}`);
   make('install');
+  // The registry needs it.
+  make('-C', 'contrib/dblink', 'install');
 }
 
 /** The folders `bin` and `source` of this major version, or null. The first call builds it in `place`. */

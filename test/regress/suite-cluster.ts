@@ -21,13 +21,13 @@ export class SuiteCluster extends InstalledCluster {
   #identities: unknown;
 
   constructor(settings: Readonly<Record<string, string>> = {}) {
+    const settingsOf: Record<string, Record<string, string>> = {};
     super({
       nodes: 3,
       installation,
       program,
       syncNames: 'ANY 1 (*)',
-      // The suite's subscriptions name no host. They must not reach another server of this machine.
-      environmentOf: () => ({ PGHOST: this.folder }),
+      settingsOf,
       settings: {
         ...gateSettings(gateFolder(installation) ?? assert.fail(whyNoGate)),
         max_prepared_transactions: '10',
@@ -35,6 +35,13 @@ export class SuiteCluster extends InstalledCluster {
         ...settings,
       },
     });
+    for (const name of ['n1', 'n2', 'n3'])
+      settingsOf[name] = { log_directory: join(this.folder, name), log_filename: 'postgres.log' };
+  }
+
+  /** The suite's subscriptions name no host. They must not reach another server of this machine. */
+  protected override commandEnvironment(): Record<string, string> {
+    return { PGHOST: this.folder };
   }
 
   get masterServer(): TestServer {

@@ -77,9 +77,13 @@ export class InstalledCluster extends TestCluster {
   #execute({ server, worker }: TestNode, args: readonly string[]) {
     const onHost = server.namespace === null ? [] : ['ip', 'netns', 'exec', server.namespace];
     const [program = '', ...rest] = [...onHost, process.execPath, worker.program, ...args];
-    return promisify(execFile)(program, rest, {
-      env: environment({ ...server.environment, PGDATA: server.dataDirectory }),
-    });
+    const env = environment({ ...this.commandEnvironment(), PGDATA: server.dataDirectory });
+    return promisify(execFile)(program, rest, { env });
+  }
+
+  /** More variables for the commands, and so for the servers that they start. The workers do not get them. */
+  protected commandEnvironment(): Record<string, string> {
+    return {};
   }
 
   protected override workerConninfo(): null {
