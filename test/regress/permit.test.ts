@@ -7,7 +7,7 @@ import { after, before, describe, test } from 'node:test';
 import { permitOf, untilPermit, untilSpared } from '../support/permit.js';
 import { installation } from '../support/setup-host.js';
 import { createTablespace, runOnReference } from './reference.js';
-import { outputOf, runSuite, type SuiteResult, suites } from './suite.js';
+import { outputOf, type SuiteResult, suites } from './suite.js';
 import { SuiteCluster } from './suite-cluster.js';
 
 const refusal = 'ERROR:  cannot run this statement while the pgkeeper worker has no lease';
@@ -31,7 +31,7 @@ function assertSameOutput(name: string, onPermit: SuiteResult, reference: SuiteR
 
 describe(`PostgreSQL ${installation.version} with assertions, on the permit`, () => {
   // Each refusal takes T, so T is short. The standbys of a busy machine may need longer for a confirmation.
-  const cluster = new SuiteCluster({
+  const cluster = new SuiteCluster('permit', {
     'pg_keeper.keepalive_time': '1s',
     'pg_keeper.keepalive_count': '2',
     'pg_keeper.hold_time': '30s',
@@ -47,14 +47,11 @@ describe(`PostgreSQL ${installation.version} with assertions, on the permit`, ()
     inUseAt = performance.now();
   });
 
-  after(async () => {
-    cluster.saveLogs('permit');
-    await cluster.remove();
-  });
+  after(() => cluster.remove());
 
   for (const suite of suites)
-    test(`${suite.name}: only the listed refusals differ`, async (context) => {
-      const result = await runSuite(suite, cluster.masterServer, 'permit');
+    test(`${suite.name}: only the listed refusals differ, and no server is harmed`, async (context) => {
+      const result = await cluster.runSuite(suite);
       const { passed, differing, folder } = result;
       const counts = differing.map((name) => ({ name, refusals: refusalsIn(outputOf(result, name)) }));
       context.diagnostic(`${passed.length} of ${passed.length + differing.length} tests pass`);
@@ -80,8 +77,4 @@ describe(`PostgreSQL ${installation.version} with assertions, on the permit`, ()
     assert.equal(refusalsIn(log.replaceAll(` 25006 ${refusal}`, '')), 0);
     assert.equal(log.match(/^.*cannot commit because the commit gate.*/gm), null);
   });
-
-  cluster.step('no server has crashed or restarted, and the standbys have replayed everything', () =>
-    cluster.assertUnharmed(),
-  );
 });

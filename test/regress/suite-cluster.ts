@@ -1,14 +1,15 @@
 /** The cluster for PostgreSQL's suites: three nodes from `init` and `join`, with the gate and with sync on. */
 import assert from 'node:assert/strict';
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { TestServer } from '../../src/testbed/server.js';
 import { until } from '../../src/testbed/until.js';
+import { atExit } from '../support/at-exit.js';
 import { program } from '../support/command-line.js';
 import { gateFolder, gateSettings, whyNoGate } from '../support/gate-module.js';
 import { InstalledCluster } from '../support/installed-cluster.js';
 import { installation } from '../support/setup-host.js';
-import { createDatabase, resultsFolder, suites } from './suite.js';
+import { createDatabase, resultsFolder, runSuite, type Suite, type SuiteResult, suites } from './suite.js';
 
 const crash =
   /^.*(TRAP: |PANIC: |was terminated by signal|terminating any other active server processes).*/gm;
@@ -18,9 +19,11 @@ const identitySql = `select pg_postmaster_start_time()::text as started, pg_is_i
   (select pid from pg_stat_activity where backend_type = 'checkpointer') as checkpointer`;
 
 export class SuiteCluster extends InstalledCluster {
+  readonly #label: string;
   #identities: unknown;
 
-  constructor(settings: Readonly<Record<string, string>> = {}) {
+  /** `label` names the folders with the results. */
+  constructor(label: string, settings: Readonly<Record<string, string>> = {}) {
     const settingsOf: Record<string, Record<string, string>> = {};
     super({
       nodes: 3,
@@ -35,6 +38,9 @@ export class SuiteCluster extends InstalledCluster {
         ...settings,
       },
     });
+    this.#label = label;
+    // A run that hangs is ended by a signal.
+    atExit(() => this.#saveLogs());
     for (const name of ['n1', 'n2', 'n3'])
       settingsOf[name] = { log_directory: join(this.folder, name), log_filename: 'postgres.log' };
   }
@@ -56,11 +62,25 @@ export class SuiteCluster extends InstalledCluster {
     for (const suite of suites) await createDatabase(suite, this.masterServer);
   }
 
+  /** Runs the suite on the master. It fails if a server is harmed, also by an earlier suite. */
+  async runSuite(suite: Suite): Promise<SuiteResult> {
+    await this.#assertUnharmed();
+    const result = await runSuite(suite, this.masterServer, this.#label);
+    await this.#assertUnharmed();
+    return result;
+  }
+
+  override remove(): Promise<void> {
+    this.#saveLogs();
+    return super.remove();
+  }
+
   /** No server has crashed, restarted or changed its role, and the standbys have replayed all WAL. */
-  async assertUnharmed(): Promise<void> {
+  async #assertUnharmed(): Promise<void> {
     for (const { name, server } of this.nodes) {
       assert.match(server.log(), /database system is ready to accept/, `${name} logs elsewhere`);
-      assert.deepEqual(server.log().match(crash), null, `${name} has crashed`);
+      const crashes = server.log().match(crash) ?? [];
+      assert.equal(crashes.length, 0, `${name} has crashed:\n${crashes.join('\n')}`);
     }
     assert.deepEqual(await this.#readIdentities(), this.#identities);
     const [end] = await this.masterServer.query('select pg_current_wal_flush_lsn() as lsn');
@@ -71,8 +91,9 @@ export class SuiteCluster extends InstalledCluster {
     }
   }
 
-  saveLogs(label: string): void {
-    const folder = join(resultsFolder, `${label}-logs`);
+  #saveLogs(): void {
+    if (!existsSync(this.folder)) return;
+    const folder = join(resultsFolder, `${this.#label}-logs`);
     mkdirSync(folder, { recursive: true });
     for (const { name, server, worker } of this.nodes) {
       writeFileSync(join(folder, `${name}-server.log`), server.log());
