@@ -12,7 +12,7 @@ import { finish } from './tests/summary.mjs';
 import { newestMajor, oldestMajor } from './tests/versions.mjs';
 
 const usage = `npm run regress [-- [PATTERN] [options]]
-  PATTERN       lease or permit: run only that file of test/regress
+  PATTERN       lease, permit or two-phase: run only that file of test/regress
   --suite NAME  regress or isolation: run only that suite
   --major N     the major version of PostgreSQL; Debian must have its source (default 17)`;
 const { values, positionals } = readArguments({

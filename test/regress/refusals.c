@@ -1,5 +1,5 @@
 /*
- * A library that refuses what the manual lists for a master on its permit, and
+ * A library that refuses what docs/gate.md lists for a master on its permit, and
  * does nothing else.  It shares no code with the commit gate, so a server with
  * it shows what the suites must print on the permit.
  */
@@ -23,14 +23,41 @@ refuse(void)
 }
 
 static bool
+sets(List *options, const char *name)
+{
+	for (int i = 0; i < list_length(options); i++)
+		if (strcmp(list_nth_node(DefElem, options, i)->defname, name) == 0)
+			return true;
+	return false;
+}
+
+static bool
+is_refresh(AlterSubscriptionType kind)
+{
+#if PG_VERSION_NUM >= 190000
+	return kind == ALTER_SUBSCRIPTION_REFRESH_PUBLICATION || kind == ALTER_SUBSCRIPTION_REFRESH_SEQUENCES;
+#else
+	return kind == ALTER_SUBSCRIPTION_REFRESH;
+#endif
+}
+
+static bool
 is_listed(Node *stmt)
 {
 	if (IsA(stmt, CopyStmt))
 		return ((CopyStmt *) stmt)->is_from && ((CopyStmt *) stmt)->is_program;
-	return IsA(stmt, CreatedbStmt) || IsA(stmt, AlterDatabaseStmt) || IsA(stmt, DropdbStmt) ||
+	if (IsA(stmt, AlterDatabaseStmt))
+		return sets(((AlterDatabaseStmt *) stmt)->options, "tablespace");
+	if (IsA(stmt, AlterSubscriptionStmt))
+	{
+		AlterSubscriptionStmt *alter = (AlterSubscriptionStmt *) stmt;
+
+		return alter->publication != NIL || is_refresh(alter->kind) ||
+			sets(alter->options, "failover") || sets(alter->options, "two_phase");
+	}
+	return IsA(stmt, CreatedbStmt) || IsA(stmt, DropdbStmt) ||
 		IsA(stmt, CreateTableSpaceStmt) || IsA(stmt, DropTableSpaceStmt) ||
-		IsA(stmt, CreateSubscriptionStmt) || IsA(stmt, AlterSubscriptionStmt) ||
-		IsA(stmt, DropSubscriptionStmt);
+		IsA(stmt, CreateSubscriptionStmt) || IsA(stmt, DropSubscriptionStmt);
 }
 
 static void

@@ -64,9 +64,9 @@ export class SuiteCluster extends InstalledCluster {
 
   /** Runs the suite on the master. It fails if a server is harmed, also by an earlier suite. */
   async runSuite(suite: Suite): Promise<SuiteResult> {
-    await this.#assertUnharmed();
+    await this.assertUnharmed();
     const result = await runSuite(suite, this.masterServer, this.#label);
-    await this.#assertUnharmed();
+    await this.assertUnharmed();
     return result;
   }
 
@@ -76,7 +76,7 @@ export class SuiteCluster extends InstalledCluster {
   }
 
   /** No server has crashed, restarted or changed its role, and the standbys have replayed all WAL. */
-  async #assertUnharmed(): Promise<void> {
+  async assertUnharmed(): Promise<void> {
     for (const { name, server } of this.nodes) {
       assert.match(server.log(), /database system is ready to accept/, `${name} logs elsewhere`);
       const crashes = server.log().match(crash) ?? [];
