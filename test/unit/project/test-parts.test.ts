@@ -26,7 +26,7 @@ test('the two parts share no run, and have every test file that needs no command
     [],
   );
   const files = readdirSync(join(packageFolder, 'test'), { recursive: true, encoding: 'utf8' })
-    .filter((path) => path.endsWith('.test.ts') && !/^(packages|hosts|containers)\//.test(path))
+    .filter((path) => path.endsWith('.test.ts') && !/^(packages|hosts|containers|regress)\//.test(path))
     .map((path) => path.replace('.test.ts', ''));
   assert.deepEqual([...main, ...rest].map((title) => title.split(' ')[0]).sort(), files.sort());
   assert.match(
