@@ -1,5 +1,6 @@
 /** The commit gate of each node. Pure. */
 
+import { majorOfNumber, olderGateCanCrash } from '../../../core/formats/postgres-versions.js';
 import type { Observation } from '../../../core/model/types.js';
 import { shellWord } from '../../../terminal/command-advice.js';
 import { answered, type ClusterPoll, syncOf } from '../../polls/cluster-poll.js';
@@ -52,7 +53,7 @@ function gateTroubles(cluster: ClusterPoll): readonly Finding[] {
 
 function knownFaults({ gateVersion, serverVersion }: Answered): readonly string[] {
   if (typeof gateVersion !== 'number') return [];
-  const canCrash = gateVersion < 5 && Math.floor(serverVersion / 10_000) === 17;
+  const canCrash = gateVersion < 5 && olderGateCanCrash(majorOfNumber(serverVersion));
   return [
     ...(canCrash
       ? ['a client may crash the server by cancelling a query beside a library such as PostGIS']
