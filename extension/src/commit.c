@@ -25,14 +25,24 @@
 #include "tcop/tcopprot.h"
 #include "utils/acl.h"
 #include "utils/guc.h"
+#include "utils/wait_event.h"
 
 #include "gate.h"
 #include "permit.h"
 
-#define STANDBY_POLL_MS 2
+#define MAX_STANDBY_POLL_MS 20
 #define MAX_POLL_MS 100
 /* After a longer wait, a subscription's publisher may have ended the connection. */
 #define MAX_QUICK_WAIT_MS 1000
+
+/* The position in the WAL that the standbys must confirm. */
+typedef enum Position
+{
+	COMMIT_END,
+	/* The end of the record of COMMIT PREPARED or ROLLBACK PREPARED. */
+	FINISH_END,
+	FLUSH_POSITION
+} Position;
 
 /* What the gate knows of the present transaction. */
 typedef struct CommitState
@@ -200,18 +210,22 @@ standbys_have(XLogRecPtr lsn, bool is_commit)
  * PostgreSQL's wait for standbys may have ended too early, or never begun: the
  * checkpointer was late (standby_names.c), or a cancel request came just before
  * the commit (cancel.c).  So wait again, and poll while PostgreSQL sees nothing
- * to wait for.
+ * to wait for.  Its queue allows one process for each position, so only the end
+ * of this process's own record may enter it.
  */
 static void
-wait_for_standbys(XLogRecPtr lsn, bool is_commit)
+wait_for_standbys(XLogRecPtr lsn, Position position)
 {
-	for (bool is_first = true;
+	bool		is_commit = position == COMMIT_END;
+
+	for (int pause_ms = 0;
 		 !ProcDiePending && GateIsArmed() && GateNeedsStandbys() && !standbys_have(lsn, is_commit);
-		 is_first = false)
+		 pause_ms = Min(MAX_STANDBY_POLL_MS, pause_ms + 1))
 	{
-		if (!is_first)
-			GateSleep(STANDBY_POLL_MS);
-		SyncRepWaitForLSN(lsn, is_commit);
+		if (pause_ms > 0)
+			GateSleep(pause_ms, position == FLUSH_POSITION ? WAIT_EVENT_SYNC_REP : PG_WAIT_EXTENSION);
+		if (position != FLUSH_POSITION)
+			SyncRepWaitForLSN(lsn, is_commit);
 	}
 }
 
@@ -254,18 +268,18 @@ wait_to_answer(XLogRecPtr lsn, bool *is_late)
 		if (ProcDiePending)
 			return false;
 		*is_late |= pause_ms == MAX_POLL_MS;
-		GateSleep(pause_ms);
+		GateSleep(pause_ms, PG_WAIT_EXTENSION);
 	}
 	return true;
 }
 
 /* The second check.  Interrupts must be held. */
 static void
-confirm(XLogRecPtr lsn, bool is_commit)
+confirm(XLogRecPtr lsn, Position position)
 {
 	bool		is_late = xact.raised_at != 0 && GateNow() - xact.raised_at > MAX_QUICK_WAIT_MS;
 
-	wait_for_standbys(lsn, is_commit);
+	wait_for_standbys(lsn, position);
 
 	/*
 	 * A termination or the postmaster's death has cut that wait short.  For
@@ -351,10 +365,10 @@ void
 GateEndCommit(void)
 {
 	if (xact.has_commit_record ? xact.is_admitted : has_written_late())
-		confirm(XactLastCommitEnd, true);
+		confirm(XactLastCommitEnd, COMMIT_END);
 	else if (xact.is_admitted)
 		/* The record's end is no longer known, but it is flushed. */
-		confirm(GateFlushPosition(), false);
+		confirm(GateFlushPosition(), FLUSH_POSITION);
 	GateAllowCancel(false);
 	xact = (CommitState) {0};
 }
@@ -381,7 +395,7 @@ GateAfterFinishPrepared(void)
 {
 	HOLD_INTERRUPTS();
 	if (xact.is_admitted)
-		confirm(XactLastRecEnd, false);
+		confirm(XactLastRecEnd, FINISH_END);
 	GateAllowCancel(false);
 	xact = (CommitState) {0};
 	RESUME_INTERRUPTS();

@@ -238,11 +238,11 @@ GateIsOpen(bool needs_lease)
  * a PANIC after the commit record.
  */
 void
-GateSleep(long timeout_ms)
+GateSleep(long timeout_ms, uint32 wait_event)
 {
 	int			events = WaitLatch(MyLatch,
 								   WL_LATCH_SET | WL_TIMEOUT | WL_POSTMASTER_DEATH,
-								   timeout_ms, PG_WAIT_EXTENSION);
+								   timeout_ms, wait_event);
 
 	ResetLatch(MyLatch);
 	if (events & WL_POSTMASTER_DEATH)
@@ -271,7 +271,7 @@ GateWait(bool needs_lease)
 		CHECK_FOR_INTERRUPTS();
 		ConditionVariablePrepareToSleep(&gate->changed);
 		if (!GateIsOpen(needs_lease))
-			GateSleep(GATE_WAIT_SLICE_MS);
+			GateSleep(GATE_WAIT_SLICE_MS, PG_WAIT_EXTENSION);
 		ConditionVariableCancelSleep();
 		is_open = GateIsOpen(needs_lease);
 	} while (!is_open && !ProcDiePending && GateNow() < deadline);

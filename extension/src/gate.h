@@ -28,7 +28,7 @@ extern bool GateNeedsStandbys(void);
 extern bool GateIsArmed(void);
 extern bool GateHasLease(void);
 extern bool GateIsOpen(bool needs_lease);
-extern void GateSleep(long timeout_ms);
+extern void GateSleep(long timeout_ms, uint32 wait_event);
 extern bool GateWait(bool needs_lease);
 extern void GateReportClosed(void);
 extern const char *GateShowState(void);
