@@ -1,7 +1,7 @@
 /** sync_mode = strict: commits wait wherever the master would otherwise go on alone. */
 
 import { withMaintenance } from '../../model/planned-work.js';
-import { one, type Scenario, type Without } from '../scenario.js';
+import { one, type Scenario, seeds, type Without } from '../scenario.js';
 import type { Setting } from '../setting.js';
 import type { Stage } from '../stage.js';
 import { insistOnSwitchover, removeNode, restartWorker } from '../steps/cluster.js';
@@ -80,6 +80,23 @@ export const strictMode: readonly Scenario[] = [
       stage.never('the commit is acknowledged at once', 5000, () => commit.acknowledged);
       stage.until('the commit is acknowledged', () => commit.acknowledged, 11_000);
     },
+  },
+  {
+    name: 'S6 auto_sync is switched on in strict mode while no standby streams',
+    why: 'the witnesses establish the degraded cluster state without any standby',
+    setting: { nodes: 3, witnesses: 2, names: '', latencyMs: 2, settings: { syncMode: 'strict' } },
+    script(stage) {
+      stage.powerOff('n2', 'n3');
+      stage.run(30_000);
+      stage.host('n1').changeSettings({ autoSync: true });
+      stage.until('n1 has written that sync is desired', () => stage.row('n1').syncWished > 0);
+      for (let ms = 0; ms < 30; ms++) {
+        stage.write('n1');
+        stage.run(1);
+      }
+      waitingCommit(stage, 'n1');
+    },
+    knownGap: { heading: "The commit hold and the server's settings", seeds, shows: /^S6: / },
   },
   {
     name: 'S6 the last standby is removed, and the operator ends strict mode',
