@@ -92,11 +92,12 @@ export function hasOldHandoverUnit(dataDirectory: string, folder = unitFolder): 
   );
 }
 
-/** The service that a process belongs to, from /proc/PID/cgroup of either version; null in a session. */
+/**
+ * The service that a process belongs to, from /proc/PID/cgroup of either version; null in a session. A container
+ * with version 2 also shows the version 1 of its machine, where all its processes are at the root.
+ */
 export function unitInCgroup(cgroup: string): string | null {
-  const lines = cgroup.split('\n');
-  const path =
-    lines.find((line) => /^\d+:name=systemd:/.test(line)) ?? lines.find((line) => /^0::/.test(line));
+  const [, path] = /^\d+:name=systemd:(\/.+)$/m.exec(cgroup) ?? /^0::(.*)$/m.exec(cgroup) ?? [];
   return path?.split('/').findLast((part) => part.endsWith('.service')) ?? null;
 }
 

@@ -74,6 +74,7 @@ test('the service of a process is found in cgroup v1 and v2', () => {
   const path = '/system.slice/system-postgresql.slice/postgresql@15-main.service';
   assert.equal(unitInCgroup(`0::${path}\n`), debian);
   assert.equal(unitInCgroup(`4:memory:/x.service\n1:name=systemd:${path}\n0::/\n`), debian);
+  assert.equal(unitInCgroup(`4:memory:/\n1:name=systemd:/\n0::${path}\n`), debian);
   assert.equal(unitInCgroup('0::/user.slice/user-0.slice/session-1.scope\n'), null);
   assert.equal(unitInCgroup(''), null);
 });
