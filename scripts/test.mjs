@@ -25,8 +25,17 @@ import { allRuns, describeRuns, isInMainPart, restRuns } from './tests/plan.mjs'
 import { fallbackMajor, Programs } from './tests/programs.mjs';
 import { mergePureUnits } from './tests/pure-units.mjs';
 import { expectRuns, minute, round } from './tests/rounds.mjs';
+import { recordSecondTries, secondTriesFile } from './tests/second-tries.mjs';
 import { runOnServers, withServers } from './tests/server-rounds.mjs';
-import { durations, finish, onPass, recordFailure, total } from './tests/summary.mjs';
+import {
+  durations,
+  finish,
+  onPass,
+  recordFailure,
+  refuseSecondTries,
+  secondTries,
+  total,
+} from './tests/summary.mjs';
 import { needsNewest, newestMajor } from './tests/versions.mjs';
 
 const usage = `npm test [-- [PATTERN] [options]]
@@ -35,7 +44,8 @@ const usage = `npm test [-- [PATTERN] [options]]
   --ci               a part of those within a fixed time: the essential files, changed ones, and others in turn
   --changed          lint, types, unit tests, and the files for what differs from the upstream branch or main
   --quick            lint, types, unit tests, and the simulation with few seeds
-  --all              every file, also on the other versions of PostgreSQL and from older releases, and the packages
+  --all              every file, also on the other versions of PostgreSQL and from older releases, and the packages;
+                     it fails if a file needs its second try
   PATTERN            the test files whose path contains it, on one version of PostgreSQL,
                      and with all seeds of the simulation
   --resume           with --rest or --all: only the files that have failed or not run since the last of these began
@@ -183,6 +193,7 @@ expectRuns(units.length + jobs.filter(isSimulation).length + onServers.length, {
 });
 // A file that lacks a program passes by skipping its tests.
 if (isWhole && programs.advice().length === 0) onPass((job) => addToLedger(ledgerPath, job));
+if (part === 'all') refuseSecondTries();
 const paceOf = onServers.length > 0 ? measurePace() : null;
 const simulation = paceOf === null ? null : simulate(jobs.filter(isSimulation), true);
 await round('unit tests', units, {
@@ -200,11 +211,13 @@ if (advice.length > 0 && process.env.CI === 'true') recordFailure('with CI=true,
 const isWholePass =
   isWhole && advice.length === 0 && total.failed === 0 && commit !== null && !values['no-build'];
 if (isWholePass) recordWholePass(commit);
+if (isWhole) recordSecondTries(secondTries);
 finish([
   ...programs.substitutes(),
   ...advice,
   ...describeLeftOut(main?.major ?? fallbackMajor),
   ...(isWhole && total.failed > 0 ? [`After a fix, run \`npm test -- --${part} --resume\`.`] : []),
+  ...(isWhole && secondTries.length > 0 ? [`Commit ${secondTriesFile}.`] : []),
   ...(isWholePass
     ? [`Commit ${wholePassFile}, so that CI prefers the tests of what changes from now on.`]
     : []),

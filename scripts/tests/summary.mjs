@@ -10,6 +10,14 @@ const failures = [];
 const firstFailures = [];
 const skips = [];
 const passListeners = [];
+/** The files that passed only on their second try, as { title, tests }. */
+export const secondTries = [];
+let acceptsSecondTry = true;
+
+/** From now on, a file that passes only on its second try counts as failed. */
+export function refuseSecondTries() {
+  acceptsSecondTry = false;
+}
 
 /** Calls `listener` with each job that has run without a failure. */
 export const onPass = (listener) => passListeners.push(listener);
@@ -28,7 +36,10 @@ export function record(job, { outcomes, seconds, cpuSeconds }, failedAtFirst = [
   const has = (wanted) => outcomes.some(({ outcome }) => outcome === wanted);
   const isComplete = !has('failed') && (has('passed') || !has('skipped'));
   durations.push({ job, seconds, cpuSeconds, isComplete });
-  if (!has('failed')) for (const listener of passListeners) listener(job);
+  const isSecondTry = !has('failed') && failedAtFirst.length > 0;
+  if (isSecondTry) secondTries.push({ title: job.title, tests: failedAtFirst.map(({ name }) => name) });
+  if (isSecondTry && !acceptsSecondTry) recordFailure(`${job.title}: passed only on its second try`);
+  else if (!has('failed')) for (const listener of passListeners) listener(job);
   firstFailures.push(...failedAtFirst.map((failure) => describeFailure(job.title, failure)));
   for (const test of outcomes) {
     total[test.outcome] += 1;
@@ -67,6 +78,8 @@ export function finish(advice = []) {
   console.log(
     `\nThe run took ${minutes(process.uptime())} minutes. Its tests used ${minutes(cpuSeconds)} minutes of CPU time.`,
   );
+  if (secondTries.length > 0)
+    console.log(`Passed only on the second try: ${secondTries.map(({ title }) => title).join(', ')}`);
   console.log(`${total.passed} passed, ${total.failed} failed, ${total.skipped} skipped`);
   if (total.passed + total.failed + total.skipped === 0)
     console.log(

@@ -17,6 +17,7 @@ const [rounds, summary] = ['rounds.mjs', 'summary.mjs'].map(
 function runRound(
   bodies: readonly string[],
   timeoutMs = 60_000,
+  isStrict = false,
 ): { status: number | null; out: string; runs: number[] } {
   const folder = mkdtempSync(join(tmpdir(), 'pgkeeper-rounds-'));
   try {
@@ -36,7 +37,8 @@ function runRound(
     writeFileSync(
       runner,
       `import { round } from ${JSON.stringify(rounds)};
-       import { finish } from ${JSON.stringify(summary)};
+       import { finish, refuseSecondTries } from ${JSON.stringify(summary)};
+       if (${isStrict}) refuseSecondTries();
        const jobs = ${JSON.stringify(files)}.map((file) => ({ title: 'round', file }));
        await round('round', jobs, { concurrency: 2, timeoutMs: ${timeoutMs}, secondTry: true });
        finish();`,
@@ -57,6 +59,14 @@ test('an ordinary failure is retried and reported, whatever its message', () => 
   assert.deepEqual(runs, [2]);
   assert.equal(status, 0, out);
   assert.match(out, /failed at first, and needed a second try:\n {2}round: slow/);
+  assert.match(out, /\nPassed only on the second try: round\n1 passed, 0 failed/);
+});
+
+test('a run that refuses second tries fails for a file that needed one, and only then', () => {
+  const { status, out } = runRound([timeout], 60_000, true);
+  assert.equal(status, 1, out);
+  assert.match(out, /\nfailed:\n {2}round: passed only on its second try/);
+  assert.equal(runRound([`test('fine', () => {});`], 60_000, true).status, 0);
 });
 
 test('a safety violation is never retried: without a message, with logs, in a step, in a hook', () => {
