@@ -117,9 +117,9 @@ function withSyncMode(topology: Topology, random: Random): Topology {
     : topology;
 }
 
-/** One cluster of four is what `init` and `join` install: auto_sync, and the commit gate on every node. */
+/** Three clusters of four are what `init` and `join` install: auto_sync, and the commit gate on every node. */
 function asInstalled(topology: Topology, random: Random): Topology {
-  return random.chance(0.25)
+  return random.chance(0.75)
     ? { ...topology, desiredSync: '', settings: { ...topology.settings, autoSync: true } }
     : topology;
 }
