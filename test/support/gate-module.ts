@@ -1,21 +1,14 @@
 /** Builds the commit gate for the PostgreSQL under test, outside the source tree and that installation. */
-import { execFileSync, spawnSync } from 'node:child_process';
-import { createHash } from 'node:crypto';
-import {
-  cpSync,
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  renameSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs';
+import { execFileSync } from 'node:child_process';
+import { createHash, randomUUID } from 'node:crypto';
+import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { PostgresInstallation } from '../../src/process/find-postgres.js';
+import { buildGate } from '../../src/testbed/gate-build.js';
 import { linkEntries } from './extension-files.js';
+
+export { gateSettings } from '../../src/testbed/gate-build.js';
 
 const root = fileURLToPath(new URL('../../..', import.meta.url));
 /** A folder that the servers' user can enter. scripts/tests/programs.mjs chooses it. */
@@ -34,29 +27,12 @@ export function gateFolder(
     hash.update(readFileSync(join(extension, 'src', name)));
   const folder = join(programs, 'gate', hash.digest('hex').slice(0, 12));
   if (existsSync(join(folder, 'pg_keeper.so'))) return folder;
-  const pgConfig = join(binDirectory, 'pg_config');
-  if (!existsSync(pgConfig)) return null;
   mkdirSync(folder, { recursive: true });
-  const work = mkdtempSync(join(folder, 'work-'));
-  try {
-    cpSync(extension, work, { recursive: true, filter: (path) => !/\.s?o$/.test(path) });
-    // conda-forge's PostgreSQL 18 was configured for a C library that still had this header.
-    writeFileSync(join(work, 'xlocale.h'), '#include <locale.h>\n');
-    const made = spawnSync('make', ['-C', work, `PG_CONFIG=${pgConfig}`, 'COPT=-Werror'], {
-      encoding: 'utf8',
-    });
-    if (made.error !== undefined || made.stdout.includes('Leaving out')) return null;
-    if (made.status !== 0) throw new Error(`the commit gate does not build:\n${made.stdout}${made.stderr}`);
-    renameSync(join(work, 'pg_keeper.so'), join(folder, 'pg_keeper.so'));
-    return folder;
-  } finally {
-    rmSync(work, { recursive: true, force: true });
-  }
-}
-
-/** The settings with which a server loads the module from that folder. */
-export function gateSettings(folder: string): Record<string, string> {
-  return { dynamic_library_path: `${folder}:$libdir`, shared_preload_libraries: 'pg_keeper' };
+  // Other test files may build it at the same time.
+  const own = join(folder, randomUUID());
+  if (!buildGate(binDirectory, extension, own, ['COPT=-Werror'])) return null;
+  renameSync(own, join(folder, 'pg_keeper.so'));
+  return folder;
 }
 
 /**

@@ -4,14 +4,18 @@
  */
 
 import { existsSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { findPostgres, type PostgresInstallation } from '../../process/find-postgres.js';
+import { gateLibrary, preloadSetting } from '../../process/gate-library.js';
+import { usualWorkerGrace } from '../../settings/settings.js';
 import { shellWord } from '../../terminal/command-advice.js';
 import { CommandFailure, type ExitCode, exitCodes, wrongUsage } from '../../terminal/exit-codes.js';
 import { print, printStderr, tableLines } from '../../terminal/output.js';
+import { shippedFile } from '../../terminal/version.js';
 import { TestCluster } from '../../testbed/cluster.js';
 import { type Failover, failOver } from '../../testbed/failover.js';
+import { buildGate, gateSettings } from '../../testbed/gate-build.js';
 import { type Listeners, listenersFor } from '../../testbed/listeners.js';
 import { until } from '../../testbed/until.js';
 import { auditWrites, createWritesTable, Writer, writesTable } from '../../testbed/writer.js';
@@ -46,10 +50,12 @@ export async function runDemo(options: DemoOptions): Promise<ExitCode> {
   const serverPorts = firstPort === null ? [] : nodeNames.map((_, i) => firstPort + i);
   const listeners = options.keep === true ? await listenersFor(nodeNames, serverPorts) : null;
   const progress = new Progress();
+  const settings: Record<string, string> = { 'pg_keeper.worker_grace': usualWorkerGrace };
   const cluster = new TestCluster({
     ...plan,
     program: process.argv[1] ?? '',
     syncNames: `ANY 1 (${names})`,
+    settings,
     settingsOf: listeners?.settingsOf ?? {},
     progress: (step) => progress.step(step),
   });
@@ -62,6 +68,7 @@ export async function runDemo(options: DemoOptions): Promise<ExitCode> {
     print(
       `synchronous_standby_names = 'ANY 1 (${names})', failover time T = ${plan.keepaliveTime} x ${plan.keepaliveCount} for a silent master\n`,
     );
+    Object.assign(settings, prepareGate(cluster, progress));
     await show(cluster, progress);
     if (listeners !== null) await keepRunning(cluster, listeners);
     return exitCodes.done;
@@ -72,6 +79,21 @@ export async function runDemo(options: DemoOptions): Promise<ExitCode> {
     await cluster.remove();
     release();
   }
+}
+
+/** The settings that load the commit gate, or none. A gate that is not installed is built into the cluster's folder. */
+function prepareGate({ folder, options }: TestCluster, progress: Progress): Record<string, string> {
+  const { binDirectory } = options.installation;
+  if (gateLibrary(binDirectory, () => undefined) === 'installed') return { [preloadSetting]: 'pg_keeper' };
+  progress.step('building the commit gate');
+  try {
+    const extension = dirname(shippedFile('extension/Makefile'));
+    if (buildGate(binDirectory, extension, join(folder, 'pg_keeper.so'))) return gateSettings(folder);
+    progress.step("going on without the gate, which needs make, a C compiler and the server's headers");
+  } catch (error) {
+    progress.step(`going on without the gate: ${messageOf(error)}`);
+  }
+  return {};
 }
 
 async function show(cluster: TestCluster, progress: Progress): Promise<void> {

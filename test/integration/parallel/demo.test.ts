@@ -9,6 +9,7 @@ import { promisify } from 'node:util';
 import { readFileOrEmpty } from '../../../src/process/read-file-or-empty.js';
 import { until } from '../../../src/testbed/until.js';
 import { environment, type Running, start } from '../../support/command-line.js';
+import { gateFolder } from '../../support/gate-module.js';
 import { installation } from '../../support/registry-servers.js';
 import { assertSafe } from '../../support/safety.js';
 
@@ -75,6 +76,7 @@ test('the demo', { concurrency: false }, async (suite) => {
     assert.match(out, /^acknowledged rows, counted on n[23] +[1-9]\d*$/m);
     assert.match(out, /^of these lost +0$/m);
     assert.match(out, /^NODE +ADDRESS +STATE +SYNC +TL +LAG /m);
+    if (gateFolder(installation) !== null) assert.match(out, /^commit gate: open/m);
     assert.ok(!existsSync(folderIn(out)));
     leavesNoMemory(memory);
   });
@@ -97,6 +99,12 @@ test('the demo', { concurrency: false }, async (suite) => {
       assert.ok(!existsSync(folderIn(demo.out())));
     },
   );
+
+  await suite.test('runs without a compiler', async () => {
+    const demo = start(['demo', ...bin], { SERVER_HEADERS: '/nonexistent', MAKEFLAGS: 'CC=nonexistent' });
+    assert.equal(await demo.ended, 0, demo.out());
+    assert.match(demo.out(), /going on without the gate, which needs make|^commit gate: open/m);
+  });
 
   await suite.test('cleans up when it is interrupted', async () => {
     const demo = start(['demo', ...bin]);
