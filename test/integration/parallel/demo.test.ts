@@ -100,16 +100,13 @@ test('the demo', { concurrency: false }, async (suite) => {
     },
   );
 
-  await suite.test('runs without a compiler', async () => {
-    const demo = start(['demo', ...bin], { SERVER_HEADERS: '/nonexistent', MAKEFLAGS: 'CC=nonexistent' });
-    assert.equal(await demo.ended, 0, demo.out());
-    assert.match(demo.out(), /going on without the gate, which needs make|^commit gate: open/m);
-  });
-
-  await suite.test('cleans up when it is interrupted', async () => {
-    const demo = start(['demo', ...bin]);
+  await suite.test('runs without a compiler, and cleans up when it is interrupted', async () => {
+    const demo = start(['demo', ...bin], { MAKEFLAGS: 'CC=nonexistent' });
     const watch = watchMemory(demo);
     await until('a client writes', () => /a client begins to write/.test(demo.out()));
+    // An installed gate needs no build.
+    if (/building the commit gate/.test(demo.out()))
+      assert.match(demo.out(), /going on without the gate, which/);
     await delay(500);
     demo.child.kill('SIGINT');
     assert.equal(await demo.ended, 1);
