@@ -28,6 +28,19 @@ export function debian13Proxies(place) {
   return isInstalled ? bin : null;
 }
 
+/** The folder with `pgbackrest`, or null if it cannot be had. Debian 12's knows no PostgreSQL after 15. */
+export function debian13Backups(place) {
+  const bin = join(place, 'launchers');
+  const isInstalled = installOnce({ what: 'pgBackRest', from: 'Debian 13', place }, (work) => {
+    unpack(['pgbackrest'], /^(lib(?!perl|.*-perl_)|zlib)/, place, work);
+    const program = join(place, 'usr/bin/pgbackrest');
+    useOwnLibraries([program], place, work);
+    mkdirSync(bin);
+    symlinkSync(program, join(bin, 'pgbackrest'));
+  });
+  return isInstalled ? bin : null;
+}
+
 /** The folder with `patroni` and `patronictl` of release 4, or null if they cannot be had. The first call installs them. */
 export function debian13Patroni(place) {
   const bin = join(place, 'launchers');

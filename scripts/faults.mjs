@@ -1,5 +1,6 @@
 // `npm run faults [-- PATTERN]`: runs the fault suite on real servers. Each server has its own network
 // namespace, so this needs root. A full run writes docs/internals/faults.md. A part does so only with --rerun.
+
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
@@ -11,6 +12,7 @@ import { keepServersInMemory } from './tests/memory-folder.mjs';
 import { measurePace } from './tests/pace.mjs';
 import { Programs } from './tests/programs.mjs';
 import { minute, round } from './tests/rounds.mjs';
+import { describeVersions } from './tests/runtime.mjs';
 import { failedTests, finish, total } from './tests/summary.mjs';
 
 const usage = `npm run faults [-- [PATTERN] [options]]   (root only)
@@ -48,9 +50,12 @@ installDependencies();
 compile();
 build();
 const programs = await Programs.prepare(['servers', 'faults']);
-const server = await programs.mainServer(values.bin);
-keepServersInMemory();
 const paceOf = measurePace();
+programs.useCurrentNode();
+const server = await programs.currentServer(values.bin);
+const versions = describeVersions(programs.used);
+console.log(`== ${versions}`);
+keepServersInMemory();
 
 /** The order of the report, from simple faults to combined ones. */
 const order =
@@ -99,4 +104,4 @@ if ((isWhole || values.rerun) && records.some(({ measured }) => measured !== nul
   writeFileSync(lastRunPath, JSON.stringify(run));
   writeFileSync(join(root, 'docs', 'internals', 'faults.md'), page);
 } else console.log(`\n${page}`);
-finish(programs.advice());
+finish([`Tested with ${versions}.`, ...programs.advice()]);

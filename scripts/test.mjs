@@ -25,6 +25,7 @@ import { allRuns, describeRuns, isInMainPart, restRuns } from './tests/plan.mjs'
 import { fallbackMajor, Programs } from './tests/programs.mjs';
 import { mergePureUnits } from './tests/pure-units.mjs';
 import { expectRuns, minute, round } from './tests/rounds.mjs';
+import { describeVersions } from './tests/runtime.mjs';
 import { recordSecondTries, secondTriesFile } from './tests/second-tries.mjs';
 import { runOnServers, withServers } from './tests/server-rounds.mjs';
 import {
@@ -36,7 +37,7 @@ import {
   secondTries,
   total,
 } from './tests/summary.mjs';
-import { needsNewest, newestMajor } from './tests/versions.mjs';
+import { currentMajor, needsNewest, newestMajor } from './tests/versions.mjs';
 
 const usage = `npm test [-- [PATTERN] [options]]
   (nothing)          lint, types, unit tests, a short simulation, and the main paths on real servers
@@ -48,6 +49,7 @@ const usage = `npm test [-- [PATTERN] [options]]
                      it fails if a file needs its second try
   PATTERN            the test files whose path contains it, on one version of PostgreSQL,
                      and with all seeds of the simulation
+                     --rest, --ci and --all fetch PostgreSQL 18 and Node.js 24; the others use this machine's
   --resume           with --rest or --all: only the files that have failed or not run since the last of these began
   --bin DIR          use only the PostgreSQL programs in DIR
   --list             print the chosen files, and run nothing
@@ -163,7 +165,8 @@ async function jobsOn({ major }, programs) {
 }
 
 installDependencies();
-const expected = chosenOn((await systemServer())?.major ?? fallbackMajor);
+const usesCurrent = ['ci', 'rest', 'all'].includes(part);
+const expected = chosenOn(usesCurrent ? currentMajor : ((await systemServer())?.major ?? fallbackMajor));
 if (values.list) {
   for (const { title } of expected) console.log(title);
   process.exit(0);
@@ -182,11 +185,16 @@ if (!values['no-build']) {
 }
 const beyondMainPaths = expected.filter((job) => needsServer(job) && !isInMainPart(job));
 const programs = await Programs.prepare(kindsOfPrograms(expected), beyondMainPaths);
+const findServer = () => (usesCurrent ? programs.currentServer(values.bin) : programs.mainServer(values.bin));
 // An unusable PostgreSQL ends the run here, before any test starts.
-const main = expected.some(needsServer) ? await programs.mainServer(values.bin) : null;
+const main = expected.some(needsServer) ? await findServer() : null;
 if (expected.some(needsServer) && main === null) recordFailure('there is no PostgreSQL to test with');
 const jobs = main === null ? expected.filter((job) => !needsServer(job)) : await jobsOn(main, programs);
-const onServers = await bundleTests(await withServers(jobs.filter(needsServer), programs, main));
+const onServers = await bundleTests(await withServers(jobs.filter(needsServer), programs, main, values.bin));
+const paceOf = onServers.length > 0 ? measurePace() : null;
+if (usesCurrent) programs.useCurrentNode();
+const versions = describeVersions(programs.used);
+console.log(`== ${versions}`);
 const units = pattern === '' ? mergePureUnits(jobs.filter(isUnit)) : jobs.filter(isUnit);
 expectRuns(units.length + jobs.filter(isSimulation).length + onServers.length, {
   showsTests: pattern !== '',
@@ -194,7 +202,6 @@ expectRuns(units.length + jobs.filter(isSimulation).length + onServers.length, {
 // A file that lacks a program passes by skipping its tests.
 if (isWhole && programs.advice().length === 0) onPass((job) => addToLedger(ledgerPath, job));
 if (part === 'all') refuseSecondTries();
-const paceOf = onServers.length > 0 ? measurePace() : null;
 const simulation = paceOf === null ? null : simulate(jobs.filter(isSimulation), true);
 await round('unit tests', units, {
   concurrency: Math.max(2, availableParallelism()),
@@ -213,6 +220,7 @@ const isWholePass =
 if (isWholePass) recordWholePass(commit);
 if (isWhole) recordSecondTries(secondTries);
 finish([
+  `Tested with ${versions}.`,
   ...programs.substitutes(),
   ...advice,
   ...describeLeftOut(main?.major ?? fallbackMajor),

@@ -5,14 +5,12 @@ import { alwaysInCi, alwaysOnNewest } from './ci-always.mjs';
 import { estimateSeconds } from './estimate.mjs';
 import { jobsIn } from './jobs.mjs';
 import { onMajor, restRuns } from './plan.mjs';
-import { newestMajor } from './versions.mjs';
+import { currentMajor, newestMajor } from './versions.mjs';
 
 /** Of CI's 35 minutes, `npm test` has 10. Fetching programs and second tries have 4. */
 export const budgetSeconds = 21 * 60;
 /** Changes may take this share of the time that the fixed files leave, so that the others still get their turn. */
 const maxShareOfChanges = 0.7;
-/** The main version of PostgreSQL in test/durations.json. */
-const recordedMajor = 15;
 
 const mutations = ['simulation/mutations', 'simulation/rules-taken-out'];
 
@@ -37,7 +35,7 @@ function testsOfChanges(paths) {
 }
 
 /** Divides the `candidates` by name. `changedLeftOut` is the part of `leftOut` that tests one of the `changedPaths`. */
-export function chooseForCi({ commit, changedPaths, candidates = restRuns({ mainMajor: recordedMajor }) }) {
+export function chooseForCi({ commit, changedPaths, candidates = restRuns({ mainMajor: currentMajor }) }) {
   const chosen = new Set([...candidates.filter(({ name }) => alwaysInCi.includes(name)), ...runsOnNewest()]);
   const addWhatFits = (jobs, maxSeconds) => {
     for (const job of jobs)

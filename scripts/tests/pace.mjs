@@ -1,4 +1,5 @@
 // Measures the machine's speed, so that test clusters get a T in which their processes can start.
+
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { root } from '../setup.mjs';

@@ -4,18 +4,26 @@ import { chmodSync, existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } 
 import { machine } from 'node:os';
 import { delimiter, dirname, join, resolve } from 'node:path';
 import { condaInstall } from '../conda.mjs';
-import { debian13Drivers, debian13Patroni, debian13Proxies, debian13Server } from '../debian-13.mjs';
+import {
+  debian13Backups,
+  debian13Drivers,
+  debian13Patroni,
+  debian13Proxies,
+  debian13Server,
+} from '../debian-13.mjs';
 import { debianManagers, debianServerHeaders, unpackDebianPackages } from '../debian-files.mjs';
 import { quoted, writeLauncher } from '../debian-release.mjs';
 import { debianUnstableServer, toolsOf } from '../debian-server.mjs';
 import { condaServer, loadSource, root, systemServer } from '../setup.mjs';
+import { useNode } from './runtime.mjs';
 import { readWithFixtures } from './sources.mjs';
-import { newestMajor, previousMajor } from './versions.mjs';
+import { currentMajor, currentNodeMajor, newestMajor, previousMajor } from './versions.mjs';
 
 /**
  * `debian` has the packages that provide the program. They are unpacked if `path` says where the program is in
  * them. A program that does not run from there comes from `conda`, or must be installed.
  * A program with `debian13` comes from that set of Debian 13's packages, whatever the release of this machine.
+ * It takes the place of the program in `standsFor` beside a PostgreSQL that is not the system's.
  * The one with `managers` shows where the PostgreSQL with repmgr and pg_auto_failover is.
  */
 const forUnitTests = [
@@ -49,6 +57,7 @@ const forServers = [
   ...forPools,
   { name: 'prometheus', debian: ['prometheus'], path: 'usr/bin/prometheus' },
   { name: 'pgbackrest', debian: ['pgbackrest'], path: 'usr/bin/pgbackrest' },
+  { name: 'pgbackrest-13', debian: [], debian13: 'backups', standsFor: 'pgbackrest' },
   { name: 'patroni-13', debian: [], debian13: 'patroni' },
   { name: 'patronictl-13', debian: [], debian13: 'patroni' },
   { name: 'pg_config-managers', debian: ['postgresql'], managers: true },
@@ -83,7 +92,9 @@ const programsFor = {
  */
 export function programsNamedBy(jobs) {
   const source = jobs.map(readWithFixtures).join('\n');
-  const named = programsFor.servers.filter(({ name }) => new RegExp(`\\b${name}\\b`).test(source));
+  const named = programsFor.servers.filter(({ name, standsFor = name }) =>
+    new RegExp(`\\b${standsFor}\\b`).test(source),
+  );
   const sets = named.flatMap(({ debian13 }) => debian13 ?? []);
   return programsFor.servers.filter((one) => named.includes(one) || sets.includes(one.debian13));
 }
@@ -136,7 +147,12 @@ function fetchPrograms(programs, bin) {
       if (program !== undefined) write(name, launcherOf(program, files));
     }
   const launch = (name, program) => writeLauncher(join(bin, name), [program]);
-  const sets = { proxies: debian13Proxies, drivers: debian13Drivers, patroni: debian13Patroni };
+  const sets = {
+    proxies: debian13Proxies,
+    drivers: debian13Drivers,
+    patroni: debian13Patroni,
+    backups: debian13Backups,
+  };
   for (const [set, install] of Object.entries(sets)) {
     const wanted = programs.filter(({ debian13 }) => debian13 === set);
     const folder = wanted.length === 0 ? null : install(join(dirname(bin), `debian-13-${set}`));
@@ -167,6 +183,9 @@ export class Programs {
   #missingPackages = new Set();
   /** The missing programs that this machine's Debian does not have. */
   #missingOthers = [];
+  #lacksNode = false;
+  /** The installations that `serverIn` has returned. */
+  used = [];
   /** The result of `server`, by major version. */
   #servers = new Map();
 
@@ -199,6 +218,20 @@ export class Programs {
     // The tests of Debian's layout need the system's PostgreSQL.
     this.#missingPackages.add('postgresql');
     return this.server(fallbackMajor);
+  }
+
+  /** Like `mainServer`, but the version that new users install comes before the system's. */
+  async currentServer(given) {
+    return (given === undefined ? await this.server(currentMajor) : null) ?? this.mainServer(given);
+  }
+
+  /** Makes the tests, and all programs that they start, use the current Node.js. Without conda, they keep this one. */
+  useCurrentNode() {
+    if (Number.parseInt(process.versions.node, 10) >= currentNodeMajor) return;
+    const place = join(this.#folder, 'programs', `node-${currentNodeMajor}`);
+    const bin = condaInstall(`nodejs=${currentNodeMajor}`, place);
+    if (bin === null) this.#lacksNode = true;
+    else useNode(join(bin, 'node'));
   }
 
   /** Returns what `serverIn` does, or null. */
@@ -243,9 +276,15 @@ export class Programs {
   async serverIn(binDirectory) {
     const installation = (await loadSource('process/find-postgres')).findPostgres(binDirectory);
     const environment = { PGKEEPER_TEST_BIN: binDirectory };
-    if (existsSync(toolsOf(binDirectory)))
-      environment.PATH = [toolsOf(binDirectory), process.env.PATH].join(delimiter);
-    if (!binDirectory.startsWith('/usr/lib/postgresql/')) return { ...installation, environment };
+    this.used.push(installation);
+    const isSystems = binDirectory.startsWith('/usr/lib/postgresql/');
+    const newerTools = isSystems ? [] : [join(this.#folder, 'programs', 'debian-13-backups', 'launchers')];
+    const tools = [toolsOf(binDirectory), ...newerTools].filter(existsSync);
+    if (tools.length > 0) environment.PATH = [...tools, process.env.PATH].join(delimiter);
+    // Only the compiled fixture can build the gate.
+    if (binDirectory.startsWith(join(this.#folder, 'servers')))
+      (await import('../../build/test/support/gate-module.js')).installGate(installation);
+    if (!isSystems) return { ...installation, environment };
     const headers = debianServerHeaders(installation.major);
     if (headers === null) this.#missingPackages.add(`postgresql-server-dev-${installation.major}`);
     // extension/Makefile reads SERVER_HEADERS.
@@ -263,6 +302,10 @@ export class Programs {
     if (majors !== '')
       lines.push(
         `Not tested on PostgreSQL ${majors}. That needs micromamba, mamba or conda, and access to conda-forge.`,
+      );
+    if (this.#lacksNode)
+      lines.push(
+        `Not tested on Node.js ${currentNodeMajor}. That needs micromamba, mamba or conda, and access to conda-forge.`,
       );
     for (const { name, debian13 } of this.#missingOthers)
       lines.push(

@@ -1,5 +1,6 @@
 // Runs one compiled test file in a process of its own. `run` of node:test is not used, because it gives all
 // files one environment, and its timeout applies to a file in Node.js 20 but to a test in Node.js 24.
+
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import {
@@ -17,6 +18,7 @@ import { join } from 'node:path';
 import { root } from '../setup.mjs';
 import { mapStackTraces } from './bundles.mjs';
 import { CpuMeter } from './cpu-time.mjs';
+import { testNode } from './runtime.mjs';
 import { SharedMemoryTracker } from './shared-memory.mjs';
 
 const reporter = new URL('./outcome-reporter.mjs', import.meta.url).href;
@@ -77,7 +79,10 @@ function readOutcomes(path) {
 }
 
 /** Resolves to the file's output, its duration, its CPU time, and the outcomes of outcome-reporter.mjs. */
-export async function runFile({ file, environment = {} }, { timeoutMs, inBackground = false }) {
+export async function runFile(
+  { file, node = testNode(), environment = {} },
+  { timeoutMs, inBackground = false },
+) {
   started += 1;
   const [outputPath, outcomesPath] = ['output', 'outcomes'].map((name) => join(folder, `${started}.${name}`));
   const reporters = [
@@ -93,7 +98,7 @@ export async function runFile({ file, environment = {} }, { timeoutMs, inBackgro
   const began = performance.now();
   const meter = new CpuMeter(temporary);
   const sharedMemory = new SharedMemoryTracker(temporary);
-  const child = spawn(process.execPath, [...reporters.flat(), file], {
+  const child = spawn(node, [...reporters.flat(), file], {
     cwd: root,
     env: { ...process.env, ...environment, TMPDIR: temporary },
     stdio: ['ignore', output, output],

@@ -4,16 +4,17 @@ import { bareServer } from '../setup.mjs';
 import { slowestFirst } from './durations.mjs';
 import { filesAtOnce, roundOf, withEnvironment } from './jobs.mjs';
 import { minute, round } from './rounds.mjs';
-import { needsNewest, newestMajor, upgradeTargets } from './versions.mjs';
+import { needsNewest, needsSystemServer, newestMajor, upgradeTargets } from './versions.mjs';
 
 /** The timeout applies to each file. The longest takes 6 minutes, and twice that on a slow machine. */
 const onServers = { timeoutMs: 20 * minute, secondTry: true };
 
 /** The environment of a run. Null if its version of PostgreSQL cannot be had, which the summary reports. */
-async function environmentOf(job, programs, main) {
+async function environmentOf(job, programs, main, given) {
   const { major, isBare = false } = job.variant ?? {};
   if (isBare) return { PGKEEPER_TEST_BIN: bareServer(main.binDirectory, process.env.PGKEEPER_TEST_PROGRAMS) };
-  const server = major === undefined ? main : await programs.server(major);
+  const usual = needsSystemServer(job) ? await programs.mainServer(given) : main;
+  const server = major === undefined ? usual : await programs.server(major);
   if (server === null) return null;
   const binOf = async (one) => (one === undefined ? undefined : (await programs.server(one))?.binDirectory);
   if (!needsNewest(job)) return server.environment;
@@ -25,13 +26,15 @@ async function environmentOf(job, programs, main) {
   };
 }
 
-/** Fetches the installations that the jobs need. Returns the jobs that can run, with their environments. */
-export async function withServers(jobs, programs, main) {
+/** Fetches the installations that the jobs need. Returns the jobs that can run, with their environments. `given` is --bin. */
+export async function withServers(jobs, programs, main, given) {
   const ready = [];
   for (const job of jobs) {
-    const environment = await environmentOf(job, programs, main);
+    const environment = await environmentOf(job, programs, main, given);
+    // The packages bundle the Node.js that builds them, and conda's needs libraries beside it.
+    const own = roundOf(job) === 'packages' ? { ...job, node: process.execPath } : job;
     if (environment !== null)
-      ready.push(...withEnvironment([job], { ...environment, PGKEEPER_FAULTS: 'quick' }));
+      ready.push(...withEnvironment([own], { ...environment, PGKEEPER_FAULTS: 'quick' }));
   }
   return ready;
 }

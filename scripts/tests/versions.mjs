@@ -8,6 +8,9 @@ export const newestMajor = 19;
 /** It takes the place of the newest version if that cannot be had. */
 export const previousMajor = newestMajor - 1;
 export const oldestMajor = 14;
+/** What new users install. `--ci`, `--rest`, `--all` and the faults run on these. */
+export const currentMajor = 18;
+export const currentNodeMajor = 24;
 
 /**
  * These files depend on the major version: SQL, views and functions, votes, the gate, logical slots, rewind
@@ -92,6 +95,10 @@ const copyingFiles = [
   'parallel/switchover',
   'parallel/switchover-exceptions',
 ];
+
+/** Debian's tools know only the system's PostgreSQL, and the packages are built for it. */
+export const needsSystemServer = (job) =>
+  job.name.startsWith('packages/') || sourceOf(job).includes('/debian-layout.js');
 
 /** The upgrade tests go from these versions to another than the newest. */
 export const upgradeTargets = { 16: 17 };

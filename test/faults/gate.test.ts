@@ -7,7 +7,7 @@ import { until } from '../../src/testbed/until.js';
 import { failoverTimeMs, installation } from '../support/failover-cluster.js';
 import type { FaultScene } from '../support/fault-scene.js';
 import { type Expected, faultSuite } from '../support/fault-suite.js';
-import { gateFolder, gateSettings, whyNoGate } from '../support/gate-module.js';
+import { gateFolder, whyNoGate } from '../support/gate-module.js';
 import { killGuards } from '../support/guards.js';
 import { commitKinds, createCommitProcedure, PinnedClient } from '../support/pinned-client.js';
 import { preparedServers } from '../support/prepared-servers.js';
@@ -123,19 +123,20 @@ const modes = [
 
 for (const { mode, syncNames, faults } of modes)
   for (const hasGate of [true, false]) {
-    const settings = {
-      max_prepared_transactions: '20',
-      ...(hasGate && folder !== null ? gateSettings(folder) : {}),
-    };
+    const settings = { max_prepared_transactions: '20' };
     // The cached data directory will do, because every server raises the limit.
-    faultSuite('the commit gate', { nodes: 3, syncNames, settings, ...preparedServers() }, (step) => {
-      for (const fault of faults) {
-        const name = `${mode}: ${fault.name}`;
-        step(
-          `${name}; ${hasGate ? 'with' : 'without'} the gate`,
-          { whyNot: hasGate && folder === null ? whyNoGate : null },
-          (scene) => runCase(scene, name, fault, hasGate),
-        );
-      }
-    });
+    faultSuite(
+      'the commit gate',
+      { nodes: 3, syncNames, gate: hasGate, settings, ...preparedServers() },
+      (step) => {
+        for (const fault of faults) {
+          const name = `${mode}: ${fault.name}`;
+          step(
+            `${name}; ${hasGate ? 'with' : 'without'} the gate`,
+            { whyNot: hasGate && folder === null ? whyNoGate : null },
+            (scene) => runCase(scene, name, fault, hasGate),
+          );
+        }
+      },
+    );
   }

@@ -2,7 +2,7 @@
 import { installation } from '../support/failover-cluster.js';
 import type { FaultScene } from '../support/fault-scene.js';
 import { faultSuite, takenOver } from '../support/fault-suite.js';
-import { gateFolder, gateSettings, whyNoGate } from '../support/gate-module.js';
+import { gateFolder, whyNoGate } from '../support/gate-module.js';
 import { pinToCores, withLoad } from '../support/server-load.js';
 
 const loads = [
@@ -21,16 +21,14 @@ const faults = [
 ] as const;
 
 for (const hasGate of [false, true]) {
-  const gate = hasGate ? gateFolder(installation) : null;
-  const whyNot = hasGate && gate === null ? whyNoGate : null;
+  const whyNot = hasGate && gateFolder(installation) === null ? whyNoGate : null;
   const suffix = `${hasGate ? 'with' : 'without'} the gate`;
   // A stalled worker costs the master its server after worker_grace, which a case must not wait 60 s for.
   const settings = {
     max_connections: '1100',
     'pg_keeper.worker_grace': '10s',
-    ...(gate === null ? {} : gateSettings(gate)),
   };
-  const cluster = { nodes: 3, syncNames: 'ANY 1 (*)', isInstalled: true, settings };
+  const cluster = { nodes: 3, syncNames: 'ANY 1 (*)', isInstalled: true, gate: hasGate, settings };
   faultSuite(`a busy master from init, ${suffix}`, cluster, (step) => {
     for (const [title, kind, clients] of loads)
       for (const [fault, code, inject] of faults) {

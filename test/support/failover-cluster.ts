@@ -13,6 +13,7 @@ import type { TestServer } from '../../src/testbed/server.js';
 import { until } from '../../src/testbed/until.js';
 import { auditWrites, createWritesTable, overlapOf, Writer } from '../../src/testbed/writer.js';
 import { program, shortUpkeep } from './command-line.js';
+import { type GateOption, withDefaultGate } from './default-gate.js';
 import { preparedServers } from './prepared-servers.js';
 import { assertNoneLost, assertNoOverlap, withLogs } from './safety.js';
 
@@ -47,20 +48,22 @@ export class FailoverCluster {
   }
 
   static async create(
-    options: Partial<ClusterOptions> & { readonly nodes: number },
+    options: Partial<ClusterOptions> & GateOption & { readonly nodes: number },
   ): Promise<FailoverCluster> {
-    const cluster = new TestCluster({
-      installation,
-      program,
-      keepaliveTime: `${keepaliveMs}ms`,
-      keepaliveCount: failoverTimeMs / keepaliveMs,
-      ...preparedServers(options),
-      ...options,
-      environmentOf: (name) => ({ ...shortUpkeep, ...options.environmentOf?.(name) }),
-      // fsync only slows the tests down. The writes of a killed process survive unless the whole machine
-      // crashes.
-      settings: { fsync: 'off', ...options.settings },
-    });
+    const cluster = new TestCluster(
+      withDefaultGate({
+        installation,
+        program,
+        keepaliveTime: `${keepaliveMs}ms`,
+        keepaliveCount: failoverTimeMs / keepaliveMs,
+        ...preparedServers(options),
+        ...options,
+        environmentOf: (name) => ({ ...shortUpkeep, ...options.environmentOf?.(name) }),
+        // fsync only slows the tests down. The writes of a killed process survive unless the whole machine
+        // crashes.
+        settings: { fsync: 'off', ...options.settings },
+      }),
+    );
     try {
       await cluster.create();
       await createWritesTable(cluster.node('n1').server);

@@ -16,6 +16,7 @@ import { followAdvice, forecastOn } from './advice.js';
 import { atExit } from './at-exit.js';
 import { ClientBeside } from './client-beside.js';
 import { program } from './command-line.js';
+import { type GateOption, withDefaultGate } from './default-gate.js';
 import { failoverTimeMs, installation, keepaliveMs, leaseTtlMs, untilAllVote } from './failover-cluster.js';
 import { PrimaryProbe } from './fault-primaries.js';
 import { type ClusterFacts, type Prediction, type ToldEvent, toldBy } from './fault-record.js';
@@ -26,7 +27,7 @@ import { preparedServers } from './prepared-servers.js';
 
 export const facts: ClusterFacts = { postgres: installation.version, failoverTimeMs, leaseTtlMs };
 
-export interface SceneOptions extends Partial<ClusterOptions> {
+export interface SceneOptions extends Partial<ClusterOptions>, GateOption {
   readonly nodes: number;
   readonly syncNames: string;
   /** `init` and `join` set the nodes up. */
@@ -73,7 +74,7 @@ export class FaultScene {
         ? Object.keys(options.zones)
         : Array.from({ length: options.nodes }, (_, i) => `n${i + 1}`),
     );
-    this.cluster = new (options.isInstalled ? InstalledCluster : TestCluster)({
+    const all: ClusterOptions & GateOption = {
       installation,
       program,
       keepaliveTime: `${keepaliveMs}ms`,
@@ -86,7 +87,8 @@ export class FaultScene {
         ...(options.asksPrimary ? { 'pg_keeper.http_listen': `*:${httpPort}` } : {}),
         ...options.settings,
       },
-    });
+    };
+    this.cluster = options.isInstalled ? new InstalledCluster(all) : new TestCluster(withDefaultGate(all));
   }
 
   async create(): Promise<void> {

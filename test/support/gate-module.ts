@@ -1,10 +1,12 @@
 /** Builds the commit gate for the PostgreSQL under test, outside the source tree and that installation. */
+
 import { execFileSync } from 'node:child_process';
 import { createHash, randomUUID } from 'node:crypto';
-import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync } from 'node:fs';
+import { copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { PostgresInstallation } from '../../src/process/find-postgres.js';
+import { libraryFolder } from '../../src/process/installation-folders.js';
 import { buildGate } from '../../src/testbed/gate-build.js';
 import { linkEntries } from './extension-files.js';
 
@@ -33,6 +35,16 @@ export function gateFolder(
   if (!buildGate(binDirectory, extension, own, ['COPT=-Werror'])) return null;
   renameSync(own, join(folder, 'pg_keeper.so'));
   return folder;
+}
+
+/** Puts the gate into $libdir of a fetched PostgreSQL, as its package would. */
+export function installGate(installation: PostgresInstallation): void {
+  const [folder, libdir] = [gateFolder(installation), libraryFolder(installation.binDirectory)];
+  if (folder === null || libdir === undefined) return;
+  // A server of another run may have the present file mapped.
+  const own = join(libdir, randomUUID());
+  copyFileSync(join(folder, 'pg_keeper.so'), own);
+  renameSync(own, join(libdir, 'pg_keeper.so'));
 }
 
 /**

@@ -6,16 +6,23 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
-import { TestCluster, type TestNode } from '../../src/testbed/cluster.js';
+import { type ClusterOptions, TestCluster, type TestNode } from '../../src/testbed/cluster.js';
 import { until } from '../../src/testbed/until.js';
 import { environment } from './command-line.js';
+import { type GateOption, gateOptions } from './default-gate.js';
 import { linkLibrariesWithoutGate } from './gate-module.js';
 import { losePower } from './guards.js';
 import { withLogs } from './safety.js';
 
-/** Of the options, `syncNames` only says whether sync is on. The gate is loaded only if `settings` name it. */
+/** Of the options, `syncNames` only says whether sync is on. */
 export class InstalledCluster extends TestCluster {
   readonly passfile = join(this.folder, 'secret', 'pgpass');
+  readonly #hasGate: boolean;
+
+  constructor(options: ClusterOptions & GateOption) {
+    super(options);
+    this.#hasGate = options.gate !== false;
+  }
 
   override async create(): Promise<void> {
     const { nodes, syncNames = '' } = this.options;
@@ -97,15 +104,19 @@ export class InstalledCluster extends TestCluster {
       // A killed server must leave nothing outside its folder.
       unix_socket_directories: folder,
       dynamic_shared_memory_type: 'mmap',
-      dynamic_library_path: linkLibrariesWithoutGate(installation, join(folder, 'libdir')),
+      ...(this.#hasGate
+        ? {}
+        : { dynamic_library_path: linkLibrariesWithoutGate(installation, join(folder, 'libdir')) }),
       ...this.options.settings,
       ...this.options.settingsOf?.[name],
     };
+    const given = Object.entries(settings).flatMap((setting) => ['--set', setting.join('=')]);
     const { stdout, stderr } = await this.#execute(node, [
       ...command,
       ...['-D', dataDirectory, '--name', name, '--host', host, '--port', String(port), '--no-service'],
       ...['--bin-directory', installation.binDirectory],
-      ...Object.entries(settings).flatMap((setting) => ['--set', setting.join('=')]),
+      ...gateOptions(installation, given),
+      ...given,
     ]);
     // The test's clients log in without a password.
     const rules = join(dataDirectory, 'pg_hba.conf');

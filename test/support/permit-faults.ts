@@ -2,16 +2,15 @@
 import { installation } from './failover-cluster.js';
 import type { FaultScene } from './fault-scene.js';
 import { type Case, type Expected, faultSuite } from './fault-suite.js';
-import { gateFolder, gateSettings, whyNoGate } from './gate-module.js';
+import { gateFolder, whyNoGate } from './gate-module.js';
 import { assertStays } from './permit.js';
 
 export function permitSuite(
   title: string,
-  more: Record<string, string>,
+  settings: Record<string, string>,
   declare: (step: Case) => void,
 ): void {
   const gate = gateFolder(installation);
-  const settings = { ...(gate && gateSettings(gate)), ...more };
   faultSuite(
     title,
     { nodes: 3, syncNames: 'ANY 1 (*)', isInstalled: true, clientSlowdown: 4, settings },

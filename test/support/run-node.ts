@@ -1,4 +1,5 @@
 /** A node that is one `pgkeeper run`, as a plain process. It runs on loopback, or in a network namespace. */
+
 import { type ChildProcess, spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
@@ -9,6 +10,7 @@ import { readFileOrEmpty } from '../../src/process/read-file-or-empty.js';
 import { freshFolder } from '../../src/testbed/owned-folder.js';
 import { until } from '../../src/testbed/until.js';
 import { environment, program, shortUpkeep } from './command-line.js';
+import { gateOptions } from './default-gate.js';
 import { killGuardsIn } from './guards.js';
 import { installation, keepalive, SetupHost } from './setup-host.js';
 
@@ -65,7 +67,14 @@ export class RunNode {
       'shared_buffers=16MB',
     ];
     const { namespace, httpPort } = this.#place;
-    const own = [process.execPath, this.program, 'run', ...settings, ...flags];
+    const own = [
+      process.execPath,
+      this.program,
+      'run',
+      ...settings,
+      ...gateOptions(installation, flags),
+      ...flags,
+    ];
     // Nodes on loopback differ only in their ports.
     const onLoopback = [
       ...['--host', this.host, '--port', String(this.port), '--http-listen', `${this.host}:${httpPort}`],

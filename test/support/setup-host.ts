@@ -28,6 +28,7 @@ import { runProgram } from '../../src/process/run-command.js';
 import { removeStaleLocks } from '../../src/process/start-traces.js';
 import { ownerFor } from '../../src/setup/host/owner.js';
 import { environment, type Outcome, program, shortUpkeep } from './command-line.js';
+import { gateOptions } from './default-gate.js';
 import { guardsIn, killGuardsIn } from './guards.js';
 
 export const installation = findPostgres(process.env['PGKEEPER_TEST_BIN'] || null);
@@ -43,6 +44,8 @@ export function setupFolder(): string {
 export class SetupHost {
   readonly name: string;
   readonly data: string;
+  /** False leaves dynamic_library_path alone. The server then has the gate only if it is installed. */
+  findsGate = true;
   readonly #folder: string;
   readonly #prefix: readonly string[];
   #worker: ReturnType<typeof spawn> | null = null;
@@ -70,7 +73,8 @@ export class SetupHost {
   /** `init` or `join` for this host's directory, without a unit. */
   setUp(command: 'init' | 'join', ...more: readonly string[]): Promise<Outcome> {
     const own = ['-D', this.data, '--name', this.name, '--bin-directory', installation.binDirectory];
-    return this.run([command, ...own, '--no-service', ...more]);
+    const gate = this.findsGate ? gateOptions(installation, more) : [];
+    return this.run([command, ...own, '--no-service', ...gate, ...more]);
   }
 
   /** `path` may be the program of another release. */

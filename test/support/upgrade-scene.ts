@@ -70,6 +70,12 @@ export class UpgradeScene extends LoopbackCluster {
   #isIntact = true;
   #command: Running | null = null;
 
+  constructor(folder?: string) {
+    super(folder);
+    // The new version would load the old version's module from that path.
+    for (const host of this.hosts) host.findsGate = false;
+  }
+
   get writer(): Writer {
     return this.#writer ?? assert.fail('no client writes yet');
   }

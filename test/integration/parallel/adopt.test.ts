@@ -17,6 +17,7 @@ import { until } from '../../../src/testbed/until.js';
 import { auditWrites, createWritesTable, Writer } from '../../../src/testbed/writer.js';
 import { pgkeeper, program } from '../../support/command-line.js';
 import { DebianLayout, whyNoDebian } from '../../support/debian-layout.js';
+import { withDefaultGate } from '../../support/default-gate.js';
 import { installation, keepaliveMs, untilAllVote } from '../../support/failover-cluster.js';
 import { assertNoneLost, withLogs } from '../../support/safety.js';
 import { skipLoudly } from '../../support/skip.js';
@@ -53,7 +54,7 @@ describe('an existing replication cluster on Debian', { concurrency: false, skip
 
   /** The starting point: a master and two streaming standbys, without pgkeeper. */
   before(async () => {
-    cluster = new TestCluster({ installation, program, nodes: 3, syncNames });
+    cluster = new TestCluster(withDefaultGate({ installation, program, nodes: 3, syncNames }));
     debian = new DebianLayout(cluster.folder, installation);
     const { server: first } = await cluster.addServer('n1');
     await first.initialise();

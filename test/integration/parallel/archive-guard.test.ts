@@ -10,7 +10,7 @@ import { freePort } from '../../../src/testbed/free-port.js';
 import { TestServer } from '../../../src/testbed/server.js';
 import { until } from '../../../src/testbed/until.js';
 import { program } from '../../support/command-line.js';
-import { gateFolder, gateSettings, whyNoGate } from '../../support/gate-module.js';
+import { gateFolder, whyNoGate } from '../../support/gate-module.js';
 import { InstalledCluster } from '../../support/installed-cluster.js';
 import { PgBackRest, whyNoPgBackRest } from '../../support/pgbackrest.js';
 import { installation } from '../../support/setup-host.js';
@@ -29,7 +29,6 @@ for (const hasGate of [true, false]) {
     const tool = `${backups.tool} --pg1-path="$PWD"`;
     const command = `echo "$PWD $PGKEEPER_EVENT." >> ${calls}; test ! -e ${hangs} || sleep 120; ${tool} archive-get %f "%p"`;
     const settings = {
-      ...(gate && gateSettings(gate)),
       logging_collector: 'off',
       archive_mode: 'on',
       archive_command: `${tool} archive-push %p`,
@@ -41,6 +40,7 @@ for (const hasGate of [true, false]) {
       installation,
       program,
       syncNames: 'ANY 1 (*)',
+      gate: hasGate,
       settings,
     });
     const hasRead = ({ dataDirectory }: TestServer, event = '') =>

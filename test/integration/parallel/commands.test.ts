@@ -1,4 +1,5 @@
 /** The commands, run against a real cluster of three servers with their workers. */
+
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -8,6 +9,7 @@ import { keeperRole, TestCluster } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import { formatDuration } from '../../../src/text/duration.js';
 import { pgkeeper, program, start, startOnTerminal } from '../../support/command-line.js';
+import { withDefaultGate } from '../../support/default-gate.js';
 import { installation, keepaliveMs, untilAllVote } from '../../support/failover-cluster.js';
 import { failed, parsed } from '../../support/outcomes.js';
 import { preparedServers } from '../../support/prepared-servers.js';
@@ -32,14 +34,16 @@ interface StatusJson {
 }
 
 describe('commands on a cluster of three', { concurrency: false }, () => {
-  const cluster = new TestCluster({
-    nodes: 3,
-    installation,
-    program,
-    keepaliveTime: formatDuration(keepaliveMs),
-    ...preparedServers(),
-    syncNames: 'n2, n3',
-  });
+  const cluster = new TestCluster(
+    withDefaultGate({
+      nodes: 3,
+      installation,
+      program,
+      keepaliveTime: formatDuration(keepaliveMs),
+      ...preparedServers(),
+      syncNames: 'n2, n3',
+    }),
+  );
   const server = (name: string) => cluster.node(name).server;
   const at = (name: string, user: string = keeperRole) => ['-d', server(name).conninfo(user)];
 

@@ -1,4 +1,5 @@
 /** Workers that are started for the wrong server, under a wrong name, or unable to kill their server. */
+
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -9,18 +10,21 @@ import { freePort } from '../../../src/testbed/free-port.js';
 import { TestServer } from '../../../src/testbed/server.js';
 import { TestWorker } from '../../../src/testbed/worker-process.js';
 import { environment, pgkeeper, program } from '../../support/command-line.js';
+import { withDefaultGate } from '../../support/default-gate.js';
 import { installation, keepaliveMs } from '../../support/failover-cluster.js';
 import { failed } from '../../support/outcomes.js';
 import { preparedServers } from '../../support/prepared-servers.js';
 
 describe('a copy of a node', { concurrency: false }, () => {
-  const cluster = new TestCluster({
-    nodes: 2,
-    installation,
-    program,
-    keepaliveTime: `${keepaliveMs}ms`,
-    ...preparedServers(),
-  });
+  const cluster = new TestCluster(
+    withDefaultGate({
+      nodes: 2,
+      installation,
+      program,
+      keepaliveTime: `${keepaliveMs}ms`,
+      ...preparedServers(),
+    }),
+  );
   const folder = makeTestFolder();
   let copy: TestServer;
 
@@ -64,13 +68,15 @@ describe('a copy of a node', { concurrency: false }, () => {
 
 describe('a worker refuses to start on a master', { concurrency: false }, () => {
   // The master is the only node, so it keeps running without a worker.
-  const cluster = new TestCluster({
-    nodes: 1,
-    installation,
-    program,
-    keepaliveTime: `${keepaliveMs}ms`,
-    ...preparedServers(),
-  });
+  const cluster = new TestCluster(
+    withDefaultGate({
+      nodes: 1,
+      installation,
+      program,
+      keepaliveTime: `${keepaliveMs}ms`,
+      ...preparedServers(),
+    }),
+  );
 
   before(async () => {
     await cluster.create();

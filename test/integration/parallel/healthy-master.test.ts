@@ -6,11 +6,9 @@ import pg from 'pg';
 import { keeperRole, type TestNode } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import { type Outcome, pgkeeper } from '../../support/command-line.js';
-import { FailoverCluster, installation, keepaliveMs, stepsOn } from '../../support/failover-cluster.js';
-import { gateFolder, gateSettings } from '../../support/gate-module.js';
+import { FailoverCluster, keepaliveMs, stepsOn } from '../../support/failover-cluster.js';
 import { holdBackend } from '../../support/held-backend.js';
 
-const gate = gateFolder(installation);
 /** A worker must be able to restart within T, also on a busy machine. */
 const heartbeatMs = Math.max(2000, keepaliveMs);
 const failoverTimeMs = 3 * heartbeatMs;
@@ -65,7 +63,7 @@ describe('a healthy master', { concurrency: false }, () => {
       nodes: 3,
       keepaliveTime: `${heartbeatMs}ms`,
       syncNames: 'ANY 1 (n1, n2, n3)',
-      settings: { 'pg_keeper.startup_grace': '1s', ...(gate === null ? {} : gateSettings(gate)) },
+      settings: { 'pg_keeper.startup_grace': '1s' },
     });
     await three.untilStreamingBySlot();
   });

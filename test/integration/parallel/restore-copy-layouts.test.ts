@@ -7,7 +7,6 @@ import { after, before, describe, test } from 'node:test';
 import { innerFolderOf } from '../../../src/process/copy/restore-copy.js';
 import { runShell } from '../../../src/process/run-command.js';
 import { freshFolder } from '../../../src/testbed/owned-folder.js';
-import { gateFolder, gateSettings } from '../../support/gate-module.js';
 import { LoopbackCluster, succeeds } from '../../support/loopback-cluster.js';
 import {
   closeCopy,
@@ -171,9 +170,7 @@ test('a copy inside a small mount point gives way to its node', async (context) 
     await cluster.remove();
   });
   if (!isMounted) return skipLoudly(context, 'only root can mount');
-  const gate = gateFolder(installation);
   const settings = {
-    ...(gate === null ? {} : gateSettings(gate)),
     archive_mode: 'on',
     archive_command: `cp %p ${freshFolder(folder, 'archive')}/%f`,
   };
@@ -194,14 +191,7 @@ test('a copy inside a small mount point gives way to its node', async (context) 
 
   const copy = await openCopy(n1, ...plainBackup(folder));
   assert.equal(copy.directory, join(n1.data, 'pg_logical/pgsql_tmp_restore'));
-  await succeeds(
-    cluster.join(
-      n2,
-      ...(gate === null
-        ? []
-        : ['--set', `dynamic_library_path=${gateSettings(gate)['dynamic_library_path']}`]),
-    ),
-  );
+  await succeeds(cluster.join(n2));
   n2.startWorker();
   await untilSynchronous(n1);
   assert.ok(!existsSync(join(n2.data, 'pg_logical/pgsql_tmp_restore')));

@@ -8,7 +8,7 @@ import { keeperRole, type TestNode } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import { pgkeeper } from '../../support/command-line.js';
 import { FailoverCluster, installation, stepsOn } from '../../support/failover-cluster.js';
-import { gateFolder, gateSettings, whyNoGate } from '../../support/gate-module.js';
+import { gateFolder, whyNoGate } from '../../support/gate-module.js';
 
 const gate = gateFolder(installation);
 
@@ -22,7 +22,6 @@ describe('a master that serves nobody', { concurrency: false }, () => {
       settings: {
         dynamic_shared_memory_type: 'mmap',
         min_dynamic_shared_memory: '0',
-        ...(gate === null ? {} : gateSettings(gate)),
       },
     });
   });

@@ -46,6 +46,7 @@ function clusterWith(gated: readonly string[]) {
       nodes: 3,
       syncNames: 'ANY 1 (n1, n2, n3)',
       settings: { wal_retrieve_retry_interval: '500ms', autovacuum_naptime: '2s' },
+      gate: false,
       settingsOf: Object.fromEntries(gated.map((name) => [name, gateSettings(folder ?? '')])),
     });
     clients = three.cluster.nodes.map(({ server }) => new PinnedClient(server));

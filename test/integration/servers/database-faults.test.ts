@@ -1,4 +1,5 @@
 /** What `check` and a planned move say of databases that a host cannot serve, and of what leaves the databases. */
+
 import assert from 'node:assert/strict';
 import { chmodSync, cpSync, existsSync, readFileSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
@@ -10,18 +11,21 @@ import { keeperRole, TestCluster } from '../../../src/testbed/cluster.js';
 import type { TestServer } from '../../../src/testbed/server.js';
 import { until } from '../../../src/testbed/until.js';
 import { pgkeeper, program } from '../../support/command-line.js';
+import { withDefaultGate } from '../../support/default-gate.js';
 import { installation } from '../../support/registry-servers.js';
 import { skipLoudly } from '../../support/skip.js';
 
-const cluster: TestCluster = new TestCluster({
-  nodes: 2,
-  installation,
-  program,
-  tablespace: 'elsewhere',
-  settings: { autovacuum: 'off' },
-  keepaliveTime: '5s',
-  environmentOf: (name) => ({ LOCPATH: join(cluster.folder, name, 'locales') }),
-});
+const cluster: TestCluster = new TestCluster(
+  withDefaultGate({
+    nodes: 2,
+    installation,
+    program,
+    tablespace: 'elsewhere',
+    settings: { autovacuum: 'off' },
+    keepaliveTime: '5s',
+    environmentOf: (name) => ({ LOCPATH: join(cluster.folder, name, 'locales') }),
+  }),
+);
 let master: TestServer;
 let standby: TestServer;
 

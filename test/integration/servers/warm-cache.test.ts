@@ -1,4 +1,5 @@
 /** A standby reads what its master has in its buffers: which files, with which rights, and what stops it. */
+
 import assert from 'node:assert/strict';
 import { statSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
@@ -12,17 +13,20 @@ import { keeperRole, makeServers, TestCluster } from '../../../src/testbed/clust
 import type { TestServer } from '../../../src/testbed/server.js';
 import { until } from '../../../src/testbed/until.js';
 import { program } from '../../support/command-line.js';
+import { withDefaultGate } from '../../support/default-gate.js';
 import { cachedBytes, evict, whyNoEviction } from '../../support/page-cache.js';
 import { installation } from '../../support/registry-servers.js';
 import { skipLoudly } from '../../support/skip.js';
 
-const cluster = new TestCluster({
-  nodes: 2,
-  installation,
-  program,
-  tablespace: 'elsewhere',
-  settings: { shared_buffers: '64MB', autovacuum: 'off' },
-});
+const cluster = new TestCluster(
+  withDefaultGate({
+    nodes: 2,
+    installation,
+    program,
+    tablespace: 'elsewhere',
+    settings: { shared_buffers: '64MB', autovacuum: 'off' },
+  }),
+);
 let master: TestServer;
 let standby: TestServer;
 /** Relative to the data directory. */
