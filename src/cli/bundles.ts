@@ -7,6 +7,7 @@ import { createRequire } from 'node:module';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { Script } from 'node:vm';
 import { crc32 } from 'node:zlib';
+import { runtimeBuild } from './runtime-build.js';
 
 export interface Bundle {
   readonly script: Script;
@@ -27,7 +28,7 @@ export function runBundle(name: string): Bundle {
   const path = fileURLToPath(new URL(name, import.meta.url));
   const code = readFileSync(path);
   // V8 compares only the length of the code, and not the processor, before it trusts a cache.
-  const cachePath = `${path}.${crc32(code).toString(16)}-${process.version}-${process.arch}.cache`;
+  const cachePath = `${path}.${crc32(code).toString(16)}-${runtimeBuild()}.cache`;
   // A bundle has only ASCII characters, and Node.js decodes Latin-1 fastest.
   const text = code.toString('latin1');
   // The cache keeps this name, so it has no folder of the build.

@@ -216,7 +216,6 @@ function writesOf(text: string): string {
 /** The files that write without src/process/files, and with what. */
 const otherWrites: Readonly<Record<string, string>> = {
   // These write nothing that is needed after a boot.
-  'src/cli/store-bytecode.ts': 'writeFile',
   'src/setup/restore-copy/command.ts': 'writeFile',
   'src/setup/install-units/install-units.ts': 'mkdir rm writeFile',
   'src/setup/host/server-settings.ts': 'mkdtemp rm writeFile',
