@@ -8,11 +8,14 @@ import { buildDeb } from './package/deb.mjs';
 import { writeProgramFolder } from './package/program-folder.mjs';
 import { buildRpm } from './package/rpm.mjs';
 import { chooseRuntime, supportWarning } from './package/runtime.mjs';
+import { nodeDependency, runsOnDebianNode, systemRuntime } from './package/system-runtime.mjs';
 import { buildTarball } from './package/tarball.mjs';
 import { build, installDependencies, root } from './setup.mjs';
 
 const usage = `npm run package [-- options]
   --format LIST   deb, rpm or tar, or several with commas (default: all that this machine can build)
+  --runtime KIND  bundled: the packages include Node.js; system: a .deb that depends on the distribution's
+                  (default: system for the .deb if Debian's own Node.js runs this script, or else bundled)
   --node FILE     the Node.js executable to bundle (default: the one that runs this script
                   if it still gets security fixes, or else one from conda-forge)
   --out DIR       where to write the packages (default: build/packages)
@@ -26,6 +29,7 @@ const { values } = readArguments({
   usage,
   options: {
     format: { type: 'string' },
+    runtime: { type: 'string' },
     node: { type: 'string' },
     out: { type: 'string', default: join(root, 'build', 'packages') },
     'no-build': { type: 'boolean' },
@@ -34,6 +38,10 @@ const { values } = readArguments({
 const wanted = [...new Set(values.format?.split(',') ?? formats.keys())];
 for (const name of wanted)
   if (!formats.has(name)) wrongUsage(`--format takes deb, rpm or tar, not "${name}"`, usage);
+if (![undefined, 'bundled', 'system'].includes(values.runtime))
+  wrongUsage(`--runtime takes bundled or system, not "${values.runtime}"`, usage);
+if (values.runtime === 'system' && values.node !== undefined)
+  wrongUsage('--node names a Node.js to bundle, and --runtime system bundles none', usage);
 
 const hasTool = (name) => spawnSync(formats.get(name).tool, ['--version']).status === 0;
 
@@ -42,12 +50,38 @@ function whatItNeeds(name) {
   return `the format ${name} needs ${tool} (on Debian: apt-get install ${debianPackage})`;
 }
 
+/** Returns { runtime }. If the packages can do without one, a failure is returned as { reason }. */
+function runtimeToBundle(work, isOptional) {
+  try {
+    return { runtime: chooseRuntime(values.node === undefined ? undefined : resolve(values.node), work) };
+  } catch (error) {
+    if (!isOptional) throw error;
+    return { reason: error.message };
+  }
+}
+
+/** Gives each wanted format its `runtime`, or the `obstacle` to building it. */
+function plan(work) {
+  const isDebianDefault = values.runtime === undefined && values.node === undefined && runsOnDebianNode();
+  let bundled;
+  return wanted.map((name) => {
+    if (values.runtime === 'system' && name !== 'deb')
+      return { name, obstacle: `the format ${name} needs a bundled Node.js, and --runtime is system` };
+    if (!hasTool(name)) return { name, obstacle: whatItNeeds(name) };
+    if (name === 'deb' && (values.runtime === 'system' || isDebianDefault))
+      return { name, runtime: systemRuntime() };
+    bundled ??= runtimeToBundle(work, isDebianDefault);
+    if (bundled.runtime !== undefined) return { name, runtime: bundled.runtime };
+    return { name, obstacle: `the format ${name} needs a Node.js to bundle: ${bundled.reason}` };
+  });
+}
+
 function buildPackages(work) {
-  const chosen = wanted.filter(hasTool);
-  const leftOut = wanted.filter((name) => !chosen.includes(name));
-  if (chosen.length === 0 || (values.format !== undefined && leftOut.length > 0))
-    throw new Error(leftOut.map(whatItNeeds).join('; '));
-  const runtime = chooseRuntime(values.node === undefined ? undefined : resolve(values.node), work);
+  const planned = plan(work);
+  const chosen = planned.filter(({ runtime }) => runtime !== undefined);
+  const obstacles = planned.flatMap(({ obstacle }) => obstacle ?? []);
+  if (chosen.length === 0 || (values.format !== undefined && obstacles.length > 0))
+    throw new Error(obstacles.join('; '));
   if (values['no-build'] !== true) {
     installDependencies();
     build();
@@ -56,16 +90,21 @@ function buildPackages(work) {
   mkdirSync(out, { recursive: true });
   // The user postgres must be able to read every packaged file, whatever the builder's umask is.
   process.umask(0o022);
-  const program = join(work, 'program');
-  writeProgramFolder(program, runtime);
-  console.log(`Bundling Node.js ${runtime.version}`);
-  for (const name of chosen) {
-    const file = formats.get(name).write({ program, runtime, work: join(work, name), out });
-    console.log(`${file} (${Math.round(statSync(file).size / 1e6)} MB)`);
+  const runtimes = new Set(chosen.map(({ runtime }) => runtime));
+  for (const runtime of runtimes) {
+    const program = mkdtempSync(join(work, 'program-'));
+    writeProgramFolder(program, runtime);
+    console.log(runtime.isBundled ? `Bundling Node.js ${runtime.version}` : `Depending on ${nodeDependency}`);
+    for (const { name } of chosen.filter((one) => one.runtime === runtime)) {
+      const file = formats.get(name).write({ program, runtime, work: join(work, name), out });
+      console.log(`${file} (${Math.round(statSync(file).size / 1e6)} MB)`);
+    }
   }
-  for (const name of leftOut) console.log(`Not built: ${whatItNeeds(name)}`);
-  const warning = supportWarning(runtime.version);
-  if (warning !== null) console.error(`WARNING: ${warning}`);
+  for (const obstacle of obstacles) console.log(`Not built: ${obstacle}`);
+  for (const { isBundled, version } of runtimes) {
+    const warning = isBundled ? supportWarning(version) : null;
+    if (warning !== null) console.error(`WARNING: ${warning}`);
+  }
 }
 
 const work = mkdtempSync(join(tmpdir(), 'pgkeeper-package-'));

@@ -47,10 +47,13 @@ function buildGate(source, layout, major) {
   }
 }
 
-/** Puts the libraries into `tree`. Returns their major versions, their paths, and the glibc that they and `runtime` need. */
+/**
+ * Puts the libraries into `tree`. Returns their major versions, their paths, and the glibc that they and a bundled
+ * `runtime` need. With neither, glibc is undefined.
+ */
 export function installGates(tree, format, runtime) {
   const layout = layouts[format];
-  const built = { majors: [], files: [], glibc: [runtime.glibc] };
+  const built = { majors: [], files: [], glibc: runtime.isBundled ? [runtime.glibc] : [] };
   for (const major of postgresMajors) {
     const library = buildGate(join(tree, 'usr/lib/pgkeeper/extension'), layout, major);
     if (library === null) continue;

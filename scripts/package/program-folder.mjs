@@ -50,12 +50,20 @@ export function writePortableFiles(folder, runtimeLicences) {
   write(join(folder, 'bin', 'pgkeeper'), template('launcher'), 0o755);
 }
 
+/** Adds Node.js and the bytecode for it. Returns the path of that Node.js. */
+function bundleRuntime(folder, runtime) {
+  const node = join(folder, 'runtime', 'node');
+  copy(runtime.executable, node);
+  for (const library of runtime.libraries) copy(library, join(folder, 'lib', basename(library)));
+  output(node, [join(folder, 'dist', 'store-bytecode.js')]);
+  return node;
+}
+
+/** For the distribution's Node.js the folder has no runtime/node yet: the .deb adds the link. */
 export function writeProgramFolder(folder, runtime) {
   writePortableFiles(folder, runtime.licences);
-  copy(runtime.executable, join(folder, 'runtime', 'node'));
-  for (const library of runtime.libraries) copy(library, join(folder, 'lib', basename(library)));
-  output(join(folder, 'runtime', 'node'), [join(folder, 'dist', 'store-bytecode.js')]);
+  const node = runtime.isBundled ? bundleRuntime(folder, runtime) : process.execPath;
   const command = join(folder, 'bin', 'pgkeeper');
   for (const [shell, name] of Object.entries(completionFiles))
-    write(join(folder, 'completion', name), output(command, ['completion', shell]));
+    write(join(folder, 'completion', name), output(node, [command, 'completion', shell]));
 }

@@ -7,11 +7,13 @@ export const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf
 export const { version } = manifest;
 export const maintainer = process.env.PGKEEPER_MAINTAINER ?? 'pgkeeper contributors <pgkeeper@example.org>';
 export const summary = 'automatic failover for PostgreSQL streaming replication';
-export const description = [
+export const description = ({ isBundled }) => [
   'A worker beside each PostgreSQL server promotes a standby when the master',
   'fails, and brings the old master back as a standby. The votes are advisory',
   'locks on the servers themselves, so no other service is needed.',
-  'This package includes its own Node.js runtime.',
+  isBundled
+    ? 'This package includes its own Node.js runtime.'
+    : "This package runs on the distribution's Node.js.",
 ];
 
 // The module is read as text, because a fresh clone has no compiler yet.

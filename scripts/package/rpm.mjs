@@ -31,7 +31,7 @@ Requires: coreutils, grep, sed
 Provides: bundled(nodejs) = ${runtime.version}
 
 %description
-${description.join('\n')}
+${description(runtime).join('\n')}
 
 %post
 ${scriptlet(['restart-workers.sh'], 'if [ "$1" -gt 1 ]; then restart_workers systemctl; fi')}

@@ -36,6 +36,13 @@ export function supportWarning(version, day = new Date()) {
 export const libraryText = ({ name, deb, rpm }) =>
   `${name} (the package ${deb} on Debian, ${rpm} on Red Hat)`;
 
+/** Throws if no package can be built for this machine. */
+export function architectureNames(platform, arch) {
+  if (platform !== 'linux' || architectures[arch] === undefined)
+    throw new Error(`packages are built on Linux, on x64 or arm64. This is ${platform} on ${arch}`);
+  return architectures[arch];
+}
+
 function identify(executable) {
   try {
     const facts = 'JSON.stringify([process.versions.node, process.platform, process.arch])';
@@ -75,8 +82,7 @@ function inspectRuntime({ executable: path, libraries = [], licences }) {
   const [major, minor] = version.split('.').map(Number);
   if (major < 20 || (major === 20 && minor < 19))
     throw new Error(`${executable} is Node.js ${version}, and 20.19 or newer is needed. ${advice}`);
-  if (platform !== 'linux' || architectures[arch] === undefined)
-    throw new Error(`packages are built on Linux, on x64 or arm64. This is ${platform} on ${arch}`);
+  const names = architectureNames(platform, arch);
   const needed = [...output('ldd', [executable]).matchAll(/^\s*(lib\S+) =>/gm)]
     .map(([, name]) => name)
     .filter((name) => !baseLibrary.test(name) && !libraries.some((file) => basename(file) === name));
@@ -85,13 +91,14 @@ function inspectRuntime({ executable: path, libraries = [], licences }) {
   if (lacking.length > 0)
     throw new Error(`${executable} needs ${lacking.join(', ')}, which a clean host lacks. ${advice}`);
   return {
+    isBundled: true,
     executable,
     libraries,
     hostLibraries,
     version,
     licences: licences ?? licencesBeside(executable, version),
     arch,
-    names: architectures[arch],
+    names,
     glibc: neededGlibc([executable, ...libraries]),
   };
 }

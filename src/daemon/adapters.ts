@@ -16,6 +16,7 @@ import { LocalServer } from '../process/own-server.js';
 import { PostmasterProgress } from '../process/postmaster-progress.js';
 import { WalTail } from '../process/wal-tail.js';
 import { WatcherReader } from '../process/watcher.js';
+import { runtimePath } from '../terminal/runtime-path.js';
 import type { LiveSettings } from './live-settings.js';
 import type { Host } from './worker-host.js';
 
@@ -72,7 +73,7 @@ export function createAdapters(
     guard: new GuardLink({
       dataDirectory,
       command: [
-        process.execPath,
+        runtimePath(),
         process.argv[1] ?? '',
         'guard',
         '-D',

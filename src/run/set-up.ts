@@ -1,4 +1,5 @@
 /** Gives a node of `pgkeeper run` its data: it creates the cluster, or joins it. */
+
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
@@ -16,6 +17,7 @@ import { prepareRestore } from '../setup/restore/preparation.js';
 import { readRestored } from '../setup/restore/restore.js';
 import { CommandFailure, exitCodes, refused } from '../terminal/exit-codes.js';
 import { passwordInFile } from '../terminal/given-password.js';
+import { runtimePath } from '../terminal/runtime-path.js';
 import { type ReportedFailure, supervisedVariable } from '../terminal/supervisor.js';
 import { watchRepository } from './backup-repository.js';
 import type { Run } from './context.js';
@@ -160,7 +162,7 @@ export async function joinAt(
     ...(replaces ? ['--force'] : []),
   ];
   stop.throwIfAborted();
-  const child = spawn(process.execPath, [process.argv[1] ?? '', ...args], {
+  const child = spawn(runtimePath(), [process.argv[1] ?? '', ...args], {
     stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
     env: { ...process.env, [supervisedVariable]: 'on' },
   });

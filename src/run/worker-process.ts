@@ -5,6 +5,7 @@ import { once } from 'node:events';
 import type { Logger } from '../logging.js';
 import { pollUntil } from '../poll-until.js';
 import { leaveSignal, workerPid, workerRuns } from '../process/single-worker.js';
+import { runtimePath } from '../terminal/runtime-path.js';
 
 /** A worker that ends sooner has failed at its start, and would fail again at once. */
 const shortLifeMs = 1000;
@@ -36,7 +37,7 @@ export class WorkerProcess {
     const since = performance.now();
     const args = [process.argv[1] ?? '', 'worker', '-D', this.#dataDirectory];
     // In a group of its own, the worker does not get the Ctrl-C that is meant for this process.
-    const child = spawn(process.execPath, args, {
+    const child = spawn(runtimePath(), args, {
       stdio: ['ignore', 'inherit', 'inherit'],
       env: { ...process.env, ...this.#variables },
       detached: true,

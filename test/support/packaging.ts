@@ -58,10 +58,11 @@ export function copySources(to: string): void {
     cpSync(join(packageFolder, name), join(to, name), { recursive: true });
 }
 
-/** Runs `npm run package` for one format on the dist/ under test. Returns the path of the package. */
+/** Runs `npm run package` for one format with a bundled Node.js, on the dist/ under test. Returns the path of the package. */
 export function buildPackage(format: 'deb' | 'rpm' | 'tar', out: string): string {
   const script = join(packageFolder, 'scripts', 'package.mjs');
-  const text = succeed(process.execPath, [script, '--no-build', '--format', format, '--out', out]);
+  const options = ['--no-build', '--format', format, '--runtime', 'bundled', '--out', out];
+  const text = succeed(process.execPath, [script, ...options]);
   const file = /^(\/.*) \(\d+ MB\)$/m.exec(text)?.[1];
   assert.ok(file !== undefined, text);
   return file;

@@ -2,6 +2,7 @@
  * `pgkeeper install-units`: gives a node that an earlier release or an operator has installed the units that
  * keep its server inside its own unit. With --new-bin it prepares them for a major upgrade. It restarts nothing.
  */
+
 import { existsSync, mkdirSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { readDataMajor } from '../../process/data-version.js';
@@ -19,6 +20,7 @@ import {
 import { canRun, folderOfUnit, secondUnits, unitsStarting } from '../../process/systemd/starting-units.js';
 import { type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
 import { printJson, printStderr } from '../../terminal/output.js';
+import { runtimePath } from '../../terminal/runtime-path.js';
 import { isUpgradeUnit } from '../../upgrade/host/relocation-request.js';
 import { isRoot, ownerFor } from '../host/owner.js';
 import { dryRunEnd } from '../host/plan.js';
@@ -144,7 +146,7 @@ async function planFor(
     throw refused(`${server} is masked, so the worker could not start it`, [
       `Run systemctl unmask ${server}, and then this again.`,
     ]);
-  const program = [process.execPath, realpathSync(process.argv[1] ?? '')];
+  const program = [runtimePath(), realpathSync(process.argv[1] ?? '')];
   const user = ownerFor(dataDirectory).name;
   const version = readDataMajor(dataDirectory);
   const facts = {

@@ -28,6 +28,7 @@ import {
 } from '../../process/systemd/starting-units.js';
 import { enablingLinks } from '../../process/systemd/unit-definitions.js';
 import { refused } from '../../terminal/exit-codes.js';
+import { runtimePath } from '../../terminal/runtime-path.js';
 import { shippedFile } from '../../terminal/version.js';
 import { isUpgradeUnit } from '../../upgrade/host/relocation-request.js';
 import type { SetupOptions } from '../host/options.js';
@@ -133,7 +134,7 @@ export async function planServices(
     throw refused('this server has a worker unit that was installed by hand', [
       'Add --no-service to keep that unit.',
     ]);
-  const [runtime, script] = [process.execPath, realpathSync(process.argv[1] ?? '')];
+  const [runtime, script] = [runtimePath(), realpathSync(process.argv[1] ?? '')];
   if (!succeedsAs(owner, runtime, [script, '--version']))
     throw refused(`the user ${owner.name} cannot run ${runtime} ${script}`, [
       'Install pgkeeper from its package, or install it and Node.js where all users can read them.',

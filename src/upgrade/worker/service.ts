@@ -2,6 +2,7 @@
  * The worker's part of `pgkeeper upgrade` while it takes part in the cluster. It answers the requests of the command
  * and of the master's worker, and follows the journal. It does nothing unless an upgrade is under way.
  */
+
 import { join } from 'node:path';
 import type pg from 'pg';
 import type { Logger } from '../../logging.js';
@@ -29,6 +30,7 @@ import {
   writeJournal,
 } from '../../process/upgrade-journal.js';
 import type { Settings } from '../../settings/settings.js';
+import { runtimePath } from '../../terminal/runtime-path.js';
 import { maskedMessageOf } from '../../text/error-text.js';
 import type { WorkerState } from '../../text/worker-state.js';
 import { type MasterState, sendToMaster } from '../host/channel.js';
@@ -177,7 +179,7 @@ export class UpgradeService {
         dataDirectory: this.#data,
         provesLinks: true,
       };
-      const result = await runProgram(process.execPath, [process.argv[1] ?? '', 'upgrade-check'], {
+      const result = await runProgram(runtimePath(), [process.argv[1] ?? '', 'upgrade-check'], {
         timeoutMs: null,
         environment: { [checkInputVariable]: JSON.stringify(input) },
         signal: withdrawn.signal,
