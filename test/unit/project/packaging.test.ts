@@ -1,10 +1,20 @@
 /** The quick checks of packaging. The tests in test/packages install the packages, and run with --all. */
 import assert from 'node:assert/strict';
-import { existsSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  copyFileSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { newestMajor, oldestMajor } from '../../../src/core/formats/postgres-versions.js';
+import { runtimePath } from '../../../src/terminal/runtime-path.js';
 import { programVersion } from '../../../src/terminal/version.js';
 import { packageFolder } from '../../support/extension-files.js';
 import { attempt, copySources, isInstalled, scratchFolder, succeed } from '../../support/packaging.js';
@@ -59,6 +69,94 @@ test('npm run package rejects an unknown format, and a runtime that is not Node.
   const runtime = attempt(process.execPath, [packageScript, '--format', 'tar', '--node', '/bin/true']);
   assert.equal(runtime.status, 1);
   assert.match(runtime.text, /\/bin\/true is not a Node\.js .* with --node\n$/);
+});
+
+test('npm run package rejects a kind of runtime that is unknown, or that contradicts another option', () => {
+  for (const [args, status, message] of [
+    ['--runtime debian', 2, /^--runtime takes bundled or system, not "debian"\n/],
+    ['--runtime system --node /bin/true', 2, /^--node names a Node\.js to bundle/],
+    ['--runtime system --format deb,tar', 1, /were not built: .*the format tar needs a bundled Node\.js/],
+  ] as const) {
+    const outcome = attempt(process.execPath, [packageScript, ...args.split(' ')]);
+    assert.equal(outcome.status, status, outcome.text);
+    assert.match(outcome.text, message);
+  }
+});
+
+test("the .deb for the distribution's Node.js", async (t) => {
+  if (!isInstalled('dpkg-deb')) return skipLoudly(t, 'dpkg-deb is not installed');
+  const out = scratchFolder();
+  const env = { PATH: pathWith('dpkg-deb', 'tar') };
+  const args = [packageScript, '--no-build', '--runtime', 'system', '--out', out];
+  const text = succeed(process.execPath, args, { env });
+  const built = readdirSync(out);
+  const deb = join(out, built[0] ?? '');
+  const tree = join(out, 'tree');
+  succeed('dpkg-deb', ['--raw-extract', deb, tree]);
+  const program = join(tree, 'usr/lib/pgkeeper');
+  const read = (name: string): string => readFileSync(join(tree, name), 'utf8');
+
+  await t.test('is the only format, and the others are named', () => {
+    assert.match(built.join(' '), /^pgkeeper_\S+\.deb$/);
+    assert.deepEqual(text.match(/(?<=^Not built: the format )\w+/gm), ['rpm', 'tar']);
+    assert.doesNotMatch(text, /WARNING/);
+  });
+
+  await t.test('needs nodejs before it is unpacked, and has only a link to it', () => {
+    assert.match(
+      read('DEBIAN/control'),
+      /^Pre-Depends: nodejs \(>= 20\.19\)\nDepends: nodejs \(>= 20\.19\)$/m,
+    );
+    assert.equal(readlinkSync(join(program, 'runtime/node')), '../../../bin/node');
+    assert.doesNotMatch(read('usr/share/doc/pgkeeper/copyright'), /Node\.js is licensed/);
+    assert.doesNotMatch(read('usr/share/lintian/overrides/pgkeeper'), /usr\/lib\/pgkeeper/);
+  });
+
+  await t.test('has no bytecode, because the host stores it for each build of Node.js', () => {
+    assert.doesNotMatch(readdirSync(join(program, 'dist')).join(' '), /\.cache/);
+    assert.equal(read('DEBIAN/triggers'), 'interest-noawait /usr/bin/node\n');
+    for (const name of ['postinst', 'prerm']) succeed('sh', ['-n', join(tree, 'DEBIAN', name)]);
+  });
+
+  await t.test('runs through the link', () => {
+    symlinkSync(process.execPath, join(tree, 'usr/bin/node'));
+    assert.equal(succeed(join(tree, 'usr/bin/pgkeeper'), ['--version']), programVersion());
+  });
+
+  await t.test('names the link in units and for the guard, and not its target', () => {
+    const modules = join(packageFolder, 'build/src/terminal');
+    for (const name of ['runtime-path.js', 'version.js'])
+      copyFileSync(join(modules, name), join(program, name));
+    const node = join(program, 'runtime/node');
+    const print = "import('./runtime-path.js').then((one) => console.log(one.runtimePath()))";
+    assert.equal(succeed(node, ['-e', print], { cwd: program }), node);
+    assert.equal(runtimePath(), process.execPath, 'outside a package');
+  });
+});
+
+test("removal counts the bundled runtime's processes, and only pgkeeper's on the distribution's Node.js", () => {
+  const proc = scratchFolder();
+  const counted = [
+    ['/usr/lib/pgkeeper/runtime/node (deleted)', 'pg_keeper: n1 (guard)'],
+    ['/usr/bin/node', 'pg_keeper: n1 (master:connected, 3)'],
+    ['/usr/bin/node (deleted)', 'pg_keeper: n1 (guard)'],
+    ['/usr/bin/node', '/usr/lib/pgkeeper/bin/../runtime/node\0--\0/usr/bin/pgkeeper\0init'],
+  ] as const;
+  const others = [
+    ['/usr/bin/node', 'node\0/srv/shop/server.js'],
+    ['/usr/bin/less', 'less\0/usr/lib/pgkeeper/package.json'],
+  ] as const;
+  for (const [pid, [executable, commandLine]] of [...counted, ...others].entries()) {
+    mkdirSync(join(proc, `${pid}`));
+    symlinkSync(executable, join(proc, `${pid}/exe`));
+    writeFileSync(join(proc, `${pid}/cmdline`), `${commandLine}\0`);
+  }
+  const functions = readFileSync(join(packageFolder, 'scripts/package/refuse-removal.sh'), 'utf8');
+  const script = `${functions.replaceAll('/proc/', `${proc}/`)}runtime_processes`;
+  assert.deepEqual(
+    succeed('sh', ['-ec', script]).split('\n'),
+    counted.map((_, pid) => `process ${pid}`),
+  );
 });
 
 test('the build warns of a Node.js that gets no security fixes any more', async () => {
