@@ -4,11 +4,11 @@
  * systems have no lock. The worker also hears on that socket that systemd is about to stop the server.
  */
 import { createHash } from 'node:crypto';
-import { existsSync, readdirSync, readlinkSync, realpathSync } from 'node:fs';
+import { existsSync, realpathSync } from 'node:fs';
 import type { Server, Socket } from 'node:net';
 import { basename, dirname, join } from 'node:path';
-import { connectToAny, listenOnAll } from './abstract-socket.js';
-import { readFileOrEmpty } from './read-file-or-empty.js';
+import { connectToAny, isListening, listenOnAll } from './abstract-socket.js';
+import { listeningSockets, ownersOf } from './socket-owners.js';
 
 /** The real path, also for a directory that does not exist yet. */
 function placeOf(dataDirectory: string): string {
@@ -16,16 +16,14 @@ function placeOf(dataDirectory: string): string {
   return join(realpathSync(dirname(dataDirectory)), basename(dataDirectory));
 }
 
-function markOf(dataDirectory: string): string {
+export function markOf(dataDirectory: string): string {
   const key = createHash('sha256').update(placeOf(dataDirectory)).digest('hex').slice(0, 32);
   return `\0pgkeeper-worker-${key}`;
 }
 
 /** Tests the lock without taking it, so that a worker starting now is not refused. False except on Linux. */
 export async function workerRuns(dataDirectory: string): Promise<boolean> {
-  const socket = process.platform === 'linux' ? await connectToAny(markOf(dataDirectory)) : null;
-  socket?.destroy();
-  return socket !== null;
+  return process.platform === 'linux' && isListening(markOf(dataDirectory));
 }
 
 /** Resolves when the worker is ready for the stop, or at once if no worker runs. */
@@ -46,6 +44,8 @@ export async function claimDataDirectory(
   onUnitStop: () => Promise<void> = () => Promise.resolve(),
 ): Promise<boolean> {
   if (process.platform !== 'linux') return true;
+  // A worker on another Node.js may have an address that does not collide with this one's.
+  if (listeningSockets(markOf(dataDirectory)).length > 0) return false;
   let stop: Promise<void> | null = null;
   const answer = (socket: Socket): void => {
     socket.unref().on('error', () => undefined);
@@ -91,26 +91,5 @@ export function releaseDataDirectory(dataDirectory: string): void {
 
 /** The process that holds the lock. Null if there is none, or if it belongs to another user. */
 export function workerPid(dataDirectory: string): number | null {
-  const name = markOf(dataDirectory).slice(1);
-  const sockets = readFileOrEmpty('/proc/net/unix')
-    .split('\n')
-    .filter((line) => line.includes(name))
-    .map((line) => `socket:[${line.trim().split(/\s+/)[6]}]`);
-  if (sockets.length === 0) return null;
-  const pids = readdirSync('/proc').filter((one) => /^\d+$/.test(one));
-  const found = pids.find((pid) => openFilesOf(pid).some((file) => sockets.includes(file)));
-  return found === undefined ? null : Number(found);
-}
-
-function openFilesOf(pid: string): readonly string[] {
-  const orNothing = (read: () => readonly string[]): readonly string[] => {
-    try {
-      return read();
-    } catch {
-      return [];
-    }
-  };
-  return orNothing(() => readdirSync(`/proc/${pid}/fd`)).flatMap((fd) =>
-    orNothing(() => [readlinkSync(`/proc/${pid}/fd/${fd}`)]),
-  );
+  return ownersOf(listeningSockets(markOf(dataDirectory)))[0] ?? null;
 }

@@ -13,6 +13,8 @@ import type { GuardOrder } from '../../core/guard-deadline.js';
 import type { Guard } from '../../ports.js';
 import { messageOf } from '../../text/error-text.js';
 import { addressesOf } from '../abstract-socket.js';
+import { signalProcess } from '../processes.js';
+import { rivalsOf } from '../socket-owners.js';
 import { encodeOrder, type GuardMeeting, guardMeeting } from './guard-protocol.js';
 
 export interface GuardLinkOptions {
@@ -52,6 +54,8 @@ export class GuardLink implements Guard {
   #ended = false;
   #connecting = false;
   #secret = '';
+  /** The socket's name, from the start of a guard until `#endUnreachableGuards` has run. */
+  #uncheckedName: string | null = null;
   /** Since when the guard of an earlier worker has not answered that it knows permits. */
   #answer: { readonly awaitedSince: number } | 'not-asked' | 'settled' = 'not-asked';
 
@@ -69,6 +73,7 @@ export class GuardLink implements Guard {
     const mayWait = isEarlyExtension(this.#last, order);
     if (!mayWait) this.#sendDeferred();
     this.#last = order;
+    this.#endUnreachableGuards();
     if (this.#replacesOlderGuard(order)) return;
     if (this.#socket !== null && mayWait) {
       // A write wakes the guard, which then takes the CPU on a busy host. So the renewals are sent first.
@@ -124,6 +129,21 @@ export class GuardLink implements Guard {
     return true;
   }
 
+  /**
+   * After a package has replaced Node.js, the earlier guard may listen at an address that this worker cannot reach.
+   * It would kill the server at its last deadline. It is killed once this worker's guard has an order that would have lifted that deadline.
+   */
+  #endUnreachableGuards(): void {
+    const [name, pid, order] = [this.#uncheckedName, this.#child?.pid, this.#last];
+    if (name === null || pid === undefined || this.#socket === null) return;
+    if (order?.kind !== 'stand-down' && !(order?.kind === 'end-at' && order.proven)) return;
+    this.#uncheckedName = null;
+    for (const rival of rivalsOf(pid, name)) {
+      this.#options.log(`replacing the guard that runs on the previous Node.js (process ${rival})`);
+      signalProcess(rival, 'SIGKILL');
+    }
+  }
+
   #sendDeferred(): void {
     if (this.#deferred !== undefined && this.#last !== null) this.#socket?.write(this.#encoded(this.#last));
     clearImmediate(this.#deferred);
@@ -150,6 +170,7 @@ export class GuardLink implements Guard {
       if (this.#missed) this.#options.log('there is a guard again');
       this.#missed = false;
       if (this.#last !== null && this.#last.kind !== 'unchanged') socket.write(this.#encoded(this.#last));
+      this.#endUnreachableGuards();
     });
     socket.on('data', () => {
       this.#answer = 'settled';
@@ -182,6 +203,7 @@ export class GuardLink implements Guard {
     const meeting = this.#meeting();
     if (meeting === null) return;
     this.#secret = meeting.secret;
+    this.#uncheckedName = meeting.socket;
     this.#start(order);
     this.#timer = setTimeout(() => this.#connect(), retryMs);
   }

@@ -1,0 +1,59 @@
+/** A guard or a worker on another Node.js listens at an address that this one cannot connect to. */
+import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, test } from 'node:test';
+import { GuardLink } from '../../../src/process/guard/guard-link.js';
+import { guardAnswers } from '../../../src/process/guard/guard-probe.js';
+import { guardMeeting } from '../../../src/process/guard/guard-protocol.js';
+import { claimDataDirectory, markOf, workerPid, workerRuns } from '../../../src/process/single-worker.js';
+import { listeningSockets } from '../../../src/process/socket-owners.js';
+import { until } from '../../../src/testbed/until.js';
+import { program } from '../../support/command-line.js';
+import { killGuardsIn } from '../../support/guards.js';
+
+const skip = process.platform !== 'linux';
+const folder = mkdtempSync(join(tmpdir(), 'pgkeeper-other-runtime-'));
+after(() => rmSync(folder, { recursive: true, force: true }));
+
+/** No Node.js pads a name with one zero byte, so this address is out of reach for each. */
+async function listenElsewhere(name: string) {
+  const script = `use Socket; socket(S, AF_UNIX, SOCK_STREAM, 0) && bind(S, pack("S", AF_UNIX) . "\\0$ARGV[0]\\0") && listen(S, 1) or die; <STDIN>`;
+  const child = spawn('perl', ['-e', script, name.slice(1)], { stdio: ['pipe', 'inherit', 'inherit'] });
+  await until('it listens', () => listeningSockets(name).length > 0);
+  return child;
+}
+
+test('its guard is killed once the new guard has a proven lease, and no sooner', { skip }, async (t) => {
+  const { socket } = guardMeeting(folder);
+  const old = await listenElsewhere(socket);
+  const link = new GuardLink({
+    dataDirectory: () => folder,
+    command: [process.execPath, program, 'guard', '-D', folder],
+    log: () => undefined,
+  });
+  t.after(async () => {
+    old.kill();
+    await link.end(false);
+    killGuardsIn(folder);
+  });
+  assert.equal(await guardAnswers(folder), true);
+  const order = { kind: 'end-at', at: performance.now() + 600_000, syncWished: false } as const;
+  link.tell({ ...order, proven: false });
+  await until('the new guard listens', () => listeningSockets(socket).length > 1);
+  assert.equal(old.signalCode, null);
+  link.tell({ ...order, proven: true });
+  assert.deepEqual(await once(old, 'exit'), [null, 'SIGKILL']);
+  process.kill(link.startedPid ?? assert.fail(), 0);
+});
+
+test('its worker is found, and keeps a second one out', { skip }, async (t) => {
+  const old = await listenElsewhere(markOf(folder));
+  t.after(() => old.kill());
+  assert.equal(await workerRuns(folder), true);
+  assert.equal(workerPid(folder), old.pid);
+  assert.equal(await claimDataDirectory(folder), false);
+});
