@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path';
 import { isUnguarded, noArchiveFile, withoutGuard } from '../../core/formats/restore-command.js';
 import { parseBoolean } from '../../text/setting-values.js';
 import { makeFolder, removeEntry, replaceFile } from '../files/durable.js';
-import { namesGate, preloadSetting, type SettingOf } from '../gate-library.js';
+import { loadsGate, preloadSetting, type SettingOf } from '../gate-library.js';
 import { knownNodes } from '../known-nodes.js';
 import { readFileOrEmpty } from '../read-file-or-empty.js';
 
@@ -32,7 +32,7 @@ export function mayNodeReadArchive(dataDirectory: string, setting: SettingOf): b
 export function recoveryReadsArchive(dataDirectory: string, setting: SettingOf): boolean {
   const command = setting('restore_command') ?? '';
   if (!existsSync(join(dataDirectory, noArchiveFile))) return isUnguarded(withoutGuard(command));
-  return isUnguarded(command) && !namesGate(setting(preloadSetting));
+  return isUnguarded(command) && !loadsGate(setting(preloadSetting) ?? '');
 }
 
 export function writeArchiveDefault(folder: string, setting: SettingOf): void {

@@ -11,7 +11,7 @@ import { foreignRowsText } from '../../postgres/registry/foreign-rows.js';
 import { type DataDirectory, resolveDataPath } from '../../process/data-directory.js';
 import { readDataMajor } from '../../process/data-version.js';
 import { findPostgres } from '../../process/find-postgres.js';
-import { namesGate, preloadSetting } from '../../process/gate-library.js';
+import { loadsGate, preloadSetting } from '../../process/gate-library.js';
 import { knownNodes } from '../../process/known-nodes.js';
 import { lastBinDirectory } from '../../process/start-configuration.js';
 import { installationsOfUnits } from '../../process/systemd/starting-units.js';
@@ -192,7 +192,8 @@ export async function prepareInit(options: InitOptions): Promise<PreparedInit> {
     ...Object.keys(request.settings),
   ];
   const gate = planGate({ dataDirectory, binDirectory }, directory?.contents.entries ?? [], request.settings);
-  const isGatePending = gate.loads && facts !== null && !namesGate(facts.settings[preloadSetting]?.setting);
+  const isGatePending =
+    gate.loads && facts !== null && !loadsGate(facts.settings[preloadSetting]?.setting ?? '');
   const restarts = part.restartFor.length > 0 || options.restart === true;
   const settings = {
     // T must stay the same on all nodes of an existing cluster.
