@@ -2,12 +2,12 @@
 // The hosts are systemd-nspawn containers in network namespaces, so this needs root.
 // test/hosts/applications and test/hosts/libraries run on loopback, and need neither those hosts nor root.
 import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { readArguments, wrongUsage } from './arguments.mjs';
-import { debian13Proxies } from './debian-13.mjs';
-import { baseImage } from './hosts/base-image.mjs';
+import { baseImage, debian12, debian13 } from './hosts/base-image.mjs';
+import { buildOnDebian13 } from './hosts/debian-13-builder.mjs';
 import { redHatTools, withRedHatServer } from './hosts/red-hat.mjs';
 import { version } from './package/project.mjs';
 import { anyServer, build, compile, condaServer, installDependencies, root } from './setup.mjs';
@@ -30,6 +30,8 @@ if (jobs.length === 0) wrongUsage(`no file of test/hosts has "${pattern}" in its
 const withApplications = jobs.filter(({ name }) => name === 'hosts/applications');
 const withLibraries = jobs.filter(({ name }) => name.startsWith('hosts/libraries'));
 const onHosts = jobs.filter((job) => ![...withApplications, ...withLibraries].includes(job));
+const onDebian13 = onHosts.filter(({ name }) => /^hosts\/(guide|lifecycle|last-release)$/.test(name));
+const onDebian12 = onHosts.filter((job) => !onDebian13.includes(job));
 if (onHosts.length > 0 && process.getuid() !== 0) wrongUsage('only root can boot the hosts', usage);
 const needs = {
   debootstrap: 'debootstrap',
@@ -85,20 +87,40 @@ function newerServer() {
   return condaServer(17) ?? wrongUsage('the major upgrade needs micromamba, mamba or conda', usage);
 }
 
-/** The folder with Debian 13's PgBouncer, which the guide needs. */
-function newerProxies() {
-  if (!jobs.some(({ name }) => name === 'hosts/guide')) return '';
-  const place = join(root, 'build', 'programs', 'debian-13-proxies');
-  return debian13Proxies(place) === null ? wrongUsage("the guide needs Debian 13's PgBouncer", usage) : place;
+function runOnHosts(title, files, environment) {
+  return round(title, withEnvironment(files, { PGKEEPER_HOSTS_CASE: values.case, ...environment }), {
+    concurrency: 1,
+    timeoutMs: 40 * minute,
+  });
 }
 
-async function runOnHosts() {
+function runOnDebian13() {
+  const packages = join(folder, 'debian-13');
+  mkdirSync(packages, { recursive: true });
+  const build = (name, options) => buildOnDebian13(folder, join(packages, `${name}.deb`), options);
+  const released = join(packages, '0.7.0.deb');
+  const others = () => ({
+    '0.7.0': existsSync(released) ? released : build('0.7.0', { commit: 'eab39ff8', isBundled: true }),
+    bundled: build('bundled', { isBundled: true }),
+  });
+  const isUpgrade = ({ name }) => name === 'hosts/last-release';
+  return runOnHosts('Debian 13 with PostgreSQL 17', onDebian13, {
+    PGKEEPER_HOSTS_IMAGE: baseImage(folder, debian13),
+    PGKEEPER_HOSTS_MAJOR: String(debian13.major),
+    PGKEEPER_HOSTS_DEB: build('system'),
+    PGKEEPER_HOSTS_OTHER_DEBS: JSON.stringify(onDebian13.some(isUpgrade) ? others() : {}),
+    // Its systemd does not boot with cgroup v1, which this machine may have.
+    SYSTEMD_NSPAWN_UNIFIED_HIERARCHY: '1',
+  });
+}
+
+function runOnDebian12() {
   mkdirSync(folder, { recursive: true });
-  const image = baseImage(join(folder, 'image'));
+  const image = baseImage(folder, debian12);
   const isRedHat = ({ name }) => name.includes('red-hat');
   const forDebian = () => ({
     PGKEEPER_HOSTS_DEB: buildPackage(root, version, 'deb'),
-    PGKEEPER_HOSTS_RELEASED_DEBS: JSON.stringify({
+    PGKEEPER_HOSTS_OTHER_DEBS: JSON.stringify({
       '0.7.0': releasedPackage('0.7.0', 'eab39ff8', 'deb'),
       '0.4.0': releasedPackage('0.4.0', 'dfc1c4ea', 'deb'),
       '0.3.0': releasedPackage('0.3.0', 'dca8a8db', 'deb'),
@@ -111,17 +133,11 @@ async function runOnHosts() {
       '0.4.0': releasedPackage('0.4.0', 'dfc1c4ea', 'rpm'),
     }),
   });
-  const environment = {
-    PGKEEPER_HOSTS_CASE: values.case,
+  return runOnHosts('Debian 12 with PostgreSQL 15', onDebian12, {
     PGKEEPER_HOSTS_IMAGE: image,
-    ...(onHosts.every(isRedHat) ? {} : forDebian()),
-    ...(onHosts.some(isRedHat) ? forRedHat() : {}),
+    ...(onDebian12.every(isRedHat) ? {} : forDebian()),
+    ...(onDebian12.some(isRedHat) ? forRedHat() : {}),
     PGKEEPER_HOSTS_NEW_BIN: newerServer(),
-    PGKEEPER_HOSTS_PROXIES: newerProxies(),
-  };
-  await round('hosts with systemd', withEnvironment(onHosts, environment), {
-    concurrency: 1,
-    timeoutMs: 40 * minute,
   });
 }
 
@@ -149,5 +165,6 @@ compile();
 build();
 if (withApplications.length > 0) await runApplications();
 if (withLibraries.length > 0) await runLibraries();
-if (onHosts.length > 0) await runOnHosts();
+if (onDebian13.length > 0) await runOnDebian13();
+if (onDebian12.length > 0) await runOnDebian12();
 finish([]);

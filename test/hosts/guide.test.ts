@@ -1,4 +1,4 @@
-/** Runs every example of docs/guide.md, in its order. Only the version, the subnet and the webhook are replaced. */
+/** Runs every example of docs/guide.md, in its order. Only the subnet and the webhook are replaced. */
 import assert from 'node:assert/strict';
 import { createServer } from 'node:http';
 import { text } from 'node:stream/consumers';
@@ -21,10 +21,7 @@ const pager = createServer(async (request, response) => {
 after(() => cluster.end());
 
 const adapt = (block: string) =>
-  block
-    .replace(/\b17\b/g, '15')
-    .replaceAll('10.0.0.', `${network}.`)
-    .replace('ALERT_URL', `http://${network}.254:8080/`);
+  block.replaceAll('10.0.0.', `${network}.`).replace('ALERT_URL', `http://${network}.254:8080/`);
 
 async function hostsOf(block: string) {
   const place = /^# on (.*)/.exec(block)?.[1] ?? assert.fail(block);

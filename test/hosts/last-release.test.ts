@@ -1,11 +1,37 @@
-/** Follows docs/upgrade.md from the .deb of release 0.7.0, and then uses what is new. */
+/** Follows docs/upgrade.md from the .deb of release 0.7.0, and then uses what is new. That package bundles Node.js, and the new one uses Debian's. */
 import assert from 'node:assert/strict';
 import { after } from 'node:test';
+import { setTimeout as delay } from 'node:timers/promises';
 import { until } from '../../src/testbed/until.js';
 import { asPostgres, debian, PackagedCluster } from '../support/packaged-cluster.js';
+import type { SystemdHost } from '../support/systemd-hosts.js';
 
 const cluster = new PackagedCluster();
 after(() => cluster.end());
+
+const guardsOn = async (host: SystemdHost) =>
+  (await host.attempt(`pgrep -f '^pg_keeper: .*[(]guard'`)).text.match(/\d+/g) ?? [];
+
+/** A guard that the new worker has missed would kill the server once worker_grace has passed. */
+async function assertOneGuardStays(master: SystemdHost) {
+  const postmaster = await cluster.postmaster(master);
+  await until('the master has one guard', async () => (await guardsOn(master)).length === 1);
+  await delay(70_000);
+  assert.equal(await cluster.postmaster(master), postmaster);
+}
+
+async function assertSurvivesKilledGuardAndReboot(runtime: string) {
+  const { master } = await cluster.untilWhole();
+  const [guard] = await guardsOn(master);
+  await master.run(`kill -KILL ${guard}`);
+  const next = await until('a new guard runs', async () =>
+    (await guardsOn(master)).find((pid) => pid !== guard),
+  );
+  assert.equal(await master.run(`readlink /proc/${next}/exe`), runtime);
+  await master.reboot();
+  await cluster.untilWhole();
+  assert.equal(await master.run('readlink /proc/$(systemctl show -P MainPID pgkeeper)/exe'), runtime);
+}
 
 cluster.step('init and join of release 0.7.0', () => cluster.install('0.7.0', [debian, debian, debian]));
 
@@ -19,6 +45,7 @@ cluster.step('the upgrade restarts no server, and health then answers on every n
   await master.run(
     `pgkeeper migrate && ${asPostgres} psql -v role=pgkeeper -f /usr/share/pgkeeper/grants.sql`,
   );
+  await assertOneGuardStays(master);
   assert.equal((await cluster.untilWhole()).epoch, epoch);
   assert.deepEqual(await cluster.onAll((host) => cluster.postmaster(host)), servers);
   await cluster.onAll((host) =>
@@ -28,6 +55,10 @@ cluster.step('the upgrade restarts no server, and health then answers on every n
     ),
   );
 });
+
+cluster.step("a killed guard and a rebooted host come back on Debian's Node.js", () =>
+  assertSurvivesKilledGuardAndReboot('/usr/bin/node'),
+);
 
 cluster.step('restart refuses a master whose unit is masked, and then loads the new gate', async () => {
   const { master } = await cluster.untilWhole();
@@ -53,4 +84,16 @@ cluster.step('the upgraded units hand over at a stop of the worker, once that is
   await cluster.untilWrites(master);
   await master.run('systemctl start pgkeeper');
   assert.equal(await cluster.lastReason(), 'switchover');
+});
+
+cluster.step("the package with a bundled Node.js replaces it, and needs none of Debian's", async () => {
+  const { master, standbys, epoch } = await cluster.untilWhole();
+  await master.run('pgkeeper set pg_keeper.handover_on_worker_stop=off');
+  for (const host of [...standbys, master]) {
+    await host.run('apt-get -y install /srv/share/bundled.deb && apt-get -y purge nodejs');
+    await cluster.untilWhole();
+  }
+  await assertOneGuardStays(master);
+  assert.equal((await cluster.untilWhole()).epoch, epoch);
+  await assertSurvivesKilledGuardAndReboot('/usr/lib/pgkeeper/runtime/node');
 });

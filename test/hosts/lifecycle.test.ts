@@ -1,4 +1,4 @@
-/** The README's installation on three Debian hosts, and what systemd, crashes and reboots then do to it. */
+/** The README's installation on three hosts with Debian 13, and what systemd, crashes and reboots then do to it. */
 
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
@@ -74,7 +74,7 @@ cluster.step('systemctl reload works after pgkeeper restart', async () => {
   await cluster.onAll(async (host) => {
     await cluster.assertInUnit(host);
     await host.run(
-      `echo 'work_mem = 7MB' > /etc/postgresql/15/main/conf.d/test.conf; systemctl reload postgresql`,
+      `echo 'work_mem = 7MB' > /etc/postgresql/17/main/conf.d/test.conf; systemctl reload postgresql`,
     );
     await until(
       'the value is in force',
@@ -96,7 +96,7 @@ cluster.step('pgkeeper hba admits and revokes a client on every node', async () 
 });
 
 cluster.step('systemctl restart is a restart in place', async () => {
-  for (const command of ['systemctl restart postgresql', 'pg_ctlcluster 15 main restart']) {
+  for (const command of ['systemctl restart postgresql', 'pg_ctlcluster 17 main restart']) {
     const { master, epoch } = await cluster.untilWhole();
     const before = await cluster.postmaster(master);
     await master.run(command);
@@ -167,7 +167,7 @@ for (const run of [1, 2, 3]) {
 /** How often that host's server has started without a clean shutdown as master. */
 const crashRecoveries = (host: SystemdHost) =>
   host.run(
-    "awk '/was interrupted; last known up|shutdown was interrupted/ { n++ } END { print n + 0 }' /var/log/postgresql/postgresql-15-main.log",
+    "awk '/was interrupted; last known up|shutdown was interrupted/ { n++ } END { print n + 0 }' /var/log/postgresql/postgresql-17-main.log",
   );
 
 cluster.step('a joint restart on all hosts at once kills no master', async (note) => {
@@ -210,10 +210,10 @@ cluster.step('systemctl stop hands over, and the server stays stopped', async ()
 
 cluster.step('without handover_on_stop there is a failover, and the server stays stopped', async () => {
   const { master, standbys } = await cluster.untilWhole();
-  await master.run('pgkeeper set pg_keeper.handover_on_stop=off && pg_ctlcluster 15 main stop');
+  await master.run('pgkeeper set pg_keeper.handover_on_stop=off && pg_ctlcluster 17 main stop');
   await cluster.untilWrites(master);
   await assertStaysStopped(master, standbys[0]);
-  await master.run('pg_ctlcluster 15 main start');
+  await master.run('pg_ctlcluster 17 main start');
   assert.equal(await cluster.lastReason(), 'shutdown');
   await standbys[0].run('pgkeeper set pg_keeper.handover_on_stop=on');
 });

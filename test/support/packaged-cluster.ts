@@ -13,8 +13,10 @@ import { installRedHatLayout, redHat } from './red-hat-layout.js';
 import { assertNoOverlap, assertRowsPresent, withLogs } from './safety.js';
 import { bootHosts, network, type SystemdHost } from './systemd-hosts.js';
 
-export const debianData = '/var/lib/postgresql/15/main';
-export const debianUnit = 'postgresql@15-main.service';
+/** That of the hosts' image: 17 on Debian 13, and 15 on Debian 12. */
+export const debianMajor = process.env['PGKEEPER_HOSTS_MAJOR'] ?? '15';
+export const debianData = `/var/lib/postgresql/${debianMajor}/main`;
+export const debianUnit = `postgresql@${debianMajor}-main.service`;
 export const asPostgres = 'cd / && sudo -u postgres';
 
 type Release = 'new' | '0.7.0' | '0.4.0' | '0.3.0';
@@ -69,11 +71,13 @@ export class PackagedCluster {
 
   async #installDeb(deb: Release, share: string) {
     copyFileSync(process.env['PGKEEPER_HOSTS_DEB'] ?? '', join(share, 'new.deb'));
-    const released = JSON.parse(process.env['PGKEEPER_HOSTS_RELEASED_DEBS'] ?? '{}');
-    if (deb !== 'new') copyFileSync(released[deb], join(share, `${deb}.deb`));
+    const others: Record<string, string> = JSON.parse(process.env['PGKEEPER_HOSTS_OTHER_DEBS'] ?? '{}');
+    for (const [name, file] of Object.entries(others)) copyFileSync(file, join(share, `${name}.deb`));
     await this.onAll(async (host) => {
       if (this.layoutOf(host) === debian)
-        await host.run('pg_createcluster 15 main && systemctl daemon-reload && systemctl restart postgresql');
+        await host.run(
+          `pg_createcluster ${debianMajor} main && systemctl daemon-reload && systemctl restart postgresql`,
+        );
       else await host.run('install -d -o postgres -g postgres /usr/local/pgsql');
       await host.run(`apt-get -y install /srv/share/${deb}.deb`);
     });
