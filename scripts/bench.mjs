@@ -9,19 +9,18 @@ const given = await withServer(process.argv.slice(2));
 const runs = (cases) =>
   !given.some((one) => /^--(only|help)\b/.test(one)) || given.some((one) => cases.test(one));
 if (runs(/\bapplications\b/)) await Programs.prepare(['applications']);
-if (runs(/\bpeers\b/)) {
-  // That test names Patroni and etcd. The commit gate needs the server's headers.
-  const programs = await Programs.prepare([], [{ name: 'integration/parallel/from-patroni' }]);
-  const server = await programs.mainServer(
-    given.includes('--bin') ? given[given.indexOf('--bin') + 1] : undefined,
-  );
-  Object.assign(process.env, server?.environment);
-}
-// The cases "upgrade" and "tables" go from the measured version to the newest.
-if (runs(/\b(upgrade|tables)\b/)) {
-  if (given.includes('--bin')) process.env.PGKEEPER_TEST_BIN = given[given.indexOf('--bin') + 1];
-  process.env.PGKEEPER_TEST_NEWEST_BIN ??= condaServer(18) ?? '';
-}
 compile();
 build();
+// That test names Patroni and etcd.
+const programs = await Programs.prepare(
+  ['mainPaths'],
+  runs(/\bpeers\b/) ? [{ name: 'integration/parallel/from-patroni' }] : [],
+);
+// The commit gate needs the server's headers.
+if (given.includes('--bin'))
+  Object.assign(process.env, (await programs.mainServer(given[given.indexOf('--bin') + 1])).environment);
+// The cases "upgrade" and "tables" go from the measured version to the newest.
+if (runs(/\b(upgrade|tables)\b/)) {
+  process.env.PGKEEPER_TEST_NEWEST_BIN ??= condaServer(18) ?? '';
+}
 runProgram(join(root, 'build', 'test', 'bench', 'main.js'), given);

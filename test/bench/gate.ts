@@ -1,6 +1,5 @@
 /** Benchmark case `gate`: what the commit gate costs a commit and a failover. */
 import type { TestCluster } from '../../src/testbed/cluster.js';
-import { gateSettings } from '../support/gate-module.js';
 import { type Figure, median, merged, type Results } from './figure.js';
 import { crashesOn, lostRows } from './outages.js';
 import { createPgbenchTables, pgbenchClients, pgbenchRate } from './pgbench.js';
@@ -12,24 +11,27 @@ import type { WithPgkeeper } from './with-pgkeeper.js';
 const pairsPerRun = 2;
 const rateSeconds = 2;
 
-/** `folder` contains the module. */
-export async function measureGate(site: Site, folder: string, runs: number): Promise<Results> {
+export async function measureGate(site: Site, runs: number): Promise<Results> {
   const [name, baseName] = ['crash with the commit gate', 'the same without it'];
   const without: WithPgkeeper[] = [];
   const { measured, bases } = await betweenBases(
     site,
     runs,
     async (count) => {
-      const crashes = await crashesOn(site, await site.managed(), baseName, count);
+      const crashes = await crashesOn(site, await site.managed({ gate: false }), baseName, count);
       without.push(crashes.keeper);
       return [crashes.values];
     },
-    async () => crashesOn(site, await gatedCluster(site, folder), name, runs),
+    async () => crashesOn(site, await gatedCluster(site), name, runs),
   );
   const { keeper: withGate, values } = measured;
   const base = bases[0] ?? [];
   // Runs this short must alternate, so both clusters exist. Each has the same idle neighbour.
-  const rates = await ratePairs(await gatedCluster(site, folder), await site.managed(), runs * pairsPerRun);
+  const rates = await ratePairs(
+    await gatedCluster(site),
+    await site.managed({ gate: false }),
+    runs * pairsPerRun,
+  );
   const load = `pgbench, ${pgbenchClients} clients`;
   const percent = (value: number, of: number) => 100 * (value / of - 1);
   return {
@@ -56,9 +58,8 @@ export async function measureGate(site: Site, folder: string, runs: number): Pro
   };
 }
 
-export async function gatedCluster(site: Site, folder: string, layout: Layout = {}): Promise<TestCluster> {
-  const permit = layout.release === undefined ? { 'pg_keeper.worker_grace': '60s' } : {};
-  const cluster = await site.managed({ ...layout, settings: { ...gateSettings(folder), ...permit } });
+export async function gatedCluster(site: Site, layout: Layout = {}): Promise<TestCluster> {
+  const cluster = await site.managed(layout);
   const [gate] = await cluster
     .node('n1')
     .server.query<{ state: string }>(`select current_setting('pg_keeper.gate_state') as state`);

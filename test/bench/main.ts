@@ -226,12 +226,12 @@ const seed = Number(values.seed ?? randomInt(1, 1_000_000));
 await run(['random'], (runs) => measureRandomFaults(site, seed, runs), whyNoHosts);
 await run(
   ['gate'],
-  (runs) => measureGate(site, gateFolder(installation) ?? '', runs),
+  (runs) => measureGate(site, runs),
   () => (gateFolder(installation) === null ? whyNoGate : null),
 );
 await run(
   ['release'],
-  (runs) => measureRelease(site, installation, runs),
+  (runs) => measureRelease(site, runs),
   () => (gateFolder(installation) === null ? whyNoGate : null),
 );
 await run(['detection'], (runs) => measureDetection(site, runs));

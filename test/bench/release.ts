@@ -1,7 +1,3 @@
-/** Benchmark cases `release` and `detection`, which compare with the last release. */
-
-import type { PostgresInstallation } from '../../src/process/find-postgres.js';
-import { gateFolder, whyNoGate } from '../support/gate-module.js';
 import { lastRelease, ReleasedProgram } from '../support/released-program.js';
 import type { Results } from './figure.js';
 import { gatedCluster, ratePairs } from './gate.js';
@@ -22,16 +18,10 @@ export async function withLastRelease<T>(work: (release: ReleasedProgram) => Pro
 }
 
 /** A crash and commits with the commit gate. */
-export function measureRelease(
-  site: Site,
-  installation: PostgresInstallation,
-  runs: number,
-): Promise<Results> {
+export function measureRelease(site: Site, runs: number): Promise<Results> {
   return withLastRelease(async (release) => {
-    const [folder, releasedFolder] = [gateFolder(installation), gateFolder(installation, release.extension)];
-    if (folder === null || releasedFolder === null) throw new Error(whyNoGate);
-    const present = () => gatedCluster(site, folder);
-    const released = () => gatedCluster(site, releasedFolder, { release });
+    const present = () => gatedCluster(site);
+    const released = () => gatedCluster(site, { release });
     const [name, baseName] = ['crash with this release', `crash with ${lastRelease}`];
     const { measured, bases } = await betweenBases(
       site,

@@ -2,12 +2,14 @@
 
 import { shortRetryInterval } from '../../src/postgres/voting/observation.js';
 import type { PostgresInstallation } from '../../src/process/find-postgres.js';
+import { usualWorkerGrace } from '../../src/settings/settings.js';
 import { replicationLimits } from '../../src/setup/host/server-settings.js';
 import { type ClusterOptions, makeServers, TestCluster } from '../../src/testbed/cluster.js';
 import { until } from '../../src/testbed/until.js';
 import { createWritesTable, Writer } from '../../src/testbed/writer.js';
 import { atExit } from '../support/at-exit.js';
 import { program } from '../support/command-line.js';
+import type { GateOption } from '../support/default-gate.js';
 import { FaultScene } from '../support/fault-scene.js';
 import { gateFolder, gateSettings, whyNoGate } from '../support/gate-module.js';
 import { Hosts } from '../support/hosts.js';
@@ -16,7 +18,7 @@ import { preparedServers } from '../support/prepared-servers.js';
 import type { ReleasedProgram } from '../support/released-program.js';
 import { addReplica, untilReplicasStream } from './replicas.js';
 
-export interface Layout {
+export interface Layout extends GateOption {
   /** Default: 3. */
   readonly nodes?: number;
   readonly replicas?: number;
@@ -26,7 +28,7 @@ export interface Layout {
   readonly roundTripMs?: number;
   /** Extra settings for every server. */
   readonly settings?: Readonly<Record<string, string>>;
-  /** Takes the workers and SQL objects of that release. */
+  /** Takes the workers, the SQL objects and the gate of that release. */
   readonly release?: ReleasedProgram;
 }
 
@@ -52,12 +54,15 @@ export class Site {
     });
   }
 
-  /** A settled cluster with workers and auto_sync. n1 is its master. */
+  /** A settled cluster with workers, auto_sync, the gate and worker_grace. n1 is its master. */
   async managed(layout: Layout = {}): Promise<TestCluster> {
     const cluster = await this.#cluster(layout, {
       keepaliveTime: `${keepaliveMsOf(layout)}ms`,
       settings: {
         'pg_keeper.auto_sync': 'on',
+        ...(layout.gate === false
+          ? {}
+          : { 'pg_keeper.worker_grace': usualWorkerGrace, ...this.#gateOf(layout.release) }),
         ...(layout.replicas === undefined ? {} : replicationLimits),
         ...layout.settings,
       },
@@ -84,15 +89,16 @@ export class Site {
     settings = {},
   }: Pick<Layout, 'settings' | 'release'> & { readonly hasGate: boolean }): Promise<TestCluster> {
     const installation = this.#installation;
-    const gate = hasGate ? gateFolder(installation, release?.extension) : null;
-    if (hasGate && gate === null) throw new Error(whyNoGate);
     const libraries = ['pg_keeper', settings['shared_preload_libraries'] ?? []].flat().join();
     const cluster = new InstalledCluster({
       nodes: 3,
       installation,
       program: release?.path ?? program,
       syncNames: 'ANY 1 (*)',
-      settings: { ...settings, ...(gate && { ...gateSettings(gate), shared_preload_libraries: libraries }) },
+      gate: hasGate,
+      settings: hasGate
+        ? { ...settings, ...this.#gateOf(release), shared_preload_libraries: libraries }
+        : settings,
     });
     this.#clusters.push(cluster);
     await cluster.create();
@@ -160,6 +166,12 @@ export class Site {
     this.#clusters.length = 0;
     for (const scene of this.#scenes.splice(0)) await scene.remove();
     for (const hosts of this.#hosts.splice(0)) hosts.remove();
+  }
+
+  #gateOf(release?: ReleasedProgram): Record<string, string> {
+    const folder = gateFolder(this.#installation, release?.extension);
+    if (folder === null) throw new Error(whyNoGate);
+    return gateSettings(folder);
   }
 
   async #cluster(layout: Layout, options: Partial<ClusterOptions>): Promise<TestCluster> {
