@@ -13,7 +13,7 @@ import { measurePace } from './tests/pace.mjs';
 import { Programs } from './tests/programs.mjs';
 import { minute, round } from './tests/rounds.mjs';
 import { describeVersions } from './tests/runtime.mjs';
-import { failedTests, finish, total } from './tests/summary.mjs';
+import { failedTests, finish, knownFailures, total } from './tests/summary.mjs';
 
 const usage = `npm run faults [-- [PATTERN] [options]]   (root only)
   PATTERN          run only the files of test/faults whose path contains it
@@ -97,7 +97,7 @@ if (records.length === 0 && values.case !== undefined && total.failed === 0)
 if (values.records !== undefined)
   writeFileSync(values.records, records.map((record) => `${JSON.stringify(record)}\n`).join(''));
 const minutes = Math.round((Date.now() - began) / minute);
-const present = { records, minutes, filesAtOnce, failedTests };
+const present = { records, minutes, filesAtOnce, failedTests, knownFailures };
 const run = values.rerun ? withRerun(JSON.parse(readFileSync(lastRunPath, 'utf8')), present) : present;
 const page = renderPage(run.records, run);
 if ((isWhole || values.rerun) && records.some(({ measured }) => measured !== null)) {

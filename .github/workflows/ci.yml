@@ -11,6 +11,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 90
     container:
+      # `npm test` runs on this Node.js. The rest of .ci/run fetches Node.js 24.
       image: node:20-bookworm
       # The tests make network namespaces, keep servers in /dev/shm, and need a PID 1 that reaps killed processes.
       options: --privileged --init --shm-size=8g

@@ -1,4 +1,5 @@
 // A reporter for node:test. It writes one JSON line for each test: { name, outcome, reason, isUnsafe }.
+// A test with the option `todo` is marked to fail. Its failure has the outcome 'known', unless it is a safety violation.
 
 /** Whether the error is, or was caused by, a SafetyViolation of test/support/safety.ts. */
 function isSafetyViolation(error) {
@@ -18,7 +19,9 @@ function outcomeOf({ type, data }) {
   // Do not count a suite that failed only through its tests. Any other failure, such as in a hook, counts.
   if (error?.failureType === 'subtestsFailed') return null;
   const reason = String(error?.cause?.message ?? error?.message ?? error);
-  return { name: data.name, outcome: 'failed', reason, isUnsafe: isSafetyViolation(error) };
+  const isUnsafe = isSafetyViolation(error);
+  if (data.todo && !isUnsafe) return { name: data.name, outcome: 'known', reason: data.todo };
+  return { name: data.name, outcome: 'failed', reason, isUnsafe };
 }
 
 // biome-ignore lint/style/noDefaultExport: node:test loads a reporter's default export.

@@ -1,10 +1,12 @@
 // Counts the results of a run, and prints its summary.
 
-export const total = { passed: 0, failed: 0, skipped: 0 };
+export const total = { passed: 0, failed: 0, skipped: 0, known: 0 };
 /** The duration of each run of a file, as { job, seconds, cpuSeconds, isComplete }. */
 export const durations = [];
 /** The names of the tests that failed. */
 export const failedTests = [];
+/** The tests that failed and are marked to, as { name, reason }. */
+export const knownFailures = [];
 /** Failures are printed again at the end, because the first report may be thousands of lines earlier. */
 const failures = [];
 const firstFailures = [];
@@ -45,6 +47,7 @@ export function record(job, { outcomes, seconds, cpuSeconds }, failedAtFirst = [
     total[test.outcome] += 1;
     if (test.outcome === 'failed') failures.push(describeFailure(job.title, test));
     if (test.outcome === 'failed') failedTests.push(test.name);
+    if (test.outcome === 'known') knownFailures.push(test);
     if (test.outcome === 'skipped') skips.push(`  ${job.title}: ${test.name}: ${test.reason}`);
   }
 }
@@ -71,6 +74,10 @@ export function finish(advice = []) {
     ),
   );
   printSection('skipped', skips);
+  printSection(
+    'marked to fail',
+    knownFailures.map(({ name, reason }) => `  ${name}: ${reason}`),
+  );
   printSection('failed at first, and needed a second try', firstFailures);
   printSection('failed', failures);
   const minutes = (seconds) => (seconds / 60).toFixed(1);

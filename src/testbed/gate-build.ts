@@ -5,6 +5,11 @@ import { cpSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } 
 import { availableParallelism, tmpdir } from 'node:os';
 import { join } from 'node:path';
 
+/** conda-forge's PostgreSQL 18 was configured for a C library that still had this header. */
+export function writeMissingHeaders(folder: string): void {
+  writeFileSync(join(folder, 'xlocale.h'), '#include <locale.h>\n');
+}
+
 /**
  * Builds pg_keeper.so from the folder `extension` into the new file `target`, with these variables of make.
  * Returns false without make, a compiler or the server's headers. Throws if the build fails.
@@ -20,8 +25,7 @@ export function buildGate(
   const work = mkdtempSync(join(tmpdir(), 'pgkeeper-gate-'));
   try {
     cpSync(extension, work, { recursive: true, filter: (path) => !/\.s?o$/.test(path) });
-    // conda-forge's PostgreSQL 18 was configured for a C library that still had this header.
-    writeFileSync(join(work, 'xlocale.h'), '#include <locale.h>\n');
+    writeMissingHeaders(work);
     const args = ['-C', work, `-j${availableParallelism()}`, `PG_CONFIG=${pgConfig}`, ...variables];
     const { error, status, stdout, stderr } = spawnSync('make', args, { encoding: 'utf8' });
     if (error !== undefined || stdout.includes('Leaving out') || stderr.includes('No pgxs.mk')) return false;

@@ -18,6 +18,7 @@ export interface FaultRecord {
 
 export interface ClusterFacts {
   readonly postgres: string;
+  readonly node: string;
   readonly failoverTimeMs: number;
   readonly leaseTtlMs: number;
 }

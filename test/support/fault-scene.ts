@@ -25,7 +25,12 @@ import { Hosts } from './hosts.js';
 import { InstalledCluster } from './installed-cluster.js';
 import { preparedServers } from './prepared-servers.js';
 
-export const facts: ClusterFacts = { postgres: installation.version, failoverTimeMs, leaseTtlMs };
+export const facts: ClusterFacts = {
+  postgres: installation.version,
+  node: process.versions.node,
+  failoverTimeMs,
+  leaseTtlMs,
+};
 
 export interface SceneOptions extends Partial<ClusterOptions>, GateOption {
   readonly nodes: number;

@@ -43,6 +43,8 @@ export interface CaseOptions {
   readonly quick?: boolean;
   /** Why this machine cannot run the case; null = it can. */
   readonly whyNot?: string | null;
+  /** Marks the case to fail, and says which entry of gaps.md is the cause. */
+  readonly knownGap?: string;
 }
 
 export type Case = (
@@ -75,10 +77,10 @@ export function faultSuite(title: string, options: SceneOptions, declare: (step:
   }
   const cases: { readonly name: string; readonly add: () => void }[] = [];
   let scene: FaultScene;
-  declare((name, { quick = false, whyNot = null }, run) => {
+  declare((name, { quick = false, whyNot = null, knownGap }, run) => {
     if ((quickOnly && !quick) || !name.includes(partOfName)) return;
     const add = () =>
-      test(name, async (context) => {
+      test(name, { todo: knownGap ?? false }, async (context) => {
         if (whyNot !== null) {
           keepRecord({ cluster: facts, suite: title, name, measured: null, events: whyNot });
           skipLoudly(context, whyNot);

@@ -36,7 +36,8 @@ export async function promotedStandbyReturns(scene: FaultScene): Promise<SecondF
   await returning.worker.stop();
   scene.hosts.isolate(returning.name);
   await returning.server.query('select pg_promote()');
-  await writeAlone(returning);
+  // Its gate refuses commits.
+  await returning.server.query('checkpoint');
   await scene.powerOff(returning);
   scene.hosts.isolate(returning.name, (a, b) => scene.hosts.endCut(a, b));
   // While it is in the synchronous set, it may have the only copy of a commit, and nobody may be promoted.

@@ -53,7 +53,7 @@ describe('a cluster on three empty hosts', { concurrency: false, skip: whyNoHost
       'check finds nothing',
       async () => {
         const { out, err } = await n2.run(['check', ...asWorker(n2)]);
-        assert.match(out + err, /docs\/gate.md\s+0 problems, 1 warning\b/);
+        assert.match(out + err, /\b0 problems, 0 warnings\b/);
         return true;
       },
       45_000,

@@ -160,6 +160,9 @@ describe('the volume of pgkeeper run', { concurrency: false, skip: whyNot ?? fal
   cluster.step('data with commits of their own are set aside beside the earlier ones', async () => {
     const [original, before] = [inodeOf(n3.server.data), setAsideData(n3.server.data).map(inodeOf)];
     await n3.server.boot();
+    // The gate's hint gives these steps.
+    await n3.server.query('alter system set pg_keeper.gate = off');
+    await n3.server.query('select pg_reload_conf()');
     await n3.server.promote();
     await n3.server.query('set synchronous_commit = local; create table only_here ()');
     await stopServer(n3);

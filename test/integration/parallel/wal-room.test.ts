@@ -50,7 +50,7 @@ describe('three nodes with 384 MB for WAL', { concurrency: false, skip: whyNoSma
         succeeds(pgkeeper(['set', ...args, '-d', n1.server.conninfo()])),
       );
     await set(advice);
-    await untilPrinted(n1, ['check'], /docs\/gate.md\s+(ADVICE .*)?0 problems, 1 warning\b/);
+    await untilPrinted(n1, ['check'], /\b0 problems, 0 warnings\b/);
     await set('--reset', 'max_slot_wal_keep_size');
     await untilPrinted(n1, ['check'], warning);
   });

@@ -1,6 +1,6 @@
 /**
  * If a master's worker cannot act, the guard kills the server when the lease expires, and another node takes
- * over.
+ * over. This cluster has no commit gate, so the guard is its only fence. It also keeps the main paths tested that way.
  */
 import assert from 'node:assert/strict';
 
@@ -34,6 +34,7 @@ describe('the guard of a master', {
       nodes: 3,
       syncNames: 'ANY 1 (n1, n2, n3)',
       program: removable.path,
+      gate: false,
     });
   });
 
@@ -95,6 +96,19 @@ describe('the guard of a master', {
       await three.assertNothingLost(next);
     },
   );
+
+  step('a switchover and a crash lose nothing, and the old masters rejoin', async () => {
+    const old = await three.master();
+    await three.untilStreamingBySlot();
+    const since = performance.now();
+    const { code, out, err } = await pgkeeper(['switchover', '-d', old.server.conninfo()]);
+    assert.equal(code, 0, out + err);
+    const next = await three.untilTakenOver(old, since);
+    await three.untilAllVote(next.name);
+    const last = await three.crash(next);
+    await three.untilAllVote(last.name);
+    await three.assertNothingLost(last);
+  });
 
   step('a guard that dies is replaced', async () => {
     const master = await three.master();
