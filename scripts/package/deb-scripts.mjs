@@ -32,6 +32,12 @@ export function writeMaintainerScripts(folder, runtime, gates) {
     );
     // Also at an upgrade, because a package with a bundled Node.js would leave these files behind.
     prerm.push({ files: ['store-bytecode.sh'], call: 'remove_bytecode' });
+    const goesBack = '[ "$1" = upgrade ] && dpkg --compare-versions "$2" lt 0.8.0';
+    write(
+      join(folder, 'postrm'),
+      script([{ files: ['end-guards.sh'], call: `if ${goesBack}; then end_guards; fi` }]),
+      0o755,
+    );
     write(join(folder, 'triggers'), `interest-noawait ${systemNode}\n`);
   }
   write(join(folder, 'postinst'), script(postinst), 0o755);

@@ -4,7 +4,7 @@
  * previous release, whatever runtime that has, or the guard would kill the master.
  */
 import { connect, createServer, type Server, type Socket } from 'node:net';
-import { listeningSockets } from './socket-owners.js';
+import { listenersOf } from './socket-owners.js';
 
 const addressBytes = 108;
 /** libuv did the padding, and a distribution links Node.js with its own version of that library. */
@@ -31,7 +31,7 @@ export async function connectToAny(name: string): Promise<Socket | null> {
 export async function isListening(name: string): Promise<boolean> {
   const socket = await connectToAny(name);
   socket?.destroy();
-  return socket !== null || listeningSockets(name).length > 0;
+  return socket !== null || listenersOf(name).length > 0;
 }
 
 /** Listens on all addresses that this runtime accepts, or on none. Rejects with EADDRINUSE if another process has one of them. */

@@ -8,7 +8,7 @@ import { existsSync, realpathSync } from 'node:fs';
 import type { Server, Socket } from 'node:net';
 import { basename, dirname, join } from 'node:path';
 import { connectToAny, isListening, listenOnAll } from './abstract-socket.js';
-import { listeningSockets, ownersOf } from './socket-owners.js';
+import { listenersOf, ownersOf } from './socket-owners.js';
 
 /** The real path, also for a directory that does not exist yet. */
 function placeOf(dataDirectory: string): string {
@@ -45,7 +45,7 @@ export async function claimDataDirectory(
 ): Promise<boolean> {
   if (process.platform !== 'linux') return true;
   // A worker on another Node.js may have an address that does not collide with this one's.
-  if (listeningSockets(markOf(dataDirectory)).length > 0) return false;
+  if (listenersOf(markOf(dataDirectory)).length > 0) return false;
   let stop: Promise<void> | null = null;
   const answer = (socket: Socket): void => {
     socket.unref().on('error', () => undefined);
@@ -91,5 +91,5 @@ export function releaseDataDirectory(dataDirectory: string): void {
 
 /** The process that holds the lock. Null if there is none, or if it belongs to another user. */
 export function workerPid(dataDirectory: string): number | null {
-  return ownersOf(listeningSockets(markOf(dataDirectory)))[0] ?? null;
+  return ownersOf(listenersOf(markOf(dataDirectory)))[0] ?? null;
 }

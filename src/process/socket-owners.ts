@@ -2,29 +2,47 @@
 import { readdirSync, readlinkSync } from 'node:fs';
 import { readFileOrEmpty } from './read-file-or-empty.js';
 
+export interface Listener {
+  /** The name, with any zero bytes that pad it. */
+  readonly address: string;
+  /** As /proc/PID/fd shows the socket. */
+  readonly file: string;
+}
+
 const listeningFlags = '00010000';
 
-/** The listening sockets of that name, as /proc/PID/fd shows them. The kernel prints each zero byte as @. */
-export function listeningSockets(name: string): readonly string[] {
-  return readFileOrEmpty('/proc/net/unix')
-    .split('\n')
-    .map((line) => line.trim().split(/\s+/))
-    .filter((row) => row[3] === listeningFlags && row[7]?.replace(/@+$/, '') === `@${name.slice(1)}`)
-    .map((row) => `socket:[${row[6]}]`);
+export function listenersOf(name: string): readonly Listener[] {
+  return (
+    readFileOrEmpty('/proc/net/unix')
+      .split('\n')
+      .filter((line) => line.includes(name.slice(1)))
+      .map((line) => line.trim().split(/\s+/))
+      .filter((row) => row[3] === listeningFlags)
+      // The kernel prints each zero byte as @.
+      .map((row) => ({ address: row[7]?.replaceAll('@', '\0') ?? '', file: `socket:[${row[6]}]` }))
+      .filter(({ address }) => address.replace(/\0+$/, '') === name)
+  );
 }
 
-/** Leaves out the processes of other users. This reads every open file of the host, unless `sockets` is empty. */
-export function ownersOf(sockets: readonly string[]): readonly number[] {
-  if (sockets.length === 0) return [];
-  const pids = readdirSync('/proc').filter((one) => /^\d+$/.test(one));
-  return pids.map(Number).filter((pid) => openFilesOf(pid).some((file) => sockets.includes(file)));
+export function ownsAny(pid: number, listeners: readonly Listener[]): boolean {
+  return openFilesOf(pid).some((file) => listeners.some((one) => one.file === file));
 }
 
-/** The other processes that listen under `name`, if `pid` does so too. */
-export function rivalsOf(pid: number, name: string): readonly number[] {
-  const [sockets, own] = [listeningSockets(name), openFilesOf(pid)];
-  const others = sockets.filter((one) => !own.includes(one));
-  return others.length === sockets.length ? [] : ownersOf(others);
+/** Leaves out the processes of other users. Backends are skipped, because they have most of a host's open files. */
+export function ownersOf(listeners: readonly Listener[]): readonly number[] {
+  if (listeners.length === 0) return [];
+  return readdirSync('/proc')
+    .filter((pid) => /^\d+$/.test(pid) && !/^post(gres|master)/.test(readFileOrEmpty(`/proc/${pid}/comm`)))
+    .map(Number)
+    .filter((pid) => ownsAny(pid, listeners));
+}
+
+/** The processes that listen under `name`, except the one at `address`. */
+export function rivalsOf(name: string, address: string): readonly number[] {
+  const listeners = listenersOf(name);
+  const reached = listeners.filter((one) => one.address === address);
+  if (reached.length === 0) return [];
+  return ownersOf(listeners.filter((one) => !reached.includes(one))).filter((pid) => !ownsAny(pid, reached));
 }
 
 function openFilesOf(pid: number): readonly string[] {

@@ -15,8 +15,10 @@ const guardsOn = async (host: SystemdHost) =>
 /** A guard that the new worker has missed would kill the server once worker_grace has passed. */
 async function assertOneGuardStays(master: SystemdHost) {
   const postmaster = await cluster.postmaster(master);
-  await until('the master has one guard', async () => (await guardsOn(master)).length === 1);
-  await delay(70_000);
+  await cluster.untilWhole();
+  // A worker that reaches no guard starts another within 5 s.
+  await delay(6000);
+  assert.equal((await guardsOn(master)).length, 1);
   assert.equal(await cluster.postmaster(master), postmaster);
 }
 
@@ -34,6 +36,15 @@ async function assertSurvivesKilledGuardAndReboot(runtime: string) {
 }
 
 cluster.step('init and join of release 0.7.0', () => cluster.install('0.7.0', [debian, debian, debian]));
+
+cluster.step('the master can go back to 0.7.0', async () => {
+  const { master, epoch } = await cluster.untilWhole();
+  for (const deb of ['new', '0.7.0']) {
+    await master.run(`apt-get -y --allow-downgrades install /srv/share/${deb}.deb`);
+    await assertOneGuardStays(master);
+  }
+  assert.equal((await cluster.untilWhole()).epoch, epoch);
+});
 
 cluster.step('the upgrade restarts no server, and health then answers on every node', async () => {
   const { master, standbys, epoch } = await cluster.untilWhole();

@@ -14,7 +14,7 @@ import type { Guard } from '../../ports.js';
 import { messageOf } from '../../text/error-text.js';
 import { addressesOf } from '../abstract-socket.js';
 import { signalProcess } from '../processes.js';
-import { rivalsOf } from '../socket-owners.js';
+import { listenersOf, ownsAny, rivalsOf } from '../socket-owners.js';
 import { encodeOrder, type GuardMeeting, guardMeeting } from './guard-protocol.js';
 
 export interface GuardLinkOptions {
@@ -54,8 +54,8 @@ export class GuardLink implements Guard {
   #ended = false;
   #connecting = false;
   #secret = '';
-  /** The socket's name, from the start of a guard until `#endUnreachableGuards` has run. */
-  #uncheckedName: string | null = null;
+  /** Where the socket is connected, until `#endOtherGuards` has run. */
+  #unchecked: { readonly name: string; readonly address: string } | null = null;
   /** Since when the guard of an earlier worker has not answered that it knows permits. */
   #answer: { readonly awaitedSince: number } | 'not-asked' | 'settled' = 'not-asked';
 
@@ -73,7 +73,7 @@ export class GuardLink implements Guard {
     const mayWait = isEarlyExtension(this.#last, order);
     if (!mayWait) this.#sendDeferred();
     this.#last = order;
-    this.#endUnreachableGuards();
+    this.#endOtherGuards();
     if (this.#replacesOlderGuard(order)) return;
     if (this.#socket !== null && mayWait) {
       // A write wakes the guard, which then takes the CPU on a busy host. So the renewals are sent first.
@@ -133,15 +133,18 @@ export class GuardLink implements Guard {
    * After a package has replaced Node.js, the earlier guard may listen at an address that this worker cannot reach.
    * It would kill the server at its last deadline. It is killed once this worker's guard has an order that would have lifted that deadline.
    */
-  #endUnreachableGuards(): void {
-    const [name, pid, order] = [this.#uncheckedName, this.#child?.pid, this.#last];
-    if (name === null || pid === undefined || this.#socket === null) return;
+  #endOtherGuards(): void {
+    const [place, order] = [this.#unchecked, this.#last];
+    if (place === null || this.#socket === null) return;
     if (order?.kind !== 'stand-down' && !(order?.kind === 'end-at' && order.proven)) return;
-    this.#uncheckedName = null;
-    for (const rival of rivalsOf(pid, name)) {
-      this.#options.log(`replacing the guard that runs on the previous Node.js (process ${rival})`);
-      signalProcess(rival, 'SIGKILL');
-    }
+    this.#unchecked = null;
+    // The order and the renewals are sent first.
+    setImmediate(() => {
+      for (const rival of rivalsOf(place.name, place.address)) {
+        this.#options.log(`ending the guard that runs on another Node.js (process ${rival})`);
+        signalProcess(rival, 'SIGKILL');
+      }
+    });
   }
 
   #sendDeferred(): void {
@@ -161,16 +164,18 @@ export class GuardLink implements Guard {
     if (meeting === null) return;
     this.#secret = meeting.secret;
     const addresses = addressesOf(meeting.socket);
-    const socket = connect({ path: addresses[attempt] ?? '' });
+    const address = addresses[attempt] ?? '';
+    const socket = connect({ path: address });
     this.#connecting = true;
     socket.unref();
     socket.once('connect', () => {
       this.#connecting = false;
       this.#socket = socket;
+      this.#unchecked = { name: meeting.socket, address };
       if (this.#missed) this.#options.log('there is a guard again');
       this.#missed = false;
       if (this.#last !== null && this.#last.kind !== 'unchanged') socket.write(this.#encoded(this.#last));
-      this.#endUnreachableGuards();
+      this.#endOtherGuards();
     });
     socket.on('data', () => {
       this.#answer = 'settled';
@@ -203,8 +208,7 @@ export class GuardLink implements Guard {
     const meeting = this.#meeting();
     if (meeting === null) return;
     this.#secret = meeting.secret;
-    this.#uncheckedName = meeting.socket;
-    this.#start(order);
+    this.#start(order, meeting.socket);
     this.#timer = setTimeout(() => this.#connect(), retryMs);
   }
 
@@ -230,10 +234,13 @@ export class GuardLink implements Guard {
     }
   }
 
-  #start(order: GuardOrder): void {
+  #start(order: GuardOrder, name: string): void {
     const now = performance.now();
     if (now - this.#startedAt < startTimeoutMs) return;
     this.#startedAt = now;
+    // A guard that was started on a newer Node.js may listen out of this worker's reach. It keeps its orders on stdin.
+    const pid = this.#input === null ? undefined : this.#child?.pid;
+    if (pid !== undefined && ownsAny(pid, listenersOf(name))) return;
     const [program, ...args] = this.#options.command;
     try {
       const env = { ...process.env, ...this.#options.environment?.() };

@@ -115,7 +115,7 @@ test("the .deb for the distribution's Node.js", async (t) => {
   await t.test('has no bytecode, because the host stores it for each build of Node.js', () => {
     assert.doesNotMatch(readdirSync(join(program, 'dist')).join(' '), /\.cache/);
     assert.equal(read('DEBIAN/triggers'), 'interest-noawait /usr/bin/node\n');
-    for (const name of ['postinst', 'prerm']) succeed('sh', ['-n', join(tree, 'DEBIAN', name)]);
+    for (const name of ['postinst', 'prerm', 'postrm']) succeed('sh', ['-n', join(tree, 'DEBIAN', name)]);
   });
 
   await t.test('runs through the link', () => {
