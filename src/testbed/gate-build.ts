@@ -1,7 +1,7 @@
 /** Builds the commit gate for the demo and the tests, outside the source tree and PostgreSQL's installation. */
 
 import { spawnSync } from 'node:child_process';
-import { cpSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { chmodSync, cpSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { availableParallelism, tmpdir } from 'node:os';
 import { join } from 'node:path';
 
@@ -31,6 +31,8 @@ export function buildGate(
     if (error !== undefined || stdout.includes('Leaving out') || stderr.includes('No pgxs.mk')) return false;
     if (status !== 0) throw new Error(`the commit gate does not build:\n${stdout}${stderr}`);
     writeFileSync(target, readFileSync(join(work, 'pg_keeper.so')), { flag: 'wx' });
+    // The servers may run as another user.
+    chmodSync(target, 0o755);
     return true;
   } finally {
     rmSync(work, { recursive: true, force: true });

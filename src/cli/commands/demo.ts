@@ -3,7 +3,7 @@
  * reports the failover. It removes the cluster however it ends.
  */
 
-import { existsSync } from 'node:fs';
+import { accessSync, constants, existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { findPostgres, type PostgresInstallation } from '../../process/find-postgres.js';
@@ -88,7 +88,12 @@ function prepareGate({ folder, options }: TestCluster, progress: Progress): Reco
   progress.step('building the commit gate');
   try {
     const extension = dirname(shippedFile('extension/Makefile'));
-    if (buildGate(binDirectory, extension, join(folder, 'pg_keeper.so'))) return gateSettings(folder);
+    const library = join(folder, 'pg_keeper.so');
+    if (buildGate(binDirectory, extension, library)) {
+      // This fails on a file system that is mounted with noexec, from which no server could load the library.
+      accessSync(library, constants.X_OK);
+      return gateSettings(folder);
+    }
     progress.step("going on without the gate, which needs make, a C compiler and the server's headers");
   } catch (error) {
     progress.step(`going on without the gate: ${messageOf(error)}`);
