@@ -175,7 +175,7 @@ export function programsFor(target: CloneTarget, given: string | undefined, majo
   const all = allSystemInstallations();
   const fit = [...installationsOfUnits(target.dataDirectory), ...all].find((one) => one.major === major);
   if (fit === undefined) {
-    const others = all.map(({ version }) => version).join(', ') || 'none';
+    const others = [...new Set(all.map(({ version }) => version))].join(', ') || 'none';
     throw refused(`PostgreSQL ${major}, which the source runs, is not installed here (found: ${others})`, [
       'Install it, or give the directory of its programs with --bin-directory.',
     ]);
