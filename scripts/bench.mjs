@@ -1,7 +1,7 @@
 // `npm run bench`: installs what is missing, compiles, and runs test/bench/main.ts, which has the options.
 import { join } from 'node:path';
 import { runProgram } from './run-program.mjs';
-import { build, compile, condaServer, installDependencies, root, withServer } from './setup.mjs';
+import { build, compile, installDependencies, root, withServer } from './setup.mjs';
 import { Programs } from './tests/programs.mjs';
 
 installDependencies();
@@ -19,8 +19,7 @@ const programs = await Programs.prepare(
 // The commit gate needs the server's headers.
 if (given.includes('--bin'))
   Object.assign(process.env, (await programs.mainServer(given[given.indexOf('--bin') + 1])).environment);
-// The cases "upgrade" and "tables" go from the measured version to the newest.
-if (runs(/\b(upgrade|tables)\b/)) {
-  process.env.PGKEEPER_TEST_NEWEST_BIN ??= condaServer(18) ?? '';
-}
+// The cases "upgrade" and "tables" go from the measured version to the newest. They have the gate if --bin is a fetched PostgreSQL.
+if (runs(/\b(upgrade|tables)\b/))
+  process.env.PGKEEPER_TEST_NEWEST_BIN ??= (await programs.server(18))?.binDirectory ?? '';
 runProgram(join(root, 'build', 'test', 'bench', 'main.js'), given);

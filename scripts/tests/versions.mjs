@@ -82,8 +82,17 @@ const limits = {
   // Failover slots.
   'parallel/logical-leftovers': (major) => major >= 17,
   'parallel/wal-room-logical': (major) => major === 16,
-  // The upgrade goes to the newest version.
-  'parallel/major-upgrade': (major, newest) => major < newest,
+  // Their upgrades go to the newest version.
+  ...Object.fromEntries(
+    [
+      'major-upgrade',
+      'restore-copy',
+      'run-life',
+      'upgrade-by-copies',
+      'upgrade-fallbacks',
+      'upgrade-rehearsal',
+    ].map((name) => [`parallel/${name}`, (major, newest) => major < newest]),
+  ),
 };
 
 /** These files copy data. `--all` repeats them without pg_rewind and pg_basebackup, where other means are used. */

@@ -5,6 +5,7 @@ import { chmodSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { flush } from '../../src/process/files/durable.js';
+import { commitPastGate } from '../support/default-gate.js';
 import { repeatWhileRefused } from '../support/expected-refusal.js';
 import { keepRecord } from '../support/fault-record.js';
 import { facts } from '../support/fault-scene.js';
@@ -119,7 +120,7 @@ const steps: readonly Step[] = [
       await standby.switchOff();
       await standby.boot();
       await standby.promote();
-      await standby.query('set synchronous_commit = local; create table diverged ()');
+      await commitPastGate(standby, 'create table diverged ()');
       await standby.crash();
       await master.query('checkpoint');
       await succeeds(standby.run(['rejoin', '-D', standby.data]));

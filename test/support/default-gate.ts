@@ -37,3 +37,28 @@ export function gateOptions(installation: PostgresInstallation, given: readonly 
   const folder = gateFolder(installation);
   return folder === null ? [] : ['--set', `dynamic_library_path=${folder}:$libdir`];
 }
+
+interface Queryable {
+  query(sql: string): Promise<unknown>;
+}
+
+/** Lets a server commit that no worker has made master, by the steps in the hint of the gate's error. */
+export async function withGateOff(server: Queryable, work: () => Promise<unknown>): Promise<void> {
+  const alter = async (clause: string): Promise<void> => {
+    await server.query(`alter system ${clause}`);
+    await server.query('select pg_reload_conf()');
+  };
+  await alter('set pg_keeper.gate = off');
+  await work();
+  await alter('reset pg_keeper.gate');
+}
+
+/** Commits on such a server, without waiting for a standby. */
+export function commitPastGate(server: Queryable, sql: string): Promise<void> {
+  return withGateOff(server, () => server.query(`set synchronous_commit = local; ${sql}`));
+}
+
+/** The last line of `check` for a healthy cluster. Without a compiler, it warns of the missing gate. */
+export function healthySummary(installation: PostgresInstallation): RegExp {
+  return gateFolder(installation) === null ? /\b0 problems, 1 warning\b/ : /\b0 problems, 0 warnings\b/;
+}

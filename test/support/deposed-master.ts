@@ -1,4 +1,5 @@
 /** Produces a deposed master with commits that no other node has, for tests of rejoin. */
+
 import assert from 'node:assert/strict';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -6,6 +7,7 @@ import type pg from 'pg';
 import type { TestNode } from '../../src/testbed/cluster.js';
 import { until } from '../../src/testbed/until.js';
 import { pgkeeper } from './command-line.js';
+import { withGateOff } from './default-gate.js';
 import type { FailoverCluster } from './failover-cluster.js';
 import { guardsOf } from './guards.js';
 import { startKilled } from './start-killed.js';
@@ -38,10 +40,12 @@ export async function depose(
   for (const pid of guardsOf(old)) process.kill(pid, 'SIGKILL');
   rmSync(join(old.server.dataDirectory, 'standby.signal'), { force: true });
   await startKilled(old.server);
-  const client = await old.server.connect();
-  await client.query('set synchronous_commit = local');
-  await diverge(client);
-  await client.end().catch(() => undefined);
+  await withGateOff(old.server, async () => {
+    const client = await old.server.connect();
+    await client.query('set synchronous_commit = local');
+    await diverge(client);
+    await client.end().catch(() => undefined);
+  });
   old.server.kill();
   await until('the old master has exited', () => !old.server.isRunning());
   return next;

@@ -72,7 +72,7 @@ export class RunNode {
       this.program,
       'run',
       ...settings,
-      ...gateOptions(installation, flags),
+      ...(this.server.findsGate ? gateOptions(installation, flags) : []),
       ...flags,
     ];
     // Nodes on loopback differ only in their ports.

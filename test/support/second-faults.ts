@@ -2,9 +2,13 @@
  * Faults of three hosts after which the only standby of the new master needs a rewind or a copy. The tests and the
  * benchmark share them. Each leaves `scene.since` at the moment when the last master loses power.
  */
+
 import type { TestNode } from '../../src/testbed/cluster.js';
 import { until } from '../../src/testbed/until.js';
+import { commitPastGate } from './default-gate.js';
 import type { FaultScene } from './fault-scene.js';
+
+const writeAloneSql = 'create table only_here (); drop table only_here';
 
 export interface SecondFault {
   /** The node that must be rewound or copied. */
@@ -21,7 +25,7 @@ export interface SecondFault {
 export async function oldMasterReturns(scene: FaultScene): Promise<SecondFault> {
   const returning = scene.master;
   scene.hosts.isolate(returning.name);
-  await writeAlone(returning);
+  await returning.server.query(`set synchronous_commit = local; ${writeAloneSql}`);
   scene.strike();
   await scene.powerOff(returning);
   scene.hosts.isolate(returning.name, (a, b) => scene.hosts.endCut(a, b));
@@ -36,8 +40,7 @@ export async function promotedStandbyReturns(scene: FaultScene): Promise<SecondF
   await returning.worker.stop();
   scene.hosts.isolate(returning.name);
   await returning.server.query('select pg_promote()');
-  // Its gate refuses commits.
-  await returning.server.query('checkpoint');
+  await commitPastGate(returning.server, writeAloneSql);
   await scene.powerOff(returning);
   scene.hosts.isolate(returning.name, (a, b) => scene.hosts.endCut(a, b));
   // While it is in the synchronous set, it may have the only copy of a commit, and nobody may be promoted.
@@ -47,10 +50,6 @@ export async function promotedStandbyReturns(scene: FaultScene): Promise<SecondF
   });
   await scene.untilWriting(master);
   return swapPower(scene, master, returning);
-}
-
-async function writeAlone({ server }: TestNode): Promise<void> {
-  await server.query('set synchronous_commit = local; create table only_here (); drop table only_here');
 }
 
 async function swapPower(scene: FaultScene, dead: TestNode, returning: TestNode): Promise<SecondFault> {

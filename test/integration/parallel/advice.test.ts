@@ -14,6 +14,7 @@ import {
   untilReplayWaits,
 } from '../../support/advice.js';
 import { pgkeeper } from '../../support/command-line.js';
+import { commitPastGate } from '../../support/default-gate.js';
 import { FailoverCluster, installation, stepsOn } from '../../support/failover-cluster.js';
 import { failed } from '../../support/outcomes.js';
 
@@ -183,9 +184,7 @@ describe('what keeps a node out of an election', { concurrency: false }, () => {
         async () => (await server.poll(sessionsSql)).length === 0,
       );
     await promoted.server.query('select pg_promote()');
-    await promoted.server.query(
-      'set synchronous_commit = local; create table own as select generate_series(1, 100000)',
-    );
+    await commitPastGate(promoted.server, 'create table own as select generate_series(1, 100000)');
     await three.untilWriting();
     const forecast = await forecastOn(master);
     assert.equal(forecast.would_promote, null);

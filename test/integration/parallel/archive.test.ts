@@ -19,6 +19,8 @@ describe('a shared WAL archive', { concurrency: false }, () => {
     chmodSync(archive, 0o777);
     five = await FailoverCluster.create({
       nodes: 5,
+      // The gate would guard restore_command, and keep the standby from reading that segment.
+      gate: false,
       syncNames: 'ANY 1 (n1, n2, n3, n4, n5)',
       settings: {
         archive_mode: 'on',

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { chmodSync, cpSync, statSync } from 'node:fs';
+import { chmodSync, cpSync, statSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe } from 'node:test';
 import { readFileOrEmpty } from '../../../src/process/read-file-or-empty.js';
@@ -46,7 +46,11 @@ describe('the scripts of the chart', { concurrency: false, skip: whyNoHelm() || 
     // The owner of the servers may have no access to the clone or to this Node.js.
     cpSync(join(program, '..'), path('dist'), { recursive: true });
     cpSync(join(program, '../../package.json'), path('package.json'));
-    cpSync(process.execPath, path('node'));
+    // A copy of a Node.js with a libnode would not find that library.
+    (readFileOrEmpty('/proc/self/maps').includes('/libnode.so') ? symlinkSync : cpSync)(
+      process.execPath,
+      path('node'),
+    );
     chmodSync(cluster.file('pgkeeper', `#!/bin/sh\nexec node ${path('dist/pgkeeper.js')} "$@"\n`), 0o755);
   });
 

@@ -11,6 +11,7 @@ import { formatDuration } from '../../../src/text/duration.js';
 import { pgkeeper, program, start, startOnTerminal } from '../../support/command-line.js';
 import { withDefaultGate } from '../../support/default-gate.js';
 import { installation, keepaliveMs, untilAllVote } from '../../support/failover-cluster.js';
+import { gateFolder } from '../../support/gate-module.js';
 import { failed, parsed } from '../../support/outcomes.js';
 import { preparedServers } from '../../support/prepared-servers.js';
 import { sideBySide } from '../../support/side-by-side.js';
@@ -122,7 +123,7 @@ describe('commands on a cluster of three', { concurrency: false }, () => {
         found.findings
           .filter((finding) => finding.level !== 'ok')
           .map(({ level, topic }) => `${level}: ${topic}`),
-        ['warning: commit gate'],
+        gateFolder(installation) === null ? ['warning: commit gate'] : [],
       );
       return found;
     });

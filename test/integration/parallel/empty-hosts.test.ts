@@ -7,9 +7,10 @@ import { after, before, describe, test } from 'node:test';
 import { withClient } from '../../../src/postgres/client/connect.js';
 import { until } from '../../../src/testbed/until.js';
 import { overlapOf, Writer, writesTable } from '../../../src/testbed/writer.js';
+import { healthySummary } from '../../support/default-gate.js';
 import { Hosts, whyNoHosts } from '../../support/hosts.js';
 import { assertNoOverlap, assertRowsPresent, withLogs } from '../../support/safety.js';
-import { keepalive, SetupHost, setupFolder } from '../../support/setup-host.js';
+import { installation, keepalive, SetupHost, setupFolder } from '../../support/setup-host.js';
 
 describe('a cluster on three empty hosts', { concurrency: false, skip: whyNoHosts() ?? false }, () => {
   const names = ['n1', 'n2', 'n3'];
@@ -53,7 +54,7 @@ describe('a cluster on three empty hosts', { concurrency: false, skip: whyNoHost
       'check finds nothing',
       async () => {
         const { out, err } = await n2.run(['check', ...asWorker(n2)]);
-        assert.match(out + err, /\b0 problems, 0 warnings\b/);
+        assert.match(out + err, healthySummary(installation));
         return true;
       },
       45_000,

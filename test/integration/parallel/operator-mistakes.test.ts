@@ -1,4 +1,5 @@
 /** Things that operators do to a cluster without asking pgkeeper: restore the master, promote a standby, raise a limit. */
+
 import assert from 'node:assert/strict';
 import { renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -10,6 +11,7 @@ import type { TestNode } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import { auditWrites } from '../../../src/testbed/writer.js';
 import { pgkeeper } from '../../support/command-line.js';
+import { commitPastGate } from '../../support/default-gate.js';
 import {
   FailoverCluster,
   installation,
@@ -157,9 +159,7 @@ describe('changes made without pgkeeper', { concurrency: false }, () => {
     const [old, whole, promoted] = await settled();
     await promoted.worker.stop();
     await promoted.server.query('select pg_promote()');
-    await promoted.server.query(
-      `set synchronous_commit = local; create table own_rows as select generate_series(1, 100000)`,
-    );
+    await commitPastGate(promoted.server, 'create table own_rows as select generate_series(1, 100000)');
     await untilMoreAcknowledged(10);
     const [since, wall] = [performance.now(), Date.now()];
     await losePower(old);

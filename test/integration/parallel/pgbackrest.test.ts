@@ -80,7 +80,12 @@ describe('pgBackRest', { concurrency: false, skip: whyNoPgBackRest() }, () => {
   );
 
   cluster.step('a copy from the backup crosses two failovers within one segment', async () => {
-    const allVote = async () => /votes held 3 of 3/.test((await cluster.run(master, 'status')).out);
+    // The vote of a server that has just restarted is taken and released again, and shows as held for a moment.
+    const allVote = async () => {
+      for (let i = 0; i < 3; i++)
+        if (!/votes held 3 of 3/.test((await cluster.run(master, 'status')).out)) return false;
+      return true;
+    };
     for (let failovers = 0; failovers < 2; failovers++) {
       await until('all nodes vote', allVote, 60_000, 1000);
       // A fork at the very start of a segment leaves no .partial file.

@@ -26,8 +26,8 @@ if (whyNot !== null) console.error(`!! NOT TESTED: the life of a cluster of pgke
 describe('the life of a cluster of pgkeeper run', { concurrency: false, skip: whyNot ?? false }, () => {
   const cluster = new RunCluster(new Hosts(['n1', 'n2', 'n3']));
 
-  before(() =>
-    cluster.prepare(() => ({
+  before(async () => {
+    await cluster.prepare(() => ({
       PGKEEPER_INIT_SCRIPTS: freshFolder(cluster.folder, 'scripts'),
       PGKEEPER_SETTINGS_FILE: cluster.file('settings', '\ufeffwork_mem = 5MB\r\n'),
       // As Windows saves it, and with lines that must not reach beyond the rules.
@@ -38,8 +38,10 @@ describe('the life of a cluster of pgkeeper run', { concurrency: false, skip: wh
       PGPASSWORD: 'of the app',
       POSTGRES_USER_FILE: cluster.file('user', '\ufeffapp\r\n'),
       POSTGRES_PASSWORD: 'of the app',
-    })),
-  );
+    }));
+    // After the upgrade, the servers would load the old version's module from that path.
+    for (const { server } of cluster.nodes) server.findsGate = false;
+  });
 
   after(() => cluster.remove());
 

@@ -1,4 +1,5 @@
 /** What `pgkeeper run` does with the data that it finds: those of release 0.4.0, of a removed node, and damaged ones. */
+
 import assert from 'node:assert/strict';
 import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,6 +10,7 @@ import { runProgram } from '../../../src/process/run-command.js';
 import { programVersion } from '../../../src/terminal/version.js';
 import { until } from '../../../src/testbed/until.js';
 import { program } from '../../support/command-line.js';
+import { commitPastGate } from '../../support/default-gate.js';
 import { Hosts, whyNoHosts } from '../../support/hosts.js';
 import { succeeds } from '../../support/loopback-cluster.js';
 import { ReleasedProgram, whyNoNodesOf } from '../../support/released-program.js';
@@ -160,11 +162,8 @@ describe('the volume of pgkeeper run', { concurrency: false, skip: whyNot ?? fal
   cluster.step('data with commits of their own are set aside beside the earlier ones', async () => {
     const [original, before] = [inodeOf(n3.server.data), setAsideData(n3.server.data).map(inodeOf)];
     await n3.server.boot();
-    // The gate's hint gives these steps.
-    await n3.server.query('alter system set pg_keeper.gate = off');
-    await n3.server.query('select pg_reload_conf()');
     await n3.server.promote();
-    await n3.server.query('set synchronous_commit = local; create table only_here ()');
+    await commitPastGate(n3.server, 'create table only_here ()');
     await stopServer(n3);
     const { timeline } = readControlFile(n3.server.data);
     void n3.start();

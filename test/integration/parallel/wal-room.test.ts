@@ -1,4 +1,5 @@
 /** The slots that the workers keep must not fill a disk that is smaller than max_slot_wal_keep_size. */
+
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { rmSync, statfsSync } from 'node:fs';
@@ -7,8 +8,9 @@ import { after, before, describe } from 'node:test';
 import { keeperRole, type TestNode } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import { pgkeeper } from '../../support/command-line.js';
+import { healthySummary } from '../../support/default-gate.js';
 import { masterWorkerNotReady, repeatWhileRefused } from '../../support/expected-refusal.js';
-import { stepsOn } from '../../support/failover-cluster.js';
+import { installation, stepsOn } from '../../support/failover-cluster.js';
 import { succeeds } from '../../support/loopback-cluster.js';
 import { givenUpBy, holdingSlots, SmallWalDisks, whyNoSmallDisks } from '../../support/small-wal-disks.js';
 
@@ -50,7 +52,7 @@ describe('three nodes with 384 MB for WAL', { concurrency: false, skip: whyNoSma
         succeeds(pgkeeper(['set', ...args, '-d', n1.server.conninfo()])),
       );
     await set(advice);
-    await untilPrinted(n1, ['check'], /\b0 problems, 0 warnings\b/);
+    await untilPrinted(n1, ['check'], healthySummary(installation));
     await set('--reset', 'max_slot_wal_keep_size');
     await untilPrinted(n1, ['check'], warning);
   });

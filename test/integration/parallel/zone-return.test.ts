@@ -35,6 +35,8 @@ const joinAgain = ({ name, server }: TestNode) => [
     server.dataDirectory,
     '--name',
     name,
+    '--bin-directory',
+    server.installation.binDirectory,
     '--force',
   ],
   ...['--no-service', '--port', String(server.port), '--set', `unix_socket_directories=${server.folder}`],
