@@ -170,23 +170,20 @@ describe('hosts on two networks', { concurrency: false, skip: whyNoHosts() ?? fa
     );
   });
 
-  const successor = async () => ((await standbysOf(n2)) ? n2 : (await standbysOf(n3)) ? n3 : null);
+  async function successorOf(old: SetupHost): Promise<SetupHost | null> {
+    for (const host of hosts) if (host !== old && (await standbysOf(host)) !== '') return host;
+    return null;
+  }
 
-  const todo = 'A master that only its streams reach keeps its permit (gaps.md).';
-  test('without its voting network a master with a permit is replaced', { todo }, async () => {
-    network.isolate('n1');
-    await until('another node is master', successor, 20_000).finally(() => network.heal());
-  });
+  let master = n1;
 
   step(
     'without its voting network a master without worker_grace is replaced, and rejoins later',
     async () => {
-      const isWhole = async () => /votes held 3 of 3/.test((await n2.run(['status', ...asWorker()])).out);
-      await until('the master has its votes', isWhole, 60_000, 1000);
       await succeeds(n2.run(['set', 'pg_keeper.worker_grace=0', ...asWorker()]));
       await n1.query('insert into t values (2)');
       network.isolate('n1');
-      const master = await until('another node is master', successor, 60_000);
+      master = await until('another node is master', () => successorOf(n1), 60_000);
       await master.query('insert into t values (3)');
       network.heal();
       await until(
@@ -197,4 +194,13 @@ describe('hosts on two networks', { concurrency: false, skip: whyNoHosts() ?? fa
       assert.equal((await master.query('select from t')).length, 3);
     },
   );
+
+  const todo = 'A master that only its streams reach keeps its permit (gaps.md).';
+  test('without its voting network a master with a permit is replaced', { todo }, async () => {
+    await succeeds(n1.run(['set', 'pg_keeper.worker_grace=60s', ...asWorker()]));
+    const sql = `select where current_setting('pg_keeper.permit_state')::json ->> 'state' = 'ready'`;
+    await until('the master has a permit', async () => (await master.query(sql)).length > 0);
+    network.isolate(master.name);
+    await until('another node is master', () => successorOf(master), 20_000);
+  });
 });

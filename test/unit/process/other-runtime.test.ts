@@ -10,11 +10,11 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { GuardLink } from '../../../src/process/guard/guard-link.js';
 import { guardAnswers } from '../../../src/process/guard/guard-probe.js';
 import { guardMeeting } from '../../../src/process/guard/guard-protocol.js';
+import { signalProcess } from '../../../src/process/processes.js';
 import { claimDataDirectory, markOf, workerPid, workerRuns } from '../../../src/process/single-worker.js';
 import { listenersOf } from '../../../src/process/socket-owners.js';
 import { until } from '../../../src/testbed/until.js';
 import { program } from '../../support/command-line.js';
-import { killGuardsIn } from '../../support/guards.js';
 
 const skip = process.platform !== 'linux';
 const folder = mkdtempSync(join(tmpdir(), 'pgkeeper-other-runtime-'));
@@ -39,13 +39,13 @@ test('its guard is killed once the new guard has a proven lease, and no sooner',
   const old = await listenElsewhere(socket);
   const link = new GuardLink({
     dataDirectory: () => folder,
-    command: [process.execPath, program, 'guard', '-D', folder],
+    command: [process.execPath, program, 'guard', '-D', folder, '--node-name', 'n1'],
     log: () => undefined,
   });
   t.after(async () => {
     old.kill();
     await link.end(false);
-    killGuardsIn(folder);
+    signalProcess(link.startedPid ?? assert.fail(), 'SIGKILL');
   });
   assert.equal(await guardAnswers(folder), true);
   const order = { kind: 'end-at', at: performance.now() + 600_000, syncWished: false } as const;
