@@ -5,6 +5,7 @@ import { execFileSync } from 'node:child_process';
 import { chmodSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
+import { buildCredentialsAddon, needsCredentialsAddon } from './credentials-addon.mjs';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 rmSync(`${root}/dist`, { recursive: true, force: true });
@@ -83,5 +84,7 @@ function asFunction(text) {
 }
 
 for (const { path, text } of bundles) writeFileSync(path, asFunction(text));
+// Without a compiler, only the commands of root fail, and they say why.
+if (needsCredentialsAddon()) buildCredentialsAddon(`${root}/dist`);
 execFileSync(process.execPath, [`${root}/dist/store-bytecode.js`]);
 writeFileSync(`${root}/dist/pgkeeper.1`, execFileSync(process.execPath, [`${root}/dist/pgkeeper.js`, 'man']));

@@ -1,6 +1,8 @@
 // Assembles the folder that every package contains: the program, its runtime, its libraries and its files.
-import { readFileSync, rmSync } from 'node:fs';
+
+import { chmodSync, readFileSync, rmSync } from 'node:fs';
 import { basename, join } from 'node:path';
+import { buildCredentialsAddon } from '../credentials-addon.mjs';
 import { root } from '../setup.mjs';
 import { copy, output, write } from './files.mjs';
 import { licenceOf, productionLibraries, runtimeFilesOf } from './libraries.mjs';
@@ -59,10 +61,21 @@ function bundleRuntime(folder, runtime) {
   return node;
 }
 
+/** Returns the path of a Node.js that can run the program during the build. */
+function prepareForSystemRuntime(folder) {
+  const problem = buildCredentialsAddon(join(folder, 'dist'));
+  if (problem !== null)
+    throw new Error(
+      `the .deb for the distribution's Node.js needs gcc and the headers of Node.js (on Debian: apt-get install gcc libnode-dev): ${problem}`,
+    );
+  chmodSync(join(folder, 'dist', 'credentials.node'), 0o644);
+  return process.execPath;
+}
+
 /** For the distribution's Node.js the folder has no runtime/node yet: the .deb adds the link. */
 export function writeProgramFolder(folder, runtime) {
   writePortableFiles(folder, runtime.licences);
-  const node = runtime.isBundled ? bundleRuntime(folder, runtime) : process.execPath;
+  const node = runtime.isBundled ? bundleRuntime(folder, runtime) : prepareForSystemRuntime(folder);
   const command = join(folder, 'bin', 'pgkeeper');
   for (const [shell, name] of Object.entries(completionFiles))
     write(join(folder, 'completion', name), output(node, [command, 'completion', shell]));

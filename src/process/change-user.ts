@@ -4,16 +4,16 @@
  * Work with borrowed rights must start no program, because that program could regain root's rights.
  */
 import type { Account } from './accounts.js';
+import { changeCredentials } from './credentials.js';
 import type { Ids } from './files/access.js';
 
 let isInSynchronousWork = false;
 
 function takeGroups({ uid, gid }: Ids): void {
   try {
-    // Node.js has initgroups, but its type declarations lack it.
-    (process as unknown as { initgroups(user: number, group: number): void }).initgroups(uid, gid);
+    changeCredentials('initgroups', uid, gid);
   } catch {
-    process.setgroups?.([gid]);
+    changeCredentials('setgroups', gid);
   }
 }
 
@@ -21,14 +21,14 @@ function takeGroups({ uid, gid }: Ids): void {
 function borrowRights({ uid, gid }: Ids): () => void {
   const [groups, ownGid] = [process.getgroups?.() ?? [], process.getegid?.() ?? 0];
   const giveBack = (): void => {
-    process.seteuid?.(0);
-    process.setegid?.(ownGid);
-    process.setgroups?.(groups);
+    changeCredentials('seteuid', 0);
+    changeCredentials('setegid', ownGid);
+    changeCredentials('setgroups', ...groups);
   };
   try {
     takeGroups({ uid, gid });
-    process.setegid?.(gid);
-    process.seteuid?.(uid);
+    changeCredentials('setegid', gid);
+    changeCredentials('seteuid', uid);
   } catch (error) {
     giveBack();
     throw error;
@@ -53,11 +53,11 @@ export function withRightsOf<T>(user: Ids, work: () => T): T {
 export function withOwnRights<T>(work: () => T): T {
   if (!isInSynchronousWork) return work();
   const uid = process.geteuid?.() ?? 0;
-  process.seteuid?.(0);
+  changeCredentials('seteuid', 0);
   try {
     return work();
   } finally {
-    process.seteuid?.(uid);
+    changeCredentials('seteuid', uid);
   }
 }
 
@@ -93,8 +93,8 @@ const keptVariables = /^(PG.*|PATH|LANG|LC_.*|TZ|TERM|COLUMNS|NO_COLOR)$/;
 /** Gives up root's rights for the rest of this process, as sudo -u does. */
 export function switchUser(account: Account): void {
   takeGroups(account);
-  process.setgid?.(account.gid);
-  process.setuid?.(account.uid);
+  changeCredentials('setgid', account.gid);
+  changeCredentials('setuid', account.uid);
   for (const name of Object.keys(process.env)) if (!keptVariables.test(name)) delete process.env[name];
   Object.assign(process.env, { HOME: account.home, USER: account.name, LOGNAME: account.name });
 }

@@ -84,9 +84,9 @@ test('npm run package rejects a kind of runtime that is unknown, or that contrad
 });
 
 test("the .deb for the distribution's Node.js", async (t) => {
-  if (!isInstalled('dpkg-deb')) return skipLoudly(t, 'dpkg-deb is not installed');
+  if (!isInstalled('dpkg-deb') || !isInstalled('cc')) return skipLoudly(t, 'dpkg-deb or cc is not installed');
   const out = scratchFolder();
-  const env = { PATH: pathWith('dpkg-deb', 'tar') };
+  const env = { PATH: pathWith('dpkg-deb', 'tar', 'cc', 'as', 'ld') };
   const args = [packageScript, '--no-build', '--runtime', 'system', '--out', out];
   const text = succeed(process.execPath, args, { env });
   const built = readdirSync(out);
@@ -116,6 +116,15 @@ test("the .deb for the distribution's Node.js", async (t) => {
     assert.doesNotMatch(readdirSync(join(program, 'dist')).join(' '), /\.cache/);
     assert.equal(read('DEBIAN/triggers'), 'interest-noawait /usr/bin/node\n');
     for (const name of ['postinst', 'prerm', 'postrm']) succeed('sh', ['-n', join(tree, 'DEBIAN', name)]);
+  });
+
+  await t.test('has the addon that changes the user, which reports a failure', () => {
+    const loaded = { exports: {} };
+    process.dlopen(loaded, join(program, 'dist/credentials.node'));
+    const call = loaded.exports as (name: string, ids: unknown[]) => void;
+    call('setegid', [process.getegid?.()]);
+    for (const ids of [[], ['root'], [2 ** 32 - 1]])
+      assert.throws(() => call('seteuid', ids), /Invalid argument/);
   });
 
   await t.test('runs through the link', () => {
