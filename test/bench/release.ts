@@ -1,3 +1,5 @@
+/** Benchmark cases `release` and `detection`, which compare with the last release. */
+
 import { lastRelease, ReleasedProgram } from '../support/released-program.js';
 import type { Results } from './figure.js';
 import { gatedCluster, ratePairs } from './gate.js';
