@@ -171,7 +171,9 @@ test('one file reads the users of the host, and one changes the user of the proc
   const filesWith = (pattern: RegExp) =>
     source.filter(({ text }) => pattern.test(text)).map(({ path }) => path);
   assert.deepEqual(filesWith(/['`]\/etc\/passwd/), ['src/process/accounts.ts']);
-  assert.deepEqual(filesWith(/process\.set(e?[ug]id|groups)\b|changeCredentials\('/), ['src/process/change-user.ts']);
+  assert.deepEqual(filesWith(/process\.set(e?[ug]id|groups)\b|changeCredentials\('/), [
+    'src/process/change-user.ts',
+  ]);
 });
 
 test('only postgres-versions.ts compares a version of PostgreSQL with a number', () => {
