@@ -1,7 +1,7 @@
 /**
  * The system calls that change the user. Node.js 20 refuses them beside a distribution's libuv, as in Debian 13, because
  * an io_uring's kernel thread would keep root's rights (CVE-2024-22017). Since release 1.49, libuv starts that thread only
- * for a program that asks for it, and Node.js does not. Node.js 22 therefore allows the calls there, and so does our addon.
+ * for a program that asks for it, and Node.js does not. Node.js 24 allows the calls there, and so does our addon.
  */
 import { fileURLToPath } from 'node:url';
 import { messageOf } from '../text/error-text.js';
