@@ -24,11 +24,11 @@ faultSuite('failures of the master’s worker', { nodes: 3, syncNames: 'ANY 1 (n
     return takenOver(scene, ['master-ready', 'server-found-fenced']);
   });
 
-  step('worker and guard killed, no worker for 4 s', {}, async (scene) => {
+  step('worker and guard killed, no worker for 6 s', {}, async (scene) => {
     scene.strike();
     signalGuards(scene, 'SIGKILL');
     await scene.master.worker.kill();
-    await scene.lasting(4000);
+    await scene.lasting(6000);
     return { master: 'same', codes: ['lease-kept'] };
   });
 
