@@ -197,6 +197,11 @@ ${eachReader((label) => `http-request return status 404 if { srv_is_up(alive/${l
     http-request return status 503 if { path /reader }
     # While no node answers /primary, the last one that did is the master, unless it has stepped down.
 ${each((label, node) => `http-request set-var(txn.kept) var(proc.master) if { nbsrv(primary) eq 0 } { var(proc.master) -m str -- ${label} } { var(proc.stays${numberOf(node)}) -m int 1 }`)}
+    # If none has since the start of HAProxy, it is the only one whose worker says that it stays.
+    http-request set-var(txn.staying) int(0) if { nbsrv(primary) eq 0 } !{ var(proc.master) -m found }
+${each((_, node) => `http-request set-var(txn.staying) var(txn.staying),add(1) if { var(proc.stays${numberOf(node)}) -m int 1 }`)}
+${each((label, node) => `http-request set-var(txn.kept) str(${label}) if { var(txn.staying) -m int 1 } { var(proc.stays${numberOf(node)}) -m int 1 }`)}
+${each((label) => `http-request set-var(proc.master) var(txn.kept) if { var(txn.staying) -m int 1 } { var(txn.kept) -m str -- ${label} } { srv_is_up(kept/${label}) }`)}
     http-request return status 200 if { path /kept } { query,strcmp(txn.kept) eq 0 }
 ${each((label) => `http-request return status 200 if { var(txn.kept) -m str -- ${label} } { srv_is_up(kept/${label}) } { req.fhdr(x-haproxy-server-state) -m sub "name=verdict/${label};" }`)}
     # After a start of HAProxy, a silent node is up although it has never answered.

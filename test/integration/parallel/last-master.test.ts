@@ -100,6 +100,20 @@ for (const program of ['haproxy', 'haproxy-13'])
       await assertWaitFor(b);
     });
 
+    for (const other of ['standby', 'dead', 'stalled'] as const)
+      test(`after a start during a lapse, writes reach the master that stays, beside a worker that is ${other}`, async (context) => {
+        const { a, write } = await sceneOf(context, program, 'spared', other);
+        assert.equal(await write(), '-a');
+        await a.become('dead');
+        await delay(settleMs);
+        assert.equal(await write(), '-a');
+      });
+
+    test('after a start beside two masters that stay, writes wait', async (context) => {
+      const { b, assertWaitFor } = await sceneOf(context, program, 'spared', 'spared');
+      await assertWaitFor(b);
+    });
+
     test('writes wait for the successor of a frozen master', async (context) => {
       const { a, b, lapse, assertWaitFor } = await sceneOf(context, program, 'master', 'standby');
       a.isFrozen = true;

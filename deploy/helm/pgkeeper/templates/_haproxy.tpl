@@ -117,6 +117,17 @@ frontend judge
     {{- range $i, $_ := $nodes }}
     http-request set-var(txn.kept) var(proc.master) if { nbsrv(primary) eq 0 } { var(proc.master) -m str -- {{ . }} } { var(proc.stays{{ add1 $i }}) -m int 1 }
     {{- end }}
+    # If none has since the start of HAProxy, it is the only one whose worker says that it stays.
+    http-request set-var(txn.staying) int(0) if { nbsrv(primary) eq 0 } !{ var(proc.master) -m found }
+    {{- range $i, $_ := $nodes }}
+    http-request set-var(txn.staying) var(txn.staying),add(1) if { var(proc.stays{{ add1 $i }}) -m int 1 }
+    {{- end }}
+    {{- range $i, $_ := $nodes }}
+    http-request set-var(txn.kept) str({{ . }}) if { var(txn.staying) -m int 1 } { var(proc.stays{{ add1 $i }}) -m int 1 }
+    {{- end }}
+    {{- range $i, $_ := $nodes }}
+    http-request set-var(proc.master) var(txn.kept) if { var(txn.staying) -m int 1 } { var(txn.kept) -m str -- {{ . }} } { srv_is_up(kept/{{ . }}) }
+    {{- end }}
     http-request return status 200 if { path /kept } { query,strcmp(txn.kept) eq 0 }
     {{- range $nodes }}
     http-request return status 200 if { var(txn.kept) -m str -- {{ . }} } { srv_is_up(kept/{{ . }}) } { req.fhdr(x-haproxy-server-state) -m sub "name=verdict/{{ . }};" }
