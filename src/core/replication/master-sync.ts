@@ -125,7 +125,9 @@ export function decideSync(k: Keeper, turn: Turn, m: Master, observation: Observ
   const step = nextSyncStep(syncStateOf(registry), desired, spansZones(registry));
   if (step === null && !anyLost) m.atRest = { observation, registry, desiredSync };
   if (step === null || !m.filesWork || !due(k, turn, m.changeAfter)) return;
-  startSyncChange(k, turn, m, step);
+  // Strict mode applies from the moment that sync is desired, and witnesses may establish that at once (S6).
+  const beginsStrictly = registry.syncWished === 0 && step.target.wished > 0 && neverCommitsAlone(k);
+  startSyncChange(k, turn, m, beginsStrictly ? { ...step, path: 'under-hold' } : step);
   stepSyncChange(k, turn, m, desiredSync);
 }
 

@@ -1,7 +1,7 @@
 /** sync_mode = strict: commits wait wherever the master would otherwise go on alone. */
 
 import { withMaintenance } from '../../model/planned-work.js';
-import { one, type Scenario, seeds, type Without } from '../scenario.js';
+import { one, type Scenario, type Without } from '../scenario.js';
 import type { Setting } from '../setting.js';
 import type { Stage } from '../stage.js';
 import { insistOnSwitchover, removeNode, restartWorker } from '../steps/cluster.js';
@@ -96,7 +96,11 @@ export const strictMode: readonly Scenario[] = [
       }
       waitingCommit(stage, 'n1');
     },
-    knownGap: { heading: "The commit hold and the server's settings", seeds, shows: /^S6: / },
+    without: {
+      rule: 'strict mode begins under the commit hold',
+      replacements: one('core/replication/master-sync.js', 'beginsStrictly ?', 'false ?'),
+      shows: /^S6: /,
+    },
   },
   {
     name: 'S6 the last standby is removed, and the operator ends strict mode',
