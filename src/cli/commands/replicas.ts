@@ -15,6 +15,7 @@ import {
   showNotices,
   warnAfterRemoval,
   warnOfLeftSlots,
+  warnOfMissingPermit,
 } from '../../cluster/requests/membership.js';
 import { waitForVote } from '../../cluster/requests/vote-wait.js';
 import { type ExitCode, exitCodes, wrongUsage } from '../../terminal/exit-codes.js';
@@ -81,12 +82,14 @@ export async function runSetUpstream(
 
 export function runMakeNode(name: string, options: NodeOptions): Promise<ExitCode> {
   const timeoutMs = parseTimeout(options);
-  return onMaster(conninfoOf(options), async ({ client }) => {
+  return onMaster(conninfoOf(options), async (session) => {
+    const { client } = session;
     await refuseUnknownServer(client, 'the master');
     showNotices(client);
     await callSqlFunction(client, 'select pgkeeper.make_node($1) as done', [name]);
     const waited = options.wait ? await waitForVote(client, name, true, timeoutMs) : 'not-waited';
     if (options.json !== true) printStderr(staleProxyAdvice(name));
+    await warnOfMissingPermit(session);
     return finish({ node: name, registered: true, voting: waited === 'done' }, waited, options, 'a node');
   });
 }

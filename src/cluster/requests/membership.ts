@@ -2,6 +2,7 @@
 
 import type pg from 'pg';
 import { registeredConninfoProblem } from '../../core/formats/conninfo-rules.js';
+import { configuredStandbyNamesSql } from '../../postgres/client/file-settings.js';
 import { nodeNameProblem } from '../../settings/check.js';
 import { CommandFailure, type ExitCode, exitCodes, wrongUsage } from '../../terminal/exit-codes.js';
 import { printJson, printStderr } from '../../terminal/output.js';
@@ -9,10 +10,11 @@ import type { ConnectionOptions } from '../connection/connection-options.js';
 import type { Session } from '../connection/session.js';
 import { diagnose } from '../diagnosis/diagnose.js';
 import { warningText } from '../diagnosis/finding.js';
+import { missingPermitText } from '../diagnosis/prerequisites/worker-grace.js';
 import { leavingWarnings } from '../diagnosis/subjects/frozen-slots.js';
 import { twoNodes, twoStrictNodes } from '../diagnosis/subjects/quorum.js';
 import { commitsWait } from '../diagnosis/subjects/sync.js';
-import { pollCluster } from '../polls/cluster-poll.js';
+import { type ClusterPoll, pollCluster } from '../polls/cluster-poll.js';
 import { tryLogicalPoll } from '../polls/logical-poll.js';
 import type { Waited } from './vote-wait.js';
 
@@ -55,6 +57,17 @@ export async function warnAfterRemoval(session: Session): Promise<void> {
   const codes = [twoNodes, twoStrictNodes, commitsWait].map(({ code }) => code);
   for (const found of diagnose({ cluster }).findings)
     if (codes.includes(found.code)) printStderr(`warning: ${warningText(found)}`);
+  await warnOfMissingPermit(session, cluster);
+}
+
+/** Call it after a change of the voters. That is done, so a failed poll does not fail the command. */
+export async function warnOfMissingPermit(session: Session, polled?: ClusterPoll): Promise<void> {
+  const cluster = polled ?? (await pollCluster(session).catch(() => null));
+  if (cluster === null) return;
+  // A role that may not read the files gets the answer for auto_sync.
+  const files = await session.client.query(configuredStandbyNamesSql('pg_file_settings')).catch(() => null);
+  const text = missingPermitText(cluster, (files?.rows.length ?? 0) > 0);
+  if (text !== null) printStderr(`warning: ${text}`);
 }
 
 export async function warnOfLeftSlots({ client }: Session, node: string): Promise<void> {

@@ -2,6 +2,7 @@
 
 import type { Session } from '../../cluster/connection/session.js';
 import { localCause } from '../../cluster/polls/why-not-streaming.js';
+import { warnOfMissingPermit } from '../../cluster/requests/membership.js';
 import { waitForVote } from '../../cluster/requests/vote-wait.js';
 import { withKeywords } from '../../core/formats/conninfo.js';
 import { holdNames } from '../../core/model/types.js';
@@ -250,11 +251,12 @@ interface Members {
 
 /** The master's worker first gives the node a vote, and then makes commits wait for it. */
 async function untilItCounts(
-  { client }: Session,
+  session: Session,
   { server }: PreparedJoin,
   name: string,
   outcome: Outcome,
 ): Promise<void> {
+  const { client } = session;
   const waited = await waitForVote(client, name, true, server.timeoutMs);
   if (waited === 'timeout')
     throw new CommandFailure(exitCodes.timeout, `${name} is registered, but has no vote yet`, [
@@ -271,6 +273,8 @@ async function untilItCounts(
   outcome.isStrict = parseSetting(settingsTable.quorum, quorum) === 'strict';
   outcome.voters = voters;
   outcome.synchronous = names === '' ? '' : `commits wait for ${names}`;
+  // Containers join one after the other, and their number is not final.
+  if (!isSupervised()) await warnOfMissingPermit(session);
 }
 
 /** The worker reads the desired synchronous_standby_names every 5 s. */

@@ -3,6 +3,7 @@
 import { callSqlFunction } from '../../cluster/connection/call.js';
 import { type Session, withSession } from '../../cluster/connection/session.js';
 import { answered, nodeOf, pollCluster } from '../../cluster/polls/cluster-poll.js';
+import { warnOfMissingPermit } from '../../cluster/requests/membership.js';
 import { requireLease } from '../../cluster/requests/require-lease.js';
 import { waitForVote } from '../../cluster/requests/vote-wait.js';
 import { leadsNowhere } from '../../core/detection/following.js';
@@ -115,12 +116,14 @@ export async function leavingSteps(leaving: Leaving): Promise<readonly Step[]> {
       ],
     );
   });
-  const remove = async ({ client }: Session): Promise<void> => {
+  const remove = async (session: Session): Promise<void> => {
+    const { client } = session;
     await callSqlFunction(client, 'select pgkeeper.del_node($1::text) as done', [name]);
     if ((await waitForVote(client, name, false, leaving.timeoutMs)) === 'timeout')
       throw new CommandFailure(exitCodes.timeout, `${name} still has its vote`, [
         'pgkeeper status shows why.',
       ]);
+    await warnOfMissingPermit(session);
   };
   return [
     { text: `remove ${name} from the registry on ${master.name}`, run: () => withSession(toMaster, remove) },

@@ -9,6 +9,7 @@ import { conninfoProblem } from '../../../cluster/connection/connection-options.
 import { type Session, withSession } from '../../../cluster/connection/session.js';
 import { sqlFailure } from '../../../cluster/connection/sql-failure.js';
 import { localCause } from '../../../cluster/polls/why-not-streaming.js';
+import { warnOfMissingPermit } from '../../../cluster/requests/membership.js';
 import { type Waited, waitForVote } from '../../../cluster/requests/vote-wait.js';
 import { refuseZone } from '../../../cluster/requests/zones.js';
 import { keywordOf, parseConninfo, withKeywords } from '../../../core/formats/conninfo.js';
@@ -117,7 +118,9 @@ export async function registerClone(request: RegisterRequest): Promise<Registere
   if (registry.own !== null && conninfo !== registry.own) throw otherConninfo(name);
   return withSession(source.inRecovery ? registry.masterConninfo : source.conninfo, async (master) => {
     await register(master, { name, zone: options.zone }, conninfo);
-    return registeredAs(name, await waitForVote(master.client, name, true, timeoutMs), options.timeout);
+    const waited = await waitForVote(master.client, name, true, timeoutMs);
+    await warnOfMissingPermit(master);
+    return registeredAs(name, waited, options.timeout);
   });
 }
 

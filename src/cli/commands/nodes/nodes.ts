@@ -20,6 +20,7 @@ import {
   type VoterKind,
   warnAfterRemoval,
   warnOfLeftSlots,
+  warnOfMissingPermit,
 } from '../../../cluster/requests/membership.js';
 import { waitForVote } from '../../../cluster/requests/vote-wait.js';
 import { addVoter } from '../../../cluster/requests/zones.js';
@@ -39,14 +40,17 @@ export async function runAdd(
   checkZone('--zone', options.zone);
   const conninfo = withPasswordOfFile(given, options);
   const timeoutMs = parseTimeout(options);
-  const add = async ({ client }: Session): Promise<ExitCode> => {
+  const add = async (session: Session): Promise<ExitCode> => {
+    const { client } = session;
     await refuseUnknownServer(client, 'the master');
     showNotices(client);
     await registerWithPrompt(client, name, conninfo, options, (whole) =>
       addVoter(client, kind, { name, zone: options.zone }, whole),
     );
     const waited = options.wait ? await waitForVote(client, name, true, timeoutMs) : 'not-waited';
-    return finish({ node: name, registered: true, voting: waited === 'done' }, waited, options);
+    const code = finish({ node: name, registered: true, voting: waited === 'done' }, waited, options);
+    await warnOfMissingPermit(session);
+    return code;
   };
   // A new standby is not registered yet. add_node refuses a server that does not stream from the master.
   return onMaster(conninfoOf(options), add, { allowsUnregistered: kind === 'node' });

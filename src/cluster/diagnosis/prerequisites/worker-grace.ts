@@ -1,9 +1,10 @@
-/** Whether a healthy master outlasts its worker or its lease, and what that would take. Only `check` shows it. Pure. */
+/** Whether a healthy master outlasts its worker or its lease, and what that would take. Pure. */
 import { type PermitObstacle, permitObstacle } from '../../../core/lease/permit.js';
 import { allServers } from '../../../core/links/links.js';
 import type { PermitState } from '../../../core/model/permit.js';
 import { pauseOf } from '../../../core/model/plan.js';
 import type { Observation, Registry } from '../../../core/model/types.js';
+import { autoNeeded } from '../../../core/replication/sync-plan.js';
 import { usualWorkerGrace } from '../../../settings/settings.js';
 import { formatDuration } from '../../../text/duration.js';
 import { answeringNodes, type ClusterPoll, masterOf, settingsOfNode } from '../../polls/cluster-poll.js';
@@ -44,6 +45,27 @@ export function workerGraceFindings(cluster: ClusterPoll): readonly Finding[] {
   return found.some(({ node }) => node === registry.master) ? found : [...found, ...permitFindings(cluster)];
 }
 
+/**
+ * For a command that has changed the voters: why the master will have no permit once its worker has applied that.
+ * Null also if it could have none anyway. `hasOwnNames`: the master's files set synchronous_standby_names.
+ */
+export function missingPermitText(cluster: ClusterPoll, hasOwnNames: boolean): string | null {
+  const { registry } = cluster;
+  const master = masterOf(cluster);
+  const settings = master && settingsOfNode(master, registry.master ?? '').settings;
+  const standbys = registry.nodes.filter(({ kind }) => kind === 'node').length - 1;
+  if (!master || !settings?.workerGraceMs || standbys < 1 || moduleObstacle(master.observation) !== null)
+    return null;
+  const changed = { ...registry, voters: registry.nodes };
+  const wished =
+    settings.autoSync && !hasOwnNames ? autoNeeded(changed, registry.master) : registry.syncWished;
+  const result = { ...changed, syncWished: wished, syncNeeded: Math.min(wished, standbys) };
+  const obstacle = permitObstacle(result, quorumOf(cluster, registry.master));
+  if (obstacle === null || obstacle === 'sync-off') return null;
+  const { text, fix } = clusterObstacle(obstacle, result);
+  return `with these voters the master has no permit, so it is killed T after it loses its worker: ${text}; ${fix}`;
+}
+
 function moduleObstacle({ gate }: Observation): Advice | null {
   if (gate === undefined) return { text: 'pg_keeper.so is not loaded', fix: 'load it: docs/gate.md' };
   if (gate.permit === undefined)
@@ -74,7 +96,7 @@ function clusterObstacle(obstacle: PermitObstacle, registry: Registry): Advice {
     case 'no-majority':
       return {
         text: `a commit is on ${registry.syncNeeded + 1} of ${voters} voters, which is no majority`,
-        fix: `let ${Math.floor(voters / 2)} standbys confirm each commit, or use fewer voters`,
+        fix: `let ${Math.floor(voters / 2)} standbys confirm each commit, or use ${voters % 2 === 0 ? 'an odd number of' : 'fewer'} voters`,
       };
   }
 }
