@@ -46,7 +46,8 @@ else
 MODULE_big = pg_keeper
 PG_CPPFLAGS = -I'$(SERVER_HEADERS)'
 OBJS       = src/callbacks.o src/cancel.o src/commit.o src/gate.o src/irreversible.o src/mark.o src/permit.o src/permit_order.o \
-             src/pg_keeper.o src/restore_command.o src/senders.o src/settings.o src/standby_names.o src/standby_start.o src/subscription.o src/watcher.o
+             src/pg_keeper.o src/progress.o src/restore_command.o src/senders.o src/settings.o src/spent.o src/standby_names.o \
+             src/standby_start.o src/starvation.o src/subscription.o src/watcher.o
 PGFILEDESC = "pg_keeper - the commit gate of pgkeeper"
 # The module has nothing that the JIT could inline, so it does not need clang.
 override with_llvm = no

@@ -56,6 +56,8 @@ PermitShmemInit(void)
 		pg_atomic_init_u64(&permit->watched_until, 0);
 		pg_atomic_init_u64(&permit->leased_until, 0);
 		pg_atomic_init_u64(&permit->polled_at, 0);
+		pg_atomic_init_u64(&permit->declined_at, 0);
+		pg_atomic_init_u64(&permit->starved_at, 0);
 		permit->lock = &GetNamedLWLockTranche(PERMIT_NAME)->lock;
 	}
 	LWLockRelease(AddinShmemInitLock);
@@ -124,6 +126,15 @@ PermitIsValid(void)
 		pg_atomic_read_u32(&permit->names_version);
 }
 
+/* A limit has passed, or the names have changed, and no worker has withdrawn the permit. */
+bool
+PermitIsSpent(void)
+{
+	uint32		status = pg_atomic_read_u32(&permit->status);
+
+	return (status == PERMIT_GIVEN || status == PERMIT_SPENT) && GateIsArmed() && !PermitIsValid();
+}
+
 static const char *
 state_name(bool is_valid, bool has_lease)
 {
@@ -142,11 +153,12 @@ state_name(bool is_valid, bool has_lease)
 const char *
 PermitShowState(void)
 {
-	static char text[160];
+	static char text[192];
 	char		left[16] = "null";
 	int64		without_lease_ms = 0;
 	bool		is_valid;
 	bool		has_lease;
+	bool		is_starved = false;
 
 	/* "postgres -C" shows settings without creating shared memory. */
 	if (permit == NULL)
@@ -155,15 +167,19 @@ PermitShowState(void)
 	has_lease = GateHasLease();
 	if (is_valid && !has_lease)
 	{
+		int64		since_starved_ms = GateNow() - pg_atomic_read_u64(&permit->starved_at);
+
 		without_lease_ms = GateNow() - pg_atomic_read_u64(&permit->leased_until);
-		if (permit->unattended_ms > 0)
+		is_starved = since_starved_ms <= Min(without_lease_ms, GateFailoverMs());
+		if (permit->unattended_ms > 0 && !is_starved)
 			snprintf(left, sizeof(left), "%d",
 					 Max(0, permit->terms.grace_ms - permit->unattended_ms));
 	}
 	snprintf(text, sizeof(text),
 			 "{\"state\": \"%s\", \"watcher\": %u, \"withoutLeaseMs\": " INT64_FORMAT
-			 ", \"graceMs\": %d, \"graceLeftMs\": %s}",
+			 ", \"graceMs\": %d, \"graceLeftMs\": %s%s}",
 			 state_name(is_valid, has_lease), pg_atomic_read_u32(&permit->watcher_pid),
-			 Max(0, without_lease_ms), permit->terms.grace_ms, left);
+			 Max(0, without_lease_ms), permit->terms.grace_ms, left,
+			 is_starved ? ", \"isStarved\": true" : "");
 	return text;
 }

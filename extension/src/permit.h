@@ -63,8 +63,11 @@ typedef struct Permit
 	pg_atomic_uint64 watched_until;
 	/* When the last lease ends or has ended. */
 	pg_atomic_uint64 leased_until;
-	/* The last poll of a standby's worker. */
+	/* The last poll of a standby's worker that could take over, and of one that could not. */
 	pg_atomic_uint64 polled_at;
+	pg_atomic_uint64 declined_at;
+	/* When the worker, which had no lease, last lacked CPU time. */
+	pg_atomic_uint64 starved_at;
 
 	/* The lock protects every change of the fields below, and of status. */
 	LWLock	   *lock;
@@ -76,11 +79,18 @@ typedef struct Permit
 	/* The watcher's counts.  They are here so that they survive its restart. */
 	XLogRecPtr	confirmed;
 	int			unconfirmed_ms;
-	/* Without a confirmation or a renewal. */
+	/* Without a confirmation, other progress of the standbys, or a renewal. */
 	int			silent_ms;
 	/* Without a renewal, while a successor could be elected. */
 	int			unattended_ms;
 } Permit;
+
+/* How far a standby has written the WAL that one sender has sent it. */
+typedef struct SenderProgress
+{
+	int			pid;
+	XLogRecPtr	written;
+} SenderProgress;
 
 /* permit.c */
 extern Permit *permit;
@@ -90,15 +100,27 @@ extern void PermitShmemInit(void);
 extern void PermitAssignStandbyNames(const char *names);
 extern void PermitTakeOrder(const char *text, uint64 lease_until);
 extern bool PermitIsValid(void);
+extern bool PermitIsSpent(void);
 extern const char *PermitShowState(void);
 
 /* permit_order.c */
 extern bool PermitParseOrder(const char *text, PermitOrder *order);
 
+/* progress.c */
+extern bool StandbysHaveAdvanced(void);
+
 /* senders.c */
 extern XLogRecPtr PermitConfirmed(void);
 extern int	PermitCountStreams(void);
 extern void PermitFindNewSenders(void);
+extern void PermitReadProgress(SenderProgress *progress);
+
+/* spent.c */
+extern void EndServerIfSpent(int failover_ms, int ran_ms);
+
+/* starvation.c */
+extern void WorkerListen(void);
+extern bool WorkerIsStarved(void);
 
 /* watcher.c */
 extern void WatcherOpenLibrary(void);

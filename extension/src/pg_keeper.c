@@ -168,16 +168,17 @@ show_version(void)
 
 /*
  * Every poll of a worker reads this state, so it shows the watcher that a
- * standby's worker runs.  In a pause, that worker would promote nobody.
+ * standby's worker runs.  That worker sets poll_in_pause if it could not take
+ * over.  One of 0.7.0 does so only in a pause.
  */
 static const char *
 show_gate_state(void)
 {
 	static const char prefix[] = "pgk standby:";
 
-	if (IsTransactionState() && !poll_in_pause &&
+	if (IsTransactionState() &&
 		strncmp(application_name, prefix, strlen(prefix)) == 0 && GateIsPgkeeperSession())
-		pg_atomic_write_u64(&permit->polled_at, GateNow());
+		pg_atomic_write_u64(poll_in_pause ? &permit->declined_at : &permit->polled_at, GateNow());
 	return GateShowState();
 }
 
@@ -240,7 +241,7 @@ _PG_init(void)
 							   GUC_NO_SHOW_ALL | GUC_NOT_IN_SAMPLE | GUC_DISALLOW_IN_FILE,
 							   check_permit, NULL, NULL);
 	DefineCustomBoolVariable("pg_keeper.poll_in_pause",
-							 "Marks a poll of a pgkeeper worker that finds the cluster paused.",
+							 "Marks a poll of a pgkeeper worker that could not take over, as in a pause.",
 							 NULL, &poll_in_pause, false, PGC_USERSET,
 							 GUC_NO_SHOW_ALL | GUC_NOT_IN_SAMPLE | GUC_DISALLOW_IN_FILE,
 							 NULL, NULL, NULL);

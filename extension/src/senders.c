@@ -29,6 +29,8 @@ typedef struct SenderState
 	WalSndState state;
 	/* Invalid unless the sender confirms commits. */
 	XLogRecPtr	flushed;
+	/* Also valid while it catches up. */
+	XLogRecPtr	written;
 } SenderState;
 
 /* A standby with another history reports more WAL than it was sent. */
@@ -44,6 +46,9 @@ read_sender(int slot)
 	if (shared->pid != 0 && shared->state == WALSNDSTATE_STREAMING &&
 		shared->sync_standby_priority > 0 && shared->flush <= shared->sentPtr)
 		sender.flushed = shared->flush;
+	if (shared->pid != 0 && shared->sync_standby_priority > 0 && shared->write <= shared->sentPtr &&
+		(shared->state == WALSNDSTATE_STREAMING || shared->state == WALSNDSTATE_CATCHUP))
+		sender.written = shared->write;
 	SpinLockRelease(&shared->mutex);
 	return sender;
 }
@@ -135,33 +140,73 @@ find_status(int pid)
 	return NULL;
 }
 
-/* Gives that sender the place of an ended one with its name and address. */
-static void
-replace_ended_sender(int pid)
+/* Fills in the name and the address of that pid.  Returns false unless it is a physical sender. */
+static bool
+identify(PermittedSender *sender)
 {
-	PgBackendStatus *status = find_status(pid);
+	PgBackendStatus *status = find_status(sender->pid);
 	char		address[NI_MAXHOST] = "local";
 
 	/* A logical sender has a database. */
 	if (status == NULL || OidIsValid(status->st_databaseid))
-		return;
+		return false;
 	if (status->st_clientaddr.addr.ss_family != AF_UNIX &&
 		pg_getnameinfo_all(&status->st_clientaddr.addr, status->st_clientaddr.salen,
 						   address, sizeof(address), NULL, 0, NI_NUMERICHOST) != 0)
-		return;
+		return false;
 	/* pg_stat_replication shows an IPv6 address without its zone. */
 	address[strcspn(address, "%")] = '\0';
+	strlcpy(sender->address, address, sizeof(sender->address));
+	strlcpy(sender->name, status->st_appname, sizeof(sender->name));
+	return true;
+}
 
+static bool
+succeeds(const PermittedSender *sender, const PermittedSender *permitted)
+{
+	return strcmp(permitted->address, sender->address) == 0 &&
+		pg_strcasecmp(permitted->name, sender->name) == 0 && !is_running(permitted->pid);
+}
+
+/* Gives that sender the place of an ended one with its name and address. */
+static void
+replace_ended_sender(int pid)
+{
+	PermittedSender sender = {.pid = pid};
+
+	if (!identify(&sender))
+		return;
 	LWLockAcquire(permit->lock, LW_EXCLUSIVE);
 	for (int i = 0; i < permit->terms.sender_count; i++)
-	{
-		PermittedSender *sender = &permit->terms.senders[i];
-
-		if (strcmp(sender->address, address) == 0 &&
-			pg_strcasecmp(sender->name, status->st_appname) == 0 && !is_running(sender->pid))
-			sender->pid = pid;
-	}
+		if (succeeds(&sender, &permit->terms.senders[i]))
+			permit->terms.senders[i].pid = pid;
 	LWLockRelease(permit->lock);
+}
+
+/*
+ * Fills in the entry of each permitted standby that is connected.  A sender that
+ * catches up counts here, but gets no place in the permit.
+ */
+void
+PermitReadProgress(SenderProgress *progress)
+{
+	for (int slot = 0; slot < max_wal_senders; slot++)
+	{
+		SenderState state = read_sender(slot);
+		PermittedSender sender = {.pid = state.pid};
+		bool		catches_up;
+
+		if (state.written == InvalidXLogRecPtr)
+			continue;
+		catches_up = state.flushed == InvalidXLogRecPtr && identify(&sender);
+		LWLockAcquire(permit->lock, LW_SHARED);
+		for (int i = 0; i < permit->terms.sender_count; i++)
+			if (permit->terms.senders[i].pid == state.pid ||
+				(catches_up && succeeds(&sender, &permit->terms.senders[i])))
+				progress[i] = (SenderProgress) {state.pid, state.written};
+		LWLockRelease(permit->lock);
+	}
+	pgstat_clear_backend_activity_snapshot();
 }
 
 /* Lets standbys count that have connected again.  Only the watcher calls it. */

@@ -140,6 +140,8 @@ count_time(int failover_ms, int ran_ms, int64 since)
 	XLogRecPtr	confirmed = PermitConfirmed();
 	bool		is_idle = confirmed >= GateFlushPosition();
 	int			streams = PermitCountStreams();
+	bool		has_advanced = StandbysHaveAdvanced();
+	bool		is_starved = WorkerIsStarved();
 	int64		polled_at = pg_atomic_read_u64(&permit->polled_at);
 	int64		now = GateNow();
 	int64		unrenewed_ms;
@@ -154,11 +156,15 @@ count_time(int failover_ms, int ran_ms, int64 since)
 		permit->confirmed = confirmed;
 		permit->silent_ms = permit->unconfirmed_ms = 0;
 	}
-	permit->silent_ms = Min(unrenewed_ms, permit->silent_ms + ran_ms);
+	permit->silent_ms = Min(unrenewed_ms, (has_advanced ? 0 : permit->silent_ms) + ran_ms);
 	/* With nothing to confirm, the standbys keep most of T for the first probe. */
 	permit->unconfirmed_ms = Min(is_idle && !probes ? failover_ms / 10 : MAX_COUNT_MS,
 								 permit->unconfirmed_ms + ran_ms);
-	if (now - polled_at < failover_ms && streams >= permit->terms.needed_for_election)
+	/* A grace of T is for routing that needs the worker, whatever delays it. */
+	is_starved &= permit->terms.grace_ms > failover_ms && !GateHasLease();
+	if (is_starved)
+		pg_atomic_write_u64(&permit->starved_at, now);
+	if (!is_starved && now - polled_at < failover_ms && streams >= permit->terms.needed_for_election)
 		permit->unattended_ms = Min(unrenewed_ms, permit->unattended_ms + ran_ms);
 	else
 		permit->unattended_ms = 0;
@@ -167,7 +173,7 @@ count_time(int failover_ms, int ran_ms, int64 since)
 	{
 		if (permit->silent_ms >= permit->terms.hold_ms)
 			why = "The standbys have confirmed no WAL for pg_keeper.hold_time.";
-		/* Only a new poll shows that the standbys' workers still run. */
+		/* Only a new poll shows that a standby could still take over. */
 		else if (permit->unattended_ms >= permit->terms.grace_ms && polled_at >= since)
 			why = "The worker has not got its lease back in time, and a standby can take over.";
 	}
@@ -219,6 +225,7 @@ GateWatcherMain(Datum run)
 	before_shmem_exit(report_exit, 0);
 	pqsignal(SIGHUP, SignalHandlerForConfigReload);
 	pqsignal(SIGTERM, die);
+	WorkerListen();
 	BackgroundWorkerUnblockSignals();
 	/* Without a database.  This shows the process in pg_stat_activity. */
 	BackgroundWorkerInitializeConnection(NULL, NULL, 0);
@@ -227,6 +234,7 @@ GateWatcherMain(Datum run)
 	{
 		int			failover_ms = GateIsArmed() ? GateFailoverMs() : 10 * MAX_SLEEP_MS;
 		int64		now = GateNow();
+		int			ran_ms = Min(now - last, sleep_ms + failover_ms / 10);
 		bool		probes = false;
 
 		CHECK_FOR_INTERRUPTS();
@@ -239,8 +247,9 @@ GateWatcherMain(Datum run)
 		if (PermitIsValid())
 		{
 			PermitFindNewSenders();
-			probes = count_time(failover_ms, Min(now - last, sleep_ms + failover_ms / 10), last);
+			probes = count_time(failover_ms, ran_ms, last);
 		}
+		EndServerIfSpent(failover_ms, ran_ms);
 		last = now;
 
 		/* A probe may wait for a hung disk.  Its report becomes stale when hold_time ends. */

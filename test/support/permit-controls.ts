@@ -44,5 +44,23 @@ export function permitControls(pair: ServerPair) {
     await send(`${await show('gate_clock')} 1`, 0);
   }
 
-  return { state, untilRow, send, permitText, lapse };
+  /** Runs `work` while a standby's worker polls that could not take over. The watcher then ends no server. */
+  async function withoutSuccessor(work: () => Promise<void>): Promise<void> {
+    const worker = await pair.master.connect();
+    await worker.query(`set application_name = 'pgk standby:connected n2'; set pg_keeper.poll_in_pause = on`);
+    const [{ pid }] = (await worker.query('select pg_backend_pid() as pid')).rows;
+    const polls = worker
+      .query(
+        `do $$ begin loop perform current_setting('pg_keeper.gate_state'), pg_sleep(0.05); end loop; end $$`,
+      )
+      .catch(() => undefined);
+    try {
+      await work();
+    } finally {
+      process.kill(pid, 'SIGTERM');
+      await polls;
+    }
+  }
+
+  return { withoutSuccessor, state, untilRow, send, permitText, lapse };
 }

@@ -18,7 +18,7 @@ if (skip) console.error(`!! NOT TESTED: ${skip}`);
 describe('the permit', { concurrency: false, skip }, () => {
   const pair = new ServerPair();
   const { run, show, has, order, session, waiting, waitFor, switchGate, endSessions } = gateControls(pair);
-  const { state, untilRow, send, permitText, lapse } = permitControls(pair);
+  const { state, untilRow, send, permitText, lapse, withoutSuccessor } = permitControls(pair);
   const closed = { code: '25006', message: /commit gate of pgkeeper is closed/ };
   /** Polls for half a second, under the name of a standby's worker. */
   async function poll(user: string, more = ''): Promise<pg.Client> {
@@ -155,21 +155,23 @@ describe('the permit', { concurrency: false, skip }, () => {
     assert.match(await commit.outcome, /Connection terminated/);
   });
 
-  test('outlasts hold_time on an idle server, and is spent for good when the standby is silent', async () => {
-    await lapse({ holdMs: 2500 });
-    const { watcher } = await permitOf(pair.master);
-    const reader = new WatcherReader();
-    await delay(3500);
-    assert.equal(reader.sample(watcher).report?.isValid, true);
-    await until('the report shows a confirmation', () => isConfirmedMaster(pair.master.dataDirectory));
-    pair.standby.freeze();
-    await untilPermit(pair.master, 'spent');
-    await until('the report shows it', () => reader.sample(watcher).report?.isValid === false);
-    assert.equal(isConfirmedMaster(pair.master.dataDirectory), false);
-    pair.standby.thaw();
-    await send(`${await show('gate_clock')} 1`, 0);
-    await assert.rejects(run('insert into t values (20)'), closed);
-  });
+  test('outlasts hold_time on an idle server, and is spent for good when the standby is silent', () =>
+    withoutSuccessor(async () => {
+      await lapse({ holdMs: 2500 });
+      const { watcher } = await permitOf(pair.master);
+      const reader = new WatcherReader();
+      await delay(3500);
+      assert.equal(reader.sample(watcher).report?.isValid, true);
+      await until('the report shows a confirmation', () => isConfirmedMaster(pair.master.dataDirectory));
+      pair.standby.freeze();
+      await untilPermit(pair.master, 'spent');
+      await until('the report shows it', () => reader.sample(watcher).report?.isValid === false);
+      assert.equal(isConfirmedMaster(pair.master.dataDirectory), false);
+      pair.standby.thaw();
+      await send(`${await show('gate_clock')} 1`, 0);
+      await assert.rejects(run('insert into t values (20)'), closed);
+      await order(0);
+    }));
 
   test("is spent after worker_grace only while a standby's worker polls and could take over", async () => {
     await lapse({ graceMs: 100 });
@@ -184,21 +186,23 @@ describe('the permit', { concurrency: false, skip }, () => {
       'it is spent',
       async () => (await worker.query('show pg_keeper.gate_state')) && (await state()) === 'spent',
     );
+    await order(0);
   });
 
-  test('ends with other names, with the gate off, and with an order of an older worker', async () => {
-    await lapse();
-    await waitFor('');
-    await assert.rejects(run('insert into t values (30)'), closed);
-    await waitFor(names);
-    assert.equal(await state(), 'spent');
-    await lapse();
-    await switchGate(false);
-    assert.equal(await state(), 'none');
-    await switchGate(true);
-    await order(0);
-    assert.deepEqual([await state(), await show('gate_state')], ['none', 'closed']);
-  });
+  test('ends with other names, with the gate off, and with an order of an older worker', () =>
+    withoutSuccessor(async () => {
+      await lapse();
+      await waitFor('');
+      await assert.rejects(run('insert into t values (30)'), closed);
+      await waitFor(names);
+      assert.equal(await state(), 'spent');
+      await lapse();
+      await switchGate(false);
+      assert.equal(await state(), 'none');
+      await switchGate(true);
+      await order(0);
+      assert.deepEqual([await state(), await show('gate_state')], ['none', 'closed']);
+    }));
 
   test('keeps a subscription from confirming a commit that the standby lacks', async () => {
     await order('forever');

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import {
   constants,
   copyFileSync,
+  existsSync,
   mkdirSync,
   readdirSync,
   readFileSync,
@@ -13,6 +14,7 @@ import {
 } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
+import { setTimeout as delay } from 'node:timers/promises';
 import { until } from '../../../src/testbed/until.js';
 import { gateControls } from '../../support/gate-controls.js';
 import { gateFolder, whyNoGate } from '../../support/gate-module.js';
@@ -27,7 +29,7 @@ if (skip) console.error(`!! NOT TESTED: ${skip}`);
 describe('the watcher', { concurrency: false, skip }, () => {
   const pair = new ServerPair();
   const { run, waitFor } = gateControls(pair);
-  const { send, permitText, lapse, untilRow } = permitControls(pair);
+  const { send, permitText, lapse, untilRow, withoutSuccessor } = permitControls(pair);
   /** A background worker's registration has no room for this path before PostgreSQL 17. */
   const loaded = join(pair.folder, 'x'.repeat(100), 'pg_keeper.so');
   const second = join(pair.folder, 'second', 'pg_keeper.so');
@@ -120,5 +122,47 @@ describe('the watcher', { concurrency: false, skip }, () => {
     await pair.master.restart();
     await lapse();
     await run('insert into t values (2)');
+  });
+
+  test('starts worker_grace again at each signal of the worker', async () => {
+    await lapse({ graceMs: 2000 });
+    const pid = await watcher();
+    const poll = () => run(`set application_name = 'pgk standby:connected n2'; show pg_keeper.gate_state`);
+    for (let polls = 0; polls < 30; polls++) {
+      process.kill(pid, 'SIGUSR2');
+      await Promise.all([poll(), delay(100)]);
+    }
+    const { state, isStarved, graceLeftMs } = await permitOf(pair.master);
+    assert.deepEqual([state, isStarved, graceLeftMs], ['in-use', true, null]);
+    await until(
+      'the permit is spent',
+      async () => (await poll().then(() => permitOf(pair.master))).state === 'spent',
+    );
+    await send('', 0);
+  });
+
+  test('leaves a server with a spent permit to its smart shutdown', async () => {
+    await lapse({ holdMs: 1000 });
+    const session = await pair.master.connect();
+    pair.master.beginSmartShutdown();
+    pair.standby.freeze();
+    await delay(3500).finally(() => pair.standby.thaw());
+    assert.match(
+      (await session.query(`select current_setting('pg_keeper.permit_state') as permit`)).rows[0].permit,
+      /spent/,
+    );
+    await pair.master.restart();
+  });
+
+  test('ends a server with a spent permit, but not while the standbys say that none could take over', async () => {
+    await withoutSuccessor(async () => {
+      await lapse({ holdMs: 1000 });
+      pair.standby.freeze();
+      await untilPermit(pair.master, 'spent').finally(() => pair.standby.thaw());
+      await run('select pg_sleep(2.5)');
+    });
+    await until('the server has ended', () => !pair.master.isRunning());
+    assert.ok(existsSync(join(pair.master.dataDirectory, 'standby.signal')));
+    assert.match(pair.master.log(), /the pgkeeper watcher ends this server/);
   });
 });
