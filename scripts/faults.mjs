@@ -59,7 +59,7 @@ keepServersInMemory();
 
 /** The order of the report, from simple faults to combined ones. */
 const order =
-  'cuts five-hosts zones links freezes workers standbys held-up-replay clocks resources saturation busy-master production stay-up cpu-limit permit-ends disks power-cuts double-faults second-faults sync-off gate one-address nine-hosts'.split(
+  'cuts five-hosts zones links freezes workers standbys held-up-replay clocks resources saturation busy-master production stay-up no-successor cpu-limit permit-ends useless-master name-lookups disks power-cuts double-faults second-faults torn-promotion sync-off gate one-address nine-hosts'.split(
     ' ',
   );
 const place = ({ name }) => [...order, basename(name)].indexOf(basename(name));

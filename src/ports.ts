@@ -32,8 +32,8 @@ export interface VoterSessions {
   open(request: SessionRequest): void;
   close(voter: string): void;
   command(voter: string, id: number, command: Command, timeoutMs: number, noticeCheck: NoticeCheck): void;
-  /** Shown as application_name of every session. */
-  setState(state: string, isOverloaded: boolean): void;
+  /** `state` is shown as application_name of every session. Without `couldTakeOver`, no poll makes worker_grace run. */
+  setState(state: string, isOverloaded: boolean, couldTakeOver: boolean): void;
   end(): Promise<void>;
 }
 
@@ -132,6 +132,8 @@ export interface Gate {
 export interface Watcher {
   /** Called before each turn while there is a permit, so it must not block. `pid` may be that of an earlier watcher. */
   sample(pid: number): WatcherSample;
+  /** Signals the watcher with that pid, or its successor. That needs no login. */
+  signal(pid: number): void;
 }
 
 export interface Ports {

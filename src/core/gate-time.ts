@@ -83,10 +83,12 @@ function openUntil(k: Keeper): number | null {
 
 /**
  * True for a promotion without the commit hold, until its epoch is established. Sync may have been switched on
- * meanwhile, and a candidate that sees that waits for no rival's lease (rivals.ts).
+ * meanwhile, and a candidate that sees that waits for no rival's lease (rivals.ts). Also true for an epoch
+ * that has had to wait for a VACUUM.
  */
-function awaitsEpoch(k: Keeper, { cause, phase }: Election): boolean {
-  return cause === 'failover' && phase !== 'names' && k.own.observation?.names !== holdNames;
+function awaitsEpoch(k: Keeper, { cause, phase, lackedIdAt }: Election): boolean {
+  if (phase === 'names') return false;
+  return lackedIdAt !== null || (cause === 'failover' && k.own.observation?.names !== holdNames);
 }
 
 /** A master keeps its lease while its server runs but refuses the worker a new session. */

@@ -7,7 +7,7 @@ import type { Master } from './model/master-state.js';
 import type { PermitOrder, PermitTerms } from './model/permit.js';
 import { isInMaintenance, priorityOf } from './model/plan.js';
 import type { Keeper, Link } from './model/state.js';
-import { failoverTimeMs, holdNames, type LinkFailure, type Registry } from './model/types.js';
+import { failoverTimeMs, holdNames, type Registry } from './model/types.js';
 
 /** Undefined withdraws the permit. */
 export function permitOrder(k: Keeper): PermitOrder | undefined {
@@ -71,19 +71,10 @@ function excusedAt(k: Keeper, lapsedAt: number): number {
   return Math.min(Math.floor(now / stepMs) * stepMs, lapsedAt + (settings.workerGraceMs ?? 0) - failoverMs);
 }
 
-const answersOfRestart: ReadonlySet<LinkFailure | null> = new Set<LinkFailure>([
-  'planned-stop',
-  'shutting-down',
-  'refused',
-  // A TCP proxy accepts the connection first.
-  'cut',
-  'starting-up',
-]);
-
-/** The voter has announced its shutdown, and is still down or too young to vote. Silence is no restart. */
+/** The voter has announced its shutdown, and is still down or too young to vote. A host that reboots is silent. */
 function isRestarting({ now, settings }: Keeper, link: Link | undefined): boolean {
   if (link?.cut !== 'planned-stop') return false;
-  if (link.session !== 'open') return answersOfRestart.has(link.failure);
+  if (link.session !== 'open') return link.failure !== 'speaks' && link.failure !== 'foreign';
   return link.vote === null && now - link.openedAt < settings.leaseTtlMs;
 }
 

@@ -21,7 +21,7 @@ import { watchRenewals } from './lease/late-renewal.js';
 import { finishReleases, ingestVote, renewVotes, updateVoterSignals } from './lease/lease.js';
 import { ingestNotice } from './lease/notice.js';
 import { trackPause } from './lease/pause.js';
-import { ingestPermit, trackLateness } from './lease/permit.js';
+import { ingestPermit, signalWatcher, trackLateness } from './lease/permit.js';
 import { warnOfTwoNodes } from './lease/two-nodes.js';
 import {
   heartbeatMs,
@@ -45,6 +45,7 @@ import type { Arrived, Keeper, Link } from './model/state.js';
 import { ingestDiskStall, ingestWalProgress } from './own-server/disk-stall.js';
 import { decideDown, ingestDown, retire } from './own-server/own-server.js';
 import { decideRejoin, ingestRebuild, ingestRejoin } from './own-server/rejoin.js';
+import { ingestUsability, replaceIfRefusing } from './own-server/unusable-master.js';
 import { trackAwaitedStandby } from './replication/awaited-standby.js';
 import { ingestNextMaster } from './replication/membership.js';
 import { trackResignation } from './resignation.js';
@@ -89,6 +90,7 @@ export function step(k: Keeper, event: KeeperEvent, now: number): Turn {
   forgetForced(k);
   if (k.role.kind !== 'replica') warnOfTwoNodes(k, turn);
   watchPools(k, turn);
+  signalWatcher(k, turn);
   renewVotes(k, turn);
   watchRenewals(k, turn, event);
   updateVoterSignals(k, turn);
@@ -113,6 +115,7 @@ function ingest(k: Keeper, turn: Turn, event: KeeperEvent): void {
   if (event.kind === 'await-replicas') k.awaitsReplicasUntil = k.now + event.forMs;
   if (event.kind === 'avoided-targets') k.avoidedTargets = event.names;
   if (event.kind === 'routing') k.routingNeedsWorker = event.needsWorker;
+  if (event.kind === 'unfit-voters') k.unfitVoters = event.names;
   if (event.kind === 'data-stale') k.staleSince = k.now;
   if (event.kind === 'rebuild') ingestRebuild(k, turn, event);
   if (event.kind === 'wal-compared') ingestWalComparison(k, turn, event);
@@ -156,6 +159,7 @@ function ingest(k: Keeper, turn: Turn, event: KeeperEvent): void {
       ingestMaster(k, turn, role, event, arrived);
       break;
     case 'down':
+      if (role.trials !== undefined) ingestUsability(k, role.trials, event, null);
       ingestDown(k, turn, role, event);
       break;
     case 'rejoining':
@@ -233,6 +237,7 @@ function decide(k: Keeper, turn: Turn): void {
     case 'master':
       return decideMaster(k, turn, role);
     case 'down':
+      if (replaceIfRefusing(k, turn, role)) return;
       return decideDown(k, turn, role);
     case 'rejoining':
       return decideRejoin(k, turn, role);

@@ -29,6 +29,7 @@ export class JobList {
   readonly #options: JobOptions;
   #version: number | undefined;
   #isStale = false;
+  #seesLapse = false;
 
   constructor(options: JobOptions) {
     this.#options = options;
@@ -76,6 +77,9 @@ export class JobList {
     const { worker, scheduler } = this.#options;
     if (worker.isStale() !== this.#isStale) scheduler.resume('stale-data');
     this.#isStale = worker.isStale();
+    if (worker.seesLapse() && !this.#seesLapse)
+      for (const job of ['logins', 'readiness'] as const) scheduler.wake(job, 0);
+    this.#seesLapse = worker.seesLapse();
     if (worker.registry?.version === this.#version) return;
     this.#version = worker.registry?.version;
     scheduler.wake('diagnosis', 50);

@@ -197,7 +197,11 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
       isUrgent: () => worker.awaitsReplicas(),
       delayElection: (forMs) => queueMicrotask(() => worker.awaitReplicas(forMs)),
     }),
-    secondMaster: new SecondMasterWatch({ ...common, registry: () => worker.registry }),
+    secondMaster: new SecondMasterWatch({
+      ...common,
+      registry: () => worker.registry,
+      onChange: () => void parts.logins.publish(),
+    }),
     removal: new RemovedNode({ ...common, control, wake: () => scheduler.resume('removal') }),
     shutdown: new ShutdownWatch({ ...common, nodes: () => options.server.nodes() }),
     space: new SpaceWatch({
@@ -270,6 +274,9 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
     logins: new LoginWatch({
       ...common,
       readiness: () => parts.readiness.report,
+      formerMaster: () => (situation().isMaster ? parts.secondMaster.formerMaster : undefined),
+      seesLapse: () => worker.seesLapse(),
+      setUnfitVoters: (names) => worker.setUnfitVoters(names),
       backup: () => parts.backupWatch.report,
       proxyGaps: () => parts.proxies.gaps,
       registry: () => (situation().view.masterLeaves ? null : worker.registry),

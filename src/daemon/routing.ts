@@ -11,7 +11,7 @@ const searchEveryMs = 1000;
 export interface RoutingOptions {
   readonly settings: () => Pick<Settings, 'workerGraceMs' | 'roleCommand' | 'patroniMetrics'>;
   readonly failoverMs: () => number;
-  readonly watcher: Watcher;
+  readonly watcher: Pick<Watcher, 'sample'>;
   readonly isConfirmedMaster: () => boolean;
   readonly onChange: (needsWorker: boolean) => void;
   readonly log: (message: string) => void;

@@ -1,31 +1,14 @@
-/**
- * Reads a standby's WAL between its replayed and received positions. That range holds either whole records,
- * or the start of one record whose rest never arrived.
- *
- * A busy master sends whole pages, so the WAL of a dead master's standby usually ends within a record. The
- * standby then waits forever to replay it.
- */
+/** Reads from the local standby's files whether its WAL ends within a record. */
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Lsn } from '../core/formats/lsn.js';
 import { hex8 } from '../core/formats/timeline-history.js';
 import { UnknownFormat } from '../core/formats/unknown-format.js';
-import {
-  continuesRecord,
-  formatOfPage,
-  pageBytes,
-  pageHeader,
-  recordHeader,
-} from '../postgres/voting/wal-page.js';
+import { formatOfPage, pageHeader } from '../postgres/voting/wal-page.js';
+import { examineTail } from '../postgres/voting/wal-tail.js';
 import { readBytesAt } from './bytes-at.js';
 import { segmentStart } from './copy/wal-files.js';
 import { readDataMajor } from './data-version.js';
-
-const pageSize = BigInt(pageBytes);
-const shortHeaderBytes = BigInt(pageHeader.shortBytes);
-const longHeaderBytes = BigInt(pageHeader.longBytes);
-/** XLogRecordMaxSize */
-const longestRecordBytes = 1020 * 1024 * 1024;
 
 /** Longer than the default wal_retrieve_retry_interval, after which the startup process reads pg_wal again. */
 const restMs = 6000;
@@ -60,14 +43,11 @@ export class WalTail {
       this.#fileBytes ??= knownSegmentBytes(this.#dataDirectory);
       const fileBytes = this.#fileBytes;
       if (fileBytes === null) return false;
-      const begin = replayed + headerBytes(replayed, fileBytes);
-      if (begin + 4n > received) return true;
-      const read = (at: bigint, length: number) =>
-        walAt(this.#dataDirectory, timeline, at, length, fileBytes);
-      const length = read(begin, 4)?.readUInt32LE(0) ?? 0;
-      if (length < recordHeader.bytes || length > longestRecordBytes) return false;
-      const { end, page, left } = extentOf(begin, BigInt(length), received, fileBytes);
-      return end > received && (page === null || goesOn(read(page, Number(shortHeaderBytes)), left));
+      const steps = examineTail(replayed, received, fileBytes);
+      let step = steps.next();
+      while (!step.done)
+        step = steps.next(walAt(this.#dataDirectory, timeline, step.value.at, step.value.length, fileBytes));
+      return step.value;
     } catch (error) {
       // After any other error, the file was removed or replaced during the read.
       return error instanceof UnknownFormat && this.#hasRested(tail);
@@ -101,42 +81,6 @@ function knownSegmentBytes(dataDirectory: string): bigint | null {
     readDataMajor(dataDirectory),
   );
   return BigInt(size);
-}
-
-function headerBytes(at: bigint, fileBytes: bigint): bigint {
-  if (at % pageSize !== 0n) return 0n;
-  return at % fileBytes === 0n ? longHeaderBytes : shortHeaderBytes;
-}
-
-interface Extent {
-  readonly end: bigint;
-  /** The last continuation page whose header has arrived, or null. `left` is the record's remainder there. */
-  readonly page: bigint | null;
-  readonly left: bigint;
-}
-
-/** Finds where a record ends, allowing for the header of each page on which it continues. */
-function extentOf(begin: bigint, length: bigint, received: bigint, fileBytes: bigint): Extent {
-  let at = begin;
-  let left = length;
-  let last: Pick<Extent, 'page' | 'left'> = { page: null, left };
-  for (;;) {
-    const space = pageSize - (at % pageSize);
-    if (left <= space) return { end: at + left, ...last };
-    left -= space;
-    at += space;
-    if (at + shortHeaderBytes <= received) last = { page: at, left };
-    at += headerBytes(at, fileBytes);
-  }
-}
-
-/**
- * Does this page continue the record? A server that crashed within a record overwrites its rest with new
- * records, from the next page on. Then there is more to replay.
- */
-function goesOn(header: Buffer | null, left: bigint): boolean {
-  if (header === null) return false;
-  return continuesRecord(header) && BigInt(header.readUInt32LE(pageHeader.remainingAt)) === left;
 }
 
 /**

@@ -5,6 +5,7 @@
 import { readdirSync } from 'node:fs';
 import type { WatcherSample } from '../core/model/permit.js';
 import type { Watcher } from '../ports.js';
+import { CpuWait } from './cpu-wait.js';
 import { hasProgressed } from './postmaster-progress.js';
 import { type ProcessStat, readAgain, readStat } from './process-stat.js';
 import { hasServerProcess } from './processes.js';
@@ -32,6 +33,7 @@ function reportOf(stat: ProcessStat | null): WatcherSample['report'] {
 }
 
 export class WatcherReader implements Watcher {
+  readonly #cpuWait = new CpuWait();
   #givenPid = 0;
   #watcher: ProcessStat | null = null;
   #postmaster: ProcessStat | null = null;
@@ -50,7 +52,22 @@ export class WatcherReader implements Watcher {
       this.#watcher = findWatcher(this.#postmaster.pid);
       this.#searchAt = performance.now() + searchEveryMs;
     }
-    return { postmaster: this.#works ? 'works' : 'stuck', report: reportOf(this.#watcher) };
+    const pids = [this.#postmaster, this.#watcher].flatMap((one) => one?.pid ?? []);
+    return {
+      postmaster: this.#works ? 'works' : 'stuck',
+      isStarved: this.#cpuWait.isStarved(pids, now),
+      report: reportOf(this.#watcher),
+    };
+  }
+
+  /** The watcher of 0.7.0 ignores the signal. */
+  signal(pid: number): void {
+    if (this.sample(pid).report === null || this.#watcher === null) return;
+    try {
+      process.kill(this.#watcher.pid, 'SIGUSR2');
+    } catch {
+      // It has just ended, and its successor gets a signal of its own.
+    }
   }
 
   #adopt(pid: number): void {

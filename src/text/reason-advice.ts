@@ -93,6 +93,8 @@ export const reasonAdvice: Readonly<Record<ReasonCode, string | null>> = {
   promoted: null,
   'epoch-established': null,
   'master-ready': null,
+  'no-transaction-ids':
+    '`pgkeeper status` prints [the steps](troubleshooting.md#no-transaction-ids-are-left). The node then becomes master by itself.',
   'promotion-failed': 'Read the log of the server. Another node takes over.',
   'promotion-void': 'Nothing: it rejoins by itself.',
   'lease-kept': null,

@@ -34,6 +34,8 @@ export function perform(effect: Effect, ports: Ports, conninfoOf: (voter: string
       return ports.probe.compareWal(effect);
     case 'listen':
       return ports.notifications.listen(effect.voter, effect.conninfo);
+    case 'signal-watcher':
+      return ports.watcher?.signal(effect.pid);
     case 'inspect-server':
       return ports.server.inspect();
     case 'retire-server':

@@ -4,13 +4,15 @@
  */
 
 import { type ClusterDigest, clusterDigest } from '../core/cluster-digest.js';
+import { permitInUse } from '../core/detection/master-lease.js';
+import { couldTakeOver } from '../core/detection/successor.js';
 import { standbysInDoubt } from '../core/detection/wal-comparison.js';
 import { gateOrder } from '../core/gate-time.js';
 import { guardOrder } from '../core/guard-deadline.js';
 import { expireVotes } from '../core/lease/lease.js';
 import { isSpared } from '../core/lease/permit.js';
 import { addSample } from '../core/lease/watch.js';
-import { serverNamed, voterNamed, votersOf } from '../core/links/links.js';
+import { livingMaster, serverNamed, voterNamed, votersOf } from '../core/links/links.js';
 import { isStarvedMaster } from '../core/links/starvation.js';
 import type { KeeperEvent, Rebuild } from '../core/model/events.js';
 import { newKeeper } from '../core/model/new-keeper.js';
@@ -215,6 +217,15 @@ export class Worker {
     this.#receive({ kind: 'routing', needsWorker });
   }
 
+  setUnfitVoters(names: readonly string[]): void {
+    if (names.join() !== this.#keeper.unfitVoters.join()) this.#receive({ kind: 'unfit-voters', names });
+  }
+
+  /** Another node is master, and uses its permit. */
+  seesLapse(): boolean {
+    return permitInUse(livingMaster(this.#keeper)?.observation) !== null;
+  }
+
   mayRebuild(rebuild: Rebuild): boolean {
     return !this.#stopped && mayRebuild(this.#keeper, rebuild);
   }
@@ -348,7 +359,11 @@ export class Worker {
 
   #show(state: string): void {
     const { role, registry } = this.#keeper;
-    this.#ports.voters.setState(state, role.kind === 'master' && role.isOverloaded);
+    this.#ports.voters.setState(
+      state,
+      role.kind === 'master' && role.isOverloaded,
+      couldTakeOver(this.#keeper),
+    );
     const view: WorkerView = {
       state,
       nodes: votersOf(this.#keeper).length,

@@ -4,7 +4,7 @@ import type { TestNode } from '../../src/testbed/cluster.js';
 import { until } from '../../src/testbed/until.js';
 import type { FaultScene } from '../support/fault-scene.js';
 import { permitOf, untilPermit, untilSpared } from '../support/permit.js';
-import { permitSuite, staying } from '../support/permit-faults.js';
+import { permitSuite, staying, stillWrites } from '../support/permit-faults.js';
 
 async function restart(nodes: readonly TestNode[], downMs: number): Promise<void> {
   await Promise.all(nodes.map(({ server }) => server.stop()));
@@ -16,11 +16,6 @@ async function stall(scene: FaultScene, nodes: readonly TestNode[], ms: number):
   for (const node of nodes) scene.freeze(node);
   await delay(ms);
   for (const node of nodes) scene.thaw(node);
-}
-
-async function stillWrites(scene: FaultScene, afterMs: number): Promise<void> {
-  await delay(afterMs);
-  await scene.untilWriting(scene.master);
 }
 
 permitSuite('a healthy master from init', {}, (step) => {
@@ -55,6 +50,39 @@ permitSuite('a healthy master from init', {}, (step) => {
     'both standbys restart, and are down for 3 s',
     { quick: true },
     staying(({ standbys }) => restart(standbys, 3000)),
+  );
+
+  step(
+    "both standbys' hosts shut down, and boot 15 s later",
+    {},
+    staying(async (scene) => {
+      await Promise.all(scene.standbys.map(({ worker }) => worker.stop()));
+      await Promise.all(scene.standbys.map(({ server }) => server.stop()));
+      for (const { name } of scene.standbys) scene.hosts.unplug(name);
+      await delay(15_000);
+      scene.hosts.heal();
+      await Promise.all(scene.standbys.map(({ server }) => server.start()));
+    }),
+  );
+
+  step(
+    'both standbys connect again and catch up on 16 Mbit/s, while no worker runs',
+    {},
+    staying(async (scene) => {
+      const { name, server } = scene.master;
+      const session = await server.connect();
+      await session.query('select pg_switch_wal()');
+      await Promise.all(scene.cluster.nodes.map(({ worker }) => worker.kill()));
+      await untilPermit(server, 'in-use');
+      await scene.hosts.whileThrottled(name, null, '16mbit', async () => {
+        await Promise.all([
+          session.query(
+            `select pg_logical_emit_message(true, 'test', repeat('x', 1000)) from generate_series(1, 18000)`,
+          ),
+          server.query('select pg_sleep(9); select pg_terminate_backend(pid) from pg_stat_replication'),
+        ]).finally(() => session.end());
+      });
+    }),
   );
 
   step(

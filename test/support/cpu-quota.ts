@@ -28,7 +28,13 @@ function move(pids: readonly unknown[], folder: string): void {
     }
 }
 
-export async function withQuota<T>(node: TestNode, cores: number, during: () => Promise<T>): Promise<T> {
+/** A favoured worker and its guard stay outside the limit. */
+export async function withQuota<T>(
+  node: TestNode,
+  cores: number,
+  during: () => Promise<T>,
+  isFavoured = false,
+): Promise<T> {
   const folder = join(parent, `pgkeeper-quota-${process.pid}`);
   mkdirSync(folder);
   try {
@@ -36,7 +42,7 @@ export async function withQuota<T>(node: TestNode, cores: number, during: () => 
     // Other programs on this machine must not take the quota away.
     writeFileSync(join(folder, 'cpu.shares'), String(20 * 1024));
     const server = serverProcesses(node.server.dataDirectory).map(({ pid }) => pid);
-    move([...server, node.worker.pid, ...guardsOf(node)], folder);
+    move(isFavoured ? server : [...server, node.worker.pid, ...guardsOf(node)], folder);
     return await during();
   } finally {
     await until('the cgroup is removed', () => {

@@ -21,6 +21,7 @@ import { failoverTimeMs, installation, keepaliveMs, leaseTtlMs, untilAllVote } f
 import { PrimaryProbe } from './fault-primaries.js';
 import { type ClusterFacts, type Prediction, type ToldEvent, toldBy } from './fault-record.js';
 import { killGuards, losePower, signalGuardsIn } from './guards.js';
+import { HostNames, hostNameOf } from './host-names.js';
 import { Hosts } from './hosts.js';
 import { InstalledCluster } from './installed-cluster.js';
 import { preparedServers } from './prepared-servers.js';
@@ -37,6 +38,8 @@ export interface SceneOptions extends Partial<ClusterOptions>, GateOption {
   readonly syncNames: string;
   /** `init` and `join` set the nodes up. */
   readonly isInstalled?: boolean;
+  /** They register the nodes by name. */
+  readonly hasNames?: boolean;
   /** Starts the HTTP listeners, and asks every node for /primary throughout. */
   readonly asksPrimary?: boolean;
   /** Makes the clients this many times slower, so that those of many hosts do not take all the CPU. */
@@ -57,6 +60,7 @@ const recoveryTimeoutMs = 90_000;
 export class FaultScene {
   readonly options: SceneOptions;
   readonly hosts: Hosts;
+  readonly names: HostNames;
   readonly cluster: TestCluster;
   readonly clients = new Map<string, ClientBeside>();
   readonly primaries = new PrimaryProbe();
@@ -79,6 +83,7 @@ export class FaultScene {
         ? Object.keys(options.zones)
         : Array.from({ length: options.nodes }, (_, i) => `n${i + 1}`),
     );
+    this.names = new HostNames(this.hosts);
     const all: ClusterOptions & GateOption = {
       installation,
       program,
@@ -99,6 +104,10 @@ export class FaultScene {
   async create(): Promise<void> {
     atExit(() => this.removeNow());
     this.hosts.create();
+    if (this.options.hasNames) {
+      await this.names.create();
+      this.installed.hostOf = hostNameOf;
+    }
     const zones = Object.entries(this.options.zones ?? {});
     for (const zone of new Set(zones.map(([, zone]) => zone)))
       await this.hosts.makeZone(
@@ -149,6 +158,7 @@ export class FaultScene {
     await this.#witness?.remove();
     this.options.dismantle?.(this.cluster.folder);
     await this.cluster.remove();
+    this.names.remove();
     this.hosts.remove();
     this.#removed = true;
   }
@@ -175,7 +185,15 @@ export class FaultScene {
     killProcessesIn(this.cluster.folder);
     this.options.dismantle?.(this.cluster.folder);
     this.cluster.removeNow();
+    this.names.remove();
     this.hosts.remove();
+  }
+
+  /** The cluster, for commands on its hosts. */
+  get installed(): InstalledCluster {
+    if (!(this.cluster instanceof InstalledCluster))
+      throw new Error('init and join did not make this cluster');
+    return this.cluster;
   }
 
   /** Every acknowledged row so far. */

@@ -194,10 +194,20 @@ export class Hosts {
     this.#firewall(name, `table ip ${table} {\n  ${hooks.map(chain).join('\n  ')}\n}`);
   }
 
-  /** Limits the rate at which a host sends to one client port. `work` runs under that limit. */
+  /** Drops a host's TCP packets to and from the other hosts, except those of the connections with these client ports. */
+  dropAllBut(name: string, clientPorts: readonly number[]): void {
+    const others = this.names.flatMap((other) => (other === name ? [] : this.#address(other))).join(', ');
+    const rule = `ip saddr { ${others} } tcp sport != { ${clientPorts.join(', ')} } drop`;
+    const back = rule.replace('saddr', 'daddr').replace('sport', 'dport');
+    const chain = (hook: string, text: string) =>
+      `chain only_${hook} { type filter hook ${hook} priority 0; ${text}; }`;
+    this.#firewall(name, `table ip ${table} {\n${chain('input', rule)}\n${chain('output', back)}\n}`);
+  }
+
+  /** Limits the rate at which a host sends to one client port, or (null) to all. `work` runs under that limit. */
   async whileThrottled(
     name: string,
-    clientPort: number,
+    clientPort: number | null,
     rate: string,
     work: () => Promise<void>,
   ): Promise<void> {
@@ -205,7 +215,9 @@ export class Hosts {
     tc('qdisc add dev eth0 root handle 1: htb');
     try {
       tc(`class add dev eth0 parent 1: classid 1:4 htb rate ${rate}`);
-      tc(`filter add dev eth0 parent 1: protocol ip u32 match ip dport ${clientPort} 0xffff flowid 1:4`);
+      tc(
+        `filter add dev eth0 parent 1: protocol ip u32 match ip dport ${clientPort === null ? '0 0' : `${clientPort} 0xffff`} flowid 1:4`,
+      );
       await work();
     } finally {
       tc('qdisc del dev eth0 root');

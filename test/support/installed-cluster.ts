@@ -19,6 +19,9 @@ export class InstalledCluster extends TestCluster {
   readonly passfile = join(this.folder, 'secret', 'pgpass');
   readonly #hasGate: boolean;
 
+  /** The name under which a node is registered. Default: its address. */
+  hostOf: ((node: string) => string) | null = null;
+
   constructor(options: ClusterOptions & GateOption) {
     super(options);
     this.#hasGate = options.gate !== false;
@@ -113,7 +116,17 @@ export class InstalledCluster extends TestCluster {
     const given = Object.entries(settings).flatMap((setting) => ['--set', setting.join('=')]);
     const { stdout, stderr } = await this.#execute(node, [
       ...command,
-      ...['-D', dataDirectory, '--name', name, '--host', host, '--port', String(port), '--no-service'],
+      ...[
+        '-D',
+        dataDirectory,
+        '--name',
+        name,
+        '--host',
+        this.hostOf?.(name) ?? host,
+        '--port',
+        String(port),
+        '--no-service',
+      ],
       ...['--bin-directory', installation.binDirectory],
       ...gateOptions(installation, given),
       ...given,

@@ -43,7 +43,8 @@ begin
     return jsonb_build_object('unknown', why);
   end if;
   lapse := ' is master without its lease, and commits what its standbys confirm; '
-    || coalesce('it is replaced in ' || ceil((permit ->> 'graceLeftMs')::numeric / 1000) || ' s unless it gets the lease back',
+    || coalesce(case when permit ->> 'isStarved' = 'true' then 'it stays while overloaded, because a successor would get the same load' end,
+                'it is replaced in ' || ceil((permit ->> 'graceLeftMs')::numeric / 1000) || ' s unless it gets the lease back',
                 'it stays master while they do, because no other node could take over');
   return (select jsonb_build_object('unknown', concat(c.master, lapse, '; ', why), 'findings', jsonb_build_array(
       jsonb_build_object('severity', 'problem', 'node', c.master, 'topic', 'lease', 'message', concat(c.master, lapse),

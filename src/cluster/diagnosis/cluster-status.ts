@@ -85,8 +85,12 @@ export interface ClusterStatus {
   /** During a pause no node is promoted or fenced automatically. 'ending': resume was requested. */
   readonly pause: 'on' | 'ending' | null;
   readonly quorum: { readonly voters: number; readonly needed: number; readonly held: number };
-  /** Only while the master goes on without its lease. `grace_left_ms` is null if no node could take over. */
-  readonly without_lease?: { readonly for_ms: number; readonly grace_left_ms: number | null };
+  /** Only while the master goes on without its lease. `grace_left_ms` is null if no node could take over, or with `overloaded`. */
+  readonly without_lease?: {
+    readonly for_ms: number;
+    readonly grace_left_ms: number | null;
+    readonly overloaded?: true;
+  };
   readonly nodes: readonly NodeStatus[];
   readonly replicas: readonly ReplicaStatus[];
   readonly warnings: readonly string[];

@@ -44,6 +44,7 @@ import { foreignRowFindings, registryFindings } from './subjects/registry.js';
 import { replicaTroubles } from './subjects/replicas.js';
 import { streamingFindings } from './subjects/streaming.js';
 import { syncFindings } from './subjects/sync.js';
+import { transactionIdFindings } from './subjects/transaction-ids.js';
 import { unappliedFindings } from './subjects/unapplied.js';
 import { versionFindings } from './subjects/versions.js';
 import { walSpaceFindings } from './subjects/wal-space.js';
@@ -96,6 +97,7 @@ function factFindings({
   known = [],
 }: Inspection): readonly Finding[] {
   return [
+    ...transactionIdFindings(cluster),
     ...outageFindings(cluster, reach),
     ...identityFindings(cluster),
     ...otherWalFindings(cluster),

@@ -48,7 +48,13 @@ export function statusFrom(diagnosis: Diagnosis): ClusterStatus {
     quorum: votesOfMaster(cluster),
     ...(lapse === null
       ? {}
-      : { without_lease: { for_ms: lapse.withoutLeaseMs, grace_left_ms: lapse.graceLeftMs } }),
+      : {
+          without_lease: {
+            for_ms: lapse.withoutLeaseMs,
+            grace_left_ms: lapse.graceLeftMs,
+            ...(lapse.isStarved && { overloaded: true }),
+          },
+        }),
     nodes: cluster.nodes.map((node) => nodeStatus(diagnosis, node, master)),
     replicas: replicaStatuses(cluster),
     warnings: [

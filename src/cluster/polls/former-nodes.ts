@@ -1,12 +1,12 @@
-/** Asks the nodes that a take-over has removed. Their site may only have been cut off. */
+/** Asks the nodes that a take-over or a forced failover has removed. They may only have been cut off. */
 import type pg from 'pg';
 import { epochsOfLostNodes } from '../../core/election/repoint.js';
 import { formatHostPort, keywordOf, withKeywords } from '../../core/formats/conninfo.js';
+import type { RemovedAddress } from '../../core/model/removed-address.js';
 import { replicasOf } from '../../core/model/replicas.js';
 import { isDrill, type Registry, type Voter } from '../../core/model/types.js';
 import { queryWithTimeout } from '../../postgres/client/connect.js';
 import { isSilence } from '../../postgres/client/failure.js';
-import type { RemovedAddress } from '../../postgres/voting/take-over.js';
 import { pollDirectly, serverPollTimeoutMs } from './cluster-poll.js';
 
 export interface FormerMaster {
@@ -16,8 +16,9 @@ export interface FormerMaster {
   readonly error: string | null;
 }
 
-const removedSql = `select distinct jsonb_array_elements(details -> 'removed') as node from pgkeeper.events
-  where code = 'operator-failover' and jsonb_typeof(details -> 'removed') = 'array' order by 1`;
+/** A take-over writes an array. A worker's details are flat, so it writes that array as text. */
+const removedSql = `select distinct jsonb_array_elements(coalesce(details ->> 'removedJson', details ->> 'removed')::jsonb) as node
+  from pgkeeper.events where code = 'operator-failover' order by 1`;
 
 export function mayHaveFormerNodes(registry: Registry): boolean {
   return registry.epoch >= epochsOfLostNodes && !isDrill(registry);

@@ -55,6 +55,7 @@ import {
 import { definitions } from '../../settings/settings.js';
 import { parseState, type WorkerState } from '../../text/worker-state.js';
 import { type ObstacleFacts, obstacleFactsSql } from './obstacle-facts.js';
+import { type ExhaustedIds, exhaustedIdsSql } from './transaction-ids.js';
 import { type WaitingCommit, waitingCommitsSql } from './waiting-commits.js';
 
 /** A worker, as seen in pg_stat_activity. */
@@ -140,6 +141,7 @@ export interface Answered {
   /** sync_state of pg_stat_replication, by application_name. */
   readonly syncStates?: ReadonlyMap<string, string | null>;
   readonly waitingCommits?: readonly WaitingCommit[];
+  readonly exhaustedIds?: ExhaustedIds | null;
 }
 
 /** The CTEs let the server plan and read each view once, and not for each subquery. */
@@ -162,7 +164,7 @@ select current_setting('server_version_num')::int as server_version,
   ${archiverStateSql} as archiver,
   json_build_object('command', current_setting('restore_command'), 'gateGuards', ${gateGuardsSql}) as restore,
   (select json_object_agg(coalesce(r.application_name, ''), r.sync_state) from pg_stat_replication r) as sync_states,
-  ${waitingCommitsSql} as waiting_commits,
+  ${waitingCommitsSql} as waiting_commits, ${exhaustedIdsSql} as exhausted_ids,
   (select json_agg(a.application_name) from pg_stat_activity a
    where a.application_name like 'pgkeeper disk %' and ${isMonitorSql}) as disk_notices,
   (select json_agg(a.application_name) from pg_stat_activity a
@@ -206,6 +208,7 @@ interface DetailsRow {
   readonly archiver: NonNullable<Answered['archiver']> | null;
   readonly sync_states: Readonly<Record<string, string | null>> | null;
   readonly waiting_commits: readonly WaitingCommit[];
+  readonly exhausted_ids: ExhaustedIds | null;
   readonly disk_notices: readonly string[] | null;
   readonly password_report: string | null;
   readonly host_notices: readonly string[] | null;
@@ -319,6 +322,7 @@ async function readDetails(
     hostNotices: details.host_notices ?? [],
     overloaded: details.overloaded.flatMap((name) => parseWorkerName(name) ?? []),
     waitingCommits: details.waiting_commits,
+    exhaustedIds: details.exhausted_ids,
     syncStates: new Map(Object.entries(details.sync_states ?? {})),
   };
 }

@@ -26,8 +26,11 @@ export function lapseOfMaster(k: Keeper): PermitState | null {
   return link?.session === 'open' ? lastingLapse(link.observation) : null;
 }
 
+export type Outlook = Pick<PermitState, 'graceLeftMs' | 'isStarved'>;
+
 /** What happens next to such a master. functions/diagnosis.sql has these words too. */
-export function outlookText(graceLeftMs: number | null, hasSuccessor = true): string {
+export function outlookText({ graceLeftMs, isStarved }: Outlook, hasSuccessor = true): string {
+  if (isStarved === true) return 'it stays while overloaded, because a successor would get the same load';
   if (graceLeftMs === null) return 'it stays master while they do, because no other node could take over';
   const when = `in ${Math.ceil(graceLeftMs / 1000)} s unless it gets the lease back`;
   return hasSuccessor ? `it is replaced ${when}` : `it is killed ${when}, and a failover may then be blocked`;
@@ -58,6 +61,6 @@ export function reportMasterLease(k: Keeper, turn: Turn, role: Standby, link: Li
     forMs: Math.round(withoutLeaseMs),
     leftMs,
     stays,
-    outlook: outlookText(leftMs),
+    outlook: outlookText(lapse),
   });
 }

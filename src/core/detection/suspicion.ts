@@ -27,6 +27,7 @@ import {
   type WalReceiver,
 } from '../model/types.js';
 import { isReplicationHostOf } from './replication-host.js';
+import { ignoresStreams } from './successor.js';
 
 /** Host and port a conninfo leads to, as pg_stat_wal_receiver would show them. */
 export const addressOf = memoize((conninfo): { readonly host: string; readonly port: number } | null => {
@@ -294,7 +295,7 @@ export function evaluateSuspicion(k: Keeper, turn: Turn, role: Standby): Verdict
       seenSince(peer, suspicion.since) && peer.observation !== null && !streamsFrom(peer.observation, master);
     observe(k, turn, peer, !suspicion.fast ? 100 : isDone ? pollTimeoutMs(k.settings) : crashPollMs);
   }
-  const hearer = noMore ? null : hearsMaster(k, suspicion, master);
+  const hearer = noMore || ignoresStreams(k, link) ? null : hearsMaster(k, suspicion, master);
   if (hearer !== null) {
     // The last message of a silent master will soon be older than T, and the WAL senders of a crashed one will
     // soon have exited. Keep the suspicion, so the verdict is on time.

@@ -19,6 +19,7 @@ import { due, note, randomBetween, send, type Turn } from '../links/turn.js';
 import type { Election } from '../model/election-state.js';
 import type { Keeper, Link } from '../model/state.js';
 import { abandon, enterPhase, failClaim } from './election-round.js';
+import { timeoutStart, trackReceiver } from './slow-receivers.js';
 import { followersStopped } from './stopping.js';
 
 const catchUpTimeoutMs = 10_000;
@@ -88,7 +89,8 @@ export function stepCatchUp(k: Keeper, turn: Turn, e: Election): void {
     e.startedAt = k.now;
     return enterPhase(k, e, 'freeze');
   }
-  if (due(k, turn, e.phaseAt + catchUpTimeoutMs)) {
+  trackReceiver(k, e, own.voter);
+  if (due(k, turn, timeoutStart(e) + catchUpTimeoutMs)) {
     note(k, turn, 'election-aborted', { why: `could not stream the missing WAL from ${source.name}` });
     abandon(k, turn, e, randomBetween(k, 500, 1500));
   }

@@ -33,6 +33,8 @@ export function startElection(
     phase: 'gather',
     startedAt: readSince,
     phaseAt: k.now,
+    connectingAt: k.now,
+    lackedIdAt: null,
     since: k.now,
     giveUpAt,
     round: 0,

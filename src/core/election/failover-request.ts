@@ -10,6 +10,7 @@ import { masterHeardAt } from '../detection/suspicion.js';
 import { neededVotes } from '../lease/lease.js';
 import { linkOf, masterLink, ownLink, votersOf } from '../links/links.js';
 import { due, isIdle, note, send, type Turn } from '../links/turn.js';
+import { removedAddresses } from '../model/removed-address.js';
 import type { Arrived, Keeper } from '../model/state.js';
 import { failoverTimeMs, type Registry, type Voter } from '../model/types.js';
 import { startElection } from './election-round.js';
@@ -33,6 +34,7 @@ export function pollFailoverRequest(k: Keeper, turn: Turn, suspectAfter: number)
     acceptLoss,
     here: here.map(({ name }) => name).join(', '),
     without: without.map(({ name }) => name).join(', ') || 'nobody',
+    ...(givesUp && { removedJson: JSON.stringify(removedAddresses(without)) }),
   });
   startElection(k, turn, 'failover', null, k.now);
   if (k.role.kind !== 'electing') return true;

@@ -40,6 +40,7 @@ import { enterPhase, isUnderHold, waitUnderHold } from './election-round.js';
 import { bypassHeldSlots } from './held-slots.js';
 import { enterMaster } from './new-master.js';
 import { stopLostBranches } from './stopping.js';
+import { awaitsTransactionIds } from './transaction-ids.js';
 
 /** How long a promotion waits for its synchronous standbys before the epoch starts degraded. */
 const newSetTimeoutMs = 2000;
@@ -212,7 +213,7 @@ function basisOf(k: Keeper, { judgedBy }: Election, ours: Registry): Registry {
 
 export function stepEpoch(k: Keeper, turn: Turn, e: Election): void {
   const ours = ownLink(k).observation?.registry ?? null;
-  if (ours === null || e.sent.has('epoch')) return;
+  if (ours === null || e.sent.has('epoch') || awaitsTransactionIds(k, turn, e)) return;
   const basis = k.forced?.forced ?? basisOf(k, e, ours);
   if (e.cause === 'claim' && e.sync === null && awaitUnseen(k, turn, e, syncStateOf(basis))) return;
   e.sync ??= syncOfNewEpoch(k, e, basis);

@@ -23,6 +23,7 @@ import { abandon, enterPhase, isRepointed, mayHaveLeftRecovery } from './electio
 import { isLossAccepted } from './failover-request.js';
 import { keepWaiting, mayWait, stepEpoch, stepEstablish, stepNames, willSync } from './new-epoch.js';
 import { enterMaster } from './new-master.js';
+import { ingestLackOfIds } from './transaction-ids.js';
 import { hasFormerMasterSteppedDown } from './voting.js';
 
 /**
@@ -299,6 +300,7 @@ export function ingestPromotion(
     }
   }
   if (command.kind === 'set-names') e.holdWritten = command.names === holdNames && answer.kind !== 'busy';
+  if (answer.kind === 'no-transaction-id') ingestLackOfIds(k, turn, e, answer.detail);
   if (answer.kind === 'proven') e.holdProven = answer.proven;
   if (answer.kind === 'written' && (e.phase === 'epoch' || e.phase === 'establish')) {
     e.writtenLsn = answer.lsn;

@@ -54,6 +54,7 @@ import { hidesNewerClusterState, leadsNowhere, wouldShowLaterEpoch } from './ove
 import { firstPromotionPhase } from './promotion.js';
 import { repointNode } from './repoint-node.js';
 import { awaitLateRivals, awaitRivals, meetsLateBallot } from './rivals.js';
+import { timeoutStart, trackNeededReceivers } from './slow-receivers.js';
 import { withdrawIfStale } from './stale-candidate.js';
 import { followsUnfinished, mayPoint, resumeAfterMs, whyNoMajority, wouldAcknowledge } from './stopping.js';
 import { awaitLease } from './voting.js';
@@ -93,6 +94,7 @@ export function stepRepoint(k: Keeper, turn: Turn, e: Election): void {
   if (ahead !== null) return yieldOrCatchUp(k, turn, e, ahead);
   const missing = others.filter((voter) => !e.frozen.has(voter.name));
   const awaited = missing.map(({ name }) => name).filter((name) => !hasOnlyBallot(k, e, name));
+  trackNeededReceivers(k, e, awaited);
   if (awaitsStreams(k, turn, e, awaited, repointTimeoutMs)) return;
   settle(k, turn, e, others.length - missing.length);
 }
@@ -112,7 +114,7 @@ function awaitsStreams(
   timeoutMs: number,
 ): boolean {
   const isShort = names.every((name) => mayNeedRewind(k, e, name));
-  return names.length > 0 && !due(k, turn, e.phaseAt + (isShort ? repointTimeoutMs / 3 : timeoutMs));
+  return names.length > 0 && !due(k, turn, timeoutStart(e) + (isShort ? repointTimeoutMs / 3 : timeoutMs));
 }
 
 /**
@@ -286,7 +288,7 @@ function standsBehind(k: Keeper, turn: Turn, e: Election, ours: Observation): bo
 }
 
 function waitForMajority(k: Keeper, turn: Turn, e: Election): void {
-  if (!due(k, turn, e.phaseAt + catchUpTimeoutMs)) return;
+  if (!due(k, turn, timeoutStart(e) + catchUpTimeoutMs)) return;
   const why = whyNoMajority(k, e);
   note(k, turn, 'election-aborted', { why });
   if (e.cause === 'claim' && e.giveUpAt !== null) return failClaim(k, turn, why);

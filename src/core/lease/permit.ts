@@ -1,6 +1,7 @@
 /** When a master may have a permit, and what its worker concludes from one (I37). permit-order.ts gives it. */
 import { allServers } from '../links/links.js';
 import { isStarved } from '../links/starvation.js';
+import type { Turn } from '../links/turn.js';
 import type { Arrived, Keeper } from '../model/state.js';
 import { failoverTimeMs, type Registry } from '../model/types.js';
 import { hasLease, neededOf } from './lease.js';
@@ -46,12 +47,42 @@ export function ingestPermit(k: Keeper, { voter, answer }: Arrived): void {
   const { run = '', permit } = answer.observation.gate ?? {};
   if (!permit?.watcher || (permit.state !== 'ready' && permit.state !== 'in-use')) k.permit = null;
   else if (k.permit?.run === run) k.permit.watcher = permit.watcher;
-  else k.permit = { run, watcher: permit.watcher, watch: newWatch(k.now), lateAt: Number.NEGATIVE_INFINITY };
+  else
+    k.permit = {
+      run,
+      watcher: permit.watcher,
+      watch: newWatch(k.now),
+      lateAt: Number.NEGATIVE_INFINITY,
+      signal: null,
+    };
 }
 
 /** Call it at the start of each step. */
 export function trackLateness(k: Keeper): void {
-  if (k.permit !== null && (isStarved(k) || !hasLease(k))) k.permit.lateAt = k.now;
+  if (k.permit !== null && (lacksCpu(k) || !hasLease(k))) k.permit.lateAt = k.now;
+}
+
+/** A worker with a higher priority than its server is punctual, but its logins are not. */
+function lacksCpu(k: Keeper): boolean {
+  return isStarved(k) || (k.permit !== null && k.now - k.permit.watch.starvedAt < failoverTimeMs(k.settings));
+}
+
+/**
+ * Starts worker_grace again while this worker or its server lacks CPU time, because a successor would inherit the load.
+ * A worker that keeps crashing has never led, and so sends nothing. A grace of T is never extended.
+ */
+export function signalWatcher(k: Keeper, turn: Turn): void {
+  const { permit, now } = k;
+  const failoverMs = failoverTimeMs(k.settings);
+  if (permit === null || graceMs(k) <= failoverMs) return;
+  const { signal, watcher } = permit;
+  const isDue =
+    signal === null
+      ? k.leads
+      : signal.watcher !== watcher || (now - signal.at >= failoverMs / 5 && lacksCpu(k));
+  if (!isDue) return;
+  permit.signal = { watcher, at: now };
+  turn.effects.push({ kind: 'signal-watcher', pid: watcher });
 }
 
 export function isLate({ permit, now, settings }: Keeper): boolean {
@@ -78,10 +109,11 @@ export function excusesServer(k: Keeper, faultSince: number): boolean {
 
 /**
  * Under load, the worker's session may be the only one that waits. The excuse must end, because the confirmed WAL may
- * be only the watcher's own. A stall of this worker does not count.
+ * be only the watcher's own. A stall of this worker does not count, nor does a lack of CPU time.
  */
 export function excusesSilence(k: Keeper, since = k.own.lastAlive): boolean {
-  return isConfirming(k) && k.now - Math.max(since, k.awakeSince) < 2 * graceMs(k);
+  const from = Math.max(since, k.awakeSince, k.permit?.signal?.at ?? since);
+  return isConfirming(k) && k.now - from < 2 * graceMs(k);
 }
 
 /** How long a master may lack its lease. Routing that needs the worker gets the failover after T. */

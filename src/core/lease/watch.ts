@@ -14,19 +14,21 @@ export function newWatch(validAt: number): Watch {
     confirmedAt: never,
     postmasterAt: validAt,
     wokeAt: never,
+    starvedAt: never,
   };
 }
 
 /** Call it at least twice in T. Without a watcher, its last report counts until it is too old. */
 export function addSample(
   watch: Watch,
-  { postmaster, report }: WatcherSample,
+  { postmaster, report, isStarved }: WatcherSample,
   now: number,
   failoverMs: number,
 ): void {
   // A reader that stalls again and again must not excuse a frozen server each time.
   if (now - watch.sampledAt > 0.6 * failoverMs && aliveAt(watch) >= watch.wokeAt) watch.wokeAt = now;
   watch.sampledAt = now;
+  if (isStarved === true) watch.starvedAt = now;
   if (postmaster === 'works') watch.postmasterAt = now;
   if (report !== null) {
     watch.isValid = report.isValid;

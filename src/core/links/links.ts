@@ -266,6 +266,7 @@ function lost(
   link.failure = isShuttingDown ? 'shutting-down' : event.failure;
   link.detail = event.detail;
   link.failedAt = k.now;
+  link.unacceptedSince = event.isUnaccepted === true ? (link.unacceptedSince ?? link.openingSince) : null;
   if (wasOpen) {
     link.cut = event.failure;
     link.cutAt = k.now;
@@ -324,6 +325,7 @@ export function ingestLink(k: Keeper, turn: Turn, event: KeeperEvent): Arrived |
     if (link.failedAt === link.cutAt) link.lastHeldAt = Number.NEGATIVE_INFINITY;
     link.session = 'open';
     link.openedAt = k.now;
+    link.unacceptedSince = null;
     link.resigned = false;
     link.notice = null;
     link.trace = null;

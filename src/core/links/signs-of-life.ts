@@ -24,6 +24,7 @@ export function followTrace(k: Keeper, link: Link, observation: Observation): vo
   if (master === null || master === link.voter || master === k.settings.name) return;
   const loggedAt = link.observedAt - silenceMs(observation, master);
   link.trace = { master, loggedAt, seenAt: link.observedAt };
+  link.masterWorkerAt = Math.max(link.masterWorkerAt, loggedAt);
   k.seenByPeerAt = Math.max(k.seenByPeerAt, loggedAt);
 }
 

@@ -173,6 +173,8 @@ export type Effect =
   | { readonly kind: 'probe-standby'; readonly voter: string; readonly timeoutMs: number }
   | ({ readonly kind: 'compare-wal' } & WalComparisonRequest)
   | { readonly kind: 'listen'; readonly conninfo: string | null; readonly voter: string | null }
+  /** Tells the watcher which process the worker is, and starts worker_grace again. */
+  | { readonly kind: 'signal-watcher'; readonly pid: number }
   | { readonly kind: 'inspect-server' }
   /** Kills what is left of the local server and fences it, so it can start only as a standby of nobody. */
   | { readonly kind: 'retire-server'; readonly names: string | null; readonly diverged: boolean }

@@ -69,6 +69,10 @@ export interface Election extends Confirmation {
   startedAt: number;
   /** When this phase was entered. The phase's timeouts count from here. */
   phaseAt: number;
+  /** When a WAL receiver that the election needs was last seen connecting (election/slow-receivers.ts). */
+  connectingAt: number;
+  /** When the write of the epoch last failed for lack of a transaction id; null = it never did. */
+  lackedIdAt: number | null;
   /** When the election began. A new round does not change it. */
   readonly since: number;
   /** A claim must succeed by then, or the server is fenced. */

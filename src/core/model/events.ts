@@ -24,6 +24,8 @@ export type Answer =
   | { readonly kind: 'done' }
   /** Another session holds a lock that the command needs. Nothing was written, and it can be retried. */
   | { readonly kind: 'busy'; readonly detail?: string }
+  /** The same for a new epoch on a server that has run out of transaction ids. */
+  | { readonly kind: 'no-transaction-id'; readonly detail: string }
   | { readonly kind: 'proven'; readonly proven: boolean; readonly detail: string }
   | { readonly kind: 'written'; readonly lsn: Lsn; readonly registry: Registry }
   | { readonly kind: 'wal-found'; readonly isThere: boolean }
@@ -74,6 +76,7 @@ export type KeeperEvent =
   | { readonly kind: 'await-replicas'; readonly forMs: number }
   | { readonly kind: 'avoided-targets'; readonly names: readonly string[] }
   | { readonly kind: 'routing'; readonly needsWorker: boolean }
+  | { readonly kind: 'unfit-voters'; readonly names: readonly string[] }
   /** A rewind or copy has begun, under this worker or before its start. */
   | { readonly kind: 'data-stale' }
   | ({ readonly kind: 'rebuild' } & Rebuild)
@@ -84,6 +87,8 @@ export type KeeperEvent =
       readonly attempt: number;
       readonly failure: LinkFailure;
       readonly detail: string;
+      /** The address was known, and accepted no TCP connection. */
+      readonly isUnaccepted?: boolean;
     }
   | {
       readonly kind: 'answer';
@@ -110,6 +115,8 @@ export type KeeperEvent =
       readonly kind: 'login-answered';
       /** The server refused the session because it is damaged or misconfigured. */
       readonly internalError?: string;
+      /** The server lacks the processes, memory or files for a backend. */
+      readonly resourceError?: string;
     }
   /** Whether a standby accepted a new session, in which the workers' role could open a commit gate. */
   | { readonly kind: 'standby-probe'; readonly voter: string; readonly passed: boolean }

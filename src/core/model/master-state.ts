@@ -88,8 +88,17 @@ export interface Master {
   probedAt: number;
   /** When the local postmaster last made progress. */
   ownAliveAt: number;
-  /** The trial logins (own-server/logins.ts). `waitingSince`: when the first since the last answer was sent. */
-  readonly logins: { sentAt: number; waitingSince: number | null; areSlow: boolean };
+  /** The trial logins (own-server/logins.ts). */
+  readonly logins: {
+    sentAt: number;
+    /** When the first was sent since a backend last answered one. */
+    waitingSince: number | null;
+    /** The same since any answer. */
+    unansweredSince?: number | undefined;
+    areSlow: boolean;
+    /** Why the server could start no backend for the last one. */
+    resourceError?: string | undefined;
+  };
   isOverloaded: boolean;
   readonly usability: Usability;
   /** When the lease was due to expire, as computed while it was last held. */
@@ -228,3 +237,6 @@ export interface Usability {
   probedAt: number;
   loggedAt: number;
 }
+
+/** What shows whether a master's server still serves new sessions. */
+export type Trials = Pick<Master, 'logins' | 'usability' | 'isOverloaded'>;

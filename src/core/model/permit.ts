@@ -49,11 +49,15 @@ export interface PermitState {
   readonly graceMs: number;
   /** What is left of it; null = it does not run, because there is a lease or nobody could take over. */
   readonly graceLeftMs: number | null;
+  /** worker_grace keeps starting again, because the worker or its logins lack CPU time. Missing before 0.8.0. */
+  readonly isStarved?: boolean;
 }
 
 /** What the operating system shows of the watcher and its postmaster. It needs no login and no disk. */
 export interface WatcherSample {
   readonly postmaster: 'works' | 'stuck' | 'gone';
+  /** The server's processes spend much of their time waiting for a processor, and so do new logins. */
+  readonly isStarved?: boolean;
   /** Null = the watcher does not run. */
   readonly report: {
     readonly isValid: boolean;
@@ -73,6 +77,8 @@ export interface Watch {
   postmasterAt: number;
   /** When the reader itself last woke from a stall. */
   wokeAt: number;
+  /** When a sample last showed a starved server. */
+  starvedAt: number;
 }
 
 /** The permit of the local server, as its worker knows it. */
@@ -82,4 +88,6 @@ export interface OwnPermit {
   readonly watch: Watch;
   /** When this worker was last starved or without its lease. */
   lateAt: number;
+  /** This worker's last signal; null until it has held the lease in this run of the server. */
+  signal: { readonly watcher: number; readonly at: number } | null;
 }

@@ -91,6 +91,8 @@ export const reasons = {
   'epoch-established': 'epoch {epoch} is stored on a majority of the voters, after {tookMs} ms',
   'master-ready':
     'this node is master of epoch {epoch}, {tookMs} ms after {since}; synchronous replication: {sync}',
+  'no-transaction-ids':
+    'this node cannot begin its epoch, because PostgreSQL has run out of transaction ids ({detail}); the server stays up for a VACUUM',
   'promotion-failed': 'promotion did not finish: {why}; fencing this server',
   'promotion-void':
     'this server has a pending promotion, but {master} has become master of epoch {epoch}; fencing this server to cancel the promotion',
@@ -188,7 +190,7 @@ export const reasons = {
   'replica-took-over':
     'a replica has taken over while this site runs: {master} is master of epoch {epoch}, so both sites take writes; stop one of them',
   'removed-master-runs':
-    '{server} was removed by a take-over, but answers as master at {address}, so both sites may take writes; stop one of them',
+    '{server} was removed as lost, but answers as master at {address}, so two masters may take writes; stop one of them',
   'site-replaced':
     'the cluster went on at a second site while this one was down: {master} is master of epoch {epoch}; this node takes no writes and stands for no election',
   removed:
@@ -293,6 +295,7 @@ const warnings: ReadonlySet<ReasonCode> = new Set<ReasonCode>([
   'foreign-server',
   'fencing-command-failed',
   'command-failed',
+  'no-transaction-ids',
   'promotion-failed',
   'promotion-void',
   'master-left',

@@ -14,7 +14,7 @@ import type { Lsn } from '../formats/lsn.js';
 import type { Command, WitnessKey } from './effects.js';
 import type { Election } from './election-state.js';
 import type { Answer } from './events.js';
-import type { Master, SeenPause } from './master-state.js';
+import type { Master, SeenPause, Trials } from './master-state.js';
 import type { OwnPermit } from './permit.js';
 import type { ReasonCode, ReasonRecord } from './reasons.js';
 import type { CoreSettings, LinkFailure, Observation, Registry, WalVerdict } from './types.js';
@@ -106,6 +106,10 @@ export interface Link {
    * when the poll that showed it was sent (`seenAt`).
    */
   trace: { readonly master: string; readonly loggedAt: number; readonly seenAt: number } | null;
+  /** The latest `loggedAt` of any trace. It outlasts the session of the master's worker. */
+  masterWorkerAt: number;
+  /** Since when that address has accepted none of this worker's TCP connections. */
+  unacceptedSince: number | null;
   /** Since when the polls of that server show no session of its own worker; null = the last one did. */
   workerGoneSince: number | null;
   /**
@@ -271,6 +275,8 @@ export type Role =
       keptBecause?: string | null;
       /** How long the fenced server stays down, if that is longer than usual. */
       restartPauseMs?: number;
+      /** The trial logins of the master whose session has ended. They go on while the server refuses a new one. */
+      readonly trials?: Trials | undefined;
     }
   | {
       readonly kind: 'rejoining';
@@ -300,6 +306,8 @@ export interface Keeper {
   permit: OwnPermit | null;
   /** Clients find the master only while its worker holds the lease. */
   routingNeedsWorker: boolean;
+  /** The voters that would be of no use in this node's election, by the trial logins and the readiness checks. */
+  unfitVoters: readonly string[];
   /** The local server acknowledges nothing until this worker has won a majority. */
   isHarmless: boolean;
   /** `isHarmless` is true, and the worker tells the voters so (resignation.ts). */

@@ -186,7 +186,7 @@ export interface Observation {
   /** Master: flushed position. Standby: greatest(receive, replay). */
   readonly received: Lsn;
   /**
-   * Standby: the replayed position. On the local server it equals `received` if only a partial record is
+   * Standby: the replayed position. In a worker's poll it equals `received` if only a partial record is known to be
    * left. Master: same as `received`.
    */
   readonly replayed: Lsn;
@@ -206,6 +206,8 @@ export interface Observation {
   /** restore_command is set and not guarded: as a standby it takes WAL from an archive, too. */
   readonly readsArchive: boolean;
   readonly walReceiver: WalReceiver | null;
+  /** A WAL receiver has been waiting for the address of its source, or for that server. */
+  readonly receiverAwaits?: 'lookup' | 'login' | undefined;
   readonly primaryConninfo: string;
   /** primary_slot_name; '' = none. */
   readonly slotName?: string;

@@ -5,7 +5,7 @@
 import { endSession } from '../links/links.js';
 import { isStarvedMaster, postponesLogin } from '../links/starvation.js';
 import { due, note, outlastsVote, type Turn } from '../links/turn.js';
-import type { Master } from '../model/master-state.js';
+import type { Trials } from '../model/master-state.js';
 import type { Keeper } from '../model/state.js';
 import { failoverTimeMs } from '../model/types.js';
 import { probeEveryMs } from './own-server.js';
@@ -17,16 +17,19 @@ const idleIntervalMs = 7000;
 /** Each login adds to an overload, and a waiting one occupies a connection. */
 const overloadedIntervalMs = 15_000;
 
-function loginIntervalMs(k: Keeper, { logins, usability, isOverloaded }: Master): number {
+function loginIntervalMs(k: Keeper, { logins, usability, isOverloaded }: Trials): number {
+  // A server at its limit starts a backend now and then, and rare trials would miss that.
+  if (logins.resourceError !== undefined && !logins.areSlow) return probeEveryMs(k);
   if (logins.waitingSince !== null) return overloadedIntervalMs;
   if (!usability.hasWorked.has('sessions') || usability.faults.has('sessions')) return probeEveryMs(k);
   if (isOverloaded) return overloadedIntervalMs;
   return Math.max(probeEveryMs(k), Math.min(idleIntervalMs, 1.4 * failoverTimeMs(k.settings)));
 }
 
-export function probeLogins(k: Keeper, turn: Turn, m: Master): void {
+export function probeLogins(k: Keeper, turn: Turn, m: Trials): void {
   const { logins } = m;
-  if (logins.waitingSince !== null && due(k, turn, logins.waitingSince + slowLoginMs)) logins.areSlow = true;
+  if (logins.unansweredSince !== undefined && due(k, turn, logins.unansweredSince + slowLoginMs))
+    logins.areSlow = true;
   reportOverload(k, turn, m);
   const overdueAt = outlastsVote(k, k.own)
     ? (k.own.busy?.sentAt ?? k.now) + k.settings.leaseTtlMs / 2
@@ -40,10 +43,11 @@ export function probeLogins(k: Keeper, turn: Turn, m: Master): void {
   if (!due(k, turn, Math.min(soonerAt, logins.sentAt + loginIntervalMs(k, m)))) return;
   logins.sentAt = k.now;
   logins.waitingSince ??= k.now;
+  logins.unansweredSince ??= k.now;
   turn.effects.push({ kind: 'probe-login', timeoutMs: hungLoginsMs });
 }
 
-function reportOverload(k: Keeper, turn: Turn, m: Master): void {
+function reportOverload(k: Keeper, turn: Turn, m: Trials): void {
   if (m.isOverloaded === (m.logins.areSlow || isStarvedMaster(k))) return;
   m.isOverloaded = !m.isOverloaded;
   const sign = m.logins.areSlow
@@ -53,7 +57,10 @@ function reportOverload(k: Keeper, turn: Turn, m: Master): void {
   else note(k, turn, 'overload-ended');
 }
 
-export function ingestLogin(k: Keeper, { logins }: Master): void {
-  if (logins.waitingSince !== null) logins.areSlow = k.now - logins.waitingSince >= slowLoginMs;
-  logins.waitingSince = null;
+/** A lack of resources may pass like a hang, so it does not end the wait. */
+export function ingestLogin(k: Keeper, { logins }: Trials, resourceError: string | undefined): void {
+  if (logins.unansweredSince !== undefined) logins.areSlow = k.now - logins.unansweredSince >= slowLoginMs;
+  logins.unansweredSince = undefined;
+  logins.resourceError = resourceError;
+  if (resourceError === undefined) logins.waitingSince = null;
 }

@@ -74,6 +74,7 @@ export function enterDown(k: Keeper, turn: Turn, wasMaster: boolean): void {
     server: 'unknown',
     retryAt: k.now + crashPollMs,
     tries: 0,
+    trials: k.role.kind === 'master' ? k.role : undefined,
   };
   turn.effects.push({ kind: 'inspect-server' });
 }

@@ -1,6 +1,7 @@
 /**
  * A master can hold its lease and still serve nobody: it ends every new session with an internal error, all
- * logins hang, or its commit gate stays closed. Such a master is replaced, but only by a standby that is better off.
+ * logins hang or get no backend, or its commit gate stays closed. Such a master is replaced, but only by a standby that
+ * is better off.
  */
 
 import { isLeftAlone } from '../lease/pause.js';
@@ -8,11 +9,11 @@ import { excusesServer } from '../lease/permit.js';
 import { ownLink, votersOf } from '../links/links.js';
 import { due, note, type Turn } from '../links/turn.js';
 import type { KeeperEvent } from '../model/events.js';
-import type { Fault, FaultKind, Master, Usability } from '../model/master-state.js';
-import type { Arrived, Keeper } from '../model/state.js';
+import type { Fault, FaultKind, Trials, Usability } from '../model/master-state.js';
+import type { Arrived, Keeper, Role } from '../model/state.js';
 import { failoverTimeMs } from '../model/types.js';
 import { problemOf } from '../switchover/switchover-target.js';
-import { hungLoginsMs } from './logins.js';
+import { hungLoginsMs, ingestLogin, probeLogins } from './logins.js';
 import { probeEveryMs, probeTimeoutMs, retire } from './own-server.js';
 import { hasSuccessor } from './successor.js';
 
@@ -25,18 +26,21 @@ const logEveryMs = 60_000;
 
 export function ingestUsability(
   k: Keeper,
-  { usability }: Master,
+  trials: Trials,
   event: KeeperEvent,
   arrived: Arrived | null,
 ): void {
+  const { usability } = trials;
   if (event.kind === 'login-answered') {
-    const { internalError } = event;
-    record(
-      k,
-      usability,
-      'sessions',
-      internalError === undefined ? null : `refuses new sessions (${internalError})`,
-    );
+    const { internalError, resourceError } = event;
+    ingestLogin(k, trials, resourceError);
+    if (resourceError === undefined)
+      record(
+        k,
+        usability,
+        'sessions',
+        internalError === undefined ? null : `refuses new sessions (${internalError})`,
+      );
   }
   if (event.kind === 'standby-probe' && usability.faults.size > 0) {
     if (!event.passed) usability.passesSince.delete(event.voter);
@@ -60,12 +64,26 @@ function record(k: Keeper, usability: Usability, kind: FaultKind, text: string |
   if (faults.size === 0) usability.passesSince.clear();
 }
 
+/** The rule of `replaceIfUnusable`, for a master whose fault has also ended its worker's session. */
+export function replaceIfRefusing(k: Keeper, turn: Turn, role: Extract<Role, { kind: 'down' }>): boolean {
+  if (role.trials === undefined || role.server !== 'unknown' || k.own.failure !== 'speaks') return false;
+  probeLogins(k, turn, role.trials);
+  return replaceIfUnusable(k, turn, role.trials);
+}
+
 /** True if the local server is being stopped. */
-export function replaceIfUnusable(k: Keeper, turn: Turn, { usability, logins }: Master): boolean {
+export function replaceIfUnusable(k: Keeper, turn: Turn, { usability, logins }: Trials): boolean {
+  const { resourceError } = logins;
   // Like every fault, this one must then last for T.
   const hangsFrom =
     (logins.waitingSince ?? Infinity) + Math.max(hungLoginsMs - failoverTimeMs(k.settings), hungLoginsMs / 2);
-  if (due(k, turn, hangsFrom)) record(k, usability, 'sessions', 'answers no login');
+  if (due(k, turn, hangsFrom))
+    record(
+      k,
+      usability,
+      'sessions',
+      resourceError === undefined ? 'answers no login' : `starts no backend (${resourceError})`,
+    );
   const faults = [...usability.faults.values()];
   // The gate is closed for a moment after every election.
   if (!faults.some(({ since, seenAt }) => seenAt > since)) return false;
@@ -75,7 +93,7 @@ export function replaceIfUnusable(k: Keeper, turn: Turn, { usability, logins }: 
   const since = k.now >= hangsFrom && fault.kind === 'sessions' ? logins.waitingSince : null;
   const details = { fault: fault.text, forMs: Math.round(fault.seenAt - (since ?? fault.since)) };
   const why =
-    since !== null && excusesServer(k, since)
+    since !== null && resourceError === undefined && excusesServer(k, since)
       ? 'the worker is late too, and the standbys confirm WAL'
       : whyNotReplaced(k, usability, fault);
   if (why === null) {

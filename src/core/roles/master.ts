@@ -40,7 +40,7 @@ import type { Master } from '../model/master-state.js';
 import { isInMaintenance, openRequest } from '../model/plan.js';
 import type { Arrived, Keeper, Link } from '../model/state.js';
 import { failoverTimeMs, holdNames, isOnThisHistory, type Observation, type Voter } from '../model/types.js';
-import { ingestLogin, probeLogins } from '../own-server/logins.js';
+import { probeLogins } from '../own-server/logins.js';
 import { enterDown, probeOwnServer, retire, silenceTimeoutMs } from '../own-server/own-server.js';
 import { ingestUsability, replaceIfUnusable } from '../own-server/unusable-master.js';
 import { mayNeverSettle, watchArchiveReaders } from '../replication/archive-readers.js';
@@ -267,7 +267,6 @@ export function ingestMaster(
   arrived: Arrived | null,
 ): void {
   if (event.kind === 'own-probe' && event.alive) m.ownAliveAt = k.now;
-  if (event.kind === 'login-answered') ingestLogin(k, m);
   ingestUsability(k, m, event, arrived);
   if (event.kind === 'hook-done' && event.hook === 'after') m.commandRuns = false;
   ingestHandover(k, turn, m, event, arrived);

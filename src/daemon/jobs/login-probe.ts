@@ -15,7 +15,7 @@ import {
 } from '../../postgres/client/end-dates.js';
 import { ConninfoError, classifyFailure, type Failure } from '../../postgres/client/failure.js';
 import { probeConninfo } from '../../postgres/client/receiver-probe.js';
-import type { LoginFailure } from '../../postgres/reports/login-report.js';
+import { type LoginFailure, type LoginReport, readLoginReport } from '../../postgres/reports/login-report.js';
 
 export type Login = Pick<LoginFailure, 'server' | 'login'>;
 
@@ -56,6 +56,9 @@ export class LoginProbe {
   /** The primary_conninfo of each server. It is kept for the time in which the worker's login fails there. */
   readonly #upstreams = new Map<string, string>();
 
+  /** The report of each other node's worker, if the last login there has worked. */
+  readonly reports = new Map<string, LoginReport>();
+
   /** Never rejects. */
   async run(plan: LoginProbePlan): Promise<readonly Attempt[]> {
     const { registry, nodeName, ownConninfo, only } = plan;
@@ -74,11 +77,15 @@ export class LoginProbe {
     });
     const attemptsOn = async (target: Voter): Promise<readonly Attempt[]> => {
       const { name: server, kind, conninfo } = target;
+      let report: LoginReport | undefined;
       const worker = await attempt({ server, login: 'worker' }, conninfo, async (client) => {
         if (kind === 'node') await this.#readUpstream(client, server);
+        if (kind === 'node' && target !== self) report = await readLoginReport(client);
         const passwords = kind === 'witness' ? await passwordEndDates(client, []) : [];
         return passwords.map((one) => ({ ...one, subject: `${one.subject} on ${server}` }));
       });
+      if (report === undefined) this.reports.delete(server);
+      else this.reports.set(server, report);
       if (kind === 'witness' || target === self) return [worker];
       return [worker, ...(await this.#replicate(self, target, plan))];
     };

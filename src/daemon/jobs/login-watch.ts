@@ -1,11 +1,12 @@
 /**
  * Open sessions hide that new ones would fail, and a failover needs new ones. So the worker tries its logins once a
- * minute, and reports failures and near end dates to the log, the events, commands and metrics. No decision
- * depends on it.
+ * minute, and reports failures and near end dates to the log, the events, commands and metrics. The results also
+ * say whether this node could take over from a master without its lease.
  */
 
 import { failureText } from '../../cluster/connection/failure-text.js';
 import { homeOfServer } from '../../cluster/connection/streaming-error.js';
+import { addressOf } from '../../core/detection/suspicion.js';
 import type { Note } from '../../core/model/reasons.js';
 import type { Registry } from '../../core/model/types.js';
 import type { NodeView } from '../../core/node-view.js';
@@ -22,6 +23,7 @@ import {
 } from '../../postgres/client/end-dates.js';
 import { type FailureKind, isSilence } from '../../postgres/client/failure.js';
 import { KeptSession } from '../../postgres/client/kept-session.js';
+import { findSlowLookup, type SlowLookup } from '../../postgres/client/name-lookup.js';
 import {
   type LoginFailure,
   type LoginReport,
@@ -35,6 +37,7 @@ import { postmasterEnvironment } from '../../process/postmaster.js';
 import { oneLine } from '../../text/one-line.js';
 import { parseState } from '../../text/worker-state.js';
 import { type Attempt, type Login, LoginProbe, serversFor } from './login-probe.js';
+import { unfitVoters } from './readiness/unfit-voters.js';
 import type { Next } from './scheduler.js';
 
 const everyMs = 60_000;
@@ -58,6 +61,10 @@ export interface LoginWatchOptions {
   readonly proxyGaps: () => readonly ProxyGap[];
   readonly backup?: () => LoginReport['backup'];
   readonly readiness: () => Pick<LoginReport, 'faults' | 'electionError'>;
+  readonly formerMaster?: () => LoginReport['formerMaster'];
+  /** Another node is master, and uses its permit. */
+  readonly seesLapse?: () => boolean;
+  readonly setUnfitVoters?: (names: readonly string[]) => void;
   readonly note: (note: Note) => void;
   /** Asks for an early run. */
   readonly wake: (inMs: number) => void;
@@ -66,6 +73,8 @@ export interface LoginWatchOptions {
 interface Known extends Login {
   /** Failed attempts in a row. The second one is reported. */
   readonly misses: number;
+  /** The last attempt has failed in a way that load does not explain. */
+  readonly isBarred: boolean;
   readonly failure: LoginFailure | null;
   /** A failure was announced, and its end was not. */
   readonly isAnnounced: boolean;
@@ -84,6 +93,7 @@ export class LoginWatch {
   readonly #announced = new Map<string, { readonly date: EndDate; readonly stage: number }>();
   /** When all logins are tried next, by the monotonic clock. */
   #allAt = 0;
+  #slowLookup: SlowLookup | undefined;
   #hasEnded = false;
   #published: Promise<void> = Promise.resolve();
 
@@ -117,7 +127,7 @@ export class LoginWatch {
     const { view, nodeName, ownConninfo, registry: readRegistry } = this.#options;
     const registry = readRegistry();
     if (registry === null || parseState(view().state).isChanging) return soonMs;
-    const only = performance.now() + 100 < this.#allAt ? this.#failingServers() : null;
+    const only = performance.now() + 100 < this.#allAt ? this.#urgentServers(registry) : null;
     if (only === null) this.#allAt = performance.now() + everyMs;
     const serverEnvironment = await postmasterEnvironment(this.#options.dataDirectory).catch(() => ({}));
     const attempts = await this.#trial.run({
@@ -129,15 +139,31 @@ export class LoginWatch {
       only,
     });
     if (!this.#hasEnded) await this.#report(registry, attempts, only);
+    void this.#reportLookups(registry);
     // Logins begin to fail at an end date.
     for (const { at } of this.#endDates)
       if (at > Date.now()) this.#allAt = Math.min(this.#allAt, performance.now() + at - Date.now() + 1000);
-    const retryMs = this.#failingServers().size > 0 ? loginRetryMs : everyMs;
+    const retryMs = this.#urgentServers(registry).size > 0 ? loginRetryMs : everyMs;
     return Math.max(1000, Math.min(retryMs, this.#allAt - performance.now()));
   }
 
-  #failingServers(): ReadonlySet<string> {
-    return new Set([...this.#logins.values()].filter(({ misses }) => misses > 0).map(({ server }) => server));
+  /** The servers whose logins cannot wait for a minute. A master without its lease may be overloaded, and is left alone. */
+  #urgentServers(registry: Registry): ReadonlySet<string> {
+    const { seesLapse, nodeName } = this.#options;
+    const failing = [...this.#logins.values()].filter(({ misses }) => misses > 0).map(({ server }) => server);
+    const voters =
+      seesLapse?.() && registry.nodes.some(({ name }) => name === nodeName) ? registry.nodes : [];
+    return new Set([...failing, ...voters.flatMap(({ name }) => (name === registry.master ? [] : name))]);
+  }
+
+  /** The trial does not wait for a slow lookup. */
+  async #reportLookups({ nodes }: Registry): Promise<void> {
+    const hosts = nodes.flatMap(({ conninfo, replicationHost }) =>
+      [addressOf(conninfo)?.host ?? [], replicationHost ?? []].flat(),
+    );
+    const before = this.#slowLookup;
+    this.#slowLookup = await findSlowLookup(hosts);
+    if (this.#slowLookup?.host !== before?.host) await this.publish();
   }
 
   async #report(
@@ -164,7 +190,7 @@ export class LoginWatch {
     await this.publish();
   }
 
-  /** Shows the present report to the commands. Never rejects. */
+  /** Shows the present report to the worker and the commands. Never rejects. */
   publish(): Promise<void> {
     const { ownConninfo, listenerError, proxyGaps, readiness } = this.#options;
     const report = {
@@ -173,8 +199,12 @@ export class LoginWatch {
       listenerError: listenerError(),
       proxyGaps: proxyGaps(),
       backup: this.#options.backup?.(),
+      slowLookup: this.#slowLookup,
+      formerMaster: this.#options.formerMaster?.(),
       ...readiness(),
     };
+    const barred = [...this.#logins.values()].flatMap(({ server, isBarred }) => (isBarred ? server : []));
+    this.#options.setUnfitVoters?.(unfitVoters(this.#options.nodeName, report, barred, this.#trial.reports));
     this.#published = this.#published
       .then(() =>
         this.#hasEnded
@@ -214,6 +244,7 @@ export class LoginWatch {
       server,
       login,
       misses,
+      isBarred: counts && (rejections.includes(failure.kind) || failure.stage === 'lookup'),
       failure: reported,
       isAnnounced: failure !== null && (wasAnnounced || reported !== null),
       endDates: failure === null ? attempt.endDates : (before?.endDates ?? []),

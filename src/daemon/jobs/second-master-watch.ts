@@ -1,10 +1,15 @@
 /**
- * Logs an event on each master if a take-over has left two. It only reports: an operator must choose the site whose
- * commits count.
+ * Logs an event on each master if a take-over or a forced failover has left two. It only reports: an operator must
+ * choose the site whose commits count.
  */
 import type pg from 'pg';
 import { pollDirectly } from '../../cluster/polls/cluster-poll.js';
-import { findFormerMasters, mayHaveFormerNodes, readFormerNodes } from '../../cluster/polls/former-nodes.js';
+import {
+  type FormerMaster,
+  findFormerMasters,
+  mayHaveFormerNodes,
+  readFormerNodes,
+} from '../../cluster/polls/former-nodes.js';
 import type { Note } from '../../core/model/reasons.js';
 import { replicaAsServer, replicasOf } from '../../core/model/replicas.js';
 import { isDrill, type Registry, type Voter, type WorkerTrace } from '../../core/model/types.js';
@@ -18,12 +23,14 @@ const maxSilenceMs = 15_000;
 export interface SecondMasterWatchOptions {
   readonly registry: () => Registry | null;
   readonly note: (note: Note) => void;
+  readonly onChange?: () => void;
 }
 
 export class SecondMasterWatch {
   readonly #options: SecondMasterWatchOptions;
   /** What the last run found. */
   #logged: readonly string[] = [];
+  formerMaster: FormerMaster | undefined;
 
   constructor(options: SecondMasterWatchOptions) {
     this.#options = options;
@@ -39,12 +46,23 @@ export class SecondMasterWatch {
     }));
     if (servers === undefined) return;
     const found = await Promise.all([
-      formerMasterNotes(registry, servers.removed),
+      this.#formerMasterNotes(registry, servers.removed),
       ...servers.replicas.map((replica) => takeOverNotes(registry, replica)),
     ]);
     const notes = new Map(found.flat().map((note) => [JSON.stringify(note), note]));
     for (const [key, note] of notes) if (!this.#logged.includes(key)) this.#options.note(note);
     this.#logged = [...notes.keys()];
+  }
+
+  async #formerMasterNotes(registry: Registry, removed: readonly Voter[]): Promise<readonly Note[]> {
+    const masters = (await findFormerMasters(registry, removed)).filter(({ error }) => error === null);
+    const before = this.formerMaster;
+    [this.formerMaster] = masters;
+    if (this.formerMaster?.name !== before?.name) this.#options.onChange?.();
+    return masters.map(({ name, address }) => ({
+      code: 'removed-master-runs',
+      details: { server: name, address },
+    }));
   }
 }
 
@@ -66,10 +84,4 @@ async function takeOverNotes(ours: Registry, replica: Voter): Promise<readonly N
   return [
     { code: 'replica-took-over', details: { master: theirs.master ?? replica.name, epoch: theirs.epoch } },
   ];
-}
-
-async function formerMasterNotes(registry: Registry, removed: readonly Voter[]): Promise<readonly Note[]> {
-  return (await findFormerMasters(registry, removed))
-    .filter(({ error }) => error === null)
-    .map(({ name, address }) => ({ code: 'removed-master-runs', details: { server: name, address } }));
 }

@@ -9,6 +9,7 @@ import pg from 'pg';
 import { isSocketHost } from '../../core/formats/conninfo-rules.js';
 import { type Keywords, passwordIn, resolveKeywords, targetIn } from './connection-parameters.js';
 import { ConnectionError, classifyFailure, isSilence, NoPasswordError, sqlStateOf } from './failure.js';
+import { awaitAddress, isName } from './name-lookup.js';
 import type { Target } from './node-address.js';
 import { trackSession } from './open-sessions.js';
 import { statementName } from './prepared.js';
@@ -218,6 +219,8 @@ async function open(conninfo: string, options: OpenOptions): Promise<Opened> {
       Object.assign(Reflect.get(client, 'connectionParameters'), { options: '' });
     return { client, config };
   };
+  const { host } = targetIn(keywords);
+  if (isName(host)) await awaitAddress(host, options.connectTimeoutMs);
   const first = prepare(firstEncryption(keywords));
   try {
     await start(first.client, options);

@@ -30,8 +30,12 @@ export type FailureKind =
   /** Any other error that a server reported. */
   | 'other';
 
+/** The step before the login at which a connection failed. `connect`: the address accepted no connection. */
+export type Stage = 'lookup' | 'connect' | 'fork';
+
 export interface Failure {
   readonly kind: FailureKind;
+  readonly stage?: Stage;
   readonly message: string;
 }
 
@@ -39,9 +43,11 @@ export interface Failure {
 export class ConnectionError extends Error {
   override readonly name = 'ConnectionError';
   readonly kind: FailureKind;
+  readonly stage: Stage | undefined;
 
-  constructor(kind: FailureKind, message: string) {
+  constructor(kind: FailureKind, message: string, stage?: Stage) {
     super(message);
+    this.stage = stage;
     this.kind = kind;
   }
 }
@@ -147,18 +153,37 @@ export function isLockTableFull(error: unknown): boolean {
 
 /**
  * The server is damaged or misconfigured: an internal error, a system error, a missing object or a bad
- * configuration file. A lack of resources or of time is no such error, because load causes it and would move with
- * the clients.
+ * configuration file. A lack of resources or of time is no such error, because it may pass with the load.
  */
 export function isInternalError(error: unknown): boolean {
   return /^(XX|58|F0|55000)/.test(sqlStateOf(error));
+}
+
+/**
+ * The operating system denies the server a process, memory or a file. PostgreSQL's own limits on connections and locks
+ * do not count, because the clients would reach them on any node.
+ */
+export function lacksResources(error: unknown): boolean {
+  return stageOf(error) === 'fork' || (/^53[012]00/.test(sqlStateOf(error)) && !isLockTableFull(error));
+}
+
+/** PostgreSQL refuses new transaction ids or multixact ids, to prevent their wraparound. */
+export function lacksTransactionIds(error: unknown): boolean {
+  return sqlStateOf(error) === '54000' && /^GetNew(Transaction|MultiXact)Id$/.test(fieldOf(error, 'routine'));
+}
+
+function stageOf(error: unknown): Stage | undefined {
+  if (error instanceof ConnectionError) return error.stage;
+  const call = fieldOf(error, 'syscall');
+  return call === 'getaddrinfo' ? 'lookup' : call === 'connect' ? 'connect' : undefined;
 }
 
 export function classifyFailure(error: unknown): Failure {
   if (error instanceof AggregateError && error.errors.length > 0) return classifyFailure(error.errors[0]);
   const message = maskedMessageOf(error) || fieldOf(error, 'code');
   const sqlState = sqlStateOf(error);
-  if (sqlState === '') return { kind: kindOfClientError(error, message), message };
+  const stage = stageOf(error);
+  if (sqlState === '') return { kind: kindOfClientError(error, message), message, ...(stage && { stage }) };
   const routine = fieldOf(error, 'routine');
   const kind = kindOfServerError(sqlState, message, routine);
   if (!isLockTableFull(error)) return { kind, message };

@@ -85,5 +85,9 @@ function hasTerminatedFields(message: Buffer): boolean {
  */
 export function forkFailure(bytes: Buffer): ConnectionError | null {
   if (!/^E[^\0]+\n\0$/.test(bytes.toString('latin1'))) return null;
-  return new ConnectionError('other', 'the server could not start a process for the connection; see its log');
+  return new ConnectionError(
+    'other',
+    'the server could not start a process for the connection; see its log',
+    'fork',
+  );
 }

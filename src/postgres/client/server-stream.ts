@@ -14,6 +14,7 @@ import { Authentication } from './authentication.js';
 import type { Keywords } from './connection-parameters.js';
 import { ConnectionError, protocolError } from './failure.js';
 import { forkFailure, headerBytes, MessageReader } from './message-reader.js';
+import { isName, lookUpServer, lookupTimeout } from './name-lookup.js';
 import type { Target } from './node-address.js';
 import { onTimeout } from './timeout.js';
 import { tlsOptions } from './tls-options.js';
@@ -37,7 +38,9 @@ const sslRequest = Buffer.from('0000000804d2162f', 'hex');
 
 /** A leading @ names a socket in Linux's abstract namespace. */
 export function socketAddress({ host, port }: Target): NetConnectOpts {
-  return isSocketHost(host) ? { path: `${host.replace(/^@/, '\0')}/.s.PGSQL.${port}` } : { host, port };
+  return isSocketHost(host)
+    ? { path: `${host.replace(/^@/, '\0')}/.s.PGSQL.${port}` }
+    : { host, port, lookup: lookUpServer };
 }
 
 /** Has the methods and events of net.Socket that `pg` uses. `connect` is emitted after the TLS handshake. */
@@ -63,10 +66,16 @@ export class ServerStream extends EventEmitter {
     const { target, acceptTimeoutMs: ms, needsEarlyAnswer } = this.#plan;
     const socket = this.#socket;
     if (ms !== null) {
+      let hasAddress = !isName(target.host);
+      socket.once('lookup', () => {
+        hasAddress = true;
+      });
       const late = (): void => {
         if (socket.bytesRead > 0) return;
+        if (!hasAddress) return this.destroy(lookupTimeout(target.host, ms));
+        const stage = socket.connecting ? 'connect' : undefined;
         const what = socket.connecting ? 'the host did not accept the connection' : 'no answer';
-        this.destroy(new ConnectionError('timeout', `timeout: ${what} in ${Math.round(ms)} ms`));
+        this.destroy(new ConnectionError('timeout', `timeout: ${what} in ${Math.round(ms)} ms`, stage));
       };
       const cancel = onTimeout(ms, late);
       socket.once('close', cancel);

@@ -10,6 +10,7 @@ import { oneLine } from '../../text/one-line.js';
 import { queryWithTimeout } from '../client/connect.js';
 import { type EndDate, endDateName } from '../client/end-dates.js';
 import { KeptSession } from '../client/kept-session.js';
+import type { SlowLookup } from '../client/name-lookup.js';
 import { isWorkerSql } from '../client/worker-role.js';
 import type { BackupReport } from './backup-report.js';
 
@@ -46,6 +47,9 @@ export interface LoginReport {
   /** Why the last of several elections in a row has failed. */
   readonly electionError?: string | undefined;
   readonly proxyGaps?: readonly ProxyGap[];
+  readonly slowLookup?: SlowLookup | undefined;
+  /** On a master: a node that a forced failover or a take-over has removed, and that answers as master too. */
+  readonly formerMaster?: { readonly name: string; readonly address: string } | undefined;
   /** Null if no backup setting is set. Undefined if the worker does not know yet, or is older than 0.7.0. */
   readonly backup?: BackupReport | null | undefined;
   readonly failures: readonly LoginFailure[];
@@ -88,6 +92,8 @@ type Entry =
   | readonly ['election', string]
   | readonly ['fault', string, string, string, string]
   | readonly ['more']
+  | readonly ['lookup', string, number]
+  | readonly ['former-master', string, string]
   | readonly ['no-backups']
   | readonly ['backup', number, number, boolean, boolean, number | null, string | null]
   | readonly ['failure', LoginFailure['login'], boolean, string, ...string[]]
@@ -98,7 +104,11 @@ type Entry =
 /** Leaves out the entries that do not fit. The log and the metrics have all. */
 export function reportComment(report: LoginReport): string {
   const { failures, endDates, listenerError, proxyGaps = [], faults = [], electionError } = report;
+  const { slowLookup, formerMaster } = report;
   const entries: Entry[] = [
+    ...(formerMaster === undefined
+      ? []
+      : [['former-master', formerMaster.name, formerMaster.address] as const]),
     ...(electionError === undefined
       ? []
       : [['election', electionError.slice(0, maxFaultCharacters)] as const]),
@@ -123,6 +133,7 @@ export function reportComment(report: LoginReport): string {
     ...endDates.map(({ kind, subject, at }): Entry => ['date', kind, subject, at]),
   ];
   if (listenerError !== undefined) entries.push(['listener', listenerError.slice(0, maxErrorCharacters)]);
+  if (slowLookup !== undefined) entries.push(['lookup', slowLookup.host, slowLookup.ms]);
   for (const { proxy, nodes } of proxyGaps) entries.push(['proxy', proxy, ...nodes]);
   if (report.backup !== undefined) entries.push(backupEntry(report.backup));
   const kept: Entry[] = [];
@@ -159,18 +170,20 @@ export const loginReportSql = `(select substring(a.query from '^select -- (.*)$'
 /** The report of the worker beside that server. */
 export async function fetchLoginReport(conninfo: string): Promise<LoginReport> {
   const session = new KeptSession('pgkeeper report');
-  const { rows } = await session
-    .run(conninfo, timeoutMs, (client) =>
-      queryWithTimeout(client, `select ${loginReportSql} as comment`, [], timeoutMs),
-    )
-    .finally(() => session.end());
+  return session.run(conninfo, timeoutMs, readLoginReport).finally(() => session.end());
+}
+
+export async function readLoginReport(client: pg.Client): Promise<LoginReport> {
+  const { rows } = await queryWithTimeout(client, `select ${loginReportSql} as comment`, [], timeoutMs);
   return parseLoginReport((rows[0]?.['comment'] ?? null) as string | null);
 }
 
 /** An entry of a newer release is left out. A comment that was cut counts as a fault. */
 export function parseLoginReport(comment: string | null): LoginReport {
   const report = { failures: [] as LoginFailure[], endDates: [] as EndDate[] };
-  const errors: { listenerError?: string; electionError?: string } = {};
+  const errors: {
+    -readonly [Key in 'listenerError' | 'electionError' | 'slowLookup' | 'formerMaster']?: LoginReport[Key];
+  } = {};
   const faults: Fault[] = [];
   const proxyGaps: ProxyGap[] = [];
   let backup: LoginReport['backup'];
@@ -202,6 +215,9 @@ export function parseLoginReport(comment: string | null): LoginReport {
           failure: error && oneLine(error),
         };
       } else if (entry[0] === 'no-backups') backup = null;
+      else if (entry[0] === 'lookup') errors.slowLookup = { host: oneLine(entry[1]), ms: entry[2] };
+      else if (entry[0] === 'former-master')
+        errors.formerMaster = { name: oneLine(entry[1]), address: oneLine(entry[2]) };
       else if (entry[0] === 'more') faults.push(incomplete);
       else if (entry[0] === 'election') errors.electionError = oneLine(entry[1]);
       else if (entry[0] === 'proxy') proxyGaps.push({ proxy: oneLine(entry[1]), nodes: entry.slice(2) });

@@ -61,8 +61,16 @@ const stoppingSql = `(select json_agg(split_part(a.application_name, ' ', 4)
 
 const isPausedSql = `exists (select from pgkeeper.cluster_state c where c.nodes @? '$[*].pause')`;
 
-/** Keeps worker_grace from running in a pause. The gate counts a poll when it reads gate_state, so this comes first. */
-const markPauseSql = `case when not r.recovering and ${isPausedSql} then set_config('pg_keeper.poll_in_pause', 'on', true) end`;
+/**
+ * Keeps worker_grace from running in a pause, and while this worker could not take over. The gate counts a poll when it
+ * reads gate_state, so this comes first.
+ */
+const noSuccessorSql = (withRegistry: boolean): string => `case when not r.recovering
+  and (not $3::boolean${withRegistry ? ` or ${isPausedSql}` : ''}) then set_config('pg_keeper.poll_in_pause', 'on', true) end`;
+
+/** What a receiver waits for before its login. The lookup of a name has no wait event. */
+const receiverAwaitsSql = `(select case when wait_event is null then 'lookup' when wait_event ilike '%connect' then 'login' end
+    from pg_stat_activity where backend_type = 'walreceiver' and backend_start < clock_timestamp() - interval '200 ms' limit 1)`;
 
 /**
  * Whether an operator's session asks to end the pause (functions/resume.sql). Checked only on a standby,
@@ -110,9 +118,9 @@ export const identifierSql = (known: string): string =>
   `coalesce(${known}::text, (pg_control_system()).system_identifier::text)`;
 
 /**
- * $1 is the new application_name, which carries the worker's state. $2 is the system identifier, or null. On
- * a standby the received position is read before the replayed one, so the greater of the two never
- * overstates.
+ * $1 is the new application_name, which carries the worker's state. $2 is the system identifier, or null. $3
+ * says whether the worker could take over. On a standby the received position is read before the replayed one, so the
+ * greater of the two never overstates.
  *
  * The statement names no shared catalog, such as pg_database behind the view pg_replication_slots. A lock on
  * one needs room in the lock table, which an application can fill.
@@ -120,7 +128,7 @@ export const identifierSql = (known: string): string =>
 export const observeSql = (withRegistry: boolean): string => `
 with ${clusterActivitySql}, ${replicationSql}
 select set_config('application_name', $1, false),
-  ${withRegistry ? markPauseSql : 'null'} as pause_mark,
+  ${noSuccessorSql(withRegistry)} as no_successor,
   pg_backend_pid() as pid,
   ${identifierSql('$2')} as system_identifier,
   nullif(current_setting('pg_keeper.node_name', true), '') as node_name,
@@ -139,6 +147,7 @@ select set_config('application_name', $1, false),
     and (wait_event in ('RecoveryPause', 'RecoveryApplyDelay', ${bufferPinWaitsSql}) or wait_event like 'RecoveryConflict%'
       or wait_event_type = 'Lock')) else false end as held_up,
   ${walReceiverSql} as wal_receiver,
+  case when r.recovering then ${receiverAwaitsSql} end as receiver_awaits,
   ${readsArchiveSql} as reads_archive, ${isArchiveGuardedSql} as is_archive_guarded,
   current_setting('recovery_min_apply_delay') <> '0' as is_delayed,
   case when current_setting('${senderTimeoutSetting}', true) <> '-1' then (select setting from pg_settings
@@ -192,6 +201,7 @@ export interface ObservationRow {
     ageMs: number | null;
     idle: boolean | null;
   } | null;
+  readonly receiver_awaits: Observation['receiverAwaits'] | null;
   readonly primary_conninfo: string;
   readonly slot_name: string;
   readonly names: string;
@@ -306,6 +316,7 @@ export function observationOf(row: ObservationRow): Observation {
             lastMessageAgeMs: receiver.ageMs,
             isIdle: receiver.idle === true,
           },
+    ...(receiver === null && row.receiver_awaits ? { receiverAwaits: row.receiver_awaits } : {}),
     primaryConninfo: row.primary_conninfo,
     slotName: row.slot_name,
     ballot: parseBallotEpoch(row.primary_conninfo),

@@ -108,7 +108,7 @@ async function observeOnce(session: SessionContext): Promise<Observation> {
     session.client.query<ObservationRow>({
       name: session.schemaKnown ? 'poll' : 'poll_without_registry',
       text: observeSql(session.schemaKnown),
-      values: [session.applicationName(), session.systemIdentifier],
+      values: [session.applicationName(), session.systemIdentifier, session.couldTakeOver()],
     }),
   ]);
   const row = rows[0];
@@ -134,7 +134,7 @@ export async function observeBy(
   const { rows } = await queryWithTimeout(
     client,
     observeSql(withRegistry),
-    [applicationName, null],
+    [applicationName, null, false],
     timeoutMs,
   );
   const observation = joined(progress.rows[0] as Progress, rows[0] as ObservationRow);
@@ -151,7 +151,7 @@ function joined(progress: Progress, row: ObservationRow): Observation {
  */
 function withWholeRecords(session: SessionContext, poll: Observation): Observation {
   const { inRecovery, replayed, received } = poll;
-  if (!inRecovery || replayed >= received || session.endsWithinRecord?.(poll) !== true) return poll;
+  if (!inRecovery || replayed >= received || !session.endsWithinRecord(poll)) return poll;
   return { ...poll, replayed: received };
 }
 

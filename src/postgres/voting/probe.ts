@@ -7,7 +7,7 @@ import type { WalComparisonRequest } from '../../core/model/effects.js';
 import { startupPolls, type WalVerdict } from '../../core/model/types.js';
 import type { Emit, Probe } from '../../ports.js';
 import { discardClient, openClient, parseTarget, queryWithTimeout, withClient } from '../client/connect.js';
-import { classifyFailure, isInternalError, speaksProtocol } from '../client/failure.js';
+import { classifyFailure, isInternalError, lacksResources, speaksProtocol } from '../client/failure.js';
 import { pingPostmaster } from '../client/ping.js';
 import { compareWal } from './wal-comparison.js';
 
@@ -61,6 +61,7 @@ export class PostgresProbe implements Probe {
           if (kind === 'too-many-connections' && this.#waitingLogins > 0) return;
           if (isInternalError(error) || kind === 'refused' || kind === 'cut')
             this.#emit({ kind: 'login-answered', internalError: message });
+          else if (lacksResources(error)) this.#emit({ kind: 'login-answered', resourceError: message });
           else if (speaksProtocol(kind)) this.#emit({ kind: 'login-answered' });
         },
       );

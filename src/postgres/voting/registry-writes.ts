@@ -18,7 +18,7 @@ import type { Answer } from '../../core/model/events.js';
 import { isWarning, type ReasonCode, type ReasonRecord, sentence } from '../../core/model/reasons.js';
 import type { Voter } from '../../core/model/types.js';
 import { messageOf } from '../../text/error-text.js';
-import { classifyFailure, isLockTableFull, sqlStateOf } from '../client/failure.js';
+import { classifyFailure, isLockTableFull, lacksTransactionIds, sqlStateOf } from '../client/failure.js';
 import type { Database } from '../registry/tables.js';
 import { answerBusy, unlessLockTableIsFull } from './lock-table.js';
 import { type RegistryJson, registryOf } from './observation.js';
@@ -84,15 +84,16 @@ async function holdersOf({ client }: Writer): Promise<string> {
 const inaccessible: readonly string[] = [noRight, '42P01', '3F000'];
 
 /**
- * A write that can wait. Answers `busy` if the cluster state is locked or inaccessible, or if the lock table is
- * full. The core retries later. An error would end the session, and the master would pass for lost.
+ * A write that can wait. Answers `busy` if the cluster state is locked or inaccessible, or if locks or
+ * transaction ids have run out. The core retries later. An error would end the session, and the master would pass for lost.
  */
 export async function writeOrBusy(session: SessionContext, change: Change): Promise<Answer> {
   try {
     return await unlessLockTableIsFull(session, () => writtenOnce(session, change));
   } catch (error) {
     if (isLockTimeout(error)) return { kind: 'busy' };
-    if (inaccessible.includes(sqlStateOf(error))) return answerBusy(session, error);
+    if (inaccessible.includes(sqlStateOf(error)) || lacksTransactionIds(error))
+      return answerBusy(session, error);
     throw error;
   }
 }
@@ -167,6 +168,7 @@ export async function writeSync(session: SessionContext, sync: SyncState, canWai
     });
   } catch (error) {
     if (canWait && isLockTimeout(error)) return { kind: 'busy', detail: messageOf(error) };
+    if (canWait && lacksTransactionIds(error)) return answerBusy(session, error);
     if (canWait && isLockTableFull(error)) return { kind: 'busy', detail: classifyFailure(error).message };
     throw error;
   }

@@ -29,8 +29,9 @@ export interface SessionContext {
   readonly ownName: string;
   /** The cluster for which the server is a witness. Null on a node. */
   readonly witness: WitnessKey | null;
-  /** Null on every server except the local one. */
-  readonly endsWithinRecord: ((poll: Observation) => boolean) | null;
+  /** Whether an incomplete WAL record is known to be all that the server has left to replay. */
+  readonly endsWithinRecord: (poll: Observation) => boolean;
+  readonly couldTakeOver: () => boolean;
   readonly leaseTtlMs: () => number;
   readonly applicationName: () => string;
   /** pgkeeper.cluster_state, or a witness's table, existed at the last poll. */

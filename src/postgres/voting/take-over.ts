@@ -2,7 +2,7 @@
 
 import { sql } from 'kysely';
 import type pg from 'pg';
-import { keywordOf } from '../../core/formats/conninfo.js';
+import { removedAddresses } from '../../core/model/removed-address.js';
 import { replicaAsServer, replicasOf } from '../../core/model/replicas.js';
 import type { Registry, Voter } from '../../core/model/types.js';
 import { registryOf } from './observation.js';
@@ -49,19 +49,6 @@ export function takenOver(
 const declareDrillSql = sql`update pgkeeper.cluster_state set system_identifier = null,
   promotions = jsonb_set(promotions, '{-1,drill}', to_jsonb(system_identifier)) where system_identifier is not null`;
 
-/** Where a node ran that the take-over has removed. The events must not hold its conninfo. */
-export interface RemovedAddress {
-  readonly name: string;
-  readonly host: string | null;
-  readonly hostaddr: string | null;
-  readonly port: string | null;
-}
-
-function addressOf({ name, conninfo }: Voter): RemovedAddress {
-  const part = (keyword: string): string | null => keywordOf(conninfo, keyword) ?? null;
-  return { name, host: part('host'), hostaddr: part('hostaddr'), port: part('port') };
-}
-
 /**
  * One transaction on the promoted server. Its events are those that pgkeeper.history reads. `drill` has the replicas
  * that join a drill.
@@ -77,7 +64,7 @@ export async function writeTakeOver(
     if (before === null) throw new Error('no node is registered');
     await sql`select set_config('pg_keeper.edit_promoted', 'on', true)`.execute(trx);
     const lost = before.nodes.map((node) => node.name);
-    const removed = before.nodes.filter(({ kind }) => kind === 'node').map(addressOf);
+    const removed = removedAddresses(before.nodes);
     const sync = { desiredSync: '', members: [], needed: 0, wished: 0 };
     const basis = takenOver(before, name, epoch, drill);
     const after = await beginEpoch(trx, row, name, {

@@ -7,7 +7,7 @@ import type pg from 'pg';
 import { withKeywords } from '../../core/formats/conninfo.js';
 import type { Command, NoticeCheck, WitnessKey } from '../../core/model/effects.js';
 import type { Answer } from '../../core/model/events.js';
-import { leaseMarginMs, type Observation } from '../../core/model/types.js';
+import { type LinkFailure, leaseMarginMs, type Observation } from '../../core/model/types.js';
 import type { Emit, SessionRequest, VoterSessions } from '../../ports.js';
 import { discardClient, openClient, queryWithTimeout } from '../client/connect.js';
 import { ConnectionError, classifyFailure } from '../client/failure.js';
@@ -20,6 +20,7 @@ import { LocalReports } from './local-reports.js';
 import { endNotices, hasNotice } from './notices.js';
 import { showOverload } from './overload-lock.js';
 import { awaitPipeline } from './pipeline.js';
+import { remoteWalTail } from './remote-wal-tail.js';
 import { CommandError, type SessionContext } from './session-context.js';
 import { type Backend, backendSql, type Connection } from './vote-transfer.js';
 import { witnessSessionPrefix } from './witness.js';
@@ -98,6 +99,7 @@ export class PostgresVoterSessions implements VoterSessions {
   readonly #reports: LocalReports;
   #state = 'starting';
   #isOverloaded = false;
+  #couldTakeOver = false;
 
   constructor(options: SessionOptions, emit: Emit) {
     this.#options = options;
@@ -105,7 +107,8 @@ export class PostgresVoterSessions implements VoterSessions {
     this.#reports = new LocalReports(options.warn);
   }
 
-  setState(state: string, isOverloaded = false): void {
+  setState(state: string, isOverloaded = false, couldTakeOver = false): void {
+    this.#couldTakeOver = couldTakeOver;
     this.#isOverloaded = isOverloaded;
     this.#state = state;
   }
@@ -150,7 +153,8 @@ export class PostgresVoterSessions implements VoterSessions {
       conninfo: base,
       ownName: this.#options.nodeName,
       witness,
-      endsWithinRecord: conninfo === null ? this.#options.endsWithinRecord : null,
+      endsWithinRecord: conninfo === null ? this.#options.endsWithinRecord : remoteWalTail(target),
+      couldTakeOver: () => this.#couldTakeOver,
       leaseTtlMs: this.#options.leaseTtlMs,
       applicationName: () => this.#applicationName(witness),
       schemaKnown: false,
@@ -251,15 +255,7 @@ export class PostgresVoterSessions implements VoterSessions {
     if (this.#sessions.get(session.voter) === session) this.#sessions.delete(session.voter);
     session.recovery?.cancel();
     if (session.client !== null) discardClient(session.client);
-    const failure =
-      error instanceof CommandError ? { kind: error.kind, detail: error.message } : failureOf(error);
-    this.#emit({
-      kind: 'session-lost',
-      voter: session.voter,
-      attempt: session.attempt,
-      failure: failure.kind,
-      detail: failure.detail,
-    });
+    this.#emit({ kind: 'session-lost', voter: session.voter, attempt: session.attempt, ...failureOf(error) });
   }
 
   async end(): Promise<void> {
@@ -294,7 +290,12 @@ async function runHeeding(
   return { answer, underNotice: isFound && (noticeCheck === 'ask' || !(await endNotices(session))) };
 }
 
-function failureOf(error: unknown) {
-  const failure = classifyFailure(error);
-  return { kind: linkFailureOf(failure.kind), detail: failure.message };
+function failureOf(error: unknown): { failure: LinkFailure; detail: string; isUnaccepted?: true } {
+  if (error instanceof CommandError) return { failure: error.kind, detail: error.message };
+  const { kind, message, stage } = classifyFailure(error);
+  return {
+    failure: linkFailureOf(kind),
+    detail: message,
+    ...(stage === 'connect' && { isUnaccepted: true }),
+  };
 }

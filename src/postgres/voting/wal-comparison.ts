@@ -83,7 +83,7 @@ async function compareOn(request: WalComparisonRequest, master: Query, standby: 
   });
 }
 
-function pageReader(query: Query, timeline: number, segmentBytes: bigint): PageReader {
+export function pageReader(query: Query, timeline: number, segmentBytes: bigint): PageReader {
   return async (address) => {
     const parts = [timeline, Number(address >> 32n), Number((address & 0xffff_ffffn) / segmentBytes)];
     const values = [`pg_wal/${parts.map(hex8).join('')}`, Number(address % segmentBytes)];

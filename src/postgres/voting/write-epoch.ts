@@ -9,6 +9,8 @@ import type { Answer } from '../../core/model/events.js';
 import { replicasOf } from '../../core/model/replicas.js';
 import { compareRegistry, type Registry, type Voter } from '../../core/model/types.js';
 import { zoneOf } from '../../core/model/zones.js';
+import { messageOf } from '../../text/error-text.js';
+import { lacksTransactionIds } from '../client/failure.js';
 import type { Database } from '../registry/tables.js';
 
 import { type RegistryJson, registryOf } from './observation.js';
@@ -17,8 +19,13 @@ import { CommandError, type SessionContext } from './session-context.js';
 
 type WriteEpoch = Extract<Command, { kind: 'write-epoch' }>;
 
-export function writeEpoch(session: SessionContext, command: WriteEpoch): Promise<Answer> {
-  return writeUrgently(session, (trx, row) => beginEpoch(trx, row, session.ownName, command));
+export async function writeEpoch(session: SessionContext, command: WriteEpoch): Promise<Answer> {
+  try {
+    return await writeUrgently(session, (trx, row) => beginEpoch(trx, row, session.ownName, command));
+  } catch (error) {
+    if (!lacksTransactionIds(error)) throw error;
+    return { kind: 'no-transaction-id', detail: messageOf(error) };
+  }
 }
 
 /** `row` is the locked cluster state. Returns the new one. */

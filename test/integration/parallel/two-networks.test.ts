@@ -195,8 +195,7 @@ describe('hosts on two networks', { concurrency: false, skip: whyNoHosts() ?? fa
     },
   );
 
-  const todo = 'A master that only its streams reach keeps its permit (gaps.md).';
-  test('without its voting network a master with a permit is replaced', { todo }, async () => {
+  step('without its voting network a master with a permit is replaced', async () => {
     await succeeds(n1.run(['set', 'pg_keeper.worker_grace=60s', ...asWorker()]));
     const sql = `select where current_setting('pg_keeper.permit_state')::json ->> 'state' = 'ready'`;
     await until('the master has a permit', async () => (await master.query(sql)).length > 0);

@@ -23,9 +23,13 @@ const show = (permit: object, version = 4) =>
     alter database postgres set pg_keeper.permit_state = '${JSON.stringify(permit)}'`);
 
 test('health and findings need no worker to say what happens next', async () => {
-  for (const graceLeftMs of [51_200, null]) {
-    await show({ ...inUse, graceLeftMs });
-    const message = `n1 ${lapseText(graceLeftMs, 'n2')}`;
+  for (const outlook of [
+    { graceLeftMs: 51_200 },
+    { graceLeftMs: null },
+    { graceLeftMs: null, isStarved: true },
+  ]) {
+    await show({ ...inUse, ...outlook });
+    const message = `n1 ${lapseText(outlook, 'n2')}`;
     assert.deepEqual(
       await query(`select severity, node, message from pgkeeper.findings where topic = 'lease'`),
       [{ severity: 'problem', node: 'n1', message }],

@@ -5,6 +5,7 @@
 import type { ReasonCode } from '../../../src/core/model/reasons.js';
 import type { Cluster, Topology } from '../model/cluster.js';
 import type { Host } from '../model/host.js';
+import type { Server } from '../model/server.js';
 import { possibleMajority } from './possible-master.js';
 import { causeOfWait, excusedCauses, isExcusedOnce } from './wait-causes.js';
 
@@ -86,10 +87,19 @@ export class Outages {
   }
 
   readonly #sample = (): void => {
-    const { world, watcher, hosts } = this.#cluster;
-    if (watcher.lastAcknowledged >= this.#sampledAt) this.close();
+    const { world, watcher, hosts, network } = this.#cluster;
+    // Clients that share its host may still write to a master without their network.
+    const isReached = ({ machine }: Server) => !network.streamsOnly.has(machine);
+    const takesWrites = ({ server }: Host) =>
+      server.writable &&
+      !server.frozen &&
+      server.waiters.length === 0 &&
+      server.gate?.state !== 'closed' &&
+      isReached(server);
+    if (watcher.reigns.some(({ server, lastAt }) => lastAt >= this.#sampledAt && isReached(server)))
+      this.close();
     else if (this.#outage !== null) this.#count(this.#outage);
-    else if (hosts.every(({ server }) => !server.writable || server.frozen || server.waiters.length > 0)) {
+    else if (!hosts.some(takesWrites)) {
       this.#outage = new Map();
       this.disturbed();
     }

@@ -69,7 +69,7 @@ function isGone(cluster: Cluster, server: Server, others: readonly Server[]): bo
   if (!machine.powered || machine.paused) return true;
   const host = hostOf(cluster, server);
   if (
-    (server.life === 'down' || server.frozen) &&
+    (server.life === 'down' || server.frozen || server.gate?.permit.isSpent === true) &&
     (host === undefined || host.worker === null || host.stalled)
   )
     return true;
@@ -107,7 +107,7 @@ function isServerOf({ name, identity }: Voter, server: Server): boolean {
   return !identity || (identity.address === server.address && identity.timeline === server.branch.tli);
 }
 
-function mayLead({ name, settings, server }: Host, state: Registry): boolean {
+export function mayLead({ name, settings, server }: Host, state: Registry): boolean {
   if (settings.priority === 0 || !state.nodes.some((node) => node.name === name)) return false;
   return !server.configuration.fenced || state.master === name;
 }

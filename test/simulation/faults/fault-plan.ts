@@ -71,10 +71,11 @@ const faultKinds = [
   'witness-replaced',
 ] as const;
 
-/** Storms have runs of their own (storm-plan.ts). Faults of zones need a cluster with zones. */
+/** Storms have runs of their own (storm-plan.ts). Faults of zones need a cluster with zones. permit-plan.ts adds `streams-only`. */
 export type FaultKind =
   | (typeof faultKinds)[number]
   | 'storm'
+  | 'streams-only'
   | 'zone-power-off'
   | 'zone-isolate'
   | 'zone-cut';

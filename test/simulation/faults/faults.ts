@@ -84,6 +84,7 @@ export function healAll(cluster: Cluster): void {
   const { network, world } = cluster;
   world.say('fault', 'all faults are healed');
   cluster.healed = true;
+  network.streamsOnly.clear();
   cluster.outages.disturbed();
   for (const a of machines(cluster)) {
     for (const b of machines(cluster)) {
@@ -105,6 +106,9 @@ export function healAll(cluster: Cluster): void {
       diskMs: 0,
       answerMs: 0,
       loginMs: 0,
+      lookupMs: 0,
+      isStarved: false,
+      lacksTransactionIds: false,
       connectionsFull: false,
       startFails: false,
     });

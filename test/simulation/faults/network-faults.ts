@@ -88,6 +88,13 @@ export const networkEffects = {
     fault.choice < 0.5 ? isolate(cluster, host, 'drop', 'up') : isolate(cluster, host, 'up', 'drop'),
   reject: (cluster, host, fault) =>
     fault.choice < 0.5 ? isolate(cluster, host, 'reject', 'reject') : isolate(cluster, host, 'up', 'reject'),
+  'streams-only': ({ network }, host) => {
+    network.streamsOnly.add(host);
+    return () => {
+      network.streamsOnly.delete(host);
+      network.retransmit();
+    };
+  },
   partition,
   flap,
   'slow-path': (cluster, host, fault) => {

@@ -100,6 +100,7 @@ export function* runCommand(session: Session, command: Command, context: Backend
     case 'prove-hold':
       return yield* proveHold(session, Math.min(context.timeoutMs, changeTimeoutMs));
     case 'write-epoch':
+      if (server.lacksTransactionIds) return { kind: 'no-transaction-id', detail: 'wraparound' };
       return yield* write(
         session,
         context,

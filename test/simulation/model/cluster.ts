@@ -6,6 +6,7 @@ import { ClosedGates, localCommitProblem } from '../checks/gate.js';
 import { twoPrimaries } from '../checks/one-primary.js';
 import { Outages } from '../checks/outages.js';
 import { checkReplicaDecision } from '../checks/replicas.js';
+import { Successors } from '../checks/successors.js';
 import { Writer } from './clients.js';
 import { type Configuration, canonical } from './configuration.js';
 import { GateModel } from './gate.js';
@@ -61,6 +62,7 @@ export class Cluster implements Surroundings {
   readonly #writers = new Map<Server, readonly Writer[]>();
   /** Servers with the module have a second client, which sets synchronous_commit = local. */
   hasLocalCommits = false;
+  readonly #successors = new Successors();
   readonly #closedGates = new ClosedGates();
   readonly #seed: number;
   readonly #noGuarantees: boolean;
@@ -179,6 +181,10 @@ export class Cluster implements Surroundings {
   loadGate(hosts: readonly Host[]): void {
     for (const { server, index } of hosts)
       server.gate = new GateModel(server, new Random(this.#seed, 100 + index));
+  }
+
+  graceRuns(server: Server, hasEnded: boolean): void {
+    this.#successors.check(this, server, hasEnded);
   }
 
   acknowledgedLocally(server: Server): void {

@@ -219,7 +219,10 @@ export class Host implements Machine {
       server: this.#ownServer,
       guard: this.guard.newLink(),
       ...(this.server.gate === null ? {} : { gate: new GateLinkModel(this, this.server.gate) }),
-      watcher: { sample: (pid) => sampleWatcher(this.server, pid) },
+      watcher: {
+        sample: (pid) => sampleWatcher(this.server, pid),
+        signal: () => this.server.gate?.permit.signal(),
+      },
       pools: new PoolsModel(this, guarded),
       warming: new WarmingModel(this, guarded),
       hooks: { run: (call) => this.#hook(call, guarded) },

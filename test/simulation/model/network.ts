@@ -31,6 +31,8 @@ export class Network {
   readonly latencyMs: number;
   /** The fraction of messages that need a retransmission. */
   lossShare = 0;
+  /** Machines that have lost the network of clients and votes. Their replication network works. */
+  readonly streamsOnly = new Set<Machine>();
 
   constructor(world: World, machines: number, latencyMs: number) {
     this.world = world;
@@ -41,8 +43,11 @@ export class Network {
     }
   }
 
-  path(from: Machine, to: Machine): Path {
-    return from === to ? 'up' : (this.#paths[from.index]?.[to.index] ?? 'up');
+  path(from: Machine, to: Machine, isStream = false): Path {
+    if (from === to) return 'up';
+    const { streamsOnly } = this;
+    if (streamsOnly.size > 0 && !isStream && (streamsOnly.has(from) || streamsOnly.has(to))) return 'drop';
+    return this.#paths[from.index]?.[to.index] ?? 'up';
   }
 
   setPath(from: Machine, to: Machine, path: Path): void {
@@ -98,6 +103,7 @@ const firstRetryMs = 200;
 export class Connection {
   readonly #network: Network;
   readonly ends: readonly [Machine, Machine];
+  isStream = false;
   /** The FATAL error that the server sent before it ended the session. */
   fatal: LinkFailure | null = null;
   /** A reset has ended the connection on the server's side. The client may not know. */
@@ -138,7 +144,7 @@ export class Connection {
     const other = side === 0 ? 1 : 0;
     const from = this.ends[side];
     const to = this.ends[other];
-    const path = this.#network.path(from, to);
+    const path = this.#network.path(from, to, this.isStream);
     if (path === 'drop' || this.#queue[side].length > 0) {
       this.#enqueue(side, deliver);
       return;
@@ -181,7 +187,7 @@ export class Connection {
   #refuse(side: 0 | 1, deliver: () => void): void {
     const other = side === 0 ? 1 : 0;
     if (this.isDropped[other]) return;
-    if (this.#network.path(this.ends[other], this.ends[side]) === 'up') this.#reset(side);
+    if (this.#network.path(this.ends[other], this.ends[side], this.isStream) === 'up') this.#reset(side);
     else this.#enqueue(side, deliver);
   }
 
@@ -231,7 +237,10 @@ export class Connection {
     for (const side of [0, 1] as const) {
       const other = side === 0 ? 1 : 0;
       if (this.#queue[side].length === 0 || this.#scheduled[side]) continue;
-      if (this.#network.path(this.ends[side], this.ends[other]) === 'drop' || !this.ends[other].powered)
+      if (
+        this.#network.path(this.ends[side], this.ends[other], this.isStream) === 'drop' ||
+        !this.ends[other].powered
+      )
         continue;
       this.#scheduled[side] = true;
       const waited = Math.min(world.now - this.#since[side], 60_000);

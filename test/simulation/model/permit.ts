@@ -1,4 +1,4 @@
-/** The permit and its watcher in a modelled server. This is the model of extension/src/permit.c and watcher.c. */
+/** The permit and its watcher in a modelled server. This is the model of extension/src/permit.c and watcher.c with its parts. */
 
 import type { PermitOrder, PermitState, PermitTerms, WatcherSample } from '../../../src/core/model/permit.js';
 import { pauseOf } from '../../../src/core/model/plan.js';
@@ -16,6 +16,10 @@ export class PermitModel {
   #probes = false;
   #renewedAt = Number.NEGATIVE_INFINITY;
   #polledAt = Number.NEGATIVE_INFINITY;
+  #declinedAt = Number.NEGATIVE_INFINITY;
+  #isSignalled = false;
+  #spentMs = 0;
+  #written = 0;
   #leasedAt = 0;
   /** Null until the watcher has started. */
   #tickedAt: number | null = null;
@@ -34,6 +38,14 @@ export class PermitModel {
 
   get isValid(): boolean {
     return this.#terms !== null && !this.#isSpent;
+  }
+
+  get isSpent(): boolean {
+    return this.#terms !== null && this.#isSpent && !this.#gate.hasLease;
+  }
+
+  signal(): void {
+    this.#isSignalled = true;
   }
 
   /** Call it when the postmaster has read its configuration. */
@@ -65,22 +77,27 @@ export class PermitModel {
           senders.find((one) => one.name === name && one.address === address) ??
           [],
       )
-      .filter(({ state, flushed, sent }) => state === 'streaming' && flushed <= sent);
+      .filter(({ flushed, sent }) => flushed <= sent);
+  }
+
+  /** The position that k of these senders have reached. */
+  #reachedBy(senders: readonly WalSender[]): number {
+    return senders.map(({ flushed }) => flushed).sort((a, b) => b - a)[(this.#terms?.needed ?? 1) - 1] ?? 0;
   }
 
   /** The WAL that both PostgreSQL and k permitted senders have confirmed. */
   get confirmed(): number {
     if (this.#gate.mistake === 'any-sender') return this.#server.released;
-    const positions = this.#senders().map(({ flushed }) => flushed);
     return Math.min(
       this.#server.released,
-      positions.sort((a, b) => b - a)[(this.#terms?.needed ?? 1) - 1] ?? 0,
+      this.#reachedBy(this.#senders().filter(({ state }) => state === 'streaming')),
     );
   }
 
-  poll(isOfStandby: boolean): PermitState {
+  poll(isOfStandby: boolean, couldTakeOver: boolean): PermitState {
     const { nowMs, hasLease } = this.#gate;
-    if (isOfStandby && pauseOf(this.#server.row) === null) this.#polledAt = nowMs;
+    if (isOfStandby && couldTakeOver && pauseOf(this.#server.row) === null) this.#polledAt = nowMs;
+    else if (isOfStandby) this.#declinedAt = nowMs;
     const state = this.#terms === null ? 'none' : this.#isSpent ? 'spent' : hasLease ? 'ready' : 'in-use';
     const isCounting = state === 'in-use' && this.#unattendedMs > 0;
     return {
@@ -98,6 +115,7 @@ export class PermitModel {
     const { nowMs, waitMs } = this.#gate;
     return {
       postmaster: frozen ? 'stuck' : 'works',
+      isStarved: this.#server.isStarved,
       report: {
         isValid: this.#reportsValid,
         ageMs: nowMs - this.#tickedAt + this.#backdatedMs,
@@ -113,7 +131,14 @@ export class PermitModel {
     if (server.life !== 'up') return;
     this.#tickedAt = nowMs;
     if (hasLease) this.#leasedAt = nowMs;
-    if (this.isValid) this.#count(Math.min(nowMs - before, sleptMs + waitMs / 10), this.#polledAt >= before);
+    const ranMs = Math.min(nowMs - before, sleptMs + waitMs / 10);
+    if (this.isValid) this.#count(ranMs, this.#polledAt >= before);
+    this.#spentMs = this.isSpent ? this.#spentMs + ranMs : 0;
+    const hasNoSuccessor = this.#declinedAt > nowMs - waitMs && this.#polledAt <= nowMs - waitMs / 2;
+    if (this.isSpent && this.#spentMs >= waitMs && !hasNoSuccessor && this.#gate.mistake !== 'never-ends') {
+      server.standbySignal = true;
+      return server.crash('ended by its watcher');
+    }
     this.#reportsValid = this.isValid;
     const sleepMs = Math.max(20, waitMs / (this.isValid && !hasLease ? 50 : 10));
     const isIdle = this.#confirmed >= server.end && this.#unconfirmedMs >= waitMs / 10;
@@ -130,15 +155,24 @@ export class PermitModel {
     const hasAdvanced = confirmed > this.#confirmed;
     this.#confirmed = Math.max(confirmed, this.#confirmed);
     const unrenewedMs = nowMs - this.#renewedAt;
-    this.#silentMs = Math.min(unrenewedMs, ranMs + (hasAdvanced ? 0 : this.#silentMs));
+    const written = hasLease ? confirmed : this.#reachedBy(this.#senders());
+    this.#silentMs = Math.min(
+      unrenewedMs,
+      ranMs + (hasAdvanced || written > this.#written ? 0 : this.#silentMs),
+    );
+    this.#written = Math.max(this.#written, written);
     this.#unconfirmedMs = ranMs + (hasAdvanced ? 0 : this.#unconfirmedMs);
     if (hasLease && !this.#probes && confirmed >= this.#server.end)
       this.#unconfirmedMs = Math.min(this.#unconfirmedMs, waitMs / 10);
     const hasSuccessor = nowMs - this.#polledAt < waitMs && this.#server.senders.length >= neededForElection;
-    this.#unattendedMs = hasSuccessor ? Math.min(unrenewedMs, this.#unattendedMs + ranMs) : 0;
+    const isStarved = this.#isSignalled && graceMs > waitMs && !hasLease;
+    this.#isSignalled = false;
+    this.#unattendedMs = hasSuccessor && !isStarved ? Math.min(unrenewedMs, this.#unattendedMs + ranMs) : 0;
     if (hasLease) return;
     if (this.#silentMs >= holdMs) this.#spend('hold_time');
-    if (this.#unattendedMs >= graceMs && isPolled) this.#spend('worker_grace');
+    const hasGraceEnded = this.#unattendedMs >= graceMs && isPolled;
+    if (this.#unattendedMs > 0) this.#server.around.graceRuns(this.#server, hasGraceEnded);
+    if (hasGraceEnded) this.#spend('worker_grace');
   }
 
   #spend(why: string): void {

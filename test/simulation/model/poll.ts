@@ -52,9 +52,9 @@ function forkPointOf({ branch, end }: Server, registry: Registry | null): Lsn | 
   return position === null ? undefined : toLsn(position);
 }
 
-function gateOf({ server: { gate }, isOfStandby }: Session): Observation['gate'] {
+function gateOf({ server: { gate }, isOfStandby, couldTakeOver }: Session): Observation['gate'] {
   if (gate === null) return undefined;
-  const permit = gate.knowsPermits ? gate.permit.poll(isOfStandby) : undefined;
+  const permit = gate.knowsPermits ? gate.permit.poll(isOfStandby, couldTakeOver) : undefined;
   return { state: gate.state, run: gate.run, permit };
 }
 
@@ -91,6 +91,7 @@ function observe(session: Session, registry: Registry | null, ballot: number, ad
           isIdle: !receiver.waitsForDisk,
         }
       : null,
+    receiverAwaits: receiver?.looksUp ? 'lookup' : undefined,
     primaryConninfo: configuration.primaryConninfo,
     slotName: server.recovery.slotName,
     slots: server.senders.flatMap(({ slot }) => slot ?? []),

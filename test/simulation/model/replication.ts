@@ -26,6 +26,7 @@ export class WalReceiver {
   sender: WalSender | null = null;
   lastMessageAt = 0;
   waitsForDisk = false;
+  looksUp = false;
   #ended = false;
   #watching = false;
 
@@ -36,6 +37,14 @@ export class WalReceiver {
   }
 
   connect(): void {
+    const { standby } = this;
+    this.looksUp = standby.lookupMs > 0 && standby.around.serverNamed(this.host) !== undefined;
+    if (this.looksUp) standby.after(standby.lookupMs, () => this.#ended || this.#dial());
+    else this.#dial();
+  }
+
+  #dial(): void {
+    this.looksUp = false;
     const { around, machine } = this.standby;
     const upstream = around.serverNamed(this.host);
     if (upstream === undefined) {
@@ -43,6 +52,7 @@ export class WalReceiver {
       return;
     }
     const connection = new Connection(around.network, machine, upstream.machine);
+    connection.isStream = true;
     this.connection = connection;
     connection.onEnd[0] = () => this.standby.receiveMessage(() => this.#disconnect());
     connection.send(0, () => {

@@ -95,6 +95,12 @@ export class Server extends Execution {
   /** Under load: how long a worker's statement waits for the CPU, and how long a login takes. */
   answerMs = 0;
   loginMs = 0;
+  /** How long its WAL receiver takes to look up a name. */
+  lookupMs = 0;
+  /** Its processes wait for a processor, as the operating system shows. */
+  isStarved = false;
+  /** No new epoch can be written here. */
+  lacksTransactionIds = false;
   /** The extra time that a flush to disk takes. */
   diskMs = 0;
   /** Until this time, the checkpointer is busy with fsyncs and does not process a reload. */

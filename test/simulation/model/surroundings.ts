@@ -46,6 +46,8 @@ export interface Surroundings {
   becameWritable(server: Server): void;
   /** The server has acknowledged a commit with synchronous_commit = local. */
   acknowledgedLocally(server: Server): void;
+  /** worker_grace runs on this server, or has just ended. */
+  graceRuns(server: Server, hasEnded: boolean): void;
   /** NOTIFY pgkeeper. */
   notify(server: Server): void;
 }

@@ -23,6 +23,7 @@ interface Pending {
   readonly timeoutMs: number;
   readonly noticeCheck: NoticeCheck;
   readonly dueAt: number;
+  readonly couldTakeOver: boolean;
   steps: ReturnType<typeof runCommand> | null;
   /** The check ahead of the command found a notice. */
   wasFound: boolean;
@@ -71,7 +72,16 @@ class VoterSession {
   begin(id: number, command: Command, timeoutMs: number, noticeCheck: NoticeCheck): void {
     const { world, clock } = this.#host;
     const dueAt = world.now + timeoutMs / clock.rate;
-    this.pending = { id, command, timeoutMs, noticeCheck, dueAt, steps: null, wasFound: false };
+    this.pending = {
+      id,
+      command,
+      timeoutMs,
+      noticeCheck,
+      dueAt,
+      couldTakeOver: this.#model.couldTakeOver,
+      steps: null,
+      wasFound: false,
+    };
     this.#watch(dueAt);
     this.connection.send(0, this.#arrive);
   }
@@ -117,6 +127,7 @@ class VoterSession {
     if (pending.command.kind === 'observe') {
       session.fenced = server.kind === 'node' && this.#model.fenced;
       session.isOfStandby = this.#model.isOfStandby;
+      session.couldTakeOver = pending.couldTakeOver;
       session.rejoining = session.fenced && this.#model.rejoining;
     }
     if (pending.steps === null && pending.noticeCheck !== 'no')
@@ -194,6 +205,7 @@ export class SessionsModel implements VoterSessions {
   fenced = false;
   rejoining = false;
   isOfStandby = false;
+  couldTakeOver = false;
 
   /** Whether the worker still counts on a session that a reset has ended on the server's side. */
   get count(): number {
@@ -211,7 +223,8 @@ export class SessionsModel implements VoterSessions {
     return memory;
   }
 
-  setState(state: string): void {
+  setState(state: string, _isOverloaded: boolean, couldTakeOver: boolean): void {
+    this.couldTakeOver = couldTakeOver;
     this.fenced = fencedStates.includes(state);
     this.isOfStandby = state.startsWith('standby:');
     this.rejoining = state === 'rejoining';
@@ -307,7 +320,7 @@ export class SessionsModel implements VoterSessions {
     link.ended = true;
     if (this.#links.get(link.voter) === link) this.#links.delete(link.voter);
     link.connection.close(0);
-    this.emit(lostEvent(link.voter, link.attempt, failure, detail));
+    this.emit(lostEvent(link.voter, link.attempt, failure, detail, !link.accepted && link.session === null));
   }
 
   closeAll(): void {
@@ -333,6 +346,12 @@ function cutKind(link: VoterSession): LinkFailure {
   return link.session === null ? 'refused' : 'cut';
 }
 
-function lostEvent(voter: string, attempt: number, failure: LinkFailure, detail: string) {
-  return { kind: 'session-lost' as const, voter, attempt, failure, detail };
+function lostEvent(
+  voter: string,
+  attempt: number,
+  failure: LinkFailure,
+  detail: string,
+  isUnaccepted = false,
+) {
+  return { kind: 'session-lost' as const, voter, attempt, failure, detail, isUnaccepted };
 }

@@ -16,6 +16,8 @@ export interface Mutation {
   readonly unguarded?: boolean;
   /** The checkers of which one must report a violation. */
   readonly caughtBy: readonly string[];
+  /** It shows in the clusters and faults of `npm run soak`, which have permits. */
+  readonly isSoaked?: boolean;
   /** This and the following fields describe the runs in which the mutation shows soonest. */
   readonly nodes?: number;
   readonly desiredSync?: 'off' | 'one' | 'two';

@@ -7,6 +7,7 @@ import { type RunOptions, topologyOf } from '../runs/run.js';
 import { mutationsOfData } from './data.js';
 import type { Replacement } from './mutated-core.js';
 import { type Mutation, noGuard } from './mutation.js';
+import { mutationsOfPermits } from './permits.js';
 import { mutationsOfPlannedWork } from './planned-work.js';
 import { mutationsOfVotes } from './votes.js';
 import { mutationsOfWitnessesAndAdapters } from './witnesses-and-adapters.js';
@@ -16,6 +17,7 @@ export const mutations: readonly Mutation[] = [
   ...mutationsOfData,
   ...mutationsOfWitnessesAndAdapters,
   ...mutationsOfPlannedWork,
+  ...mutationsOfPermits,
 ];
 
 export function mutationNamed(text: string): Mutation {
@@ -31,6 +33,7 @@ export function replacementsOf({ replacements, unguarded }: Mutation): readonly 
 
 /** The options of a run in which this mutation shows soonest. */
 export function optionsFor(mutation: Mutation, seed: number): Omit<RunOptions, 'workerClass'> {
+  if (mutation.isSoaked === true) return { seed, prepare: (cluster) => mutation.inModel?.(cluster) };
   const drawn = topologyOf(seed);
   const nodes = mutation.nodes ?? drawn.nodes;
   const names = Array.from({ length: nodes }, (_, i) => `n${i + 1}`).join(', ');

@@ -17,6 +17,7 @@ import {
   planOperators,
   scheduleOperators,
 } from '../faults/operators.js';
+import { withPermitFaults } from '../faults/permit-plan.js';
 import { bringBack } from '../faults/witness-faults.js';
 import { withZoneFaults, withZones } from '../faults/zone-faults.js';
 import { type Cluster, Cluster as ClusterClass, type Topology } from '../model/cluster.js';
@@ -146,7 +147,9 @@ export function run(options: RunOptions): RunResult {
   const random = new Random(seed, 3);
   const failoverMs = failoverTimeMs({ ...topology.settings, name: '', seed: 1 });
   const drawn = options.faults ?? planFaults(random, { ...planFor(random, topology), ...options.plan });
-  const planned = topology.zones === undefined ? drawn : withZoneFaults(drawn, new Random(seed, 63));
+  const zoned = topology.zones === undefined ? drawn : withZoneFaults(drawn, new Random(seed, 63));
+  const isDrawn = options.topology === undefined && options.faults === undefined;
+  const planned = isDrawn ? withPermitFaults(zoned, topology, new Random(seed, 100)) : zoned;
   const last = Math.max(faultsFrom, ...planned.filter(({ ambush }) => ambush === null).map(({ at }) => at));
   const until = last + random.between(0, 3) * failoverMs;
   const only = options.only === undefined ? null : new Set(options.only);

@@ -97,6 +97,7 @@ import { secondFaults } from './liveness/second-faults.js';
 import { slowRecovery } from './liveness/slow-recovery.js';
 import { sparedMasters } from './liveness/spared-masters.js';
 import { stoppedServers } from './liveness/stopped-servers.js';
+import { uselessMasters } from './liveness/useless-masters.js';
 import type { Scenario } from './scenario.js';
 
 export const scenariosByFolder: Readonly<Record<string, readonly Scenario[]>> = {
@@ -199,6 +200,7 @@ export const scenariosByFolder: Readonly<Record<string, readonly Scenario[]>> = 
     ...hungServers,
     ...busyServers,
     ...sparedMasters,
+    ...uselessMasters,
     ...lateHoldProofs,
     ...longCopies,
     ...missingWal,

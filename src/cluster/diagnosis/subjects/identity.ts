@@ -8,9 +8,30 @@ import { newAddressAdvice } from '../new-address-advice.js';
 
 const unregistered = condition('unregistered', 'warning', 'registry', 'none', ['status', 'explain']);
 const secondWritable = condition('second-writable', 'problem', 'streaming', 'polled');
+/** `check` asks those servers itself. */
+const formerMaster = condition('former-master', 'warning', 'take-over', 'none', ['status', 'explain']);
+
+export const formerMasterFix =
+  'keep clients away from it, stop the workers and servers of the removed nodes, and save its commits (docs/zones.md, "The way back")';
+
+export function formerMasterText(name: string, address: string): string {
+  return `${name} was removed as lost, but answers as master at ${address}: what it commits never reaches this cluster`;
+}
 
 export function identityFindings(cluster: ClusterPoll): readonly Finding[] {
-  return [...strangerFindings(cluster), ...writableFindings(cluster), ...nameFindings(cluster)];
+  return [
+    ...strangerFindings(cluster),
+    ...writableFindings(cluster),
+    ...formerMasterFindings(cluster),
+    ...nameFindings(cluster),
+  ];
+}
+
+function formerMasterFindings(cluster: ClusterPoll): readonly Finding[] {
+  const found = masterOf(cluster)?.logins?.formerMaster;
+  return found === undefined
+    ? []
+    : [findingOf(formerMaster, null, formerMasterText(found.name, found.address), formerMasterFix)];
 }
 
 function strangerFindings({ stranger }: ClusterPoll): readonly Finding[] {

@@ -14,6 +14,7 @@ import { changedPasswordFix, isWrongPassword } from '../../../text/password-advi
 import { answered, type ClusterPoll, type NodePoll } from '../../polls/cluster-poll.js';
 import type { SeenEndDates } from '../../polls/login-poll.js';
 import { type Condition, condition, type Finding, findingOf, nodeFinding } from '../finding.js';
+import { lookupFix } from './reachability.js';
 
 /** An election needs a new replication connection. It may do with the other sessions that are open. */
 const effects: Readonly<Record<LoginFailure['login'], Record<'rejected' | 'failed', FailoverEffect>>> = {
@@ -27,6 +28,7 @@ const loginFails = ({ login }: LoginFailure): Condition =>
 const loginInDoubt = ({ login }: LoginFailure): Condition =>
   condition('login-in-doubt', 'warning', 'login', effects[login].failed);
 const listenerClosed = condition('listener-closed', 'warning', 'listener', 'none', ['check']);
+const slowLookup = condition('slow-lookup', 'warning', 'name-lookup', 'none');
 const expiresSoon = condition('expires-soon', 'warning', 'expiry', 'none');
 
 export function loginFindings(cluster: ClusterPoll, seen: SeenEndDates, now: number): readonly Finding[] {
@@ -34,8 +36,16 @@ export function loginFindings(cluster: ClusterPoll, seen: SeenEndDates, now: num
     ...cluster.nodes.flatMap((node) => failureFindings(node, true)),
     ...(cluster.replicas ?? []).flatMap((replica) => failureFindings(replica, false)),
     ...[...cluster.nodes, ...(cluster.replicas ?? [])].flatMap(listenerFindings),
+    ...cluster.nodes.flatMap(lookupFindings),
     ...expiryFindings(cluster, seen, now),
   ];
+}
+
+function lookupFindings(node: NodePoll): readonly Finding[] {
+  const found = answered(node)?.logins?.slowLookup;
+  if (found === undefined) return [];
+  const text = `takes ${Math.round(found.ms / 1000)} s for the name lookup of ${found.host}, and a failover waits for several lookups`;
+  return [nodeFinding(slowLookup, node.voter.name, text, lookupFix)];
 }
 
 function listenerFindings(node: NodePoll): readonly Finding[] {

@@ -1,5 +1,10 @@
 /** A master that goes on without its lease, while its standbys confirm its WAL. Pure. */
-import { lastingLapse, outlookText, permitInUse } from '../../../core/detection/master-lease.js';
+import {
+  lastingLapse,
+  type Outlook,
+  outlookText,
+  permitInUse,
+} from '../../../core/detection/master-lease.js';
 import type { PermitState } from '../../../core/model/permit.js';
 import { howTo } from '../../../text/platform-advice.js';
 import { type ClusterPoll, masterOf, workerStateOf } from '../../polls/cluster-poll.js';
@@ -27,8 +32,8 @@ export function lapseOf(cluster: ClusterPoll): PermitState | null {
   return hasWorker(cluster) ? lastingLapse(observation) : permitInUse(observation);
 }
 
-export function lapseText(graceLeftMs: number | null, successor: string | null): string {
-  return `is master without its lease, and commits what its standbys confirm; ${outlookText(graceLeftMs, successor !== null)}`;
+export function lapseText(outlook: Outlook, successor: string | null): string {
+  return `is master without its lease, and commits what its standbys confirm; ${outlookText(outlook, successor !== null)}`;
 }
 
 export function masterLeaseFindings(
@@ -37,8 +42,11 @@ export function masterLeaseFindings(
 ): readonly Finding[] {
   const lapse = lapseOf(cluster);
   if (lapse === null || master === null) return [];
-  const fix = hasWorker(cluster)
-    ? 'see the log of its worker, which hangs or reaches no majority of the voters'
-    : `on its host: ${howTo('start-worker')}`;
-  return [nodeFinding(withoutLease, master, lapseText(lapse.graceLeftMs, next), fix)];
+  const fix =
+    lapse.isStarved === true
+      ? 'reduce the load, or give it more CPU time'
+      : hasWorker(cluster)
+        ? 'see the log of its worker, which hangs or reaches no majority of the voters'
+        : `on its host: ${howTo('start-worker')}`;
+  return [nodeFinding(withoutLease, master, lapseText(lapse, next), fix)];
 }

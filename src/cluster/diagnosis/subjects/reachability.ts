@@ -99,7 +99,12 @@ function fixFor(cluster: ClusterPoll, name: string): string | null {
   return 'do not start it: its worker rewinds or copies it from the master, and starts it afterwards';
 }
 
+export const lookupFix =
+  "repair the name servers of /etc/resolv.conf, or put the nodes' names into /etc/hosts";
+
 function fixOf(cluster: ClusterPoll, { kind, conninfo }: Voter, failure: Failure): string {
+  if (failure.stage === 'lookup')
+    return `the name lookup fails, so that server may well run: ${lookupFix}. If it has moved, ${newAddressAdvice(cluster, kind)}; a stopped container has no name`;
   if (kind === 'node' && rejectsWorkersPassword(conninfo, failure))
     return `${changedPasswordFix}${masterOf(cluster) === null ? `. After a change of addresses, ${setAddressAdvice}` : ''}`;
   if (failure.kind === 'auth' && masterOf(cluster) === null)

@@ -32,8 +32,9 @@ function masterProblem(status: ClusterStatus, isHolding: boolean): string | null
   if (isHolding) return `${master} is the master, but its commits wait for standbys.`;
   const disk = nodes.find(({ name }) => name === master)?.disk ?? null;
   if (disk !== null) return `${master} is the master, but its disk is ${disk}.`;
-  if (status.without_lease !== undefined)
-    return `${master} ${lapseText(status.without_lease.grace_left_ms, status.would_promote)}.`;
+  const { without_lease: lapse } = status;
+  if (lapse !== undefined)
+    return `${master} ${lapseText({ graceLeftMs: lapse.grace_left_ms, isStarved: lapse.overloaded === true }, status.would_promote)}.`;
   if (quorum.held < quorum.needed && status.pause === null)
     return `${master} is the master, but is seen to hold only ${quorum.held} of the ${quorum.needed} votes it needs.`;
   return null;

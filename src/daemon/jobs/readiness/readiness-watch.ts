@@ -1,6 +1,6 @@
 /**
  * Finds what would keep this standby from taking over or from following: once a minute, and after a reload. It also
- * counts the elections that fail. The login report carries both to the diagnosis. No decision depends on it.
+ * counts the elections that fail. The login report carries both to the diagnosis. No election depends on it.
  */
 
 import type pg from 'pg';

@@ -190,6 +190,70 @@ export const sparedMasters: readonly Scenario[] = [
       shows: /keeps its server/,
     },
   },
+  {
+    ...staying('both standbys reboot', 'their hosts are silent meanwhile', (stage) => {
+      stop(stage, standbys);
+      stage.run(2000);
+      stage.powerOff(...standbys);
+      stage.run(15_000);
+      stage.boot(...standbys);
+    }),
+    without: {
+      rule: 'silence after an announced shutdown is a restart',
+      replacements: one('core/permit-order.js', "link.failure !== 'foreign'", "link.failure !== 'timeout'"),
+      shows: /keeps its server/,
+    },
+  },
+  staying('its worker is down, and a standby loses power', 'the sender of that standby lingers', (stage) => {
+    stage.host('n1').killWorker();
+    stage.run(graceMs - 2 * failoverMs);
+    stage.powerOff('n3');
+    commitsWithoutLease(stage, graceMs);
+    stage.host('n1').startWorker();
+  }),
+  {
+    ...staying(
+      "its worker is down, and the standbys reject each other's logins",
+      'their open sessions still work',
+      (stage) => {
+        stage.host('n1').killWorker();
+        stage.host('n2').worker?.setUnfitVoters(['n3']);
+        stage.host('n3').worker?.setUnfitVoters(['n2']);
+        commitsWithoutLease(stage, 2 * graceMs);
+        stage.host('n1').startWorker();
+      },
+    ),
+    without: {
+      rule: 'an unfit voter does not count',
+      replacements: one('core/detection/successor.js', 'k.unfitVoters.includes(voter.name)', 'false'),
+      shows: /keeps its server/,
+    },
+  },
+  {
+    ...staying("its worker's logins lack CPU time", 'a successor would get the same load', (stage) => {
+      Object.assign(stage.server('n1'), { isStarved: true, loginMs: 30_000 });
+      for (const name of ['n1', 'n2', 'n3']) stage.endSessionOn(name, 'n1');
+      commitsWithoutLease(stage, 3 * graceMs);
+      Object.assign(stage.server('n1'), { isStarved: false, loginMs: 0 });
+    }),
+    without: {
+      rule: 'worker_grace starts again while CPU time is lacking',
+      replacements: one('core/lease/permit.js', '&& lacksCpu(k))', '&& false)'),
+      shows: /keeps its server/,
+    },
+  },
+  staying(
+    'only its streams reach it, and a standby is down',
+    'the other standby could not be elected',
+    (stage) => {
+      const { network } = stage.cluster;
+      stage.powerOff('n3');
+      network.streamsOnly.add(stage.host('n1'));
+      commitsWithoutLease(stage, 2 * graceMs);
+      network.streamsOnly.clear();
+      network.retransmit();
+    },
+  ),
   staying('the last standby restarts', 'the other one has announced nothing', (stage) => {
     stage.powerOff('n3');
     stage.run(3 * failoverMs);
@@ -212,13 +276,17 @@ export const sparedMasters: readonly Scenario[] = [
   },
   {
     name: 'I37 both standbys stop, and then the master is cut off',
-    why: 'they may be back and elect a successor',
+    why: 'that looks like a reboot, but they may be back and elect a successor',
     setting: installed(),
     script(stage) {
       stop(stage, standbys);
       stage.run(2 * failoverMs);
       stage.isolate('n1');
-      isKilled(stage, failoverMs + 1500);
+      for (const name of standbys) stage.server(name).start();
+      const commit = stage.write('n1');
+      isKilled(stage, graceMs - 2 * failoverMs + 1000);
+      stage.expect('the commit has got no answer', !commit.acknowledged);
+      stage.untilAnyMaster(standbys);
     },
   },
   {

@@ -1,0 +1,25 @@
+/** Which voters would be of no use in this node's election, by the workers' reports. Only proven faults count. Pure. */
+import type { LoginReport } from '../../../postgres/reports/login-report.js';
+import { type FailoverEffect, isProven } from '../../../text/failover-effect.js';
+
+const harmsFollower: readonly FailoverEffect[] = ['following', 'election', 'failover'];
+
+/** `barred`: the servers that reject a login of this node, or whose name it cannot look up. */
+export function unfitVoters(
+  self: string,
+  { faults = [] }: Pick<LoginReport, 'faults'>,
+  barred: readonly string[],
+  reports: ReadonlyMap<string, LoginReport>,
+): readonly string[] {
+  const unfit = new Set(barred);
+  if (faults.some(({ failover }) => isProven(failover) && failover !== 'following')) unfit.add(self);
+  for (const [peer, report] of reports) {
+    const cannotFollow =
+      report.faults?.some(({ failover }) => harmsFollower.includes(failover)) ||
+      report.failures.some(
+        ({ server, login, isRejected }) => server === self && login === 'replication' && isRejected,
+      );
+    if (cannotFollow) unfit.add(peer);
+  }
+  return [...unfit].sort();
+}
