@@ -74,7 +74,8 @@ function excusedAt(k: Keeper, lapsedAt: number): number {
 /** The voter has announced its shutdown, and is still down or too young to vote. A host that reboots is silent. */
 function isRestarting({ now, settings }: Keeper, link: Link | undefined): boolean {
   if (link?.cut !== 'planned-stop') return false;
-  if (link.session !== 'open') return link.failure !== 'speaks' && link.failure !== 'foreign';
+  if (link.session !== 'open')
+    return link.cutAt >= link.openedAt && link.failure !== 'speaks' && link.failure !== 'foreign';
   return link.vote === null && now - link.openedAt < settings.leaseTtlMs;
 }
 

@@ -30,7 +30,7 @@ export function stopKeeper(k: Keeper, now: number): Stop {
         ? { leftMs: Math.max(0, Math.round(order.at - k.now)), condition: 'it still runs' }
         : {
             leftMs: graceMs(k),
-            condition: "the standbys' workers run; without them this server stays master",
+            condition: 'a standby could take over; otherwise this server stays master',
           };
     note(k, turn, 'master-left', left);
   }

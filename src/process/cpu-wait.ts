@@ -1,9 +1,10 @@
 /** Notices that processes wait for a processor, from /proc/PID/schedstat. */
 import { readProcFile } from './process-stat.js';
 
-const windowMs = 1000;
+/** A container's limit throttles for moments all the time. */
+const windowMs = 3000;
 /** A process that mostly sleeps waits this share of its time only if each wake-up finds a long queue. */
-const starvedShare = 0.1;
+const starvedShare = 0.25;
 
 export class CpuWait {
   #last: { readonly at: number; readonly waitedMs: ReadonlyMap<number, number> } | null = null;

@@ -14,6 +14,8 @@ import { preparedServers } from '../support/prepared-servers.js';
 import { assertNoneAcknowledged } from '../support/safety.js';
 import { startKilled } from '../support/start-killed.js';
 
+const grace = 'pg_keeper.worker_grace';
+
 interface Fault {
   readonly name: string;
   readonly inject: (scene: FaultScene) => Promise<void> | void;
@@ -102,7 +104,10 @@ async function runCase(scene: FaultScene, name: string, fault: Fault, hasGate: b
   const kinds = await runClients(scene, fault, hasGate);
   if (hasGate) assertNoneAcknowledged(kinds.flatMap(({ rows }) => rows));
   for (const { kind, isRefused, rows } of kinds) {
-    if (hasGate) assert.ok(isRefused, `the gate refuses a commit of the kind "${kind}"`);
+    // With a permit, commits wait for the standbys instead, until the watcher ends the server.
+    if (hasGate && isSync && scene.options.settings?.[grace] !== '0')
+      await until('the old master has ended', () => !scene.master.server.isRunning());
+    else if (hasGate) assert.ok(isRefused, `the gate refuses a commit of the kind "${kind}"`);
     else if (!isSync || kind === 'local' || kind === 'off')
       assert.ok(rows.length > 0, `without the gate, the old master acknowledges the kind "${kind}"`);
   }
@@ -119,11 +124,12 @@ const folder = gateFolder(installation);
 const modes = [
   { mode: 'sync off', syncNames: '', faults: [suspension, unguarded, boot] },
   { mode: 'sync on', syncNames: 'ANY 1 (n1, n2, n3)', faults: [suspension] },
+  { mode: 'sync on, no permit', syncNames: 'ANY 1 (n1, n2, n3)', faults: [suspension], noPermit: true },
 ];
 
-for (const { mode, syncNames, faults } of modes)
-  for (const hasGate of [true, false]) {
-    const settings = { max_prepared_transactions: '20' };
+for (const { mode, syncNames, faults, noPermit } of modes)
+  for (const hasGate of noPermit ? [true] : [true, false]) {
+    const settings = { max_prepared_transactions: '20', ...(noPermit && { [grace]: '0' }) };
     // The cached data directory will do, because every server raises the limit.
     faultSuite(
       'the commit gate',

@@ -4,7 +4,7 @@
  */
 import { objectionTo, restriction } from '../history/ranking.js';
 import { neededVotes } from '../lease/lease.js';
-import { permitObstacle } from '../lease/permit.js';
+import { isTwoNodeAuto } from '../lease/two-nodes.js';
 import { hasStoredState } from '../lease/witness.js';
 import { linkOf, seenSince, votersOf } from '../links/links.js';
 import { forbidsPromotion } from '../model/plan.js';
@@ -41,14 +41,14 @@ export function couldTakeOver(k: Keeper): boolean {
 
 /**
  * True if the master's streams must not keep this node from an election: for T its address has accepted no
- * connection, and a majority has not heard its worker. Its permit would otherwise last for ever. The kernel of a
- * starved master still accepts connections.
+ * connection, and a majority has not heard its worker. Its permit would otherwise last for ever, and so would the
+ * keepalive messages that it sends once it is fenced. The kernel of a starved master still accepts connections.
  */
-export function ignoresStreams(k: Keeper, master: Link): boolean {
-  const { registry, settings } = k;
-  const since = k.now - failoverTimeMs(settings);
-  if ((master.unacceptedSince ?? k.now) > since) return false;
-  if (registry === null || permitObstacle(registry, settings.quorum) !== null) return false;
+export function ignoresStreams(k: Keeper, master: Link | undefined): boolean {
+  const since = k.now - failoverTimeMs(k.settings);
+  if ((master?.unacceptedSince ?? k.now) > since || isTwoNodeAuto(k)) return false;
+  // With sync off, new WAL shows a master that nothing has stopped, and that an election would not stop either.
+  if (k.registry?.syncNeeded === 0 && (k.walProgress?.at ?? k.now) > since) return false;
   const unheard = usableVoters(k).filter(({ name }) => (linkOf(k, name)?.masterWorkerAt ?? k.now) <= since);
   return unheard.length >= neededVotes(k) && couldTakeOver(k);
 }

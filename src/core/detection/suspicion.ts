@@ -243,6 +243,7 @@ function hearsMaster(
  * master was alive until then and may have renewed its votes.
  */
 export function ingestHearing(k: Keeper, arrived: Arrived): void {
+  if (ignoresStreams(k, masterLink(k))) return;
   k.seenByPeerAt = Math.max(k.seenByPeerAt, masterHeardAt(k, arrived));
 }
 

@@ -15,6 +15,8 @@ export function newMaster(
 ): Master {
   const streamingAt = new Map<string, number>();
   for (const name of k.registry?.syncMembers ?? []) streamingAt.set(name, k.now);
+  const epoch = k.registry?.epoch ?? 0;
+  if (k.hasWorked?.epoch !== epoch) k.hasWorked = { epoch, kinds: new Set() };
   return {
     kind: 'master',
     since: k.now,
@@ -59,7 +61,7 @@ export function newMaster(
     isOverloaded: false,
     usability: {
       faults: new Map(),
-      hasWorked: new Set(),
+      hasWorked: k.hasWorked.kinds,
       passesSince: new Map(),
       probedAt: Number.NEGATIVE_INFINITY,
       loggedAt: Number.NEGATIVE_INFINITY,

@@ -7,11 +7,10 @@ import { heldVoters, neededVotes } from '../lease/lease.js';
 import { linkOf } from '../links/links.js';
 import type { Election } from '../model/election-state.js';
 import type { Keeper } from '../model/state.js';
-import { failoverTimeMs } from '../model/types.js';
 
 /** A receiver first finishes its lookup of the old master. Each lookup may wait for two silent name servers. */
 const maxExtensionMs = 45_000;
-/** A login also waits if a firewall hides this node. So the other candidates get this time first. */
+/** A login also waits if a firewall hides this node. So the other candidates get this time before each extension. */
 const quickRoundsMs = 15_000;
 
 /** The time from which the timeouts of this phase count. */
@@ -21,8 +20,12 @@ export function timeoutStart({ phaseAt, connectingAt }: Election): number {
 
 export function trackReceiver(k: Keeper, e: Election, name: string): void {
   const awaits = linkOf(k, name)?.observation?.receiverAwaits;
-  const outageMs = k.now - Math.max(k.seenMasterAt, k.startedAt) - failoverTimeMs(k.settings);
-  if (awaits === 'lookup' || (awaits === 'login' && outageMs > quickRoundsMs)) e.connectingAt = k.now;
+  if (awaits === 'lookup' || (awaits === 'login' && mayAwaitLogin(k, e))) e.connectingAt = k.now;
+}
+
+function mayAwaitLogin(k: Keeper, { baseEpoch: epoch }: Election): boolean {
+  if (k.slowLogin?.epoch !== epoch) k.slowLogin = { epoch, since: k.now };
+  return (k.now - k.slowLogin.since) % (quickRoundsMs + maxExtensionMs) >= quickRoundsMs;
 }
 
 /** For the nodes that do not stream from here yet. A claim does not wait, because it has a deadline. */

@@ -113,7 +113,9 @@ export function excusesServer(k: Keeper, faultSince: number): boolean {
  */
 export function excusesSilence(k: Keeper, since = k.own.lastAlive): boolean {
   const from = Math.max(since, k.awakeSince, k.permit?.signal?.at ?? since);
-  return isConfirming(k) && k.now - from < 2 * graceMs(k);
+  // Standbys that catch up confirm nothing. Without the lease, hold_time ends a real silence.
+  const isLeftToWatcher = !hasLease(k) && lacksCpu(k) && isSpared(k);
+  return (isConfirming(k) || isLeftToWatcher) && k.now - from < 2 * graceMs(k);
 }
 
 /** How long a master may lack its lease. Routing that needs the worker gets the failover after T. */

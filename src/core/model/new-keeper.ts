@@ -104,6 +104,8 @@ export function newKeeper(settings: CoreSettings, now: number): Keeper {
     renewals: { majorityAt: null, reportedAt: now, comfortableMs: 0 },
     delays: { wakeAt: Number.POSITIVE_INFINITY, lastAt: now, sumMs: 0 },
     diskStallLoggedAt: Number.NEGATIVE_INFINITY,
+    hasWorked: null,
+    slowLogin: null,
     masterLostWalIn: null,
     masterPosition: null,
     blockingLag: null,

@@ -14,7 +14,7 @@ import type { Lsn } from '../formats/lsn.js';
 import type { Command, WitnessKey } from './effects.js';
 import type { Election } from './election-state.js';
 import type { Answer } from './events.js';
-import type { Master, SeenPause, Trials } from './master-state.js';
+import type { FaultKind, Master, SeenPause, Trials } from './master-state.js';
 import type { OwnPermit } from './permit.js';
 import type { ReasonCode, ReasonRecord } from './reasons.js';
 import type { CoreSettings, LinkFailure, Observation, Registry, WalVerdict } from './types.js';
@@ -393,6 +393,10 @@ export interface Keeper {
   readonly renewals: { majorityAt: number | null; reportedAt: number; comfortableMs: number };
   /** When the next step is due, and the recent delays of steps (links/starvation.ts). */
   readonly delays: { wakeAt: number; lastAt: number; sumMs: number };
+  /** The faults that this master was seen without in that epoch. They outlast a new session on its server. */
+  hasWorked: { readonly epoch: number; readonly kinds: Set<FaultKind> } | null;
+  /** When an election after that epoch first found a WAL receiver waiting for its login. */
+  slowLogin: { readonly epoch: number; readonly since: number } | null;
   diskStallLoggedAt: number;
   /** The epoch whose master was seen to lack WAL of its own (election/lost-wal.ts). */
   masterLostWalIn: number | null;

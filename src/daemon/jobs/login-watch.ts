@@ -73,7 +73,7 @@ export interface LoginWatchOptions {
 interface Known extends Login {
   /** Failed attempts in a row. The second one is reported. */
   readonly misses: number;
-  /** The last attempt has failed in a way that load does not explain. */
+  /** The last attempt has failed in a way that load does not explain, or no stream can begin. */
   readonly isBarred: boolean;
   readonly failure: LoginFailure | null;
   /** A failure was announced, and its end was not. */
@@ -244,7 +244,11 @@ export class LoginWatch {
       server,
       login,
       misses,
-      isBarred: counts && (rejections.includes(failure.kind) || failure.stage === 'lookup'),
+      isBarred:
+        counts &&
+        (rejections.includes(failure.kind) ||
+          failure.stage === 'lookup' ||
+          (login === 'replication' && misses > 1)),
       failure: reported,
       isAnnounced: failure !== null && (wasAnnounced || reported !== null),
       endDates: failure === null ? attempt.endDates : (before?.endDates ?? []),

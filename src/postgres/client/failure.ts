@@ -58,6 +58,14 @@ export class NoPasswordError extends ConnectionError {
   }
 }
 
+export function forkError(): ConnectionError {
+  return new ConnectionError(
+    'other',
+    'the server could not start a process for the connection; see its log',
+    'fork',
+  );
+}
+
 export function protocolError(what: string): ConnectionError {
   return new ConnectionError(
     'protocol',

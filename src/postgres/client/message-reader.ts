@@ -2,7 +2,7 @@
  * Cuts a server's bytes into protocol messages and refuses those that `pg` cannot take. Its parser trusts
  * the server: it buffers any length, and it never returns from an error message without a terminator.
  */
-import { ConnectionError, protocolError } from './failure.js';
+import { type ConnectionError, forkError, protocolError } from './failure.js';
 
 export const headerBytes = 5;
 /** libpq has the same limit for an error during startup. */
@@ -84,10 +84,5 @@ function hasTerminatedFields(message: Buffer): boolean {
  * byte. That server is alive. Its text is not shown, because nothing has authenticated it.
  */
 export function forkFailure(bytes: Buffer): ConnectionError | null {
-  if (!/^E[^\0]+\n\0$/.test(bytes.toString('latin1'))) return null;
-  return new ConnectionError(
-    'other',
-    'the server could not start a process for the connection; see its log',
-    'fork',
-  );
+  return /^E[^\0]+\n\0$/.test(bytes.toString('latin1')) ? forkError() : null;
 }

@@ -12,7 +12,7 @@ import { isSocketHost } from '../../core/formats/conninfo-rules.js';
 import { messageOf } from '../../text/error-text.js';
 import { Authentication } from './authentication.js';
 import type { Keywords } from './connection-parameters.js';
-import { ConnectionError, protocolError } from './failure.js';
+import { ConnectionError, forkError, protocolError } from './failure.js';
 import { forkFailure, headerBytes, MessageReader } from './message-reader.js';
 import { isName, lookUpServer, lookupTimeout } from './name-lookup.js';
 import type { Target } from './node-address.js';
@@ -156,6 +156,9 @@ export class ServerStream extends EventEmitter {
 
   #watch(socket: Socket): void {
     socket.on('error', (error: NodeJS.ErrnoException & { readonly reason?: string }) => {
+      // A postmaster that cannot fork may close a local socket before the first write, and Node.js then drops its message.
+      if (error.code === 'EPIPE' && socket.bytesRead === 0 && isSocketHost(this.#plan.target.host))
+        return this.destroy(forkError());
       const isOfNetwork = error.syscall !== undefined || error.code === 'ECONNRESET';
       // With TLS 1.3 the server's verdict on a client certificate comes after the handshake.
       const isOfTls = this.#isHandshaking || error.code?.startsWith('ERR_SSL_') === true;

@@ -37,7 +37,7 @@ cluster.step('at the limit, the cluster says that it cannot fail over', async ()
     where relname = 'old' returning relfrozenxid) update pg_database set datfrozenxid = relfrozenxid from old where datname = 'postgres'`);
   await n1.server.query('vacuum freeze', [], 'postgres', 'template1');
   // The shutdown's checkpoint tells the standbys of the limit.
-  await cluster.run(n1, 'switchover', 'n2', '--yes');
+  await cluster.run(n1, 'switchover', 'n2');
   await cluster.untilSettled('n2');
   const sql = `do $$ begin for i in 1..3000 loop perform pg_logical_emit_message(true, '', ''); commit; end loop; end $$`;
   await assert.rejects(n2.server.query(sql), { code: '54000' });
@@ -48,30 +48,29 @@ cluster.step('at the limit, the cluster says that it cannot fail over', async ()
   await until('health says so', async () => (await n2.server.poll(health)).length > 0, 90_000, 500);
 });
 
-cluster.step(
-  'after a crash, one server stays up with its guard, also through a restart of its worker',
-  async () => {
-    killedAt = Date.now();
-    cluster.node('n2').server.kill();
-    winner = await until('a winner lacks ids', () => decided('no-transaction-ids')[0], 60_000, 200);
-    const session = await winner.server.connect();
-    await assert.rejects(
-      session
-        .query(`set synchronous_commit = local`)
-        .then(() => session.query(`commit prepared 'it''s old'`)),
-      { code: '25006' },
-    );
-    await delay(6000);
-    await winner.worker.stop();
-    winner.worker.start();
-    await delay(11_000);
-    await session.query('select').finally(() => session.end());
-    assert.deepEqual(
-      [decided('promoted'), decided('master-ready'), guardsOf(winner).length],
-      [[winner], [], 1],
-    );
-  },
-);
+cluster.step('after a crash, one server stays up with its guard, and acknowledges no commit', async () => {
+  killedAt = Date.now();
+  cluster.node('n2').server.kill();
+  winner = await until('a winner lacks ids', () => decided('no-transaction-ids')[0], 60_000, 200);
+  const session = await winner.server.connect();
+  await assert.rejects(
+    session.query(`set synchronous_commit = local`).then(() => session.query(`commit prepared 'it''s old'`)),
+    { code: '25006' },
+  );
+  await delay(11_000);
+  await session.query('select').finally(() => session.end());
+  assert.deepEqual(
+    [decided('promoted'), decided('master-ready'), guardsOf(winner).length],
+    [[winner], [], 1],
+  );
+});
+
+cluster.step('after a restart of its worker, one server stays up again', async () => {
+  await winner.worker.stop();
+  killedAt = Date.now();
+  winner.worker.start();
+  winner = await until('a winner lacks ids', () => decided('no-transaction-ids')[0], 60_000, 200);
+});
 
 cluster.step('the steps of status make it the master', async () => {
   const [, node = '', steps = ''] = await cluster.untilPrinted(

@@ -7,7 +7,7 @@ import { newTurn } from '../../../src/core/links/turn.js';
 import { newKeeper, newLink } from '../../../src/core/model/new-keeper.js';
 import { failoverTimeMs } from '../../../src/core/model/types.js';
 import { ingestUsability, replaceIfUnusable } from '../../../src/core/own-server/unusable-master.js';
-import { isInternalError } from '../../../src/postgres/client/failure.js';
+import { forkError, isInternalError, lacksResources } from '../../../src/postgres/client/failure.js';
 import { poll, rowOf, settingsOfN1 } from '../../support/core-state.js';
 
 const seconds = failoverTimeMs(settingsOfN1) / 1000;
@@ -82,4 +82,24 @@ test('too many clients, a failed login, a start and a timeout are no internal er
   const internal = (codes: string) => codes.split(' ').map((code) => isInternalError({ code }));
   assert.ok(internal('XX000 XX002 58P01 58030 55000 F0000').every(Boolean));
   assert.ok(!internal('53300 53200 28P01 28000 57P03 57014 55P03 3D000 42501 ECONNRESET').some(Boolean));
+});
+
+test("a lack of processes, memory or files counts, but not PostgreSQL's own limits", () => {
+  assert.ok([forkError(), { code: '53200' }, { code: '53000' }].every(lacksResources));
+  assert.ok(
+    ![{ code: '53300' }, { code: '53200', routine: 'LockAcquireExtended' }, { code: '28P01' }].some(
+      lacksResources,
+    ),
+  );
+});
+
+test('a master has still worked after a new session, but not in a new epoch', () => {
+  const keeper = newKeeper(settingsOfN1, 0);
+  const masterOf = (epoch: number) =>
+    newMaster(Object.assign(keeper, { registry: rowOf(epoch, 'n1') }), null, undefined);
+  ingestUsability(keeper, masterOf(1), { kind: 'login-answered' }, null);
+  assert.deepEqual(
+    [1, 2].map((epoch) => masterOf(epoch).usability.hasWorked.has('sessions')),
+    [true, false],
+  );
 });

@@ -4,7 +4,7 @@ import { type FailoverEffect, isProven } from '../../../text/failover-effect.js'
 
 const harmsFollower: readonly FailoverEffect[] = ['following', 'election', 'failover'];
 
-/** `barred`: the servers that reject a login of this node, or whose name it cannot look up. */
+/** `barred`: the servers on which this node's own trial logins fail. */
 export function unfitVoters(
   self: string,
   { faults = [] }: Pick<LoginReport, 'faults'>,
@@ -16,9 +16,7 @@ export function unfitVoters(
   for (const [peer, report] of reports) {
     const cannotFollow =
       report.faults?.some(({ failover }) => harmsFollower.includes(failover)) ||
-      report.failures.some(
-        ({ server, login, isRejected }) => server === self && login === 'replication' && isRejected,
-      );
+      report.failures.some(({ server, login }) => server === self && login === 'replication');
     if (cannotFollow) unfit.add(peer);
   }
   return [...unfit].sort();

@@ -25,6 +25,19 @@ export const uselessMasters: readonly Scenario[] = [
     }),
   ),
   {
+    name: 'L4 only its streams reach a master with sync off',
+    why: 'once it is fenced, the standbys still get its keepalive messages',
+    setting: { nodes: 3, names: '', settings: { keepaliveTimeMs: 20_000, leaseTtlMs: 40_000 } },
+    script(stage) {
+      stage.cluster.network.streamsOnly.add(stage.host('n1'));
+      stage.run(240_000);
+      stage.expect(
+        'a standby is master',
+        standbys.some((name) => stage.isMaster(name)),
+      );
+    },
+  },
+  {
     name: 'I37 the permit is spent, and neither worker nor guard runs',
     why: 'the standbys elect nobody while the server answers',
     setting: installed(),
