@@ -10,7 +10,6 @@ import { linkOf, seenSince, votersOf } from '../links/links.js';
 import { forbidsPromotion } from '../model/plan.js';
 import type { Keeper, Link } from '../model/state.js';
 import { failoverTimeMs, type Voter } from '../model/types.js';
-import { isMarkedAsCopy } from './following.js';
 
 /** The voters on which an election without the master could count, this node included. */
 function usableVoters(k: Keeper): readonly Voter[] {
@@ -34,7 +33,6 @@ export function couldTakeOver(k: Keeper): boolean {
     voters.length >= neededVotes(k) &&
     objectionTo(self, observation, registry) === null &&
     !forbidsPromotion(registry, self.name, observation) &&
-    !isMarkedAsCopy(observation.primaryConninfo) &&
     restriction(registry, new Set(voters.map(({ name }) => name)), false).satisfied
   );
 }
