@@ -10,6 +10,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { skipLoudly } from '../../support/skip.js';
+import { whyNoSystemdAnalyze } from '../../support/systemd-analyze.js';
 
 const deploy = fileURLToPath(new URL('../../../../deploy', import.meta.url));
 const unit = readFileSync(join(deploy, 'pgkeeper.service'), 'utf8');
@@ -47,8 +48,8 @@ test('WatchdogSec is half of the default lease_ttl', () => {
 });
 
 test('systemd finds nothing wrong with the units, the optional line included', (context) => {
-  if (spawnSync('systemd-analyze', ['--version']).status !== 0)
-    return skipLoudly(context, 'no systemd-analyze (apt-get install systemd)');
+  const why = whyNoSystemdAnalyze();
+  if (why !== null) return skipLoudly(context, why);
   const folder = mkdtempSync(join(tmpdir(), 'pgkeeper-unit-'));
   try {
     const path = join(folder, 'pgkeeper.service');

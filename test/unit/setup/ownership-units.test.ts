@@ -16,6 +16,7 @@ import { longestShutdownMs } from '../../../src/settings/settings.js';
 import { ownershipFiles } from '../../../src/setup/units/ownership-units.js';
 import { serverUnit, withOomProtection, withTrackedServer } from '../../../src/setup/units/unit-files.js';
 import { skipLoudly } from '../../support/skip.js';
+import { whyNoSystemdAnalyze } from '../../support/systemd-analyze.js';
 
 const dataDirectory = '/usr/local/pg 100%/"data"';
 const facts = {
@@ -112,8 +113,8 @@ test("an older unit of the server gets protection from the OOM killer, and keeps
 });
 
 test('systemd finds nothing wrong with the units', (context) => {
-  if (spawnSync('systemd-analyze', ['--version']).status !== 0)
-    return skipLoudly(context, 'no systemd-analyze (apt-get install systemd)');
+  const why = whyNoSystemdAnalyze();
+  if (why !== null) return skipLoudly(context, why);
   const units = [server, 'pgkeeper-n2.service', 'pgkeeper-n2-start.socket', 'pgkeeper-n2-handover.service'];
   const { status, stderr } = spawnSync(
     'systemd-analyze',
@@ -124,8 +125,8 @@ test('systemd finds nothing wrong with the units', (context) => {
 });
 
 test('at a shutdown, the stop of the start socket waits for no other unit', (context) => {
-  if (spawnSync('systemd-analyze', ['--version']).status !== 0)
-    return skipLoudly(context, 'no systemd-analyze (apt-get install systemd)');
+  const why = whyNoSystemdAnalyze();
+  if (why !== null) return skipLoudly(context, why);
   // At this log level, verify prints the unit with its implicit dependencies.
   const { stdout } = spawnSync('systemd-analyze', ['verify', join(folder, 'pgkeeper-n2-start.socket')], {
     encoding: 'utf8',
