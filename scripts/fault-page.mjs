@@ -53,6 +53,7 @@ Clients had ${sum(measured.map(({ acknowledged }) => acknowledged))} rows acknow
 ## Method
 
 Every cluster has the commit gate and \`worker_grace\`, unless its case or heading says otherwise. That is 60 s after \`init\`, and otherwise 2 T.
+The cases that wait for its end, or must not reach it, set their own.
 
 Each host is a network namespace with its own address. It runs a PostgreSQL server, its worker and guard, and a client. The client
 writes to the local server whenever that accepts writes, on two sessions, one row per transaction. A master that is cut off therefore

@@ -1,4 +1,5 @@
 /** The master's worker is killed, stalled or restarted, with and without its guard. */
+import { failoverTimeMs } from '../support/failover-cluster.js';
 import { faultSuite, takenOver } from '../support/fault-suite.js';
 import { guardsOf } from '../support/guards.js';
 
@@ -9,7 +10,11 @@ function signalGuards(
   for (const pid of guardsOf(scene.master)) process.kill(pid, signal);
 }
 
-faultSuite('failures of the master’s worker', { nodes: 3, syncNames: 'ANY 1 (n1, n2, n3)' }, (step) => {
+// The worker's absence of 2 T must end within worker_grace.
+const settings = { 'pg_keeper.worker_grace': `${4 * failoverTimeMs}ms` };
+const cluster = { nodes: 3, syncNames: 'ANY 1 (n1, n2, n3)', settings };
+
+faultSuite('failures of the master’s worker', cluster, (step) => {
   step('worker killed and restarted at once', {}, async (scene) => {
     scene.strike();
     await scene.master.worker.kill();
