@@ -34,6 +34,7 @@ export function withEnvironment(jobs, environment) {
  */
 const heavyFaults = [
   'five-hosts',
+  'torn-promotion',
   'nine-hosts',
   'saturation',
   'busy-master',
