@@ -11,12 +11,14 @@ import { systemClock } from '../process/clock.js';
 import { Disk } from '../process/disk/disk.js';
 import { DiskProbe } from '../process/disk/disk-probe.js';
 import { markTimeoutMs } from '../process/disk/frozen-fence.js';
+import { completeForkSegment } from '../process/fork-segment.js';
 import { GuardLink } from '../process/guard/guard-link.js';
 import { LocalServer } from '../process/own-server.js';
 import { PostmasterProgress } from '../process/postmaster-progress.js';
 import { WalTail } from '../process/wal-tail.js';
 import { WatcherReader } from '../process/watcher.js';
 import { runtimePath } from '../terminal/runtime-path.js';
+import { messageOf } from '../text/error-text.js';
 import type { LiveSettings } from './live-settings.js';
 import type { Host } from './worker-host.js';
 
@@ -61,6 +63,10 @@ export function createAdapters(
       connectTimeoutMs: timeoutMs,
       startupTimeoutMs: () => loginTimeoutMs(live.core),
       endsWithinRecord: (poll) => walTail.endsWithinRecord(poll),
+      beforePromotion: () =>
+        completeForkSegment(dataDirectory()).catch((error: unknown) =>
+          logger.warn(`could not verify the first WAL segment of the newest timeline: ${messageOf(error)}`),
+        ),
       warn: (message) => logger.warn(message),
     },
     emit,

@@ -31,6 +31,7 @@ import { type RewindOutcome, rewindTo } from './copy/rewind.js';
 import { markStale } from './copy/stale-mark.js';
 import { endOrphanedRewind, finishSwap, readUnfinished, type Unfinished } from './copy/unfinished-data.js';
 import { forgetHandover, writeFence, writeStandbySignal } from './fence-files.js';
+import { completeForkSegment } from './fork-segment.js';
 import { dropMissingGate } from './gate-library.js';
 import { endAllProcesses, untilKilledHaveExited } from './kill.js';
 import { type KnownNode, knownNodes, rememberNodes } from './known-nodes.js';
@@ -281,6 +282,8 @@ class LocalServerControl implements ServerControl {
       const setting = configuredSettings(this.#data);
       const dropped = programs === undefined ? null : dropMissingGate(this.#data, programs, setting);
       if (dropped !== null) this.#options.onNote?.(dropped);
+      // PostgreSQL itself reports what is wrong with a pg_wal that cannot be read or written.
+      await completeForkSegment(this.#data).catch(() => undefined);
       await protectPendingWal(this.#data, this.#walLimitBytes);
     } else allowMasterAgain(this.#data);
     forgetHandover(this.#data);

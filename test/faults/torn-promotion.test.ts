@@ -1,28 +1,40 @@
-/** A winner is lost between its promotion and its epoch. The others then have a timeline that no cluster state records. */
-import { existsSync } from 'node:fs';
+/** A winner is lost before its epoch has reached the others. They then have a timeline that no cluster state records. */
+import assert from 'node:assert/strict';
+import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import type { TestNode } from '../../src/testbed/cluster.js';
 import { until } from '../../src/testbed/until.js';
+import type { FaultScene } from '../support/fault-scene.js';
 import { takenOver } from '../support/fault-suite.js';
 import { permitSuite } from '../support/permit-faults.js';
 
 const isTornSql = `select from pg_stat_wal_receiver where received_tli = 2 and flushed_lsn > pg_last_wal_replay_lsn() + 50000`;
+const markOf = ({ server }: TestNode) => join(server.dataDirectory, 'promoted');
+
+/** Returns while the winner's server runs recovery_end_command. */
+async function killMaster(scene: FaultScene) {
+  for (const node of scene.standbys) rmSync(markOf(node), { force: true });
+  scene.strike();
+  await scene.killAll(scene.master);
+  const winner = await until(
+    'a standby is promoted',
+    () => scene.standbys.find((node) => existsSync(markOf(node))),
+    30_000,
+    5,
+  );
+  return { winner, others: scene.standbys.filter((node) => node !== winner) };
+}
 
 permitSuite(
   'five nodes from init',
-  // This gives the test time to stop the winner's worker.
   { recovery_end_command: 'touch promoted; sleep 0.3' },
-  (step) =>
+  (step) => {
     step(
       "the master's successor loses power before its epoch, and its WAL ends within a record",
       {},
       async (scene) => {
-        scene.strike();
-        await scene.killAll(scene.master);
-        const isPromoted = () =>
-          scene.standbys.find(({ server }) => existsSync(join(server.dataDirectory, 'promoted')));
-        const winner = await until('a standby is promoted', isPromoted, 30_000, 5);
+        const { winner, others } = await killMaster(scene);
         winner.worker.freeze();
-        const others = scene.standbys.filter((node) => node !== winner);
         const tear = async () => {
           const torn = await Promise.all(others.map(({ server }) => server.poll(isTornSql)));
           if (torn.every((rows) => rows.length > 0)) return true;
@@ -34,6 +46,33 @@ permitSuite(
         await scene.powerOff(winner);
         return takenOver(scene, ['master-ready']);
       },
-    ),
+    );
+
+    step(
+      "the master's successor loses power while it sends the first segment of its timeline",
+      {},
+      async (scene) => {
+        const { server } = scene.master;
+        await server.query(
+          `select pg_switch_wal(), pg_logical_emit_message(true, 'test', repeat('x', 12000000))`,
+        );
+        const [old] = await server.query('select left(pg_walfile_name(pg_current_wal_lsn()), 8) as timeline');
+        const hasNewSegment = (node: TestNode) =>
+          readdirSync(join(node.server.dataDirectory, 'pg_wal')).some(
+            (name) => name.length === 24 && name.slice(0, 8) > old?.['timeline'],
+          );
+        const { winner, others } = await killMaster(scene);
+        await scene.hosts.whileThrottled(winner.name, null, '40mbit', async () => {
+          await until('the others receive the new segment', () => others.every(hasNewSegment), 10_000, 10);
+          await scene.powerOff(winner);
+        });
+        // One of them must also start again with that segment.
+        others[0]?.server.kill();
+        const expected = await takenOver(scene, ['master-ready']);
+        for (const node of others) assert.doesNotMatch(node.server.log(), /PANIC/);
+        return expected;
+      },
+    );
+  },
   { nodes: 5, clientSlowdown: 10 },
 );

@@ -224,7 +224,7 @@ async function promote(
   session: SessionContext,
   { conninfo, names }: Extract<Command, { kind: 'promote' }>,
 ): Promise<Answer> {
-  await requireRecovery(session);
+  await Promise.all([requireRecovery(session), session.beforePromotion?.()]);
   if (names !== null) await alterSystem(session, 'synchronous_standby_names', names);
   await alterSystem(session, 'primary_conninfo', conninfo);
   await alterSystem(session, 'wal_retrieve_retry_interval', shortRetryInterval);

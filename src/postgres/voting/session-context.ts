@@ -31,6 +31,7 @@ export interface SessionContext {
   readonly witness: WitnessKey | null;
   /** Whether an incomplete WAL record is known to be all that the server has left to replay. */
   readonly endsWithinRecord: (poll: Observation) => boolean;
+  readonly beforePromotion?: (() => Promise<void>) | undefined;
   readonly couldTakeOver: () => boolean;
   readonly leaseTtlMs: () => number;
   readonly applicationName: () => string;

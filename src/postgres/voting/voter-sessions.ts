@@ -35,6 +35,8 @@ export interface SessionOptions {
   readonly startupTimeoutMs: () => number;
   /** Whether an incomplete WAL record is all that the local server has left to replay. */
   readonly endsWithinRecord: (poll: Observation) => boolean;
+  /** Prepares the local server's files. Never rejects. */
+  readonly beforePromotion?: () => Promise<void>;
   readonly warn?: (message: string) => void;
 }
 
@@ -154,6 +156,7 @@ export class PostgresVoterSessions implements VoterSessions {
       ownName: this.#options.nodeName,
       witness,
       endsWithinRecord: conninfo === null ? this.#options.endsWithinRecord : remoteWalTail(target),
+      beforePromotion: this.#options.beforePromotion,
       couldTakeOver: () => this.#couldTakeOver,
       leaseTtlMs: this.#options.leaseTtlMs,
       applicationName: () => this.#applicationName(witness),

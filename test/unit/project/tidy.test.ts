@@ -217,6 +217,8 @@ function writesOf(text: string): string {
 
 /** The files that write without src/process/files, and with what. */
 const otherWrites: Readonly<Record<string, string>> = {
+  // It writes in place, and syncs.
+  'src/process/fork-segment.ts': 'open',
   // These write nothing that is needed after a boot.
   'src/setup/restore-copy/command.ts': 'writeFile',
   'src/setup/install-units/install-units.ts': 'mkdir rm writeFile',
