@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { discardClient } from '../../src/postgres/client/connect.js';
 import type { TestNode } from '../../src/testbed/cluster.js';
 import { until } from '../../src/testbed/until.js';
 import type { FaultScene } from '../support/fault-scene.js';
@@ -35,15 +36,24 @@ permitSuite(
       async (scene) => {
         const { winner, others } = await killMaster(scene);
         winner.worker.freeze();
+        const session = await winner.server.connect();
+        await until(
+          'the winner is writable',
+          async () => !(await session.query('select where pg_is_in_recovery()')).rowCount,
+          3000,
+          10,
+        );
+        await session.query('checkpoint; begin');
         const tear = async () => {
           const torn = await Promise.all(others.map(({ server }) => server.poll(isTornSql)));
           if (torn.every((rows) => rows.length > 0)) return true;
-          // The WAL writer flushes only whole pages of this.
-          await winner.server.query(`select pg_logical_emit_message(false, 'test', repeat('x', 2000000))`);
+          // The WAL writer flushes only whole pages of an open transaction.
+          await session.query(`select pg_logical_emit_message(false, 'test', repeat('x', 2000000))`);
           return false;
         };
         await until('the WAL of the others ends within a record', tear, 4000, 400);
         await scene.powerOff(winner);
+        discardClient(session);
         return takenOver(scene, ['master-ready']);
       },
     );

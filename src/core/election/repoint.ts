@@ -14,6 +14,7 @@ import {
   forksBefore,
   hasUnrecordedPromotion,
   isComparable,
+  isOtherHistory,
   isSettled,
   type LogEnd,
   logEndOf,
@@ -187,7 +188,9 @@ function settle(k: Keeper, turn: Turn, e: Election, frozen: number): void {
   const unserved = [...e.frozen].filter((name) =>
     isOnEarlierTimeline(k, name)
       ? !isKnownToFollow(k, name)
-      : hasUnrecordedPromotion(observation) && !isServed(observation, name),
+      : hasUnrecordedPromotion(observation) &&
+        !isServed(observation, name) &&
+        !hasSameEnd(k, name, observation),
   );
   if (awaitsStreams(k, turn, e, unserved, 2 * repointTimeoutMs)) return;
   // A node whose WAL cannot be compared with this one's may have anything, so it does not count.
@@ -218,6 +221,20 @@ function settle(k: Keeper, turn: Turn, e: Election, frozen: number): void {
   });
   e.judgedBy = registry;
   enterPhase(k, e, firstPromotionPhase(k, e));
+}
+
+/**
+ * True if the node's WAL ends where this one's does. If both have only the beginning of their timeline's first
+ * segment, this server can serve that timeline to nobody before its promotion (P53).
+ */
+function hasSameEnd(k: Keeper, name: string, ours: Observation): boolean {
+  const theirs = linkOf(k, name)?.observation;
+  return (
+    theirs?.timeline === ours.timeline &&
+    theirs.received === ours.received &&
+    isSettled(theirs) &&
+    !isOtherHistory(theirs, ours)
+  );
 }
 
 /**
