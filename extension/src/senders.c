@@ -156,8 +156,8 @@ identify(PermittedSender *sender)
 		return false;
 	/* pg_stat_replication shows an IPv6 address without its zone. */
 	address[strcspn(address, "%")] = '\0';
-	strlcpy(sender->address, address, sizeof(sender->address));
-	strlcpy(sender->name, status->st_appname, sizeof(sender->name));
+	snprintf(sender->address, sizeof(sender->address), "%s", address);
+	snprintf(sender->name, sizeof(sender->name), "%s", status->st_appname);
 	return true;
 }
 
