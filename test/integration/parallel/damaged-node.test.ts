@@ -80,6 +80,7 @@ cluster.step('data that cannot be moved stay, until --remove-old', async () => {
 });
 
 cluster.step('a switchover names the base backups that it ends', async () => {
+  await until('n1 is ready', () => cluster.run(master, 'switchover', 'n1', '--dry-run'));
   const source = `${master.server.conninfo('pgkeeper')} passfile=${join(cluster.folder, 'pgpass')}`;
   writeFileSync(join(cluster.folder, 'pgpass'), readFileOrEmpty(cluster.passfile), { mode: 0o600 });
   const args = ['-d', source, '-D', '-', '-Ft', '-Xnone', '-cfast', '--max-rate=32k'];

@@ -222,8 +222,8 @@ describe('a second site', { concurrency: false }, () => {
       await until(code, async () => (await server(name).poll(sql, [code, name])).length === 1, 60_000, 500);
     }
     const { out } = await pgkeeper(['check', '--json', '-d', conninfo('r3')]);
-    assert.deepEqual(out.match(/\w+ was removed by a take-over.{23}/g), [
-      'n1 was removed by a take-over, but answers as master',
+    assert.deepEqual(out.match(/\w+ was removed as lost.{23}/g), [
+      'n1 was removed as lost, but answers as master',
     ]);
     await on('n1', ['del-replica', 'r3']);
   });
