@@ -57,6 +57,7 @@ PermitShmemInit(void)
 		pg_atomic_init_u64(&permit->leased_until, 0);
 		pg_atomic_init_u64(&permit->polled_at, 0);
 		pg_atomic_init_u64(&permit->declined_at, 0);
+		pg_atomic_init_u64(&permit->attended_at, 0);
 		pg_atomic_init_u64(&permit->starved_at, 0);
 		permit->lock = &GetNamedLWLockTranche(PERMIT_NAME)->lock;
 	}

@@ -66,6 +66,8 @@ typedef struct Permit
 	/* The last poll of a standby's worker that could take over, and of one that could not. */
 	pg_atomic_uint64 polled_at;
 	pg_atomic_uint64 declined_at;
+	/* The last poll of a master's worker. */
+	pg_atomic_uint64 attended_at;
 	/* When the worker, which had no lease, last lacked CPU time. */
 	pg_atomic_uint64 starved_at;
 

@@ -166,6 +166,13 @@ show_version(void)
 	return "5";
 }
 
+static bool
+is_poll_of(const char *prefix)
+{
+	return IsTransactionState() && strncmp(application_name, prefix, strlen(prefix)) == 0 &&
+		GateIsPgkeeperSession();
+}
+
 /*
  * Every poll of a worker reads this state, so it shows the watcher that a
  * standby's worker runs.  That worker sets poll_in_pause if it could not take
@@ -174,10 +181,9 @@ show_version(void)
 static const char *
 show_gate_state(void)
 {
-	static const char prefix[] = "pgk standby:";
-
-	if (IsTransactionState() &&
-		strncmp(application_name, prefix, strlen(prefix)) == 0 && GateIsPgkeeperSession())
+	if (is_poll_of("pgk master:"))
+		pg_atomic_write_u64(&permit->attended_at, GateNow());
+	else if (is_poll_of("pgk standby:"))
 		pg_atomic_write_u64(poll_in_pause ? &permit->declined_at : &permit->polled_at, GateNow());
 	return GateShowState();
 }

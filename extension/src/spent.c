@@ -51,6 +51,13 @@ has_no_successor(int failover_ms)
 		(int64) pg_atomic_read_u64(&permit->polled_at) <= since + failover_ms / 2;
 }
 
+/* A worker that has its votes may be unable to reach the gate.  It decides whether a standby is better off. */
+static bool
+is_attended(int failover_ms)
+{
+	return GateNow() < pg_atomic_read_u64(&permit->attended_at) + failover_ms;
+}
+
 /* The signal comes first, because the disk may hang.  The postmaster gives its children 5 s. */
 static void
 end_server(void)
@@ -77,6 +84,7 @@ EndServerIfSpent(int failover_ms, int ran_ms)
 	static int64 spent_ms = 0;
 
 	spent_ms = PermitIsSpent() && !GateHasLease() ? spent_ms + ran_ms : 0;
-	if (spent_ms >= failover_ms && !has_no_successor(failover_ms) && !is_shutting_down())
+	if (spent_ms >= failover_ms && !is_attended(failover_ms) && !has_no_successor(failover_ms) &&
+		!is_shutting_down())
 		end_server();
 }

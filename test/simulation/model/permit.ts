@@ -17,6 +17,7 @@ export class PermitModel {
   #renewedAt = Number.NEGATIVE_INFINITY;
   #polledAt = Number.NEGATIVE_INFINITY;
   #declinedAt = Number.NEGATIVE_INFINITY;
+  #attendedAt = Number.NEGATIVE_INFINITY;
   #isSignalled = false;
   #spentMs = 0;
   #written = 0;
@@ -94,10 +95,11 @@ export class PermitModel {
     );
   }
 
-  poll(isOfStandby: boolean, couldTakeOver: boolean): PermitState {
+  poll(isOfMaster: boolean, isOfStandby: boolean, couldTakeOver: boolean): PermitState {
     const { nowMs, hasLease } = this.#gate;
     if (isOfStandby && couldTakeOver && pauseOf(this.#server.row) === null) this.#polledAt = nowMs;
     else if (isOfStandby) this.#declinedAt = nowMs;
+    else if (isOfMaster) this.#attendedAt = nowMs;
     const state = this.#terms === null ? 'none' : this.#isSpent ? 'spent' : hasLease ? 'ready' : 'in-use';
     const isCounting = state === 'in-use' && this.#unattendedMs > 0;
     return {
@@ -135,7 +137,12 @@ export class PermitModel {
     if (this.isValid) this.#count(ranMs, this.#polledAt >= before);
     this.#spentMs = this.isSpent ? this.#spentMs + ranMs : 0;
     const hasNoSuccessor = this.#declinedAt > nowMs - waitMs && this.#polledAt <= nowMs - waitMs / 2;
-    if (this.isSpent && this.#spentMs >= waitMs && !hasNoSuccessor && this.#gate.mistake !== 'never-ends') {
+    if (
+      this.isSpent &&
+      Math.min(this.#spentMs, nowMs - this.#attendedAt) >= waitMs &&
+      !hasNoSuccessor &&
+      this.#gate.mistake !== 'never-ends'
+    ) {
       server.standbySignal = true;
       return server.crash('ended by its watcher');
     }

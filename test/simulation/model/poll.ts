@@ -52,9 +52,9 @@ function forkPointOf({ branch, end }: Server, registry: Registry | null): Lsn | 
   return position === null ? undefined : toLsn(position);
 }
 
-function gateOf({ server: { gate }, isOfStandby, couldTakeOver }: Session): Observation['gate'] {
+function gateOf({ server: { gate }, isOfMaster, isOfStandby, couldTakeOver }: Session): Observation['gate'] {
   if (gate === null) return undefined;
-  const permit = gate.knowsPermits ? gate.permit.poll(isOfStandby, couldTakeOver) : undefined;
+  const permit = gate.knowsPermits ? gate.permit.poll(isOfMaster, isOfStandby, couldTakeOver) : undefined;
   return { state: gate.state, run: gate.run, permit };
 }
 

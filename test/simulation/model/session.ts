@@ -18,6 +18,7 @@ export class Session {
   fenced = false;
   rejoining = false;
   isOfStandby = false;
+  isOfMaster = false;
   couldTakeOver = false;
   configuration: Configuration;
   alive = true;

@@ -127,6 +127,7 @@ class VoterSession {
     if (pending.command.kind === 'observe') {
       session.fenced = server.kind === 'node' && this.#model.fenced;
       session.isOfStandby = this.#model.isOfStandby;
+      session.isOfMaster = this.#model.isOfMaster;
       session.couldTakeOver = pending.couldTakeOver;
       session.rejoining = session.fenced && this.#model.rejoining;
     }
@@ -205,6 +206,7 @@ export class SessionsModel implements VoterSessions {
   fenced = false;
   rejoining = false;
   isOfStandby = false;
+  isOfMaster = false;
   couldTakeOver = false;
 
   /** Whether the worker still counts on a session that a reset has ended on the server's side. */
@@ -227,6 +229,7 @@ export class SessionsModel implements VoterSessions {
     this.couldTakeOver = couldTakeOver;
     this.fenced = fencedStates.includes(state);
     this.isOfStandby = state.startsWith('standby:');
+    this.isOfMaster = state.startsWith('master:');
     this.rejoining = state === 'rejoining';
   }
 
