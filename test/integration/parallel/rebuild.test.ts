@@ -51,7 +51,20 @@ cluster.step('the command works from another standby, and shows the progress', a
   mark();
   await until('all nodes vote', () => cluster.run(other, 'rebuild', standby.name, '--dry-run'));
   assert.deepEqual(await master.server.query('table pgkeeper.rebuilds'), []);
-  const { code, text } = await cluster.attempt(other, 'rebuild', standby.name, '--yes');
+  // The copy waits for its checkpoint. Otherwise it may end between two reports of its progress.
+  const [checkpointer] = await master.server.query(
+    `select pid from pg_stat_activity where backend_type = 'checkpointer'`,
+  );
+  process.kill(checkpointer?.['pid'], 'SIGSTOP');
+  const rebuilding = cluster.attempt(other, 'rebuild', standby.name, '--yes');
+  const sql = `select pg_sleep(1.5) from pgkeeper.rebuilds where detail like 'copying %'`;
+  await until(
+    'the copy is reported',
+    async () => (await master.server.query(sql)).length > 0,
+    30_000,
+    200,
+  ).finally(() => process.kill(checkpointer?.['pid'], 'SIGCONT'));
+  const { code, text } = await rebuilding;
   assert.equal(code, 0, text);
   assert.match(text, /no other node can become master.*n1: copying .* n1 streams again/);
   assert.equal(isMarked(), false);
