@@ -198,7 +198,9 @@ ${eachReader((label) => `http-request return status 404 if { srv_is_up(alive/${l
     # While no node answers /primary, the last one that did is the master, unless it has stepped down.
 ${each((label, node) => `http-request set-var(txn.kept) var(proc.master) if { nbsrv(primary) eq 0 } { var(proc.master) -m str -- ${label} } { var(proc.stays${numberOf(node)}) -m int 1 }`)}
     # If none has since the start of HAProxy, it is the only one whose worker says that it stays.
-    http-request set-var(txn.staying) int(0) if { nbsrv(primary) eq 0 } !{ var(proc.master) -m found }
+    # All workers get 500 ms for their first answer.
+    http-request set-var(proc.started) date(0,ms) unless { var(proc.started) -m found }
+    http-request set-var(txn.staying) int(0) if { nbsrv(primary) eq 0 } !{ var(proc.master) -m found } { date(0,ms),sub(proc.started) ge 500 }
 ${each((_, node) => `http-request set-var(txn.staying) var(txn.staying),add(1) if { var(proc.stays${numberOf(node)}) -m int 1 }`)}
 ${each((label, node) => `http-request set-var(txn.kept) str(${label}) if { var(txn.staying) -m int 1 } { var(proc.stays${numberOf(node)}) -m int 1 }`)}
 ${each((label) => `http-request set-var(proc.master) var(txn.kept) if { var(txn.staying) -m int 1 } { var(txn.kept) -m str -- ${label} } { srv_is_up(kept/${label}) }`)}

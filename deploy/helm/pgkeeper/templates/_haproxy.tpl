@@ -118,7 +118,9 @@ frontend judge
     http-request set-var(txn.kept) var(proc.master) if { nbsrv(primary) eq 0 } { var(proc.master) -m str -- {{ . }} } { var(proc.stays{{ add1 $i }}) -m int 1 }
     {{- end }}
     # If none has since the start of HAProxy, it is the only one whose worker says that it stays.
-    http-request set-var(txn.staying) int(0) if { nbsrv(primary) eq 0 } !{ var(proc.master) -m found }
+    # All workers get 500 ms for their first answer.
+    http-request set-var(proc.started) date(0,ms) unless { var(proc.started) -m found }
+    http-request set-var(txn.staying) int(0) if { nbsrv(primary) eq 0 } !{ var(proc.master) -m found } { date(0,ms),sub(proc.started) ge 500 }
     {{- range $i, $_ := $nodes }}
     http-request set-var(txn.staying) var(txn.staying),add(1) if { var(proc.stays{{ add1 $i }}) -m int 1 }
     {{- end }}
