@@ -68,31 +68,38 @@ async function startLoad(
     90_000,
     250,
   );
-  for (let open = 0; open < clients; ) {
-    const more = Math.min(clientsPerProcess, clients - open);
-    open += more;
-    const args = [
-      '-n',
-      '-c',
-      `${more}`,
-      '-T',
-      '600',
-      '-f',
-      '-',
-      `${server.conninfo()} application_name=${name}`,
-    ];
-    // A thread of pgbench waits for each login, so every client needs its own.
-    const reconnects = kind === 'logins' ? ['-C', '-j', `${more}`] : [];
-    const child = spawn('taskset', ['--cpu-list', freeCores, ...onHost, pgbench, ...reconnects, ...args], {
-      stdio: ['pipe', 'ignore', 'ignore'],
-    });
-    children.push(child);
-    child.stdin.end(scripts[kind]);
-    const areOpen = async () => {
-      assert.deepEqual(await server.poll(countSql, [name]), [{ count: open }]);
-      return true;
-    };
-    if (kind !== 'logins') await until(`${open} sessions are open`, areOpen, 90_000, 250);
+  // A master that stays under the load may take no further login in time.
+  const counter = await server.connect();
+  counter.on('error', () => undefined);
+  try {
+    for (let open = 0; open < clients; ) {
+      const more = Math.min(clientsPerProcess, clients - open);
+      open += more;
+      const args = [
+        '-n',
+        '-c',
+        `${more}`,
+        '-T',
+        '600',
+        '-f',
+        '-',
+        `${server.conninfo()} application_name=${name}`,
+      ];
+      // A thread of pgbench waits for each login, so every client needs its own.
+      const reconnects = kind === 'logins' ? ['-C', '-j', `${more}`] : [];
+      const child = spawn('taskset', ['--cpu-list', freeCores, ...onHost, pgbench, ...reconnects, ...args], {
+        stdio: ['pipe', 'ignore', 'ignore'],
+      });
+      children.push(child);
+      child.stdin.end(scripts[kind]);
+      const areOpen = async () => {
+        assert.deepEqual((await counter.query(countSql, [name])).rows, [{ count: open }]);
+        return true;
+      };
+      if (kind !== 'logins') await until(`${open} sessions are open`, areOpen, 90_000, 250);
+    }
+  } finally {
+    void counter.end().catch(() => undefined);
   }
 }
 
