@@ -192,6 +192,9 @@ begin
     -- since version 0.7.0
     case when to_regclass('pgkeeper.backups') is not null
       then 'grant select, insert, update, delete on pgkeeper.backups to %1$s' end,
+    -- since version 0.8.0
+    case when to_regclass('pgkeeper.restore_tests') is not null
+      then 'grant select, insert, update, delete on pgkeeper.backup_requests, pgkeeper.restore_tests to %1$s' end,
     'grant usage, select, update on all sequences in schema pgkeeper to %1$s',
     'grant execute on all functions in schema pgkeeper to %1$s',
 

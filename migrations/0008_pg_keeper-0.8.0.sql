@@ -4,10 +4,63 @@
 
 set local search_path = pg_catalog, pg_temp;
 
+create table pgkeeper.backup_requests (
+  type     text        not null,
+  asked_at timestamptz not null,
+  constraint backup_requests_pkey primary key (type),
+  constraint backup_requests_type_check check (type in ('full', 'incr'))
+) with (vacuum_truncate = off);
+
+create table pgkeeper.restore_tests (
+  started_at        timestamptz not null default date_trunc('milliseconds', clock_timestamp()),
+  ended_at          timestamptz,
+  duration          interval    generated always as (ended_at - started_at) stored,
+  node              text        not null,
+  state             text        not null default 'running',
+  backup            text,
+  detail            text        not null default '',
+  changed_at        timestamptz not null default clock_timestamp(),
+  system_identifier bigint      not null,
+  constraint restore_tests_pkey primary key (started_at),
+  constraint restore_tests_state_check check (state in ('running', 'passed', 'failed', 'interrupted'))
+) with (vacuum_truncate = off);
+
+create unique index restore_tests_running on pgkeeper.restore_tests (state) where state = 'running';
+
 create or replace function pgkeeper.version() returns text
 language sql immutable parallel safe
 set search_path = pg_catalog, pg_temp
 as $$ select '0.8.0'::text $$;
+
+create or replace function pgkeeper.backup(type text default 'incr') returns timestamptz
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+set lock_timeout = '10s'
+as $$
+declare
+  done  text;
+  asked timestamptz := date_trunc('milliseconds', clock_timestamp());
+begin
+  done := pgkeeper.begin_change('backup', null);
+  if done is not null then
+    return done::timestamptz;
+  end if;
+  if backup.type is null or backup.type not in ('full', 'incr') then
+    raise exception 'backup: the type must be full or incr' using errcode = 'invalid_parameter_value';
+  end if;
+  if coalesce(current_setting('pg_keeper.backup_command', true), '') = '' and exists (
+    select from pg_stat_activity a where a.application_name = 'pgkeeper logins' and strpos(a.query, '["no-backups"]') > 0) then
+    raise exception 'backup: pg_keeper.backup_command is not set, so nothing takes backups'
+      using errcode = 'object_not_in_prerequisite_state', hint = 'Set it with pgkeeper set; see docs/backups.md.';
+  end if;
+  -- A backup matters most while the standbys are down.
+  perform pgkeeper.give_way();
+  insert into pgkeeper.backup_requests values (backup.type, asked)
+    on conflict on constraint backup_requests_pkey do update set asked_at = asked;
+  perform pg_notify('pgkeeper', 'backup');
+  return asked;
+end
+$$;
 
 create or replace function pgkeeper.diagnosis(wait boolean) returns jsonb
 language plpgsql volatile security definer
@@ -58,6 +111,99 @@ begin
     from pgkeeper.cluster_state c);
 end
 $$;
+
+comment on table pgkeeper.backup_requests is 'The last request of pgkeeper.backup for each type. The runs are in pgkeeper.backups.';
+
+comment on column pgkeeper.backup_requests.type is 'full or incr.';
+
+comment on column pgkeeper.backup_requests.asked_at is 'When the request was made.';
+
+comment on table pgkeeper.restore_tests is 'The runs of pgkeeper restore test, which pg_keeper.restore_test_every schedules.';
+
+comment on column pgkeeper.restore_tests.started_at is 'When the test started, by the clock of the master.';
+
+comment on column pgkeeper.restore_tests.ended_at is 'When the test ended.';
+
+comment on column pgkeeper.restore_tests.duration is 'How long the restore, the replay and the verification took.';
+
+comment on column pgkeeper.restore_tests.node is 'Name of the node that ran the test.';
+
+comment on column pgkeeper.restore_tests.state is 'running, then passed, failed or interrupted. An interruption is no failure.';
+
+comment on column pgkeeper.restore_tests.backup is 'The label of the backup of pgBackRest that has passed.';
+
+comment on column pgkeeper.restore_tests.detail is 'What was verified, or the reason for the state.';
+
+comment on column pgkeeper.restore_tests.changed_at is 'When the test last reported.';
+
+comment on column pgkeeper.restore_tests.system_identifier is 'That of the cluster. A major upgrade changes it, and earlier rows then do not count.';
+
+comment on function pgkeeper.backup(text) is
+  'Requests a backup of the type full or incr, and does not wait. It is the first row of pgkeeper.backups from the returned time on.';
+
+revoke all on function pgkeeper.backup(text) from public;
+
+-- Roles that may use an old object of the kind may use the new one.
+do $do$
+declare
+  given record;
+begin
+  for given in
+    select pg_catalog.format('grant %s on %s %s to %I', x.privilege_type, n.kind, n.made, r.rolname) as statement
+    from (values ('table', 'pgkeeper.backup_requests', 'pgkeeper.requests'),
+                 ('table', 'pgkeeper.restore_tests', 'pgkeeper.backups'),
+                 ('function', 'pgkeeper.backup(text)', 'pgkeeper.switchover(text)')) as n(kind, made, alike)
+    cross join lateral (
+      select c.relacl as acl, c.relowner as owner from pg_catalog.pg_class c
+        where c.oid = case when n.kind <> 'function' then pg_catalog.to_regclass(n.alike) end
+      union all
+      select p.proacl, p.proowner from pg_catalog.pg_proc p
+        where p.oid = case when n.kind = 'function' then pg_catalog.to_regprocedure(n.alike) end) old
+    cross join lateral pg_catalog.aclexplode(old.acl) x
+    join pg_catalog.pg_roles r on r.oid = x.grantee
+    where x.grantee <> old.owner
+  loop
+    execute given.statement;
+  end loop;
+end
+$do$;
+
+do $do$
+declare
+  in_use boolean := exists (select from pgkeeper.node_info);
+  given  record;
+begin
+  for given in
+    with schemas as (select * from pg_namespace n where n.nspname in ('pgkeeper', 'pgkeeper_migrations')),
+    objects (type, name, schema, owner, acl) as (
+      select 'n', 'schema ' || s.oid::regnamespace::text, s.oid, s.nspowner, s.nspacl from schemas s
+      union all
+      select case c.relkind when 'S' then 'S' else 'r' end,
+          case c.relkind when 'S' then 'sequence ' else 'table ' end || c.oid::regclass::text, s.oid, c.relowner, c.relacl
+        from schemas s join pg_class c on c.relnamespace = s.oid
+      union all
+      select 'f', 'function ' || p.oid::regprocedure::text, s.oid, p.proowner, p.proacl
+        from schemas s join pg_proc p on p.pronamespace = s.oid)
+    select case a.grantee when 0 then 'public' else a.grantee::regrole::text end as grantee,
+        array_agg(format('%s on %s', a.privilege_type, o.name)) as rights
+      from objects o, aclexplode(o.acl) a
+      where a.grantee <> o.owner and o.name in ('table pgkeeper.backup_requests', 'table pgkeeper.restore_tests', 'function pgkeeper.backup(text)')
+        and case a.grantee when 0 then true else not has_function_privilege(a.grantee, 'pg_promote(boolean, integer)', 'execute') end
+        and not (in_use and (a.privilege_type in ('SELECT', 'EXECUTE') or o.type = 'n' and a.privilege_type = 'USAGE'))
+        and exists (
+          select from pg_default_acl d, aclexplode(d.defaclacl) x
+          where d.defaclrole in (select e.owner from objects e) and d.defaclnamespace in (0, o.schema)
+            and d.defaclobjtype::text = o.type and x.grantee = a.grantee and x.privilege_type = a.privilege_type)
+      group by a.grantee
+  loop
+    execute (select string_agg(format('revoke %s from %s cascade', r, given.grantee), '; ') from unnest(given.rights) r);
+    if in_use then
+      raise warning 'role % could change the objects of pgkeeper through default privileges; those rights are revoked', given.grantee
+        using hint = 'Review pgkeeper.settings. If that role needs the rights, grant them again.';
+    end if;
+  end loop;
+end
+$do$;
 
 -- Down Migration
 
@@ -116,3 +262,9 @@ begin
     from pgkeeper.cluster_state c);
 end
 $$;
+
+drop function pgkeeper.backup(text);
+
+drop table pgkeeper.restore_tests;
+
+drop table pgkeeper.backup_requests;

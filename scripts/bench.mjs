@@ -11,10 +11,13 @@ const runs = (cases) =>
 if (runs(/\bapplications\b/)) await Programs.prepare(['applications']);
 compile();
 build();
-// That test names Patroni and etcd.
+// Those tests name Patroni, etcd and pgBackRest.
 const programs = await Programs.prepare(
   ['mainPaths'],
-  runs(/\bpeers\b/) ? [{ name: 'integration/parallel/from-patroni' }] : [],
+  [
+    ...(runs(/\bpeers\b/) ? [{ name: 'integration/parallel/from-patroni' }] : []),
+    ...(runs(/\b(restore|restoretest|archive)\b/) ? [{ name: 'integration/parallel/restore-test' }] : []),
+  ],
 );
 // The commit gate needs the server's headers.
 if (given.includes('--bin'))

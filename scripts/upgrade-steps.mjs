@@ -18,6 +18,9 @@ const privilegesLike = {
 
 /** New objects that get the privileges of another object than their kind's. */
 const usersLike = {
+  'pgkeeper.backup_requests': 'pgkeeper.requests',
+  'pgkeeper.restore_tests': 'pgkeeper.backups',
+  'pgkeeper.backup(text)': 'pgkeeper.switchover(text)',
   'pgkeeper.rebuilds': 'pgkeeper.requests',
   'pgkeeper.rebuild(text)': 'pgkeeper.switchover(text)',
   'pgkeeper.check_rebuild(text)': 'pgkeeper.switchover(text)',

@@ -8,6 +8,7 @@ import { addSettingsOptions, loadRequestOf } from '../cluster/connection/setting
 import { useRightsOfUsers } from '../process/files/user-rights.js';
 import type { Finish } from '../terminal/exit-codes.js';
 import { programVersion } from '../terminal/version.js';
+import { addBackup } from './backup-command.js';
 import { addConnectionOptions, addWaitOptions } from './connection-flags.js';
 import { addCompletion, addHelp, addMan, addVersion, configureHelp } from './help.js';
 import { addPassword } from './password-command.js';
@@ -48,6 +49,7 @@ function addCommands(program: Command, finish: Finish): void {
   program.commandsGroup('Planned work:');
   addPlannedWork(program, finish);
   addSet(program, finish);
+  addBackup(program, finish);
   addPassword(program, finish);
 
   program.commandsGroup('Emergencies:');

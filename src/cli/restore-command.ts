@@ -3,15 +3,22 @@ import { Argument, type Command, Option } from 'commander';
 import type { Finish } from '../terminal/exit-codes.js';
 import { collectOption } from './standby-commands.js';
 
+function target(flags: string, description: string): Option {
+  const option = new Option(flags, description);
+  const all = ['targetTime', 'beforeXid', 'targetName', 'targetLsn'];
+  return option.conflicts(all.filter((name) => name !== option.attributeName()));
+}
+
 export function addRestore(program: Command, finish: Finish): void {
   program
     .command('restore')
-    .summary('Open or close a read-only copy of a past moment')
+    .summary('Open a read-only copy of a past moment, or test a restore')
     .description(
       '"open" restores a backup beside a node, and starts it as a read-only copy of a past moment. "close" ' +
-        "removes the copy. The cluster keeps running. Run it on the node's host.",
+        'removes the copy. "test" restores the newest backup, verifies it and removes it. The cluster keeps running. ' +
+        "Run it on the node's host.",
     )
-    .addArgument(new Argument('<step>', 'what to do').choices(['open', 'close']))
+    .addArgument(new Argument('<step>', 'what to do').choices(['open', 'close', 'test']))
     .addOption(
       new Option(
         '-D, --data-directory <dir>',
@@ -20,7 +27,21 @@ export function addRestore(program: Command, finish: Finish): void {
         .env('PGDATA')
         .makeOptionMandatory(),
     )
-    .option('--target-time <time>', 'the moment to open; in UTC unless it has an offset (default: now)')
+    .addOption(
+      target(
+        '--target-time <time>',
+        'the moment to open; in UTC unless it has a zone (default: all that the archive has)',
+      ),
+    )
+    .addOption(target('--before-xid <id>', 'open the moment before this transaction committed'))
+    .addOption(target('--target-name <name>', 'open this point of pg_create_restore_point()'))
+    .addOption(target('--target-lsn <lsn>', 'open the WAL before this position'))
+    .addOption(
+      new Option(
+        '--backup <label>',
+        "pgBackRest's backup to begin with (default: the newest before the target)",
+      ).conflicts('fromBackup'),
+    )
     .option(
       '--from-backup <command>',
       'shell command that restores a backup into %d (default: pgBackRest, as in archive_command)',

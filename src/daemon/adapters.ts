@@ -35,6 +35,7 @@ export function createAdapters(
   live: LiveSettings,
   { isServing, isMaster, isStarved }: Readonly<Record<'isServing' | 'isMaster' | 'isStarved', () => boolean>>,
   emit: Emit,
+  onPayload: (payload: string) => void,
 ): Adapters {
   const { nodeName, ownConninfo } = live.settings;
   const timeoutMs = (): number => pollTimeoutMs(live.core);
@@ -97,7 +98,7 @@ export function createAdapters(
       warn: (message) => logger.warn(message),
     }),
     watcher: new WatcherReader(),
-    notifications: new PostgresNotifications(ownConninfo, timeoutMs, emit),
+    notifications: new PostgresNotifications(ownConninfo, timeoutMs, emit, onPayload),
     server,
   };
   return { ports, server, disk, diskProbe };

@@ -127,6 +127,7 @@ export class Daemon {
       this.#live,
       { isServing: () => this.#situation.isServing, isMaster: () => this.#situation.isMaster, isStarved },
       emit,
+      (payload) => this.#jobs.onNotification(payload),
     );
     this.#diskProbe = diskProbe;
     const warming = targetWarming(

@@ -6,6 +6,7 @@
 import type { ReasonRecord } from '../core/model/reasons.js';
 import { hasZones } from '../core/model/zones.js';
 import { formatZoneNotice } from '../postgres/reports/zone-notice.js';
+import { backupPayload } from '../postgres/upkeep/backups.js';
 import { dryRunEpoch } from '../postgres/voting/dry-run.js';
 import { staleNotice } from '../postgres/voting/stale-notice.js';
 
@@ -46,6 +47,7 @@ export class JobList {
     const { masterLeaves, nodes } = now.view;
     slots.show(before, now);
     this.parts.backups.onSituation(before, now);
+    this.parts.restoreTests.review();
     this.parts.readiness.onSituation(now);
     if (now.state.role !== before.state.role) scheduler.wake('readiness', loginPeriods.soonMs);
     if (masterLeaves && !before.view.masterLeaves) {
@@ -70,6 +72,11 @@ export class JobList {
     this.parts.removal.onDecision(record);
     this.parts.readiness.onDecision(record);
     this.parts.rebuilds.onDecision(record);
+    if (record.code === 'archive-gap') this.parts.backups.refresh();
+  }
+
+  onNotification(payload: string): void {
+    if (payload === backupPayload) this.parts.backups.refresh();
   }
 
   /** A reader of pgkeeper.health waits for the diagnosis of a new cluster state. */
@@ -94,7 +101,9 @@ export class JobList {
 
   onSettings(): void {
     this.parts.backups.review();
-    for (const name of ['backup', 'backup-watch'] as const) this.#options.scheduler.resume(name);
+    this.parts.restoreTests.review();
+    for (const name of ['backup', 'backup-watch', 'restore-watch', 'restore-test'] as const)
+      this.#options.scheduler.resume(name);
     this.parts.keepWarm.review();
     this.#upkeepSoon();
     this.#options.scheduler.resume('durability');
@@ -244,6 +253,14 @@ function jobsOf(options: JobOptions, parts: Parts): readonly Job<JobName>[] {
     // It has no `stop`: the next worker adopts a running backup.
     { name: 'backup', first: 0, everyMs: 1000, run: (withSession) => parts.backups.run(withSession) },
     { name: 'backup-watch', everyMs: 2000, when: isCalmNode, run: () => parts.backupWatch.run() },
+    { name: 'restore-watch', everyMs: 2000, when: isCalmNode, run: () => parts.restoreWatch.run() },
+    {
+      name: 'restore-test',
+      everyMs: 2000,
+      busyMs: 500,
+      run: () => parts.restoreTests.run(),
+      stop: () => parts.restoreTests.stop(),
+    },
     {
       name: 'keep-warm',
       everyMs: 5000,

@@ -24,6 +24,8 @@ import { ArchiveAccess } from './jobs/archive-access.js';
 import { ArchiveUpkeep } from './jobs/archive-upkeep.js';
 import { BackupService } from './jobs/backups/backup-service.js';
 import { BackupWatch } from './jobs/backups/backup-watch.js';
+import { RestoreWatch } from './jobs/backups/restore-watch.js';
+import { TestService } from './jobs/backups/test-service.js';
 import { ClusterStart } from './jobs/cluster-start.js';
 import { DiagnosisPublisher } from './jobs/diagnosis-publisher.js';
 import { DurabilityNotice } from './jobs/durability-notice.js';
@@ -78,6 +80,8 @@ export type JobName =
   | 'lag'
   | 'backup'
   | 'backup-watch'
+  | 'restore-watch'
+  | 'restore-test'
   | 'keep-warm'
   | 'durability'
   | 'zones'
@@ -137,6 +141,8 @@ export interface Parts {
   readonly clusterSettings: SettingsUpkeep;
   readonly backups: BackupService;
   readonly backupWatch: BackupWatch;
+  readonly restoreWatch: RestoreWatch;
+  readonly restoreTests: TestService;
   readonly keepWarm: KeepWarm;
   readonly durability: DurabilityNotice;
   readonly zoneNotice: NoticeSessions;
@@ -189,6 +195,9 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
     givenUp: async () => ((await memory.read()).givenUp ?? []).map(({ name }) => name),
   });
   const backups = new BackupService(common);
+  const onChange = (): void => void parts.logins.publish().then(() => parts.diagnosis.refresh());
+  const backupWatch = new BackupWatch({ ...common, service: backups, onChange });
+  const ofBackups = { ...common, service: backups, watch: backupWatch };
   const parts: Parts = {
     sessionOnMaster,
     logical,
@@ -244,11 +253,9 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
       onReload: () => options.onAnswer(true),
     }),
     backups,
-    backupWatch: new BackupWatch({
-      ...common,
-      service: backups,
-      onChange: () => void parts.logins.publish().then(() => parts.diagnosis.refresh()),
-    }),
+    backupWatch,
+    restoreWatch: new RestoreWatch({ ...ofBackups, onChange }),
+    restoreTests: new TestService({ ...ofBackups, onEnd: () => scheduler.resume('restore-test') }),
     keepWarm: new KeepWarm({ ...common, registry: () => worker.registry }),
     durability: new DurabilityNotice(() => ({
       ...settings(),
@@ -278,6 +285,7 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
       seesLapse: () => worker.seesLapse(),
       setUnfitVoters: (names) => worker.setUnfitVoters(names),
       backup: () => parts.backupWatch.report,
+      restore: () => parts.restoreWatch.report,
       proxyGaps: () => parts.proxies.gaps,
       registry: () => (situation().view.masterLeaves ? null : worker.registry),
       wake: (inMs) => scheduler.wake('logins', inMs),

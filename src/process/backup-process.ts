@@ -6,7 +6,7 @@ import { constants } from 'node:fs';
 import { open, readFile } from 'node:fs/promises';
 import { getPriority } from 'node:os';
 import { dirname, join } from 'node:path';
-import type { BackupOutcome } from '../postgres/upkeep/backups.js';
+import { type BackupOutcome, damageMark } from '../postgres/upkeep/backups.js';
 import { oneLine } from '../text/one-line.js';
 import { shellCommandOf } from './raw-text.js';
 import { type CommandResult, runProgram } from './run-command.js';
@@ -19,7 +19,10 @@ const killDelayMs = 1000;
 /** A daemon that the command has started may keep the output open for ever. */
 const outputWaitMs = 3000;
 
-/** The file gets "STARTED_AT PID", then "EXIT_CODE UNIX_TIME", then the end of the output. */
+/** What pgBackRest, pg_basebackup and WAL-G print about a page with a wrong checksum. They may still exit with 0. */
+const damagePattern = '(nvalid page checksum|checksum verification fail|Corruption found in).*';
+
+/** The file gets "STARTED_AT PID", then "EXIT_CODE UNIX_TIME", then the end of the output, and the last such warning. */
 const supervisor = `started_at=$1 file=$2 niceness=$3 command=$4
 read -r postmaster < "$PGKEEPER_DATA_DIRECTORY/postmaster.pid" || exit
 mask=$(umask); umask 077; rm -f "$file"; exec 3>> "$file"; umask "$mask"
@@ -32,7 +35,8 @@ case $(cat /proc/self/oom_score_adj) in -*) echo 0 > /proc/self/oom_score_adj ;;
   kill -TERM 0; sleep 1; kill -KILL 0
 ) &
 watcher=$!
-{ nice -n "$niceness" /bin/sh -c "$command" 3>&-; echo "$? $(date +%s)" >&3; } 2>&1 | tail -c ${maxOutputBytes} >&3
+{ nice -n "$niceness" /bin/sh -c "$command" 3>&-; echo "$? $(date +%s)" >&3; } 2>&1 |
+  LC_ALL=C sed -E -e '/${damagePattern}/h' -e '$p' -e '$x' | tail -c ${maxOutputBytes} >&3
 kill -KILL $watcher; wait`;
 
 interface RunFile {
@@ -114,7 +118,13 @@ export class BackupProcess {
     // The file has whole seconds.
     if (this.#interruption !== null && this.#interruption.at < endedAt + 1000)
       return { state: 'interrupted', endedAt, detail: this.#interruption.reason };
-    if (end?.exitCode === 0) return { state: 'done', endedAt, detail: summaryOf(end.output) };
+    const damage = new RegExp(`\\w*${damagePattern}`).exec(end?.output ?? '')?.[0];
+    if (end?.exitCode === 0)
+      return {
+        state: 'done',
+        endedAt,
+        detail: damage === undefined ? summaryOf(end.output) : damageMark + oneLine(damage),
+      };
     if (end !== null) {
       const detail = [`exit code ${end.exitCode}`, summaryOf(end.output)].filter(Boolean).join(': ');
       return { state: 'failed', endedAt, detail };

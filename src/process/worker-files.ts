@@ -57,6 +57,7 @@ export const workerFiles: Readonly<Record<string, FileRules>> = {
   'pgkeeper.boot': rules('lose', 'skip', 'keep', 'remove', 'edit', 'remove', 'ignore'),
   'pgkeeper.creating': rules('lose', 'copy', 'keep', 'remove', 'keep', 'keep', 'count'),
   'pgkeeper.first-start.conf': rules('keep', 'copy', 'keep', 'keep', 'keep', 'keep', 'count'),
+  'pgkeeper.formats.json': rules('lose', 'copy', 'keep', 'remove', 'keep', 'remove', 'count'),
   'pgkeeper.gate': rules('lose', 'copy', 'keep', 'remove', 'keep', 'remove', 'count'),
   // With another secret, the next worker would not find the armed guard.
   'pgkeeper.guard': rules('keep', 'skip', 'same-node', 'remove', 'keep', 'remove', 'ignore'),
@@ -89,6 +90,7 @@ export const workerFiles: Readonly<Record<string, FileRules>> = {
   'pgkeeper.upgrade.abort': rules('lose', 'copy', 'keep', 'remove', 'keep', 'keep', 'count'),
   'pgkeeper.upgrade.json': rules('lose', 'copy', 'keep', 'remove', 'keep', 'keep', 'count'),
   'pgsql_tmp/pgkeeper.no-archive': rules('keep', 'skip', 'keep', 'keep', 'keep', 'remove', 'folder'),
+  'pgsql_tmp/pgkeeper.wal': rules('lose', 'skip', 'keep', 'keep', 'keep', 'keep', 'folder'),
   pgsql_tmp_upgrade: rules('lose', 'skip', 'keep', 'keep', 'keep', 'keep', 'count'),
   pgsql_tmp_upgrade_check: rules('lose', 'skip', 'keep', 'keep', 'keep', 'keep', 'count'),
   pgsql_tmp_upgrade_logs: rules('lose', 'skip', 'keep', 'keep', 'keep', 'keep', 'count'),

@@ -4,9 +4,9 @@
  */
 
 import { dirname } from 'node:path';
+import { pgBackRestCallOf } from '../process/archive/pgbackrest-call.js';
 import { runShell } from '../process/run-command.js';
 import type { SettingValues } from '../setup/host/options.js';
-import { pgBackRestCallOf } from '../setup/restore/pgbackrest-call.js';
 import { oneLine } from '../text/one-line.js';
 import { parseBoolean } from '../text/setting-values.js';
 

@@ -14,6 +14,7 @@ import {
   duration,
   integer,
   interval,
+  intervalOrOff,
   listenAddress,
   oneOf,
   onOff,
@@ -190,6 +191,12 @@ export const settingsTable = {
     timeOfDay,
     '02:00',
     'time of day, in UTC, from which the times between backups count',
+  ),
+  restoreTestEveryMs: setting(
+    'restore_test_every',
+    intervalOrOff(longestBackupIntervalMs),
+    'off',
+    'time between the restore tests that the standbys run in turn',
   ),
   readArchive: setting(
     'read_archive',

@@ -108,6 +108,14 @@ export function interval(maxMs: number): ValueType<number> {
   };
 }
 
+/** Like `interval`. It is 0 for `off` and for 0. */
+export function intervalOrOff(maxMs: number): ValueType<number> {
+  return {
+    placeholder: 'DURATION',
+    parse: (text, refuse) => (/^\s*(off|0)\s*$/i.test(text) ? 0 : interval(maxMs).parse(text, refuse)),
+  };
+}
+
 /** In ms after midnight. */
 export const timeOfDay: ValueType<number> = {
   placeholder: 'HH:MM',

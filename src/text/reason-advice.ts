@@ -121,10 +121,16 @@ export const reasonAdvice: Readonly<Record<ReasonCode, string | null>> = {
     'Make the parent of the data directory writable for its owner, or raise `lost_wal_limit`.',
   'wal-archived': null,
   'archive-gap':
-    'Take a new base backup. See [the archive after a failover](backups.md#the-wal-archive-after-a-failover).',
+    'The worker takes a backup at once if it has a `backup_command`. Otherwise take one. See [the archive after a failover](backups.md#the-wal-archive-after-a-failover).',
   'backup-failed': 'Correct what the error names. See [Scheduled backups](backups.md#scheduled-backups).',
   'backup-overdue':
     'Look for failed runs in `pgkeeper.backups`, or in the log of your own backup job. See [Watch the backups](backups.md#watch-the-backups).',
+  'backup-damaged':
+    "The master's disk has damaged pages. Act while a standby and an older backup are sound: see [Damaged pages](backups.md#damaged-pages).",
+  'restore-test-failed':
+    'Correct what the error names, and run `pgkeeper restore test` on that node. See [Test the backups](backups.md#test-the-backups).',
+  'restore-test-overdue':
+    'Look for interrupted runs in `pgkeeper.restore_tests`. See [Test the backups](backups.md#test-the-backups).',
   'clone-command-failed':
     'The node comes back by pg_basebackup. Repair `clone_command`, or take [a new backup](backups.md#new-nodes-from-a-backup).',
   'logical-slot-lost':

@@ -16,6 +16,7 @@ import { whyMissing } from '../support/shipped-config.js';
 import { whyNoSlowLinks } from '../support/slow-link.js';
 import { whyNoUpgrade } from '../support/upgrade-scene.js';
 import { measureApplications } from './applications.js';
+import { measureLostHosts, measureRestoreTest } from './backups.js';
 import { type Figure, figureTables, merged, type Results, ratioTable } from './figure.js';
 import { measureGate } from './gate.js';
 import { measureHaproxy } from './haproxy.js';
@@ -84,6 +85,14 @@ const cases = {
   upgrade: { runs: 3, what: 'a major upgrade to 18 at two sizes, against pg_upgrade --link alone' },
   tables: { runs: 1, what: "a major upgrade of many tables: pgkeeper's own time, and the workers' memory" },
   restore: { runs: 3, what: 'restore open of 100 MB and 1 GB, against the same restore by hand' },
+  restoretest: {
+    runs: 3,
+    what: "what a restore test of 1 GB costs the master's commits, with 3 and 2 nodes",
+  },
+  archive: {
+    runs: 10,
+    what: "whether a later commit can be restored after the master's host is lost under bulk writes",
+  },
   warm: { runs: 3, what: 'reads of 750 MB after a switchover to a cold and to a warmed standby' },
   reset: { runs: 3, what: "what the reset of a pool's sessions costs" },
   haproxy: { runs: 5, what: 'what HAProxy adds to a crash' },
@@ -104,7 +113,7 @@ const usage = `npm run bench [-- options]
   --idle SECONDS    the length of a run of idle (default 45)
   --http SECONDS    the length of a run of http (default 10)
   --tables N        the tables of tables (default 10000)
-  --megabytes N     only this size in restore
+  --megabytes N     only this size in restore and restoretest
   --rows KIND       only the frozen or only the new rows of warm
   --gate on|off     the cases from load to watching only with or only without the commit gate
   --peers PARTS     only these parts of peers: ${peerParts.join()}
@@ -263,6 +272,13 @@ for (const megabytes of values.megabytes === undefined ? [100, 1024] : [Number(v
     (runs) => measureRestore(megabytes, runs),
     () => whyNoPgBackRest() || null,
   );
+for (const nodes of [3, 2])
+  await run(
+    ['restoretest'],
+    (runs) => measureRestoreTest(nodes, Number(values.megabytes ?? 1024), runs),
+    () => whyNoPgBackRest() || null,
+  );
+await run(['archive'], measureLostHosts, () => whyNoPgBackRest() || null);
 await run(['warm'], (runs) => measureWarming(site, rowKinds, runs), whyNoEviction);
 await run(
   ['reset'],

@@ -17,6 +17,13 @@ import type { Figure } from './figure.js';
 /** A page has 7 rows. */
 const rowsPerMegabyte = 7 * 128;
 
+export async function fillTable(host: SetupHost, megabytes: number): Promise<void> {
+  await host.query(
+    `create table filler as select repeat(md5(g::text), 34) from generate_series(1, ${Math.round(megabytes * rowsPerMegabyte)}) g`,
+  );
+  await host.query('vacuum freeze filler');
+}
+
 async function secondsToRead(open: () => Promise<{ readonly conninfo: string }>): Promise<number> {
   const start = performance.now();
   assert.equal(read(await open(), 'select count(*) from dropped'), '1');
@@ -63,10 +70,7 @@ export async function measureRestore(megabytes: number, runs: number): Promise<r
     await succeeds(cluster.init('--set', 'archive_mode=on', '--set', push));
     n1.startWorker();
     await backups.on(n1, 'stanza-create');
-    await n1.query(
-      `create table filler as select repeat(md5(g::text), 34) from generate_series(1, ${Math.round(megabytes * rowsPerMegabyte)}) g`,
-    );
-    await n1.query('vacuum freeze filler');
+    await fillTable(n1, megabytes);
     await archive(n1);
     await backups.on(n1, 'backup');
     // pgBackRest compares whole seconds.

@@ -1,7 +1,7 @@
 /** Scheduled backups and `restore open` under systemd, as the manual gives them. */
 import assert from 'node:assert/strict';
 import { after } from 'node:test';
-import { dropAndRecover, scheduleBackups, untilBackups } from '../support/dropped-table.js';
+import { dropAndRecover, scheduleBackups } from '../support/dropped-table.js';
 import { manualBlock } from '../support/manual.js';
 import { asPostgres, debian, PackagedCluster } from '../support/packaged-cluster.js';
 
@@ -32,8 +32,7 @@ cluster.step(
   async (note) => {
     const failed = await cluster.failedWritesDuring(async () => {
       note(await dropAndRecover(operator, 'orders'));
-      await operator.sql('delete from pgkeeper.backups');
-      await untilBackups(operator, 1);
+      await operator.shell('pgkeeper backup now');
     });
     assert.equal(failed, 0);
   },

@@ -104,8 +104,10 @@ cluster.step('connect through the pool', async () => {
 cluster.step('back up', () =>
   assertNoErrorOnPools(async () => {
     await follow('[global]', 'stanza-create', 'archive_mode');
-    const list = next('pgkeeper.backups');
-    await until('a backup is done', async () => /full \| done/.test(await run(list)), 180_000, 2000);
+    assert.match(await follow('backup now'), /backup on n\d is done.*These times can be restored/s);
+    const isTested = async () =>
+      /restore test .* passed/.test(await cluster.named('n2').run('pgkeeper backup list'));
+    await until('a standby has tested the backup', isTested, 300_000, 5000);
     assert.match(await follow('restore open'), /pg_dump /);
   }),
 );

@@ -11,7 +11,7 @@ export interface Operator {
   adapt(command: string): string;
 }
 
-export async function untilBackups({ sql }: Operator, count: number) {
+async function untilBackups({ sql }: Operator, count: number) {
   const areDone = async () => {
     const rows = await sql('select state, detail from pgkeeper.backups');
     assert.equal(rows.match(/^done/gm)?.length, count, rows);

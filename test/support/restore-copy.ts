@@ -17,6 +17,9 @@ interface Opened {
   readonly directory: string;
   readonly lastCommit: string;
   readonly timeline: number;
+  readonly databases: readonly string[];
+  readonly copyBack: string;
+  readonly copyDatabaseBack: string;
   readonly warnings: readonly string[];
 }
 

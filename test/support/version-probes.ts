@@ -136,6 +136,7 @@ export const probes: Readonly<Partial<Record<keyof typeof since, Probe>>> = {
   decodingOnStandbys: hasFunction('pg_log_standby_snapshot'),
   setOptionOfMembership: hasColumn('pg_auth_members', 'set_option'),
   hbaRegularExpressions,
+  dumpsTableWithChildren: hasOption('pg_dump', '--table-and-children'),
   failoverSlots: hasColumn('pg_replication_slots', 'failover'),
   transactionTimeout: hasSetting('transaction_timeout'),
   loginTriggers: hasColumn('pg_database', 'dathasloginevt'),

@@ -67,9 +67,9 @@ backup:
   # The repository of pgBackRest, also for `restore`. Give a claim that all pods can mount (ReadWriteMany),
   # or a repo1-type in `options`.
   existingClaim: ''
-  # The section [global] of pgbackrest.conf.
+  # The section [global] of pgbackrest.conf. Without repo1-retention-full, a new release keeps 14 days, and an
+  # upgraded one keeps its retention.
   options:
-    repo1-retention-full: 2
     compress-type: lz4
     start-fast: 'y'
   # A Secret whose keys become variables, such as PGBACKREST_REPO1_S3_KEY_SECRET.

@@ -119,11 +119,14 @@ export const reasons = {
     'only this server had the WAL from {from} to {to} ({commits} commits); it is saved in {folder}',
   'wal-thrown-away':
     'only this server had the WAL from {from} to {to} ({commits} commits); it was not saved: {why}',
-  'wal-archived': 'archived {count} WAL segments that were still pending on this former master: {segments}',
+  'wal-archived': 'archived {count} WAL segments that were still pending on a former master: {segments}',
   'archive-gap':
     'the WAL archive may lack {segments}: {why}; point-in-time recovery cannot cross a gap, so take a new base backup',
   'backup-failed': 'the backup failed, and will be retried: {detail}',
   'backup-overdue': 'backup overdue: {detail}',
+  'backup-damaged': 'the backup tool has found {detail}',
+  'restore-test-failed': 'the restore test failed {detail}',
+  'restore-test-overdue': 'restore test overdue: {detail}',
   'clone-command-failed': '{detail}; copying the master directly instead',
   'logical-slot-lost':
     'the logical slot {slot} of database {database} did not survive the change of master from {master}; create it again and resynchronize its consumer',
@@ -326,6 +329,9 @@ const warnings: ReadonlySet<ReasonCode> = new Set<ReasonCode>([
   'archive-gap',
   'backup-failed',
   'backup-overdue',
+  'backup-damaged',
+  'restore-test-failed',
+  'restore-test-overdue',
   'clone-command-failed',
   'logical-slot-lost',
   'logical-slot-left',

@@ -2,11 +2,13 @@
  * The worker's care for the WAL archive across a change of master.
  *
  * - A standby watches how far the master has archived.
- * - If that standby becomes master and the former master stays away, it reports what the archive may lack.
+ * - If that standby becomes master and the former master stays away, it reports what the archive may lack. With
+ *   pgBackRest, it repairs the archive instead (archive-repair.ts).
  * - A former master archives what it still has pending. It may follow the new master without any rejoin, or
  *   the archive may have been down during its rejoin.
  * - Each node archives the timelines that it began before archiving was turned on.
  */
+
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type pg from 'pg';
@@ -26,12 +28,14 @@ import {
 } from '../../postgres/upkeep/archiver.js';
 import { archivePending, formatRanges } from '../../process/archive/archive-pending.js';
 import { pendingFiles } from '../../process/archive/pending-wal.js';
+import { pgBackRestCallOf } from '../../process/archive/pgbackrest-call.js';
 import { rangeText, wholeSegmentsOf } from '../../process/archive/unarchived-timelines.js';
 import { segmentName, segmentStart } from '../../process/copy/wal-files.js';
 import type { Disk } from '../../process/disk/disk.js';
 import { postmasterEnvironment } from '../../process/postmaster.js';
 import type { Settings } from '../../settings/settings.js';
 import { messageOf } from '../../text/error-text.js';
+import { ArchiveRepair } from './archive-repair.js';
 import { archiveLate } from './late-archiving.js';
 import type { Next } from './scheduler.js';
 import type { SharedSession } from './shared-session.js';
@@ -61,6 +65,7 @@ export interface ArchiverSample extends MasterPosition {
 
 export class ArchiveUpkeep {
   readonly #options: ArchiveUpkeepOptions;
+  readonly #repair: ArchiveRepair;
   #local: LocalArchiver | null = null;
   #sample: ArchiverSample | null = null;
   #pollAt = 0;
@@ -74,6 +79,7 @@ export class ArchiveUpkeep {
 
   constructor(options: ArchiveUpkeepOptions) {
     this.#options = options;
+    this.#repair = new ArchiveRepair(options);
   }
 
   /** The node's role is changing, or the worker ends. A rejoin may need the pending files for itself. */
@@ -81,6 +87,7 @@ export class ArchiveUpkeep {
     this.#interruptions += 1;
     this.#local = null;
     this.#archiving?.abort();
+    this.#repair.interrupt();
     this.#archiveAt = 0;
     this.#retryMs = retryMs.first;
   }
@@ -101,7 +108,7 @@ export class ArchiveUpkeep {
       this.#options.logger.debug(`could not examine the WAL archiving: ${messageOf(error)}`),
     );
     if (this.#isWatching()) this.#options.onMasterArchives();
-    return this.#promotedAt === null ? 'idle' : 'busy';
+    return performance.now() < (this.#promotedAt ?? -Infinity) + 2 * this.#graceMs(true) ? 'busy' : 'idle';
   }
 
   async #examine(client: pg.Client): Promise<void> {
@@ -154,6 +161,8 @@ export class ArchiveUpkeep {
 
   async #evaluateFormerMaster(client: pg.Client, local: LocalArchiver): Promise<void> {
     const sample = this.#sample;
+    const call = local.mode === 'on' && local.library === '' ? pgBackRestCallOf(local.command) : null;
+    if (call !== null && sample?.archives !== false) return this.#repairArchive(client, local, call);
     if (sample === null) return;
     // With archive_mode = always this node has archived what it received.
     const past = (sample.archives ? local.mode !== 'always' : local.mode === 'on')
@@ -165,9 +174,7 @@ export class ArchiveUpkeep {
     const presence = segments === '' ? null : await readPresence(client, sample.node, timeoutMs);
     // A former master that is back archives them, or reports the gap, itself.
     if (presence !== null && !presence.streams) {
-      this.#promotedAt ??= performance.now();
-      const graceMs = this.#graceMs() * (presence.hasWorker ? grace.timesWithWorker : 1);
-      if (performance.now() < this.#promotedAt + graceMs) return;
+      if (this.#isInGrace(presence.hasWorker)) return;
       const why = `the former master ${sample.node} was not seen to archive them, and has not come back`;
       this.#options.note({ code: 'archive-gap', details: { segments, why } });
     }
@@ -175,10 +182,33 @@ export class ArchiveUpkeep {
     this.#promotedAt = null;
   }
 
-  #graceMs(): number {
+  /** The wait keeps two hosts from writing one file of the archive at the same time. */
+  async #repairArchive(client: pg.Client, local: LocalArchiver, call: string): Promise<void> {
+    const { dataDirectory } = this.#options.settings();
+    const { timeline } = local;
+    if (dataDirectory === null || timeline === null || this.#repair.isDone(timeline)) {
+      [this.#sample, this.#promotedAt] = [null, null];
+      return;
+    }
+    const presence = this.#sample && (await readPresence(client, this.#sample.node, timeoutMs));
+    if (this.#isInGrace(presence?.hasWorker === true && !presence.streams)) return;
+    const history = { timeline, past: await this.#history(local) };
+    if (this.#local !== null)
+      this.#repair.start({ dataDirectory, call, local, history, isNewMaster: this.#sample !== null });
+  }
+
+  /** The former master may still come back, and archive its own WAL. */
+  #isInGrace(hasWorker: boolean): boolean {
+    this.#promotedAt ??= performance.now();
+    return performance.now() < this.#promotedAt + this.#graceMs(hasWorker);
+  }
+
+  #graceMs(hasWorker: boolean): number {
     const { keepaliveTimeMs, keepaliveCount } = this.#options.settings();
     const ms = grace.times * keepaliveTimeMs * keepaliveCount;
-    return Math.min(grace.longestMs, Math.max(grace.shortestMs, ms));
+    return (
+      Math.min(grace.longestMs, Math.max(grace.shortestMs, ms)) * (hasWorker ? grace.timesWithWorker : 1)
+    );
   }
 
   async #history({ timeline }: LocalArchiver): Promise<readonly PastTimeline[]> {

@@ -60,6 +60,7 @@ export interface LoginWatchOptions {
   readonly listenerError: () => string | undefined;
   readonly proxyGaps: () => readonly ProxyGap[];
   readonly backup?: () => LoginReport['backup'];
+  readonly restore?: () => LoginReport['restore'];
   readonly readiness: () => Pick<LoginReport, 'faults' | 'electionError'>;
   readonly formerMaster?: () => LoginReport['formerMaster'];
   /** Another node is master, and uses its permit. */
@@ -199,6 +200,7 @@ export class LoginWatch {
       listenerError: listenerError(),
       proxyGaps: proxyGaps(),
       backup: this.#options.backup?.(),
+      restore: this.#options.restore?.(),
       slowLookup: this.#slowLookup,
       formerMaster: this.#options.formerMaster?.(),
       ...readiness(),

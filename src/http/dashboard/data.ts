@@ -28,6 +28,19 @@ export interface Cluster {
   readonly members: readonly Member[];
   readonly takeover: Takeover;
   readonly warnings: readonly Warning[];
+  /** Null if backups are neither watched nor tested. */
+  readonly backups: Backups | null;
+}
+
+export interface Backups {
+  /** The end of the newest backup. 0 if none has succeeded, and null if that is unknown. */
+  readonly endedAt: number | null;
+  readonly test: {
+    readonly node: string;
+    readonly hasPassed: boolean;
+    readonly endedAt: number;
+    readonly durationMs: number;
+  } | null;
 }
 
 /** A node, a witness or a replica. */

@@ -13,6 +13,7 @@ import { KeptSession } from '../client/kept-session.js';
 import type { SlowLookup } from '../client/name-lookup.js';
 import { isWorkerSql } from '../client/worker-role.js';
 import type { BackupReport } from './backup-report.js';
+import type { RestoreAlert, RestoreReport, TestSummary } from './restore-report.js';
 
 export const loginReportSession = 'pgkeeper logins';
 /** A login that has failed is tried again after this time. */
@@ -52,6 +53,8 @@ export interface LoginReport {
   readonly formerMaster?: { readonly name: string; readonly address: string } | undefined;
   /** Null if no backup setting is set. Undefined if the worker does not know yet, or is older than 0.7.0. */
   readonly backup?: BackupReport | null | undefined;
+  /** Only a master has it. */
+  readonly restore?: RestoreReport | undefined;
   readonly failures: readonly LoginFailure[];
   /** Only those that are near. */
   readonly endDates: readonly EndDate[];
@@ -95,6 +98,8 @@ type Entry =
   | readonly ['lookup', string, number]
   | readonly ['former-master', string, string]
   | readonly ['no-backups']
+  | readonly ['restore-alert', RestoreAlert['code'], string]
+  | readonly ['restore-test', string, boolean, number, number]
   | readonly ['backup', number, number, boolean, boolean, number | null, string | null]
   | readonly ['failure', LoginFailure['login'], boolean, string, ...string[]]
   | readonly ['date', EndDate['kind'], string, number]
@@ -136,6 +141,7 @@ export function reportComment(report: LoginReport): string {
   if (slowLookup !== undefined) entries.push(['lookup', slowLookup.host, slowLookup.ms]);
   for (const { proxy, nodes } of proxyGaps) entries.push(['proxy', proxy, ...nodes]);
   if (report.backup !== undefined) entries.push(backupEntry(report.backup));
+  if (report.restore !== undefined) entries.push(...restoreEntries(report.restore));
   const kept: Entry[] = [];
   for (const entry of entries) if (inAscii([...kept, entry]).length <= maxCharacters) kept.push(entry);
   const lacksFault = entries.some(
@@ -150,6 +156,18 @@ function backupEntry(backup: BackupReport | null): Entry {
   const error =
     failure && failure.length > maxFaultCharacters ? `${failure.slice(0, maxFaultCharacters)}...` : failure;
   return ['backup', endedAt, intervalMs, isScheduled, isOverdue, runningSince, error];
+}
+
+/** The alerts share a fixed room, so that a long one hides no other. */
+function restoreEntries({ alerts, test }: RestoreReport): readonly Entry[] {
+  const room = Math.floor((1.5 * maxFaultCharacters) / alerts.length);
+  const short = (text: string): string => (text.length > room ? `${text.slice(0, room)}...` : text);
+  return [
+    ...alerts.map(({ code, text }): Entry => ['restore-alert', code, short(text)]),
+    ...(test === null
+      ? []
+      : [['restore-test', test.node, test.hasPassed, test.endedAt, test.durationMs] as const]),
+  ];
 }
 
 /** ASCII passes every server encoding. */
@@ -187,6 +205,8 @@ export function parseLoginReport(comment: string | null): LoginReport {
   const faults: Fault[] = [];
   const proxyGaps: ProxyGap[] = [];
   let backup: LoginReport['backup'];
+  const alerts: RestoreAlert[] = [];
+  let test: TestSummary | null = null;
   try {
     for (const entry of JSON.parse(comment ?? '[]') as readonly Entry[]) {
       if (entry[0] === 'failure') {
@@ -215,6 +235,9 @@ export function parseLoginReport(comment: string | null): LoginReport {
           failure: error && oneLine(error),
         };
       } else if (entry[0] === 'no-backups') backup = null;
+      else if (entry[0] === 'restore-alert') alerts.push({ code: entry[1], text: oneLine(entry[2]) });
+      else if (entry[0] === 'restore-test')
+        test = { node: oneLine(entry[1]), hasPassed: entry[2], endedAt: entry[3], durationMs: entry[4] };
       else if (entry[0] === 'lookup') errors.slowLookup = { host: oneLine(entry[1]), ms: entry[2] };
       else if (entry[0] === 'former-master')
         errors.formerMaster = { name: oneLine(entry[1]), address: oneLine(entry[2]) };
@@ -227,6 +250,7 @@ export function parseLoginReport(comment: string | null): LoginReport {
       ...report,
       ...errors,
       ...(backup !== undefined && { backup }),
+      ...((alerts.length > 0 || test !== null) && { restore: { alerts, test } }),
       ...(faults.length > 0 && { faults }),
       ...(proxyGaps.length > 0 && { proxyGaps }),
     };

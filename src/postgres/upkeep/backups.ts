@@ -1,4 +1,4 @@
-/** Reads and writes pgkeeper.backups. Times are in milliseconds since 1970, by the workers' clocks. */
+/** Reads and writes pgkeeper.backups and its requests. Times are in milliseconds since 1970, by the workers' clocks. */
 import type pg from 'pg';
 import { withClient } from '../client/connect.js';
 import { queriesWithin, unavailable } from '../client/optional-objects.js';
@@ -28,14 +28,45 @@ export interface BackupHistory {
   readonly runningSince: number | null;
   /** A major upgrade has yet to prepare the archive, which a backup needs. */
   readonly awaitsArchive: boolean;
+  readonly lastAttemptAt: number | null;
+  /** The last report of a gap in the archive, from any node. */
+  readonly gap: { readonly at: number; readonly segments: string } | null;
+  /** The warning of a backup since the last full one. An incremental backup does not read an unchanged file again. */
+  readonly damage: string | null;
+  /** The last requests of pgkeeper.backup, of any type and for a full backup. */
+  readonly askedAt: number | null;
+  readonly fullAskedAt: number | null;
 }
 
-const msOf = (time: string): string => `round(extract(epoch from ${time}) * 1000)::float8`;
-const systemSql = '(select system_identifier from pg_control_system())';
+export interface BackupRun {
+  readonly node: string;
+  readonly type: BackupType;
+  readonly state: BackupOutcome['state'] | 'running';
+  readonly startedAt: number;
+  readonly endedAt: number | null;
+  readonly detail: string;
+}
 
-/** Returns no row if the table is missing. Asking first keeps errors out of the server log. */
-const accessSql = `select has_table_privilege(c.oid, 'insert') as granted
-  from pg_class c join pg_namespace n on n.oid = c.relnamespace where n.nspname = 'pgkeeper' and c.relname = 'backups'`;
+/** The detail of a successful backup begins with this if the tool has warned of a checksum. The chart writes it too. */
+export const damageMark = 'damaged pages: ';
+
+/** The payload on the channel pgkeeper that makes the workers read these tables. */
+export const backupPayload = 'backup';
+export const wakeWorkersSql = `select pg_notify('pgkeeper', '${backupPayload}')`;
+
+/** ASCII passes every server encoding. */
+export const asciiText = (text: string): string => text.replace(/[^ -~]/gu, '?');
+
+export const msOf = (time: string): string => `round(extract(epoch from ${time}) * 1000)::float8`;
+export const systemSql = '(select system_identifier from pg_control_system())';
+
+/** Returns no row for a missing table. Asking first keeps errors out of the server log. */
+const accessSql = `select c.relname as name, has_table_privilege(c.oid, 'insert') as granted
+  from pg_class c join pg_namespace n on n.oid = c.relnamespace
+  where n.nspname = 'pgkeeper' and c.relname in ('backups', 'backup_requests', 'restore_tests')`;
+
+const requestsSql = `select ${msOf('max(asked_at)')} as "askedAt", ${msOf("max(asked_at) filter (where type = 'full')")} as "fullAskedAt"
+  from pgkeeper.backup_requests where asked_at <= now()`;
 
 /** A row from the future is left out. Otherwise a clock that was once wrong would suspend both backups and warnings. */
 const historySql = `with runs as (select * from pgkeeper.backups
@@ -49,6 +80,11 @@ const historySql = `with runs as (select * from pgkeeper.backups
     (select ${msOf('max(b.started_at)')} from pgkeeper.backups b where b.state = 'running') as "runningSince",
     exists (select from pgkeeper.upgrade where pending && array['prepare-archive', 'verify-archive']) as "awaitsArchive",
     (select count(*)::int from failures) as failures,
+    (select ${msOf('max(r.started_at)')} from runs r) as "lastAttemptAt",
+    (select json_build_object('at', ${msOf('e.at')}, 'segments', coalesce(e.details ->> 'segments', 'some WAL'))
+      from pgkeeper.events e where e.code = 'archive-gap' and e.at <= now() order by e.at desc limit 1) as gap,
+    (select r.detail from runs r where r.state = 'done' and r.started_at >= coalesce(full_at, '-infinity')
+      and starts_with(r.detail, '${damageMark}') order by r.started_at desc limit 1) as damage,
     (select json_build_object('state', f.state, 'endedAt', ${msOf('f.ended_at')}, 'detail', f.detail)
       from failures f order by f.started_at desc limit 1) as "lastFailure"
   from done`;
@@ -62,12 +98,40 @@ const startSql = `with pruned as (delete from pgkeeper.backups
 const endSql = `update pgkeeper.backups set state = $2, ended_at = greatest($3, started_at), detail = $4
   where state = 'running' and started_at = coalesce($1, started_at)`;
 
-export async function readBackupHistory(client: pg.Client): Promise<BackupHistory> {
+/** `hasTests`: this role can use pgkeeper.restore_tests. */
+export async function readBackupHistory(
+  client: pg.Client,
+): Promise<BackupHistory & { readonly hasTests: boolean }> {
   const query = queriesWithin(client, timeoutMs);
-  const [access] = await query<{ readonly granted: boolean }>(accessSql, []);
-  if (access?.granted !== true)
-    throw new Error(unavailable(access ? 'missing-privilege' : 'missing-object', 'pgkeeper.backups').message);
-  return (await query<BackupHistory>(historySql, []))[0] as BackupHistory;
+  const tables = await query<{ readonly name: string; readonly granted: boolean }>(accessSql, []);
+  const accessTo = (table: string): boolean | undefined => tables.find(({ name }) => name === table)?.granted;
+  if (accessTo('backups') !== true)
+    throw new Error(
+      unavailable(accessTo('backups') === false ? 'missing-privilege' : 'missing-object', 'pgkeeper.backups')
+        .message,
+    );
+  const [requests] = accessTo('backup_requests') === true ? await query<object>(requestsSql, []) : [];
+  const [history] = (await query<BackupHistory>(historySql, [])) as [BackupHistory];
+  return {
+    ...history,
+    askedAt: null,
+    fullAskedAt: null,
+    ...requests,
+    hasTests: accessTo('restore_tests') === true,
+  };
+}
+
+/** Returns the time of the request. */
+export async function requestBackup(client: pg.Client, type: BackupType): Promise<number> {
+  const { rows } = await client.query<{ at: number }>(`select ${msOf('pgkeeper.backup($1)')} as at`, [type]);
+  return rows[0]?.at ?? 0;
+}
+
+/** Oldest first. An earlier run is included while it runs. */
+export function readRunsSince(client: pg.Client, since: number): Promise<BackupRun[]> {
+  const sql = `select node, type, state, ${msOf('started_at')} as "startedAt", ${msOf('ended_at')} as "endedAt", detail
+    from pgkeeper.backups where started_at >= $1 or state = 'running' order by started_at`;
+  return queriesWithin(client, 10_000)<BackupRun>(sql, [new Date(since)]);
 }
 
 /** pgBackRest refuses a backup while this is false. */
@@ -99,13 +163,11 @@ export function recordBackupEnd(
   outcome: BackupOutcome,
 ): Promise<void> {
   const { state, endedAt, detail } = outcome;
-  // ASCII passes every server encoding.
-  const text = detail.replace(/[^ -~]/gu, '?');
   return write(client, endSql, [
     startedAt === null ? null : new Date(startedAt),
     state,
     new Date(endedAt),
-    text,
+    asciiText(detail),
   ]);
 }
 

@@ -28,13 +28,20 @@ export class PostgresNotifications implements Notifications {
   readonly #ownConninfo: string;
   readonly #timeoutMs: () => number;
   readonly #emit: Emit;
+  readonly #onPayload: (payload: string) => void;
   #target: string | null = null;
   #subscriber: Subscriber | null = null;
   #timer: NodeJS.Timeout | null = null;
   #generation = 0;
   #isHintDue = false;
 
-  constructor(ownConninfo: string, timeoutMs: () => number, emit: Emit) {
+  constructor(
+    ownConninfo: string,
+    timeoutMs: () => number,
+    emit: Emit,
+    onPayload: (payload: string) => void = () => undefined,
+  ) {
+    this.#onPayload = onPayload;
     this.#ownConninfo = ownConninfo;
     this.#timeoutMs = timeoutMs;
     this.#emit = emit;
@@ -80,7 +87,10 @@ export class PostgresNotifications implements Notifications {
       if (generation === this.#generation) this.#restart(retryPauseMs);
     });
     subscriber.events.on('connected', () => this.#emit({ kind: 'hint' }));
-    subscriber.notifications.on(channel, () => this.#hintSoon());
+    subscriber.notifications.on(channel, (payload: string) => {
+      this.#onPayload(payload);
+      this.#hintSoon();
+    });
     await subscriber.connect();
     if (generation !== this.#generation) return;
     await subscriber.listenTo(channel);

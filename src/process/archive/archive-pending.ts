@@ -163,7 +163,11 @@ async function pathOf(request: ArchiveRequest, { name, hasCopy }: PendingFile): 
 }
 
 /** The first page of a segment has the system identifier at byte 24. */
-async function isIntact(request: ArchiveRequest, path: string, name: string): Promise<boolean> {
+export async function isIntact(
+  request: Pick<ArchiveRequest, 'dataDirectory' | 'segmentBytes' | 'systemIdentifier'>,
+  path: string,
+  name: string,
+): Promise<boolean> {
   const file = await open(path).catch(() => null);
   if (file === null) return false;
   try {

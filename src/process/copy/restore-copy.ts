@@ -16,7 +16,10 @@ import { findSideFolder } from './side-folder.js';
 
 export interface RestoreCopy {
   readonly id: string;
+  /** Completes "a copy of". It is not always a time. */
   readonly targetTime: string;
+  /** A restore test has made it. The next command or worker removes it without asking. */
+  readonly isTest?: true;
   /** Where the node finds the record. */
   readonly home: string;
   /** Holds the data directory of the copy, its tablespaces and its log. */
@@ -57,6 +60,12 @@ export async function findRestoreCopy(dataDirectory: string): Promise<RestoreCop
     return [copy.home, copy.folder].includes(home) ? copy : { ...copy, home, folder: home, sockets: home };
   }
   return null;
+}
+
+/** A restore test needs no operator, because it ends by itself. */
+export async function findOperatorsCopy(dataDirectory: string): Promise<RestoreCopy | null> {
+  const copy = await findRestoreCopy(dataDirectory);
+  return copy?.isTest === true ? null : copy;
 }
 
 export function describeCopy(copy: RestoreCopy): string {

@@ -49,6 +49,15 @@ export async function walContents(
   return to === from ? null : { to: to as Lsn, commits };
 }
 
+/** True if every record that lies within the segment has a right checksum, and they fill it. */
+export async function isWholeSegment(segment: Segment): Promise<boolean> {
+  const reader = new RecordReader([segment], segment.start, segment.major);
+  await reader.skipContinuation();
+  for (let header = await reader.next(); header !== null; header = await reader.next())
+    if (isSwitch(header)) return true;
+  return reader.hasRunOut;
+}
+
 /** XLOG_XACT_COMMIT or XLOG_XACT_COMMIT_PREPARED of RM_XACT_ID. */
 function isCommit(header: Buffer): boolean {
   const operation = header.readUInt8(recordHeader.infoAt) & 0x70;
@@ -68,6 +77,8 @@ function roundUp(position: bigint, unit: bigint): bigint {
 class RecordReader {
   /** The next byte to read. */
   position: bigint;
+  /** A page beyond the segments was needed. */
+  hasRunOut = false;
   readonly #segments: readonly Segment[];
   readonly #major: number;
   #chunk = { start: 0n, bytes: Buffer.alloc(0) };
@@ -79,6 +90,14 @@ class RecordReader {
     this.#segments = segments;
     this.#major = major;
     this.position = from;
+  }
+
+  /** At the start of a page, passes the rest of a record that has begun before it. */
+  async skipContinuation(): Promise<void> {
+    const bytes = (await this.#page())?.bytes;
+    if (bytes === undefined || !continuesRecord(bytes)) return;
+    await this.#read(bytes.readUInt32LE(pageHeader.remainingAt), () => undefined);
+    this.position = roundUp(this.position, 8n);
   }
 
   /** The header of the next record. Null if no whole and valid record follows. */
@@ -150,6 +169,7 @@ class RecordReader {
   async #load(start: bigint): Promise<void> {
     this.#chunk = { start, bytes: Buffer.alloc(0) };
     const segment = this.#segments.find((one) => one.start <= start && start < one.start + BigInt(one.bytes));
+    this.hasRunOut = segment === undefined;
     if (segment === undefined) return;
     const file = await open(segment.path);
     try {

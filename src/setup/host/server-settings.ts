@@ -195,7 +195,7 @@ export async function refuseBadSettings(
 }
 
 /** `postgres -C` reads a configuration and validates each value, without a data directory. */
-async function serverComplaints(
+export async function serverComplaints(
   settings: SettingValues,
   owner: ServerOwner,
   binDirectory: string,

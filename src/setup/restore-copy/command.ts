@@ -1,7 +1,8 @@
-/** `pgkeeper restore open` and `pgkeeper restore close`. Both act as the owner of the node's data. */
+/** `pgkeeper restore open`, `close` and `test`. They act as the owner of the node's data. */
 import { existsSync, realpathSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
-import { join, resolve } from 'node:path';
+import { constants, setPriority } from 'node:os';
+import { resolve } from 'node:path';
 import { readGivenDirectory } from '../../cluster/connection/server-owner.js';
 import { switchUser } from '../../process/change-user.js';
 import {
@@ -10,18 +11,22 @@ import {
   findRestoreCopy,
   removeRestoreCopy,
 } from '../../process/copy/restore-copy.js';
-import { besideOf } from '../../process/copy/unfinished-data.js';
+import { claimRestore, type ScheduledTest, scheduledTestVariable } from '../../process/copy/restore-lock.js';
 import { resolveDataPath } from '../../process/data-directory.js';
-import { claimDataDirectory } from '../../process/single-worker.js';
+import { configuredSettings } from '../../process/start-configuration.js';
 import { type ExitCode, exitCodes, refused, wrongUsage } from '../../terminal/exit-codes.js';
 import { print, printJson, printStderr } from '../../terminal/output.js';
-import { shellWord } from '../../text/shell-word.js';
 import { isRoot, ownerFor } from '../host/owner.js';
-import { type OpenCopy, openCopy } from './open.js';
-import { type CopyRequest, type RestoreOptions, readRequest } from './request.js';
-import { copyPort } from './server.js';
+import { openCopy } from './open.js';
+import { reportCopy } from './report.js';
+import { type RestoreOptions, readRequest } from './request.js';
+import { runRestoreTest } from './restore-test.js';
 
-export async function runRestore(step: 'open' | 'close', options: RestoreOptions): Promise<ExitCode> {
+export async function runRestore(
+  step: 'open' | 'close' | 'test',
+  options: RestoreOptions,
+): Promise<ExitCode> {
+  const scheduled = step === 'test' ? prepareTest(options) : null;
   const given = resolve(options.dataDirectory);
   const path = resolveDataPath(given);
   const owner = ownerFor(path);
@@ -36,7 +41,7 @@ export async function runRestore(step: 'open' | 'close', options: RestoreOptions
   const credentials = Object.keys(process.env).filter((name) =>
     /^(WALG_|(AWS|AZURE|GOOGLE)_.*(KEY|TOKEN|CREDENTIALS|PROFILE))/.test(name),
   );
-  if (isRoot() && step === 'open' && credentials.length > 0)
+  if (isRoot() && step !== 'close' && credentials.length > 0)
     printStderr(
       `note: these variables of root are not passed on: ${credentials.join(', ')}. If the backup tool needs them, run this as ${owner.name}`,
     );
@@ -44,17 +49,46 @@ export async function runRestore(step: 'open' | 'close', options: RestoreOptions
   // A copy can be closed after its node has been removed.
   if ((await findRestoreCopy(path)) === null) readGivenDirectory(given);
   const dataDirectory = existsSync(path) ? realpathSync(path) : path;
-  if (!(await claimDataDirectory(besideOf(dataDirectory, 'pgkeeper-restore-lock'))))
+  const onWait = (): void => printStderr('ending the restore test that runs here');
+  if (!(await claimRestore(dataDirectory, scheduled !== null, onWait)))
     throw refused(`another pgkeeper restore runs for ${path}`, ['Wait for it, or interrupt it.']);
-  if (step === 'close') await close(dataDirectory, options);
-  else {
-    const earlier = await findRestoreCopy(dataDirectory);
-    if (earlier !== null)
-      throw refused(describeCopy(earlier), [`When nobody needs it any more, run: ${closeCommand(given)}`]);
-    const request = readRequest(options);
-    report(request, await openCopy(request), options, asOwner);
+  if (step === 'close') {
+    await close(dataDirectory, options);
+    return exitCodes.done;
+  }
+  const earlier = await findRestoreCopy(dataDirectory);
+  if (earlier?.isTest === true) await removeRestoreCopy(earlier);
+  else if (earlier !== null)
+    throw refused(describeCopy(earlier), [`When nobody needs it any more, run: ${closeCommand(given)}`]);
+  if (step === 'test') {
+    const nodeName = scheduled?.nodeName ?? configuredSettings(dataDirectory)('pg_keeper.node_name') ?? '';
+    await runRestoreTest(options, { dataDirectory, nodeName, login: scheduled?.login }, scheduled);
+  } else {
+    const request = readRequest(options, step);
+    reportCopy(request, await openCopy(request), options, asOwner);
   }
   return exitCodes.done;
+}
+
+/** Returns the worker's order, if it has started this test. */
+function prepareTest({
+  targetTime,
+  beforeXid,
+  targetName,
+  targetLsn,
+  acceptDataLoss,
+}: RestoreOptions): ScheduledTest | null {
+  if ([targetTime, beforeXid, targetName, targetLsn, acceptDataLoss].some((one) => one !== undefined))
+    throw wrongUsage('restore test takes no target, and accepts no loss', [
+      'It recovers up to its own start.',
+    ]);
+  const order = process.env[scheduledTestVariable];
+  if (order === undefined) return null;
+  // The login may have a password.
+  delete process.env[scheduledTestVariable];
+  process.env['PGBACKREST_PROCESS_MAX'] = '1';
+  setPriority(constants.priority.PRIORITY_LOW);
+  return JSON.parse(order) as ScheduledTest;
 }
 
 async function close(dataDirectory: string, options: RestoreOptions): Promise<void> {
@@ -68,35 +102,4 @@ async function close(dataDirectory: string, options: RestoreOptions): Promise<vo
   else if (copy === null) print(`No copy is open for ${dataDirectory}.`);
   else print(`The copy of ${copy.targetTime} is closed and removed.`);
   for (const path of kept) printStderr(`note: ${path} is kept, because restore open has not made it`);
-}
-
-function report(
-  { binDirectory }: CopyRequest,
-  { copy, master, user, databases, ...facts }: OpenCopy,
-  options: RestoreOptions,
-  asOwner: readonly string[],
-): void {
-  const call = (program: string, host: string, port: number, ...more: readonly string[]): string =>
-    [...asOwner, join(binDirectory, program), '-h', host, '-p', String(port), '-U', user, ...more, 'DATABASE']
-      .map((word) => shellWord(word))
-      .join(' ');
-  // Unlike psql, pg_restore notices a dump that ends early.
-  const load = call('pg_restore', master?.host ?? 'MASTER', master?.port ?? copyPort, '-1', '-d');
-  const copyBack = `${call('pg_dump', copy.sockets, copyPort, '-Fc', '-Z0', '-t', 'TABLE')} | ${load}`;
-  const { targetTime, folder } = copy;
-  const commit =
-    facts.lastCommit === null
-      ? 'It has no commit after its backup'
-      : `Its last commit is of ${facts.lastCommit}`;
-  if (options.json === true) printJson({ ...facts, targetTime, directory: folder, databases, copyBack });
-  else
-    print(`A read-only copy of ${targetTime} is open. ${commit}.
-Its databases: ${databases.join(', ')}
-
-To look at it:
-    ${call('psql', copy.sockets, copyPort)}
-To copy a dropped table back to the master:
-    ${copyBack}
-To remove the copy:
-    ${asOwner[0] === 'sudo' ? 'sudo ' : ''}${closeCommand(resolve(options.dataDirectory))}`);
 }

@@ -1,4 +1,5 @@
 /** Chooses and makes the folders of a copy. */
+
 import { randomBytes } from 'node:crypto';
 import { existsSync, readdirSync, realpathSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -11,6 +12,7 @@ import { refused } from '../../terminal/exit-codes.js';
 import { shellWord } from '../../text/shell-word.js';
 import { makePrivate, mayWrite, ownerFor } from '../host/owner.js';
 import { pathWithin } from '../join/files.js';
+import type { RecoveryTarget } from '../restore/recovery-target.js';
 import type { CopyRequest } from './request.js';
 
 const newId = (): string => randomBytes(6).toString('hex');
@@ -44,17 +46,21 @@ function refuseUsedFolder(path: string): void {
 /** The path of a socket has at most 107 bytes, and libpq splits it at commas. */
 const fitsSocket = (folder: string): boolean => /^[\w/.-]{1,88}$/.test(folder);
 
-export async function planCopy(
-  { dataDirectory, targetTime }: CopyRequest,
-  folder: string,
-): Promise<RestoreCopy> {
+/** Completes "a copy of". */
+export function momentOf(target: RecoveryTarget | null): string {
+  if (target === null) return 'the end of the archive';
+  if (target.kind === 'time') return target.value;
+  return target.isInclusive || target.kind === 'lsn' ? target.text : `the moment before ${target.text}`;
+}
+
+export async function planCopy({ dataDirectory, target }: CopyRequest, folder: string): Promise<RestoreCopy> {
   const [id, inner] = [newId(), innerFolderOf(dataDirectory)];
   refuseUsedFolder(folder);
   // A container may have no writable place but its volume.
   const home = await makeSideFolder(dataDirectory, 'restore').catch(() => inner);
   refuseUsedFolder(home);
   const sockets = folder !== inner && fitsSocket(folder) ? folder : `/tmp/pgkeeper-restore-${id}`;
-  return { id, targetTime: targetTime.text, home, folder, sockets };
+  return { id, targetTime: momentOf(target), home, folder, sockets };
 }
 
 export const tablespacesOf = ({ folder }: RestoreCopy): string => join(folder, 'tablespaces');

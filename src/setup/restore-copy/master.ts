@@ -4,6 +4,7 @@ import { withSession } from '../../cluster/connection/session.js';
 import { pollUntil } from '../../poll-until.js';
 import { parseTarget, queryWithTimeout } from '../../postgres/client/connect.js';
 import { readControlFile } from '../../process/control-file.js';
+import { findMaster, knownNodes } from '../../process/known-nodes.js';
 import { workerLogin } from '../../process/worker-login.js';
 import { maskedMessageOf } from '../../text/error-text.js';
 import type { RestoreControl } from '../restore/backup-command.js';
@@ -14,44 +15,82 @@ export interface ArchiveSource {
   readonly timeline: number;
   readonly master: { readonly host: string; readonly port: number } | null;
   readonly warning: string | null;
+  /** By the master's clock, if there is one. Without a warning, the archive has a commit after it. */
+  readonly nowMs: number;
+  /** The names of the tablespaces outside the data directory. Null without a master. */
+  readonly tablespaces: readonly string[] | null;
+  /** A time at which the target transaction had not begun; 0 if none is known. Null without a master or such a target. */
+  readonly beforeXidMs: number | null;
 }
 
 const answerTimeoutMs = 10_000;
+
+/** The pause puts the rounded time after every earlier commit. */
+const clockSql = 'select floor(extract(epoch from clock_timestamp()) * 1000)::float8 from pg_sleep(0.002)';
+
+const tablespacesSql = `select array(select spcname::text from pg_tablespace where pg_tablespace_location(oid) like '/%')`;
+
+/** The workers write these rows regularly, so their xmin dates a transaction id. */
+const beforeXidSql = `select coalesce(extract(epoch from greatest(
+    (select max(at) from pgkeeper.lag_samples where age(xmin) > age($1::xid)),
+    (select max(ended_at) from pgkeeper.backups where age(xmin) > age($1::xid)))) * 1000, 0)::float8`;
 
 async function ask(client: pg.Client, sql: string, ...values: string[]): Promise<unknown> {
   return Object.values((await queryWithTimeout(client, sql, values, answerTimeoutMs)).rows[0] ?? {})[0];
 }
 
-async function masterConninfo(dataDirectory: string): Promise<string> {
-  return withSession(workerLogin(dataDirectory), async ({ client, conninfo }) => {
+/** Also finds the master while this node's server is down. */
+export async function masterConninfo({
+  dataDirectory,
+  login,
+  nodeName,
+}: Pick<CopyRequest, 'dataDirectory' | 'login' | 'nodeName'>): Promise<string> {
+  return withSession(login ?? workerLogin(dataDirectory), async ({ client, conninfo }) => {
     if ((await ask(client, 'select pg_is_in_recovery()')) === false) return conninfo;
     const found = await ask(client, 'select conninfo from pgkeeper.node_info where is_master');
     if (typeof found !== 'string') throw new Error('the registry has no master');
     return found;
-  });
+  }).catch((error: unknown) =>
+    findMaster(knownNodes(dataDirectory), nodeName).then(
+      ({ conninfo }) => conninfo,
+      () => Promise.reject(error),
+    ),
+  );
 }
 
 /** A failure is only a warning, because the archive may already reach the target. */
-export async function archiveUpToNow(
-  { dataDirectory, timeoutMs }: CopyRequest,
-  control: RestoreControl,
-): Promise<ArchiveSource> {
+export async function archiveUpToNow(request: CopyRequest, control: RestoreControl): Promise<ArchiveSource> {
+  const { dataDirectory, timeoutMs, target } = request;
   try {
-    return await withSession(await masterConninfo(dataDirectory), async ({ client, conninfo }) => {
+    return await withSession(await masterConninfo(request), async ({ client, conninfo }) => {
       const segment = String(await ask(client, 'select pg_walfile_name(pg_current_wal_lsn())'));
       const { host, port } = parseTarget(conninfo);
+      const facts = {
+        nowMs: Number(await ask(client, clockSql)),
+        tablespaces: (await ask(client, tablespacesSql)) as readonly string[],
+        // An older registry lacks the tables.
+        beforeXidMs:
+          target?.kind === 'xid'
+            ? await ask(client, beforeXidSql, target.value).then(Number, () => null)
+            : null,
+      };
       const warning = await archive(client, timeoutMs, control).then(
         () => null,
         (error: unknown) =>
           `the master's newest WAL is not archived (${maskedMessageOf(error)}); trying with what the archive has`,
       );
-      return { timeline: Number.parseInt(segment.slice(0, 8), 16), master: { host, port }, warning };
+      return {
+        ...facts,
+        timeline: Number.parseInt(segment.slice(0, 8), 16),
+        master: { host, port },
+        warning,
+      };
     });
   } catch (error) {
     const own = readControlFile(dataDirectory);
     const timeline = Math.max(own.timeline, own.minRecovery?.timeline ?? 0);
-    const warning = `this node leads to no master (${maskedMessageOf(error)}); trying with its timeline ${timeline}, and with what the archive has`;
-    return { timeline, master: null, warning };
+    const warning = `this node leads to no master (${maskedMessageOf(error)}); trying with what the archive has`;
+    return { timeline, master: null, warning, nowMs: Date.now(), tablespaces: null, beforeXidMs: null };
   }
 }
 

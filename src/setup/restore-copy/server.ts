@@ -1,4 +1,5 @@
 /** The server of a copy: small, read-only, and detached from the command that starts it. */
+
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import pg from 'pg';
@@ -8,6 +9,7 @@ import { pollUntil } from '../../poll-until.js';
 import { hasFinishedStartup } from '../../process/pid-file.js';
 import { configurePrivateServer, extractFatalError } from '../../process/private-server.js';
 import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
+import { messageOf } from '../../text/error-text.js';
 import type { SettingValues } from '../host/options.js';
 import { type PrivateServerPaths, restoredServer } from '../restore/restored-server.js';
 
@@ -36,11 +38,11 @@ export function copyConninfo(host: string, user: string, dbname: string): string
 export async function startCopy(
   place: PrivateServerPaths,
   settings: SettingValues,
+  formats: SettingValues,
   log: string,
 ): Promise<void> {
-  const args = configurePrivateServer(
-    restoredServer(place, { ...settings, default_transaction_read_only: 'on' }),
-  );
+  const server = restoredServer(place, { ...settings, default_transaction_read_only: 'on' });
+  const args = configurePrivateServer({ ...server, settings: { ...server.settings, ...formats } });
   const child = spawn(
     '/bin/sh',
     ['-c', 'exec "$@" > "$0" 2>&1', log, join(place.binDirectory, 'postgres'), ...args],
@@ -67,18 +69,39 @@ interface Contents {
   readonly prepared: readonly { readonly gid: string; readonly database: string }[];
 }
 
-const contentsSql = `select array(select datname::text from pg_database where datallowconn and not datistemplate order by oid) as databases,
+const contentsSql = `select array(select datname::text from pg_database where datallowconn and not datistemplate and datconnlimit <> -2 order by oid) as databases,
   (select coalesce(json_agg(p), '[]') from pg_prepared_xacts p) as prepared`;
 
-/** Rolls back the prepared transactions, whose locks would block pg_dump for ever. Returns the databases. */
-export async function prepareForReading(sockets: string, user: string): Promise<readonly string[]> {
-  const run = (dbname: string, sql: string): Promise<pg.QueryResult> =>
-    withSession(
-      `${copyConninfo(sockets, user, dbname)} hostaddr='' sslmode=disable target_session_attrs=any`,
-      ({ client }) => client.query(sql),
-    );
-  const { rows } = await run('postgres', contentsSql).catch(() => run('template1', contentsSql));
-  const { databases, prepared } = rows[0] as Contents;
+export function queryCopy(
+  sockets: string,
+  user: string,
+  dbname: string,
+  sql: string,
+): Promise<readonly unknown[]> {
+  return withSession(
+    `${copyConninfo(sockets, user, dbname)} hostaddr='' sslmode=disable target_session_attrs=any`,
+    async ({ client }) => (await client.query(sql)).rows,
+  );
+}
+
+/**
+ * Rolls back the prepared transactions, whose locks would block pg_dump for ever. Returns the databases that open, and
+ * the error of each other. One that a DROP DATABASE has left invalid is in neither list.
+ */
+export async function prepareForReading(
+  sockets: string,
+  user: string,
+): Promise<{ readonly databases: readonly string[]; readonly unreadable: readonly string[] }> {
+  const run = (dbname: string, sql: string): Promise<readonly unknown[]> =>
+    queryCopy(sockets, user, dbname, sql);
+  const [contents] = await run('postgres', contentsSql).catch(() => run('template1', contentsSql));
+  const { databases: all, prepared } = contents as Contents;
   for (const { gid, database } of prepared) await run(database, `rollback prepared ${pg.escapeLiteral(gid)}`);
-  return databases;
+  const [databases, unreadable]: [string[], string[]] = [[], []];
+  for (const name of all)
+    await run(name, 'select count(*) from pg_catalog.pg_class').then(
+      () => databases.push(name),
+      (error: unknown) => unreadable.push(`the database ${name} does not open: ${messageOf(error)}`),
+    );
+  return { databases, unreadable };
 }

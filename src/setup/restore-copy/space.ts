@@ -5,7 +5,7 @@ import { ampleBytes } from '../../core/replication/wal-space.js';
 import { bytesAt } from '../../process/copy/needed-space.js';
 import { listTablespaces } from '../../process/copy/outside-paths.js';
 import { defaultSegmentBytes, freeBytes } from '../../process/disk/free-space.js';
-import { refused } from '../../terminal/exit-codes.js';
+import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
 import { formatBytes } from '../../text/bytes.js';
 import { parseSize } from '../../text/setting-values.js';
 import type { CopyRequest } from './request.js';
@@ -17,7 +17,12 @@ export interface Space {
   readonly expectedBytes: number;
 }
 
-const advice = ['Put the copy on another disk with --copy-directory DIR.'];
+export class NoSpace extends CommandFailure {
+  constructor(message: string) {
+    super(exitCodes.refused, message, ['Put the copy on another disk with --copy-directory DIR.']);
+  }
+}
+
 const watchMs = 50;
 
 /** How much the node's WAL may still grow on that disk in ordinary work. */
@@ -43,9 +48,8 @@ export async function measureSpace(request: CopyRequest, folder: string): Promis
     expectedBytes += await bytesAt(path);
   const free = await freeBytes(disk);
   if (free !== null && free < expectedBytes + reserveBytes)
-    throw refused(
+    throw new NoSpace(
       `the copy needs about ${formatBytes(expectedBytes)}, and ${formatBytes(reserveBytes)} must stay free, but ${disk} has only ${formatBytes(free)}`,
-      advice,
     );
   return { disk, reserveBytes, expectedBytes };
 }
@@ -55,9 +59,8 @@ export function watchSpace({ disk, reserveBytes }: Space, controller: AbortContr
   const timer = setInterval(async () => {
     if (((await freeBytes(disk)) ?? reserveBytes) < reserveBytes)
       controller.abort(
-        refused(
+        new NoSpace(
           `the copy was given up, because less than ${formatBytes(reserveBytes)} were left free at ${disk}`,
-          advice,
         ),
       );
   }, watchMs);

@@ -40,6 +40,12 @@ export class FetchLog {
     this.#onOutput = onOutput;
   }
 
+  /** The segments that the command has delivered, oldest first. */
+  delivered(): readonly string[] {
+    const segments = [...this.fetches.values()].filter(({ name, status }) => status === 0 && isSegment(name));
+    return segments.map(({ name }) => name).sort();
+  }
+
   read(line: string): void {
     const [, rest, name, status, file] = ending.exec(line) ?? [];
     if (name === undefined) {

@@ -18,6 +18,7 @@ const groups: Readonly<Record<string, readonly string[]>> = {
   'the jobs of pg_cron': [cronSwitch],
   clone_command: keeper('clone_command'),
   'scheduled backups': keeper('backup_command'),
+  'restore tests': keeper('restore_test_every'),
   'the HTTP listener': keeper('http_listen'),
   'waiting for the old standbys': ['synchronous_standby_names', 'synchronized_standby_slots'],
   primary_conninfo: ['primary_conninfo'],
@@ -28,7 +29,7 @@ const outward: readonly string[] = Object.values(groups).flat();
 export const reachesOutside = (name: string): boolean => outward.includes(name);
 
 export const offValueOf = (name: string): string =>
-  ['archive_mode', 'pg_keeper.http_listen', cronSwitch].includes(name) ? 'off' : '';
+  ['archive_mode', ...keeper('http_listen', 'restore_test_every'), cronSwitch].includes(name) ? 'off' : '';
 
 /** The worker reads the desired values of these from the files, so an empty value would count as a choice. */
 export const mustBeUnset = (name: string): boolean => name.startsWith('synchron') && reachesOutside(name);

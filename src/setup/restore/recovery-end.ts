@@ -109,7 +109,10 @@ function segmentAt({ timeline, past }: History, position: bigint, segmentBytes: 
   return segmentName(owner, position, segmentBytes);
 }
 
-async function firstInArchive({ fetch }: RecoveryEnd, names: readonly string[]): Promise<string | null> {
+async function firstInArchive(
+  { fetch }: Pick<RecoveryEnd, 'fetch'>,
+  names: readonly string[],
+): Promise<string | null> {
   for (const name of new Set(names)) {
     const { status, hasWritten } = await fetch(name);
     if (status === 0 || hasWritten) return name;
@@ -153,20 +156,50 @@ async function hasGrown(
   return isValid;
 }
 
-async function laterWal(recovery: RecoveryEnd): Promise<Partial<Verdict>> {
-  const { fetches, history, end, segmentBytes, log, fetch } = recovery;
+type Archive = Pick<RecoveryEnd, 'fetches' | 'history' | 'segmentBytes' | 'fetch'>;
+
+/** The start of the last segment that recovery has asked for. */
+function lastRequested({ fetches, segmentBytes }: Archive): bigint {
+  const [last] = [...fetches.keys()]
+    .filter(isSegment)
+    .toSorted((a, b) => b.slice(8).localeCompare(a.slice(8)));
+  return last === undefined ? 0n : segmentStart(last, segmentBytes);
+}
+
+/** The first segment that is found in the archive after the one at `last`. */
+function segmentAfter(archive: Archive, last: bigint): Promise<string | null> {
+  const { history, segmentBytes } = archive;
   const size = BigInt(segmentBytes);
-  const segments = [...fetches.values()].filter(({ name }) => isSegment(name));
-  const startOf = ({ name }: Fetch): bigint => segmentStart(name, segmentBytes);
-  let last = end - (end % size);
-  for (const one of segments) if (startOf(one) > last) last = startOf(one);
-  const delivered = segments.find((one) => startOf(one) === last && one.status === 0);
-  const later = await firstInArchive(
-    recovery,
+  return firstInArchive(
+    archive,
     [...distances.map((distance) => last + BigInt(distance) * size), ...history.past.map((one) => one.end)]
       .filter((position) => position >= last + size)
       .map((position) => segmentAt(history, position, segmentBytes)),
   );
+}
+
+const gapText = (missing: Fetch, later: string): string =>
+  `the archive has a gap, and goes on with ${later}: ${describeFetch(missing)}`;
+
+/** For a recovery that has ended before its target. Null if the archive seems to end there. */
+export async function findGap(archive: Archive): Promise<string | null> {
+  const last = lastRequested(archive);
+  const missing = archive.fetches.get(segmentAt(archive.history, last, archive.segmentBytes));
+  const later = missing === undefined ? null : await segmentAfter(archive, last);
+  if (missing === undefined || later === null) return null;
+  return missing.status === 0
+    ? `${missing.name} is damaged, and the archive goes on with ${later}`
+    : gapText(missing, later);
+}
+
+async function laterWal(recovery: RecoveryEnd): Promise<Partial<Verdict>> {
+  const { fetches, history, end, segmentBytes, log, fetch } = recovery;
+  const [ofEnd, requested] = [end - (end % BigInt(segmentBytes)), lastRequested(recovery)];
+  const last = requested > ofEnd ? requested : ofEnd;
+  const delivered = [...fetches.values()].find(
+    ({ name, status }) => isSegment(name) && segmentStart(name, segmentBytes) === last && status === 0,
+  );
+  const later = await segmentAfter(recovery, last);
   if (delivered !== undefined) {
     const why = log.findLast((line) => unreadable.test(line))?.replace(/^LOG: +/, '') ?? '';
     const text = `recovery has stopped inside ${delivered.name} (${why || `at ${formatLsn(end)}`})`;
@@ -185,7 +218,5 @@ async function laterWal(recovery: RecoveryEnd): Promise<Partial<Verdict>> {
         `the archive has ${missing.name} now, which it did not deliver during recovery; either the old cluster still archives, or restore_command has failed for a moment`,
       ],
     };
-  return later === null
-    ? {}
-    : { faults: [`the archive has a gap, and goes on with ${later}: ${describeFetch(missing)}`] };
+  return later === null ? {} : { faults: [gapText(missing, later)] };
 }

@@ -1,12 +1,12 @@
 /** Replays the archive on a restored backup, up to the target, and leaves a cleanly stopped master on a new timeline. */
 
-import { existsSync, readFileSync, statSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { formatLsn, type Lsn } from '../../core/formats/lsn.js';
 import { runArchiveCommand } from '../../process/archive/archive-command.js';
 import { historyName } from '../../process/archive/unarchived-timelines.js';
 import { readControlFile, readControlFileAt } from '../../process/control-file.js';
-import { ownHistory } from '../../process/copy/timelines.js';
+import { type History, ownHistory } from '../../process/copy/timelines.js';
 import { writtenSegments } from '../../process/copy/wal-files.js';
 import { readDataMajor } from '../../process/data-version.js';
 import { removeEntry, replaceFile } from '../../process/files/durable.js';
@@ -16,18 +16,21 @@ import { type MasterLimit, masterLimits } from '../../process/standby-limits.js'
 import { shellWord } from '../../terminal/command-advice.js';
 import { ageText } from '../../text/duration.js';
 import type { SettingValues } from '../host/options.js';
-import { type Fetch, FetchLog, fetchFunction, isSegment } from './fetch-log.js';
+import { describeFetch, type Fetch, FetchLog, fetchFunction, isSegment } from './fetch-log.js';
 import { beforeFetchScript, confineTablespaces, confiningScript } from './new-tablespaces.js';
-import { evaluateRecoveryEnd } from './recovery-end.js';
+import { evaluateRecoveryEnd, findGap, type RecoveryEnd } from './recovery-end.js';
 import {
+  hasEndedEarly,
   incompleteRecovery,
   lastCommitIn,
   recoveryFailure,
   takenTablespaceMark,
   targetBeforeBackup,
 } from './recovery-failure.js';
+import { type RecoveryTarget, targetSettings } from './recovery-target.js';
 import { type PrivateServerPaths, restoredServer } from './restored-server.js';
-import { type TargetTime, timeText } from './target-time.js';
+import { timeText } from './target-time.js';
+import { findUnfinishedDrops, StopEarlier } from './unfinished-drop.js';
 
 export interface Recovered {
   readonly lastCommit: string | null;
@@ -54,15 +57,6 @@ export function replaySettings(folder: string, values: ReadonlyMap<string, strin
     ...Object.fromEntries([...values].filter(([name]) => replayNames.test(name))),
     ...Object.fromEntries(readControlFile(folder).limits.map(({ name, value }) => [name, String(value)])),
     [preloadSetting]: withoutGate(values.get(preloadSetting) ?? ''),
-  };
-}
-
-/** --target-time replaces a target that the backup tool has written. */
-function targetSettings(values: ReadonlyMap<string, string>, time: TargetTime | null): SettingValues {
-  const kept = time === null ? /^recovery_target(?!_action)/ : /^recovery_target_(timeline|inclusive)$/;
-  return {
-    ...Object.fromEntries([...values].filter(([name, value]) => kept.test(name) && value !== '')),
-    ...(time === null ? {} : { recovery_target_time: time.text }),
   };
 }
 
@@ -103,91 +97,154 @@ function wrapped(
 
 const savedControlOf = (sockets: string): string => join(sockets, 'last_control');
 
+export interface RecoveryRequest {
+  /** Null for the end of the archive. */
+  readonly target: RecoveryTarget | null;
+  /** Nobody has asked for the target. It is a commit that the master has archived, and so only a gap can hide it. */
+  readonly isImplied?: boolean;
+  readonly acceptsLoss: boolean;
+  /** The caller can restore the files again, and catches `StopEarlier`. */
+  readonly mayRepeat: boolean;
+}
+
 /** `values` are the settings of the backup, with those of --set. */
 export async function recover(
   place: PrivateServerPaths,
   values: ReadonlyMap<string, string>,
-  {
-    targetTime: time,
-    acceptsLoss,
-  }: { readonly targetTime: TargetTime | null; readonly acceptsLoss: boolean },
+  request: RecoveryRequest,
   onProgress: (text: string) => void,
 ): Promise<Recovered> {
   const { folder } = place;
+  const { acceptsLoss } = request;
   const before = readControlFile(folder);
-  const begunMs = before.checkpointTimeMs;
-  const targets = targetSettings(values, time);
-  const [ofTool] = Object.entries(targets).filter(([name]) => !/_(timeline|inclusive)$/.test(name));
-  const target = time === null ? `the target ${ofTool?.join(' = ') ?? ''}` : `the target time ${time.text}`;
+  const begun = timeText(before.checkpointTimeMs);
   const command = values.get('restore_command') ?? '';
-  const context = { target, begun: timeText(begunMs), hasArchive: command !== '' };
+  const followed = values.get('recovery_target_timeline') || 'latest';
+  const refuseEarlyTime = (marginMs: number): void => {
+    if ((request.target?.ms ?? Number.POSITIVE_INFINITY) < before.checkpointTimeMs + marginMs)
+      throw targetBeforeBackup(request.target?.text ?? '', begun);
+  };
   // PostgreSQL notices this only if there was a commit during the backup.
-  if (time !== null && time.ms < begunMs) throw targetBeforeBackup(target, context.begun);
-  removeEntry(join(folder, 'standby.signal'));
-  replaceFile(join(folder, 'recovery.signal'), '');
-  const end = ofTool === undefined ? 'the end of the WAL' : target;
-  onProgress(`the backup of ${context.begun} is restored; replaying WAL up to ${end}`);
-  const progress = new Progress(onProgress);
+  refuseEarlyTime(0);
+  onProgress(
+    `the backup of ${begun} is restored; replaying WAL up to ${request.target?.text ?? 'the end of the WAL'}`,
+  );
   const fetchLog = new FetchLog((line) => place.warnings.ofTool('restore_command', line));
-  for (;;) {
-    const settings: SettingValues = {
-      ...replaySettings(folder, values),
-      ...targets,
-      recovery_target_action: 'promote',
-      restore_command: wrapped(command || 'exit 1', place),
-    };
-    const onLine = (line: string): void => {
-      if (confineTablespaces(place, line)) return;
-      progress.read(line);
-      fetchLog.read(line);
-    };
-    const server = new PrivateServer(restoredServer(place, settings, onLine));
-    if (await server.isUp(place.signal, () => progress.show())) {
-      await server.shutDown();
-      const lastCommit = lastCommitIn(server.log);
-      // pg_control has whole seconds. Only a replayed commit proves that the backup has none after the target.
-      if (time !== null && time.ms < begunMs + 1000 && lastCommit === null)
-        throw targetBeforeBackup(target, context.begun);
-      const { timeline: newTimeline } = readControlFile(folder);
-      const { past } = ownHistory(folder, newTimeline);
-      correctHistory(folder, newTimeline);
-      const { timeline, end } = past.at(-1) ?? {
-        timeline: 1,
-        end: 0n as Lsn,
-      };
-      const found = { lastCommit, endLsn: formatLsn(end), ...mastersSettings(place) };
-      if (!context.hasArchive)
-        return {
-          ...found,
-          notes: ['the backup has no restore_command, so only the WAL that it contains was replayed'],
-        };
-      onProgress(
-        `recovery has ended at ${found.endLsn}; checking that the archive has nothing that it missed`,
-      );
-      const { faults, warnings } = await evaluateRecoveryEnd({
-        fetches: fetchLog.fetches,
-        log: server.log,
-        hasTarget: ofTool !== undefined,
-        history: { timeline, past: past.slice(0, -1) },
-        followsLatest: (targets['recovery_target_timeline'] ?? 'latest') === 'latest',
-        newTimeline,
-        start: before.checkpoint as Lsn,
-        end,
-        segmentBytes: writtenSegments(folder)[0]?.bytes ?? 0,
-        major: readDataMajor(folder),
-        fetch: (name, inspect) => fetchOnce(place, command, name, inspect),
-      });
-      if (faults.length > 0 && !acceptsLoss) throw incompleteRecovery([...faults, ...warnings], lastCommit);
-      return { ...found, notes: [], doubts: [...faults, ...warnings] };
-    }
-    // Replay needs room for every prepared transaction, and has stored the master's new limit by now.
-    const limit = 'max_prepared_transactions';
+  const archive = (history: History) => ({
+    fetches: fetchLog.fetches,
+    history,
+    segmentBytes: writtenSegments(folder)[0]?.bytes ?? 0,
+    fetch: (name: string, inspect?: (file: string) => Promise<void>) =>
+      fetchOnce(place, command, name, inspect),
+  });
+  const missed: string[] = [];
+  let { target } = request;
+  let run = await replay(place, values, target, fetchLog, onProgress);
+  let lastCommit = lastCommitIn(run.log);
+  while (!run.isDone) {
     const failed = [...fetchLog.fetches.values()].findLast(
       ({ name, status }) => status !== 0 && isSegment(name),
     );
-    if (Number(replaySettings(folder, values)[limit]) <= Number(settings[limit]))
-      throw recoveryFailure(server.log, { ...context, failed });
+    const isShort = hasEndedEarly(run.log) && command !== '';
+    const gap = isShort ? await findGap(archive(followedHistory(folder, followed, before.timeline))) : null;
+    const context = {
+      target: target?.text ?? '',
+      kind: target?.kind,
+      begun,
+      hasArchive: command !== '',
+      failed,
+      gap,
+    };
+    if (!isShort || request.isImplied !== true) throw recoveryFailure(run.log, context);
+    missed.push(
+      gap ??
+        `the master has archived WAL that this host does not get${failed ? `: ${describeFetch(failed)}` : ''}`,
+    );
+    if (!acceptsLoss) throw incompleteRecovery(missed, lastCommit);
+    target = null;
+    run = await replay(place, values, target, fetchLog, onProgress);
+    lastCommit = lastCommitIn(run.log) ?? lastCommit;
   }
+  // pg_control has whole seconds. Only a replayed commit proves that the backup has none after the target.
+  if (lastCommit === null) refuseEarlyTime(1000);
+  const { timeline: newTimeline } = readControlFile(folder);
+  const { past } = ownHistory(folder, newTimeline);
+  correctHistory(folder, newTimeline);
+  const { timeline, end } = past.at(-1) ?? { timeline: 1, end: 0n as Lsn };
+  const found = { lastCommit, endLsn: formatLsn(end), ...mastersSettings(place) };
+  if (command === '')
+    return {
+      ...found,
+      notes: ['the backup has no restore_command, so only the WAL that it contains was replayed'],
+    };
+  onProgress(`recovery has ended at ${found.endLsn}; checking that the archive has nothing that it missed`);
+  const recovery: RecoveryEnd = {
+    ...archive({ timeline, past: past.slice(0, -1) }),
+    log: run.log,
+    hasTarget: target !== null,
+    followsLatest: followed === 'latest',
+    newTimeline,
+    start: before.checkpoint as Lsn,
+    end,
+    major: readDataMajor(folder),
+  };
+  const { faults, warnings } = await evaluateRecoveryEnd(recovery);
+  if (faults.length > 0 && !acceptsLoss) throw incompleteRecovery([...faults, ...warnings], lastCommit);
+  const drops =
+    target === null || request.isImplied === true
+      ? []
+      : await findUnfinishedDrops(place, replaySettings(folder, values), fetchLog.delivered(), recovery);
+  const avoidable = drops.findLast(({ hasLaterCommits }) => !hasLaterCommits);
+  if (avoidable !== undefined && request.mayRepeat) throw new StopEarlier(avoidable);
+  const dropped = drops.map(
+    ({ database, lsn }) =>
+      `the database ${database} is unusable, because its DROP DATABASE began before the target. To get it, give an earlier target, such as the LSN ${formatLsn(lsn)}`,
+  );
+  return { ...found, notes: [], doubts: [...(faults.length > 0 ? faults : missed), ...warnings, ...dropped] };
+}
+
+/** Runs the server until it has reached the target, and stops it. `isDone` is false if it has exited before. */
+async function replay(
+  place: PrivateServerPaths,
+  values: ReadonlyMap<string, string>,
+  target: RecoveryTarget | null,
+  fetchLog: FetchLog,
+  onProgress: (text: string) => void,
+): Promise<{ readonly isDone: boolean; readonly log: readonly string[] }> {
+  const { folder } = place;
+  removeEntry(join(folder, 'standby.signal'));
+  replaceFile(join(folder, 'recovery.signal'), '');
+  const progress = new Progress(onProgress);
+  const onLine = (line: string): void => {
+    if (confineTablespaces(place, line)) return;
+    progress.read(line);
+    fetchLog.read(line);
+  };
+  for (;;) {
+    const settings: SettingValues = {
+      ...replaySettings(folder, values),
+      ...targetSettings(target),
+      recovery_target_timeline: values.get('recovery_target_timeline') || 'latest',
+      recovery_target_action: 'promote',
+      restore_command: wrapped(values.get('restore_command') || 'exit 1', place),
+    };
+    const server = new PrivateServer(restoredServer(place, settings, onLine));
+    const isDone = await server.isUp(place.signal, () => progress.show());
+    if (isDone) await server.shutDown();
+    // Replay needs room for every prepared transaction, and has stored the master's new limit by now.
+    const limit = 'max_prepared_transactions';
+    if (isDone || Number(replaySettings(folder, values)[limit]) <= Number(settings[limit]))
+      return { isDone, log: server.log };
+  }
+}
+
+/** The history of a recovery that has failed. The server has left the history files in pg_wal. */
+function followedHistory(folder: string, setting: string, ofBackup: number): History {
+  const known = readdirSync(join(folder, 'pg_wal')).flatMap((name) =>
+    /^[0-9A-F]{8}\.history$/.test(name) ? Number.parseInt(name, 16) : [],
+  );
+  const timeline = setting === 'latest' ? Math.max(ofBackup, ...known) : Number(setting) || ofBackup;
+  return known.includes(timeline) ? ownHistory(folder, timeline) : { timeline, past: [] };
 }
 
 /**

@@ -7,6 +7,7 @@
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { refuseUnknownVersion } from '../../cluster/requests/known-version.js';
+import type { Lsn } from '../../core/formats/lsn.js';
 import { historyName, listUnarchived, setArchiveStatus } from '../../process/archive/unarchived-timelines.js';
 import { readControlFile } from '../../process/control-file.js';
 import { flushTree } from '../../process/copy/flush-tree.js';
@@ -14,6 +15,7 @@ import { forgetAside } from '../../process/copy/kept-files.js';
 import { clearUnfinished } from '../../process/copy/unfinished-data.js';
 import { readDataMajor } from '../../process/data-version.js';
 import { removeEntry, replaceFile } from '../../process/files/durable.js';
+import { recordedFormatSettings } from '../../process/format-settings.js';
 import { withPrivateServer, withSocketFolder } from '../../process/private-server.js';
 import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
 import { claimDataDirectory, releaseDataDirectory } from '../../process/single-worker.js';
@@ -39,10 +41,13 @@ import {
 } from './leftovers.js';
 import { refuseForeignParts } from './outside-parts.js';
 import { type Recovered, recover, replaySettings } from './recovery.js';
+import { chooseTarget, lsnTarget, timeTarget, writtenTarget } from './recovery-target.js';
 import { type IsolatedFiles, isolateFiles, prepareFiles } from './restored-files.js';
+import { keepFormats } from './restored-formats.js';
 import { type RestoredRegistry, resetRegistry } from './restored-registry.js';
 import { firstSuperuser, type PrivateServerPaths, restoredServer } from './restored-server.js';
 import type { TargetTime } from './target-time.js';
+import { StopEarlier } from './unfinished-drop.js';
 import { Warnings } from './warnings.js';
 
 export interface RestoreRequest {
@@ -107,17 +112,23 @@ export async function restoreBackup(request: RestoreRequest, control: RestoreCon
     if (!hasNoData(dataDirectory)) throw refused(`${dataDirectory} is not empty`);
     const earlier = await removeAttempt(dataDirectory, owner);
     if (earlier !== null) throw refused(`${dataDirectory} is not empty`, [keptText(earlier)]);
-    const restored = await whileAlive(dataDirectory, () => fill(request, control, folder)).catch(
-      async (error: unknown) => {
-        const kept = await removeAttempt(dataDirectory, owner);
-        const failure = error instanceof CommandFailure ? error : null;
-        throw new CommandFailure(
-          failure?.exitCode ?? exitCodes.failed,
-          control.signal.aborted ? 'the restore was interrupted' : messageOf(error),
-          [...(failure?.hints ?? []), kept === null ? 'Nothing of the backup was kept.' : keptText(kept)],
-        );
-      },
-    );
+    const attempt = (stopBefore?: Lsn): Promise<Restored> =>
+      whileAlive(dataDirectory, () => fill(request, control, folder, stopBefore)).catch(
+        async (error: unknown) => {
+          const kept = await removeAttempt(dataDirectory, owner);
+          if (error instanceof StopEarlier) {
+            control.onProgress(error.message);
+            return attempt(error.lsn);
+          }
+          const failure = error instanceof CommandFailure ? error : null;
+          throw new CommandFailure(
+            failure?.exitCode ?? exitCodes.failed,
+            control.signal.aborted ? 'the restore was interrupted' : messageOf(error),
+            [...(failure?.hints ?? []), kept === null ? 'Nothing of the backup was kept.' : keptText(kept)],
+          );
+        },
+      );
+    const restored = await attempt();
     // An earlier node in this place may have left these beside the directory.
     clearUnfinished(dataDirectory);
     forgetAside(dataDirectory);
@@ -131,7 +142,12 @@ export async function restoreBackup(request: RestoreRequest, control: RestoreCon
 const keptText = (place: string): string =>
   `The command has moved files that may be the only copy. They are in ${place}, and recovery may have changed them. Move them away.`;
 
-async function fill(request: RestoreRequest, control: RestoreControl, folder: string): Promise<Restored> {
+async function fill(
+  request: RestoreRequest,
+  control: RestoreControl,
+  folder: string,
+  stopBefore?: Lsn,
+): Promise<Restored> {
   const { target, login, given, password, passfile } = request;
   makeDataDirectory(login.owner, folder);
   const warnings = new Warnings(control.onProgress);
@@ -156,18 +172,34 @@ async function fill(request: RestoreRequest, control: RestoreControl, folder: st
     ...lines.map(({ name, value }) => [name, value] as const),
     ...Object.entries(given),
   ]);
+  const asked = request.targetTime && timeTarget(request.targetTime);
+  const recovery = {
+    target:
+      stopBefore === undefined
+        ? chooseTarget(asked, writtenTarget(values), configuration.hasSignal, (text) => warnings.add(text))
+        : lsnTarget(stopBefore),
+    acceptsLoss: request.acceptsLoss,
+    mayRepeat: stopBefore === undefined && originOfFiles(target.dataDirectory) === 'copied',
+  };
   const [recovered, { stored, ...registry }] = await withSocketFolder(folder, 'restore', async (sockets) => {
     const place = { folder, sockets, binDirectory, environment, signal: control.signal, warnings };
-    const end = await recover(place, values, request, control.onProgress);
+    const end = await recover(place, values, recovery, control.onProgress);
     control.onProgress('removing the old nodes');
     return [end, await detach(place, replaySettings(folder, values), request)] as const;
   });
+  const formats = {
+    recorded: recordedFormatSettings(folder),
+    ofHost: new Map(target.entries.map(({ name, value }) => [name, value])),
+    decided: [...Object.keys(given), ...[...configuration.auto, ...stored].map(({ name }) => name)],
+  };
   const files = isolateFiles(folder, configuration, stored, target.entries);
+  const ofFormats =
+    configuration.entries.length > 0 ? [] : await keepFormats(folder, formats, login.owner, binDirectory);
   const restored = {
     ...recovered,
     ...registry,
     ...files,
-    notes: [...recovered.notes, ...registry.notes, ...files.notes],
+    notes: [...recovered.notes, ...registry.notes, ...files.notes, ...ofFormats],
     warnings: warnings.all,
     key: keyOf(request),
     binDirectory,

@@ -28,6 +28,8 @@ export interface BackupConfiguration {
   readonly entries: readonly FileEntry[];
   readonly auto: readonly FileEntry[];
   readonly autoText: string;
+  /** The backup tool has set up a recovery. */
+  readonly hasSignal: boolean;
 }
 
 const autoFileOf = (folder: string): string => join(folder, 'postgresql.auto.conf');
@@ -45,6 +47,7 @@ export function prepareFiles(folder: string): BackupConfiguration {
     entries: entriesOf(join(folder, 'postgresql.conf')),
     auto: entriesOf(autoFileOf(folder)),
     autoText: fileText(autoFileOf(folder)),
+    hasSignal: existsSync(join(folder, 'recovery.signal')),
   };
   replaceFile(autoFileOf(folder), '');
   for (const name of [

@@ -135,7 +135,7 @@ async function readAndDetach({ client }: Session): Promise<Contents> {
 
 const emptied =
   `node_info witness_info replica_info replication_hosts zones node_plan node_state requests lag_samples
-  settings_trial backups`.split(/\s+/);
+  settings_trial backups backup_requests restore_tests`.split(/\s+/);
 
 /** By table. The epoch stays, so that the events of the new cluster follow those of the old one. */
 const resets: Readonly<Record<string, string>> = {

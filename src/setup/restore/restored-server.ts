@@ -2,9 +2,11 @@
  * The private server of a restored backup, which reaches nobody. It reads none of the backup's configuration files,
  * archives nothing, and starts no background worker, so no subscription and no scheduler runs.
  */
+
 import { join } from 'node:path';
 import { configurePrivateServer, type PrivateServerOptions } from '../../process/private-server.js';
 import { describeFailure, runProgram } from '../../process/run-command.js';
+import { messageOf } from '../../text/error-text.js';
 import type { SettingValues } from '../host/options.js';
 import { isFetchMark } from './fetch-log.js';
 import type { Warnings } from './warnings.js';
@@ -52,10 +54,14 @@ export function restoredServer(
   };
 }
 
-/** The oldest superuser that can log in. Single-user mode needs no role to find it. The server must be stopped. */
-export async function firstSuperuser(place: PrivateServerPaths, settings: SettingValues): Promise<string> {
+/** Runs a query for one text in single-user mode, which needs no role. The server must be stopped. Null without a row. */
+export async function querySingleUser(
+  place: PrivateServerPaths,
+  settings: SettingValues,
+  query: string,
+): Promise<string | null> {
   const { folder, binDirectory, environment } = place;
-  const sql = `select pg_catalog.encode(pg_catalog.namesend(rolname), 'hex') as superuser from pg_catalog.pg_authid where rolsuper and rolcanlogin order by oid limit 1`;
+  const sql = `set search_path = pg_catalog; select '=' || coalesce(encode(convert_to((${query.replaceAll('\n', ' ')}), 'UTF8'), 'hex'), '') as answer`;
   const single = ['--single', ...configurePrivateServer(restoredServer(place, settings)), 'template1'];
   const args = ['-c', 'printf "%s\\n" "$0" | "$@"', sql, join(binDirectory, 'postgres'), ...single];
   const result = await runProgram('/bin/sh', args, {
@@ -64,8 +70,17 @@ export async function firstSuperuser(place: PrivateServerPaths, settings: Settin
     environment,
     readsAll: true,
   });
-  const name = /superuser = "([0-9a-f]+)"/.exec(result.output)?.[1];
-  if (name === undefined)
-    throw new Error(`${describeFailure('looking for a superuser', result, null)}; name one with -U`);
+  const answer = /answer = "=([0-9a-f]*)"/.exec(result.output)?.[1];
+  if (answer === undefined) throw new Error(describeFailure('a query of the restored server', result, null));
+  return Buffer.from(answer, 'hex').toString() || null;
+}
+
+/** The oldest superuser that can log in. */
+export async function firstSuperuser(place: PrivateServerPaths, settings: SettingValues): Promise<string> {
+  const sql = `select encode(namesend(rolname), 'hex') from pg_authid where rolsuper and rolcanlogin order by oid limit 1`;
+  const name = await querySingleUser(place, settings, sql).catch((error: unknown) => {
+    throw new Error(`${messageOf(error)}; name a superuser with -U`);
+  });
+  if (name === null) throw new Error('the backup has no superuser that can log in');
   return Buffer.from(name, 'hex').toString();
 }

@@ -11,7 +11,7 @@ import { keywordOf } from '../../core/formats/conninfo.js';
 import { noArchiveFile } from '../../core/formats/restore-command.js';
 import { disarmGate } from '../../postgres/voting/gate-link.js';
 import { lastValue } from '../../process/configuration-file.js';
-import { closeCommand, describeCopy, findRestoreCopy } from '../../process/copy/restore-copy.js';
+import { closeCommand, describeCopy, findOperatorsCopy } from '../../process/copy/restore-copy.js';
 import type { DataDirectory } from '../../process/data-directory.js';
 import { resolveDataPath } from '../../process/data-directory.js';
 import { removeEntry } from '../../process/files/durable.js';
@@ -97,7 +97,7 @@ export async function runUninstall(options: UninstallOptions): Promise<ExitCode>
       services.workers.length > 0 ? await bypassedUnit(directory.path, directory.configFile) : null;
     const logical = await tryLogicalPoll(session.client);
     const others = membership.others.map(({ name }) => name);
-    const copy = await findRestoreCopy(directory.path);
+    const copy = await findOperatorsCopy(directory.path);
     const notes = [
       ...(copy === null
         ? []

@@ -10,7 +10,7 @@ import { withoutGuard } from '../../core/formats/restore-command.js';
 import { queryWithTimeout, withClient } from '../../postgres/client/connect.js';
 import { queryRows } from '../../postgres/registry/cluster-settings.js';
 import { isLink, isMountPoint, listTablespaces } from '../../process/copy/outside-paths.js';
-import { closeCommand, describeCopy, findRestoreCopy } from '../../process/copy/restore-copy.js';
+import { closeCommand, describeCopy, findOperatorsCopy } from '../../process/copy/restore-copy.js';
 import { findSideFolder } from '../../process/copy/side-folder.js';
 import { type DataDirectory, readDataDirectory } from '../../process/data-directory.js';
 import { readDataMajor } from '../../process/data-version.js';
@@ -122,7 +122,7 @@ async function checkHost(
   const relocation = checkRelocation(dataDirectory, target);
   const space = await checkSpace(client, input);
   // The upgrade may move the copy's folder, and needs its space.
-  const copy = await findRestoreCopy(dataDirectory);
+  const copy = await findOperatorsCopy(dataDirectory);
   const found: Partial<Findings>[] = [
     { problems: copy === null ? [] : [`${describeCopy(copy)}; run there: ${closeCommand(dataDirectory)}`] },
     { problems: relocation.problems, warnings: relocation.notes },

@@ -37,7 +37,7 @@ describe('the scripts of the chart', { concurrency: false, skip: whyNoHelm() || 
     await cluster.prepare(() => ({
       PGKEEPER_SETTINGS_FILE: cluster.file(
         'settings',
-        `archive_mode = on\narchive_command = 'pgbackrest --config=${path('pgbackrest.conf')} --stanza=db-pgkeeper archive-push %p'\n`,
+        `pg_keeper.backup_status_file = '${path('status')}'\narchive_mode = on\narchive_command = 'pgbackrest --config=${path('pgbackrest.conf')} --stanza=db-pgkeeper archive-push %p'\n`,
       ),
       PGKEEPER_HBA_FILE: cluster.file('rules', ''),
     }));
@@ -162,6 +162,9 @@ describe('the scripts of the chart', { concurrency: false, skip: whyNoHelm() || 
       const since = Math.floor(Date.now() / 1000);
       await untilLogged(startContainer('backup', variables), /The full backup is complete/);
       await until('the end is recorded', () => Number.parseInt(readFileOrEmpty(path('status')), 10) >= since);
+      const now = start(['pgkeeper', 'backup', 'now'], { ...rendered.variables('backup'), ...variables });
+      assert.equal((await now.ended)[0], 0, now.output);
+      assert.match(now.output, /incremental backup on db-pgkeeper-0 is done/);
     },
   );
 

@@ -21,6 +21,18 @@ const allContainers = `${backup}tls: {existingSecret: tls}\nauth: {existingSecre
 const settingsOf = (values: string): string => new RenderedChart(values).file('postgresql.conf');
 
 describe('the values of the chart', { skip: whyNoHelm() }, () => {
+  test('only a new release without a retention keeps 14 days', () => {
+    const retention = (values: string, ...flags: string[]) =>
+      new RenderedChart(values, flags)
+        .file('pgbackrest.conf')
+        .match(/(?<=repo1-retention-).*/g)
+        ?.join();
+    assert.equal(retention(backup), 'full=14,full-type=time');
+    assert.equal(retention(backup, '--is-upgrade'), 'full=2');
+    assert.equal(retention('backup: {options: {repo1-retention-full: 4}}'), 'full=4');
+    assert.equal(retention('backup: {options: {repo1-retention-full: null}}'), undefined);
+  });
+
   test('wrong values are refused, with the reason', () => {
     for (const [values, reason] of [
       ['replicas: 2', /replicas/],
@@ -269,7 +281,11 @@ describe('the values of the chart', { skip: whyNoHelm() }, () => {
     const mixed = temporaryFolder();
     cpSync(chart, mixed, { recursive: true });
     cpSync(join(released, 'values.yaml'), join(mixed, 'values.yaml'));
-    assert.deepEqual(new RenderedChart(allContainers, [], mixed), new RenderedChart(allContainers));
+    const upgrade = ['--is-upgrade'];
+    assert.deepEqual(
+      new RenderedChart(allContainers, upgrade, mixed),
+      new RenderedChart(allContainers, upgrade),
+    );
     // An image of 0.4.0 gets no variable that it does not know.
     assert.deepEqual(
       new RenderedChart(`${allContainers}image: {tag: 0.4.0}`).variables('postgres'),

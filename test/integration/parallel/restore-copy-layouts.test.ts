@@ -213,10 +213,13 @@ test('a copy inside a small mount point gives way to its node', async (context) 
   await closeCopy(n1);
 
   await succeeds(cluster.run(n2, 'set', 'archive_command=false'));
+  const stalled = [...plainBackup(folder), '--timeout', '1s'];
   await failsToOpen(
     n2,
-    [...plainBackup(folder), '--timeout', '1s'],
+    [...stalled, '--target-time', await now(n2)],
     1,
     /not archived.*past the end of the archive/s,
   );
+  assert.match((await openCopy(n2, ...stalled)).warnings.join(), /newest WAL is not archived/);
+  await closeCopy(n2);
 });

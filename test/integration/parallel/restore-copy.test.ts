@@ -64,7 +64,7 @@ describe('restore open', { concurrency: false, skip: whyNoPgBackRest() }, () => 
     await succeeds(cluster.join(n2));
     n2.startWorker();
     await untilSynchronous(n1);
-    await failsToOpen(n1, [], 1, /pgbackrest restore: .*backup set/);
+    await failsToOpen(n1, [], 1, /repository has no backup set/);
   });
 
   cluster.step('a copy outlasts the failover, fence and rewind of its node', async () => {

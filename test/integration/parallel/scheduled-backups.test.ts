@@ -1,6 +1,6 @@
-/** backup_command with pgBackRest and the retention of docs/guide.md, on two nodes. */
+/** backup_command with pgBackRest and a retention of two full backups, on two nodes. */
 import assert from 'node:assert/strict';
-import { appendFileSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { appendFileSync, existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, describe } from 'node:test';
 import { readProcFile } from '../../../src/process/process-stat.js';
@@ -11,12 +11,10 @@ import { LoopbackCluster, succeeds } from '../../support/loopback-cluster.js';
 import { PgBackRest, whyNoPgBackRest } from '../../support/pgbackrest.js';
 import type { SetupHost } from '../../support/setup-host.js';
 
-const manual = readFileSync(new URL('../../../../docs/guide.md', import.meta.url), 'utf8');
-
 describe('scheduled backups', { concurrency: false, skip: whyNoPgBackRest() }, () => {
   const cluster = new LoopbackCluster();
   const { n1, n2 } = cluster;
-  const backups = new PgBackRest(cluster, /^ +(repo1-retention.*)$/m.exec(manual)?.[1]);
+  const backups = new PgBackRest(cluster, 'repo1-retention-full=2');
   const { tool } = backups;
   const command = `${tool} --pg1-path=%d --pg1-port=%p --pg1-socket-path="$(sed -n 5p %d/postmaster.pid)" --archive-timeout=600 --type=%v backup`;
   /** While this file exists, nothing is archived, and so pgBackRest hangs in its backup. */

@@ -1,7 +1,9 @@
 /** When a backup is due, the settings for that, and the report of the last one. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { dueBackup, type Schedule } from '../../../src/daemon/jobs/backups/schedule.js';
+import { testDueAt } from '../../../src/daemon/jobs/backups/test-schedule.js';
 import { parseLoginReport, reportComment } from '../../../src/postgres/reports/login-report.js';
 import type { BackupHistory } from '../../../src/postgres/upkeep/backups.js';
 import { settingsTable } from '../../../src/settings/settings.js';
@@ -18,6 +20,11 @@ const empty: BackupHistory = {
   lastFailure: null,
   runningSince: null,
   awaitsArchive: false,
+  lastAttemptAt: null,
+  gap: null,
+  damage: null,
+  askedAt: null,
+  fullAskedAt: null,
 };
 
 test('the first backup is full, and waits only for the archive of a major upgrade', () => {
@@ -72,4 +79,32 @@ test('the report tells backups that are off from a worker that does not report t
   };
   for (const backup of [undefined, null, failing])
     assert.deepEqual(parseLoginReport(reportComment({ failures: [], endDates: [], backup })).backup, backup);
+});
+
+test('a request or a gap makes one incremental backup due at once, also during the wait for a retry', () => {
+  const history = { ...empty, lastStartedAt: sunday, lastFullStartedAt: sunday, lastAttemptAt: sunday };
+  const due = (more: Partial<BackupHistory>) => dueBackup({ ...history, ...more }, usual, sunday + hour);
+  const asked = sunday + minute;
+  assert.equal(due({ askedAt: asked }), 'incr');
+  assert.equal(due({ gap: { at: asked, segments: '' } }), 'incr');
+  assert.equal(due({ askedAt: asked, fullAskedAt: asked, lastStartedAt: asked }), 'full');
+  assert.equal(due({ askedAt: asked, lastStartedAt: asked }), null);
+  const failed = {
+    failures: 1,
+    lastFailure: { state: 'failed', endedAt: sunday + hour, detail: '' },
+  } as const;
+  assert.equal(due({ ...failed, askedAt: asked }), 'incr');
+  assert.equal(due({ ...failed, askedAt: asked, lastAttemptAt: asked }), null);
+});
+
+test('the standbys test in turn, and after a failure the same one goes first', () => {
+  const dueOn = (state: 'passed' | 'failed' | 'interrupted', backupAt = 0) => {
+    const tests = [{ node: 'n2', state, startedAt: sunday, changedAt: sunday + minute, detail: '' }];
+    const turn = { tests, standbys: ['n2', 'n3'], everyMs: 7 * day, backupAt };
+    return ['n1', 'n2', 'n3'].map((node) => (testDueAt({ ...turn, node }) - sunday) / minute);
+  };
+  assert.deepEqual(dueOn('passed'), [Infinity, 10_090, 10_080]);
+  assert.deepEqual(dueOn('failed'), [Infinity, 361, 371]);
+  assert.deepEqual(dueOn('failed', sunday + hour), [Infinity, 60, 70]);
+  assert.deepEqual(dueOn('interrupted'), [Infinity, 21, 11]);
 });

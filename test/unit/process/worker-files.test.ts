@@ -37,7 +37,7 @@ test('each operation has its list of files', () => {
   );
   assertFiles(
     filesWhere('sqlCopy', 'skip'),
-    `pgkeeper-start.log guard unfinished boot stderr pending no-archive diagnosis trial .pgkeeper.probe
+    `pgkeeper-start.log guard unfinished boot stderr pending no-archive wal diagnosis trial .pgkeeper.probe
     pgsql_tmp_backup pgsql_tmp_restore pgsql_tmp_upgrade pgsql_tmp_upgrade_check pgsql_tmp_upgrade_logs`,
   );
   assertFiles(filesWhere('afterCopy', 'remove'), 'unfinished pgkeeper-copy');
@@ -47,7 +47,7 @@ test('each operation has its list of files', () => {
   assertFiles(
     filesWhere('uninstall', 'remove'),
     `guard probe archive stderr boot nodes slots handover gate hba.json stopped starting joining patroni.json
-    no-archive set.json`,
+    no-archive set.json formats.json`,
   );
   assertFiles(
     filesWhere('emptyCheck', 'ignore'),
@@ -95,6 +95,7 @@ test('uninstall names the WAL that the archive lacks', async (t) => {
 const otherNames: readonly string[] = [
   // Beside the data directory, or in the folder of a restored copy.
   'pgkeeper-kept pgkeeper-old pgkeeper-unfinished pgkeeper-password pgkeeper-restore-lock pgkeeper-restore.json',
+  'pgkeeper-restore-test-lock',
   // Under /etc and /run.
   'pgkeeper.conf pgkeeper.env pgkeeper.service pgkeeper.moving',
   'pgkeeper-fence.conf pgkeeper-host.conf pgkeeper-untracked.conf pgkeeper-upgrade.conf',

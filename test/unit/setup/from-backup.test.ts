@@ -48,7 +48,7 @@ test('a bad or future target time is refused', () => {
     '2026-03-01',
     '2026-02-30 12:00',
     '2026-03-01 25:00',
-    '2026-03-01 12:00 CET',
+    '2026-03-01 12:00 XYZ',
     "2026-03-01 12:00'",
   ])
     assert.throws(() => parseTargetTime(given, nowMs), /is not a time/, given);

@@ -1,5 +1,6 @@
 # Runs beside every node, and takes the backups while that node is master.
 # The repository tells whether a backup is due, so a new master makes up for one that was missed.
+# It also serves pgkeeper backup now, and follows a gap in the archive with a backup.
 set -uo pipefail
 trap 'exit 0' TERM
 export TZ=UTC
@@ -35,6 +36,45 @@ write_status() {
 
 query() { psql -XAtwc "$1" 2>&1; }
 
+# Runs standard input, unless the SQL objects are older than 0.8.0. The arguments are psql's.
+in_registry() {
+  { echo "select to_regclass('pgkeeper.backup_requests') is not null as is_new \gset"$'\n\\if :is_new'; cat; echo '\endif'; } |
+    PGOPTIONS+=' -c synchronous_commit=local -c default_transaction_read_only=off' psql -XAtqw "$@"
+}
+
+# On a primary, the type and time of a request, or of a gap in the archive, that no backup has followed.
+extra_backup() {
+  in_registry 2> /dev/null << 'END'
+select type, at from (select type, asked_at as at from pgkeeper.backup_requests
+    union all select 'incr', at from pgkeeper.events where code = 'archive-gap') wanted
+  where not pg_is_in_recovery() and at <= now() and not exists (select from pgkeeper.backups b
+    where b.state = 'done' and b.started_at >= wanted.at and wanted.type in (b.type, 'incr'))
+  order by type, at desc limit 1;
+END
+}
+
+# Takes a backup of that type, and records it in pgkeeper.backups as a worker does.
+take_backup() {
+  local log=$STATUS_FILE.log state=done detail
+  in_registry -v type="$1" << 'END'
+update pgkeeper.backups set state = 'interrupted', ended_at = now(), detail = 'its container stopped' where state = 'running';
+delete from pgkeeper.backups where started_at in (select started_at from pgkeeper.backups order by 1 desc offset 999);
+insert into pgkeeper.backups (started_at, node, type, system_identifier)
+  select now(), current_setting('pg_keeper.node_name'), :'type', system_identifier from pg_control_system();
+END
+  if pgbackrest backup --type="$1" 2>&1 | tee "$log"; then
+    detail=$(sed -n 's/.*\(invalid page checksum\)/damaged pages: \1/p' "$log" | tail -n 1)
+  else
+    state=failed detail=$(grep -m 1 -o 'ERROR: .*' "$log")
+  fi
+  in_registry -v state=$state -v detail="$(LC_ALL=C tr -c ' -~\n' '?' <<< "${detail:0:1000}")" << 'END'
+update pgkeeper.backups set state = :'state', ended_at = now(), detail = :'detail' where state = 'running';
+notify pgkeeper, 'backup';
+END
+  [ $state = done ]
+}
+
+# Takes the time at which the last backup became due, and the output of extra_backup.
 back_up() {
   local type=incr
   # An image of 0.4.0 does not give the role pgkeeper the rights for a backup.
@@ -42,16 +82,16 @@ back_up() {
   # Only PostgreSQL 17 and later have this setting.
   ! query 'show transaction_timeout' > /dev/null || PGOPTIONS+=' -c transaction_timeout=0'
   pgbackrest stanza-create && info=$(pgbackrest info --output=json) || return 1
-  has_backup FDI "$1" && return 0
+  [ -z "$2" ] && has_backup FDI "$1" && return 0
   # The worker of an image before 0.7.0 ignores the setting.
   if [ "$(query "select trim(current_setting('pg_keeper.backup_command', true)) <> ''")" = t ] && ! pgkeeper --version | grep -Eq '(^| )0\.[1-6]\.'; then
     echo 'pg_keeper.backup_command is set, so this backup is left to the worker.'
     return 0
   fi
-  has_backup F "$(due_since "$FULL_EVERY")" || type=full
+  [[ $2 != full* ]] && has_backup F "$(due_since "$FULL_EVERY")" || type=full
   # pgBackRest refuses a new master until a checkpoint has put its timeline into pg_control.
   [ "$(query "select timeline_id = ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::int from pg_control_checkpoint()")" != f ] || query checkpoint
-  pgbackrest backup --type=$type && echo "The $type backup is complete."
+  take_backup $type && echo "The $type backup is complete."
 }
 
 # Whether this node takes the backups. `problem` says why not, unless the node is a standby or has just started.
@@ -72,6 +112,7 @@ in_background() {
 }
 
 finished=
+served=
 logged=
 next_status=0
 while :; do
@@ -80,7 +121,9 @@ while :; do
     next_status=$((SECONDS + 300))
   fi
   due=$(due_since "$EVERY")
-  if [ "$due" = "$finished" ]; then
+  extra=$(extra_backup)
+  [ "$extra" != "$served" ] || extra=
+  if [ "$due" = "$finished" ] && [ -z "$extra" ]; then
     logged=
   elif ! is_master; then
     read -r last _ < "$STATUS_FILE"
@@ -88,8 +131,9 @@ while :; do
       echo "A backup is due since $(date -d "@$due" '+%F %T UTC'), and this node cannot take it: $problem"
       logged="$due $problem"
     fi
-  elif in_background back_up "$due"; then
+  elif in_background back_up "$due" "$extra"; then
     finished=$due
+    served=${extra:-$served}
     in_background write_status
   else
     echo 'The backup failed. The next try is in a minute.'

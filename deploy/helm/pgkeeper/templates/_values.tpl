@@ -8,6 +8,7 @@ A section is missing if its key was left empty, or if --reuse-values took the de
   {{- if not (get $values $key) }}{{ $_ := set $values $key $default }}{{ end }}
 {{- end }}
 {{- $_ := set $values.backup "options" ($values.backup.options | default dict) }}
+{{- include "pgkeeper.defaultRetention" . }}
 {{- $_ := set $values.metrics "podMonitor" ($values.metrics.podMonitor | default dict) }}
 {{- /* `--reuse-values --set pooler.enabled=true` on a release of 0.4.0 gives only that key. */}}
 {{- $_ := set $values.pooler "replicas" ($values.pooler.replicas | default 2) }}
@@ -40,6 +41,25 @@ A section is missing if its key was left empty, or if --reuse-values took the de
 {{- include "pgkeeper.makeText" (list $values.backup "stanza" "existingClaim" "existingSecret") }}
 {{- include "pgkeeper.makeText" (list $values.tls "existingSecret") }}
 {{- include "pgkeeper.makeText" (list $values.serviceAccount "name") }}
+{{- end -}}
+
+{{/*
+values.yaml cannot hold this default. Helm would apply it to existing releases, and its type would turn a user's count of
+backups into days. Charts before 0.8.0 kept two full backups. It runs once, because normalize removes a user's null.
+*/}}
+{{- define "pgkeeper.defaultRetention" -}}
+{{- $options := .Values.backup.options }}
+{{- if not (or (hasKey $options "repo1-retention-full") (hasKey .Values.backup "hasRetention")) }}
+  {{- $lines := "repo1-retention-full=14\nrepo1-retention-full-type=time" }}
+  {{- if .Release.IsUpgrade }}
+    {{- $lines = lookup "v1" "ConfigMap" .Release.Namespace (include "pgkeeper.name" .) | dig "data" "pgbackrest.conf" "repo1-retention-full=2" }}
+  {{- end }}
+  {{- range regexFindAll "(?m)^repo1-retention-full(-type)?=.*$" $lines -1 }}
+    {{- $line := splitList "=" . }}
+    {{- if not (hasKey $options (first $line)) }}{{ $_ := set $options (first $line) (last $line) }}{{ end }}
+  {{- end }}
+{{- end }}
+{{- $_ := set .Values.backup "hasRetention" true }}
 {{- end -}}
 
 {{- define "pgkeeper.sections" -}}

@@ -1,11 +1,14 @@
-/** Backups that are overdue, fail or are not set up. Pure. */
+/** Backups that are overdue, fail, may not restore, or are not set up. Pure. */
+
 import {
   type BackupReport,
   backupTimeText,
   newestBackup,
   overdueText,
 } from '../../../postgres/reports/backup-report.js';
+import type { RestoreAlert } from '../../../postgres/reports/restore-report.js';
 import { answeringNodes, type ClusterPoll } from '../../polls/cluster-poll.js';
+import type { Answered } from '../../polls/server-poll.js';
 import { about, condition, type Finding, findingOf } from '../finding.js';
 
 const overdue = condition('backup-overdue', 'warning', 'backup', 'none');
@@ -14,14 +17,61 @@ const failed = condition('backup-failed', 'warning', 'backup', 'none');
 const seeRuns = 'see SELECT * FROM pgkeeper.backups ORDER BY 1';
 const seeJob = 'read the log of your backup job, and check that it writes pg_keeper.backup_status_file';
 
+const seeTests = 'see SELECT * FROM pgkeeper.restore_tests ORDER BY 1';
+
+/** The sentence and the fix of each alert. */
+const alertTexts: Readonly<Record<RestoreAlert['code'], (text: string) => readonly [string, string]>> = {
+  'archive-gap': (segments) => [
+    `the WAL archive may lack ${segments}, so no later commit can be restored until the next backup has ended`,
+    'pg_keeper.backup_command and the chart take that backup at once; otherwise take one',
+  ],
+  'backup-damaged': (text) => [
+    `the backup tool has found ${text}`,
+    'switch over to a sound standby, rebuild the old master, and run pgkeeper backup now --full (docs/backups.md)',
+  ],
+  'restore-test-failed': (text) => [
+    `the restore test failed ${text}`,
+    'pgkeeper backup list has the whole error; correct it, and run pgkeeper restore test on that node',
+  ],
+  'restore-test-overdue': (text) => [
+    `restore test overdue: ${text}`,
+    `a test needs a standby, and every node running; ${seeTests}`,
+  ],
+};
+
+export const masterOf = (cluster: ClusterPoll): Answered | undefined =>
+  answeringNodes(cluster).find(({ voter }) => voter.name === cluster.registry.master)?.poll;
+
 export function backupFindings(cluster: ClusterPoll): readonly Finding[] {
-  const nodes = answeringNodes(cluster);
-  const master = nodes.find(({ voter }) => voter.name === cluster.registry.master)?.poll;
-  const ofMaster = master?.logins?.backup;
-  const reports = [ofMaster, ...nodes.map(({ poll }) => poll.logins?.backup)].flatMap((one) => one ?? []);
+  // A newer worker may have other alerts.
+  const alerts =
+    masterOf(cluster)?.logins?.restore?.alerts.filter(({ code }) => Object.hasOwn(alertTexts, code)) ?? [];
+  return [
+    ...scheduleFindings(cluster),
+    ...alerts.map(({ code, text }) =>
+      findingOf(condition(code, 'warning', 'backup', 'none'), null, ...alertTexts[code](text)),
+    ),
+  ];
+}
+
+/** The master's report, and the one that speaks for the cluster. */
+export function backupReports(
+  cluster: ClusterPoll,
+): Readonly<Record<'ofMaster' | 'newest', BackupReport | null | undefined>> {
+  const ofMaster = masterOf(cluster)?.logins?.backup;
+  const reports = [ofMaster, ...answeringNodes(cluster).map(({ poll }) => poll.logins?.backup)].flatMap(
+    (one) => one ?? [],
+  );
   // A standby's file is old if only the master's job runs. So it counts only beside the master's report.
-  const newest = newestBackup(reports.filter(({ isScheduled }) => isScheduled || ofMaster !== undefined));
-  if (newest === undefined) return ofMaster === null && master?.archiver ? [notSetUp()] : [];
+  return {
+    ofMaster,
+    newest: newestBackup(reports.filter(({ isScheduled }) => isScheduled || ofMaster !== undefined)),
+  };
+}
+
+function scheduleFindings(cluster: ClusterPoll): readonly Finding[] {
+  const { ofMaster, newest } = backupReports(cluster);
+  if (!newest) return ofMaster === null && masterOf(cluster)?.archiver ? [notSetUp()] : [];
   const found: Finding[] = [];
   if (newest.isOverdue)
     found.push(

@@ -6,6 +6,7 @@ import type { Forecast } from '../../../cluster/diagnosis/forecast/forecast.js';
 import { publishedFinding } from '../../../cluster/diagnosis/published.js';
 import { upstreamNameOf } from '../../../cluster/diagnosis/replica-status.js';
 import { statusFrom } from '../../../cluster/diagnosis/status.js';
+import { backupReports, masterOf } from '../../../cluster/diagnosis/subjects/backups.js';
 import { farBehind } from '../../../cluster/diagnosis/subjects/lag.js';
 import { commitsWait } from '../../../cluster/diagnosis/subjects/sync.js';
 import type { ClusterPoll } from '../../../cluster/polls/cluster-poll.js';
@@ -36,8 +37,15 @@ export function overviewOf(poll: ClusterPoll): Pick<Overview, 'health'> & { read
     ],
     takeover: takeoverOf(forecast),
     warnings: troubles.map(publishedFinding).map(({ message, fix }) => ({ text: message, remedy: fix })),
+    backups: backupsOf(poll),
   };
   return { health: healthOf(status, cluster, isHolding), cluster };
+}
+
+function backupsOf(poll: ClusterPoll): Cluster['backups'] {
+  const endedAt = backupReports(poll).newest?.endedAt ?? null;
+  const test = masterOf(poll)?.logins?.restore?.test ?? null;
+  return endedAt === null && test === null ? null : { endedAt, test };
 }
 
 function syncText(status: ClusterStatus, isHolding: boolean): string {

@@ -1,4 +1,5 @@
 /** Runs backup_command while this node is master, and records each run. On other nodes it only reads those records. */
+
 import type pg from 'pg';
 import type { Note } from '../../../core/model/reasons.js';
 import type { Logger } from '../../../logging.js';
@@ -12,7 +13,9 @@ import {
   recordBackupEnd,
   recordBackupStart,
 } from '../../../postgres/upkeep/backups.js';
+import { type RestoreTest, readLatestTests } from '../../../postgres/upkeep/restore-tests.js';
 import { BackupProcess } from '../../../process/backup-process.js';
+import { recordFormatSettings } from '../../../process/format-settings.js';
 import { prepareHook } from '../../../process/hook.js';
 import type { Settings } from '../../../settings/settings.js';
 import { ageText } from '../../../text/duration.js';
@@ -24,6 +27,7 @@ import { dueBackup } from './schedule.js';
 
 const refreshMs = 60_000;
 const upgradeRefreshMs = 3000;
+const rereadMs = 3000;
 const checkpointPollMs = 2000;
 const afterErrorMs = 10_000;
 
@@ -37,14 +41,23 @@ export interface BackupServiceOptions {
   readonly note: (note: Note) => void;
 }
 
+/** `tests` is undefined if the registry or the role is older than release 0.8.0. */
+export type History = BackupHistory & { readonly tests: readonly RestoreTest[] | undefined };
+
+async function readHistory(client: pg.Client): Promise<History> {
+  const history = await readBackupHistory(client);
+  return { ...history, tests: history.hasTests ? await readLatestTests(client) : undefined };
+}
+
 export class BackupService {
   readonly #options: BackupServiceOptions;
   /** Undefined until the run of an earlier worker has been looked for. */
   #process: BackupProcess | null | undefined;
-  #history: BackupHistory | null = null;
+  #history: History | null = null;
   #error: string | null = null;
   #checkpointEpoch: number | null = null;
   #readAt = -Infinity;
+  #rereadAt = -Infinity;
   /** A corrected command does not wait for the next retry. */
   #triedCommand: string;
 
@@ -59,7 +72,7 @@ export class BackupService {
   }
 
   /** Null until it has been read in the node's present role. */
-  get history(): BackupHistory | null {
+  get history(): History | null {
     return this.#history;
   }
 
@@ -74,9 +87,10 @@ export class BackupService {
     this.review();
   }
 
-  /** The next run reads the table. */
+  /** The next run reads the tables, and so does one a little later: the change may still be on its way to this server. */
   refresh(): void {
     this.#readAt = -Infinity;
+    this.#rereadAt = performance.now() + rereadMs;
   }
 
   /** A worker that has only lost its session, or has just started, leaves the backup running. */
@@ -94,20 +108,29 @@ export class BackupService {
     this.review();
     // The new master ends the row.
     if (outcome !== null && this.#isDemoted()) await this.#finish(outcome);
-    if (this.#process === null && settings().backupCommand.trim() === '') {
+    const { backupCommand, backupStatusFile, restoreTestEveryMs } = settings();
+    if (
+      this.#process === null &&
+      backupCommand.trim() === '' &&
+      backupStatusFile === '' &&
+      restoreTestEveryMs === 0
+    ) {
       [this.#history, this.#error, this.#readAt, this.#triedCommand] = [null, null, -Infinity, ''];
       return 'asleep';
     }
-    if (!situation().isMaster) this.#triedCommand = settings().backupCommand;
+    if (!situation().isMaster || !this.isOn) this.#triedCommand = backupCommand;
     const keepMs = Math.min(
       this.#history?.awaitsArchive ? upgradeRefreshMs : refreshMs,
       settings().backupEveryMs / 4,
+      (restoreTestEveryMs || Infinity) / 4,
     );
-    const isStale = performance.now() - this.#readAt >= keepMs;
+    const isStale =
+      performance.now() >=
+      Math.min(this.#readAt + keepMs, this.#readAt < this.#rereadAt ? this.#rereadAt : Infinity);
     if (!isStale && outcome === null && this.#dueType() === null) return 'idle';
     const onError = (error: unknown): Next => {
       // A switchover closes the session, which is no failure.
-      const detail = this.#mayWrite() ? maskedMessageOf(error) : null;
+      const detail = this.#mayWrite() && this.isOn ? maskedMessageOf(error) : null;
       if (detail !== null && detail !== this.#error) note({ code: 'backup-failed', details: { detail } });
       this.#error = detail;
       this.refresh();
@@ -123,11 +146,12 @@ export class BackupService {
       await this.#finish(outcome);
     }
     this.#readAt = performance.now();
-    this.#history = await readBackupHistory(client);
-    if (this.#history.runningSince !== null && this.#process === null && this.#mayWrite()) {
+    this.#history = await readHistory(client);
+    // Without a command, the row may be that of the chart's container.
+    if (this.#history.runningSince !== null && this.#process === null && this.#mayWrite() && this.isOn) {
       const detail = 'its node stopped being master before it recorded a result';
       await recordBackupEnd(client, null, { state: 'interrupted', endedAt: Date.now(), detail });
-      this.#history = await readBackupHistory(client);
+      this.#history = await readHistory(client);
     }
     const type = this.#dueType();
     if (type !== null && !(await hasCheckpointOnTimeline(client))) {
@@ -170,6 +194,9 @@ export class BackupService {
       this.#triedCommand,
       { hook: 'backup', event: type, oldMaster: null, newMaster: nodeName, epoch: worker.view().epoch },
       { nodeName, dataDirectory: () => dataDirectory, conninfoOf: (node) => worker.conninfoOf(node) },
+    );
+    await recordFormatSettings(dataDirectory).catch((error: unknown) =>
+      logger.info(`the backup lacks the formats and locales of this node: ${maskedMessageOf(error)}`),
     );
     await recordBackupStart(client, startedAt, nodeName, type);
     this.#process = BackupProcess.start(dataDirectory, startedAt, line, environment);

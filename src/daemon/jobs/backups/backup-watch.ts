@@ -16,7 +16,7 @@ import type { BackupService } from './backup-service.js';
 import { readBackupStatus } from './status-file.js';
 
 /** As in the Prometheus alert. */
-const overdueIntervals = 1.5;
+export const overdueIntervals = 1.5;
 /** After a start of all nodes, the other workers need time to report their files. */
 const maxReportWaitMs = 60_000;
 
@@ -105,7 +105,8 @@ export class BackupWatch {
   }
 
   #reportOf(status: BackupStatus, watchedSince: number): BackupReport {
-    const { isOn, history, error } = this.#options.service;
+    const { isOn, error } = this.#options.service;
+    const history = isOn ? this.#options.service.history : null;
     const intervalMs = (status.intervalSeconds ?? 0) * 1000 || this.#options.settings().backupEveryMs;
     const endedAt = Math.max(status.endedAt * 1000, this.#endedElsewhereAt);
     const since = endedAt || (history?.firstAttemptAt ?? watchedSince);

@@ -1,4 +1,5 @@
 /** The entry point of the dashboard in the browser: puts the sections together, and redraws them. */
+import { backups } from './backups.js';
 import { banner, header, healthOf } from './banner.js';
 import { type Content, h, render } from './dom.js';
 import { history } from './history.js';
@@ -26,6 +27,7 @@ function sections(): Content {
         cluster !== null && [picture(cluster), takeover(cluster.takeover), warnings(cluster.warnings)],
         history(session.history, overview.at),
         lagChart(session, overview.at),
+        cluster?.backups != null && backups(cluster.backups, overview.at),
       ),
   ];
 }

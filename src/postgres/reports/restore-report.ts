@@ -1,0 +1,20 @@
+/** What the master's worker knows about whether the backups restore. It travels in the login report. */
+
+export interface RestoreAlert {
+  readonly code: 'archive-gap' | 'backup-damaged' | 'restore-test-failed' | 'restore-test-overdue';
+  readonly text: string;
+}
+
+export interface TestSummary {
+  readonly node: string;
+  readonly hasPassed: boolean;
+  /** In milliseconds since 1970. */
+  readonly endedAt: number;
+  readonly durationMs: number;
+}
+
+export interface RestoreReport {
+  readonly alerts: readonly RestoreAlert[];
+  /** The last test that has passed or failed. */
+  readonly test: TestSummary | null;
+}

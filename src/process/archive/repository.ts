@@ -1,0 +1,157 @@
+/** The pgBackRest repository of a node's archive_command: its catalogue of backups, and its WAL files. */
+import { type Lsn, parseLsn } from '../../core/formats/lsn.js';
+import { maskedMessageOf } from '../../text/error-text.js';
+import { oneLine } from '../../text/one-line.js';
+import { shellWord } from '../../text/shell-word.js';
+import type { History } from '../copy/timelines.js';
+import { type CommandOptions, describeFailure } from '../run-command.js';
+import { runArchiveCommand } from './archive-command.js';
+
+export interface StoredBackup {
+  readonly label: string;
+  readonly type: 'full' | 'diff' | 'incr';
+  /** The number of its repository. */
+  readonly repo: number;
+  /** The folder of its WAL in that repository. */
+  readonly archive: string;
+  readonly firstSegment: string;
+  readonly timeline: number;
+  readonly endLsn: Lsn;
+  /** pgBackRest keeps whole seconds. */
+  readonly endedAt: number;
+  readonly bytes: number;
+  readonly hasDamagedPages: boolean;
+}
+
+interface InDatabase {
+  readonly database: { readonly id: number; readonly 'repo-key': number };
+}
+
+/** One entry of `pgbackrest info`. */
+interface Stanza {
+  readonly name: string;
+  readonly status: Status;
+  readonly repo?: readonly { readonly status: Status }[];
+  readonly db: readonly (InDatabase['database'] & { readonly 'system-id': string })[];
+  readonly archive: readonly (InDatabase & { readonly id: string })[];
+  readonly backup: readonly (InDatabase & {
+    readonly label: string;
+    readonly type: StoredBackup['type'];
+    readonly error?: boolean;
+    readonly archive: { readonly start: string | null };
+    readonly lsn?: { readonly stop: string };
+    readonly timestamp: { readonly stop: number };
+    readonly info: { readonly size: number };
+  })[];
+}
+
+interface Status {
+  readonly code: number;
+  readonly message: string;
+}
+
+/** The status of a repository that was read, and has backups or none. */
+const readableCodes = [0, 2];
+const timeoutMs = 300_000;
+
+export class Repository {
+  readonly #call: string;
+  readonly #dataDirectory: string;
+  readonly #options: Pick<CommandOptions, 'environment' | 'signal'>;
+
+  /** `call` is a result of `pgBackRestCallOf`. */
+  constructor(call: string, dataDirectory: string, options: Pick<CommandOptions, 'environment' | 'signal'>) {
+    this.#call = call;
+    this.#dataDirectory = dataDirectory;
+    this.#options = options;
+  }
+
+  /** The backups of that cluster, oldest first. Throws if no repository can be read. */
+  async backups(systemIdentifier: string): Promise<readonly StoredBackup[]> {
+    return parseCatalogue(await this.#run('--output=json', 'info'), systemIdentifier);
+  }
+
+  /** When each WAL file was archived, by its name. `folder` is the first 16 digits of segments, or '' for history files. */
+  async walFiles({ repo, archive }: StoredBackup, folder?: string): Promise<ReadonlyMap<string, number>> {
+    const options = `--repo=${repo} --output=json${folder === undefined ? ' --recurse' : ''}`;
+    const path = folder ? `${archive}/${folder}` : archive;
+    const output = await this.#run(options, 'repo-ls', shellWord(path));
+    const entries = Object.entries(parseJson<Record<string, { readonly time?: number }>>(output));
+    return new Map(
+      entries.flatMap(([file, { time = 0 }]) => {
+        const name = /(?:^|\/)([0-9A-F]{24}(?=-[0-9a-f]{40}(?:\.\w+)?$)|[0-9A-F]{8}\.history$)/.exec(
+          file,
+        )?.[1];
+        return name === undefined ? [] : [[name, time * 1000]];
+      }),
+    );
+  }
+
+  /**
+   * pgBackRest never overwrites a file of the archive. Its asynchronous mode would take only files that the server has
+   * marked as ready.
+   */
+  async push(path: string): Promise<void> {
+    await this.#run('--no-archive-async', 'archive-push', shellWord(path).replaceAll('%', '%%'));
+  }
+
+  async #run(options: string, command: string, argument = ''): Promise<string> {
+    let output = '';
+    const onOutput = (text: string): void => {
+      output += text;
+    };
+    const result = await runArchiveCommand(
+      this.#dataDirectory,
+      `${this.#call} ${options} ${command} ${argument}`,
+      { name: '', path: '' },
+      { ...this.#options, timeoutMs, readsAll: true, onOutput },
+    );
+    if (!result.ok)
+      throw new Error(maskedMessageOf(describeFailure(`pgbackrest ${command}`, result, timeoutMs)));
+    return output;
+  }
+}
+
+function parseJson<T>(output: string): T {
+  const json = /^[[{].*[\]}]$/m.exec(output)?.[0];
+  if (json === undefined) throw new Error(`pgBackRest has printed no JSON: ${oneLine(output).slice(0, 300)}`);
+  // A system identifier has more digits than a number can hold.
+  return JSON.parse(json.replace(/("system-id":)(\d+)/g, '$1"$2"')) as T;
+}
+
+/** `info` exits with 0 also if it cannot read the repository, so its output decides. */
+export function parseCatalogue(output: string, systemIdentifier: string): readonly StoredBackup[] {
+  const [stanza] = parseJson<readonly Stanza[]>(output);
+  if (stanza === undefined) throw new Error('the backup repository has no stanza. Is it mounted?');
+  const statuses = (stanza.repo ?? [stanza]).map(({ status }) => status);
+  if (!statuses.some(({ code }) => readableCodes.includes(code)))
+    throw new Error(
+      `the backup repository does not show the stanza ${stanza.name} (${oneLine(statuses[0]?.message ?? '').slice(0, 300)}). Is it mounted, and readable?`,
+    );
+  return stanza.backup.flatMap(({ database, archive: { start }, lsn, ...backup }) => {
+    const isSame = (one: InDatabase['database']): boolean =>
+      one.id === database.id && one['repo-key'] === database['repo-key'];
+    const archive = stanza.archive.find((one) => isSame(one.database));
+    if (stanza.db.find(isSame)?.['system-id'] !== systemIdentifier || start === null) return [];
+    return {
+      label: backup.label,
+      type: backup.type,
+      repo: database['repo-key'],
+      archive: `archive/${stanza.name}/${archive?.id}`,
+      firstSegment: start,
+      timeline: Number.parseInt(start.slice(0, 8), 16),
+      endLsn: parseLsn(lsn?.stop ?? '0/0'),
+      endedAt: backup.timestamp.stop * 1000,
+      bytes: backup.info.size,
+      hasDamagedPages: backup.error === true,
+    };
+  });
+}
+
+/** False for a backup that a former master finished after the cluster had left its timeline. */
+export function isInHistory({ timeline, endLsn }: StoredBackup, history: History): boolean {
+  return (
+    timeline === history.timeline ||
+    history.past.some((one) => one.timeline === timeline && endLsn <= one.end)
+  );
+}
