@@ -2,17 +2,22 @@
  * Lets a master compare pgBackRest's archive with its own history, once for each timeline and each start of the worker.
  * It pushes what a former master has left out, and reports a gap that remains.
  */
+
 import type { Note } from '../../core/model/reasons.js';
 import type { Logger } from '../../logging.js';
 import type { LocalArchiver } from '../../postgres/upkeep/archiver.js';
 import { formatRanges } from '../../process/archive/archive-pending.js';
 import { fillGap } from '../../process/archive/fill-gap.js';
+import { pgBackRestCallOf } from '../../process/archive/pgbackrest-call.js';
 import { Repository } from '../../process/archive/repository.js';
 import type { History } from '../../process/copy/timelines.js';
 import { postmasterEnvironment } from '../../process/postmaster.js';
 import { maskedMessageOf } from '../../text/error-text.js';
 
 const retryMs = { first: 5000, longest: 600_000 };
+
+/** How long a former master that archives is left alone. */
+const yieldMs = 60_000;
 
 export interface RepairTask {
   readonly dataDirectory: string;
@@ -64,12 +69,16 @@ export class ArchiveRepair {
   ): Promise<void> {
     const environment = await postmasterEnvironment(dataDirectory);
     const repository = new Repository(call, dataDirectory, { environment, signal });
-    const { pushed, missing, hasLaterBackup } = await fillGap({
-      ...local,
-      dataDirectory,
-      repository,
-      history,
+    const writer = new Repository(pgBackRestCallOf(local.command, true) ?? call, dataDirectory, {
+      environment,
+      signal,
     });
+    const outcome = await fillGap({ ...local, dataDirectory, repository, writer, history });
+    if (outcome === null) {
+      this.#retryAt = performance.now() + yieldMs;
+      return;
+    }
+    const { pushed, missing, hasLaterBackup } = outcome;
     const segmentsOf = (names: readonly string[]): string => formatRanges(names, local.segmentBytes);
     if (pushed.length > 0)
       this.#note({ code: 'wal-archived', details: { count: pushed.length, segments: segmentsOf(pushed) } });

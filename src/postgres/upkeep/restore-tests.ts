@@ -42,10 +42,11 @@ export function readLatestTests(client: pg.Client): Promise<RestoreTest[]> {
 const abandonSql = `update pgkeeper.restore_tests set state = 'interrupted', ended_at = changed_at, detail = 'it was killed, or lost its master'
   where state = 'running' and (node = $1 or changed_at < now() - interval '${silentTestMs} ms')`;
 
-/** The schedule needs the newest result of each kind, however old it is. */
+/** The schedule needs the first test and the newest result of each kind, however old they are. */
 const startSql = `with pruned as (delete from pgkeeper.restore_tests
     where started_at in (select started_at from pgkeeper.restore_tests order by started_at desc offset ${maxRows - 1})
-      and started_at not in (select max(started_at) from pgkeeper.restore_tests group by state))
+      and started_at not in (select max(started_at) from pgkeeper.restore_tests group by state)
+      and started_at <> (select min(started_at) from pgkeeper.restore_tests where system_identifier = ${systemSql}))
   insert into pgkeeper.restore_tests (node, system_identifier) select $1, ${systemSql}
   where not exists (select from pgkeeper.restore_tests where started_at > $2 and started_at <= now() and system_identifier = ${systemSql})
   on conflict do nothing returning ${msOf('started_at')} as "startedAt"`;

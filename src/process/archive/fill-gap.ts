@@ -15,6 +15,8 @@ import { historyName } from './unarchived-timelines.js';
 export interface GapRequest {
   readonly dataDirectory: string;
   readonly repository: Repository;
+  /** The same, with the options of archive-push. */
+  readonly writer: Pick<Repository, 'push'>;
   /** That of this master. */
   readonly history: History;
   readonly systemIdentifier: string;
@@ -61,8 +63,8 @@ async function missingOf(
   return names.filter((name) => !stored.has(name));
 }
 
-/** Throws if the repository cannot be read or written. */
-export async function fillGap(request: GapRequest): Promise<GapOutcome> {
+/** Null if the former master is archiving its files right now. Throws if the repository cannot be read or written. */
+export async function fillGap(request: GapRequest): Promise<GapOutcome | null> {
   const { dataDirectory, repository, history, systemIdentifier, segmentBytes } = request;
   const all = await repository.backups(String(BigInt.asUintN(64, BigInt(systemIdentifier))));
   const backups = all.filter((one) => isInHistory(one, history));
@@ -71,10 +73,14 @@ export async function fillGap(request: GapRequest): Promise<GapOutcome> {
   if (base === undefined) return { pushed: [], missing: [], hasLaterBackup };
   const before = await missingOf(repository, base, filesBeforeFork(base, history, segmentBytes));
   try {
-    // A former master that returns begins with the oldest file. So the two work on one file at most once.
-    for (const name of before.toReversed())
-      if (await makeCopy(request, name)) await repository.push(join(dataDirectory, copyFolder, name));
-      else if (!name.endsWith('.history')) break;
+    // Two hosts must not write one file at once. A former master that returns begins with the oldest segment.
+    const oldest = before.filter((name) => !name.endsWith('.history')).slice(0, 1);
+    for (const name of before.toReversed()) {
+      const isHistory = name.endsWith('.history');
+      if (!isHistory && (await missingOf(repository, base, oldest)).length === 0) return null;
+      if (await makeCopy(request, name)) await request.writer.push(join(dataDirectory, copyFolder, name));
+      else if (!isHistory) break;
+    }
   } finally {
     await runProgram('rm', ['-rf', join(dataDirectory, copyFolder)], {
       timeoutMs: null,

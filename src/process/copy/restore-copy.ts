@@ -2,6 +2,7 @@
  * Finds and removes the copy of `pgkeeper restore open`. Its record lies in the node's side folder, and again in every
  * other folder that `open` has made. A folder without the record is never removed.
  */
+
 import { existsSync, readdirSync, realpathSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { pollUntil } from '../../poll-until.js';
@@ -12,6 +13,7 @@ import { findServerProcess, hasServerProcess, signalProcess } from '../processes
 import { readFileOrEmpty } from '../read-file-or-empty.js';
 import { endCloneCommand } from './clone-command.js';
 import { isLink, mountsInside } from './outside-paths.js';
+import { restoreRuns } from './restore-lock.js';
 import { findSideFolder } from './side-folder.js';
 
 export interface RestoreCopy {
@@ -62,10 +64,10 @@ export async function findRestoreCopy(dataDirectory: string): Promise<RestoreCop
   return null;
 }
 
-/** A restore test needs no operator, because it ends by itself. */
+/** A restore test that runs needs no operator, because it ends by itself. */
 export async function findOperatorsCopy(dataDirectory: string): Promise<RestoreCopy | null> {
   const copy = await findRestoreCopy(dataDirectory);
-  return copy?.isTest === true ? null : copy;
+  return copy?.isTest === true && (await restoreRuns(dataDirectory)) ? null : copy;
 }
 
 export function describeCopy(copy: RestoreCopy): string {

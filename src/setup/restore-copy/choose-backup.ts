@@ -55,7 +55,7 @@ export function chooseBackup(all: readonly StoredBackup[], query: BackupQuery): 
           'pgkeeper backup list shows the labels.',
         ]);
   const isUsable = (one: StoredBackup): boolean => history === null || isInHistory(one, history);
-  const earlier = all.slice(0, all.indexOf(backup)).filter((one) => one.repo === repo && isUsable(one));
+  const earlier = all.slice(0, all.indexOf(backup)).filter(isUsable);
   const setOf = (one: StoredBackup): string => one.label.split('_')[0] ?? '';
   const older = [earlier.at(-1), earlier.findLast((one) => setOf(one) !== setOf(backup))];
   return {

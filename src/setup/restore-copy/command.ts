@@ -76,11 +76,12 @@ function prepareTest({
   beforeXid,
   targetName,
   targetLsn,
+  backup,
   acceptDataLoss,
 }: RestoreOptions): ScheduledTest | null {
-  if ([targetTime, beforeXid, targetName, targetLsn, acceptDataLoss].some((one) => one !== undefined))
-    throw wrongUsage('restore test takes no target, and accepts no loss', [
-      'It recovers up to its own start.',
+  if ([targetTime, beforeXid, targetName, targetLsn, backup, acceptDataLoss].some((one) => one !== undefined))
+    throw wrongUsage('restore test takes no target and no --backup, and accepts no loss', [
+      'It recovers the newest backup up to its own start. For anything else, use restore open.',
     ]);
   const order = process.env[scheduledTestVariable];
   if (order === undefined) return null;

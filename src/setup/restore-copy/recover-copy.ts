@@ -160,7 +160,10 @@ function readSettings({ request: { settings, given }, copy, source }: CopyWork):
   const { entries, auto, hasSignal } = prepareFiles(dataOf(copy));
   const ofBackup = [...entries, ...auto]
     .filter(({ name, value }) => name !== 'restore_command' || value !== '')
-    .map(({ name, value }) => [name, value] as const);
+    .map(
+      ({ name, value }) =>
+        [name, name === 'restore_command' && source.label !== null ? fromAnyRepo(value) : value] as const,
+    );
   const ofCommand = new Map(
     source.label === null
       ? [...new Map(ofBackup)].filter(([name, value]) => settings.get(name) !== value)
@@ -178,6 +181,9 @@ function readSettings({ request: { settings, given }, copy, source }: CopyWork):
     hasSignal,
   };
 }
+
+/** A segment that the backup's repository lacks may be in another. */
+const fromAnyRepo = (command: string): string => command.replace(/ --repo=\d+(?= )/, '');
 
 async function overridesOf(
   { dataDirectory, given }: CopyRequest,

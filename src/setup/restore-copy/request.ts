@@ -56,7 +56,7 @@ export interface CopyRequest {
     | { readonly kind: 'command'; readonly command: string; readonly title: string };
   /** The value of --backup. */
   readonly label: string | null;
-  /** The command line that repeats this request with another backup. */
+  /** The command line that opens this copy from another backup. */
   readonly lineFor: (label: string) => string;
   readonly copyDirectory: string | null;
   /** The values of --set. */
@@ -82,7 +82,7 @@ export function readRequest(options: RestoreOptions, step: 'open' | 'test'): Cop
     timeoutMs: parseTimeout(options),
     tool: toolOf(options, settings, step === 'test' && !listTablespaces(path).some(isLink)),
     label: options.backup ?? null,
-    lineFor: (backup) => lineOf({ ...options, backup }, step),
+    lineFor: (backup) => lineOf({ ...options, backup }),
     binDirectory: programsOf(path, settings),
     copyDirectory: options.copyDirectory === undefined ? null : resolve(options.copyDirectory),
     username: options.username,
@@ -99,12 +99,12 @@ function targetOf(options: RestoreOptions, settings: ReadonlyMap<string, string>
   return targetTime === undefined ? null : timeTarget(parseTargetTime(targetTime, Date.now() + 1, zones));
 }
 
-function lineOf({ dataDirectory, timeout: _, ...options }: RestoreOptions, step: string): string {
+function lineOf({ dataDirectory, timeout: _, ...options }: RestoreOptions): string {
   const words = Object.entries(options).flatMap(([key, values]) => {
     const flag = `--${key.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`;
     return [values].flat().flatMap((value) => (typeof value === 'string' ? [flag, value] : [flag]));
   });
-  return ['pgkeeper', 'restore', step, '-D', resolve(dataDirectory), ...words]
+  return ['pgkeeper', 'restore', 'open', '-D', resolve(dataDirectory), ...words]
     .map((one) => shellWord(one))
     .join(' ');
 }

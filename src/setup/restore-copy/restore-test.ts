@@ -1,4 +1,5 @@
 /** `pgkeeper restore test`: opens a copy of the present, verifies it, removes it, and records the result on the master. */
+
 import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
 import { withSession } from '../../cluster/connection/session.js';
@@ -17,6 +18,7 @@ import { print, printJson, printStderr } from '../../terminal/output.js';
 import { ageText } from '../../text/duration.js';
 import { maskedMessageOf } from '../../text/error-text.js';
 import { oneLine } from '../../text/one-line.js';
+import { chooseFolder } from './folders.js';
 import { GiveWay } from './give-way.js';
 import { masterConninfo } from './master.js';
 import { type OpenCopy, openCopy, stopSignals } from './open.js';
@@ -41,6 +43,7 @@ export async function runRestoreTest(
   if (scheduled !== null) listenToWorker(interrupt);
   // An operator's mistake in the options is no failure of a backup.
   const manual = scheduled === null ? readRequest(options, 'test') : null;
+  if (manual !== null) chooseFolder(manual);
   const outcome = await withSession(await masterConninfo(node), async ({ client }) => {
     await endAbandonedTests(client, node.nodeName).catch((error: unknown) =>
       Promise.reject(sqlFailure(error)),

@@ -55,9 +55,15 @@ export async function planSource(
           ...(older.length === 0
             ? ['The repository has no older backup.']
             : ['To use an older backup:', ...older.map((one) => `    ${request.lineFor(one)}`)]),
+          ...(backup === backups.at(-1) ? ['If it is damaged, replace it: pgkeeper backup now --full'] : []),
         ])
       : error;
   if (problem !== null) throw explain(new UnusableBackup(problem));
+  const files = archive.master === null ? await repository.walFiles(backup, '') : null;
+  if (files?.has(historyName(timeline + 1)) === true)
+    warnings.add(
+      `the copy follows timeline ${timeline}, but the archive also has a later one. If this node has missed a failover, the copy lacks every commit since then: run this on the last master's host`,
+    );
   if (backup.hasDamagedPages)
     warnings.add(`pgBackRest has found damaged pages while it took the backup ${label}`);
   return {

@@ -1,9 +1,13 @@
 /** Backup tools restore a tablespace to its old place by default. On the node's host, that is the live tablespace. */
+
 import { existsSync, realpathSync } from 'node:fs';
 import { isLink, listTablespaces } from '../../process/copy/outside-paths.js';
+import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
 import { refused } from '../../terminal/exit-codes.js';
 
 const variable = '$PGKEEPER_TABLESPACE_DIRECTORY';
+const barmanHint =
+  'Barman rejects the name of a tablespace that its backup lacks. For such a backup, put the call into a script.';
 const leadsIntoCopy = (path: string): boolean => /%d|PGKEEPER_(TABLESPACE|DATA)_DIRECTORY/.test(path);
 
 const placesOf = (dataDirectory: string): readonly string[] =>
@@ -11,8 +15,12 @@ const placesOf = (dataDirectory: string): readonly string[] =>
     isLink(link) && existsSync(link) ? realpathSync(link) : [],
   );
 
-/** What the call must get in order to relocate every tablespace. '' if it has that, and null if it is no known tool. */
-function missingOption(call: string, names: readonly string[] | null, count: number): string | null {
+/** What the call must get in order to relocate every tablespace. '' if it has that, and null if that cannot be told. */
+function missingOption(
+  call: string,
+  names: readonly string[] | null,
+  places: readonly string[],
+): string | null {
   const valuesOf = (option: string): readonly string[] =>
     [...call.matchAll(new RegExp(`\\s--${option}[=\\s]+((?:"[^"]*"|'[^']*'|\\S)+)`, 'g'))].map(
       ([, one = '']) => one,
@@ -22,11 +30,16 @@ function missingOption(call: string, names: readonly string[] | null, count: num
       .filter(leadsIntoCopy)
       .map((one) => one.replace(/["']|:.*/g, ''));
     const missing =
-      names?.filter((name) => !mapped.includes(name)) ?? (mapped.length < count ? ['NAME'] : []);
+      names?.filter((name) => !mapped.includes(name)) ?? (mapped.length < places.length ? ['NAME'] : []);
     return missing.map((name) => `--tablespace "${name}:${variable}/${name}"`).join(' ');
   }
-  if (/\bwal-g\b.*\sbackup-fetch\b/.test(call))
-    return valuesOf('restore-spec').length > 0 ? '' : `--restore-spec FILE, with places below ${variable}`;
+  if (/\bwal-g\b.*\sbackup-fetch\b/.test(call)) {
+    // The command may write that file only when it runs, so it proves nothing.
+    const [spec] = valuesOf('restore-spec').map((one) => readFileOrEmpty(one.replaceAll(/["']/g, '')));
+    return spec === undefined || places.some((place) => spec.includes(`"${place}"`))
+      ? `--restore-spec FILE, and let the command write that file with places below ${variable}`
+      : null;
+  }
   if (!/\bpgbackrest["']?\s(.*\s)?restore\b/.test(call)) return null;
   // pgkeeper gives that option in the environment, which these programs drop.
   const needsOption = /\b(sudo|su|ssh|env\s+-)\b/.test(call) && valuesOf('tablespace-map-all').length === 0;
@@ -44,12 +57,12 @@ export function checkRelocation(
   const places = placesOf(dataDirectory);
   if (places.length === 0) return null;
   const calls = command.replaceAll('\\\n', ' ').split(/[;&|\n]/);
-  const options = calls.flatMap((call) => missingOption(call, names, places.length) ?? []);
+  const options = calls.flatMap((call) => missingOption(call, names, places) ?? []);
   const missing = options.find((one) => one !== '');
   if (missing !== undefined)
     throw refused(
       `the command would restore a tablespace over the node's own, in ${places.join(', ')}; it was not run`,
-      [`Add: ${missing}`],
+      [`Add: ${missing}`, ...(missing.startsWith('--tablespace ') ? [barmanHint] : [])],
     );
   return options.length > 0
     ? null

@@ -31,6 +31,7 @@ describe('the values of the chart', { skip: whyNoHelm() }, () => {
     assert.equal(retention(backup, '--is-upgrade'), 'full=2');
     assert.equal(retention('backup: {options: {repo1-retention-full: 4}}'), 'full=4');
     assert.equal(retention('backup: {options: {repo1-retention-full: null}}'), undefined);
+    assert.equal(retention('env: [{name: PGBACKREST_REPO1_RETENTION_FULL, value: 4}]'), undefined);
   });
 
   test('wrong values are refused, with the reason', () => {

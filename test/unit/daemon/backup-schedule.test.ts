@@ -108,3 +108,20 @@ test('the standbys test in turn, and after a failure the same one goes first', (
   assert.deepEqual(dueOn('failed', sunday + hour), [Infinity, 60, 70]);
   assert.deepEqual(dueOn('interrupted'), [Infinity, 21, 11]);
 });
+
+test('the pause after an interrupted test grows with the time since the first try, up to six hours', () => {
+  const pauseAfter = (ms: number) => {
+    const tests = [0, ms].map(
+      (at) =>
+        ({
+          node: 'n2',
+          state: 'interrupted',
+          startedAt: sunday + at,
+          changedAt: sunday + at,
+          detail: '',
+        }) as const,
+    );
+    return testDueAt({ tests, standbys: ['n2'], node: 'n2', everyMs: 7 * day, backupAt: 0 }) - sunday - ms;
+  };
+  assert.deepEqual([minute, hour, 3 * day].map(pauseAfter), [10 * minute, hour, 6 * hour]);
+});

@@ -1,6 +1,6 @@
 /** How a restore chooses its time, its backup and its target, and which commands it refuses. */
 import assert from 'node:assert/strict';
-import { mkdirSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -118,12 +118,14 @@ test('a known tool must relocate every tablespace, and any other command gets a 
   assert.equal(check('barman recover main latest %d'), null);
   for (const name of ['pg_tblspc', 'a']) mkdirSync(join(data, name));
   symlinkSync(join(data, 'a'), join(data, 'pg_tblspc/16384'));
+  writeFileSync(join(data, 'spec'), JSON.stringify({ 16384: { loc: join(data, 'a') } }));
   for (const command of [
     'barman recover main latest %d',
     `ssh backup "barman -q restore --remote-ssh-command 'ssh db' main latest %d"`,
     'barman-cloud-restore s3://b main latest %d --tablespace other:%d/a',
     'barman recover main latest %d --tablespace a:/live',
     'cd /; envdir /etc/wal-g wal-g backup-fetch %d LATEST',
+    `wal-g backup-fetch %d LATEST --restore-spec ${data}/spec`,
     'pgbackrest --pg1-path=%d --tablespace-map=a=/live restore',
     'sudo -u postgres pgbackrest --pg1-path=%d restore',
   ])
@@ -131,11 +133,14 @@ test('a known tool must relocate every tablespace, and any other command gets a 
   assert.throws(() => check('barman recover main latest %d', null), /over the node's own/);
   for (const command of [
     'barman recover main latest %d --tablespace "a:$PGKEEPER_TABLESPACE_DIRECTORY/a"',
-    'wal-g backup-fetch %d LATEST --restore-spec /tmp/spec',
     'pgbackrest --stanza=main --pg1-path=%d restore',
   ])
     assert.equal(check(command), null, command);
-  assert.match(check('/usr/local/bin/restore-it %d') ?? '', /cannot tell where/);
+  for (const command of [
+    '/usr/local/bin/restore-it %d',
+    `wal-g backup-fetch %d LATEST --restore-spec ${data}/later`,
+  ])
+    assert.match(check(command) ?? '', /cannot tell where/);
 });
 
 test('a restore test gives way to commits that stay slow, and not to a slow link or a single stall', () => {

@@ -51,6 +51,7 @@ backups into days. Charts before 0.8.0 kept two full backups. It runs once, beca
 {{- $options := .Values.backup.options }}
 {{- if not (or (hasKey $options "repo1-retention-full") (hasKey .Values.backup "hasRetention")) }}
   {{- $lines := "repo1-retention-full=14\nrepo1-retention-full-type=time" }}
+  {{- range .Values.env }}{{ if eq .name "PGBACKREST_REPO1_RETENTION_FULL" }}{{ $lines = "" }}{{ end }}{{ end }}
   {{- if .Release.IsUpgrade }}
     {{- $lines = lookup "v1" "ConfigMap" .Release.Namespace (include "pgkeeper.name" .) | dig "data" "pgbackrest.conf" "repo1-retention-full=2" }}
   {{- end }}

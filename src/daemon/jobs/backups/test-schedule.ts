@@ -4,7 +4,7 @@ import { type RestoreTest, silentTestMs } from '../../../postgres/upkeep/restore
 const maxRetryMs = 6 * 3_600_000;
 const maxStepMs = 600_000;
 
-/** The pause after an interruption, and the time that each standby leaves to the one before it. */
+/** The first pause after an interruption, and the time that each standby leaves to the one before it. */
 export const stepOf = (everyMs: number): number => Math.min(maxStepMs, everyMs / 10);
 
 export const lastResult = (tests: readonly RestoreTest[]): RestoreTest | undefined =>
@@ -30,8 +30,11 @@ export function testDueAt({ tests, standbys, node, everyMs, backupAt }: Turn): n
     backupAt > failed.startedAt ? backupAt : failed.changedAt + Math.min(everyMs, maxRetryMs);
   const byResult =
     result === undefined ? 0 : result.state === 'passed' ? result.startedAt + everyMs : retryAt(result);
+  // The pause doubles, because it is as long as the tries have lasted so far.
+  const triedMs = (newest?.changedAt ?? 0) - Math.max(byResult, tests[0]?.startedAt ?? 0);
+  const backoffMs = Math.max(stepOf(everyMs), Math.min(triedMs, everyMs, maxRetryMs));
   const pauseMs =
-    newest?.state === 'running' ? silentTestMs : newest?.state === 'interrupted' ? stepOf(everyMs) : 0;
+    newest?.state === 'running' ? silentTestMs : newest?.state === 'interrupted' ? backoffMs : 0;
   const keyOf = (name: string): number =>
     newest?.state === 'failed' && newest.node === name
       ? -1
