@@ -13,14 +13,14 @@ export const alwaysInCi = [
   ),
   ...inFolder(
     'integration/servers',
-    `add-node-password as-root assumptions clone-command commands-refused copy-inside copy-source
-    former-master gate-build gate-neighbours gate-permit gate-subscription gate-watcher half-rewound harmful-settings
-    hba-trial history-views join-access libpq logical-stop login-trial master-again older-source poll private-server promotion-watch
-    registry-addresses registry-clone-name registry-concurrency registry-conninfo registry-defaults
-    registry-locks registry-polling registry-promoted registry-replicas registry-rights registry-settings
+    `add-node-password assumptions clone-command commands-refused copy-inside copy-source
+    former-master gate-build gate-neighbours gate-permit gate-subscription gate-watcher half-rewound
+    logical-stop master-again older-source poll private-server promotion-watch
+    registry-addresses registry-clone-name registry-concurrency registry-conninfo
+    registry-locks registry-polling registry-promoted registry-replicas registry-rights
     registry-tables registry-upgrade registry-worker-warning registry-writers replacement resignation
     reused-sessions round-trips schema-drift server-unit version-facts vote-sessions vote-transfer
-    wal-comparison warm-cache`,
+    wal-comparison`,
   ),
 ];
 
