@@ -1,8 +1,7 @@
 /** One `pgkeeper restore` runs for a node at a time. A scheduled restore test gives way to every other. */
 import { realpathSync } from 'node:fs';
 import { pollUntil } from '../../poll-until.js';
-import { signalProcess } from '../processes.js';
-import { claimDataDirectory, workerPid, workerRuns } from '../single-worker.js';
+import { claimDataDirectory, notifyUnitStop, workerRuns } from '../single-worker.js';
 import { besideOf } from './unfinished-data.js';
 
 /** What the worker gives to `pgkeeper restore test`, as JSON in this variable. */
@@ -17,8 +16,8 @@ export interface ScheduledTest {
   readonly onlyCleans: boolean;
 }
 
-/** A test removes its copy before it ends. */
-const endTimeoutMs = 600_000;
+/** An ending process closes its sockets one after the other. */
+const releaseMs = 2000;
 
 const lockOf = (dataDirectory: string): string => besideOf(dataDirectory, 'pgkeeper-restore-lock');
 
@@ -33,12 +32,16 @@ export async function claimRestore(
 ): Promise<boolean> {
   const claim = (): Promise<boolean> => claimDataDirectory(lockOf(dataDirectory));
   const ofTest = besideOf(dataDirectory, 'pgkeeper-restore-test-lock');
-  if (isScheduled) return (await claimDataDirectory(ofTest)) && claim();
+  if (isScheduled) return (await claimDataDirectory(ofTest, endSelf)) && claim();
   if (await claim()) return true;
-  const pid = workerPid(ofTest);
-  if (pid === null) return false;
+  if (!(await workerRuns(ofTest))) return false;
   onWait();
-  signalProcess(pid, 'SIGTERM');
-  await pollUntil({ everyMs: 50, timeoutMs: endTimeoutMs }, () => workerPid(ofTest) !== pid);
-  return claim();
+  await notifyUnitStop(ofTest);
+  return (await pollUntil({ everyMs: 20, timeoutMs: releaseMs }, claim)) !== null;
+}
+
+/** It never resolves, so the caller waits until this process has removed its copy and exited. */
+function endSelf(): Promise<void> {
+  process.kill(process.pid, 'SIGTERM');
+  return new Promise(() => undefined);
 }

@@ -178,6 +178,7 @@ describe('restore tests', { concurrency: false, skip: whyNoPgBackRest() }, () =>
     const host = await startHeldTest();
     await cluster.loseMaster();
     await until('the copy is removed', () => !existsSync(copyOf(host)), 60_000);
-    await untilInterrupted(host, /the (state of its node|master took no commit)/);
+    const ended = /test was interrupted: the (state of its node|master took no commit)/;
+    await until('the test has ended', () => ended.test(host.workerLog), 60_000);
   });
 });
