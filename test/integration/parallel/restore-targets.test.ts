@@ -1,7 +1,7 @@
 /** What a copy of `restore open` holds: its target, the meaning of its values, and what it does with a damaged repository. */
 import assert from 'node:assert/strict';
 import { execFileSync, execSync } from 'node:child_process';
-import { existsSync, readFileSync, renameSync, statSync, truncateSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, renameSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, describe } from 'node:test';
 import { since } from '../../../src/core/formats/postgres-versions.js';
@@ -39,6 +39,7 @@ describe('the targets of restore open', { concurrency: false, skip: whyNoPgBackR
   }
 
   async function init(...args: readonly string[]) {
+    rmSync(r1.data, { recursive: true, force: true });
     const place = ['--host', '127.0.0.1', '--port', String(await freePort('127.0.0.1'))];
     return r1.setUp('init', ...place, '--passfile', join(folder, 'r1.pgpass'), ...args);
   }
