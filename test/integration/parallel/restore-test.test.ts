@@ -48,7 +48,7 @@ describe('restore tests', { concurrency: false, skip: whyNoPgBackRest() }, () =>
   /** Lets an hour pass for the schedule. */
   const age = (): Promise<unknown> =>
     cluster.master.query(`update ${tests} set started_at = started_at - interval '1 h', ended_at = ended_at - interval '1 h',
-      changed_at = changed_at - interval '1 h'; notify pgkeeper, 'backup'`);
+      changed_at = changed_at - interval '1 h' where state <> 'running'; notify pgkeeper, 'backup'`);
 
   /** The test then waits for the master's archiver. */
   async function startHeldTest(): Promise<SetupHost> {
@@ -87,7 +87,7 @@ describe('restore tests', { concurrency: false, skip: whyNoPgBackRest() }, () =>
       `select from ${tests} where state = 'passed' having count(distinct node) = 2`,
       240_000,
     );
-    await cluster.set('restore_test_every=10min');
+    await cluster.set('restore_test_every=2min');
     await cluster.until('none runs', `select from ${newest} where state <> 'running'`);
     const { detail, backup } = await cluster.until(
       'a row',
@@ -109,10 +109,15 @@ describe('restore tests', { concurrency: false, skip: whyNoPgBackRest() }, () =>
     host = await startHeldTest();
     process.kill(workerPid(`${host.data}.pgkeeper-restore-test-lock`) ?? assert.fail(), 'SIGKILL');
     await untilInterrupted(host, /it was killed/);
+    // No test starts in a pause.
+    await succeeds(cluster.run(n1, 'pause'));
+    await cluster.set('restore_test_every=10s');
     await cluster.untilFindings(
       /restore test overdue: the last one passed at .* was interrupted: it was killed/,
     );
     assert.doesNotMatch(readFileOrEmpty(events), /restore-test-failed/);
+    await cluster.set('restore_test_every=2min');
+    await succeeds(cluster.run(n1, 'resume'));
   });
 
   cluster.step('a test gives way to a lost node', async () => {
@@ -120,10 +125,12 @@ describe('restore tests', { concurrency: false, skip: whyNoPgBackRest() }, () =>
     const other = host === n2 ? n3 : n2;
     await other.switchOff();
     await untilInterrupted(host, new RegExp(`${other.name} did not keep up`));
-    rmSync(cluster.holdOf(n1));
     await other.boot();
     other.startWorker();
     await cluster.untilWhole();
+    await cluster.set('restore_test_every=off');
+    await cluster.until('none runs', `select from ${newest} where state <> 'running'`);
+    rmSync(cluster.holdOf(n1));
     // No test is due from here on.
     await cluster.set('restore_test_every=30d');
   });
@@ -174,7 +181,8 @@ describe('restore tests', { concurrency: false, skip: whyNoPgBackRest() }, () =>
 
   cluster.step('a test gives way to a failover', async () => {
     await n1.query(`delete from ${tests} where state <> 'passed'`);
-    await cluster.set('restore_test_every=10min');
+    writeFileSync(cluster.holdOf(n1), '');
+    await cluster.set('restore_test_every=2min');
     const host = await startHeldTest();
     await cluster.loseMaster();
     await until('the copy is removed', () => !existsSync(copyOf(host)), 60_000);
