@@ -224,6 +224,24 @@ export interface BackupsTable {
   readonly system_identifier: string;
 }
 
+export interface BackupRequestsTable {
+  readonly type: string;
+  readonly asked_at: Date;
+}
+
+export interface RestoreTestsTable {
+  readonly started_at: Generated<Date>;
+  readonly ended_at: Date | null;
+  /** The server computes it. */
+  readonly duration: Interval | null;
+  readonly node: string;
+  readonly state: Generated<string>;
+  readonly backup: string | null;
+  readonly detail: Generated<string>;
+  readonly changed_at: Generated<Date>;
+  readonly system_identifier: string;
+}
+
 /** The view; never written. */
 export interface ReplStatusView {
   readonly name: ColumnType<string, never, never>;
@@ -283,6 +301,8 @@ export interface Database {
   readonly findings: FindingsView;
   readonly rebuilds: RebuildsTable;
   readonly backups: BackupsTable;
+  readonly backup_requests: BackupRequestsTable;
+  readonly restore_tests: RestoreTestsTable;
   readonly repl_status: ReplStatusView;
   readonly lag_samples: LagSamplesTable;
   readonly settings: SettingsTable;

@@ -205,9 +205,10 @@ if (installation.major >= 15) {
       .flatMap((entry) => readFileSync(join(entry.parentPath, entry.name), 'utf8').split('\n'))
       .filter((line) => !/^\s*(\/?\*|\/\/|--)/.test(line))
       .flatMap((line) => line.match(/\bpg_\w+/g) ?? []);
-    // Only a superuser calls the first. The second is a type.
+    // Only a superuser calls the first two. The third is a type.
     const known = new Set([
       'pg_extension_config_dump',
+      'pg_relation_filenode',
       'pg_lsn',
       ...readFileSync(grantsFile(), 'utf8').split(/\W/),
     ]);

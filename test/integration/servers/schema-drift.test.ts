@@ -160,6 +160,21 @@ const described: Described = {
     detail: ['text', 'NOT NULL', 'may be left out'],
     system_identifier: ['bigint', 'NOT NULL', 'must be given'],
   },
+  backup_requests: {
+    type: ['text', 'NOT NULL', 'must be given'],
+    asked_at: ['timestamp with time zone', 'NOT NULL', 'must be given'],
+  },
+  restore_tests: {
+    started_at: ['timestamp with time zone', 'NOT NULL', 'may be left out'],
+    ended_at: ['timestamp with time zone', 'NULL', 'may be left out'],
+    duration: ['interval', 'NULL', 'may be left out'],
+    node: ['text', 'NOT NULL', 'must be given'],
+    state: ['text', 'NOT NULL', 'may be left out'],
+    backup: ['text', 'NULL', 'may be left out'],
+    detail: ['text', 'NOT NULL', 'may be left out'],
+    changed_at: ['timestamp with time zone', 'NOT NULL', 'may be left out'],
+    system_identifier: ['bigint', 'NOT NULL', 'must be given'],
+  },
   rebuilds: {
     name: ['text', 'NOT NULL', 'must be given'],
     state: ['text', 'NOT NULL', 'may be left out'],
