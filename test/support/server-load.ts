@@ -70,7 +70,6 @@ async function startLoad(
   );
   // A master that stays under the load may take no further login in time.
   const counter = await server.connect();
-  counter.on('error', () => undefined);
   try {
     for (let open = 0; open < clients; ) {
       const more = Math.min(clientsPerProcess, clients - open);

@@ -97,11 +97,7 @@ function allowsMaster(cluster: Cluster, state: Registry, { servers, hosts }: Maj
   if (master !== undefined) return true;
   // With sync off, nothing shows what stale data lack (I36).
   if (state.syncWished === 0) return nodes.some(({ server }) => !server.isStale);
-  // A member takes part by streaming from the candidate, which must still have the WAL that it lacks (gaps.md).
-  const best = nodes.reduce((a, b) => (b.server.end > a.server.end ? b : a)).server;
-  const members = nodes.filter(
-    ({ name, server }) => state.syncMembers.includes(name) && server.end >= best.recovery.walFrom,
-  );
+  const members = nodes.filter(({ name }) => state.syncMembers.includes(name));
   return members.length > state.syncMembers.length - state.syncNeeded;
 }
 
