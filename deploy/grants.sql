@@ -91,7 +91,8 @@ declare
       -- So older versions grant those two only once PUBLIC has lost them. The same goes for the functions of
       -- operators, text and JSON.
       select 7, 'EXECUTE', 'ON FUNCTION ' || p.oid::regprocedure::text, proacl, has_function_privilege($1::name, p.oid, 'execute'), is_listed,
-          is_listed and (current_setting('server_version_num')::integer >= 170000
+          is_listed and proname !~ '^pg_(export_snapshot|stat_get_backend_)'
+                    and (current_setting('server_version_num')::integer >= 170000
                          or proname not in ('pg_create_logical_replication_slot', 'pg_logical_emit_message'))
         from pg_proc p, lateral (select proname = any ('{
           aclexplode, clock_timestamp, current_database, current_query, current_setting, gen_random_uuid,
@@ -103,11 +104,13 @@ declare
           pg_control_init, pg_control_recovery, pg_control_system, pg_copy_logical_replication_slot,
           pg_create_logical_replication_slot, pg_create_physical_replication_slot, pg_current_snapshot, pg_current_wal_flush_lsn,
           pg_current_wal_insert_lsn, pg_current_wal_lsn, pg_current_xact_id, pg_database_collation_actual_version,
-          pg_database_size, pg_drop_replication_slot, pg_encoding_to_char, pg_get_expr, pg_get_replication_slots, pg_get_userbyid,
+          pg_database_size, pg_drop_replication_slot, pg_encoding_to_char, pg_export_snapshot, pg_get_expr,
+          pg_get_replication_slots, pg_get_userbyid,
           pg_get_wal_resource_managers, pg_has_role, pg_is_in_recovery, pg_is_wal_replay_paused, pg_last_wal_receive_lsn,
           pg_last_wal_replay_lsn, pg_last_xact_replay_timestamp, pg_lock_status, pg_logical_emit_message, pg_notify,
           pg_options_to_table, pg_postmaster_start_time, pg_prepared_xact, pg_replication_slot_advance, pg_show_all_settings,
           pg_size_bytes, pg_sleep, pg_snapshot_xmin, pg_stat_clear_snapshot, pg_stat_get_activity, pg_stat_get_archiver,
+          pg_stat_get_backend_idset, pg_stat_get_backend_pid, pg_stat_get_backend_subxact,
           pg_stat_get_progress_info, pg_stat_get_wal_receiver, pg_stat_get_wal_senders, pg_tablespace_location,
           pg_tablespace_size, pg_terminate_backend, pg_total_relation_size, pg_try_advisory_lock, pg_try_advisory_lock_shared,
           pg_try_advisory_xact_lock_shared, pg_wal_lsn_diff, pg_walfile_name, set_config, setval, version}')) l (is_listed)

@@ -494,3 +494,25 @@ tests:
             exp_annotations:
               summary: 'Cluster c has no recent backup.'
               description: 'Run pgkeeper status. For a backup job of your own or of the chart, read its log, and check that it writes pg_keeper.backup_status_file.'
+
+  - name: a lasting finding fires, also while no worker has a diagnosis, but not from a worker that is cut off
+    interval: 1m
+    input_series:
+      - series: 'pgkeeper_finding{cluster_name="c", node_name="n1", level="warning", code="pool-fails", topic="pgbouncer", subject="n3", lasting="false"}'
+        values: 1 1 stale
+      - series: 'pgkeeper_finding{cluster_name="c", node_name="n1", level="warning", code="pool-fails", topic="pgbouncer", subject="n3", lasting="true"}'
+        values: _ _ 1x8
+      - series: 'pgkeeper_diagnosis_ok{cluster_name="c", node_name="n1"}'
+        values: 1 1 1 1 0x6
+      - series: 'pgkeeper_diagnosis_ok{cluster_name="c", node_name="n2"}'
+        values: 1 1 1 1 0 0 0 1x3
+    promql_expr_test:
+      - expr: count(ALERTS{alertstate="firing"})
+        eval_time: 1m
+        exp_samples: []
+      - expr: count(ALERTS{alertname="PgkeeperWarning", alertstate="firing"})
+        eval_time: 5m
+        exp_samples: [{ labels: '{}', value: 1 }]
+      - expr: count(ALERTS{alertstate="firing"})
+        eval_time: 8m
+        exp_samples: []

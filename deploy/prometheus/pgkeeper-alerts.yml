@@ -229,6 +229,52 @@ groups:
           summary: 'On {{ $labels.node_name }} of cluster {{ $labels.cluster_name }}, the {{ $labels.kind }} of {{ $labels.subject }} expires within 30 days.'
           description: 'Renew it, and reload the server. pgkeeper check shows the date.'
 
+      # The workers decide when a finding has lasted, so these rules and event_command agree. They wait for planned work.
+      # A worker without a current diagnosis keeps its last findings, which count only if no worker has one.
+      - record: pgkeeper:lasting_finding
+        expr: |
+          max by (cluster_name, level, code, topic, subject) (
+            pgkeeper_finding{lasting="true"}
+            unless on (cluster_name, node_name)
+            (pgkeeper_diagnosis_ok == 0 and on (cluster_name) pgkeeper_diagnosis_ok == 1)
+          )
+
+      - alert: PgkeeperCannotFailOver
+        expr: |
+          max by (cluster_name) (pgkeeper_can_fail_over) == 0
+          and on (cluster_name) pgkeeper:lasting_finding{code="failover"}
+        labels:
+          severity: critical
+        annotations:
+          summary: 'Cluster {{ $labels.cluster_name }} would not survive the loss of its master.'
+          description: 'Run pgkeeper explain. It names what would block the failover.'
+
+      - alert: PgkeeperProblem
+        expr: pgkeeper:lasting_finding{level="problem", code!="failover"}
+        labels:
+          severity: critical
+        annotations:
+          summary: 'Cluster {{ $labels.cluster_name }} has the problem {{ $labels.code }} ({{ $labels.topic }}) {{ $labels.subject }}'
+          description: 'Read the view pgkeeper.findings, which has the fix, or run pgkeeper help {{ $labels.code }}.'
+
+      # Two nodes without a witness are a choice, and no fault.
+      - alert: PgkeeperWarning
+        expr: pgkeeper:lasting_finding{level="warning", code!="two-nodes"}
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Cluster {{ $labels.cluster_name }} has the warning {{ $labels.code }} ({{ $labels.topic }}) {{ $labels.subject }}'
+          description: 'Read the view pgkeeper.findings, which has the fix, or run pgkeeper help {{ $labels.code }}.'
+
+      - alert: PgkeeperNoDiagnosis
+        expr: max by (cluster_name) (pgkeeper_diagnosis_ok) == 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'No worker of cluster {{ $labels.cluster_name }} has a current diagnosis, so new faults go unnoticed.'
+          description: 'Run pgkeeper status. The servers may be down, or the workers may lack CPU time.'
+
       - alert: PgkeeperFailedOver
         expr: increase(pgkeeper_elections_won_total{kind="failover"}[15m]) > 0
         labels:

@@ -62,54 +62,59 @@ begin
 end
 $$;
 
-create or replace function pgkeeper.diagnosis(wait boolean) returns jsonb
-language plpgsql volatile security definer
+create or replace function pgkeeper.diagnosis_now() returns jsonb
+language sql volatile
 set search_path = pg_catalog, pg_temp
 as $$
-declare
-  deadline constant timestamptz := clock_timestamp() + interval '3 s';
-  report   jsonb;
-  written  timestamptz;
-  worker   record;
-  permit   jsonb;
-  lapse    text;
-  why      text := 'the worker beside this server has no current diagnosis: it is busy, or older than release 0.6.0';
-begin
-  loop
-    perform pg_stat_clear_snapshot();
-    report := convert_from(pg_read_binary_file('pg_stat_tmp/pgkeeper.diagnosis', 0, 1048576, true), 'SQL_ASCII');
-    written := to_timestamp((report ->> 'writtenAt')::numeric / 1000);
-    select min(a.backend_start) as since, max(a.state_change) as polled into worker from pg_stat_get_activity(null) a
+  select pg_stat_clear_snapshot();
+  with file as materialized (
+    select convert_from(pg_read_binary_file('pg_stat_tmp/pgkeeper.diagnosis', 0, 1048576, true), 'SQL_ASCII')::jsonb as report)
+  select case
+      when worker.since is null or worker.polled < clock_timestamp() - (report ->> 'maxSilenceMs')::numeric * interval '1 ms'
+        then '{"missing": "worker"}'
+      when to_timestamp((report ->> 'writtenAt')::numeric / 1000) >= greatest(worker.since, clock_timestamp() - interval '150 s')
+        and (select (c.epoch, c.version) <= ((report ->> 'epoch')::bigint, (report ->> 'version')::bigint) from pgkeeper.cluster_state c)
+        then report
+      else '{"missing": "diagnosis"}' end
+  from file, lateral (
+    select min(a.backend_start) as since, max(a.state_change) as polled from pg_stat_get_activity(null) a
       where left('pgk ' || split_part(a.application_name, ' ', 2) || ' ' || coalesce(report ->> 'node', pgkeeper.own_name()), 63) = a.application_name
         and pg_has_role(a.usesysid, 'pg_monitor', 'member')
         and (pg_has_role(a.usesysid, 'pg_signal_backend', 'member')
-          or has_function_privilege(a.usesysid, 'pg_catalog.pg_promote(boolean, integer)', 'execute'));
-    if worker.since is null or worker.polled < clock_timestamp() - (report ->> 'maxSilenceMs')::numeric * interval '1 ms' then
-      why := 'no worker runs beside this server, so nobody keeps this answer current';
-      exit;
-    elsif written >= greatest(worker.since, clock_timestamp() - interval '150 s')
-      and (select (c.epoch, c.version) <= ((report ->> 'epoch')::bigint, (report ->> 'version')::bigint) from pgkeeper.cluster_state c) then
-      return report;
-    end if;
-    exit when wait is not true or clock_timestamp() > deadline;
-    perform pg_sleep(0.05);
-  end loop;
-  if current_setting('pg_keeper.gate_version', true) not in ('', '2', '3') then
-    permit := current_setting('pg_keeper.permit_state', true);
-  end if;
-  if permit ->> 'state' is distinct from 'in-use' then
-    return jsonb_build_object('unknown', why);
-  end if;
-  lapse := ' is master without its lease, and commits what its standbys confirm; '
-    || coalesce(case when permit ->> 'isStarved' = 'true' then 'it stays while overloaded, because a successor would get the same load' end,
-                'it is replaced in ' || ceil((permit ->> 'graceLeftMs')::numeric / 1000) || ' s unless it gets the lease back',
-                'it stays master while they do, because no other node could take over');
-  return (select jsonb_build_object('unknown', concat(c.master, lapse, '; ', why), 'findings', jsonb_build_array(
-      jsonb_build_object('severity', 'problem', 'node', c.master, 'topic', 'lease', 'message', concat(c.master, lapse),
+          or has_function_privilege(a.usesysid, 'pg_catalog.pg_promote(boolean, integer)', 'execute'))) worker
+$$;
+
+create or replace function pgkeeper.diagnosis(wait boolean) returns jsonb
+language sql volatile security definer
+set search_path = pg_catalog, pg_temp
+as $$
+  with recursive attempts (number, deadline, report) as (
+    select 1, clock_timestamp() + interval '3 s', pgkeeper.diagnosis_now()
+    union all
+    select number + 1, deadline, case when pg_sleep(0.05) is not null then pgkeeper.diagnosis_now() end from attempts
+      where wait and report ->> 'missing' = 'diagnosis' and clock_timestamp() < deadline),
+  last as (select report from attempts order by number desc limit 1),
+  facts as (
+    select report,
+           case report ->> 'missing' when 'worker' then 'no worker runs beside this server, so nobody keeps this answer current'
+             else 'the worker beside this server has no current diagnosis: it is busy, or has just started' end as why,
+           case when current_setting('pg_keeper.gate_version', true) not in ('', '2', '3')
+             then current_setting('pg_keeper.permit_state', true)::jsonb end as permit
+    from last where report ? 'missing')
+  select report from last where not report ? 'missing'
+  union all
+  select jsonb_build_object('unknown', why) from facts where permit ->> 'state' is distinct from 'in-use'
+  union all
+  select jsonb_build_object('unknown', concat(lapse, '; ', why), 'findings', jsonb_build_array(
+      jsonb_build_object('severity', 'problem', 'node', c.master, 'topic', 'lease', 'message', lapse,
                          'fix', 'start its worker; if that runs, see its log'),
       jsonb_build_object('severity', 'problem', 'topic', 'worker', 'message', why, 'fix', 'ask another node, or run pgkeeper check')))
-    from pgkeeper.cluster_state c);
-end
+    from facts, pgkeeper.cluster_state c,
+      concat(c.master, ' is master without its lease, and commits what its standbys confirm; ', coalesce(
+        case when permit ->> 'isStarved' = 'true' then 'it stays while overloaded, because a successor would get the same load' end,
+        'it is replaced in ' || ceil((permit ->> 'graceLeftMs')::numeric / 1000) || ' s unless it gets the lease back',
+        'it stays master while they do, because no other node could take over')) lapse
+    where permit ->> 'state' = 'in-use'
 $$;
 
 comment on table pgkeeper.backup_requests is 'The last request of pgkeeper.backup for each type. The runs are in pgkeeper.backups.';
@@ -141,7 +146,11 @@ comment on column pgkeeper.restore_tests.system_identifier is 'That of the clust
 comment on function pgkeeper.backup(text) is
   'Requests a backup of the type full or incr, and does not wait. It is the first row of pgkeeper.backups from the returned time on.';
 
+comment on function pgkeeper.diagnosis_now() is 'One attempt of pgkeeper.diagnosis. Internal.';
+
 revoke all on function pgkeeper.backup(text) from public;
+
+revoke all on function pgkeeper.diagnosis_now() from public;
 
 -- Roles that may use an old object of the kind may use the new one.
 do $do$
@@ -152,7 +161,8 @@ begin
     select pg_catalog.format('grant %s on %s %s to %I', x.privilege_type, n.kind, n.made, r.rolname) as statement
     from (values ('table', 'pgkeeper.backup_requests', 'pgkeeper.requests'),
                  ('table', 'pgkeeper.restore_tests', 'pgkeeper.backups'),
-                 ('function', 'pgkeeper.backup(text)', 'pgkeeper.switchover(text)')) as n(kind, made, alike)
+                 ('function', 'pgkeeper.backup(text)', 'pgkeeper.switchover(text)'),
+                 ('function', 'pgkeeper.diagnosis_now()', 'pgkeeper.next_version(bigint)')) as n(kind, made, alike)
     cross join lateral (
       select c.relacl as acl, c.relowner as owner from pg_catalog.pg_class c
         where c.oid = case when n.kind <> 'function' then pg_catalog.to_regclass(n.alike) end
@@ -187,7 +197,7 @@ begin
     select case a.grantee when 0 then 'public' else a.grantee::regrole::text end as grantee,
         array_agg(format('%s on %s', a.privilege_type, o.name)) as rights
       from objects o, aclexplode(o.acl) a
-      where a.grantee <> o.owner and o.name in ('table pgkeeper.backup_requests', 'table pgkeeper.restore_tests', 'function pgkeeper.backup(text)')
+      where a.grantee <> o.owner and o.name in ('table pgkeeper.backup_requests', 'table pgkeeper.restore_tests', 'function pgkeeper.backup(text)', 'function pgkeeper.diagnosis_now()')
         and case a.grantee when 0 then true else not has_function_privilege(a.grantee, 'pg_promote(boolean, integer)', 'execute') end
         and not (in_use and (a.privilege_type in ('SELECT', 'EXECUTE') or o.type = 'n' and a.privilege_type = 'USAGE'))
         and exists (

@@ -45,6 +45,7 @@ function addCommands(program: Command, finish: Finish): void {
   addExplain(program, finish);
   addHistory(program, finish);
   addEvents(program, finish);
+  addTestPage(program, finish);
 
   program.commandsGroup('Planned work:');
   addPlannedWork(program, finish);
@@ -74,6 +75,7 @@ function addCommands(program: Command, finish: Finish): void {
   addMigrate(program, finish);
   addWorker(program, finish);
   addGuard(program, finish);
+  addCheckForWorker(program, finish);
   addFenceAfterBoot(program, finish);
 
   program.commandsGroup('Other:');
@@ -109,6 +111,33 @@ function addGuard(program: Command, finish: Finish): void {
     .action(async (options) => {
       const { runGuardCommand } = await import('../daemon/guard.js');
       finish(await runGuardCommand(options));
+    });
+}
+
+/** An internal command, which every worker starts. */
+function addCheckForWorker(program: Command, finish: Finish): void {
+  program
+    .command('check-for-worker', { hidden: true })
+    .option('--cluster', 'also make the checks that concern all nodes')
+    .action(async (options) => {
+      const { runCheckForWorker } = await import('./commands/check/for-worker.js');
+      finish(await runCheckForWorker(options.cluster === true));
+    });
+}
+
+function addTestPage(program: Command, finish: Finish): void {
+  const command = program
+    .command('test-page')
+    .summary('Send a test page from every node')
+    .description(
+      'Let the worker of every node and replica call its event_command once, with the event test-page. ' +
+        'The exit code is 1 unless every call succeeds.',
+    );
+  addConnectionOptions(command)
+    .option('--json', 'print JSON')
+    .action(async (options) => {
+      const { runTestPage } = await import('./commands/test-page.js');
+      finish(await runTestPage(options));
     });
 }
 

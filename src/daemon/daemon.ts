@@ -104,6 +104,7 @@ export class Daemon {
       () => this.#worker,
       () => this.#situation.isStopping(),
       logger,
+      () => this.#jobs.onReport(),
     );
     this.#routing = new Routing({
       settings: () => this.settings,
@@ -158,6 +159,8 @@ export class Daemon {
       situation: () => this.#situation,
       sources: request,
       binDirectoryFrom: outerSourceOf(loaded, 'bin_directory'),
+      eventHook: this.#hooks.event,
+      lastTakeover: () => tally.lastTakeover,
       listenerDates: () => this.#http.endDates(),
       listenerError: () => this.#http.error,
       onAnswer: (reloaded) => this.#live.onAnswer(reloaded),
@@ -187,6 +190,7 @@ export class Daemon {
         hostConditions: () => this.#jobs.parts.hostWatch.conditions,
         backup: () => this.#jobs.parts.backupWatch.status(),
         logins: () => this.#jobs.parts.logins.figures,
+        findings: () => this.#jobs.parts.findings.figures,
       },
       this.#logger,
       () => this.#jobs.parts.logins.soon(),

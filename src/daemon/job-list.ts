@@ -9,9 +9,9 @@ import { formatZoneNotice } from '../postgres/reports/zone-notice.js';
 import { backupPayload } from '../postgres/upkeep/backups.js';
 import { dryRunEpoch } from '../postgres/voting/dry-run.js';
 import { staleNotice } from '../postgres/voting/stale-notice.js';
-
 import { lookForOriginal } from './copied-node.js';
 import { type JobName, type JobOptions, type Parts, partsOf } from './job-parts.js';
+import { checkEveryMs, checkSoonMs } from './jobs/findings/check-watch.js';
 import { sampleLag } from './jobs/lag-sampler.js';
 import { loginPeriods } from './jobs/login-watch.js';
 import type { Job, Next } from './jobs/scheduler.js';
@@ -49,7 +49,10 @@ export class JobList {
     this.parts.backups.onSituation(before, now);
     this.parts.restoreTests.review();
     this.parts.readiness.onSituation(now);
-    if (now.state.role !== before.state.role) scheduler.wake('readiness', loginPeriods.soonMs);
+    this.parts.checks.onSituation(before, now);
+    if (now.state.role !== before.state.role)
+      for (const job of ['readiness', 'pools'] as const) scheduler.wake(job, loginPeriods.soonMs);
+    if (now.state.role !== before.state.role || nodes !== before.view.nodes) this.#checkSoon();
     if (masterLeaves && !before.view.masterLeaves) {
       sessionOnMaster.end();
       this.parts.diagnosis.stop();
@@ -72,7 +75,15 @@ export class JobList {
     this.parts.removal.onDecision(record);
     this.parts.readiness.onDecision(record);
     this.parts.rebuilds.onDecision(record);
+    this.parts.outcomes.onDecision(record);
+    // A host that is back may have been replaced.
+    if (record.code === 'node-following') this.#checkSoon();
     if (record.code === 'archive-gap') this.parts.backups.refresh();
+  }
+
+  /** A fact of the login report has changed outside the jobs. */
+  onReport(): void {
+    void this.parts.logins.publish().then(() => this.parts.diagnosis.refresh());
   }
 
   onNotification(payload: string): void {
@@ -96,7 +107,12 @@ export class JobList {
   onReload(): void {
     this.parts.backups.refresh();
     this.parts.logins.soon();
-    this.#options.scheduler.wake('readiness', loginPeriods.soonMs);
+    for (const job of ['readiness', 'pools'] as const) this.#options.scheduler.wake(job, loginPeriods.soonMs);
+    this.#checkSoon();
+  }
+
+  #checkSoon(): void {
+    this.#options.scheduler.wake('checks', this.parts.checks.afterChangeMs);
   }
 
   onSettings(): void {
@@ -351,7 +367,27 @@ function jobsOf(options: JobOptions, parts: Parts): readonly Job<JobName>[] {
       run: () => parts.startWatch.run(),
       stop: () => parts.startWatch.stop(),
     },
-    // A starved worker must still withdraw its diagnosis.
+    { name: 'pools', everyMs: loginPeriods.everyMs, busyMs: 15_000, run: () => parts.pools.run() },
+    {
+      name: 'checks',
+      first: scheduler.periodOf('checks', checkSoonMs),
+      everyMs: checkEveryMs,
+      run: () => parts.checks.run(),
+      stop: () => parts.checks.stop(),
+    },
+    {
+      name: 'findings',
+      first: 'asleep',
+      everyMs: upkeepMs,
+      run: (withSession) => parts.findings.run(withSession),
+    },
+    {
+      name: 'outcomes',
+      first: 'asleep',
+      everyMs: 1000,
+      run: (withSession) => parts.outcomes.run(withSession),
+    },
+    // A starved worker must still withdraw its diagnosis before a switchover.
     {
       name: 'diagnosis',
       servesCommands: true,

@@ -3,6 +3,7 @@
 import { slotNameOf } from '../core/formats/slot-names.js';
 import type { Note } from '../core/model/reasons.js';
 import type { Registry } from '../core/model/types.js';
+import type { Takeover } from '../http/metrics/decision-tally.js';
 import type { EndDate } from '../postgres/client/end-dates.js';
 import { sessionOnMasterName } from '../postgres/registry/rebuilds.js';
 import { NoticeSessions } from '../postgres/reports/notice-sessions.js';
@@ -19,6 +20,7 @@ import type { Settings } from '../settings/settings.js';
 import type { CommandFailure } from '../terminal/exit-codes.js';
 import { UpgradeService } from '../upgrade/worker/service.js';
 import type { Worker } from '../worker/worker.js';
+import type { EventHook } from './hooks/event-hook.js';
 import { AddressWatch } from './jobs/address-watch.js';
 import { ArchiveAccess } from './jobs/archive-access.js';
 import { ArchiveUpkeep } from './jobs/archive-upkeep.js';
@@ -29,6 +31,10 @@ import { TestService } from './jobs/backups/test-service.js';
 import { ClusterStart } from './jobs/cluster-start.js';
 import { DiagnosisPublisher } from './jobs/diagnosis-publisher.js';
 import { DurabilityNotice } from './jobs/durability-notice.js';
+import { CheckWatch, checkSoonMs } from './jobs/findings/check-watch.js';
+import { FindingWatch, findingDelayMs } from './jobs/findings/finding-watch.js';
+import { OutcomeWatch } from './jobs/findings/outcome-watch.js';
+import { PoolWatch } from './jobs/findings/pool-watch.js';
 import { HostWatch } from './jobs/host-watch.js';
 import { Housekeeping } from './jobs/housekeeping.js';
 import { KeepWarm } from './jobs/keep-warm.js';
@@ -95,6 +101,10 @@ export type JobName =
   | 'proxies'
   | 'password'
   | 'diagnosis'
+  | 'findings'
+  | 'outcomes'
+  | 'pools'
+  | 'checks'
   | 'rebuild'
   | 'start-failure'
   | 'cluster-start'
@@ -111,6 +121,8 @@ export interface JobOptions {
   readonly sources: WorkerSources;
   /** The flag or variable that sets bin_directory for this worker, or null. */
   readonly binDirectoryFrom: string | null;
+  readonly eventHook: Pick<EventHook, 'error' | 'test'>;
+  readonly lastTakeover: () => Takeover | null;
   readonly listenerDates: () => readonly EndDate[];
   readonly listenerError: () => string | undefined;
   /** Called when the server has answered. `reloaded`: it has reloaded its files since the last call. */
@@ -155,6 +167,10 @@ export interface Parts {
   readonly logins: LoginWatch;
   readonly readiness: ReadinessWatch;
   readonly diagnosis: DiagnosisPublisher;
+  readonly findings: FindingWatch;
+  readonly outcomes: OutcomeWatch;
+  readonly pools: PoolWatch;
+  readonly checks: CheckWatch;
   readonly rebuilds: RebuildService;
   readonly password: PasswordWatch;
   readonly startWatch: StartWatch;
@@ -198,7 +214,22 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
   const onChange = (): void => void parts.logins.publish().then(() => parts.diagnosis.refresh());
   const backupWatch = new BackupWatch({ ...common, service: backups, onChange });
   const ofBackups = { ...common, service: backups, watch: backupWatch };
+  const findings = new FindingWatch({
+    ...common,
+    delayMs: scheduler.periodOf('finding-delay', findingDelayMs),
+    onDiagnosis: (diagnosis, hasProblem) => parts.outcomes.onDiagnosis(diagnosis, hasProblem),
+    wake: () => scheduler.resume('findings'),
+  });
   const parts: Parts = {
+    findings,
+    outcomes: new OutcomeWatch({ ...common, wake: () => scheduler.resume('outcomes') }),
+    pools: new PoolWatch({ ...common, onChange }),
+    checks: new CheckWatch({
+      ...common,
+      isStarved: () => worker.isStarved(),
+      soonMs: scheduler.periodOf('checks', checkSoonMs),
+      onChange,
+    }),
     sessionOnMaster,
     logical,
     takeOver: new TakeOverWatch({
@@ -242,6 +273,7 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
           : nextStartFaults({ dataDirectory, binDirectory, startCommand }, timeoutMs);
       },
       stop: options.stopForCluster,
+      testPage: () => options.eventHook.test(),
       upgrade: (requests) => parts.upgrades.take(requests),
       isReplaced: () => parts.hostWatch.conditions.includes('replaced'),
       ownConninfo: () => ownConninfo,
@@ -281,6 +313,11 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
     logins: new LoginWatch({
       ...common,
       readiness: () => parts.readiness.report,
+      warnings: () => ({
+        ...parts.checks.report,
+        poolFaults: situation().isMaster ? parts.pools.faults : [],
+        eventCommandError: options.eventHook.error,
+      }),
       formerMaster: () => (situation().isMaster ? parts.secondMaster.formerMaster : undefined),
       seesLapse: () => worker.seesLapse(),
       setUnfitVoters: (names) => worker.setUnfitVoters(names),
@@ -304,6 +341,7 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
     }),
     diagnosis: new DiagnosisPublisher({
       ...common,
+      findings,
       hasViews: () => parts.housekeeping.hasObjectsOf('0.6.0'),
     }),
     rebuilds: new RebuildService({ ...common, control }),

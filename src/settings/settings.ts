@@ -142,6 +142,12 @@ export const settingsTable = {
     '',
     'shell command run once in the cluster for each event that needs attention',
   ),
+  eventMode: setting(
+    'event_mode',
+    oneOf(['warnings', 'pager']),
+    'warnings',
+    'pager: event_command skips what is planned or passes by itself, and also gets outcomes and the ends of faults',
+  ),
   startCommand: setting(
     'start_command',
     command,

@@ -229,4 +229,12 @@ export const reasonAdvice: Readonly<Record<ReasonCode, string | null>> = {
     'When there is a master again, see in `pgkeeper status` whether the cluster is still paused.',
   'lease-lapsed-paused': 'Check the other voters: see [Pause](planned-work.md#pause).',
   'server-left-alone': 'Start the server when your work on it is done, or end the maintenance or the pause.',
+  'crash-recovery':
+    'The server log names the process and its statement. After signal 9, look for a lack of memory in the kernel log.',
+  'failed-over': '`pgkeeper history` shows the steps. The old master returns as a standby by itself.',
+  'cluster-whole': null,
+  'finding-lasts':
+    'Do what the message says. `pgkeeper help` explains the code in `PGKEEPER_FINDING`. See [Pages](monitoring.md#pages).',
+  'finding-ended': null,
+  'test-page': null,
 };

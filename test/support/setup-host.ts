@@ -46,6 +46,8 @@ export class SetupHost {
   readonly data: string;
   /** False leaves dynamic_library_path alone. The server then has the gate only if it is installed. */
   findsGate = true;
+  /** More variables for the worker. */
+  workerEnvironment: Readonly<Record<string, string>> = {};
   readonly #folder: string;
   readonly #prefix: readonly string[];
   #worker: ReturnType<typeof spawn> | null = null;
@@ -85,6 +87,7 @@ export class SetupHost {
       ['ignore', log, log],
       {
         ...shortUpkeep,
+        ...this.workerEnvironment,
         TESTBED_NODE: this.data,
       },
       path,

@@ -133,6 +133,7 @@ export const probes: Readonly<Partial<Record<keyof typeof since, Probe>>> = {
   customResourceManagers: hasFunction('pg_get_wal_resource_managers'),
   rewindConfigFile: hasOption('pg_rewind', '--config-file'),
   computedSharedMemorySize: hasSetting('shared_memory_size'),
+  subtransactionStatus: hasFunction('pg_stat_get_backend_subxact'),
   decodingOnStandbys: hasFunction('pg_log_standby_snapshot'),
   setOptionOfMembership: hasColumn('pg_auth_members', 'set_option'),
   hbaRegularExpressions,

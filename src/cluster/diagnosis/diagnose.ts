@@ -22,6 +22,7 @@ import { backupFindings } from './subjects/backups.js';
 import { clockFindings } from './subjects/clocks.js';
 import { diskFindings } from './subjects/disks.js';
 import { durabilityFindings } from './subjects/durability.js';
+import { failedCheckFindings } from './subjects/failed-checks.js';
 import { failoverFindings } from './subjects/failover.js';
 import { followingFindings } from './subjects/following.js';
 import { gateFindings } from './subjects/gate.js';
@@ -31,11 +32,13 @@ import { lagFindings } from './subjects/lag.js';
 import { lateRenewalFindings, overloadFindings } from './subjects/load.js';
 import { logicalFindings } from './subjects/logical-slots.js';
 import { loginFindings } from './subjects/logins.js';
+import { masterHealthFindings } from './subjects/master-health.js';
 import { masterLeaseFindings } from './subjects/master-lease.js';
 import { otherWalFindings } from './subjects/other-wal.js';
 import { outageFindings } from './subjects/outage.js';
 import { passwordFindings } from './subjects/password.js';
 import { plannedFindings } from './subjects/planned-work.js';
+import { poolFindings } from './subjects/pools.js';
 import { proxyFindings } from './subjects/proxies.js';
 import { quorumFindings } from './subjects/quorum.js';
 import { reachabilityFindings } from './subjects/reachability.js';
@@ -111,6 +114,9 @@ function factFindings({
     ...archiveReaderFindings(cluster),
     ...backupFindings(cluster),
     ...proxyFindings(cluster),
+    ...poolFindings(cluster),
+    ...masterHealthFindings(cluster),
+    ...failedCheckFindings(cluster),
     ...hostFindings(cluster),
     ...unappliedFindings(cluster),
     ...versionFindings(cluster),

@@ -10,7 +10,7 @@ export type View = 'status' | 'check' | 'explain';
 
 /** A kind of finding. */
 export interface Condition {
-  /** Code branches on this, and never on a sentence. It is not printed, so it may change. */
+  /** Code branches on this, and never on a sentence. Pages and metrics show it, and text/finding-codes.ts explains it. */
   readonly code: string;
   readonly level: Level;
   /** Printed by `check --json` and by the metrics. Never change a released value. */
@@ -18,6 +18,8 @@ export interface Condition {
   /** forecast/verdict.ts decides from these whether a failover would work. */
   readonly failover: FailoverEffect;
   readonly shownBy: readonly View[];
+  /** A warning that only `check` finds, and that can begin in a running cluster. The workers look for it too. */
+  readonly isFault?: true;
 }
 
 export interface Advice {
@@ -29,6 +31,8 @@ export interface Advice {
 export interface Finding extends Condition {
   /** The node concerned, or null for the whole cluster. */
   readonly node: string | null;
+  /** Tells apart the findings that share a code and a node, as the address of a pool does. */
+  readonly subject?: string;
   /** The other voters towards which the node has lost its ability. Default: all nodes. */
   readonly peers?: readonly string[];
   /** The fact, as `check` prints it after the node's name. */
@@ -86,6 +90,11 @@ export function finding(
   fix: string | null = null,
 ): Finding {
   return about(level, server.name, topic, text, fix);
+}
+
+/** A warning of `check` that is no mere advice. */
+export function faultAbout(node: string | null, topic: string, text: string, fix: string | null): Finding {
+  return { ...about('warning', node, topic, text, fix), isFault: true };
 }
 
 /** A problem that only `check` lists. Its topic serves as its code. */

@@ -2,7 +2,10 @@
 
 import { maskConninfo } from '../../core/formats/conninfo.js';
 import type { PublishedDiagnosis, PublishedFinding } from '../../postgres/reports/diagnosis-file.js';
+import { answered, type ClusterPoll, type NodePoll, workerStateOf } from '../polls/cluster-poll.js';
+import { noWork, type RunningWork } from '../polls/running-work.js';
 import { type Diagnosis, troublesOf } from './diagnose.js';
+import { isExpected } from './expected.js';
 import { type Finding, shortFix } from './finding.js';
 import { verdictFindings } from './subjects/failover.js';
 import { withoutLease } from './subjects/master-lease.js';
@@ -27,8 +30,9 @@ export function publishedFinding(found: Finding): PublishedFinding {
   };
 }
 
-export function publishedDiagnosis(diagnosis: Diagnosis): PublishedDiagnosis {
+export function publishedDiagnosis(diagnosis: Diagnosis, work: RunningWork = noWork): PublishedDiagnosis {
   const { cluster, forecast } = diagnosis;
+  const servers = [...cluster.nodes, ...(cluster.replicas ?? [])];
   const reason = [
     ...diagnosis.findings.filter(({ code }) => code === withoutLease.code).map(({ sentence }) => sentence),
     ...(forecast.reason === null ? [] : [forecast.reason]),
@@ -42,6 +46,24 @@ export function publishedDiagnosis(diagnosis: Diagnosis): PublishedDiagnosis {
     reason: maskConninfo(reason) || null,
     findings: troublesWithVerdict(diagnosis)
       .toSorted((a, b) => Number(b.level === 'problem') - Number(a.level === 'problem'))
-      .map(publishedFinding),
+      .map((found) => ({
+        ...publishedFinding(found),
+        code: found.code,
+        subject: found.subject ?? '',
+        isPlanned: isExpected(found, cluster.registry, work),
+      })),
+    unobserved: servers.filter((one) => !isObserved(cluster, one)).map(({ voter }) => voter.name),
+    unchecked: servers.filter((one) => answered(one)?.logins?.isUnchecked).map(({ voter }) => voter.name),
   };
+}
+
+function isObserved(cluster: ClusterPoll, { voter, poll }: NodePoll): boolean {
+  if (poll.kind === 'silent') return false;
+  if (voter.name === cluster.registry.master && isUnread(cluster.masterHealth)) return false;
+  return voter.kind === 'witness' || workerStateOf(cluster, voter.name) !== null;
+}
+
+/** Load has kept the poll from reading it. Another error has a finding, or lasts for good. */
+function isUnread(health: ClusterPoll['masterHealth']): boolean {
+  return health != null && 'cause' in health && health.cause === 'busy';
 }

@@ -24,7 +24,9 @@ import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
 import { parseState, type WorkerState } from '../../text/worker-state.js';
 import type { Session } from '../connection/session.js';
 import { grantsHint } from '../connection/sql-failure.js';
+import { type MasterHealth, readMasterHealth } from './master-health.js';
 import { findOtherWal, type OtherWal } from './other-wal.js';
+import { type ReadFailure, readFailureOf } from './read-failure.js';
 import {
   isMissingObject,
   missingObjects,
@@ -72,6 +74,8 @@ export interface ClusterPoll {
   readonly otherWal?: ReadonlyMap<string, OtherWal>;
   /** The master's commits that wait for a standby. Only a poll with the replicas looks for them. */
   readonly commitWait?: CommitWait | null;
+  /** Only a poll with the replicas reads it. Null without a master. */
+  readonly masterHealth?: MasterHealth | ReadFailure | null;
 }
 
 export interface Stranger {
@@ -201,8 +205,22 @@ export async function pollCluster(
     nodes,
     otherWal: await pollOtherWal(newest, nodes),
     commitWait: withReplicas ? await pollCommitWait(nodeOf({ nodes }, newest.master), session, asked) : null,
+    masterHealth: withReplicas ? await pollHealth(nodeOf({ nodes }, newest.master), session, asked) : null,
     replicas: await pollReplicas(newest),
   };
+}
+
+async function pollHealth(
+  master: NodePoll | undefined,
+  session: Session,
+  asked: Answered,
+): Promise<MasterHealth | ReadFailure | null> {
+  if (master?.poll.kind !== 'answered' || master.poll.observation.inRecovery) return null;
+  const { serverVersion } = master.poll;
+  const read = (client: pg.Client) => readMasterHealth(client, serverVersion);
+  const health =
+    master.poll === asked ? read(session.client) : withReusedClient(master.voter.conninfo, pollSession, read);
+  return health.catch(readFailureOf);
 }
 
 async function pollCommitWait(
@@ -439,6 +457,11 @@ export function unknownVoters({ nodes, registry }: ClusterPoll): readonly string
 export function masterOf(cluster: ClusterPoll): Answered | null {
   const poll = answerOf(cluster, cluster.registry.master);
   return poll?.observation.inRecovery === false ? poll : null;
+}
+
+/** Null if it was not read. */
+export function masterHealthOf({ masterHealth }: ClusterPoll): MasterHealth | null {
+  return masterHealth == null || 'error' in masterHealth ? null : masterHealth;
 }
 
 /** The nodes that answer, without the witnesses. */

@@ -1,14 +1,18 @@
 /** Asks each configured PgBouncer whether it accepts admin commands, and whether it leads to the master. */
 
+import { addressOf } from '../../core/detection/suspicion.js';
 import { formatHostPort, withKeywords } from '../../core/formats/conninfo.js';
+import type { Registry } from '../../core/model/types.js';
 import { queryWithTimeout, withClient } from '../../postgres/client/connect.js';
-import { examineConsole, isStopped, show } from '../../postgres/upkeep/pool-console.js';
+import type { PoolFault } from '../../postgres/reports/login-report.js';
+import { examineConsole, isStopped, show, targetsOfConsole } from '../../postgres/upkeep/pool-console.js';
 import {
   fetchPoolPassword,
   isOwnPool,
   poolAuthDatabase,
   withPoolPassword,
 } from '../../postgres/upkeep/pool-login.js';
+import { resolveAddresses } from '../../settings/hba/known-logins.js';
 import type { LoadedSettings } from '../../settings/load.js';
 import { loadSettings } from '../../settings/load.js';
 import { type ParsedConsoles, parseConsoles } from '../../settings/pgbouncer.js';
@@ -62,13 +66,26 @@ export async function pathProblem(
   database: string,
   master: string | null,
 ): Promise<string | null> {
+  const why = await whyNoPath(login, database, master);
+  return why && `clients of the pool ${formatHostPort(login)} do not reach the master: ${why}`;
+}
+
+interface PoolDatabase {
+  readonly name: string;
+  readonly paused?: number;
+  readonly disabled?: number;
+}
+
+async function whyNoPath(login: string, database: string, master: string | null): Promise<string | null> {
   // The usual settings of a session would stay in the pool.
   const options = { applicationName: 'pgkeeper', connectTimeoutMs: pathTimeoutMs, adminConsole: true };
   const sql = `select pg_is_in_recovery() as "isStandby", nullif(current_setting('pg_keeper.node_name', true), '') as name`;
-  const hasOwn = (await show<{ name: string }>(login, 'DATABASES')).some(
-    ({ name }) => name === poolAuthDatabase,
-  );
-  const why = await withClient(
+  const databases = await show<PoolDatabase>(login, 'DATABASES');
+  const closed = databases.find(({ paused, disabled }) => Number(paused) || Number(disabled));
+  if (closed !== undefined)
+    return `its database ${closed.name} is ${Number(closed.paused) ? 'paused; RESUME it' : 'disabled; ENABLE it'}`;
+  const hasOwn = databases.some(({ name }) => name === poolAuthDatabase);
+  return withClient(
     withKeywords(login, { dbname: hasOwn ? poolAuthDatabase : database }),
     options,
     async (client) => {
@@ -76,5 +93,45 @@ export async function pathProblem(
       return isStandby || (name ?? master) !== master ? `it leads to ${name ?? 'a standby'}` : null;
     },
   ).catch(maskedMessageOf);
-  return why && `clients of the pool ${formatHostPort(login)} do not reach the master: ${why}`;
+}
+
+/** Where a pool should lead. */
+export interface PoolTarget {
+  readonly registry: Registry;
+  /** The registry's database. */
+  readonly database: string;
+  /** False if the master takes no sessions now, so that no pool can reach it. */
+  readonly hasMaster: boolean;
+}
+
+/** `poll` is the result of `pollEach` for that console. Without a target, only the console is judged. */
+export async function faultOfPool(
+  conninfo: string,
+  poll: PoolPoll,
+  target: PoolTarget | null,
+): Promise<PoolFault | null> {
+  const [address, isOwn] = [formatHostPort(conninfo), isOwnPool(conninfo)];
+  const fault = (kind: PoolFault['kind'], detail: string | null): PoolFault | null =>
+    detail === null ? null : { address, kind, isOwn, detail };
+  if (!poll.ok)
+    return fault(poll.isStopped ? 'stopped' : 'console', poll.text.replace(`PgBouncer ${address}: `, ''));
+  if (target === null || !target.hasMaster || poll.login === undefined) return null;
+  return isOwn
+    ? fault('path', await whyNoPath(poll.login, target.database, target.registry.master))
+    : fault('standby', await standbyBehind(conninfo, target.registry));
+}
+
+/** Null if any of its databases leads to the master: the others may be meant for reads. */
+async function standbyBehind(conninfo: string, { nodes, master }: Registry): Promise<string | null> {
+  const placesOf = async ({ host, port }: { host: string; port: number }): Promise<readonly string[]> =>
+    (await resolveAddresses(host)).flatMap((address) => (address === null ? [] : `${address} ${port}`));
+  const targets = new Set((await Promise.all((await targetsOfConsole(conninfo)).map(placesOf))).flat());
+  let standby: string | null = null;
+  for (const { name, conninfo: registered, kind } of nodes) {
+    const address = kind === 'node' ? addressOf(registered) : null;
+    if (address === null || !(await placesOf(address)).some((place) => targets.has(place))) continue;
+    if (name === master) return null;
+    standby = name;
+  }
+  return standby;
 }

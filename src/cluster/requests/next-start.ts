@@ -1,5 +1,6 @@
 /** Asks workers whether their servers would start again. It works from any host. */
 
+import type pg from 'pg';
 import { readFileRules } from '../../postgres/registry/hba.js';
 import {
   inquiryMark,
@@ -68,13 +69,16 @@ async function ask(name: string, conninfo: string, timeoutMs: number): Promise<N
   const found = nextStartOf(name, await nodes.probe(name, 'probe', inquiryMark + newToken(), timeoutMs));
   // The trial ends before PostgreSQL reads pg_hba.conf.
   try {
-    const errors = (await nodes.on(name, readFileRules)).errors.map(
-      (row) => faultOf(true, `${formatLocation(row)}: ${maskRuleError(row.error)}`).text,
-    );
-    return { ...found, warnings: [...found.warnings, ...errors] };
+    return { ...found, warnings: [...found.warnings, ...(await nodes.on(name, ruleFileFaults))] };
   } catch (error) {
     return { ...found, notes: [...found.notes, `pg_hba.conf was not verified: ${maskedMessageOf(error)}`] };
   }
+}
+
+export async function ruleFileFaults(client: pg.Client): Promise<readonly string[]> {
+  return (await readFileRules(client)).errors.map(
+    (row) => faultOf(true, `${formatLocation(row)}: ${maskRuleError(row.error)}`).text,
+  );
 }
 
 /** For a switchover, which stops the master's server. */

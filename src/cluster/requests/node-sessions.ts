@@ -62,10 +62,10 @@ export class Nodes {
     return { cluster: null, answer: null };
   }
 
-  /** Asks whether the node's worker takes requests for a restart, or for a stop. Null if it does not answer. */
+  /** Asks whether the node's worker takes requests for a restart or a stop, or asks it for a test page. Null if it does not answer. */
   probe(
     name: string,
-    kind: 'probe' | 'probe-stop' = 'probe',
+    kind: 'probe' | 'probe-stop' | 'test-page' = 'probe',
     token = newToken(),
     withinMs = answerWithinMs,
   ): Promise<RestartAnswer | null> {

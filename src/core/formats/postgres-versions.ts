@@ -30,6 +30,8 @@ export const since = {
 
   /** A standby can hold a logical slot. */
   decodingOnStandbys: 16,
+  /** pg_stat_get_backend_subxact() shows whose list of subtransactions has overflowed. */
+  subtransactionStatus: 16,
   /** Membership alone does not allow SET ROLE. */
   setOptionOfMembership: 16,
   /** pg_hba.conf takes regular expressions for databases and roles. */

@@ -220,6 +220,13 @@ export const reasons = {
   'lease-lapsed-paused':
     'the lease expired during a pause: {held} of {voters} votes valid, {needed} needed; staying master, because no node is promoted during a pause',
   'server-left-alone': 'the local PostgreSQL server is {what}; leaving it alone ({why})',
+  'crash-recovery':
+    'a process of the local PostgreSQL server crashed, so the server ended all sessions and went through crash recovery',
+  'failed-over': '{master} has taken over from {former} after {took}, because {why}',
+  'cluster-whole': 'the cluster is whole again: {master} is master, and {next} could take over',
+  'finding-lasts': '{severity}: {message}; {fix}',
+  'finding-ended': 'this has ended: {message}',
+  'test-page': 'this is a test page from {node}; nothing is wrong',
 } as const;
 
 export type ReasonCode = keyof typeof reasons;
@@ -340,6 +347,8 @@ const warnings: ReadonlySet<ReasonCode> = new Set<ReasonCode>([
   'wal-room-short',
   'disk-full',
   'disk-stalled',
+  'crash-recovery',
+  'finding-lasts',
 ]);
 
 export function isWarning(code: ReasonCode): boolean {

@@ -1,17 +1,28 @@
 /**
- * Runs event_command for each warning. A node reports its own events. An event that every node sees is left
+ * Runs event_command for the events that pages.ts chooses. A node reports its own events. An event that every node sees is left
  * to one reporter, whom each node picks from its own view, so that no master and no agreement is needed.
  */
 import { maskConninfo } from '../../core/formats/conninfo.js';
-import { isWarning, type ReasonCode, type ReasonRecord, sentence } from '../../core/model/reasons.js';
+import {
+  isWarning,
+  type Note,
+  type ReasonCode,
+  type ReasonRecord,
+  sentence,
+} from '../../core/model/reasons.js';
 import type { NodeView } from '../../core/node-view.js';
 import type { HookOutcome, HookRun } from '../../process/hook.js';
+import type { Settings } from '../../settings/settings.js';
+import { isPage } from './pages.js';
 
 export interface EventHookOptions {
   readonly command: () => string;
+  readonly mode: () => Settings['eventMode'];
   readonly view: () => NodeView;
   readonly run: (command: string, run: HookRun) => Promise<HookOutcome>;
   readonly warn: (message: string) => void;
+  /** Called when `error` has changed. */
+  readonly onChange: () => void;
 }
 
 /** Events about another voter or the whole cluster. */
@@ -44,6 +55,14 @@ const recoveries: ReadonlySet<ReasonCode> = new Set<ReasonCode>([
 /** A warning is a repeat until it has not occurred for this long. */
 const repeatMs = 5 * 60_000;
 export const maxQueuedEvents = 100;
+/** A pager gets a failed call again after this time. */
+export const retryMs = 30_000;
+/** Each of these is noted once, by the node that is to report it. */
+const ofFindings: ReadonlySet<string> = new Set<ReasonCode>([
+  'finding-lasts',
+  'finding-ended',
+  'cluster-whole',
+]);
 
 export class EventHook {
   readonly #options: EventHookOptions;
@@ -51,30 +70,51 @@ export class EventHook {
   readonly #occurredAt = new Map<string, number>();
   readonly #queue: HookRun[] = [];
   #running: Promise<void> | null = null;
+  /** The calls that a pager has not got yet. */
+  #failedRuns: readonly HookRun[] = [];
+  #retry: NodeJS.Timeout | undefined;
+  #failure: { readonly command: string; readonly error: string } | null = null;
 
   constructor(options: EventHookOptions) {
     this.#options = options;
   }
 
+  /** Why the last call of the present command has failed. */
+  get error(): string | undefined {
+    return this.#failure?.command === this.#options.command() ? this.#failure.error : undefined;
+  }
+
   /** Call this for each decision. It returns at once. */
   take(record: ReasonRecord): void {
+    const { command, mode } = this.#options;
     if (recoveries.has(record.code)) this.#occurredAt.clear();
-    if (!isWarning(record.code) || this.#options.command().trim() === '' || this.#isRepeat(record)) return;
+    if (command().trim() === '') return;
     const view = this.#options.view();
-    const isReporter = view.isNonVoting !== true && reporterOf(view, subjectOf(record)) === view.name;
-    if (seenByAll.has(record.code) && !isReporter) return;
-    this.#queue.push({
-      hook: 'event',
-      event: record.code,
-      oldMaster: null,
-      newMaster: view.master,
-      epoch: record.epoch,
-      environment: {
-        PGKEEPER_SENTENCE: maskConninfo(sentence(record)),
-        PGKEEPER_SUBJECT: subjectOf(record) ?? view.name,
-      },
-    });
-    if (this.#queue.length > maxQueuedEvents)
+    if (!isPage(record, mode(), view.isPaused)) return;
+    if (!ofFindings.has(record.code) && this.#isRepeat(record)) return;
+    if (seenByAll.has(record.code) && !isReporter(view, subjectOf(record))) return;
+    const run = runOf(record, record.epoch, view);
+    const merged = mode() === 'pager' ? merge(this.#queue.at(-1), run) : null;
+    if (merged !== null) this.#queue.pop();
+    this.#enqueue([merged ?? run]);
+  }
+
+  /** Calls the command now, whatever the mode. Resolves with the error, or with null. */
+  async test(): Promise<string | null> {
+    const view = this.#options.view();
+    if (this.#options.command().trim() === '') return 'its event_command is not set';
+    const isDone = await this.#call(
+      runOf({ code: 'test-page', details: { node: view.name } }, view.epoch, view),
+    );
+    return isDone ? null : (this.#failure?.error ?? 'the call has failed');
+  }
+
+  #enqueue(runs: readonly HookRun[]): void {
+    // The failed calls come first, so that the end of a fault does not overtake its beginning.
+    this.#queue.unshift(...this.#failedRuns);
+    this.#queue.push(...runs);
+    this.#failedRuns = [];
+    while (this.#queue.length > maxQueuedEvents)
       this.#options.warn(
         `event_command is too slow: ${maxQueuedEvents} events are waiting; skipping ${this.#queue.shift()?.event}`,
       );
@@ -106,21 +146,64 @@ export class EventHook {
     // Starting a process takes milliseconds, so let the worker finish its turn first.
     await Promise.resolve();
     for (let run = this.#queue.shift(); run !== undefined; run = this.#queue.shift()) {
-      const command = this.#options.command();
-      if (command.trim() !== '') await this.#options.run(command, run);
+      if ((await this.#call(run)) || this.#options.mode() !== 'pager') continue;
+      this.#failedRuns = [...this.#failedRuns, run];
     }
+    clearTimeout(this.#retry);
+    if (this.#failedRuns.length > 0) this.#retry = setTimeout(() => this.#enqueue([]), retryMs).unref();
     this.#running = null;
+  }
+
+  async #call(run: HookRun): Promise<boolean> {
+    const [command, before] = [this.#options.command(), this.error];
+    if (command.trim() === '') return true;
+    const { ok, detail } = await this.#options.run(command, run);
+    this.#failure = ok ? null : { command, error: detail };
+    if (this.error !== before) this.#options.onChange();
+    return ok;
   }
 }
 
+function runOf(note: Note, epoch: number, view: NodeView): HookRun {
+  return {
+    hook: 'event',
+    event: note.code,
+    oldMaster: note.code === 'failed-over' ? String(note.details['former']) : null,
+    newMaster: view.master,
+    epoch,
+    environment: {
+      PGKEEPER_SENTENCE: maskConninfo(sentence(note)),
+      PGKEEPER_SUBJECT: subjectOf(note) ?? view.name,
+      PGKEEPER_LEVEL: isWarning(note.code) ? 'warning' : 'info',
+      PGKEEPER_FINDING: String(note.details['finding'] ?? ''),
+    },
+  };
+}
+
+/** One fault often has several findings. Those that begin or end together make one page. */
+function merge(first: HookRun | undefined, second: HookRun): HookRun | null {
+  const [a, b] = [first?.environment ?? {}, second.environment ?? {}];
+  if (first === undefined || !ofFindings.has(first.event) || !ofFindings.has(second.event)) return null;
+  if (a['PGKEEPER_LEVEL'] !== b['PGKEEPER_LEVEL']) return null;
+  const environment = {
+    ...a,
+    PGKEEPER_SENTENCE: `${a['PGKEEPER_SENTENCE']}\n${b['PGKEEPER_SENTENCE']}`,
+    PGKEEPER_FINDING: `${a['PGKEEPER_FINDING']} ${b['PGKEEPER_FINDING']}`.trim(),
+  };
+  return { ...first, environment };
+}
+
 /** The other voter that the event is about. */
-function subjectOf({ details }: ReasonRecord): string | null {
+function subjectOf({ details }: Note): string | null {
   const subject = details['voter'] ?? details['master'];
   return typeof subject === 'string' ? subject : null;
 }
 
-/** The master, or else the first working node by name. A node cannot report its own loss. */
-function reporterOf({ name, master, workingPeers }: NodeView, subject: string | null): string {
+/** The master reports, or else the first working node by name. `subject` is left out: it cannot report its own loss. */
+export function isReporter(view: NodeView, subject: string | null): boolean {
+  const { name, master, workingPeers, isNonVoting } = view;
   const candidates = [name, ...workingPeers.filter((peer) => peer !== subject)].sort();
-  return master !== null && candidates.includes(master) ? master : (candidates[0] ?? name);
+  return (
+    isNonVoting !== true && name === (master !== null && candidates.includes(master) ? master : candidates[0])
+  );
 }

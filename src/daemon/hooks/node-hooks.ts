@@ -30,6 +30,7 @@ export function createHooks(
   worker: () => Worker,
   isStopping: () => boolean,
   logger: Logger,
+  onEventError: () => void,
 ): NodeHooks {
   const { nodeName } = settings();
   // A drill has the settings of production, whose hooks would move its addresses and pools.
@@ -61,6 +62,8 @@ export function createHooks(
     }),
     event: new EventHook({
       command: () => outward().eventCommand,
+      mode: () => settings().eventMode,
+      onChange: onEventError,
       view: () => worker().view(),
       run: (command, run) => runHook(command, run, context),
       warn: (message) => logger.warn(message),

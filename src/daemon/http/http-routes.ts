@@ -24,7 +24,15 @@ export function createRoutes(sources: RouteSources): Routes {
     ['/in-service', inServiceRoute(sources)],
     [
       '/metrics',
-      metricsRoute(sources, sources.tally, figures, sources.hostConditions, sources.logins, sources.backup),
+      metricsRoute(
+        sources,
+        sources.tally,
+        figures,
+        sources.hostConditions,
+        sources.logins,
+        sources.backup,
+        sources.findings,
+      ),
     ],
     ['/metrics/cluster', findingMetricsRoute(sources, snapshot)],
   ]);

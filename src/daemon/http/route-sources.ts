@@ -1,6 +1,8 @@
 /** What the routes of the HTTP listener read from the worker. */
+
 import type { BackupStatus } from '../../http/metrics/backup-metrics.js';
 import type { DecisionTally } from '../../http/metrics/decision-tally.js';
+import type { FindingFigures } from '../../http/metrics/diagnosis-metrics.js';
 import type { LoginFigures } from '../../http/metrics/login-metrics.js';
 import type { NodeSource } from '../../http/route.js';
 import type { HostCondition } from '../../postgres/reports/host-notices.js';
@@ -13,6 +15,7 @@ export interface RouteSources extends NodeSource {
   readonly hostConditions: () => readonly HostCondition[];
   readonly backup: () => Promise<BackupStatus | null>;
   readonly logins: () => LoginFigures;
+  readonly findings: () => FindingFigures;
   /** The other registered nodes, those that answer first. */
   readonly otherNodes: () => readonly NodeAddress[];
 }

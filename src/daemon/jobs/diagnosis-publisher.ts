@@ -7,8 +7,9 @@
 import { lstat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { diagnose } from '../../cluster/diagnosis/diagnose.js';
-import { publishedDiagnosis } from '../../cluster/diagnosis/published.js';
-import { pollCluster } from '../../cluster/polls/cluster-poll.js';
+import { publishedDiagnosis, troublesWithVerdict } from '../../cluster/diagnosis/published.js';
+import { type ClusterPoll, pollCluster } from '../../cluster/polls/cluster-poll.js';
+import { noWork, readRunningWork } from '../../cluster/polls/running-work.js';
 import type { ClusterDigest } from '../../core/cluster-digest.js';
 import type { ReasonCode } from '../../core/model/reasons.js';
 import { queryWithTimeout } from '../../postgres/client/connect.js';
@@ -25,6 +26,7 @@ import { removeEntryAsync, replaceFileAsync } from '../../process/files/durable-
 import type { Settings } from '../../settings/settings.js';
 import { maskedMessageOf } from '../../text/error-text.js';
 import type { Worker } from '../../worker/worker.js';
+import type { FindingWatch } from './findings/finding-watch.js';
 import type { Next } from './scheduler.js';
 import type { SharedSession } from './shared-session.js';
 import type { Situation } from './situation.js';
@@ -55,6 +57,7 @@ export interface DiagnosisPublisherOptions {
   readonly masterConninfo: () => string | null;
   /** False with the SQL objects of an older release. */
   readonly hasViews: () => boolean;
+  readonly findings: Pick<FindingWatch, 'take' | 'againMs'>;
 }
 
 export class DiagnosisPublisher {
@@ -78,8 +81,9 @@ export class DiagnosisPublisher {
     this.#masterSince = worker.isMaster() ? (this.#masterSince ?? now) : null;
     if (state.name === 'rejoining') return 'idle';
     const isUp = view.nodes > 0 && worker.view().server !== null;
-    if (!isUp || view.masterLeaves || worker.isStarved() || !(isMaster || hasViews()))
-      return this.#withdraw('idle');
+    if (!isUp || view.masterLeaves || !(isMaster || hasViews())) return this.#withdraw('idle');
+    // The timeouts of a starved worker's poll would mean nothing. Its last diagnosis stands until it expires.
+    if (worker.isStarved()) return 'idle';
     if (this.#masterSince !== null) return now - this.#masterSince < newMasterPauseMs ? 'busy' : this.#poll();
     if (isCalm && !isMaster && (await this.#copy())) {
       this.#uncopiedSince = null;
@@ -138,7 +142,8 @@ export class DiagnosisPublisher {
       // Each attempt of a blocked election changes the digest.
       if (hasChanged && ageMs < (worker.isMaster() ? pollAfterMs.change : waitForMasterMs)) return 'busy';
       const hasProgressed = digest.progress !== last.digest.progress && ageMs > pollAfterMs.progress;
-      if (!hasChanged && !hasProgressed && !this.#isOutdated && ageMs < last.againMs) return 'idle';
+      const againMs = Math.min(last.againMs, this.#options.findings.againMs);
+      if (!hasChanged && !hasProgressed && !this.#isOutdated && ageMs < againMs) return 'idle';
     }
     this.#isOutdated = false;
     const { ownConninfo: conninfo, nodeName } = settings();
@@ -146,8 +151,7 @@ export class DiagnosisPublisher {
       .run(conninfo, timeoutMs, (client) => pollCluster({ client, conninfo }, null, true, { name: nodeName }))
       .catch(maskedMessageOf);
     this.#events.isNew = false;
-    const diagnosis =
-      typeof cluster === 'string' ? null : cluster && publishedDiagnosis(diagnose({ cluster }));
+    const diagnosis = typeof cluster === 'string' ? null : cluster && (await this.#diagnose(cluster));
     const isHealthy = diagnosis?.findings.every(({ severity }) => severity !== 'problem') === true;
     const againMs = pollAfterMs[hasChanged ? 'settling' : isHealthy ? 'healthy' : 'problem'];
     this.#polled = { digest, at: performance.now(), againMs };
@@ -161,6 +165,18 @@ export class DiagnosisPublisher {
         : diagnosis,
     );
     return 'idle';
+  }
+
+  /** Work that cannot be read silences nothing. */
+  async #diagnose(cluster: ClusterPoll): Promise<PublishedDiagnosis> {
+    const diagnosis = diagnose({ cluster });
+    const work =
+      troublesWithVerdict(diagnosis).length === 0
+        ? noWork
+        : await this.#session
+            .run(this.#options.settings().ownConninfo, timeoutMs, readRunningWork)
+            .catch(() => noWork);
+    return publishedDiagnosis(diagnosis, work);
   }
 
   /** The digest does not show the workers' reports. If the events cannot be read, the next poll finds a new one. */
@@ -182,6 +198,7 @@ export class DiagnosisPublisher {
   async #write(diagnosis: PublishedDiagnosis | FailedDiagnosis | null): Promise<void> {
     const { dataDirectory, nodeName, keepaliveTimeMs, keepaliveCount } = this.#options.settings();
     const file = join(dataDirectory ?? '', diagnosisFile);
+    this.#options.findings.take(diagnosis === null || 'unknown' in diagnosis ? null : diagnosis);
     if (diagnosis === null && (await lstat(file).catch(() => null)) === null) return;
     // A frozen disk changes the diagnosis. A thread that waited for that disk would keep the worker from exiting.
     await this.#options.disk.write('data').done;

@@ -62,6 +62,10 @@ export interface LoginWatchOptions {
   readonly backup?: () => LoginReport['backup'];
   readonly restore?: () => LoginReport['restore'];
   readonly readiness: () => Pick<LoginReport, 'faults' | 'electionError'>;
+  readonly warnings?: () => Pick<
+    LoginReport,
+    'poolFaults' | 'failedChecks' | 'isUnchecked' | 'eventCommandError'
+  >;
   readonly formerMaster?: () => LoginReport['formerMaster'];
   /** Another node is master, and uses its permit. */
   readonly seesLapse?: () => boolean;
@@ -204,6 +208,7 @@ export class LoginWatch {
       slowLookup: this.#slowLookup,
       formerMaster: this.#options.formerMaster?.(),
       ...readiness(),
+      ...this.#options.warnings?.(),
     };
     const barred = [...this.#logins.values()].flatMap(({ server, isBarred }) => (isBarred ? server : []));
     this.#options.setUnfitVoters?.(unfitVoters(this.#options.nodeName, report, barred, this.#trial.reports));

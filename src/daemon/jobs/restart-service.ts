@@ -1,6 +1,6 @@
 /**
  * Restarts the local server when `pgkeeper restart` asks for it. The core is not involved: it sees a clean
- * stop and a start, exactly as if an operator had run pg_ctl. Also takes the requests of `pgkeeper stop`.
+ * stop and a start, exactly as if an operator had run pg_ctl. Also takes the requests of `pgkeeper stop` and `test-page`.
  */
 import type pg from 'pg';
 import type { Logger } from '../../logging.js';
@@ -27,6 +27,8 @@ export interface RestartServiceOptions {
   readonly restart: () => Promise<void>;
   /** Leaves the cluster and stops the server. Throws if it cannot. */
   readonly stop: (endsPause: boolean) => void;
+  /** Resolves with the error of event_command, or with null. */
+  readonly testPage: () => Promise<string | null>;
   /** Gets the standing requests of `pgkeeper upgrade` after each poll. */
   readonly upgrade: (requests: readonly RestartRequest[]) => void;
   readonly ownConninfo: () => string;
@@ -82,6 +84,7 @@ export class RestartService {
     for (const request of fresh)
       if (request.kind === 'upgrade-check')
         this.#answer([this.#options.ownConninfo()], request.token, { verdict: 'ready', detail: 'ready' });
+      else if (request.kind === 'test-page') void this.#testPage(request.token);
       else if (!isUpgrade(request)) this.#handle(request);
     return requests.some(({ token }) => !token.startsWith(inquiryMark));
   }
@@ -110,6 +113,12 @@ export class RestartService {
   async #probe(token: string, mayRefuse: boolean): Promise<void> {
     const { startFaults, ownConninfo } = this.#options;
     this.#answer([ownConninfo()], token, probeAnswer(await startFaults(trialTimeoutMs), mayRefuse));
+  }
+
+  async #testPage(token: string): Promise<void> {
+    const error = await this.#options.testPage();
+    const verdict = error === null ? 'ready' : 'failed';
+    this.#answer([this.#options.ownConninfo()], token, { verdict, detail: error ?? 'sent' });
   }
 
   #stop(token: string, endsPause: boolean): void {

@@ -89,15 +89,19 @@ export class Scheduler<Name extends string = string> {
 
   /** Jobs that are due together begin in this order. */
   start(jobs: readonly Job<Name>[]): void {
-    const periods = new URLSearchParams(this.#options.testPeriods?.replaceAll(',', '&'));
     const since = performance.now();
     this.#entries = jobs.map((job) => {
-      const shortMs = Number(periods.get(job.name));
-      const maxMs = shortMs > 0 && job.isFixed !== true ? shortMs : Infinity;
+      const maxMs = job.isFixed === true ? Infinity : this.periodOf(job.name, Infinity);
       const next = job.first ?? 'idle';
       return { job, maxMs, next, since, busyUntil: 0, wakeAt: Infinity, isRunning: false, isResumed: false };
     });
     this.#setTimer();
+  }
+
+  /** `usualMs`, unless a test cluster has shortened the period of that name. */
+  periodOf(name: string, usualMs: number): number {
+    const shortMs = Number(new URLSearchParams(this.#options.testPeriods?.replaceAll(',', '&')).get(name));
+    return shortMs > 0 ? Math.min(shortMs, usualMs) : usualMs;
   }
 
   /** Adds a run after `inMs`, in place of one that an earlier call has added. A job that sleeps stays asleep. */

@@ -1,9 +1,11 @@
 /** `GET /metrics`, and `GET /metrics?format=patroni`. */
+
 import type { ServerFigures } from '../../core/model/server-figures.js';
 import { type Answer, type NodeSource, type Route, textAnswer } from '../route.js';
 import { sharedRead } from '../shared-read.js';
 import { addArchiveMetrics, addBackupMetrics, type BackupStatus, unknownBackup } from './backup-metrics.js';
 import type { DecisionTally } from './decision-tally.js';
+import { addDiagnosisMetrics, type FindingFigures } from './diagnosis-metrics.js';
 import { addLoginMetrics, type LoginFigures } from './login-metrics.js';
 import { addHostMetrics, addNodeMetrics } from './node-metrics.js';
 import { addPatroniMetrics } from './patroni-metrics.js';
@@ -21,6 +23,7 @@ export function metricsRoute(
   hostConditions: () => readonly string[] = () => [],
   logins: () => LoginFigures = () => ({ logins: [], endDates: [] }),
   readBackup: () => Promise<BackupStatus | null> = async () => null,
+  findings: () => FindingFigures = () => ({ isCurrent: false, canFailOver: null, findings: [] }),
 ): Route {
   const worker = new WorkerMetrics(tally, source.version);
   const latestFigures = sharedRead(readFigures, figuresKeepMs);
@@ -53,6 +56,7 @@ export function metricsRoute(
     if (backup !== null) addBackupMetrics(scrape, backup);
     addHostMetrics(scrape, hostConditions());
     addLoginMetrics(scrape, logins());
+    addDiagnosisMetrics(scrape, findings());
     worker.addTo(scrape);
     const own = await scrape.answer();
     return source.hasPatroniMetrics?.() ? { ...own, body: `${own.body}\n${(await asPatroni()).body}` } : own;

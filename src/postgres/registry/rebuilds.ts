@@ -56,3 +56,9 @@ export async function expireRebuilds(client: pg.Client): Promise<void> {
     and (not ${isRecentSql} or name = (select master from pgkeeper.cluster_state)) returning ${localCommitSql}`;
   if (await canUseRebuilds(client)) await queryRows(client, sql);
 }
+
+export async function runningRebuilds(client: pg.Client): Promise<readonly string[]> {
+  if (!(await canUseRebuilds(client))) return [];
+  const sql = `select name from pgkeeper.rebuilds where state = 'running' and ${isRecentSql}`;
+  return (await queryRows<{ name: string }>(client, sql)).map(({ name }) => name);
+}

@@ -11,6 +11,11 @@ export interface PublishedFinding {
   readonly topic: string;
   readonly message: string;
   readonly fix: string;
+  /** Workers before 0.8.0 leave out this key and the next two. */
+  readonly code?: string;
+  readonly subject?: string;
+  /** Planned work explains it. */
+  readonly isPlanned?: boolean;
 }
 
 export interface PublishedDiagnosis {
@@ -22,6 +27,10 @@ export interface PublishedDiagnosis {
   readonly nextMaster: string | null;
   readonly reason: string | null;
   readonly findings: readonly PublishedFinding[];
+  /** The servers that did not answer or have no worker. Their other findings are unknown. */
+  readonly unobserved?: readonly string[];
+  /** The nodes whose workers have not run their checks yet. */
+  readonly unchecked?: readonly string[];
 }
 
 export interface FailedDiagnosis extends Pick<PublishedDiagnosis, 'epoch' | 'version'> {

@@ -1,5 +1,5 @@
 /**
- * How commands learn what a worker's trial logins and its readiness check have found, and what its HTTP listener has seen. The worker keeps a
+ * How commands learn what a worker's trial logins, probes and checks have found, and what its HTTP listener has seen. The worker keeps a
  * session on its server, whose last statement has the report as a comment. That session is always open, because it
  * could not be opened once the logins fail.
  */
@@ -42,7 +42,35 @@ export interface Fault {
   readonly fix: string;
 }
 
+/** A pool that clients cannot use, or that a switchover could not pause. */
+export interface PoolFault {
+  /** Host and port. */
+  readonly address: string;
+  /** `path`: its clients do not reach the master. `standby`: it is the user's own, and points at that standby. */
+  readonly kind: 'stopped' | 'console' | 'path' | 'standby';
+  /** It is a pool of `proxy-config` or `run`. */
+  readonly isOwn: boolean;
+  readonly detail: string;
+}
+
+/** A fault that the worker's periodic run of `check` has found. */
+export interface FailedCheck {
+  readonly node: string | null;
+  readonly topic: string;
+  readonly text: string;
+  readonly fix: string;
+  /** Only a command on that host can see it. */
+  readonly isOfHost: boolean;
+}
+
 export interface LoginReport {
+  /** Only a master has them. */
+  readonly poolFaults?: readonly PoolFault[];
+  readonly failedChecks?: readonly FailedCheck[];
+  /** The worker has not run its checks in its present role yet. */
+  readonly isUnchecked?: boolean;
+  /** Why the last call of event_command has failed. */
+  readonly eventCommandError?: string | undefined;
   /** Never empty. */
   readonly faults?: readonly Fault[];
   /** Why the last of several elections in a row has failed. */
@@ -91,7 +119,20 @@ const incomplete: Fault = {
   fix: 'see pgkeeper events',
 };
 
+const moreWarnings: FailedCheck = {
+  node: null,
+  topic: 'worker',
+  text: 'a worker reports more warnings than pg_stat_activity shows',
+  fix: 'run pgkeeper check on each host',
+  isOfHost: false,
+};
+
 type Entry =
+  | readonly ['pool', string, PoolFault['kind'], boolean, string]
+  | readonly ['check', string | null, string, boolean, string, string]
+  | readonly ['unchecked']
+  | readonly ['event-command', string]
+  | readonly ['more-warnings']
   | readonly ['election', string]
   | readonly ['fault', string, string, string, string]
   | readonly ['more']
@@ -106,64 +147,78 @@ type Entry =
   | readonly ['proxy', string, ...string[]]
   | readonly ['listener', string];
 
-/** Leaves out the entries that do not fit. The log and the metrics have all. */
+/** The lengths that the texts of warnings are cut to, until all entries fit. */
+const warningLengths = [maxFaultCharacters, 120, 40];
+/** The last entry, which says that some are left out, has this room. */
+const moreCharacters = inAscii([['more-warnings']]).length;
+
+/** Leaves out the entries that do not fit, and says so. The log and the metrics have all. */
 export function reportComment(report: LoginReport): string {
-  const { failures, endDates, listenerError, proxyGaps = [], faults = [], electionError } = report;
-  const { slowLookup, formerMaster } = report;
-  const entries: Entry[] = [
-    ...(formerMaster === undefined
-      ? []
-      : [['former-master', formerMaster.name, formerMaster.address] as const]),
-    ...(electionError === undefined
-      ? []
-      : [['election', electionError.slice(0, maxFaultCharacters)] as const]),
-    ...groupFailures(failures).map(
-      ({ login, isRejected, error, servers }): Entry => [
-        'failure',
-        login,
-        isRejected,
-        error.slice(0, maxErrorCharacters),
-        ...servers,
-      ],
-    ),
-    ...faults.map(
-      ({ topic, failover, text, fix }): Entry => [
-        'fault',
-        topic,
-        failover,
-        text.slice(0, maxFaultCharacters),
-        fix.length > maxErrorCharacters ? seeCheck : fix,
-      ],
-    ),
-    ...endDates.map(({ kind, subject, at }): Entry => ['date', kind, subject, at]),
-  ];
-  if (listenerError !== undefined) entries.push(['listener', listenerError.slice(0, maxErrorCharacters)]);
-  if (slowLookup !== undefined) entries.push(['lookup', slowLookup.host, slowLookup.ms]);
-  for (const { proxy, nodes } of proxyGaps) entries.push(['proxy', proxy, ...nodes]);
-  if (report.backup !== undefined) entries.push(backupEntry(report.backup));
-  if (report.restore !== undefined) entries.push(...restoreEntries(report.restore));
+  const forms = warningLengths.map((max) => [...mainEntries(report), ...warningEntries(report, max)]);
+  const whole = forms.map(inAscii).find(({ length }) => length <= maxCharacters);
+  if (whole !== undefined) return whole;
+  const entries = forms.at(-1) ?? [];
   const kept: Entry[] = [];
-  for (const entry of entries) if (inAscii([...kept, entry]).length <= maxCharacters) kept.push(entry);
+  for (const entry of entries)
+    if (inAscii([...kept, entry]).length + moreCharacters <= maxCharacters) kept.push(entry);
   const lacksFault = entries.some(
     (one) => !kept.includes(one) && (one[0] === 'fault' || one[0] === 'failure'),
   );
-  return inAscii(lacksFault ? [...kept, ['more']] : kept);
+  return inAscii([...kept, [lacksFault ? 'more' : 'more-warnings']]);
+}
+
+/** A missing entry of the backup would pass for good news, so it comes first. */
+function mainEntries(report: LoginReport): readonly Entry[] {
+  const { failures, endDates, listenerError, proxyGaps = [], faults = [], electionError } = report;
+  const { slowLookup, formerMaster } = report;
+  const entries: Entry[] = [];
+  if (report.backup !== undefined) entries.push(backupEntry(report.backup));
+  if (report.isUnchecked === true) entries.push(['unchecked']);
+  if (formerMaster !== undefined) entries.push(['former-master', formerMaster.name, formerMaster.address]);
+  if (electionError !== undefined) entries.push(['election', electionError.slice(0, maxFaultCharacters)]);
+  for (const { login, isRejected, error, servers } of groupFailures(failures))
+    entries.push(['failure', login, isRejected, error.slice(0, maxErrorCharacters), ...servers]);
+  for (const { topic, failover, text, fix } of faults)
+    entries.push(['fault', topic, failover, text.slice(0, maxFaultCharacters), fixWithin(fix)]);
+  for (const { kind, subject, at } of endDates) entries.push(['date', kind, subject, at]);
+  if (listenerError !== undefined) entries.push(['listener', listenerError.slice(0, maxErrorCharacters)]);
+  if (slowLookup !== undefined) entries.push(['lookup', slowLookup.host, slowLookup.ms]);
+  for (const { proxy, nodes } of proxyGaps) entries.push(['proxy', proxy, ...nodes]);
+  if (report.restore !== undefined) entries.push(...restoreEntries(report.restore));
+  return entries;
+}
+
+function warningEntries(report: LoginReport, max: number): readonly Entry[] {
+  const { poolFaults = [], failedChecks = [], eventCommandError } = report;
+  const entries: Entry[] = [];
+  for (const { address, kind, isOwn, detail } of poolFaults)
+    entries.push(['pool', address, kind, isOwn, shortened(detail, max)]);
+  if (eventCommandError !== undefined) entries.push(['event-command', shortened(eventCommandError, max)]);
+  for (const { node, topic, isOfHost, text, fix } of failedChecks)
+    entries.push(['check', node, topic, isOfHost, shortened(text, max), fixWithin(fix, max)]);
+  return entries;
+}
+
+function fixWithin(fix: string, max = maxErrorCharacters): string {
+  return fix.length > Math.min(max, maxErrorCharacters) ? seeCheck : fix;
+}
+
+function shortened(text: string, max: number): string {
+  return text.length > max ? `${text.slice(0, max)}...` : text;
 }
 
 function backupEntry(backup: BackupReport | null): Entry {
   if (backup === null) return ['no-backups'];
   const { endedAt, intervalMs, isScheduled, isOverdue, runningSince, failure } = backup;
-  const error =
-    failure && failure.length > maxFaultCharacters ? `${failure.slice(0, maxFaultCharacters)}...` : failure;
+  const error = failure && shortened(failure, maxFaultCharacters);
   return ['backup', endedAt, intervalMs, isScheduled, isOverdue, runningSince, error];
 }
 
 /** The alerts share a fixed room, so that a long one hides no other. */
 function restoreEntries({ alerts, test }: RestoreReport): readonly Entry[] {
   const room = Math.floor((1.5 * maxFaultCharacters) / alerts.length);
-  const short = (text: string): string => (text.length > room ? `${text.slice(0, room)}...` : text);
   return [
-    ...alerts.map(({ code, text }): Entry => ['restore-alert', code, short(text)]),
+    ...alerts.map(({ code, text }): Entry => ['restore-alert', code, shortened(text, room)]),
     ...(test === null
       ? []
       : [['restore-test', test.node, test.hasPassed, test.endedAt, test.durationMs] as const]),
@@ -196,14 +251,24 @@ export async function readLoginReport(client: pg.Client): Promise<LoginReport> {
   return parseLoginReport((rows[0]?.['comment'] ?? null) as string | null);
 }
 
+type SingleKey =
+  | 'listenerError'
+  | 'electionError'
+  | 'eventCommandError'
+  | 'isUnchecked'
+  | 'slowLookup'
+  | 'formerMaster';
+
 /** An entry of a newer release is left out. A comment that was cut counts as a fault. */
 export function parseLoginReport(comment: string | null): LoginReport {
   const report = { failures: [] as LoginFailure[], endDates: [] as EndDate[] };
   const errors: {
-    -readonly [Key in 'listenerError' | 'electionError' | 'slowLookup' | 'formerMaster']?: LoginReport[Key];
+    -readonly [Key in SingleKey]?: LoginReport[Key];
   } = {};
   const faults: Fault[] = [];
   const proxyGaps: ProxyGap[] = [];
+  const poolFaults: PoolFault[] = [];
+  const failedChecks: FailedCheck[] = [];
   let backup: LoginReport['backup'];
   const alerts: RestoreAlert[] = [];
   let test: TestSummary | null = null;
@@ -234,7 +299,17 @@ export function parseLoginReport(comment: string | null): LoginReport {
           runningSince,
           failure: error && oneLine(error),
         };
-      } else if (entry[0] === 'no-backups') backup = null;
+      } else if (entry[0] === 'pool') {
+        const [, address, kind, isOwn, detail] = entry;
+        poolFaults.push({ address: oneLine(address), kind, isOwn, detail: oneLine(detail) });
+      } else if (entry[0] === 'check') {
+        const [, node, topic, isOfHost, text, fix] = entry;
+        const texts = { topic: oneLine(topic), text: oneLine(text), fix: oneLine(fix) };
+        failedChecks.push({ node: node && oneLine(node), isOfHost, ...texts });
+      } else if (entry[0] === 'more-warnings') failedChecks.push(moreWarnings);
+      else if (entry[0] === 'unchecked') errors.isUnchecked = true;
+      else if (entry[0] === 'event-command') errors.eventCommandError = oneLine(entry[1]);
+      else if (entry[0] === 'no-backups') backup = null;
       else if (entry[0] === 'restore-alert') alerts.push({ code: entry[1], text: oneLine(entry[2]) });
       else if (entry[0] === 'restore-test')
         test = { node: oneLine(entry[1]), hasPassed: entry[2], endedAt: entry[3], durationMs: entry[4] };
@@ -253,6 +328,8 @@ export function parseLoginReport(comment: string | null): LoginReport {
       ...((alerts.length > 0 || test !== null) && { restore: { alerts, test } }),
       ...(faults.length > 0 && { faults }),
       ...(proxyGaps.length > 0 && { proxyGaps }),
+      ...(poolFaults.length > 0 && { poolFaults }),
+      ...(failedChecks.length > 0 && { failedChecks }),
     };
   } catch {
     return { failures: [], endDates: [], faults: [incomplete] };

@@ -1,5 +1,5 @@
 /**
- * How `pgkeeper restart`, `stop`, `start` and `upgrade` talk to the worker of a node. A standby cannot write, so a request is a session on
+ * How `pgkeeper restart`, `stop`, `start`, `upgrade` and `test-page` talk to the worker of a node. A standby cannot write, so a request is a session on
  * that node's server, with the request as its application_name. It ends with the command or with the restart,
  * and can therefore never be carried out later. The worker answers with a session of its own.
  */
@@ -19,6 +19,7 @@ const requestKinds = [
   'upgrade-check',
   'upgrade-begin',
   'upgrade-join',
+  'test-page',
 ] as const;
 
 export interface RestartRequest {

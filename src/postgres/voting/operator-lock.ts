@@ -11,7 +11,7 @@ export const operatorLock = { takeOver: 1, acceptLoss: 2 } as const;
 /** 'pgkp': an operator's session that ends a pause (functions/resume.sql). */
 export const resumeLockClass = 0x70676b70;
 
-/** 'pgkr': held on the master by a running `pgkeeper restart`. No worker reads it. */
+/** 'pgkr': held on the master by a running `pgkeeper restart` or `upgrade`. Only the pages depend on it. */
 export const restartLockClass = 0x70676b72;
 
 /**

@@ -1,24 +1,31 @@
 /** Checks on the real files and addresses what a trial start in a scratch directory cannot see. */
 
-import { stat } from 'node:fs/promises';
+import { readFile, stat } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { join, resolve } from 'node:path';
 import { contentHere } from '../../process/authentication-files.js';
 import type { DataDirectory } from '../../process/data-directory.js';
+import { rememberedLogFile } from '../../process/log-file.js';
 import { readPidFile } from '../../process/pid-file.js';
 import { postmasterIds } from '../../process/postmaster.js';
 import { describeFailure, runProgram } from '../../process/run-command.js';
 import { commandLineWords, ruleFilePath } from '../../process/start-configuration.js';
 import { parseInteger, parseList } from '../../text/setting-values.js';
 import { hostProblems } from './host-problems.js';
-import type { Values } from './needs.js';
+import { isOn, type Values } from './needs.js';
 import { faultOf, type StartFault, unverified } from './start-fault.js';
 
 const timeoutMs = 10_000;
 /** Most of these are empty, so a cleanup may remove them without effect on the running server. */
 const neededFolders = ['pg_notify', 'pg_replslot', 'pg_twophase', 'pg_wal'];
-/** Takes pairs of a flag of `test` and a path. Prints 1 for each pair that holds, and else 0. */
-const testScript = 'while [ $# -gt 0 ]; do test "$1" "$2" && printf 1 || printf 0; shift 2; done';
+/** A start writes to these if they exist. */
+const writtenPaths = [
+  ...['global', 'pg_dynshmem', 'pg_logical', 'pg_multixact/members', 'pg_multixact/offsets', 'pg_notify'],
+  ...['pg_replslot', 'pg_subtrans', 'pg_wal', 'pg_wal/archive_status', 'pg_xact'],
+];
+/** Takes pairs of a flag of `test` and a path. Prints 1 for each pair that holds, and else 0. -W means missing or writable. */
+const testScript = `holds() { if [ "$1" = -W ]; then ! test -e "$2" || test -w "$2"; else test "$1" "$2"; fi; }
+  while [ $# -gt 0 ]; do holds "$1" "$2" && printf 1 || printf 0; shift 2; done`;
 
 /** PostgreSQL's demands on the data directory itself. The other checks need them, because they run as its owner. */
 export async function directoryFaults(path: string): Promise<readonly StartFault[]> {
@@ -53,7 +60,7 @@ export async function fileFaults(
   ];
   return [
     ...contents.problems.map((problem) => faultOf(false, problem)),
-    ...(await accessFaults(directory, values)),
+    ...(await accessFaults(directory, values, isDirect)),
     ...(await hostProblems({ changed, next: values }, path)).map((problem) => faultOf(isDirect, problem)),
     ...(hasOption(/^-[hip]/) ? [] : await addressFaults(path, values, isDirect)),
   ];
@@ -66,7 +73,38 @@ function need(flag: '-r' | '-w', path: string, isCertain: boolean): Test {
   return [flag, path, true, faultOf(isCertain, text)];
 }
 
-async function accessFaults(directory: DataDirectory, values: Values): Promise<readonly StartFault[]> {
+function writable(path: string, isCertain: boolean): Test {
+  return [
+    '-W',
+    path,
+    true,
+    faultOf(isCertain, `the server's user may not write to ${path}; correct its owner or mode`),
+  ];
+}
+
+/** logrotate may have made a log anew for another owner. A start by pg_ctl has a fallback for the file of its stderr. */
+async function logTests(path: string, values: Values, isDirect: boolean): Promise<readonly Test[]> {
+  const stderr = isDirect ? null : await rememberedLogFile(path);
+  const ofStderr = stderr === null ? [] : [writable(stderr, false)];
+  if (!isOn(values, 'logging_collector')) return ofStderr;
+  const name = values.get('log_filename') ?? 'postgresql-%Y-%m-%d_%H%M%S.log';
+  const fixed = name.includes('%') ? [] : [resolve(path, values.get('log_directory') ?? 'log', name)];
+  // A name with the second is not used again.
+  const list = /%[sS]/.test(name)
+    ? ''
+    : await readFile(join(path, 'current_logfiles'), 'utf8').catch(() => '');
+  const current = [...list.matchAll(/^\w+ (.+)$/gm)].map(([, file = '']) => resolve(path, file));
+  return [
+    ...ofStderr,
+    ...[...new Set([...fixed, ...current])].map((file) => writable(file, fixed.includes(file))),
+  ];
+}
+
+async function accessFaults(
+  directory: DataDirectory,
+  values: Values,
+  isDirect: boolean,
+): Promise<readonly StartFault[]> {
   const { path, contents } = directory;
   const hbaFile = ruleFilePath(directory, 'hba_file', 'pg_hba.conf');
   const stray = (name: string, isCertain: boolean, effect: string): Test => {
@@ -77,6 +115,8 @@ async function accessFaults(directory: DataDirectory, values: Values): Promise<r
   const tests = [
     ...['PG_VERSION', ...neededFolders].map((name) => need('-r', join(path, name), true)),
     ...['.', 'global/pg_control', 'postmaster.opts'].map((name) => need('-w', join(path, name), false)),
+    ...writtenPaths.map((name) => writable(join(path, name), false)),
+    ...(await logTests(path, values, isDirect)),
     ...[...new Set([hbaFile, ...contents.entries.map((entry) => entry.path)])].map((file) =>
       need('-r', file, false),
     ),

@@ -1,6 +1,6 @@
 /** `pgkeeper help` for reason codes and settings. No server is needed. */
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { workerCodes } from '../../../src/cli/commands/reference/codes.js';
@@ -83,4 +83,14 @@ test('the bundles of the worker and the guard lack the advice', () => {
       ['main.js', 'guard-main.js', 'help-topics.js'].filter((name) => fromDist(name).includes(table)),
       ['help-topics.js'],
     );
+});
+
+test('every finding that can reach a page is explained', () => {
+  const folder = join(dirname(program), '../src/cluster/diagnosis/subjects');
+  const source = readdirSync(folder).map((name) => readFileSync(join(folder, name), 'utf8'));
+  const conditions = [...source.join('').matchAll(/condition\('([\w-]+)', ([^;]*);/g)];
+  assert.ok(conditions.length > 50);
+  for (const [, code = '', rest = ''] of conditions)
+    if (!/^'(ok|warning)'.*\[\s*'check',?\s*\]|^'problem', 'following'/s.test(rest)) helpOf(code);
+  assert.match(helpOf('archive-failing'), /finding.*archive_command/s);
 });

@@ -3,15 +3,15 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ReasonRecord } from '../../../src/core/model/reasons.js';
 import type { NodeView } from '../../../src/core/node-view.js';
-import { EventHook, maxQueuedEvents } from '../../../src/daemon/hooks/event-hook.js';
+import { EventHook, maxQueuedEvents, retryMs } from '../../../src/daemon/hooks/event-hook.js';
 import { runHook } from '../../../src/process/hook.js';
 import { decision, HeldCommands, masterView, standbyView } from '../../support/hook-fixtures.js';
 
-function fixture(view: NodeView = masterView) {
+function fixture(view: NodeView = masterView, mode: 'warnings' | 'pager' = 'warnings') {
   const commands = new HeldCommands();
   const warnings: string[] = [];
   const warn = (message: string) => void warnings.push(message);
-  const hook = new EventHook({ command: () => 'page %v', view: () => view, run: commands.run, warn });
+  const hook = new EventHook({ command: () => 'page %v', mode: () => mode, view: () => view, run: commands.run, warn, onChange: () => undefined });
   return { commands, warnings, hook };
 }
 
@@ -98,6 +98,8 @@ test('the shell gets the code, and the sentence as text without passwords', asyn
     log: ({ detail }: { readonly detail: string }) => void printed.push(detail),
   };
   const hook = new EventHook({
+    mode: () => 'warnings',
+    onChange: () => undefined,
     command: () => 'echo %v %n "$PGKEEPER_SENTENCE"; echo "$PGKEEPER_SENTENCE" | grep -c hunter2 || true',
     view: () => masterView,
     run: (command, run) => runHook(command, run, context),
@@ -106,4 +108,32 @@ test('the shell gets the code, and the sentence as text without passwords', asyn
   hook.take(decision('cannot-connect', 0, { voter: 'n2', detail: "it's $(echo x) password=hunter2" }));
   await hook.idle();
   assert.match(printed.join(), /^cannot-connect n1 cannot use n2: it's \$\(echo x\) password=\S+\n0$/);
+});
+
+const lasts = (finding: string) =>
+  decision('finding-lasts', 0, { finding, severity: 'warning', message: finding, fix: 'act' });
+
+test('an existing command gets no good news, and no finding that has its own warning', async () => {
+  const records = [lasts('unreachable'), lasts('pool-fails'), decision('finding-ended'), decision('failed-over')];
+  assert.deepEqual(await callsFor([lost('n2'), ...records]), ['node-lost', 'finding-lasts']);
+});
+
+test('a pager gets outcomes, one page for the findings of a moment, and nothing that passes', async () => {
+  const { commands, hook } = fixture(masterView, 'pager');
+  const good = [decision('finding-ended'), decision('cluster-whole')];
+  for (const one of [lost('n2'), decision('failed-over'), lasts('unreachable'), lasts('failover'), ...good]) hook.take(one);
+  assert.deepEqual(await commands.finishAll(), ['failed-over', 'finding-lasts', 'finding-ended']);
+});
+
+test('a failed call is an error until one succeeds, and only a pager gets it again', async (context) => {
+  context.mock.timers.enable({ apis: ['setTimeout'] });
+  for (const mode of ['warnings', 'pager'] as const) {
+    const { commands, hook } = fixture(masterView, mode);
+    hook.take(decision('disk-full'));
+    await commands.finish(false);
+    assert.notEqual(hook.error, undefined);
+    context.mock.timers.tick(retryMs);
+    assert.equal((await commands.finishAll()).length, mode === 'pager' ? 2 : 1);
+    assert.equal(hook.error === undefined, mode === 'pager');
+  }
 });

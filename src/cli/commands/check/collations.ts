@@ -1,7 +1,7 @@
 /** Finds collations whose library has changed on the master since the indexes were built. */
 
 import pg from 'pg';
-import { about, type Finding } from '../../../cluster/diagnosis/finding.js';
+import { type Finding, faultAbout } from '../../../cluster/diagnosis/finding.js';
 import { unreadFinding } from '../../../cluster/diagnosis/unread.js';
 import { type ClusterPoll, masterOf, nodeOf } from '../../../cluster/polls/cluster-poll.js';
 import { searchTimeoutsMs } from '../../../cluster/polls/move-facts.js';
@@ -89,8 +89,7 @@ function findingOf(
           database,
           indexes.filter((index) => usesAny(index, changed)),
         );
-  return about(
-    'warning',
+  return faultAbout(
     node,
     'collations',
     `the database ${name} has a collation version mismatch, so its indexes on text may miss rows: the library has changed ${changes}`,

@@ -4,7 +4,7 @@
  */
 
 import { howToSee, whyUnseen } from '../../../cluster/connection/unseen-server.js';
-import { about, type Finding, problemOf } from '../../../cluster/diagnosis/finding.js';
+import { about, type Finding, faultAbout, problemOf } from '../../../cluster/diagnosis/finding.js';
 import type { Registry } from '../../../core/model/types.js';
 import { guardAnswers } from '../../../process/guard/guard-probe.js';
 import { findServerProcess } from '../../../process/processes.js';
@@ -31,8 +31,7 @@ export async function guardFindings(
   return [
     found
       ? about('ok', own.name, 'guard', 'a guard runs beside this master')
-      : about(
-          'warning',
+      : faultAbout(
           own.name,
           'guard',
           'no guard runs beside this master: if its worker is killed or hangs, nothing stops the server',

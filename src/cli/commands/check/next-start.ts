@@ -1,6 +1,6 @@
 /** Checks that each server would start again, and the local one as it runs now. */
 
-import { about, type Finding } from '../../../cluster/diagnosis/finding.js';
+import { about, type Finding, faultAbout } from '../../../cluster/diagnosis/finding.js';
 import type { ClusterPoll } from '../../../cluster/polls/cluster-poll.js';
 import { askNextStart, type NextStart, reportNextStart } from '../../../cluster/requests/next-start.js';
 import { installedUnit } from '../../../process/systemd/installed-units.js';
@@ -9,7 +9,11 @@ import { nextStartFaults, type StartedServer } from '../../../settings/cluster/n
 
 type LocalServer = StartedServer & { readonly name: string };
 
-const topic = 'next start';
+export const nextStartTopic = 'next start';
+
+export function startWarning(node: string, text: string): Finding {
+  return faultAbout(node, nextStartTopic, text, 'correct that while the server still runs');
+}
 
 /** `local` is null if the connected server runs on another host. */
 export async function nextStartFindings(
@@ -24,9 +28,7 @@ export async function nextStartFindings(
     local === null || isAnswered ? asked : [...asked.filter((one) => one !== own), await tryHere(local)];
   for (const one of all) reportNextStart(one);
   return [
-    ...all.flatMap(({ node, warnings }) =>
-      warnings.map((text) => about('warning', node, topic, text, 'correct that while the server still runs')),
-    ),
+    ...all.flatMap(({ node, warnings }) => warnings.map((text) => startWarning(node, text))),
     ...(local === null ? [] : await differenceFindings(local)),
   ];
 }
@@ -51,5 +53,5 @@ async function tryHere(local: LocalServer): Promise<NextStart> {
 async function differenceFindings({ name, dataDirectory }: LocalServer): Promise<readonly Finding[]> {
   const unit = installedUnit(dataDirectory);
   const difference = unit && (await startDifference(dataDirectory, unit.name));
-  return difference === null ? [] : [about('warning', name, topic, difference.text, difference.fix)];
+  return difference === null ? [] : [about('warning', name, nextStartTopic, difference.text, difference.fix)];
 }

@@ -1,5 +1,5 @@
 /** Warns of a Patroni, repmgrd or pg_autoctl that manages the server on this host too, or would after a boot. */
-import { about, type Finding } from '../../../cluster/diagnosis/finding.js';
+import { type Finding, faultAbout } from '../../../cluster/diagnosis/finding.js';
 import {
   disableCommand,
   enabledText,
@@ -11,7 +11,7 @@ import {
 export async function otherManagerFindings(node: string, dataDirectory: string): Promise<readonly Finding[]> {
   const { running, enabled } = await otherManagers(dataDirectory);
   const warning = (text: string, fix: readonly string[]): Finding =>
-    about('warning', node, 'other manager', text, fix.join('\n'));
+    faultAbout(node, 'other manager', text, fix.join('\n'));
   return [
     ...running.map((one) =>
       warning(`${runningText(one)}: it can promote a second master, and undo settings`, stopAdvice(one)),

@@ -1,5 +1,6 @@
 /** Reads the facts of all registered nodes, and tests the connections between them. */
 
+import pg from 'pg';
 import { grantsHint } from '../../../cluster/connection/sql-failure.js';
 import type { Finding } from '../../../cluster/diagnosis/finding.js';
 import { about, problemOf } from '../../../cluster/diagnosis/finding.js';
@@ -7,6 +8,7 @@ import { isReplaced } from '../../../cluster/diagnosis/subjects/hosts.js';
 import type { ClusterPoll } from '../../../cluster/polls/cluster-poll.js';
 import type { Reach, ServerFacts } from '../../../cluster/polls/server-facts.js';
 import { factsSession, reachFrom, readServerFacts } from '../../../cluster/polls/server-facts.js';
+import { queryWithTimeout } from '../../../postgres/client/connect.js';
 import { classifyFailure } from '../../../postgres/client/failure.js';
 import { withReusedClient } from '../../../postgres/client/reused-sessions.js';
 
@@ -17,7 +19,7 @@ export interface Peers {
 }
 
 /** Examines all registered nodes in parallel, through the conninfos that the workers use. */
-export async function askPeers(cluster: ClusterPoll): Promise<Peers> {
+export async function askPeers(cluster: ClusterPoll, withReach = true): Promise<Peers> {
   const { nodes } = cluster;
   const answers = await Promise.all(
     nodes
@@ -29,10 +31,11 @@ export async function askPeers(cluster: ClusterPoll): Promise<Peers> {
             const others = nodes.map((node) => node.voter).filter((other) => other.name !== voter.name);
             // The test needs PL/pgSQL and dblink. If they do not load, it would blame the network.
             const reach =
-              !facts.dblink || isReplaced(cluster, voter.name)
+              !withReach || !facts.dblink || isReplaced(cluster, voter.name)
                 ? []
                 : await reachFrom(client, voter.name, others);
-            return { facts: [facts], reach, failed: [] };
+            const failed = isReplaced(cluster, voter.name) ? await libraryFindings(client, voter.name) : [];
+            return { facts: [facts], reach, failed };
           });
         } catch (error) {
           const { kind, message } = classifyFailure(error);
@@ -55,4 +58,18 @@ export async function askPeers(cluster: ClusterPoll): Promise<Peers> {
     reach: answers.flatMap((answer) => answer.reach),
     failed: answers.flatMap((answer) => answer.failed),
   };
+}
+
+/** A replaced program is only a warning until one of its libraries does not load. Only a superuser may try the second. */
+async function libraryFindings(client: pg.Client, node: string): Promise<readonly Finding[]> {
+  for (const sql of ['do $$ begin end $$', "load 'libpqwalreceiver'"]) {
+    const error = await queryWithTimeout(client, sql, [], factsSession.connectTimeoutMs).catch(
+      (one: unknown) => one,
+    );
+    if (error instanceof pg.DatabaseError && error.file === 'dfmgr.c' && error.code !== '42501') {
+      const text = `its PostgreSQL program was replaced on disk, and a library no longer loads: ${error.message}`;
+      return [problemOf('election', node, 'program', text, 'run pgkeeper restart --pending')];
+    }
+  }
+  return [];
 }

@@ -1,4 +1,5 @@
 /** Every code that a log, an event or the history can show, for `pgkeeper help` and docs/reason-codes.md. */
+import { findingCodes } from '../../../text/finding-codes.js';
 import { isWarning, type ReasonCode, reasons } from '../../../core/model/reasons.js';
 import type { ChangeReason } from '../../../postgres/registry/history.js';
 import type { UpgradeEventCode } from '../../../postgres/registry/upgrade.js';
@@ -35,5 +36,6 @@ export const otherCodes: readonly Code[] = [
   ...codesOf('message of the guard', guardCodes),
   ...codesOf('event of the registry', registryCodes),
   ...codesOf('event of a major upgrade', upgradeCodes satisfies Record<UpgradeEventCode, CodeText>),
+  ...codesOf('finding', findingCodes),
   ...codesOf('reason in the history', historyCodes satisfies Record<ChangeReason, CodeText>),
 ];

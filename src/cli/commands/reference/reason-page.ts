@@ -28,6 +28,7 @@ ${workerRows.join('\n')}
 ## Other codes
 
 The guard's messages are only in the log, and these events only in \`pgkeeper.events\`. The [history](sql.md#changes-of-master) has a reason for each change of master.
+A [finding](monitoring.md#pages) that is not listed here has the code of its warning above.
 
 | code | kind | meaning | what to do |
 |---|---|---|---|

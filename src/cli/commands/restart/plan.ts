@@ -31,6 +31,7 @@ import { CommandFailure, exitCodes, wrongUsage } from '../../../terminal/exit-co
 import { Refusals } from '../../../terminal/refusals.js';
 import { unknownNode } from '../../../terminal/unknown-node.js';
 import { type NodeFacts, restartOrder, type Step } from './order.js';
+import { overflowProblem } from './overflow.js';
 import { refuseLowReplicas } from './replicas.js';
 
 export interface Selection {
@@ -85,7 +86,14 @@ export async function planRestart(session: Session, selection: Selection): Promi
   const ofStarts = await refuseUnfitSteps(cluster, steps, nodes);
   const replaced = selected.filter((name) => isReplaced(cluster, name));
   const losses = await lossesIn(cluster, steps);
-  const warnings = [...ofStarts, ...warningsOf(cluster, steps), ...losses.map(warningText)];
+  const stopsStandby = steps.some(({ action }) => action === 'restart-standby');
+  const overflow = stopsStandby ? await overflowProblem(nodes, cluster) : null;
+  const warnings = [
+    ...ofStarts,
+    ...(overflow === null ? [] : [`the restart waits, because ${overflow}`]),
+    ...warningsOf(cluster, steps),
+    ...losses.map(warningText),
+  ];
   const losesData = losses.some(({ outlook }) => outlook !== 'curable');
   return { master, steps, skipped, warnings, losesData, configurations, replaced, nodes };
 }

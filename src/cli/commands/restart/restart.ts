@@ -12,6 +12,7 @@ import { counted, print, printJson, printStderr } from '../../../terminal/output
 import { parseTimeout } from '../../../terminal/timeout-option.js';
 import { maskedMessageOf } from '../../../text/error-text.js';
 import type { Step } from './order.js';
+import { overflowProblem } from './overflow.js';
 import { type Plan, planRestart } from './plan.js';
 import { StepRun } from './steps.js';
 
@@ -110,12 +111,15 @@ async function failureOf(plan: Plan, done: number, error: unknown, isJson: boole
   const problem = cluster === null || master === null ? 'no node answers' : masterProblem(cluster, master);
   const node = plan.steps[done]?.node ?? null;
   const isDown = cluster === null || observationOf(cluster, node) === null;
+  const overflow =
+    isDown && cluster !== null ? await overflowProblem(plan.nodes, cluster).catch(() => null) : null;
   if (isJson) printJson(reportOf(plan, { state: 'failed', done, master, reason: failure.message }));
   return new CommandFailure(failure.exitCode, failure.message, [
     ...failure.hints,
     ...progressOf(plan, done),
     problem === null ? `${master} is master and accepts writes.` : `Check pgkeeper status now: ${problem}.`,
-    ...(isDown
+    ...(overflow === null ? [] : [`${node} may be running, but ${overflow}.`]),
+    ...(isDown && overflow === null
       ? [`${node} is down. If it stays down, read its logs, fix the cause and start it on its host.`]
       : []),
     'To continue, run pgkeeper restart --pending, or pgkeeper restart NODE for each node that is left.',

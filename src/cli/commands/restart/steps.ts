@@ -27,6 +27,7 @@ import { printStderr } from '../../../terminal/output.js';
 import { formatDuration } from '../../../text/duration.js';
 import { watchLocalLog } from './local-log.js';
 import type { Step } from './order.js';
+import { overflowProblem } from './overflow.js';
 import { stepProblem } from './step-problem.js';
 
 const pollMs = 300;
@@ -61,6 +62,7 @@ export class StepRun {
     const step = this.#step;
     await this.#nodes.lock(this.#master);
     if (afterMaster) await this.#untilReplayed();
+    if (step.action === 'restart-standby') await this.#untilNoOverflow();
     if (step.action !== 'switchover') await this.#checkpoint();
     const before = await this.#waitFor((cluster) => this.#problem(cluster), readyWithinMs);
     const pauses =
@@ -110,6 +112,11 @@ export class StepRun {
     const step = this.#step;
     const checks = step.action === 'switchover' ? predictSwitchover(cluster, step.target).checks : [];
     return stepProblem(cluster, this.#master, step) ?? checks.find(({ ok }) => !ok)?.text ?? null;
+  }
+
+  /** The standby would accept no session before that, and so could not vote. */
+  async #untilNoOverflow(): Promise<void> {
+    await this.#waitFor((cluster) => overflowProblem(this.#nodes, cluster));
   }
 
   /** A standby can start with lowered limits only after it has replayed the master's change of them. */
@@ -168,7 +175,7 @@ export class StepRun {
 
   /** Polls until `problemOf` returns null. Throws after `timeoutMs`, or as soon as the step has failed. */
   async #waitFor(
-    problemOf: (cluster: ClusterPoll) => string | null,
+    problemOf: (cluster: ClusterPoll) => string | null | Promise<string | null>,
     timeoutMs = Infinity,
   ): Promise<ClusterPoll> {
     const started = performance.now();
@@ -181,7 +188,7 @@ export class StepRun {
           `the restart of ${this.#step.node} failed: ${answer.detail}`,
         );
       if (cluster !== null) this.#failOnOtherMaster(cluster);
-      const problem = cluster === null ? this.#silence() : problemOf(cluster);
+      const problem = cluster === null ? this.#silence() : await problemOf(cluster);
       if (problem === null) return cluster as ClusterPoll;
       const now = performance.now();
       if (now > this.#until) throw this.#timedOut(problem);

@@ -47,7 +47,7 @@ const otherWalState = 'standby (WAL differs)';
 function pipeState(node: NodeStatus): string {
   if (node.wal_differs) return otherWalState;
   if (node.disk !== null) return `${node.state} (disk ${node.disk})`;
-  return lacksWorker(node) ? `${node.state} (no worker)` : node.state;
+  return lacksWorker(node) ? `${node.role} (no worker)` : node.state;
 }
 
 function zoneColumn({ nodes }: ClusterStatus, maxText: number): readonly Column[] {

@@ -14,6 +14,8 @@ export interface LossKind {
   readonly waitMs?: number;
   /** `check` does not list the loss: it has a finding of its own for the cause, or nothing is wrong. */
   readonly hasOwnCheck?: true;
+  /** As in `Condition`. */
+  readonly isFault?: true;
 }
 
 export interface Loss extends Finding, LossKind {}

@@ -4,7 +4,7 @@ import type { Contents, DatabaseFault } from '../../polls/database-contents.js';
 import type { Part } from '../../polls/database-probes.js';
 import type { MoveFacts } from '../../polls/move-facts.js';
 import { isUnexpected, type UnreadFact } from '../../polls/read-failure.js';
-import { type Advice, about, type Finding, problemOf } from '../finding.js';
+import { type Advice, about, type Finding, faultAbout, problemOf } from '../finding.js';
 import { unreadAdvice, unreadFinding } from '../unread.js';
 import { formatFirstItems, type Loss, type LossKind, lossOf } from './loss.js';
 
@@ -95,9 +95,10 @@ export function databaseFindings(facts: MoveFacts, master: string | null): reado
   const broken = nodes.flatMap(([node, contents]) =>
     brokenIn(contents).map((fault) => {
       const { text, fix } = brokenAdvice(node, fault);
-      return node === master && !mayBeUnused(fault)
+      if (mayBeUnused(fault)) return about('warning', node, 'databases', text, fix);
+      return node === master
         ? problemOf('none', node, 'databases', text, fix)
-        : about('warning', node, 'databases', text, fix);
+        : faultAbout(node, 'databases', text, fix);
     }),
   );
   return [...broken, ...unreadFacts(facts).map(unreadFinding)];

@@ -14,9 +14,13 @@ const curable = (code: string, topic: string): LossKind => ({
   handover: 'avoids',
 });
 
-const lostExtension = curable('lost-extension', 'extensions');
-const otherCollation = curable('other-collation', 'collations');
-const lostArchiving: LossKind = { ...curable('lost-archiving', 'archive_mode'), hasOwnCheck: true };
+const lostExtension: LossKind = { ...curable('lost-extension', 'extensions'), isFault: true };
+const otherCollation: LossKind = { ...curable('other-collation', 'collations'), isFault: true };
+const lostArchiving: LossKind = {
+  ...curable('lost-archiving', 'archive_mode'),
+  hasOwnCheck: true,
+  isFault: true,
+};
 const lostLibrary: LossKind = { ...curable('lost-library', 'shared_preload_libraries'), hasOwnCheck: true };
 /** A difference may be intended, so it must not outweigh the priorities. */
 const otherSettings: LossKind = {

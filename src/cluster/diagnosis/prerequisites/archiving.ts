@@ -2,6 +2,7 @@
 
 import { type ServerFacts, settingOf } from '../../polls/server-facts.js';
 import { type Finding, finding } from '../finding.js';
+import { stallAdvice } from '../subjects/archive.js';
 
 const longestLossSeconds = 300;
 /** It leaves a minute for the upload. Each timeout uses a whole segment, so a shorter one fills the disk sooner if the archive fails. */
@@ -28,13 +29,5 @@ function timeoutFindings(facts: ServerFacts): readonly Finding[] {
 function stallFindings(facts: ServerFacts): readonly Finding[] {
   const { archive } = facts;
   if (!archive?.isStalled || archive.failsOn !== null || archive.isSuspended) return [];
-  return [
-    finding(
-      'warning',
-      facts,
-      'archive',
-      'has archived nothing for over a minute, so its WAL piles up',
-      'see its server log: archive_command may hang, or its program may be missing',
-    ),
-  ];
+  return [finding('warning', facts, 'archive', stallAdvice.text, stallAdvice.fix)];
 }

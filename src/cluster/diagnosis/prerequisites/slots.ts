@@ -11,7 +11,7 @@ import { formatBytes } from '../../../text/bytes.js';
 import { whyInvalidated } from '../../../text/slot-invalidation.js';
 import { answered, type ClusterPoll, settingsOfNode } from '../../polls/cluster-poll.js';
 import { type ServerFacts, settingOf } from '../../polls/server-facts.js';
-import { about, type Finding } from '../finding.js';
+import { about, type Finding, faultAbout } from '../finding.js';
 
 export function slotFindings(cluster: ClusterPoll, facts: readonly ServerFacts[]): readonly Finding[] {
   const nodes = cluster.nodes.filter(({ voter }) => voter.kind === 'node');
@@ -53,8 +53,7 @@ function strandedFindings(server: ServerFacts, master: ServerFacts | undefined):
   return server.slots
     .filter(({ stranded, name }) => stranded === true && !isLookedAfter(name))
     .map(({ name, lost }) =>
-      about(
-        'warning',
+      faultAbout(
         server.name,
         'slots',
         `the logical slot "${name}" of this standby is ${lost ? 'invalid' : 'unused, and keeps all WAL since it was last used'}`,
@@ -107,8 +106,7 @@ function unusedFindings(
       server.streaming.some((one) => one.name === node)
     )
       return [];
-    return about(
-      'warning',
+    return faultAbout(
       server.name,
       'slots',
       `the slot "${name}" is unused, and holds ${formatBytes(unusedBytes)} of WAL`,

@@ -10,7 +10,7 @@ import { formatDuration } from '../../../text/duration.js';
 import { answeringNodes, type ClusterPoll, masterOf, settingsOfNode } from '../../polls/cluster-poll.js';
 import { quorumOf } from '../../polls/quorum.js';
 import { nodeNamesOf } from '../../polls/zones.js';
-import { type Advice, about, condition, type Finding, findingOf } from '../finding.js';
+import { type Advice, about, condition, faultAbout, type Finding, findingOf } from '../finding.js';
 import { validPermit } from '../subjects/master-lease.js';
 
 const topic = 'worker_grace';
@@ -116,7 +116,7 @@ function permitFindings(cluster: ClusterPoll): readonly Finding[] {
   if (lacksWatcher(master?.observation.gate?.permit)) {
     const fix =
       "if max_worker_processes is exhausted, raise it with pgkeeper set, and run: pgkeeper restart --pending. The server's log has any other cause";
-    return [about('warning', name, topic, `${cannot}: the watcher of its commit gate does not run`, fix)];
+    return [faultAbout(name, topic, `${cannot}: the watcher of its commit gate does not run`, fix)];
   }
   const permit = validPermit(cluster);
   if (permit === null) {

@@ -1,9 +1,16 @@
 /** A WAL archive that does not work. Pure. */
-import { answeringNodes, type ClusterPoll } from '../../polls/cluster-poll.js';
-import { condition, type Finding, nodeFinding } from '../finding.js';
+import { answeringNodes, type ClusterPoll, masterHealthOf } from '../../polls/cluster-poll.js';
+import { type Advice, condition, type Finding, nodeFinding } from '../finding.js';
 
 const failing = condition('archive-failing', 'warning', 'archive', 'none');
+/** PostgreSQL counts no failure for a command that hangs or is not found. `check` has its own finding. */
+const stalled = condition('archive-stalled', 'warning', 'archive', 'none', ['status']);
 const suspended = condition('archive-suspended', 'warning', 'archive', 'none');
+
+export const stallAdvice: Advice = {
+  text: 'has archived nothing for over a minute, so its WAL piles up',
+  fix: 'see its server log: archive_command may hang, or its program may be missing',
+};
 
 const repairFix =
   'its server log has the reason; repair the archive, or correct archive_command with pgkeeper set';
@@ -22,7 +29,9 @@ export function archiveFindings(cluster: ClusterPoll): readonly Finding[] {
         `cannot archive ${archiver.failsOn}, so its WAL piles up`,
         archiver.failsOn.startsWith('00000001') ? repairFix : takenTimelineFix(archiver.failsOn),
       );
-    if (archiver?.isSuspended !== true) return [];
+    const isStalled = name === cluster.registry.master && masterHealthOf(cluster)?.isArchiveStalled === true;
+    if (archiver?.isSuspended !== true)
+      return isStalled ? nodeFinding(stalled, name, stallAdvice.text, stallAdvice.fix) : [];
     return nodeFinding(
       suspended,
       name,

@@ -9,7 +9,7 @@ import { newAddressAdvice } from '../new-address-advice.js';
 const unregistered = condition('unregistered', 'warning', 'registry', 'none', ['status', 'explain']);
 const secondWritable = condition('second-writable', 'problem', 'streaming', 'polled');
 /** `check` asks those servers itself. */
-const formerMaster = condition('former-master', 'warning', 'take-over', 'none', ['status', 'explain']);
+const formerMaster = condition('former-master-runs', 'warning', 'take-over', 'none', ['status', 'explain']);
 
 export const formerMasterFix =
   'keep clients away from it, stop the workers and servers of the removed nodes, and save its commits (docs/zones.md, "The way back")';

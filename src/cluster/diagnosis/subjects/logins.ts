@@ -27,7 +27,7 @@ const loginFails = ({ login }: LoginFailure): Condition =>
 /** Load may be the cause, or only a replica is affected. */
 const loginInDoubt = ({ login }: LoginFailure): Condition =>
   condition('login-in-doubt', 'warning', 'login', effects[login].failed);
-const listenerClosed = condition('listener-closed', 'warning', 'listener', 'none', ['check']);
+const listenerClosed = condition('listener-closed', 'warning', 'listener', 'none');
 const slowLookup = condition('slow-lookup', 'warning', 'name-lookup', 'none');
 const expiresSoon = condition('expires-soon', 'warning', 'expiry', 'none');
 

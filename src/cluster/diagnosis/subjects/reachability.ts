@@ -9,13 +9,20 @@ import { endShutdownFix } from '../../../text/shutdown-advice.js';
 import { failureText } from '../../connection/failure-text.js';
 import { deniedPrivileges, grantAdvice } from '../../connection/grant-advice.js';
 import { rejectsWorkersPassword } from '../../connection/session.js';
-import { type ClusterPoll, masterOf, nodeOf, workerStateOf } from '../../polls/cluster-poll.js';
+import {
+  type ClusterPoll,
+  masterHealthOf,
+  masterOf,
+  nodeOf,
+  workerStateOf,
+} from '../../polls/cluster-poll.js';
 import type { Reach } from '../../polls/server-facts.js';
 import type { Finding } from '../finding.js';
 import { about, condition, nodeFinding, problemOf } from '../finding.js';
 import { newAddressAdvice, setAddressAdvice } from '../new-address-advice.js';
 import { hostConditionsOf, startFailureOf } from './hosts.js';
 import { isOverloaded } from './load.js';
+import { overflowAdvice } from './master-health.js';
 
 const unreachable = condition('unreachable', 'problem', 'reachability', 'polled');
 /** All other nodes reach the server, so only this host is affected. */
@@ -113,11 +120,17 @@ function fixOf(cluster: ClusterPoll, { kind, conninfo }: Voter, failure: Failure
     return `that server runs, but rejects the login: correct its conninfo in pgkeeper.${kind}_info (docs/planned-work.md, "Changing a password or an address"), or pg_hba.conf there`;
   if (failure.kind === 'shutting-down') return endShutdownFix;
   // The message may be a translation that is not recognised.
-  if (failure.kind === 'starting-up')
-    return `that server starts or shuts down; if that lasts, see its log: ${endShutdownFix}`;
+  if (failure.kind === 'starting-up') return startingFix(cluster);
   return speaksProtocol(failure.kind)
     ? 'that server runs, but gave no session; if that lasts, see its log'
     : `start that server, or if it has moved, ${newAddressAdvice(cluster, kind)}`;
+}
+
+function startingFix(cluster: ClusterPoll): string {
+  const overflow = masterHealthOf(cluster)?.overflow ?? null;
+  if (overflow === null) return 'that server starts or shuts down; if that lasts, see its log';
+  const { text, fix } = overflowAdvice(overflow);
+  return `do not restart it, because ${text}; ${fix}`;
 }
 
 function oneWayFinding({ from, to, problem }: Reach): Finding {

@@ -1,0 +1,114 @@
+/**
+ * `pgkeeper check-for-worker`: the checks that a worker runs now and then (daemon/jobs/findings/check-watch.ts). It prints
+ * the faults that the diagnosis of a poll lacks, and no advice.
+ */
+
+import { connect, type Session } from '../../../cluster/connection/session.js';
+import { diagnose, troublesOf } from '../../../cluster/diagnosis/diagnose.js';
+import { type Finding, shortFix } from '../../../cluster/diagnosis/finding.js';
+import { workerGraceFindings } from '../../../cluster/diagnosis/prerequisites/worker-grace.js';
+import { failedCheckCode } from '../../../cluster/diagnosis/subjects/failed-checks.js';
+import { pollAsked, pollWithReplicas } from '../../../cluster/polls/cluster-poll.js';
+import { pollMoveFacts, searchTimeoutsMs } from '../../../cluster/polls/move-facts.js';
+import { isUnexpected, readFailureOf } from '../../../cluster/polls/read-failure.js';
+import { ruleFileFaults } from '../../../cluster/requests/next-start.js';
+import { maskConninfo } from '../../../core/formats/conninfo.js';
+import type { FailedCheck } from '../../../postgres/reports/login-report.js';
+import { type LoadedSettings, loadSettings } from '../../../settings/load.js';
+import { inheritedRequest } from '../../../settings/worker-sources.js';
+import { type ExitCode, exitCodes, wrongUsage } from '../../../terminal/exit-codes.js';
+import { print } from '../../../terminal/output.js';
+import { abilityOf } from '../../../text/failover-effect.js';
+import { collationFindings } from './collations.js';
+import { guardFindings } from './guard.js';
+import { directoryFindings, settingFindings } from './host.js';
+import { nextStartFindings, startWarning } from './next-start.js';
+import { postmasterHere } from './own-host.js';
+import { askPeers } from './peers.js';
+import { replicationHostFindings } from './replication-hosts.js';
+import { serverFindings } from './servers.js';
+
+export async function runCheckForWorker(withCluster: boolean): Promise<ExitCode> {
+  const request = inheritedRequest();
+  if (request === null) throw wrongUsage('only a worker runs this command', ['Run pgkeeper check.']);
+  const settings = await loadSettings(request);
+  // Null lets the last result stand. The trial logins report a server that refuses the workers.
+  const faults = await faultsOf(settings, withCluster).catch((error: unknown) =>
+    isUnexpected(readFailureOf(error)) ? Promise.reject(error) : null,
+  );
+  print(JSON.stringify({ faults }));
+  return exitCodes.done;
+}
+
+async function faultsOf(settings: LoadedSettings, withCluster: boolean): Promise<readonly FailedCheck[]> {
+  const name = settings.values.get('node_name')?.text ?? 'this server';
+  const session = await connect(settings.ownConninfo);
+  try {
+    return [
+      ...failedChecks(await hostFindings(session, settings, name), true),
+      ...(withCluster ? failedChecks(await clusterFindings(session, settings, name), false) : []),
+    ];
+  } finally {
+    await session.client.end().catch(() => undefined);
+  }
+}
+
+function failedChecks(found: readonly Finding[], isOfHost: boolean): readonly FailedCheck[] {
+  return found
+    .filter(({ level, isFault }) => level === 'problem' || isFault === true)
+    .map((one) => ({
+      node: one.node,
+      topic: one.topic,
+      text: maskConninfo(one.text),
+      fix: maskConninfo(shortFix(one) ?? 'run pgkeeper check'),
+      isOfHost,
+    }));
+}
+
+async function hostFindings(
+  session: Session,
+  loaded: LoadedSettings,
+  name: string,
+): Promise<readonly Finding[]> {
+  const { settings, dataDirectory } = loaded;
+  const postmaster = dataDirectory === null ? null : await postmasterHere(session, dataDirectory);
+  if (dataDirectory === null || postmaster === null) return settingFindings(loaded, name);
+  const { inRecovery, registry } = (await pollAsked(session)).observation;
+  // A role that may not read the rules is no fault.
+  const ofRules = await ruleFileFaults(session.client).catch(() => []);
+  return [
+    ...settingFindings(loaded, name),
+    ...(await directoryFindings(name, dataDirectory)),
+    ...(await nextStartFindings(null, session.conninfo, { ...settings, name, dataDirectory })),
+    ...ofRules.map((text) => startWarning(name, text)),
+    ...(registry === null
+      ? []
+      : await guardFindings(postmaster, { name, inRecovery }, dataDirectory, registry)),
+  ];
+}
+
+/** The trial logins test the connections between the nodes, and a standby's worker reports what harms a failover. */
+async function clusterFindings(
+  session: Session,
+  settings: LoadedSettings,
+  name: string,
+): Promise<readonly Finding[]> {
+  const cluster = await pollWithReplicas(session);
+  const servers = cluster === null ? [] : (await askPeers(cluster, false)).facts;
+  const facts = servers.find((one) => one.name === name);
+  if (cluster === null || facts === undefined) return [];
+  const known = troublesOf(diagnose({ cluster })).filter(({ code }) => code !== failedCheckCode);
+  const moveFacts = await pollMoveFacts(cluster, searchTimeoutsMs.thorough);
+  const ofServers = await serverFindings(
+    { session, settings, facts, postmaster: null, unread: [] },
+    cluster,
+    servers,
+  );
+  return [
+    ...ofServers.filter(({ node, failover }) => node === name || abilityOf(failover) === undefined),
+    ...diagnose({ cluster, servers, moveFacts }).findings,
+    ...workerGraceFindings(cluster),
+    ...(await replicationHostFindings(cluster)),
+    ...(await collationFindings(cluster)),
+  ].filter(({ node, topic }) => !known.some((one) => one.node === node && one.topic === topic));
+}

@@ -1,0 +1,32 @@
+/** Which findings are expected during planned work, and so need not page yet. Pure. */
+
+import { isInMaintenance, openRequest, pauseOf } from '../../core/model/plan.js';
+import type { Registry } from '../../core/model/types.js';
+import type { RunningWork } from '../polls/running-work.js';
+import type { Finding } from './finding.js';
+
+/** These report the work itself. */
+const workCodes = ['paused', 'maintenance', 'pending-restart', 'request-open', 'password-change-open'];
+/** While a node is out, the cluster has less to spare. */
+const reserveCodes = [
+  'failover',
+  'no-candidate',
+  'degraded',
+  'too-few-standbys',
+  'one-zone',
+  'startup-grace',
+];
+/** A restart, an upgrade or a switchover may take any node down, and ends by its own timeout. */
+const restartCodes = [
+  ...reserveCodes,
+  ...['unreachable', 'no-worker', 'no-master', 'not-streaming', 'last-contact', 'commits-wait', 'replica'],
+  ...['replaced', 'archive-suspended'],
+];
+
+export function isExpected({ code, node }: Finding, registry: Registry, work: RunningWork): boolean {
+  const isOut = (name: string): boolean => isInMaintenance(registry, name) || work.rebuilds.includes(name);
+  if (workCodes.includes(code) || (node !== null && isOut(node))) return true;
+  if (work.isRestarting || openRequest(registry) !== null) return restartCodes.includes(code);
+  if (pauseOf(registry) !== null && code === 'failover') return true;
+  return registry.nodes.some(({ name }) => isOut(name)) && reserveCodes.includes(code);
+}

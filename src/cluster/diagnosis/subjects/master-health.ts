@@ -1,0 +1,105 @@
+/** Troubles that build up on the master: old transaction ids, blocked vacuum, and a transaction that closes standbys. Pure. */
+
+import { slotNameOf } from '../../../core/formats/slot-names.js';
+import { oneLine } from '../../../text/one-line.js';
+import { type ClusterPoll, masterOf } from '../../polls/cluster-poll.js';
+import type { MasterHealth, Overflow, VacuumBlocker } from '../../polls/master-health.js';
+import { isUnexpected } from '../../polls/read-failure.js';
+import { type Advice, condition, type Finding, findingOf, nodeFinding } from '../finding.js';
+import { unreadAdvice } from '../unread.js';
+
+const oldIds = condition('old-transaction-ids', 'warning', 'transaction-ids', 'none');
+const vacuumBlocked = condition('vacuum-blocked', 'warning', 'vacuum', 'none');
+const readOnly = condition('read-only-master', 'warning', 'default_transaction_read_only', 'none');
+const unread = condition('unverified', 'warning', 'unverified', 'none');
+const longOverflow = condition('many-subtransactions', 'warning', 'subtransactions', 'none');
+/** Many a batch job has such a transaction, so for some minutes only `check` names it. */
+const shortOverflow = { ...longOverflow, shownBy: ['check'] } as const;
+const longOverflowMs = 5 * 60_000;
+const maxBlockers = 5;
+
+export function masterHealthFindings(cluster: ClusterPoll): readonly Finding[] {
+  const { masterHealth: health, registry } = cluster;
+  const { master } = registry;
+  if (health == null || master === null) return [];
+  if ('error' in health) {
+    const { text, fix } = unreadAdvice({ ...health, node: master, what: 'the age of the transaction ids' });
+    return isUnexpected(health) ? [findingOf(unread, master, text, fix)] : [];
+  }
+  return [
+    ...(masterOf(cluster)?.exhaustedIds ? [] : ageFindings(health)),
+    ...blockerFindings(cluster, health.blockers),
+    ...(health.overflow === null || registry.voters.length < 2 ? [] : [overflowFinding(health.overflow)]),
+    ...(health.isReadOnly
+      ? [
+          nodeFinding(
+            readOnly,
+            master,
+            'has default_transaction_read_only on, so the writes of clients fail',
+            'pgkeeper set default_transaction_read_only=off',
+          ),
+        ]
+      : []),
+  ];
+}
+
+function ageFindings({ oldestIds, blockers }: MasterHealth): readonly Finding[] {
+  if (oldestIds === null) return [];
+  const database = oneLine(oldestIds.database);
+  const text = `the oldest transaction id of the database ${database} is ${countText(oldestIds.age)} transactions old: at about 2,144 million, PostgreSQL takes no more writes`;
+  const first = blockers.length === 0 ? '' : 'end what holds back vacuum, and then ';
+  return [findingOf(oldIds, null, text, `${first}run VACUUM as a superuser in the database ${database}`)];
+}
+
+/** Snapshots inherit the age of what is idle, so those count only if nothing idle explains them. */
+function blockerFindings(cluster: ClusterPoll, blockers: readonly VacuumBlocker[]): readonly Finding[] {
+  const idle = blockers.filter(({ isIdle }) => isIdle).slice(0, maxBlockers);
+  const oldest = blockers.find(({ kind, age }) => kind === 'session' && age === blockers[0]?.age);
+  return (idle.length > 0 ? idle : oldest === undefined ? blockers.slice(0, 1) : [oldest]).map((blocker) => {
+    const { text, fix } = blockerAdvice(cluster, blocker);
+    const effect = `has held back vacuum for ${countText(blocker.age)} transactions, so dead rows pile up on the master`;
+    return { ...findingOf(vacuumBlocked, null, `${text} ${effect}`, fix), subject: oneLine(blocker.name) };
+  });
+}
+
+function blockerAdvice({ nodes, replicas = [] }: ClusterPoll, blocker: VacuumBlocker): Advice {
+  const { kind, isIdle } = blocker;
+  const [name, database] = [oneLine(blocker.name), oneLine(blocker.database ?? '')];
+  if (kind === 'session')
+    return {
+      text: `the transaction of pid ${name} in the database ${database}`,
+      fix: `let it end, or on the master: SELECT pg_terminate_backend(${name})`,
+    };
+  if (kind === 'prepared')
+    return {
+      text: `the prepared transaction ${name}`,
+      fix: `in the database ${database}, run COMMIT PREPARED ${name} or ROLLBACK PREPARED ${name}`,
+    };
+  const node = [...nodes, ...replicas].find(({ voter }) => slotNameOf(voter.name) === name)?.voter.name;
+  const drop = `on the master: SELECT pg_drop_replication_slot('${name}')`;
+  const text = `the slot "${name}"`;
+  if (!isIdle)
+    return { text, fix: `end the oldest query on ${node ?? 'its consumer'}, or let that catch up` };
+  if (node === undefined) return { text, fix: `start its consumer; or, if nobody needs the slot, ${drop}` };
+  return { text, fix: `bring ${node} back; or give up its WAL, so that it may need a fresh copy: ${drop}` };
+}
+
+export function overflowAdvice({ pid, role, since, isGuess }: Overflow): Advice {
+  const who = `pid ${pid} (role ${oneLine(role)}, open since ${since})`;
+  const transaction = isGuess
+    ? `a transaction on the master, probably that of ${who},`
+    : `the transaction of ${who} on the master`;
+  return {
+    text: `${transaction} has written in more than 64 subtransactions: a standby that starts accepts no session until it ends`,
+    fix: `let it end, or on the master: SELECT pg_terminate_backend(${pid})`,
+  };
+}
+
+function overflowFinding(overflow: Overflow): Finding {
+  const { text, fix } = overflowAdvice(overflow);
+  return findingOf(overflow.ageMs < longOverflowMs ? shortOverflow : longOverflow, null, text, fix);
+}
+
+function countText(count: number): string {
+  return String(count).replace(/\B(?=(\d{3})+$)/g, ',');
+}

@@ -1,0 +1,46 @@
+/** Pools that clients cannot use. Pure. */
+
+import { addressOf } from '../../../core/detection/suspicion.js';
+import type { PoolFault } from '../../../postgres/reports/login-report.js';
+import type { Platform } from '../../../text/platform-advice.js';
+import { poolPathFix } from '../../../text/proxy-advice.js';
+import { type ClusterPoll, masterOf } from '../../polls/cluster-poll.js';
+import { type Advice, condition, type Finding, findingOf } from '../finding.js';
+
+/** `check` is left out, because it probes the pools itself. */
+const poolFails = condition('pool-fails', 'warning', 'pgbouncer', 'none', ['status']);
+
+export function poolAdvice(fault: PoolFault, master: string | null, platform: Platform): Advice {
+  const { address, kind, isOwn, detail } = fault;
+  if (kind === 'path')
+    return { text: `clients of the pool ${address} do not reach the master: ${detail}`, fix: poolPathFix };
+  if (kind === 'standby')
+    return {
+      text: `PgBouncer ${address} points at the standby ${detail} and not at the master, so every write through it fails`,
+      fix: `run pg_keeper.after_command by hand on ${master}; a pool of pgkeeper proxy-config --pooler follows the master by itself`,
+    };
+  const onHosts = `run pgkeeper proxy-config --remove-pool ${address}`;
+  const inContainers = 'take it out of --pools';
+  const either = `${onHosts} (in containers, ${inContainers})`;
+  const ofOwn = platform === 'run' ? inContainers : platform === 'unknown' ? either : onHosts;
+  const repair = kind === 'stopped' ? 'start' : 'a switchover would fail: fix';
+  return {
+    text: `PgBouncer ${address}: ${detail}`,
+    fix: `${repair} this PgBouncer, or ${isOwn ? ofOwn : 'remove it from pg_keeper.pgbouncer'}`,
+  };
+}
+
+/** What the master's worker has found. */
+export function poolFindings(cluster: ClusterPoll): readonly Finding[] {
+  return (masterOf(cluster)?.logins?.poolFaults ?? []).map((fault) => {
+    const { text, fix } = poolAdvice(fault, cluster.registry.master, 'unknown');
+    return { ...findingOf(poolFails, nodeAt(cluster, fault.address), text, fix), subject: fault.address };
+  });
+}
+
+/** The one node on the pool's host, or null. */
+function nodeAt({ registry }: ClusterPoll, address: string): string | null {
+  const host = address.replace(/:\d+$/, '').replace(/^\[(.*)\]$/, '$1');
+  const [node, other] = registry.nodes.filter(({ conninfo }) => addressOf(conninfo)?.host === host);
+  return node === undefined || other !== undefined ? null : node.name;
+}

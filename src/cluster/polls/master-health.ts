@@ -1,0 +1,96 @@
+/** Reads the troubles that build up on a master while it answers every poll. */
+
+import type pg from 'pg';
+import { majorOfNumber, since } from '../../core/formats/postgres-versions.js';
+import { queryWithTimeout } from '../../postgres/client/connect.js';
+import { archiveFiguresSql } from '../../postgres/upkeep/archiver.js';
+
+/** What keeps VACUUM from removing dead rows, and from freezing. */
+export interface VacuumBlocker {
+  readonly kind: 'slot' | 'prepared' | 'session';
+  /** The slot's name, the quoted gid, or the pid. */
+  readonly name: string;
+  readonly database: string | null;
+  /** In transactions. */
+  readonly age: number;
+  /** No process uses it. */
+  readonly isIdle: boolean;
+}
+
+export interface MasterHealth {
+  /** Null unless anti-wraparound vacuum is far overdue in some database. The name is quoted for SQL. */
+  readonly oldestIds: { readonly database: string; readonly age: number } | null;
+  /** The oldest first. */
+  readonly blockers: readonly VacuumBlocker[];
+  readonly isReadOnly: boolean;
+  readonly isArchiveStalled: boolean;
+  readonly overflow: Overflow | null;
+}
+
+/** An open transaction with more than 64 subtransactions that have written. A standby that starts stays closed until it ends. */
+export interface Overflow {
+  readonly pid: number;
+  readonly role: string;
+  readonly since: string;
+  readonly ageMs: number;
+  /** Before PostgreSQL 16, only the overflow is known, and this is the oldest transaction that has written. */
+  readonly isGuess: boolean;
+}
+
+const timeoutMs = 2000;
+/** Autovacuum begins at the setting. A large table may take it this many transactions longer. */
+const overdueIds = 500_000_000;
+/** Leaves 340 million ids, however high the setting is. */
+const maxAge = 1_800_000_000;
+const maxIdleAge = 1_000_000;
+/** A long report beside heavy writes reaches millions. */
+const maxActiveAge = 50_000_000;
+/** A standby that meets a shorter transaction opens soon enough. */
+const minOverflowMs = 5000;
+
+const isOverdueSql = (age: string, setting: string): string =>
+  `${age} > least(current_setting('${setting}')::bigint + ${overdueIds}, ${maxAge})`;
+
+const healthSql = `select
+  (select json_build_object('database', quote_ident(datname), 'age', a.age)
+    from pg_database, lateral (select greatest(age(datfrozenxid), mxid_age(datminmxid)) as age) a
+    where datconnlimit <> -2 and (${isOverdueSql('age(datfrozenxid)', 'autovacuum_freeze_max_age')}
+      or ${isOverdueSql('mxid_age(datminmxid)', 'autovacuum_multixact_freeze_max_age')})
+    order by a.age desc limit 1) as "oldestIds",
+  (select coalesce(json_agg(b order by b.age desc), '[]') from (
+      select 'slot' as kind, slot_name::text as name, database, greatest(age(xmin), age(catalog_xmin)) as age, not active as "isIdle"
+        from pg_replication_slots
+      union all select 'prepared', quote_literal(gid), database, age(transaction), true from pg_prepared_xacts
+      union all select 'session', pid::text, datname, greatest(age(backend_xid), age(backend_xmin)), false from pg_stat_activity
+        where backend_type = 'client backend' and xact_start < now() - interval '1 min' and query collate "C" !~* '^ *vacuum') b
+    where b.age > least(current_setting('autovacuum_freeze_max_age')::int,
+      case when b."isIdle" then ${maxIdleAge} else ${maxActiveAge} end)) as blockers,
+  (select reset_val = 'on' from pg_settings where name = 'default_transaction_read_only') as "isReadOnly",
+  coalesce(((${archiveFiguresSql}) ->> 'isStalled')::boolean, false) as "isArchiveStalled"`;
+
+/** The role needs pg_monitor. */
+export async function readMasterHealth(client: pg.Client, serverVersion: number): Promise<MasterHealth> {
+  const { rows } = await queryWithTimeout(client, healthSql, [], timeoutMs);
+  return { ...rows[0], overflow: await readOverflow(client, serverVersion) };
+}
+
+const oldWriterSql = (
+  condition: string,
+): string => `select pid, usename as role, to_char(xact_start at time zone 'UTC', 'YYYY-MM-DD HH24:MI:SS "UTC"') as since,
+    (extract(epoch from now() - xact_start) * 1000)::float8 as "ageMs",
+    has_function_privilege('pg_read_binary_file(text)', 'execute') as "mayReadFiles"
+  from pg_stat_activity where backend_xid is not null and xact_start < now() - interval '${minOverflowMs} ms' and ${condition}
+  order by xact_start limit 1`;
+const hasOverflowSql = `pid in (select pg_stat_get_backend_pid(id) from pg_stat_get_backend_idset() id,
+  pg_stat_get_backend_subxact(id) where subxact_overflowed)`;
+/** The file of an exported snapshot has the flag. It goes with the transaction. */
+const snapshotOverflowSql = `select where position('sof:1'::bytea in pg_read_binary_file('pg_snapshots/' || pg_export_snapshot())) > 0`;
+
+export async function readOverflow(master: pg.Client, serverVersion: number): Promise<Overflow | null> {
+  const isGuess = majorOfNumber(serverVersion) < since.subtransactionStatus;
+  const ask = async (sql: string) => (await queryWithTimeout(master, sql, [], timeoutMs)).rows;
+  const [writer] = await ask(oldWriterSql(isGuess ? 'true' : hasOverflowSql));
+  if (writer === undefined) return null;
+  if (isGuess && (!writer.mayReadFiles || (await ask(snapshotOverflowSql)).length === 0)) return null;
+  return { pid: writer.pid, role: writer.role, since: writer.since, ageMs: writer.ageMs, isGuess };
+}

@@ -1,0 +1,123 @@
+/**
+ * Decides when a finding has lasted, and when it has ended. Pages and metrics both follow this, so neither has a
+ * threshold of its own. It reads no clock and does no I/O.
+ */
+import { failedCheckCode } from '../../../cluster/diagnosis/subjects/failed-checks.js';
+import type { PublishedDiagnosis, PublishedFinding } from '../../../postgres/reports/diagnosis-file.js';
+
+/** In multiples of the usual delay, which is a minute. */
+const delays = { usual: 1, ofLoad: 15, ofPlannedWork: 60, ofEnd: 0.5 };
+/** A healthy cluster has these during a bulk load. */
+const loadCodes = ['overloaded', 'far-behind', 'slow-commits', 'slow-election'];
+
+export type KnownFinding = Pick<PublishedFinding, 'severity' | 'node' | 'topic' | 'message' | 'fix'> & {
+  readonly key: string;
+  readonly code: string;
+};
+
+interface Entry {
+  finding: KnownFinding;
+  readonly since: number;
+  /** When planned work last explained it. */
+  plannedAt: number;
+  /** Since when it is known to be absent. */
+  absentSince: number | null;
+  isLasting: boolean;
+  hasEnded: boolean;
+  /** The severity with which some node has announced it. */
+  announcedAs: string | null;
+}
+
+export interface Announcement {
+  readonly kind: 'lasts' | 'ended';
+  readonly finding: KnownFinding;
+}
+
+export class FindingLedger {
+  readonly #delayMs: number;
+  readonly #entries = new Map<string, Entry>();
+  #now = 0;
+
+  constructor(delayMs: number) {
+    this.#delayMs = delayMs;
+  }
+
+  /** Those of the last diagnosis, and those that have lasted and are not known to have ended. */
+  get findings(): readonly (KnownFinding & { readonly isLasting: boolean })[] {
+    return [...this.#entries.values()]
+      .filter(({ absentSince, isLasting, hasEnded }) => !hasEnded && (isLasting || absentSince === null))
+      .map(({ finding, isLasting }) => ({ ...finding, isLasting }));
+  }
+
+  /** Another diagnosis is needed soon, to see whether a finding lasts or has ended. */
+  get isUndecided(): boolean {
+    return [...this.#entries.values()].some(({ absentSince, isLasting, hasEnded, since }) =>
+      absentSince === null ? !isLasting && this.#now - since <= this.#delayMs : !hasEnded,
+    );
+  }
+
+  /** Call it only with a new diagnosis. While there is none, nothing lasts and nothing ends. */
+  take(diagnosis: PublishedDiagnosis, now: number): void {
+    this.#now = now;
+    const present = new Set(diagnosis.findings.map((one) => this.#see(one, now)));
+    for (const [key, entry] of this.#entries) {
+      if (present.has(key)) continue;
+      const isKnown = !entry.isLasting || isObserved(entry.finding, diagnosis);
+      entry.absentSince = isKnown ? (entry.absentSince ?? now) : null;
+      entry.hasEnded = entry.absentSince !== null && now - entry.absentSince >= delays.ofEnd * this.#delayMs;
+      if (entry.hasEnded && entry.announcedAs === null) this.#entries.delete(key);
+    }
+  }
+
+  /** A fault that comes and goes keeps its first time, unless it has ended in between. */
+  #see(published: PublishedFinding, now: number): string {
+    const { severity, node, topic, message, fix, code = topic, subject = '', isPlanned } = published;
+    const key = JSON.stringify([code, topic, node, subject]);
+    const finding = { key, code, severity, node, topic, message, fix };
+    const entry = this.#entries.get(key) ?? this.#add(finding, now);
+    // Of several findings with one key, the first is the worst.
+    if (entry.finding.severity !== 'problem' || severity === 'problem' || !entry.isLasting)
+      entry.finding = finding;
+    entry.absentSince = null;
+    entry.hasEnded = false;
+    if (isPlanned === true) entry.plannedAt = now;
+    const delayMs = (loadCodes.includes(code) ? delays.ofLoad : delays.usual) * this.#delayMs;
+    const dueAt = Math.max(entry.since, entry.plannedAt) + delayMs;
+    entry.isLasting ||= now >= Math.min(dueAt, entry.since + delays.ofPlannedWork * this.#delayMs);
+    return key;
+  }
+
+  #add(finding: KnownFinding, since: number): Entry {
+    const times = { since, plannedAt: -Infinity, absentSince: null };
+    const entry = { finding, ...times, isLasting: false, hasEnded: false, announcedAs: null };
+    this.#entries.set(finding.key, entry);
+    return entry;
+  }
+
+  /** What no node has announced yet. A warning that becomes a problem is announced again. */
+  due(): readonly Announcement[] {
+    return [...this.#entries.values()].flatMap((entry): readonly Announcement[] => {
+      const { finding, announcedAs, isLasting, hasEnded, absentSince } = entry;
+      if (hasEnded) return [{ kind: 'ended', finding }];
+      const isNews = announcedAs === null || (announcedAs !== 'problem' && finding.severity === 'problem');
+      return isLasting && absentSince === null && isNews ? [{ kind: 'lasts', finding }] : [];
+    });
+  }
+
+  /** Takes an announcement of this node or of another, in their order. */
+  record({ kind, finding }: Announcement): void {
+    const entry = this.#entries.get(finding.key);
+    if (kind === 'lasts') {
+      const own = entry ?? this.#add(finding, this.#now);
+      own.isLasting = true;
+      own.announcedAs = finding.severity;
+    } else this.#entries.delete(finding.key);
+  }
+}
+
+/** A finding is missing also if nobody could look for it. Most need the master, and its worker's reports. */
+function isObserved({ node, code }: KnownFinding, diagnosis: PublishedDiagnosis): boolean {
+  const { master, unobserved = [], unchecked = [] } = diagnosis;
+  const unknown = code === failedCheckCode ? [...unobserved, ...unchecked] : unobserved;
+  return master !== null && !unknown.some((name) => name === master || name === node);
+}

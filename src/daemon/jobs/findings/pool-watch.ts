@@ -1,0 +1,53 @@
+/** On the master: logs in through each pool once a minute, as `check` does. The login report carries the faults. */
+import { faultOfPool, pollEach } from '../../../cluster/polls/pool-poll.js';
+import { parseTarget } from '../../../postgres/client/connect.js';
+import { loginRetryMs, type PoolFault } from '../../../postgres/reports/login-report.js';
+import type { Settings } from '../../../settings/settings.js';
+import type { Worker } from '../../../worker/worker.js';
+import type { Next } from '../scheduler.js';
+import type { Situation } from '../situation.js';
+import { Sightings } from './sightings.js';
+
+export interface PoolWatchOptions {
+  readonly worker: Pick<Worker, 'registry' | 'view' | 'isStarved' | 'isDrill'>;
+  readonly settings: () => Pick<Settings, 'pgbouncer' | 'ownConninfo'>;
+  readonly situation: () => Situation;
+  readonly onChange: () => void;
+}
+
+export class PoolWatch {
+  readonly #options: PoolWatchOptions;
+  readonly #faults: Sightings<PoolFault>;
+
+  constructor(options: PoolWatchOptions) {
+    this.#options = options;
+    this.#faults = new Sightings(({ address }) => address, options.onChange);
+  }
+
+  get faults(): readonly PoolFault[] {
+    return this.#faults.reported;
+  }
+
+  async run(): Promise<Next> {
+    const { worker, settings, situation } = this.#options;
+    const { pgbouncer: consoles, ownConninfo } = settings();
+    const { registry } = worker;
+    if (!situation().isMaster || registry === null || consoles.length === 0 || worker.isDrill()) {
+      this.#faults.take([]);
+      return 'idle';
+    }
+    if (!this.#mayJudge()) return loginRetryMs;
+    const target = { registry, database: parseTarget(ownConninfo).database, hasMaster: true };
+    const polls = await pollEach(consoles, ownConninfo);
+    const found = await Promise.all(polls.map((poll, i) => faultOfPool(consoles[i] ?? '', poll, target)));
+    if (!this.#mayJudge()) return loginRetryMs;
+    this.#faults.take(found.filter((one) => one !== null));
+    return this.#faults.isUndecided ? loginRetryMs : this.faults.length > 0 ? 'busy' : 'idle';
+  }
+
+  /** A switchover pauses the pools, and an overloaded master answers late. The last result stands. */
+  #mayJudge(): boolean {
+    const { worker, situation } = this.#options;
+    return situation().isCalm && !worker.isStarved() && worker.view().isOverloaded !== true;
+  }
+}

@@ -1,0 +1,245 @@
+/** Each lasting fault of something that an application depends on gives a finding, a page, an alert, and a page for its end. */
+import assert from 'node:assert/strict';
+import { appendFileSync, chmodSync, chownSync, mkdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:net';
+import { join } from 'node:path';
+import { after, before, describe } from 'node:test';
+import { withPoolPassword, fetchPoolPassword } from '../../../src/postgres/upkeep/pool-login.js';
+import { withClient } from '../../../src/postgres/client/connect.js';
+import { withConsole } from '../../../src/postgres/upkeep/pool-console.js';
+import { until } from '../../../src/testbed/until.js';
+import { succeeds } from '../../support/loopback-cluster.js';
+import { PagedCluster } from '../../support/paged-cluster.js';
+import { isInstalled } from '../../support/prometheus.js';
+import { whyMissing } from '../../support/shipped-config.js';
+
+interface Fault {
+  readonly name: string;
+  /** The finding's code and message. */
+  readonly code: string;
+  readonly message: RegExp;
+  /** Applies the fault, and returns its repair. */
+  readonly apply: () => Promise<() => unknown>;
+}
+
+const skip = whyMissing('haproxy-13', 'pgbouncer-13') ?? (isInstalled('promtool') ? false : 'needs promtool');
+
+describe('lasting faults', { concurrency: false, skip }, () => {
+  const cluster = new PagedCluster();
+  const { n1, n2, n3 } = cluster;
+  const run = (...args: readonly string[]) => succeeds(cluster.run(n1, ...args));
+
+  before(async () => {
+    await cluster.create('max_prepared_transactions=2', 'autovacuum_freeze_max_age=100000');
+  });
+  after(() => cluster.remove());
+
+  const sql = (host: typeof n1, fault: string, repair: string) => async () => {
+    await host.query(fault);
+    return () => host.query(repair);
+  };
+  const setting = (host: typeof n1, name: string, value: string) => async () => {
+    const change = (text: string) => host.query(`alter system ${text}`).then(() => host.query('select pg_reload_conf()'));
+    await change(`set ${name} = '${value}'`);
+    return () => change(`reset ${name}`);
+  };
+  const file = (path: string) => async () => {
+    writeFileSync(path, '');
+    return () => rmSync(path);
+  };
+  const onConsole = async (command: string) => {
+    const [{ console }] = await n1.query(`select current_setting('pg_keeper.pgbouncer') as console`);
+    const login = withPoolPassword(console, await fetchPoolPassword(cluster.conninfoOf(n1)));
+    await withConsole(login, 'test', (client) => client.query(command));
+  };
+  const switchWal = () => n1.query(`select pg_logical_emit_message(false, 'test', ''), pg_switch_wal()`);
+  /** Each subtransaction takes an id, and the ids of one that rolls back cost no commit. */
+  const useIds = () =>
+    n1.query(`do $$ begin for i in 1..101000 loop
+      begin insert into ids default values; raise division_by_zero; exception when division_by_zero then null; end;
+    end loop; end $$`);
+
+  const faults: readonly Fault[] = [
+    {
+      name: 'the pool is dead',
+      code: 'pool-fails',
+      message: /PgBouncer 127.*ECONNREFUSED/,
+      apply: () => cluster.proxy.stop('pgbouncer-13').then(() => () => cluster.proxy.startPool()),
+    },
+    {
+      name: 'the HAProxy behind the pool is dead',
+      code: 'pool-fails',
+      message: /do not reach the master/,
+      apply: () => cluster.proxy.stop('haproxy-13').then(() => () => cluster.proxy.startHaproxy('haproxy-13')),
+    },
+    {
+      name: 'somebody has paused the pool',
+      code: 'pool-fails',
+      message: /paused/,
+      apply: () => onConsole('PAUSE').then(() => () => onConsole('RESUME')),
+    },
+    {
+      name: "another program has a standby's HTTP port",
+      code: 'listener-closed',
+      message: /^n2 /,
+      apply: async () => {
+        await n2.killWorker();
+        const server = createServer((socket) => socket.destroy()).listen(cluster.httpPortOf(n2), '127.0.0.1');
+        n2.startWorker();
+        return () => server.close();
+      },
+    },
+    {
+      name: 'the master is read-only',
+      code: 'read-only-master',
+      message: /^n1 has default_transaction_read_only on/,
+      apply: setting(n1, 'default_transaction_read_only', 'on'),
+    },
+    {
+      name: "a standby's worker is dead",
+      code: 'no-worker',
+      message: /^n3 has no running worker/,
+      apply: () => n3.killWorker().then(() => () => n3.startWorker()),
+    },
+    {
+      name: "a standby's host is off",
+      code: 'unreachable',
+      message: /^n3 cannot be reached/,
+      apply: () => n3.switchOff().then(() => () => n3.boot().then(() => n3.startWorker())),
+    },
+    {
+      name: "a standby's replay is paused",
+      code: 'replay-paused',
+      message: /n2/,
+      apply: sql(n2, 'select pg_wal_replay_pause()', 'select pg_wal_replay_resume()'),
+    },
+    {
+      name: 'no standby may be promoted',
+      code: 'failover',
+      message: /would be blocked.*priority 0/,
+      apply: async () => {
+        const repairs = [await setting(n2, 'pg_keeper.priority', '0')(), await setting(n3, 'pg_keeper.priority', '0')()];
+        return () => Promise.all(repairs.map((repair) => repair()));
+      },
+    },
+    {
+      name: 'the workers may not promote',
+      code: 'not-ready',
+      message: /pg_promote/,
+      apply: sql(
+        n1,
+        'revoke execute on function pg_promote from pgkeeper',
+        'grant execute on function pg_promote to pgkeeper',
+      ),
+    },
+    {
+      name: 'a standby would refuse writes as master',
+      code: 'not-ready',
+      message: /^n2: default_transaction_read_only/,
+      apply: setting(n2, 'default_transaction_read_only', 'on'),
+    },
+    {
+      name: 'the archive fails',
+      code: 'archive-failing',
+      message: /^n1 cannot archive/,
+      apply: async () => {
+        const repair = await file(join(cluster.folder, 'no-archive'))();
+        await switchWal();
+        return () => Promise.resolve(repair()).then(switchWal);
+      },
+    },
+    {
+      name: 'the backup fails',
+      code: 'backup-failed',
+      message: /no repository/,
+      apply: async () => {
+        await run('set', 'pg_keeper.backup_command=echo no repository; false');
+        return () => run('set', 'pg_keeper.backup_command=true').then(() => run('backup', 'now'));
+      },
+    },
+    {
+      name: "the workers' password is about to expire",
+      code: 'expires-soon',
+      message: /password/,
+      apply: sql(n1, `alter role pgkeeper valid until 'tomorrow'`, `alter role pgkeeper valid until 'infinity'`),
+    },
+    {
+      name: 'a standby would not start again',
+      code: 'failed-check',
+      message: /^n2: .*no_such_library/,
+      apply: setting(n2, 'shared_preload_libraries', 'no_such_library'),
+    },
+    {
+      name: "logrotate has taken a standby's log from the server's user",
+      code: 'failed-check',
+      message: /^n3: .*may not write to .*fixed\.log/,
+      apply: async () => {
+        const [folder, { uid, gid }, original] = [join(n3.data, 'logs'), statSync(n3.data), n3.text('postgresql.auto.conf')];
+        mkdirSync(folder);
+        chownSync(folder, uid, gid);
+        writeFileSync(join(folder, 'fixed.log'), '');
+        chmodSync(join(folder, 'fixed.log'), 0o444);
+        const lines = `logging_collector = on\nlog_directory = 'logs'\nlog_filename = 'fixed.log'\n`;
+        appendFileSync(join(n3.data, 'postgresql.auto.conf'), lines);
+        return () => writeFileSync(join(n3.data, 'postgresql.auto.conf'), original);
+      },
+    },
+    {
+      name: "the master's commits do not wait for the standbys",
+      code: 'failed-check',
+      message: /^n1: synchronous_commit is local/,
+      apply: setting(n1, 'synchronous_commit', 'local'),
+    },
+    {
+      name: 'a forgotten prepared transaction holds back vacuum',
+      code: 'vacuum-blocked',
+      message: /prepared transaction 'forgotten' has held back vacuum for 10\d,\d+ transactions/,
+      apply: async () => {
+        await n1.query('create table ids (id int)');
+        const options = { applicationName: 'test', connectTimeoutMs: 10_000 };
+        await withClient(cluster.conninfoOf(n1), options, (client) =>
+          client.query(`begin; select pg_current_xact_id(); prepare transaction 'forgotten'`),
+        );
+        await useIds();
+        return () => n1.query(`rollback prepared 'forgotten'`);
+      },
+    },
+    {
+      name: "a node's event_command fails",
+      code: 'event-command-fails',
+      message: /^n1 may page nobody/,
+      apply: async () => {
+        const repair = await file(join(cluster.pagerFolder, 'n1'))();
+        const { code, out } = await cluster.run(n2, 'test-page');
+        assert.equal(code, 1);
+        assert.match(out, /^n1: not sent: event_command: exit code 1\nn2: sent\nn3: sent$/m);
+        return () => Promise.resolve(repair()).then(() => run('test-page'));
+      },
+    },
+  ];
+
+  for (const { name, code, message, apply } of faults)
+    cluster.step(name, async () => {
+      await cluster.untilHealthy();
+      cluster.takePages();
+      const repair = await apply();
+      try {
+        const pages = await cluster.untilPage(code, (one) => one.event === 'finding-lasts' && one.findings.includes(code));
+        const rows = await n1.query('select message from pgkeeper.findings');
+        const row = rows.find((one) => message.test(one.message)) ?? assert.fail(JSON.stringify(rows));
+        assert.ok(
+          pages.some(({ text }) => text.includes(row.message.slice(0, 20))),
+          JSON.stringify(pages),
+        );
+        const lasts = new RegExp(`code="${code}".*lasting="true"`);
+        const metrics = await until('the metric lasts', async () => {
+          const text = await cluster.metricsOf(n1);
+          return lasts.test(text) && text;
+        });
+        cluster.assertAlertFires(metrics, code);
+      } finally {
+        await repair();
+      }
+      await cluster.untilPage(`the end of ${code}`, (one) => one.event === 'finding-ended' && one.findings.includes(code));
+    });
+});

@@ -1,0 +1,95 @@
+/** What the pager gets for planned work, a crash and a failover. */
+import assert from 'node:assert/strict';
+import { after, before, describe } from 'node:test';
+import { setTimeout as delay } from 'node:timers/promises';
+import { openClient } from '../../../src/postgres/client/connect.js';
+import { until } from '../../../src/testbed/until.js';
+import { succeeds } from '../../support/loopback-cluster.js';
+import { PagedCluster } from '../../support/paged-cluster.js';
+import type { SetupHost } from '../../support/setup-host.js';
+import { whyMissing } from '../../support/shipped-config.js';
+
+describe('the pager', { concurrency: false, skip: whyMissing('haproxy-13', 'pgbouncer-13') ?? false }, () => {
+  const cluster = new PagedCluster();
+  const run = (...args: readonly string[]) => succeeds(cluster.run(master, ...args));
+  const standbys = (): readonly SetupHost[] => cluster.hosts.filter((host) => host !== master);
+  let master = cluster.n1;
+
+  before(() => cluster.create());
+  after(() => cluster.remove());
+
+  cluster.step('a test page comes from every node', async () => {
+    assert.equal(JSON.parse((await run('test-page', '--json')).out).ok, true);
+    assert.deepEqual(
+      cluster.takePages().map(({ node, event }) => `${node} ${event}`),
+      ['n1 test-page', 'n2 test-page', 'n3 test-page'],
+    );
+  });
+
+  cluster.step('restart waits for a transaction that would keep a standby closed, and names it', async () => {
+    await master.query('create table items (id int)');
+    await master.query('grant all on items to pgkeeper');
+    const client = await openClient(cluster.conninfoOf(master), { applicationName: 'batch', connectTimeoutMs: 10_000 });
+    try {
+      await client.query(`set idle_in_transaction_session_timeout = 0; begin; do $$ begin for i in 1..100 loop
+        begin insert into public.items values (i); exception when others then null; end; end loop; end $$`);
+      const [{ pid }] = (await client.query('select pg_backend_pid() as pid')).rows;
+      await master.query('insert into items values (0)');
+      await delay(5100);
+      const named = new RegExp(`pid ${pid} .*more than 64 subtransactions`, 's');
+      assert.match((await run('check')).out.replace(/\s+/g, ' '), named);
+      const [started] = await cluster.n2.query('select pg_postmaster_start_time()');
+      const { code, err } = await cluster.run(master, 'restart', 'n2', '--timeout', '3s');
+      assert.equal(code, 5, err);
+      assert.match(err, new RegExp(`the restart waits, because .*${named.source}`, 's'));
+      assert.deepEqual(await cluster.n2.query('select pg_postmaster_start_time()'), [started]);
+    } finally {
+      await client.end();
+    }
+  });
+
+  cluster.step('a rolling restart and the maintenance of a node page nobody', async () => {
+    await run('restart');
+    master = await cluster.untilWhole(master);
+    const [host = master] = standbys();
+    await run('maintenance', host.name, 'on');
+    await host.switchOff();
+    await until('the master misses it', async () => /code="unreachable"/.test(await cluster.metricsOf(master)));
+    // More than twice the delay of a page.
+    await delay(12_000);
+    await host.boot();
+    host.startWorker();
+    await cluster.untilWhole();
+    await run('maintenance', host.name, 'off');
+    await cluster.untilHealthy();
+    assert.deepEqual(cluster.takePages(), []);
+  });
+
+  cluster.step('the crash of a backend is named as crash recovery', async () => {
+    const [host = master] = standbys();
+    const client = await openClient(cluster.conninfoOf(host), { applicationName: 'victim', connectTimeoutMs: 10_000 });
+    client.on('error', () => undefined);
+    process.kill((await client.query('select pg_backend_pid() as pid')).rows[0].pid, 'SIGKILL');
+    const pages = await cluster.untilPage('the end', ({ text }) => text.includes('whole again'));
+    assert.match(pages.find(({ node, event }) => node === host.name && event === 'crash-recovery')?.text ?? '', /crash recovery/);
+  });
+
+  cluster.step('a failover pages with its outcome, and the next master reports the end of an older fault', async () => {
+    await cluster.untilHealthy();
+    await cluster.proxy.stop('pgbouncer-13');
+    await cluster.untilPage('the pool', ({ findings }) => findings.includes('pool-fails'));
+    const old = master;
+    await old.switchOff();
+    const pages = [...(await cluster.untilPage('the lost host', ({ findings }) => findings.includes('unreachable')))];
+    const outcomes = pages.filter(({ event }) => event === 'failed-over');
+    assert.equal(outcomes.length, 1, JSON.stringify(pages));
+    assert.match(outcomes[0]?.text ?? '', new RegExp(`^n\\d has taken over from ${old.name} after [\\d.]+ s, because`));
+    await cluster.proxy.startPool();
+    await old.boot();
+    old.startWorker();
+    pages.push(...(await cluster.untilPage('the end', ({ text }) => text.includes('whole again'))));
+    await cluster.untilHealthy();
+    const ofPool = () => pages.filter(({ findings }) => findings.includes('pool-fails')).map(({ event }) => event);
+    await until('the end of the fault is paged', () => pages.push(...cluster.takePages()) && ofPool().at(-1) === 'finding-ended');
+  });
+});

@@ -1,0 +1,81 @@
+/** When a finding has lasted, and when it has ended. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { FindingLedger } from '../../../src/daemon/jobs/findings/finding-ledger.js';
+import type { PublishedDiagnosis, PublishedFinding } from '../../../src/postgres/reports/diagnosis-file.js';
+
+const found = (code: string, more: Partial<PublishedFinding> = {}): PublishedFinding => ({
+  severity: 'warning',
+  node: 'n2',
+  topic: 't',
+  message: code,
+  fix: '',
+  code,
+  ...more,
+});
+
+function fixture() {
+  const ledger = new FindingLedger(60);
+  const at = (seconds: number, findings: readonly PublishedFinding[], more: Partial<PublishedDiagnosis> = {}) => {
+    const verdict = { master: 'n1', canFailOver: true, nextMaster: 'n2', reason: null };
+    ledger.take({ epoch: 1, version: 1, ...verdict, findings, ...more }, seconds);
+    const due = ledger.due();
+    for (const one of due) ledger.record(one);
+    return due.map(({ kind, finding }) => `${finding.code} ${kind}`).join();
+  };
+  return { ledger, at };
+}
+
+test('a finding is announced once after a minute, and its end after half a minute', () => {
+  const { at, ledger } = fixture();
+  const seen = [0, 59, 60, 120].map((seconds) => at(seconds, [found('a', { message: `${seconds} s` })]));
+  assert.deepEqual(seen, ['', '', 'a lasts', '']);
+  assert.deepEqual([at(130, []), at(159, []), at(160, []), at(220, [])], ['', '', 'a ended', '']);
+  assert.deepEqual([ledger.findings, ledger.isUndecided], [[], false]);
+});
+
+test('a short fault is not announced, and one that comes and goes is announced once', () => {
+  const { at } = fixture();
+  assert.deepEqual([at(0, [found('a')]), at(15, []), at(45, []), at(70, [found('a')])], ['', '', '', '']);
+  const flapping = [85, 100, 115, 130, 145, 160].map((seconds, i) => at(seconds, i % 2 ? [found('a')] : []));
+  assert.deepEqual(flapping, ['', '', '', 'a lasts', '', '']);
+});
+
+test('a finding does not end while nobody could have seen it', () => {
+  const unknowns = [{ unobserved: ['n2'] }, { unobserved: ['n1'] }, { master: null }, { unchecked: ['n2'] }];
+  for (const unknown of unknowns) {
+    const { at, ledger } = fixture();
+    for (const seconds of [0, 60]) at(seconds, [found('failed-check')]);
+    assert.deepEqual([at(100, [], unknown), at(900, [], unknown)], ['', '']);
+    assert.equal(ledger.findings.length, 1);
+    assert.deepEqual([at(910, []), at(940, [])], ['', 'failed-check ended']);
+  }
+});
+
+test('planned work silences a finding until a minute after its end, and for an hour at most', () => {
+  const { at } = fixture();
+  const [a, b] = [found('a', { isPlanned: true }), found('b', { isPlanned: true })];
+  assert.deepEqual([at(0, [a, b]), at(600, [a, b]), at(630, [found('a'), b])], ['', '', '']);
+  assert.deepEqual([at(660, [found('a'), b]), at(3600, [found('a'), b])], ['a lasts', 'b lasts']);
+});
+
+test('the signs of load need a quarter of an hour', () => {
+  const { at } = fixture();
+  const seen = [0, 899, 900].map((seconds) => at(seconds, [found('far-behind')]));
+  assert.deepEqual(seen, ['', '', 'far-behind lasts']);
+});
+
+test('a second pool and a warning that becomes a problem are news', () => {
+  const { at } = fixture();
+  const [first, second] = [found('pool', { subject: 'a' }), found('pool', { subject: 'b' })];
+  assert.deepEqual([at(0, [first]), at(60, [first, second]), at(120, [first, second])], ['', 'pool lasts', 'pool lasts']);
+  assert.deepEqual([at(130, [{ ...first, severity: 'problem' }, second]), at(140, [first, second])], ['pool lasts', '']);
+});
+
+test("another node's announcement is not repeated, and its end is reported", () => {
+  const other = fixture();
+  for (const seconds of [0, 60]) other.at(seconds, [found('a')]);
+  const { at, ledger } = fixture();
+  for (const finding of other.ledger.findings) ledger.record({ kind: 'lasts', finding });
+  assert.deepEqual([at(0, [found('a')]), at(60, [found('a')]), at(70, []), at(100, [])], ['', '', '', 'a ended']);
+});
