@@ -9,7 +9,10 @@ const seeBackups = 'Run `pgkeeper backup list`, and see [Watch the backups](back
 /** A finding whose code is also a reason code has no row: that of the reason code explains both. */
 const table = {
   failover: ['A failover would be blocked now, or it is unknown whether it would work.', seeExplain],
-  'former-master-runs': ['A node that was removed as lost answers as master.', 'Stop one of the two masters.'],
+  'former-master-runs': [
+    'A node that was removed as lost answers as master.',
+    'Stop one of the two masters.',
+  ],
   'no-master': ['No node takes writes.', seeExplain],
   'no-candidate': ['No standby may be promoted.', 'Give one a priority above 0, or end its maintenance.'],
   'lag-limit': ['Every standby is further behind than `max_failover_lag`.', seeExplain],
@@ -25,7 +28,10 @@ const table = {
   'vote-lock': ['A session that is no worker holds a vote.', seeExplain],
   'other-history': ['A node has another history than the master.', seeExplain],
   unreachable: ['A server does not answer.', seeStatus],
-  'unreachable-from-here': ['Only this host does not reach a server.', 'Run `pgkeeper check` on its own host too.'],
+  'unreachable-from-here': [
+    'Only this host does not reach a server.',
+    'Run `pgkeeper check` on its own host too.',
+  ],
   full: ['A server has no free connection.', 'End some sessions, or raise `max_connections`.'],
   'no-session': ["A standby's worker has no session on another voter.", seeCheck],
   'no-worker': ['A node has no running worker.', 'Start the worker on that host, and read its log.'],
@@ -36,7 +42,10 @@ const table = {
   ],
   lease: ['The master holds too few votes.', "Read its worker's log."],
   quorum: ['The voters cannot form a majority after a loss, or disagree on `quorum`.', seeCheck],
-  'two-strict-nodes': ['With two nodes and `quorum = strict`, the loss of one stops writes.', 'Add a witness.'],
+  'two-strict-nodes': [
+    'With two nodes and `quorum = strict`, the loss of one stops writes.',
+    'Add a witness.',
+  ],
   'foreign-witness': ['Another server answers in the place of a witness.', seeStatus],
   'second-writable': ['A second node is writable.', 'Keep clients away from it, and start its worker.'],
   registry: ['The registry contradicts itself or the servers.', seeCheck],
@@ -45,20 +54,32 @@ const table = {
   'shared-name': ['Two servers stream under one name.', 'Stop the one that is a copy.'],
   'unchecked-stream': ['A server streams under the name of a node that is down.', 'Stop it if it is a copy.'],
   'last-contact': ['A standby has lost its master.', seeExplain],
-  'far-behind': ['A standby or replica is 128 MB or more behind.', 'Check its network, its disk and its long queries.'],
+  'far-behind': [
+    'A standby or replica is 128 MB or more behind.',
+    'Check its network, its disk and its long queries.',
+  ],
   degraded: ['No synchronous standby is left, so commits are only on the master.', 'Bring a standby back.'],
   'too-few-standbys': ['Commits wait for fewer standbys than configured.', 'Bring a standby back.'],
   'slow-commits': ['Commits wait long for a standby.', seeStatus],
   'idle-strict-mode': ['`sync_mode = strict` has no effect without synchronous replication.', seeStatus],
   'idle-zone-mode': ['`zone_mode = strict` has no effect.', seeStatus],
   replica: ['A replica is down, or does not stream.', seeStatus],
-  overloaded: ['The master is overloaded.', 'Reduce its load. See [A busy master](failures.md#a-busy-master).'],
-  disk: ['A disk is full or stalled.', 'Check that storage, and see [Disk and WAL](troubleshooting.md#disk-and-wal).'],
+  overloaded: [
+    'The master is overloaded.',
+    'Reduce its load. See [A busy master](failures.md#a-busy-master).',
+  ],
+  disk: [
+    'A disk is full or stalled.',
+    'Check that storage, and see [Disk and WAL](troubleshooting.md#disk-and-wal).',
+  ],
   'gate-closed': ["The master's commit gate refuses commits.", "Read its worker's log."],
   'gate-unarmed': ["The master's commit gate protects nothing yet.", seeStatus],
   'gate-off': ['The commit gate of a node is turned off.', seeStatus],
   'gate-outdated': ['A server runs an older commit gate than is installed.', 'Run `pgkeeper restart`.'],
-  'unknown-version': ['A server has a version of PostgreSQL that this release does not know.', 'Upgrade pgkeeper.'],
+  'unknown-version': [
+    'A server has a version of PostgreSQL that this release does not know.',
+    'Upgrade pgkeeper.',
+  ],
   replaced: ['The program of a running server was replaced on disk.', 'Run `pgkeeper restart --pending`.'],
   outside: ['A server runs outside its systemd unit.', seeStatus],
   stopped: ["Root or the package manager has stopped a server's unit.", 'Start that unit.'],
@@ -74,7 +95,10 @@ const table = {
   ],
   maintenance: ['A node is in maintenance.', 'Run `pgkeeper maintenance NODE off` when the work is done.'],
   'pending-restart': ['A changed setting waits for a restart.', 'Run `pgkeeper restart --pending`.'],
-  'request-open': ['A switchover or failover has been requested, and has not ended.', 'Run `pgkeeper events`.'],
+  'request-open': [
+    'A switchover or failover has been requested, and has not ended.',
+    'Run `pgkeeper events`.',
+  ],
   'password-change-open': ["A change of the workers' password has not been finished.", seeStatus],
   'archive-failing': [
     '`archive_command` fails, so WAL piles up, and a restore would lack the newest commits.',
@@ -94,12 +118,18 @@ const table = {
     'A transaction has written in more than 64 subtransactions. A standby that starts accepts no session until it ends.',
     'Restart no standby before that. `pgkeeper restart` waits by itself.',
   ],
-  'read-only-master': ['The master has `default_transaction_read_only` on.', 'Turn it off with `pgkeeper set`.'],
+  'read-only-master': [
+    'The master has `default_transaction_read_only` on.',
+    'Turn it off with `pgkeeper set`.',
+  ],
   'event-command-fails': [
     'The last call of `event_command` on a node has failed.',
     'Correct the command, and run `pgkeeper test-page`.',
   ],
-  'failed-check': ["A worker's periodic check has found a fault.", 'Run `pgkeeper check` on the host of that node.'],
+  'failed-check': [
+    "A worker's periodic check has found a fault.",
+    'Run `pgkeeper check` on the host of that node.',
+  ],
   unverified: ['Something could not be read on a server.', 'Correct what the error names.'],
 } as const satisfies Readonly<Record<string, readonly [meaning: string, advice: string | null]>>;
 

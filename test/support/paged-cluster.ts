@@ -43,7 +43,9 @@ export class PagedCluster extends LoopbackCluster {
       const listen = `pg_keeper.http_listen=127.0.0.1:${this.httpPortOf(host)}`;
       const first = ['archive_mode=on', `archive_command=${this.archiveCommand}`, ...settings, listen];
       await succeeds(
-        host === this.n1 ? this.init(...first.flatMap((one) => ['--set', one])) : this.join(host, '--set', listen),
+        host === this.n1
+          ? this.init(...first.flatMap((one) => ['--set', one]))
+          : this.join(host, '--set', listen),
       );
       host.workerEnvironment = { PGKEEPER_TEST_PERIODS: `${shortUpkeep.PGKEEPER_TEST_PERIODS},${periods}` };
       host.startWorker();
@@ -56,13 +58,17 @@ export class PagedCluster extends LoopbackCluster {
     await this.untilHealthy();
     const line = `echo "$PGKEEPER_NODE|$PGKEEPER_EVENT|$PGKEEPER_FINDING|$PGKEEPER_SENTENCE" | tr '\\n' ' '; echo`;
     const command = `cd ${this.pagerFolder} && test ! -e "$PGKEEPER_NODE" && echo "$(${line})" >> "$PGKEEPER_NODE.pages"`;
-    await succeeds(this.run(this.n1, 'set', 'pg_keeper.event_mode=pager', `pg_keeper.event_command=${command}`));
+    await succeeds(
+      this.run(this.n1, 'set', 'pg_keeper.event_mode=pager', `pg_keeper.event_command=${command}`),
+    );
   }
 
   /** Returns the pages of all nodes since the last call. */
   takePages(): readonly Page[] {
     return this.hosts.flatMap(({ name }) => {
-      const lines = readFileOrEmpty(join(this.pagerFolder, `${name}.pages`)).split('\n').slice(0, -1);
+      const lines = readFileOrEmpty(join(this.pagerFolder, `${name}.pages`))
+        .split('\n')
+        .slice(0, -1);
       const fresh = lines.slice(this.#taken.get(name) ?? 0);
       this.#taken.set(name, lines.length);
       return fresh.map((one) => {

@@ -53,12 +53,23 @@ export const goodNews: ReadonlySet<ReasonCode> = new Set<ReasonCode>([
 export const findingsWithEvents: readonly string[] = [
   ...['unreachable', 'no-master', 'last-contact', 'without-lease', 'overloaded', 'paused', 'two-nodes'],
   ...['not-streaming', 'wal-differs', 'degraded', 'commits-wait', 'one-zone', 'idle-strict-mode'],
-  ...['disk', 'wal-room-short', 'slot-given-up', 'no-transaction-ids', 'former-master-runs', 'foreign-witness'],
+  ...[
+    'disk',
+    'wal-room-short',
+    'slot-given-up',
+    'no-transaction-ids',
+    'former-master-runs',
+    'foreign-witness',
+  ],
   ...['login-fails', 'login-in-doubt', 'not-ready', 'expires-soon'],
   ...['backup-failed', 'backup-overdue', 'backup-damaged', 'restore-test-failed', 'restore-test-overdue'],
 ];
 
-export function isPage({ code, details }: ReasonRecord, mode: Settings['eventMode'], isPaused: boolean): boolean {
+export function isPage(
+  { code, details }: ReasonRecord,
+  mode: Settings['eventMode'],
+  isPaused: boolean,
+): boolean {
   // `pgkeeper stop`, `start` and `upgrade` pause the cluster, and take several nodes down at once.
   if (mode === 'pager' && code === 'no-majority') return !isPaused;
   if (mode === 'pager') return goodNews.has(code) || (isWarning(code) && !passing.has(code));

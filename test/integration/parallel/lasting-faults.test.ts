@@ -4,9 +4,9 @@ import { appendFileSync, chmodSync, chownSync, mkdirSync, rmSync, statSync, writ
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { after, before, describe } from 'node:test';
-import { withPoolPassword, fetchPoolPassword } from '../../../src/postgres/upkeep/pool-login.js';
 import { withClient } from '../../../src/postgres/client/connect.js';
 import { withConsole } from '../../../src/postgres/upkeep/pool-console.js';
+import { fetchPoolPassword, withPoolPassword } from '../../../src/postgres/upkeep/pool-login.js';
 import { until } from '../../../src/testbed/until.js';
 import { succeeds } from '../../support/loopback-cluster.js';
 import { PagedCluster } from '../../support/paged-cluster.js';
@@ -39,7 +39,8 @@ describe('lasting faults', { concurrency: false, skip }, () => {
     return () => host.query(repair);
   };
   const setting = (host: typeof n1, name: string, value: string) => async () => {
-    const change = (text: string) => host.query(`alter system ${text}`).then(() => host.query('select pg_reload_conf()'));
+    const change = (text: string) =>
+      host.query(`alter system ${text}`).then(() => host.query('select pg_reload_conf()'));
     await change(`set ${name} = '${value}'`);
     return () => change(`reset ${name}`);
   };
@@ -70,7 +71,8 @@ describe('lasting faults', { concurrency: false, skip }, () => {
       name: 'the HAProxy behind the pool is dead',
       code: 'pool-fails',
       message: /do not reach the master/,
-      apply: () => cluster.proxy.stop('haproxy-13').then(() => () => cluster.proxy.startHaproxy('haproxy-13')),
+      apply: () =>
+        cluster.proxy.stop('haproxy-13').then(() => () => cluster.proxy.startHaproxy('haproxy-13')),
     },
     {
       name: 'somebody has paused the pool',
@@ -118,7 +120,10 @@ describe('lasting faults', { concurrency: false, skip }, () => {
       code: 'failover',
       message: /would be blocked.*priority 0/,
       apply: async () => {
-        const repairs = [await setting(n2, 'pg_keeper.priority', '0')(), await setting(n3, 'pg_keeper.priority', '0')()];
+        const repairs = [
+          await setting(n2, 'pg_keeper.priority', '0')(),
+          await setting(n3, 'pg_keeper.priority', '0')(),
+        ];
         return () => Promise.all(repairs.map((repair) => repair()));
       },
     },
@@ -161,7 +166,11 @@ describe('lasting faults', { concurrency: false, skip }, () => {
       name: "the workers' password is about to expire",
       code: 'expires-soon',
       message: /password/,
-      apply: sql(n1, `alter role pgkeeper valid until 'tomorrow'`, `alter role pgkeeper valid until 'infinity'`),
+      apply: sql(
+        n1,
+        `alter role pgkeeper valid until 'tomorrow'`,
+        `alter role pgkeeper valid until 'infinity'`,
+      ),
     },
     {
       name: 'a standby would not start again',
@@ -174,7 +183,11 @@ describe('lasting faults', { concurrency: false, skip }, () => {
       code: 'failed-check',
       message: /^n3: .*may not write to .*fixed\.log/,
       apply: async () => {
-        const [folder, { uid, gid }, original] = [join(n3.data, 'logs'), statSync(n3.data), n3.text('postgresql.auto.conf')];
+        const [folder, { uid, gid }, original] = [
+          join(n3.data, 'logs'),
+          statSync(n3.data),
+          n3.text('postgresql.auto.conf'),
+        ];
         mkdirSync(folder);
         chownSync(folder, uid, gid);
         writeFileSync(join(folder, 'fixed.log'), '');
@@ -224,7 +237,10 @@ describe('lasting faults', { concurrency: false, skip }, () => {
       cluster.takePages();
       const repair = await apply();
       try {
-        const pages = await cluster.untilPage(code, (one) => one.event === 'finding-lasts' && one.findings.includes(code));
+        const pages = await cluster.untilPage(
+          code,
+          (one) => one.event === 'finding-lasts' && one.findings.includes(code),
+        );
         const rows = await n1.query('select message from pgkeeper.findings');
         const row = rows.find((one) => message.test(one.message)) ?? assert.fail(JSON.stringify(rows));
         assert.ok(
@@ -240,6 +256,9 @@ describe('lasting faults', { concurrency: false, skip }, () => {
       } finally {
         await repair();
       }
-      await cluster.untilPage(`the end of ${code}`, (one) => one.event === 'finding-ended' && one.findings.includes(code));
+      await cluster.untilPage(
+        `the end of ${code}`,
+        (one) => one.event === 'finding-ended' && one.findings.includes(code),
+      );
     });
 });

@@ -29,7 +29,10 @@ describe('the pager', { concurrency: false, skip: whyMissing('haproxy-13', 'pgbo
   cluster.step('restart waits for a transaction that would keep a standby closed, and names it', async () => {
     await master.query('create table items (id int)');
     await master.query('grant all on items to pgkeeper');
-    const client = await openClient(cluster.conninfoOf(master), { applicationName: 'batch', connectTimeoutMs: 10_000 });
+    const client = await openClient(cluster.conninfoOf(master), {
+      applicationName: 'batch',
+      connectTimeoutMs: 10_000,
+    });
     try {
       await client.query(`set idle_in_transaction_session_timeout = 0; begin; do $$ begin for i in 1..100 loop
         begin insert into public.items values (i); exception when others then null; end; end loop; end $$`);
@@ -54,7 +57,9 @@ describe('the pager', { concurrency: false, skip: whyMissing('haproxy-13', 'pgbo
     const [host = master] = standbys();
     await run('maintenance', host.name, 'on');
     await host.switchOff();
-    await until('the master misses it', async () => /code="unreachable"/.test(await cluster.metricsOf(master)));
+    await until('the master misses it', async () =>
+      /code="unreachable"/.test(await cluster.metricsOf(master)),
+    );
     // More than twice the delay of a page.
     await delay(12_000);
     await host.boot();
@@ -67,29 +72,47 @@ describe('the pager', { concurrency: false, skip: whyMissing('haproxy-13', 'pgbo
 
   cluster.step('the crash of a backend is named as crash recovery', async () => {
     const [host = master] = standbys();
-    const client = await openClient(cluster.conninfoOf(host), { applicationName: 'victim', connectTimeoutMs: 10_000 });
+    const client = await openClient(cluster.conninfoOf(host), {
+      applicationName: 'victim',
+      connectTimeoutMs: 10_000,
+    });
     client.on('error', () => undefined);
     process.kill((await client.query('select pg_backend_pid() as pid')).rows[0].pid, 'SIGKILL');
     const pages = await cluster.untilPage('the end', ({ text }) => text.includes('whole again'));
-    assert.match(pages.find(({ node, event }) => node === host.name && event === 'crash-recovery')?.text ?? '', /crash recovery/);
+    assert.match(
+      pages.find(({ node, event }) => node === host.name && event === 'crash-recovery')?.text ?? '',
+      /crash recovery/,
+    );
   });
 
-  cluster.step('a failover pages with its outcome, and the next master reports the end of an older fault', async () => {
-    await cluster.untilHealthy();
-    await cluster.proxy.stop('pgbouncer-13');
-    await cluster.untilPage('the pool', ({ findings }) => findings.includes('pool-fails'));
-    const old = master;
-    await old.switchOff();
-    const pages = [...(await cluster.untilPage('the lost host', ({ findings }) => findings.includes('unreachable')))];
-    const outcomes = pages.filter(({ event }) => event === 'failed-over');
-    assert.equal(outcomes.length, 1, JSON.stringify(pages));
-    assert.match(outcomes[0]?.text ?? '', new RegExp(`^n\\d has taken over from ${old.name} after [\\d.]+ s, because`));
-    await cluster.proxy.startPool();
-    await old.boot();
-    old.startWorker();
-    pages.push(...(await cluster.untilPage('the end', ({ text }) => text.includes('whole again'))));
-    await cluster.untilHealthy();
-    const ofPool = () => pages.filter(({ findings }) => findings.includes('pool-fails')).map(({ event }) => event);
-    await until('the end of the fault is paged', () => pages.push(...cluster.takePages()) && ofPool().at(-1) === 'finding-ended');
-  });
+  cluster.step(
+    'a failover pages with its outcome, and the next master reports the end of an older fault',
+    async () => {
+      await cluster.untilHealthy();
+      await cluster.proxy.stop('pgbouncer-13');
+      await cluster.untilPage('the pool', ({ findings }) => findings.includes('pool-fails'));
+      const old = master;
+      await old.switchOff();
+      const pages = [
+        ...(await cluster.untilPage('the lost host', ({ findings }) => findings.includes('unreachable'))),
+      ];
+      const outcomes = pages.filter(({ event }) => event === 'failed-over');
+      assert.equal(outcomes.length, 1, JSON.stringify(pages));
+      assert.match(
+        outcomes[0]?.text ?? '',
+        new RegExp(`^n\\d has taken over from ${old.name} after [\\d.]+ s, because`),
+      );
+      await cluster.proxy.startPool();
+      await old.boot();
+      old.startWorker();
+      pages.push(...(await cluster.untilPage('the end', ({ text }) => text.includes('whole again'))));
+      await cluster.untilHealthy();
+      const ofPool = () =>
+        pages.filter(({ findings }) => findings.includes('pool-fails')).map(({ event }) => event);
+      await until(
+        'the end of the fault is paged',
+        () => pages.push(...cluster.takePages()) && ofPool().at(-1) === 'finding-ended',
+      );
+    },
+  );
 });

@@ -11,7 +11,14 @@ function fixture(view: NodeView = masterView, mode: 'warnings' | 'pager' = 'warn
   const commands = new HeldCommands();
   const warnings: string[] = [];
   const warn = (message: string) => void warnings.push(message);
-  const hook = new EventHook({ command: () => 'page %v', mode: () => mode, view: () => view, run: commands.run, warn, onChange: () => undefined });
+  const hook = new EventHook({
+    command: () => 'page %v',
+    mode: () => mode,
+    view: () => view,
+    run: commands.run,
+    warn,
+    onChange: () => undefined,
+  });
   return { commands, warnings, hook };
 }
 
@@ -114,14 +121,20 @@ const lasts = (finding: string) =>
   decision('finding-lasts', 0, { finding, severity: 'warning', message: finding, fix: 'act' });
 
 test('an existing command gets no good news, and no finding that has its own warning', async () => {
-  const records = [lasts('unreachable'), lasts('pool-fails'), decision('finding-ended'), decision('failed-over')];
+  const records = [
+    lasts('unreachable'),
+    lasts('pool-fails'),
+    decision('finding-ended'),
+    decision('failed-over'),
+  ];
   assert.deepEqual(await callsFor([lost('n2'), ...records]), ['node-lost', 'finding-lasts']);
 });
 
 test('a pager gets outcomes, one page for the findings of a moment, and nothing that passes', async () => {
   const { commands, hook } = fixture(masterView, 'pager');
   const good = [decision('finding-ended'), decision('cluster-whole')];
-  for (const one of [lost('n2'), decision('failed-over'), lasts('unreachable'), lasts('failover'), ...good]) hook.take(one);
+  for (const one of [lost('n2'), decision('failed-over'), lasts('unreachable'), lasts('failover'), ...good])
+    hook.take(one);
   assert.deepEqual(await commands.finishAll(), ['failed-over', 'finding-lasts', 'finding-ended']);
 });
 

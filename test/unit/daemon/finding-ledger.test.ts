@@ -16,7 +16,11 @@ const found = (code: string, more: Partial<PublishedFinding> = {}): PublishedFin
 
 function fixture() {
   const ledger = new FindingLedger(60);
-  const at = (seconds: number, findings: readonly PublishedFinding[], more: Partial<PublishedDiagnosis> = {}) => {
+  const at = (
+    seconds: number,
+    findings: readonly PublishedFinding[],
+    more: Partial<PublishedDiagnosis> = {},
+  ) => {
     const verdict = { master: 'n1', canFailOver: true, nextMaster: 'n2', reason: null };
     ledger.take({ epoch: 1, version: 1, ...verdict, findings, ...more }, seconds);
     const due = ledger.due();
@@ -68,8 +72,14 @@ test('the signs of load need a quarter of an hour', () => {
 test('a second pool and a warning that becomes a problem are news', () => {
   const { at } = fixture();
   const [first, second] = [found('pool', { subject: 'a' }), found('pool', { subject: 'b' })];
-  assert.deepEqual([at(0, [first]), at(60, [first, second]), at(120, [first, second])], ['', 'pool lasts', 'pool lasts']);
-  assert.deepEqual([at(130, [{ ...first, severity: 'problem' }, second]), at(140, [first, second])], ['pool lasts', '']);
+  assert.deepEqual(
+    [at(0, [first]), at(60, [first, second]), at(120, [first, second])],
+    ['', 'pool lasts', 'pool lasts'],
+  );
+  assert.deepEqual(
+    [at(130, [{ ...first, severity: 'problem' }, second]), at(140, [first, second])],
+    ['pool lasts', ''],
+  );
 });
 
 test("another node's announcement is not repeated, and its end is reported", () => {
@@ -77,5 +87,8 @@ test("another node's announcement is not repeated, and its end is reported", () 
   for (const seconds of [0, 60]) other.at(seconds, [found('a')]);
   const { at, ledger } = fixture();
   for (const finding of other.ledger.findings) ledger.record({ kind: 'lasts', finding });
-  assert.deepEqual([at(0, [found('a')]), at(60, [found('a')]), at(70, []), at(100, [])], ['', '', '', 'a ended']);
+  assert.deepEqual(
+    [at(0, [found('a')]), at(60, [found('a')]), at(70, []), at(100, [])],
+    ['', '', '', 'a ended'],
+  );
 });

@@ -1,8 +1,9 @@
 /** Every code that a log, an event or the history can show, for `pgkeeper help` and docs/reason-codes.md. */
-import { findingCodes } from '../../../text/finding-codes.js';
+
 import { isWarning, type ReasonCode, reasons } from '../../../core/model/reasons.js';
 import type { ChangeReason } from '../../../postgres/registry/history.js';
 import type { UpgradeEventCode } from '../../../postgres/registry/upgrade.js';
+import { findingCodes } from '../../../text/finding-codes.js';
 import {
   type CodeTable,
   type CodeText,

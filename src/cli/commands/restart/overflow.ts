@@ -1,9 +1,9 @@
 /** Finds a transaction on the master that would keep a restarted standby from accepting sessions. */
 
-import { isUnexpected, readFailureOf } from '../../../cluster/polls/read-failure.js';
 import { overflowAdvice } from '../../../cluster/diagnosis/subjects/master-health.js';
 import { type ClusterPoll, masterOf } from '../../../cluster/polls/cluster-poll.js';
 import { readOverflow } from '../../../cluster/polls/master-health.js';
+import { isUnexpected, readFailureOf } from '../../../cluster/polls/read-failure.js';
 import type { Nodes } from '../../../cluster/requests/node-sessions.js';
 
 /** The transaction and what to do about it, or null. */

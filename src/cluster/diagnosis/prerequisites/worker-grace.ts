@@ -10,7 +10,7 @@ import { formatDuration } from '../../../text/duration.js';
 import { answeringNodes, type ClusterPoll, masterOf, settingsOfNode } from '../../polls/cluster-poll.js';
 import { quorumOf } from '../../polls/quorum.js';
 import { nodeNamesOf } from '../../polls/zones.js';
-import { type Advice, about, condition, faultAbout, type Finding, findingOf } from '../finding.js';
+import { type Advice, about, condition, type Finding, faultAbout, findingOf } from '../finding.js';
 import { validPermit } from '../subjects/master-lease.js';
 
 const topic = 'worker_grace';
