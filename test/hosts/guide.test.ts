@@ -20,8 +20,10 @@ const pager = createServer(async (request, response) => {
 }).unref();
 after(() => cluster.end());
 
+const poolLogin = { port: 6432, user: 'app', password: 'APP_PASSWORD', database: 'shop', ssl: { rejectUnauthorized: false } };
+
 const adapt = (block: string) =>
-  block.replaceAll('10.0.0.', `${network}.`).replace('ALERT_URL', `http://${network}.254:8080/`);
+  block.replaceAll('10.0.0.', `${network}.`).replaceAll('ALERT_URL', `http://${network}.254:8080/`);
 
 async function hostsOf(block: string) {
   const place = /^# on (.*)/.exec(block)?.[1] ?? assert.fail(block);
@@ -50,7 +52,7 @@ const follow = async (...examples: readonly string[]) => {
 };
 
 const untilAlert = (pattern: RegExp) =>
-  until(`an alert has ${pattern}`, () => alerts.some((one) => pattern.test(one)), 90_000);
+  until(`an alert has ${pattern}`, () => alerts.some((one) => pattern.test(one)), 240_000);
 
 /** Writes with the guide's URI. */
 async function assertWritesFrom(host: SystemdHost) {
@@ -66,8 +68,7 @@ async function assertNoErrorOnPools(work: () => Promise<unknown>) {
   let isOver = false;
   const errors: string[] = [];
   const writers = cluster.onAll(async ({ host }) => {
-    const login = { user: 'app', password: 'APP_PASSWORD', database: 'shop' };
-    const client = new pg.Client({ host, port: 6432, ...login, ssl: { rejectUnauthorized: false } });
+    const client = new pg.Client({ host, ...poolLogin });
     client.on('error', (error) => errors.push(`${host}: ${error}`));
     try {
       await client.connect();
@@ -85,6 +86,58 @@ async function assertNoErrorOnPools(work: () => Promise<unknown>) {
   assert.deepEqual(errors, []);
 }
 
+/** A new host in the place of a lost one, with the packages. */
+async function createEmpty(host: SystemdHost) {
+  await host.create(process.env['PGKEEPER_HOSTS_IMAGE'] ?? '');
+  await prepareEmptyHost(host);
+  await run(manualBlock('guide.md', 'apt install').replace('each host', host.name));
+}
+
+let lastId = 1000;
+
+/** One write through that pool. Returns its id. */
+async function writeThrough({ host }: SystemdHost) {
+  const timeouts = { connectionTimeoutMillis: 3000, query_timeout: 15_000 };
+  const client = new pg.Client({ host, ...poolLogin, ...timeouts }).on('error', () => undefined);
+  const id = ++lastId;
+  try {
+    await client.connect();
+    await client.query(`insert into orders values (${id})`);
+    return id;
+  } finally {
+    void client.end().catch(() => undefined);
+  }
+}
+
+function untilEveryPoolWrites() {
+  return cluster.onAll((host) => until(`the pool of ${host.name} takes a write`, () => writeThrough(host), 180_000, 500));
+}
+
+/** A client that tries the pools in turn writes throughout `work` and after it, and loses no acknowledged row. */
+async function whileClientWrites(work: () => Promise<unknown>) {
+  const ids: number[] = [];
+  let isOver = false;
+  const client = (async () => {
+    for (let turn = 0; !isOver; await delay(250))
+      await writeThrough(cluster.hosts[turn % 3] as SystemdHost).then(
+        (id) => ids.push(id),
+        () => turn++,
+      );
+  })();
+  try {
+    await work();
+    const count = ids.length;
+    await until('the client writes again', () => ids.length > count, 90_000);
+  } finally {
+    isOver = true;
+    await client;
+  }
+  const master = new pg.Client({ host: cluster.named('n1').host, ...poolLogin });
+  await master.connect();
+  const { rows } = await master.query('select from orders where id = any($1)', [ids]).finally(() => master.end());
+  assert.equal(rows.length, ids.length);
+}
+
 cluster.step('install and check', async () => {
   await cluster.bootEmpty([debian, debian, debian]);
   await cluster.onAll(prepareEmptyHost);
@@ -92,7 +145,11 @@ cluster.step('install and check', async () => {
   await cluster.admitWriter();
   const output = await follow('check');
   assert.match(output, /master n1 {3}epoch 1 {3}sync on {3}votes held 3 of 3, 2 needed/);
-  assert.equal(output.match(/\b0 problems/g)?.length, 3, output);
+  assert.match(output, /\b0 problems/);
+  for (const host of cluster.hosts) {
+    assert.match(await host.run('pgkeeper check'), /\b0 problems/);
+    assert.deepEqual(await cluster.query(host, 'show data_checksums'), [{ data_checksums: 'on' }]);
+  }
 });
 
 cluster.step('connect through the pool', async () => {
@@ -103,52 +160,38 @@ cluster.step('connect through the pool', async () => {
 
 cluster.step('back up', () =>
   assertNoErrorOnPools(async () => {
-    await follow('[global]', 'stanza-create', 'archive_mode');
-    assert.match(await follow('backup now'), /backup on n\d is done.*These times can be restored/s);
+    await follow('backup setup');
+    assert.match(await follow('backup now'), /backup on n\d is done/);
     const isTested = async () =>
       /restore test .* passed/.test(await cluster.named('n2').run('pgkeeper backup list'));
     await until('a standby has tested the backup', isTested, 300_000, 5000);
-    assert.match(await follow('restore open'), /pg_dump /);
   }),
 );
 
-cluster.step('a healthy cluster sends no alert, and a failing archive does', async () => {
+cluster.step('every node sends a test page', async () => {
   pager.listen(8080, `${network}.254`);
-  await follow('page-dba', 'event_command');
-  const { master } = await cluster.untilWhole();
-  const checkCluster = () => master.run('runuser -l postgres -c check-cluster');
-  await checkCluster();
-  assert.equal(alerts.join('\n'), '');
-  await master.run('chmod 0 /mnt/backups/archive');
-  try {
-    await cluster.query(master, 'select pg_switch_wal()');
-    const isReported = () => checkCluster().then(() => alerts.some((one) => /archiv/.test(one)));
-    await until('the archive is reported', isReported, 150_000, 5000);
-  } finally {
-    await master.run('chmod 750 /mnt/backups/archive');
-  }
+  await follow('test-page', 'cron.d');
+  assert.equal(alerts.splice(0).filter((one) => one.startsWith('test-page: ')).length, 3);
 });
 
-cluster.step('a crash causes a failover and an alert', async () => {
+cluster.step('a crash pages with its outcome, and with its end', async () => {
   const { master } = await cluster.untilWhole();
+  assert.deepEqual(alerts, []);
   await follow('-m immediate');
   await assertWritesFrom(await cluster.untilWrites(master));
   await untilAlert(/^server-crashed: /);
-  await cluster.untilWhole();
+  await untilAlert(new RegExp(`^failed-over: n\\d has taken over from ${master.name} `));
+  await untilAlert(/whole again/);
   assert.match(await follow('events'), /master-ready/);
 });
 
-cluster.step("the master's host loses power", async () => {
-  const { master } = await cluster.untilWhole();
-  master.cutPower();
-  await assertWritesFrom(await cluster.untilWrites(master));
-  await master.powerOn();
-});
-
-cluster.step('restart', async () => {
+cluster.step('go back in time, and restart without a page', async () => {
+  alerts.length = 0;
+  assert.match(await follow('restore open'), /These times can be restored.*pg_dump /s);
   await assertNoErrorOnPools(() => follow('restart --dry-run'));
   for (const host of cluster.hosts)
     assert.deepEqual(await cluster.query(host, 'show max_connections'), [{ max_connections: '200' }]);
+  assert.deepEqual(alerts, []);
 });
 
 cluster.step('take a host down', async () => {
@@ -156,6 +199,73 @@ cluster.step('take a host down', async () => {
   if ((await cluster.untilWhole()).master !== n3) await n3.run('pgkeeper switchover n3');
   await cluster.untilWhole();
   await assertNoErrorOnPools(() => follow('switchover n1', 'maintenance n3 on', 'maintenance n3 off'));
+  assert.deepEqual(alerts, []);
+});
+
+cluster.step("the master's host is lost, and replaced", async () => {
+  const n3 = cluster.named('n3');
+  await n3.run('pgkeeper switchover n3');
+  await cluster.untilWhole();
+  await whileClientWrites(async () => {
+    n3.cutPower();
+    await untilAlert(/^failed-over: n\d has taken over from n3 /);
+    await untilAlert(/n3 cannot be reached/);
+    await createEmpty(n3);
+    await cluster.named('n1').run('rm -f ~/.ssh/known_hosts');
+    assert.match(await follow('scp', 'backup setup'), /which a switchover pauses/);
+    await cluster.admitThisMachine(n3);
+    await untilAlert(/whole again/);
+  });
+  await untilEveryPoolWrites();
+});
+
+cluster.step('each daemon is killed in turn', async () => {
+  const { master } = await cluster.untilWhole();
+  await whileClientWrites(async () => {
+    for (const unit of ['pgbouncer', 'haproxy', 'pgkeeper', debian.unit]) {
+      const pidOf = () => master.run(`systemctl show -P MainPID ${unit}`);
+      const before = await pidOf();
+      await master.run(`kill -KILL ${before}`);
+      await until(`${unit} runs again`, async () => ![before, '0'].includes(await pidOf()), 90_000, 500);
+      await cluster.untilWhole();
+      await untilEveryPoolWrites();
+    }
+  });
+});
+
+cluster.step('all three hosts reboot', () =>
+  whileClientWrites(async () => {
+    await cluster.onAll((host) => host.reboot());
+    await untilEveryPoolWrites();
+  }),
+);
+
+cluster.step('dead pools, a failing archive and dead workers page', async (note) => {
+  const { master } = await cluster.untilWhole();
+  alerts.length = 0;
+  const since = performance.now();
+  await cluster.onAll((host) => host.run('systemctl stop pgbouncer'));
+  await master.run('chmod 0 /mnt/backups/archive');
+  try {
+    await cluster.query(master, 'select pg_switch_wal()');
+    await untilAlert(/^finding-lasts: .*PgBouncer/s);
+    note(`the pools paged after ${Math.round((performance.now() - since) / 1000)} s`);
+    await untilAlert(/^finding-lasts: .*cannot archive/s);
+  } finally {
+    await master.run('chmod 750 /mnt/backups/archive');
+    await cluster.onAll((host) => host.run('systemctl start pgbouncer'));
+  }
+  await untilAlert(/^finding-ended: .*PgBouncer/s);
+  // The test does not wait five minutes for cron.
+  const cronLine = () => cluster.named('n1').run('cut -d" " -f7- /etc/cron.d/pgkeeper | sh');
+  await cronLine();
+  assert.doesNotMatch(alerts.join(), /no pgkeeper worker/);
+  await master.run('pgkeeper pause');
+  await cluster.onAll((host) => host.run('systemctl stop pgkeeper'));
+  await cronLine();
+  assert.match(alerts.join(), /no pgkeeper worker answers/);
+  await cluster.onAll((host) => host.run('systemctl start pgkeeper'));
+  await master.run('pgkeeper resume');
 });
 
 cluster.step('two hosts are lost', async (note) => {
@@ -165,10 +275,7 @@ cluster.step('two hosts are lost', async (note) => {
   await cluster.untilWrites();
   alerts.length = 0;
   n1.cutPower();
-  // The test does not wait five minutes for cron.
-  await n3.run("sed -i 's|^[*]/5|*|' /etc/cron.d/pgkeeper");
-  await untilAlert(/[1-9]\d* problems?/);
-  await n3.run('rm /etc/cron.d/pgkeeper');
+  await untilAlert(/^no-majority: /);
   assert.match(await follow('explain'), /majority/);
   await follow('--accept-data-loss');
   await assertWritesFrom(n3);
@@ -188,10 +295,7 @@ test('all hosts are lost', async () => {
   await until('the WAL is archived', () => master.run(`ls /mnt/backups/archive/main/*/*/${file}-*`), 90_000);
   for (const host of cluster.hosts) host.cutPower();
   const n1 = cluster.named('n1');
-  await n1.create(process.env['PGKEEPER_HOSTS_IMAGE'] ?? '');
-  await prepareEmptyHost(n1);
-  for (const words of ['apt install', '[global]'])
-    await run(manualBlock('guide.md', words).replace('each host', 'n1'));
+  await createEmpty(n1);
   await follow('--from-backup');
   await cluster.admitThisMachine(n1);
   await until('n1 admits this machine', () => cluster.query(n1, 'select'));

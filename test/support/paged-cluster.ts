@@ -51,10 +51,15 @@ export class PagedCluster extends LoopbackCluster {
       host.startWorker();
     }
     await this.untilWhole();
+    await this.n1.query(`create role admin superuser login password 'admin'`);
+    const rules = join(this.folder, 'rules.conf');
+    writeFileSync(rules, 'host all admin 127.0.0.1/32 scram-sha-256\n');
+    await succeeds(this.run(this.n1, 'hba', '--file', rules));
+    const superuser = `${this.conninfoOf(this.n1)} user=admin password=admin`;
     this.#proxy = await ConfiguredProxy.create();
-    await this.proxy.configure(this.conninfoOf(this.n1), '--apply');
+    await this.proxy.configure(superuser, '--apply');
     await Promise.all([this.proxy.startHaproxy('haproxy-13'), this.proxy.startPool()]);
-    await this.proxy.configure(this.conninfoOf(this.n1), '--apply');
+    await this.proxy.configure(superuser, '--apply');
     await this.untilHealthy();
     const line = `echo "$PGKEEPER_NODE|$PGKEEPER_EVENT|$PGKEEPER_FINDING|$PGKEEPER_SENTENCE" | tr '\\n' ' '; echo`;
     const command = `cd ${this.pagerFolder} && test ! -e "$PGKEEPER_NODE" && echo "$(${line})" >> "$PGKEEPER_NODE.pages"`;

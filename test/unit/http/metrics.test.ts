@@ -18,6 +18,7 @@ import { inUse } from '../../support/permit-polls.js';
 import { assertPromtoolAccepts, deployFolder, isInstalled } from '../../support/prometheus.js';
 import { skipLoudly } from '../../support/skip.js';
 
+const finding = { severity: 'warning', code: 'pool-fails', topic: 'pgbouncer', node: 'n2', isLasting: true };
 const figures: ServerFigures = {
   version: 150_010,
   pendingRestart: false,
@@ -73,6 +74,7 @@ function scraperOf(view: NodeView, read = () => Promise.resolve(figures), cluste
     undefined,
     () => logins,
     async () => ({ endedAt: 1_800_000_000, intervalSeconds: 3600 }),
+    () => ({ isCurrent: true, canFailOver: true, findings: [finding] }),
   );
   return async (query = '') => {
     const { status, body } = await route.answer(new URLSearchParams(query), true);

@@ -1,4 +1,5 @@
 /** Checks the docs against the code: reason codes, settings, test titles, links and shipped files. */
+import { manualBlocks } from '../../support/manual.js';
 import assert from 'node:assert/strict';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -166,4 +167,15 @@ test('the README leads to every page, and pages name only files that are shipped
   ]);
   for (const [, path = ''] of shipped) assert.ok(existsSync(join(root, 'deploy', path)), path);
   assert.match(text('docs/manual-install.md'), /pgkeeper\/pgkeeper\.service/);
+});
+
+test('the guide needs at most 30 commands before its first failover', () => {
+  const blocks = manualBlocks('guide.md');
+  const setUp = blocks.slice(0, blocks.findIndex((block) => block.includes('-m immediate')));
+  const counts = setUp.map((block) => {
+    const [place = '', ...lines] = block.replace(/\\\n|<<'END'.*?\nEND/gs, '').split('\n');
+    const commands = lines.join('\n').replace(/'.*?'/g, '').split(/\n|;|&&/);
+    return commands.length * (place === '# on each host' ? 3 : 1);
+  });
+  assert.ok(setUp.length > 10 && counts.reduce((a, b) => a + b) <= 30, String(counts));
 });
