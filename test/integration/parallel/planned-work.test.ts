@@ -36,6 +36,9 @@ describe('planned work on three servers', { concurrency: false }, () => {
 
   step('invalid input is refused with a hint, and nothing is stored', async () => {
     const master = await three.master();
+    // The flags are the last write of a new cluster.
+    const sql = 'select from pgkeeper.node_info where is_sync having count(*) = 2 and bool_or(is_nextmaster)';
+    await until('the flags are stored', async () => (await master.server.poll(sql)).length > 0);
     const before = await versionOf(master);
     const [standby] = standbysOf(master);
     assert.ok(standby !== undefined);

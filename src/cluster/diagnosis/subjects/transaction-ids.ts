@@ -13,9 +13,12 @@ const exhausted = condition('no-transaction-ids', 'problem', 'transaction-ids', 
 export function transactionIdFindings(cluster: ClusterPoll): readonly Finding[] {
   const text =
     'PostgreSQL has run out of transaction ids, so it takes no writes, and no node can become master';
-  return answeringNodes(cluster).flatMap(({ voter, poll: { exhaustedIds } }) =>
-    exhaustedIds ? findingOf(exhausted, null, text, stepsOn(voter.name, exhaustedIds)) : [],
-  );
+  // An earlier winner is writable too, until its guard kills it.
+  const [newest] = answeringNodes(cluster)
+    .filter(({ poll }) => poll.exhaustedIds)
+    .sort((a, b) => b.poll.observation.timeline - a.poll.observation.timeline);
+  const ids = newest?.poll.exhaustedIds;
+  return ids ? [findingOf(exhausted, null, text, stepsOn(newest.voter.name, ids))] : [];
 }
 
 /** The two settings pass the commit gate and the commit hold. */
