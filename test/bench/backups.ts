@@ -1,6 +1,7 @@
 /** Benchmark cases `restoretest` and `archive`: what a restore test costs the commits, and restores after lost hosts. */
 import assert from 'node:assert/strict';
 import { randomInt } from 'node:crypto';
+import { rmSync, writeFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import { withSession } from '../../src/cluster/connection/session.js';
 import { BackedUpCluster } from '../support/backed-up-cluster.js';
@@ -84,12 +85,15 @@ export async function measureLostHosts(runs: number): Promise<readonly Figure[]>
         'truncate bulk; insert into bulk select repeat(md5(g::text), 30) from generate_series(1, 50000) g';
       const { master } = cluster;
       const before = [await count('wal-archived'), await count('archive-gap')];
+      // In every other run, the archiver lags behind by the whole load.
+      if (run % 2 === 0) writeFileSync(cluster.holdOf(master), '');
       const load = (async () => {
         for (;;) await master.query(bulk);
       })().catch(() => undefined);
       await delay(randomInt(1500, 4000));
       const old = await cluster.loseMaster();
       await load;
+      rmSync(cluster.holdOf(master), { force: true });
       await cluster.master.query('insert into later values ($1)', [run]);
       // The new master waits 4 T for the old one, and at least 10 s.
       await delay(25_000);
