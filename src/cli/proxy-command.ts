@@ -8,14 +8,27 @@ import { collectOption } from './standby-commands.js';
 export function addProxyConfig(program: Command, finish: Finish): void {
   const command = program
     .command('proxy-config')
-    .summary('Write the files of HAProxy and PgBouncer for clients')
+    .summary('Set up HAProxy and PgBouncer for clients')
     .description(
       'Write a haproxy.cfg for this cluster, and with --pooler the files of a PgBouncer in front of it. ' +
-        'Print how to start them, and what the cluster still needs. The directory remembers the options.',
+        'With --install, run them as services on this host. Otherwise print how to start them, and what the cluster still needs. ' +
+        'The directory remembers the options.',
     );
   addConnectionOptions(command)
-    .option('--out <directory>', 'the directory for the files')
-    .option('--bind <address>', "the address of the proxy's ports, or * for all", '127.0.0.1')
+    .addOption(
+      new Option('--install', 'install the files, run the services, do --apply, and test them').conflicts([
+        'removePool',
+        'renewPools',
+      ]),
+    )
+    .option('--restart', 'with --install: restart the pool if needed, even if it has clients')
+    .option('--dry-run', 'with --install: make the checks, show the plan, and change nothing')
+    .option('--out <directory>', 'the directory for the files (with --install: /etc/pgkeeper-proxy)')
+    .option(
+      '--bind <address>',
+      "the address of the ports, or * for all; --install takes the node's",
+      '127.0.0.1',
+    )
     .option('--write-port <port>', 'leads to the master', '5000')
     .option('--read-port <port>', 'leads to the standbys', '5001')
     .option('--check-interval <duration>', 'at least two round trips from the proxy to a node', '100ms')

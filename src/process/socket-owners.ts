@@ -45,7 +45,7 @@ export function rivalsOf(name: string, address: string): readonly number[] {
   return ownersOf(listeners.filter((one) => !reached.includes(one))).filter((pid) => !ownsAny(pid, reached));
 }
 
-function openFilesOf(pid: number): readonly string[] {
+export function openFilesOf(pid: number): readonly string[] {
   const orNothing = (read: () => readonly string[]): readonly string[] => {
     try {
       return read();

@@ -41,6 +41,7 @@ import {
   installedServices,
   removeServices,
 } from '../units/services.js';
+import { programLeftovers } from './installed-programs.js';
 import { leavingSteps, type Membership, readMembership, resetReplication, waitOrFail } from './leaving.js';
 import { poolLeftovers, savedRegistryIn, saveRegistry, witnessLeftovers } from './saved-registry.js';
 import { unarchivedWalNotes } from './unarchived-wal.js';
@@ -79,10 +80,11 @@ export async function runUninstall(options: UninstallOptions): Promise<ExitCode>
     const saved = leaving.some(({ removesRegistry }) => removesRegistry)
       ? savedRegistryIn(directory.path)
       : null;
-    const leftovers =
+    const inCluster =
       saved === null
         ? []
         : [...(await witnessLeftovers(session.client)), ...(await poolLeftovers(session.client))];
+    const leftovers = [...inCluster, ...programLeftovers()];
     const save = (path: string): Step => ({
       text: `save the registry and its events in ${path}`,
       run: () => saveRegistry(session.client, owner, path),
@@ -123,8 +125,8 @@ export async function runUninstall(options: UninstallOptions): Promise<ExitCode>
         dryRun: options.dryRun === true,
       });
     printStderr(options.dryRun === true ? dryRunEnd : await endText(session, membership));
-    if (options.dryRun !== true && saved !== null) {
-      printStderr(`The registry and its events are saved in ${saved}.`);
+    if (options.dryRun !== true) {
+      if (saved !== null) printStderr(`The registry and its events are saved in ${saved}.`);
       for (const text of leftovers) printStderr(`note: ${text}`);
     }
     return exitCodes.done;

@@ -224,6 +224,7 @@ const otherWrites: Readonly<Record<string, string>> = {
   'src/setup/install-units/install-units.ts': 'mkdir rm writeFile',
   'src/setup/host/server-settings.ts': 'mkdtemp rm writeFile',
   'src/cli/commands/proxy-config/files.ts': 'mkdtemp',
+  'src/cli/commands/proxy-config/install/validate.ts': 'mkdtemp',
   'src/run/followed-log.ts': 'open',
   'src/process/backup-process.ts': 'open',
   'src/run/pool/run-pool.ts': 'mkdtemp rm writeFile',

@@ -24,10 +24,12 @@ import {
 } from '../../../cluster/requests/membership.js';
 import { waitForVote } from '../../../cluster/requests/vote-wait.js';
 import { addVoter } from '../../../cluster/requests/zones.js';
+import { localPlatform } from '../../../process/platform.js';
 import { type ExitCode, wrongUsage } from '../../../terminal/exit-codes.js';
 import { printStderr } from '../../../terminal/output.js';
 import { parseTimeout } from '../../../terminal/timeout-option.js';
 import { checkZone } from '../../../terminal/zone-option.js';
+import { staleProxyAdvice } from '../../../text/proxy-advice.js';
 import { type PasswordOptions, registerWithPrompt, withPasswordOfFile } from './new-voter-password.js';
 
 export async function runAdd(
@@ -80,8 +82,18 @@ export async function runDelNode(name: string | undefined, options: DelNodeOptio
     const code = finish({ node, registered: false, voting: waited !== 'done' }, waited, options);
     await warnAfterRemoval(session);
     await warnOfLeftSlots(session, node);
+    if (options.json !== true && (await mayHaveProxy(client)))
+      printStderr(staleProxyAdvice(`the removal of ${node}`));
     return code;
   });
+}
+
+/** HAProxy needs the listener. Containers bring their own proxy. */
+async function mayHaveProxy(client: pg.Client): Promise<boolean> {
+  const sql = "select where current_setting('pg_keeper.http_listen', true) <> ''";
+  // The node is removed, so a failure here does not fail the command.
+  const found = await client.query(sql).catch(() => null);
+  return localPlatform() !== 'run' && found?.rowCount === 1;
 }
 
 export async function runDelWitness(name: string, options: NodeOptions): Promise<ExitCode> {

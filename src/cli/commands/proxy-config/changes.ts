@@ -16,7 +16,12 @@ import { formatConninfo, formatHostPort } from '../../../core/formats/conninfo.j
 import { readUntil } from '../../../poll-until.js';
 import { readStoredSettings } from '../../../postgres/registry/cluster-settings.js';
 import { readStoredRules } from '../../../postgres/registry/hba.js';
-import { installPoolLogin, poolRole } from '../../../postgres/upkeep/pool-login.js';
+import {
+  installPoolLogin,
+  isPoolLoginIntact,
+  poolRole,
+  readPoolPassword,
+} from '../../../postgres/upkeep/pool-login.js';
 import { bytesOfText, textOfBytes } from '../../../process/raw-text.js';
 import type { Endpoint } from '../../../proxy/haproxy-cfg.js';
 import { consolesSetting, splitConsoles } from '../../../settings/pgbouncer.js';
@@ -74,6 +79,9 @@ export class ClusterChanges {
 
   async installLogin(password: string): Promise<void> {
     const { client } = this.#master;
+    // The running pools have that password.
+    if ((await isPoolLoginIntact(client)) === true && (await readPoolPassword(client)) !== password)
+      throw refused(`another command has just created the role ${poolRole}`, ['Repeat this one.']);
     const { rows } = await client.query('select from pg_roles where rolname = current_user and rolsuper');
     if (rows.length === 0)
       throw refused(`only a superuser can create the role ${poolRole}`, [

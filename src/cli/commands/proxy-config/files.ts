@@ -1,4 +1,4 @@
-/** Writes the proxy's files into their folder. */
+/** Makes the proxy's files, and writes them into their folder. */
 
 import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -9,8 +9,10 @@ import { createSecureContext } from 'node:tls';
 import { formatHostPort } from '../../../core/formats/conninfo.js';
 import { generatePassword } from '../../../postgres/client/new-password.js';
 import { type Account, lookUpAccount } from '../../../process/accounts.js';
+import type { Access } from '../../../process/files/access.js';
 import { makeFolder, removeEntry, replaceFile } from '../../../process/files/durable.js';
 import { readFileOrEmpty } from '../../../process/read-file-or-empty.js';
+import { proxyMark } from '../../../process/systemd/proxy-units.js';
 import { requiresTls, takesMd5 } from '../../../proxy/client-rules.js';
 import { haproxyCfg } from '../../../proxy/haproxy-cfg.js';
 import {
@@ -26,7 +28,7 @@ import { CommandFailure, exitCodes, refused, wrongUsage } from '../../../termina
 import { messageOf } from '../../../text/error-text.js';
 import type { Inspection } from './inspect.js';
 import type { ProxyRequest } from './options.js';
-import { type Saved, savedFileName } from './saved-options.js';
+import { formatSaved, type Saved, savedFileName } from './saved-options.js';
 
 export interface Written {
   readonly files: readonly string[];
@@ -42,20 +44,43 @@ export interface Written {
   } | null;
 }
 
-const writtenBy = 'Written by pgkeeper proxy-config. Run it again when nodes, their addresses or T change.';
+export interface FileWrite {
+  readonly path: string;
+  readonly text: string;
+  readonly access: Partial<Access>;
+}
 
-export function writeFiles(request: ProxyRequest, found: Inspection, saved: Saved): Written {
+export interface FilePlan extends Written {
+  /** By the file's name. */
+  readonly contents: ReadonlyMap<string, string>;
+  /** With the new hashes. */
+  readonly saved: Saved;
+  /** In the order of writing. */
+  readonly writes: readonly FileWrite[];
+}
+
+const writtenBy = `${proxyMark}. Run it again when nodes, their addresses or T change.`;
+
+/** PgBouncer does not run as root. Red Hat's package has a user of its own, and Debian's takes postgres. */
+export function usualPoolUser(): Account | null {
+  return process.getuid?.() === 0
+    ? (lookUpAccount('pgbouncer') ?? lookUpAccount('postgres') ?? lookUpAccount('nobody'))
+    : null;
+}
+
+/** Changes nothing. `owner` gets the pool's secrets. */
+export function planFiles(
+  request: ProxyRequest,
+  found: Inspection,
+  saved: Saved,
+  owner = usualPoolUser(),
+): FilePlan {
   const { folder, bind, writePort, poolPort } = request;
   const { nodes, failoverMs, facts, dnsNames } = found;
   const heading = [writtenBy];
   const contents = new Map([
     ['haproxy.cfg', haproxyCfg({ ...request, bind: bind ?? '', heading, nodes, failoverMs, dnsNames })],
   ]);
-  // PgBouncer does not run as root. Red Hat's package has a user of its own, and Debian's takes postgres.
-  const owner =
-    process.getuid?.() === 0
-      ? (lookUpAccount('pgbouncer') ?? lookUpAccount('postgres') ?? lookUpAccount('nobody'))
-      : null;
   let pool: Written['pool'] = null;
   if (poolPort !== null) {
     if (/\p{Cc}|^\s|\s$/u.test(facts.database))
@@ -86,8 +111,7 @@ export function writeFiles(request: ProxyRequest, found: Inspection, saved: Save
     before: readFileOrEmpty(join(folder, name)),
   }));
   const foreign = files.find(
-    ({ name, before }) =>
-      /\.(cfg|ini)$/.test(name) && before !== '' && !before.includes(writtenBy.split('.')[0] ?? ''),
+    ({ name, before }) => /\.(cfg|ini)$/.test(name) && before !== '' && !before.includes(proxyMark),
   );
   if (foreign !== undefined)
     throw refused(`${foreign.path} exists, and this command did not write it`, [
@@ -103,37 +127,54 @@ export function writeFiles(request: ProxyRequest, found: Inspection, saved: Save
     ...saved.hashes,
     ...Object.fromEntries(editable.map(({ name, text }) => [name, hashOf(text)])),
   };
-  try {
-    makeFolder(folder, 0o755);
-    for (const { path, before } of copies) replaceFile(path, before, { mode: 0o600 });
-    replaceFile(join(folder, savedFileName), `${JSON.stringify({ ...saved, hashes }, null, 2)}\n`, {
-      mode: 0o644,
-    });
-    for (const { name, path, text } of files)
-      replaceFile(path, text, /^userlist|\.key$/.test(name) ? { mode: 0o600, ...owner } : { mode: 0o644 });
-  } catch (error) {
-    throw new CommandFailure(exitCodes.failed, `cannot write to ${folder}: ${messageOf(error)}`, [
-      'Name a directory that you may write to with --out.',
-    ]);
-  }
+  const formerHashes = [...new Set([...saved.formerHashes, ...Object.values(saved.hashes)])].filter(
+    (hash) => !Object.values(hashes).includes(hash),
+  );
+  const next = { ...saved, hashes, formerHashes };
   return {
     copies: copies.map(({ path }) => path),
     files: files.map(({ path }) => path),
     changed: changed.map(({ path }) => path),
     pool,
+    contents,
+    saved: next,
+    writes: [
+      ...copies.map(({ path, before }) => ({ path, text: before, access: { mode: 0o600 } })),
+      { path: join(folder, savedFileName), text: formatSaved(next), access: { mode: 0o644 } },
+      ...files.map(({ name, path, text }) => ({
+        path,
+        text,
+        access: /^userlist|\.key$/.test(name) ? { mode: 0o600, ...owner } : { mode: 0o644 },
+      })),
+    ],
   };
 }
 
-const hashOf = (text: string): string => createHash('sha256').update(text).digest('hex');
+export function writeFiles({ folder }: ProxyRequest, { writes }: FilePlan): void {
+  try {
+    makeFolder(folder, 0o755);
+    for (const { path, text, access } of writes) replaceFile(path, text, access);
+  } catch (error) {
+    throw new CommandFailure(exitCodes.failed, `cannot write to ${folder}: ${messageOf(error)}`, [
+      'Name a directory that you may write to with --out.',
+    ]);
+  }
+}
+
+export const hashOf = (text: string): string => createHash('sha256').update(text).digest('hex');
 
 /** In pgbouncer.ini, the last line for a name counts. */
 function furtherPoolLines(
   { poolPort, poolLines }: ProxyRequest,
-  { capacity, consoles, poolHost }: Inspection,
-  { isOldPool }: Saved,
+  { capacity, consoles, poolHost, nodes }: Inspection,
+  { isOldPool, installation }: Saved,
 ): string {
-  const pools = new Set([...splitConsoles(consoles), `host=${poolHost} port=${poolPort}`].map(formatHostPort))
-    .size;
+  const otherPools = splitConsoles(consoles)
+    .map(formatHostPort)
+    .filter((place) => place !== `${poolHost}:${poolPort}` && !installation?.pools.includes(place));
+  // With --install, the first host leaves room for the pools of the other nodes.
+  const expected = installation === null ? 1 : nodes.filter(({ isReplica }) => !isReplica).length;
+  const pools = Math.max(expected, new Set(otherPools).size + 1);
   // PgBouncer's own reset would free session locks.
   const resets = poolLines.some((line) => line.startsWith('server_reset_query_always'));
   const lines = [

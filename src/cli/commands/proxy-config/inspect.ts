@@ -55,8 +55,11 @@ export async function consolesOn({ client }: Session): Promise<string> {
   return rows[0]?.text ?? '';
 }
 
-export async function inspectCluster(session: Session, request: ProxyRequest): Promise<Inspection> {
-  const cluster = await registeredCluster(session);
+export async function inspectCluster(
+  session: Session,
+  cluster: ClusterPoll,
+  request: ProxyRequest,
+): Promise<Inspection> {
   const found = proxyNodesOf(cluster, request.withReplicas);
   const servers = found.nodes.map(({ server }) => server);
   const place = await proxyAddress(request.bind, servers);
@@ -113,6 +116,14 @@ function parseCertificates(path: string): string {
   );
 }
 
+export const isLoopbackText = (text: string): boolean =>
+  isLoopback(parseAddress(text) ?? { bits: 32, value: 0n });
+
+/** Whether this host has that IP address. */
+export const isLocal = (text: string): boolean =>
+  isLoopbackText(text) ||
+  (interfacesOfHost() ?? []).some(({ address }) => address.value === parseAddress(text)?.value);
+
 async function proxyAddress(
   bind: string | null,
   servers: readonly Endpoint[],
@@ -121,10 +132,6 @@ async function proxyAddress(
     one && isIP(one) ? [one] : [],
   );
   if (bind !== null && bound.length === 0) throw wrongUsage(`--bind: the name ${bind} has no address`);
-  const isLoopbackText = (text: string): boolean => isLoopback(parseAddress(text) ?? { bits: 32, value: 0n });
-  const isLocal = (text: string): boolean =>
-    isLoopbackText(text) ||
-    (interfacesOfHost() ?? []).some(({ address }) => address.value === parseAddress(text)?.value);
   if (bind !== null && !bound.some(isLocal)) return { isHere: false, poolHost: bind, sources: bound };
   const sources = [...new Set(await Promise.all(servers.map(sourceToward)))].filter((one) => one !== null);
   const outward = sources.find((one) => !isLoopbackText(one));
@@ -137,7 +144,7 @@ async function proxyAddress(
 }
 
 /** The address from which this host would connect. Connecting a UDP socket sends nothing. */
-async function sourceToward({ host, port }: Endpoint): Promise<string | null> {
+export async function sourceToward({ host, port }: Endpoint): Promise<string | null> {
   const [address] = await resolveAddresses(host);
   if (!address || isIP(address) === 0) return null;
   const socket = createSocket(isIP(address) === 4 ? 'udp4' : 'udp6');

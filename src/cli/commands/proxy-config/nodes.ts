@@ -45,7 +45,7 @@ export function proxyNodesOf(cluster: ClusterPoll, withReplicas: boolean): Proxy
   const polls = [...dataNodesOf(cluster), ...readers];
   const settingsOf = (node: NodePoll) => answered(node)?.keeperSettings;
   const listenOf = (node: NodePoll) => parseListenAddress(settingsOf(node)?.['http_listen'] ?? '');
-  const model = polls.find((node) => listenOf(node) !== null);
+  const nodeWithListener = polls.find((node) => listenOf(node) !== null);
   const nodes = polls.map((node): ProxyNode => {
     const { name, conninfo } = node.voter;
     const server = addressOf(conninfo);
@@ -54,16 +54,17 @@ export function proxyNodesOf(cluster: ClusterPoll, withReplicas: boolean): Proxy
         `${name} is not registered with a host name or an IP address, so HAProxy cannot reach it`,
         ['pgkeeper set-address changes its address.'],
       );
-    const like = settingsOf(node) === undefined ? model : node;
-    const listen = model && like ? listenOf(like) : parseListenAddress(usualListener);
-    const given = like === node ? (listen?.host ?? null) : null;
+    const settingsSource = settingsOf(node) === undefined ? nodeWithListener : node;
+    const listen =
+      nodeWithListener && settingsSource ? listenOf(settingsSource) : parseListenAddress(usualListener);
+    const given = settingsSource === node ? (listen?.host ?? null) : null;
     const host = given === null || ['0.0.0.0', '::'].includes(given) ? server.host : given;
     if (listen === null || (isLoopback(host) && !isLoopback(server.host)))
       throw refused(
         `${name} has no HTTP listener that other hosts reach, and HAProxy must ask it for its role`,
         [`For every node: pgkeeper set 'pg_keeper.http_listen=${usualListener}'`],
       );
-    const hasTls = Boolean(like && settingsOf(like)?.['http_cert_file']);
+    const hasTls = Boolean(settingsSource && settingsOf(settingsSource)?.['http_cert_file']);
     return { name, server, isReplica: readers.includes(node), listener: { host, port: listen.port, hasTls } };
   });
   const places = nodes.map(({ listener }) => endpointText(listener));
@@ -82,7 +83,7 @@ export function proxyNodesOf(cluster: ClusterPoll, withReplicas: boolean): Proxy
   return {
     nodes,
     omitted,
-    lacksListeners: model === undefined,
+    lacksListeners: nodeWithListener === undefined,
     silent,
     closedListeners: closedListenersOf(cluster),
   };

@@ -30,6 +30,9 @@ export interface ProxyOptions extends ConnectionOptions {
   readonly tlsCert?: string;
   readonly tlsKey?: string;
   readonly apply?: boolean;
+  readonly install?: boolean;
+  readonly restart?: boolean;
+  readonly dryRun?: boolean;
   readonly removePool?: string;
   readonly timeout: string;
   readonly json?: boolean;
@@ -74,7 +77,10 @@ function pathOf(flag: string, text: string): string {
 }
 
 export function folderOf({ out }: ProxyOptions): string {
-  if (out === undefined) throw wrongUsage('name the directory for the files: --out DIRECTORY');
+  if (out === undefined)
+    throw wrongUsage('name the directory for the files: --out DIRECTORY', [
+      'Or give --install, which also runs the programs on this host.',
+    ]);
   return pathOf('--out', out);
 }
 

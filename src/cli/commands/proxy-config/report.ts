@@ -24,7 +24,17 @@ export interface Progress {
   readonly manual: readonly Item[];
 }
 
+/** What --install has done, or would do. */
+export interface InstallOutcome {
+  readonly isDryRun: boolean;
+  readonly changes: readonly string[];
+  /** By the program's name: start, reload, restart or none. */
+  readonly services: Readonly<Record<string, string>>;
+  readonly warnings: readonly string[];
+}
+
 interface Result {
+  readonly outcome?: InstallOutcome;
   readonly request: ProxyRequest;
   readonly found: Inspection;
   readonly written: Written;
@@ -34,7 +44,7 @@ interface Result {
 
 const versionMs = 5000;
 
-function warningsOf({ request, found, written: { pool, copies } }: Result): readonly Item[] {
+function warningsOf({ request, found, outcome, written: { pool, copies } }: Result): readonly Item[] {
   const texts = copies.map(
     (path) =>
       `a file that was edited, or written by an older release, is kept as ${path}; to make an edit last, give it with --set, --haproxy or another option`,
@@ -55,7 +65,8 @@ function warningsOf({ request, found, written: { pool, copies } }: Result): read
     texts.push(
       `${found.silent.join(', ')} did not answer, so the files expect the other nodes' HTTP port there`,
     );
-  if (pool !== null) {
+  // --install has refused both cases.
+  if (pool !== null && outcome === undefined) {
     // Debian keeps the program outside an ordinary user's PATH.
     const versionOf = (program: string): string | null => askProgram(program, ['--version'], versionMs);
     const old = found.isHere
@@ -70,11 +81,12 @@ function warningsOf({ request, found, written: { pool, copies } }: Result): read
       texts.push(
         `PgBouncer runs as ${pool.user.name}, who cannot read ${userlist}; let that user enter the directory, or name another with --out`,
       );
-    if (found.serverCa === '')
-      texts.push(
-        "the workers verify the servers' certificates, but the pool does not: their sslrootcert cannot be read here; run this on a node",
-      );
   }
+  if (pool !== null && found.serverCa === '')
+    texts.push(
+      "the workers verify the servers' certificates, but the pool does not: their sslrootcert cannot be read here; run this on a node",
+    );
+  texts.push(...(outcome?.warnings ?? []));
   return [
     ...texts.map((text) => ({ text, details: [] })),
     ...ruleWarnings(found.facts, request.poolPort !== null).map(({ text, rules }) => ({
@@ -85,7 +97,11 @@ function warningsOf({ request, found, written: { pool, copies } }: Result): read
 }
 
 /** The commands that start the programs in the foreground, and those that make them the packages' services. */
-function commandsOf({ request, written: { pool } }: Result): Record<'start' | 'install', readonly string[]> {
+function commandsOf({
+  request,
+  found,
+  written: { pool },
+}: Result): Record<'start' | 'install', readonly string[]> {
   const [cfg, ini] = ['haproxy.cfg', 'pgbouncer.ini'].map((name) => shellWord(join(request.folder, name)));
   const start = [`haproxy -db -f ${cfg}`];
   const install = [
@@ -95,11 +111,15 @@ function commandsOf({ request, written: { pool } }: Result): Record<'start' | 'i
     start.push(`pgbouncer ${pool.user === null ? '' : `-u ${pool.user.name} `}${ini}`);
     install.push(`install -b -m 644 ${ini} /etc/pgbouncer/pgbouncer.ini && systemctl restart pgbouncer`);
   }
-  return { start, install };
+  // Another host may have no pgkeeper.
+  return {
+    start,
+    install: found.isHere ? [`pgkeeper proxy-config --out ${shellWord(request.folder)} --install`] : install,
+  };
 }
 
 export function report(result: Result, { json, apply }: ProxyOptions): void {
-  const { request, found, written, progress, isRegistered } = result;
+  const { request, found, written, progress, isRegistered, outcome } = result;
   const at = (port: number): string => endpointText({ host: request.bind ?? found.poolHost ?? '*', port });
   const [write, read] = [at(request.writePort), at(request.readPort)];
   const pool = request.poolPort === null ? null : at(request.poolPort);
@@ -123,12 +143,13 @@ export function report(result: Result, { json, apply }: ProxyOptions): void {
       applied,
       needs,
       warnings: warnings.map(flat),
+      ...(outcome && { changes: outcome.changes, services: outcome.services, dry_run: outcome.isDryRun }),
     });
   }
   const section = (title: string, lines: readonly string[]): void => {
     if (lines.length > 0) print(`\n${title}\n${lines.map((line) => `  ${line}`).join('\n')}`);
   };
-  print(`Wrote ${written.files.join(', ')}.`);
+  print(outcome === undefined ? `Wrote ${written.files.join(', ')}.` : summaryOf(result, outcome));
   section('Clients connect to:', [
     ...(pool === null
       ? []
@@ -140,11 +161,13 @@ export function report(result: Result, { json, apply }: ProxyOptions): void {
   ]);
   if (written.pool !== null) section('The pool:', poolNotes(result));
   const where = found.isHere ? '' : ` on ${request.bind}, with a copy of ${request.folder} at the same path`;
-  section(`To start${where}:`, start);
-  section('Or as services, as root:', install);
-  section('These files have changed, so running programs must load them again:', written.changed);
+  if (outcome === undefined) {
+    section(`To start${where}:`, start);
+    section('Or as services, as root:', install);
+    section('These files have changed, so running programs must load them again:', written.changed);
+  }
   const again =
-    apply === true
+    apply === true || outcome !== undefined
       ? 'To do this, repeat the command when that is so:'
       : 'The cluster still needs this; --apply does it:';
   section(
@@ -159,10 +182,21 @@ export function report(result: Result, { json, apply }: ProxyOptions): void {
   for (const warning of warnings) printStderr(`warning: ${formatLines(warning)}`);
 }
 
-function poolNotes({ request, written: { pool } }: Result): readonly string[] {
+function summaryOf({ written }: Result, { isDryRun, changes }: InstallOutcome): string {
+  if (isDryRun) return changes.length === 0 ? 'Nothing needs to change.' : 'The result would be this.';
+  const state =
+    written.pool === null
+      ? 'HAProxy runs, leads to the master, and starts'
+      : 'HAProxy and PgBouncer run, lead to the master, and start';
+  return `${changes.length === 0 ? 'Nothing has changed. ' : ''}${state} again after a crash or a boot.`;
+}
+
+function poolNotes({ request, outcome, written: { pool } }: Result): readonly string[] {
   const tls = pool?.tls;
   return [
-    `needs PgBouncer ${oldestPgBouncer} or newer, for prepared statements`,
+    ...(outcome === undefined
+      ? [`needs PgBouncer ${oldestPgBouncer} or newer, for prepared statements`]
+      : []),
     'takes password logins of ordinary roles; superusers, LISTEN, SET and session locks need the other ports',
     'passes a SET on to other clients, as that of pg_dump, unless you give --set server_reset_query_always=1',
     'needs pgkeeper proxy-config --renew-pools after a migration that changes columns',

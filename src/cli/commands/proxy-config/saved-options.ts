@@ -26,10 +26,23 @@ const remembered = [
   'pooler',
 ] as const;
 
+/** What --install remembers. */
+export interface Installation {
+  /** The bind address is that of this host's node, and changes with it. */
+  readonly followsNode: boolean;
+  /** Where this host's pool is or was registered, as HOST:PORT. */
+  readonly pools: readonly string[];
+  /** For each program, the hash of the files with which it has passed the last test. */
+  readonly loaded: Readonly<Record<string, string>>;
+}
+
 export interface Saved {
   readonly options: Partial<Pick<ProxyOptions, (typeof remembered)[number] | 'set' | 'haproxy'>>;
   /** The SHA-256 of each file as it was written, which reveals an edit. */
   readonly hashes: Readonly<Record<string, string>>;
+  /** The hashes of earlier versions. An installed copy may still be one of them. */
+  readonly formerHashes: readonly string[];
+  readonly installation: Installation | null;
   /** The pool is from release 0.5.0, and gets no newer defaults. */
   readonly isOldPool: boolean;
 }
@@ -39,14 +52,22 @@ export function readSaved(folder: string): Saved {
   const text = withoutByteOrderMark(readFileOrEmpty(path));
   if (text === '') return fromOldFiles(folder);
   try {
-    const { options, hashes, isOldPool } = JSON.parse(text);
-    return { options: { ...options }, hashes: { ...hashes }, isOldPool: isOldPool === true };
+    const { options, hashes, formerHashes = [], installation = null, isOldPool } = JSON.parse(text);
+    return {
+      options: { ...options },
+      hashes: { ...hashes },
+      formerHashes: [...formerHashes],
+      installation,
+      isOldPool: isOldPool === true,
+    };
   } catch (error) {
     throw refused(`${path} is damaged: ${messageOf(error)}`, [
       'Correct it, or remove it and give the options again.',
     ]);
   }
 }
+
+export const formatSaved = (saved: Saved): string => `${JSON.stringify(saved, null, 2)}\n`;
 
 /** Release 0.5.0 saved no options. */
 function fromOldFiles(folder: string): Saved {
@@ -67,6 +88,8 @@ function fromOldFiles(folder: string): Saved {
   return {
     options: Object.fromEntries(Object.entries(found).filter(([, value]) => value)),
     hashes: {},
+    formerHashes: [],
+    installation: null,
     isOldPool: found.pooler,
   };
 }
@@ -89,7 +112,11 @@ export function withGiven(saved: Saved, given: ProxyOptions, isGiven: (name: str
   const options = { ...Object.fromEntries(values), set: [...settings.values()], haproxy: [...lines] };
   if (given.set !== undefined && options.pooler !== true)
     throw wrongUsage('--set is for PgBouncer, so it needs --pooler');
-  return { ...saved, options };
+  const installation = saved.installation && {
+    ...saved.installation,
+    followsNode: saved.installation.followsNode && !isGiven('bind'),
+  };
+  return { ...saved, options, installation };
 }
 
 const spaced = (line: string): string => line.trim().replace(/: */, ': ');

@@ -7,6 +7,7 @@ import type { Observation, Registry } from '../../../core/model/types.js';
 import { autoNeeded } from '../../../core/replication/sync-plan.js';
 import { usualWorkerGrace } from '../../../settings/settings.js';
 import { formatDuration } from '../../../text/duration.js';
+import { renewProxies } from '../../../text/proxy-advice.js';
 import { answeringNodes, type ClusterPoll, masterOf, settingsOfNode } from '../../polls/cluster-poll.js';
 import { quorumOf } from '../../polls/quorum.js';
 import { nodeNamesOf } from '../../polls/zones.js';
@@ -18,7 +19,6 @@ const topic = 'worker_grace';
 export const graceAdvice = condition('grace-advice', 'ok', topic, 'none', ['check']);
 
 const cannot = 'worker_grace cannot keep a master up without its lease';
-const renewProxies = 'repeat pgkeeper proxy-config with its --out directory, and reload HAProxy';
 const steps = [
   'to keep it up while its standbys confirm its WAL, first upgrade every worker to 0.7.0 or newer. ' +
     `If clients use HAProxy, ${renewProxies}; in containers, take the proxy's files of this release; with keepalived, its keepalived.conf. Then run:`,

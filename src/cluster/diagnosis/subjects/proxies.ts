@@ -1,11 +1,11 @@
 /** Nodes that a running HAProxy does not know. Pure. */
 
+import { renewProxies } from '../../../text/proxy-advice.js';
 import { answeringNodes, type ClusterPoll } from '../../polls/cluster-poll.js';
 import { condition, type Finding, nodeFinding } from '../finding.js';
 
 const unknownToProxy = condition('unknown-to-proxy', 'warning', 'proxy', 'none');
-const fix =
-  'repeat pgkeeper proxy-config with its --out directory, and reload HAProxy; in containers, add the node to haproxy.cfg';
+const fix = `in containers, add the node to haproxy.cfg; otherwise, ${renewProxies}`;
 
 export function proxyFindings(cluster: ClusterPoll): readonly Finding[] {
   const gaps = answeringNodes(cluster).flatMap(({ poll }) => poll.logins?.proxyGaps ?? []);

@@ -1,0 +1,200 @@
+/** `pgkeeper proxy-config --install`: leaves HAProxy and the pool running as services of this host, and tests them. */
+
+import { formatHostPort } from '../../../../core/formats/conninfo.js';
+import { replaceFile } from '../../../../process/files/durable.js';
+import { dryRunEnd, runSteps, type Step, showPlan } from '../../../../setup/host/plan.js';
+import { askYesNo } from '../../../../terminal/confirmation.js';
+import { CommandFailure, type ExitCode, exitCodes, refused } from '../../../../terminal/exit-codes.js';
+import { printStderr } from '../../../../terminal/output.js';
+import { messageOf } from '../../../../text/error-text.js';
+import { type ClusterAccess, clusterAccessOf } from '../cluster-access.js';
+import {
+  consoleOf,
+  manualNeedsOf,
+  type Need,
+  preparationsOf,
+  registeredPools,
+  registrationOf,
+} from '../needs.js';
+import type { ProxyOptions } from '../options.js';
+import { type Progress, report } from '../report.js';
+import { isInPlace } from './host-files.js';
+import { type PoolProgram, type Prepared, type Program, prepare } from './prepare.js';
+import { reachableHost } from './running-pool.js';
+import { HostChanges } from './services.js';
+import { readUnit } from './units.js';
+import {
+  awaitPoolSettings,
+  listenerWarnings,
+  refuseUnseenMaster,
+  renewPoolSessions,
+  verifyPool,
+  verifyWritePort,
+} from './verify.js';
+
+interface InstallStep extends Step {
+  /** It changes nothing. */
+  readonly isTest?: boolean;
+}
+
+export async function runInstall(
+  options: ProxyOptions,
+  isGiven: (name: string) => boolean,
+): Promise<ExitCode> {
+  // PgBouncer's user must be able to enter the new folders.
+  process.umask(0o022);
+  const access = clusterAccessOf(options);
+  const prepared = await prepare(options, isGiven, access);
+  const { request, found, files, pool, otherPools } = prepared;
+  const progress: Progress = { applied: [], open: [], manual: manualNeedsOf(request, found) };
+  const stepOf = ({ text, make }: Need): InstallStep => ({
+    text,
+    run: async () => {
+      const details = (await access.changing(async (changes) => make(changes))) ?? [];
+      if (details.length > 0) progress.open.push({ text, details });
+      else progress.applied.push(text);
+    },
+  });
+  const poolConsole = consoleOf(request, found);
+  const wasRegistered = poolConsole !== null && registeredPools(found).includes(formatHostPort(poolConsole));
+  const registration = poolConsole === null || wasRegistered ? [] : [registrationOf(poolConsole)];
+  const removals = otherPools.former.map(
+    (place): Need => ({
+      text: `unregister ${place}, where this host's pool was`,
+      make: async (changes) => void (await changes.unregister(place)),
+    }),
+  );
+  const steps = [
+    ...preparationsOf(found, files).map(stepOf),
+    ...hostSteps(prepared, access),
+    ...[...removals, ...registration].map(stepOf),
+  ];
+
+  const isDryRun = options.dryRun === true;
+  const interruption = options.restart === true ? null : interruptionOf(pool);
+  if (isDryRun)
+    showPlan(
+      'Plan for this host:',
+      steps,
+      interruption === null ? [] : [`${interruption}; that needs --restart`],
+    );
+  else {
+    if (interruption !== null && !(await askYesNo(`${interruption}. Restart it?`)))
+      throw refused(`${interruption}; nothing was changed`, [
+        'Add --restart to allow that. The clients must then connect again.',
+      ]);
+    await runSteps(steps);
+  }
+
+  const programs = programsOf(prepared);
+  const outcome = {
+    isDryRun,
+    changes: steps
+      .filter(({ isTest, text }) => !isTest && !progress.open.some((one) => one.text === text))
+      .map(({ text }) => text),
+    services: Object.fromEntries(programs.map(({ unit, action }) => [unit.service.name, action])),
+    warnings: [...prepared.warnings, ...(isDryRun ? [] : await listenerWarnings(found.nodes))],
+  };
+  const isRegistered = wasRegistered || registration.some(({ text }) => progress.applied.includes(text));
+  report({ request, found, written: files, progress, isRegistered, outcome }, options);
+  if (isDryRun) printStderr(dryRunEnd);
+  const open = [...progress.open.flatMap(({ details }) => details), ...found.closedListeners];
+  if (!isDryRun && open.length > 0)
+    throw new CommandFailure(exitCodes.failed, 'the services run, but the cluster is not ready for them', [
+      ...open,
+      'Correct that, and repeat this command.',
+    ]);
+  return exitCodes.done;
+}
+
+const programsOf = ({ haproxy, pool }: Prepared): readonly Program[] =>
+  pool === null ? [haproxy] : [haproxy, pool];
+
+/** Null unless clients would lose their connections. */
+function interruptionOf(pool: PoolProgram | null): string | null {
+  const { clients = 0, whyRestart } = pool?.running ?? {};
+  return pool?.action === 'restart' && clients > 0
+    ? `PgBouncer has ${clients} ${clients === 1 ? 'client' : 'clients'} and must restart, because ${whyRestart}`
+    : null;
+}
+
+/** If one of them fails, the earlier ones are undone. */
+function hostSteps(prepared: Prepared, { timeoutMs, asLogin }: ClusterAccess): readonly InstallStep[] {
+  const { request, found, master, host, haproxy, pool, writes, record } = prepared;
+  const programs = programsOf(prepared);
+  const units = programs.map(({ unit }) => unit);
+  const changes = new HostChanges(timeoutMs);
+  const activation = ({ unit, action, places }: Program): readonly InstallStep[] =>
+    action === 'none'
+      ? []
+      : [{ text: `${action} ${unit.service.title}`, run: () => changes.activate(unit, action, places) }];
+  const steps: InstallStep[] = [];
+  if (found.lacksListeners)
+    steps.push({
+      text: "ask the master's worker for its role",
+      isTest: true,
+      run: () => refuseUnseenMaster(found.nodes, master.name),
+    });
+  if (writes.length > 0)
+    steps.push({
+      text: `write ${[...new Set(writes.map(({ path }) => path))].join(', ')}`,
+      run: () => changes.write(writes),
+    });
+  const hasNewDropIn = writes.some(({ path }) => path.endsWith('.conf'));
+  if (hasNewDropIn || units.some(({ isEnabled, isStale }) => !isEnabled || isStale))
+    steps.push({
+      text: `let systemd start ${units.map(({ service }) => service.title).join(' and ')} after a crash and a boot`,
+      run: () => changes.enable(units),
+    });
+  steps.push(...activation(haproxy), ...(pool === null ? [] : activation(pool)), {
+    text: `log in on the master through HAProxy${pool === null ? '' : ' and through the pool'}`,
+    isTest: true,
+    run: async () => {
+      await refuseNoRestart(programs);
+      await asLogin(() =>
+        verifyWritePort(master, { host: reachableHost(host), port: request.writePort }, timeoutMs),
+      );
+      if (pool !== null) {
+        if (pool.action !== 'none') await awaitPoolSettings(pool.login, pool.ini, timeoutMs);
+        if (haproxy.action === 'reload') await renewPoolSessions(pool.login);
+        await verifyPool(pool.login, found.facts.database, master.name);
+      }
+      if (!isInPlace(record)) replaceFile(record.path, record.text, record.access);
+    },
+  });
+  return steps.map((step) => ({ ...step, run: () => orRollBack(step, changes, prepared) }));
+}
+
+async function refuseNoRestart(programs: readonly Program[]): Promise<void> {
+  for (const { service } of programs.map(({ unit }) => unit))
+    if (!(await readUnit(service)).restartsAfterCrash)
+      throw refused(`another drop-in keeps systemd from restarting ${service.title} after a crash`, [
+        `See systemctl cat ${service.name}, and remove its line Restart=.`,
+      ]);
+}
+
+async function orRollBack({ run }: Step, changes: HostChanges, prepared: Prepared): Promise<void> {
+  try {
+    await run();
+  } catch (error) {
+    const failure = error instanceof CommandFailure ? error : null;
+    const units = programsOf(prepared).map(({ unit }) => `-u ${unit.service.name}`);
+    throw new CommandFailure(failure?.exitCode ?? exitCodes.failed, messageOf(error), [
+      ...(failure?.hints ?? [`The programs log to: journalctl ${units.join(' ')}`]),
+      ...(changes.isTouched ? await rollBack(changes, prepared) : []),
+    ]);
+  }
+}
+
+/** Returns the lines that tell the operator the result. */
+async function rollBack(changes: HostChanges, { haproxy, pool }: Prepared): Promise<readonly string[]> {
+  const problems = [...(await changes.rollBack())];
+  const login = pool?.running?.login;
+  if (login && haproxy.action === 'reload' && problems.length === 0)
+    await renewPoolSessions(login).catch((error: unknown) =>
+      problems.push(`the pool's sessions: ${messageOf(error)}`),
+    );
+  return problems.length === 0
+    ? ["This host's files and services are as they were before."]
+    : problems.map((problem) => `Not undone: ${problem}`);
+}

@@ -1,0 +1,58 @@
+/** Looks at the PgBouncer that runs now: whether a reload is enough for the new file, and who would notice a restart. */
+
+import { examineConsole, pausedAlready, show } from '../../../../postgres/upkeep/pool-console.js';
+import { poolRole, withPoolPassword } from '../../../../postgres/upkeep/pool-login.js';
+import { isWildcard, socketsOf, type TcpSocket } from '../../../../process/tcp-sockets.js';
+import { type ShownSetting, settingsNeedingRestart } from '../../../../proxy/pool-reload.js';
+import { refused } from '../../../../terminal/exit-codes.js';
+import { consoleAt } from '../changes.js';
+
+export interface RunningPool {
+  readonly listeners: readonly TcpSocket[];
+  /** Its console with the password. Null if pgkeeper cannot log in there. */
+  readonly login: string | null;
+  /** Null if a reload is enough. */
+  readonly whyRestart: string | null;
+  readonly clients: number;
+}
+
+export const reachableHost = (host: string): string => (isWildcard(host) ? '127.0.0.1' : host);
+
+/** After a repair of the pool's role, the pool still has the old password. So there may be two. */
+export async function inspectPool(
+  pid: number,
+  ini: string,
+  passwords: readonly string[],
+): Promise<RunningPool> {
+  const sockets = socketsOf([pid]);
+  const listeners = sockets.filter(({ isListening }) => isListening);
+  const logins = listeners
+    .slice(0, 1)
+    .map(({ host, port }) => consoleAt({ host: reachableHost(host), port }))
+    .flatMap((conninfo) => [...new Set(passwords)].map((one) => withPoolPassword(conninfo, one)));
+  for (const login of logins) {
+    const shown = await show<ShownSetting>(login, 'CONFIG');
+    if (shown.length === 0) continue;
+    if ((await examineConsole(login, 'pgkeeper'))?.endsWith(pausedAlready))
+      throw refused("this host's pool is paused", [
+        'If a switchover is under way, repeat this command after it. Otherwise run RESUME on its console.',
+      ]);
+    const fixed = settingsNeedingRestart(shown, ini);
+    const clients = await show<{ user: string }>(login, 'CLIENTS');
+    return {
+      listeners,
+      login,
+      whyRestart: fixed.length === 0 ? null : `a reload does not change ${fixed.join(', ')}`,
+      // The workers and `check` log in with the pool's role.
+      clients: clients.filter(({ user }) => user !== poolRole).length,
+    };
+  }
+  const isClient = (one: TcpSocket): boolean =>
+    !one.isListening && listeners.some(({ port }) => port === one.port);
+  return {
+    listeners,
+    login: null,
+    whyRestart: 'it does not run with the files of pgkeeper, or does not answer',
+    clients: sockets.filter(isClient).length,
+  };
+}

@@ -1,0 +1,99 @@
+/** Reads the state of the units of HAProxy and PgBouncer, and refuses those that --install cannot use. */
+
+import { basename } from 'node:path';
+import { readProcFile } from '../../../../process/process-stat.js';
+import { runProgram } from '../../../../process/run-command.js';
+import { ownersOf } from '../../../../process/socket-owners.js';
+import type { ProxyService } from '../../../../process/systemd/proxy-units.js';
+import { childrenOf, listensAt, socketsOf, tcpSockets } from '../../../../process/tcp-sockets.js';
+import { type Endpoint, endpointText } from '../../../../proxy/haproxy-cfg.js';
+import { refused } from '../../../../terminal/exit-codes.js';
+
+export interface Unit {
+  readonly service: ProxyService;
+  readonly program: string;
+  /** Null unless it runs. */
+  readonly pid: number | null;
+  readonly isEnabled: boolean;
+  readonly restartsAfterCrash: boolean;
+  /** systemd has not read its present files. */
+  readonly isStale: boolean;
+  /** '' is root. */
+  readonly user: string;
+  /** The file that a program must write if it goes into the background. Null if it stays in the foreground. */
+  readonly pidFile: string | null;
+}
+
+const answerTimeoutMs = 60_000;
+const properties =
+  'LoadState,ActiveState,UnitFileState,MainPID,ExecStart,User,Type,PIDFile,Restart,NeedDaemonReload';
+
+export const withoutInstall =
+  'Without --install, the command writes the files into --out, and prints how to start the programs.';
+
+export async function readUnit(service: ProxyService): Promise<Unit> {
+  const args = ['show', `--property=${properties}`, '--', service.unit];
+  const { output } = await runProgram('systemctl', args, { timeoutMs: answerTimeoutMs, readsAll: true });
+  return parseUnit(service, output);
+}
+
+/** `shown` is the output of `systemctl show`. */
+export function parseUnit(service: ProxyService, shown: string): Unit {
+  const { name, title, unit } = service;
+  const property = (key: string): string => new RegExp(`^${key}=(.*)$`, 'm').exec(shown)?.[1] ?? '';
+  const [loadState, fileState] = [property('LoadState'), property('UnitFileState')];
+  if (loadState === '') throw refused('systemd does not run on this host', [withoutInstall]);
+  // A package that was removed but not purged leaves an init script, for which systemd generates a unit.
+  if (loadState === 'not-found' || fileState === 'generated')
+    throw refused(`${title} is not installed: this host has no ${unit}`, [
+      `Run apt install ${name} or dnf install ${name}, and repeat this command.`,
+    ]);
+  if (loadState === 'masked')
+    throw refused(`${unit} is masked`, [`Run systemctl unmask ${name}, and repeat this command.`]);
+  const program = /\bpath=(\S+)/.exec(property('ExecStart'))?.[1] ?? '';
+  if (loadState !== 'loaded' || !basename(program).startsWith(name))
+    throw refused(`${unit} does not start ${name} as its package does`, [
+      `See systemctl cat ${name}, and undo the change.`,
+      withoutInstall,
+    ]);
+  const pid = Number(property('MainPID'));
+  return {
+    service,
+    program,
+    pid: /^(active|reloading)$/.test(property('ActiveState')) && pid > 0 ? pid : null,
+    isEnabled: fileState === 'enabled',
+    restartsAfterCrash: /^(always|on-(failure|abnormal|abort))$/.test(property('Restart')),
+    isStale: property('NeedDaemonReload') === 'yes',
+    user: property('User'),
+    pidFile: property('Type') === 'forking' ? property('PIDFile') || `/run/${name}/${name}.pid` : null,
+  };
+}
+
+export function processesOf({ pid }: Unit): readonly number[] {
+  return pid === null ? [] : [pid, ...childrenOf(pid)];
+}
+
+/** Such a program serves somebody else, and would never read the new file. */
+export function refuseOtherConfig({ pid, service: { name, title, configFile } }: Unit): void {
+  if (pid === null) return;
+  const words = readProcFile(pid, 'cmdline').split('\0');
+  if (!words.includes(configFile))
+    throw refused(`${title} does not run with ${configFile}, but as: ${words.join(' ').trim()}`, [
+      `See systemctl cat ${name}, and /etc/default/${name}.`,
+      withoutInstall,
+    ]);
+}
+
+/** A second HAProxy would start without an error, and share the connections with the first. */
+export function refuseUsedPort(unit: Unit, { host, port }: Endpoint, flag: string): void {
+  const own = new Set(socketsOf(processesOf(unit)).map(({ file }) => file));
+  const foreign = tcpSockets().filter((one) => listensAt(one, host, port) && !own.has(one.file));
+  if (foreign.length === 0) return;
+  const owners = ownersOf(foreign.map(({ file }) => ({ address: host, file }))).map(
+    (pid) => `${readProcFile(pid, 'comm').trim()} (pid ${pid})`,
+  );
+  throw refused(
+    `${endpointText({ host, port })} is in use outside ${unit.service.unit}${owners.length === 0 ? '' : `, by ${owners.join(', ')}`}`,
+    [`Stop that program, or give another port with ${flag}.`],
+  );
+}

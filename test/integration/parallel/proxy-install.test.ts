@@ -1,0 +1,248 @@
+/** `proxy-config --install` with a real HAProxy and PgBouncer, on a host where a script stands in for systemd. */
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { once } from 'node:events';
+import { createServer } from 'node:net';
+import { join } from 'node:path';
+import { after, before, describe } from 'node:test';
+import pg from 'pg';
+import { haproxyService, poolService } from '../../../src/process/systemd/proxy-units.js';
+import type { TestNode } from '../../../src/testbed/cluster.js';
+import { freePort } from '../../../src/testbed/free-port.js';
+import { program } from '../../support/command-line.js';
+import { InstalledCluster } from '../../support/installed-cluster.js';
+import { ProxyHost } from '../../support/proxy-host.js';
+import { installation } from '../../support/setup-host.js';
+import { whyMissing } from '../../support/shipped-config.js';
+
+const loopback = '127.0.0.1';
+const folder = '/etc/pgkeeper-proxy';
+const [cfg, ini, savedFile] = [
+  haproxyService.configFile,
+  poolService.configFile,
+  `${folder}/proxy-config.json`,
+];
+
+describe('proxy-config --install', {
+  concurrency: false,
+  skip:
+    process.getuid?.() === 0
+      ? (whyMissing('haproxy-13', 'pgbouncer-13', 'dpkg-query') ?? false)
+      : 'a private /etc needs root',
+}, () => {
+  const settingsOf: Record<string, Record<string, string>> = {};
+  const cluster = new InstalledCluster({
+    nodes: 2,
+    installation,
+    program,
+    syncNames: 'ANY 1 (*)',
+    settingsOf,
+  });
+  const ports = { write: 0, read: 0, pool: 0 };
+  const clients: pg.Client[] = [];
+  let host: ProxyHost;
+  let master: TestNode;
+
+  const portFlags = () => Object.entries(ports).map(([name, port]) => `--${name}-port=${port}`);
+  const snapshot = () =>
+    [cfg, ini, savedFile, haproxyService.dropIn, poolService.dropIn].map((path) => host.read(path));
+  const run = async (expected: number, args: readonly string[], node = master) => {
+    const { code, out, err } = await host.pgkeeper(node.server.dataDirectory, args);
+    assert.equal(code, expected, `${out}${err}${host.logs()}`);
+    return { out, err };
+  };
+  const install = async (args: readonly string[] = [], node = master) =>
+    JSON.parse((await run(0, ['proxy-config', '--install', '--json', ...args], node)).out);
+  /** The command must fail, and leave the files as they are. Returns its calls of systemctl. */
+  const fails = async (code: number, pattern: RegExp, ...args: readonly string[]) => {
+    const files = snapshot();
+    host.takeCalls();
+    assert.match((await run(code, ['proxy-config', '--install', ...args])).err, pattern);
+    assert.deepEqual(snapshot(), files);
+    return host.takeCalls();
+  };
+  const connect = async (port: number) => {
+    const client = new pg.Client({
+      host: master.server.host,
+      port,
+      user: 'app',
+      password: 'app',
+      database: 'postgres',
+    });
+    clients.push(client.on('error', () => undefined));
+    await client.connect();
+    return client;
+  };
+  const assertOnMaster = async (client: pg.Client) =>
+    assert.deepEqual((await client.query('select pg_is_in_recovery() as standby')).rows, [
+      { standby: false },
+    ]);
+  const registered = async () =>
+    JSON.stringify(await master.server.query('show pg_keeper.pgbouncer')).match(/(?<=port=)\d+/g);
+
+  before(async () => {
+    for (const name of ['n1', 'n2', 'n3'])
+      settingsOf[name] = { 'pg_keeper.http_listen': `${loopback}:${await freePort(loopback)}` };
+    for (const name of ['write', 'read', 'pool'] as const) ports[name] = await freePort(loopback);
+    host = await ProxyHost.create(ports.pool);
+    await cluster.create();
+    master = cluster.node('n1');
+    await master.server.query(`create role app login password 'app'`);
+  });
+
+  after(async () => {
+    await Promise.all(clients.map((client) => client.end()));
+    host?.remove();
+    await cluster.remove();
+  });
+
+  cluster.step(
+    'a missing package, an edited default, a used port and a wrong setting change nothing',
+    async () => {
+      const first = ['--pooler', ...portFlags()];
+      const restore = host.mark('pgbouncer', 'missing');
+      assert.deepEqual(await fails(4, /apt install pgbouncer/, ...first).finally(restore), []);
+      const shipped = host.read(cfg) ?? '';
+      host.write(cfg, `${shipped}# mine\n`);
+      assert.deepEqual(await fails(4, /haproxy.cfg is not the default file.*mv /s, ...first), []);
+      host.write(cfg, shipped);
+      const other = createServer().listen(ports.read, master.server.host);
+      await once(other, 'listening');
+      assert.deepEqual(
+        await fails(4, /in use outside haproxy.service.*--read-port/s, ...first).finally(() => other.close()),
+        [],
+      );
+      assert.deepEqual(await fails(2, /does not start.*no_such/s, ...first, '--set', 'no_such=1'), []);
+      assert.deepEqual(await master.server.query(`select from pg_roles where rolname = 'pgkeeper_pool'`), []);
+    },
+  );
+
+  cluster.step('the dry run shows the plan, and a failed start brings back the defaults', async () => {
+    const first = ['--pooler', ...portFlags()];
+    assert.deepEqual(
+      await fails(
+        0,
+        /create the role.*restart PgBouncer.*register the pool.*dry run/s,
+        ...first,
+        '--dry-run',
+      ),
+      [],
+    );
+    host.mark('pgbouncer', 'broken');
+    await fails(1, /Job for pgbouncer.service failed.*as they were before/s, ...first);
+    assert.equal(host.read(folder), null);
+    for (const name of ['haproxy', 'pgbouncer'])
+      assert.match(host.systemctl('show', name), /ActiveState=active.*UnitFileState=disabled.*Restart=no/s);
+    await assert.rejects(connect(ports.write), /ECONNREFUSED/);
+  });
+
+  cluster.step('without --pooler it sets up HAProxy alone, also from a standby', async () => {
+    const { services, write } = await install(portFlags(), cluster.node('n2'));
+    assert.deepEqual([services, write], [{ haproxy: 'reload' }, `${master.server.host}:${ports.write}`]);
+    assert.equal(host.read(poolService.dropIn), null);
+  });
+
+  cluster.step(
+    'one command leaves the pool registered and enabled, and a second changes nothing',
+    async () => {
+      const [cert, key] = [join(host.state, 'pool.crt'), join(host.state, 'pool.key')];
+      const request = 'req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=pool'.split(
+        ' ',
+      );
+      execFileSync('openssl', [...request, '-out', cert, '-keyout', key], { stdio: 'ignore' });
+      const result = await install(['--pooler', '--tls-cert', cert, '--tls-key', key]);
+      assert.deepEqual(
+        [result.services, result.pool_registered],
+        [{ haproxy: 'none', pgbouncer: 'restart' }, true],
+      );
+      assert.deepEqual(await registered(), [String(ports.pool)]);
+      for (const name of ['haproxy', 'pgbouncer'])
+        assert.match(host.systemctl('show', name), /UnitFileState=enabled\nRestart=always\n$/);
+      await assertOnMaster(await connect(ports.pool));
+      // The servers have no TLS, so the pool drops it unless the certificate is given.
+      assert.deepEqual((await install()).services, { haproxy: 'none', pgbouncer: 'reload' });
+      host.takeCalls();
+      assert.deepEqual([(await install(['--pooler'])).changes, host.takeCalls()], [[], []]);
+    },
+  );
+
+  cluster.step("after a join, the advised line reloads, and no client's session ends", async () => {
+    const [pooled, direct] = [await connect(ports.pool), await connect(ports.write)];
+    const backend = async () => (await pooled.query('select pg_backend_pid() as pid')).rows[0].pid;
+    assert.match(await cluster.join('n3', master), /run: pgkeeper proxy-config --install$/m);
+    await cluster.untilSettled('n1');
+    const old = await backend();
+    assert.equal((await install()).services.haproxy, 'reload');
+    assert.match(host.read(cfg) ?? '', /server n3 /);
+    // That session went through the old process, which no longer follows the master.
+    assert.notEqual(await backend(), old);
+    await assertOnMaster(direct);
+  });
+
+  cluster.step('a reload that HAProxy has not carried out is no success', async () => {
+    host.mark('haproxy', 'deaf');
+    await fails(
+      1,
+      /HAProxy has not loaded its file.*as they were before/s,
+      '--max-lag',
+      '1MB',
+      '--timeout',
+      '5s',
+    );
+    await assertOnMaster(await connect(ports.pool));
+  });
+
+  cluster.step(
+    'a pool with clients restarts only with --restart, and is registered at its new port',
+    async () => {
+      ports.pool = await freePort(loopback);
+      ports.write = await freePort(loopback);
+      assert.deepEqual(
+        await fails(4, /has 3 clients and must restart.*listen_port.*--restart/s, ...portFlags()),
+        [],
+      );
+      assert.equal((await install([...portFlags(), '--restart'])).services.pgbouncer, 'restart');
+      assert.deepEqual(await registered(), [String(ports.pool)]);
+      await assertOnMaster(await connect(ports.pool));
+    },
+  );
+
+  cluster.step(
+    'copies from the guide of 0.7.0 are taken over without a restart, but not after an edit',
+    async () => {
+      const { options, hashes, isOldPool } = JSON.parse(host.read(savedFile) ?? '');
+      const ofFiles = { 'haproxy.cfg': hashes['haproxy.cfg'], 'pgbouncer.ini': hashes['pgbouncer.ini'] };
+      host.write(savedFile, JSON.stringify({ options, hashes: ofFiles, isOldPool }));
+      // The copies stay behind the directory.
+      await run(0, ['proxy-config', '--out', folder, '--max-lag', '2MB', '--set', 'max_db_connections=12']);
+      const copy = host.read(ini) ?? '';
+      host.write(ini, `${copy}verbose = 1\n`);
+      assert.deepEqual(await fails(4, /pgbouncer.ini differs.*--set/s), []);
+      host.write(ini, copy);
+      const client = await connect(ports.pool);
+      assert.deepEqual((await install()).services, { haproxy: 'reload', pgbouncer: 'reload' });
+      await assertOnMaster(client);
+    },
+  );
+
+  cluster.step('after del-node, the advised line drops the node, and starts a stopped pool', async () => {
+    assert.match((await run(0, ['del-node', 'n3'])).err, /run: pgkeeper proxy-config --install$/m);
+    host.systemctl('stop', 'pgbouncer');
+    assert.deepEqual((await install()).services, { haproxy: 'reload', pgbouncer: 'start' });
+    assert.doesNotMatch(host.read(cfg) ?? '', /server n3 /);
+    await assertOnMaster(await connect(ports.pool));
+  });
+
+  cluster.step('uninstall names the services, and leaves them running', async () => {
+    const standby = cluster.node('n2');
+    host.takeCalls();
+    const { err } = await run(0, ['uninstall', '-D', standby.server.dataDirectory], standby);
+    assert.match(err, /systemctl disable --now pgbouncer haproxy && rm .*--remove-pool/s);
+    assert.deepEqual(host.takeCalls(), []);
+  });
+
+  cluster.step("HAProxy is not reloaded while the master's worker is down", async () => {
+    await master.worker.stop();
+    assert.deepEqual(await fails(4, /HAProxy would not find the master n1/), []);
+  });
+});
