@@ -152,7 +152,7 @@ export class ProxyHost {
   }
 
   logs(): string {
-    return names.map((name) => readFileOrEmpty(join(this.state, `${name}.log`)).slice(-1500)).join('\n');
+    return names.map((name) => readFileOrEmpty(join(this.state, `${name}.log`)).slice(-600)).join('\n');
   }
 
   remove(): void {

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { after, before, describe } from 'node:test';
@@ -137,7 +138,15 @@ describe('proxy-config --install', {
   });
 
   cluster.step('without --pooler it sets up HAProxy alone, also from a standby', async () => {
-    const { services, write } = await install(portFlags(), cluster.node('n2'));
+    // As on Debian, postgres cannot log in by TCP. So the test of the write port takes the workers' role.
+    const file = join(master.server.dataDirectory, 'pg_hba.conf');
+    const rules = readFileSync(file, 'utf8');
+    const useRules = (text: string) => {
+      writeFileSync(file, text);
+      master.server.signalPostmaster('SIGHUP');
+    };
+    useRules(`host all postgres all scram-sha-256\n${rules}`);
+    const { services, write } = await install(portFlags(), cluster.node('n2')).finally(() => useRules(rules));
     assert.deepEqual([services, write], [{ haproxy: 'reload' }, `${master.server.host}:${ports.write}`]);
     assert.equal(host.read(poolService.dropIn), null);
   });
@@ -231,6 +240,11 @@ describe('proxy-config --install', {
     assert.deepEqual((await install()).services, { haproxy: 'reload', pgbouncer: 'start' });
     assert.doesNotMatch(host.read(cfg) ?? '', /server n3 /);
     await assertOnMaster(await connect(ports.pool));
+  });
+
+  cluster.step('a run without the pool says how to set it up or retire it', async () => {
+    const { warnings } = await install(['--no-pooler', '--dry-run']);
+    assert.match(warnings.join(), new RegExp(`add --pooler.*--remove-pool \\S+:${ports.pool} && systemctl`));
   });
 
   cluster.step('uninstall names the services, and leaves them running', async () => {

@@ -3,7 +3,6 @@
 import { join } from 'node:path';
 import { withSession } from '../../../../cluster/connection/session.js';
 import { formatHostPort } from '../../../../core/formats/conninfo.js';
-import { withPoolPassword } from '../../../../postgres/upkeep/pool-login.js';
 import { lookUpAccount } from '../../../../process/accounts.js';
 import { readFileOrEmpty } from '../../../../process/read-file-or-empty.js';
 import {
@@ -23,13 +22,13 @@ import { consoleAt } from '../changes.js';
 import type { ClusterAccess } from '../cluster-access.js';
 import { type FilePlan, type FileWrite, hashOf, planFiles, usualPoolUser } from '../files.js';
 import { type Inspection, inspectCluster, registeredCluster } from '../inspect.js';
-import { consoleOf } from '../needs.js';
+import { consoleOf, registeredPools } from '../needs.js';
 import { folderOf, type ProxyOptions, type ProxyRequest, requestOf } from '../options.js';
 import { formatSaved, readSaved, type Saved, savedFileName, withGiven } from '../saved-options.js';
 import { configWrite, dropInWrite, hashesIn, isInPlace } from './host-files.js';
 import { chooseBind, listenAddressOf, ownNodeAddress } from './own-address.js';
 import { findOtherPools, type OtherPools } from './registration.js';
-import { inspectPool, type RunningPool, reachableHost } from './running-pool.js';
+import { consoleLogin, inspectPool, type RunningPool, reachableHost } from './running-pool.js';
 import { type Action, actionFor } from './services.js';
 import { readUnit, refuseOtherConfig, refuseUsedPort, type Unit, withoutInstall } from './units.js';
 import { validateHaproxy, validatePool } from './validate.js';
@@ -154,11 +153,7 @@ export async function prepare(
       (at) =>
         `the pool ${at} does not answer; if it is gone for good, run: pgkeeper proxy-config --remove-pool ${at}`,
     ),
-    ...(pool === null && readFileOrEmpty(poolService.configFile).includes(proxyMark)
-      ? [
-          `PgBouncer keeps its earlier files; to renew them, add --pooler; to retire it, give --remove-pool, and run: systemctl disable --now ${poolService.name}`,
-        ]
-      : []),
+    ...(pool === null ? omittedPoolWarnings(found, host) : []),
   ];
   return {
     request,
@@ -173,6 +168,20 @@ export async function prepare(
     record: savedWith(programs),
     warnings,
   };
+}
+
+/** For a run without --pooler on a host that has a pool, or had one before it was replaced. */
+function omittedPoolWarnings(found: Inspection, host: string): readonly string[] {
+  const place = registeredPools(found).find((one) => one.startsWith(`${host}:`));
+  const retire = [
+    ...(place === undefined ? [] : [`pgkeeper proxy-config --remove-pool ${place}`]),
+    ...(readFileOrEmpty(poolService.configFile).includes(proxyMark)
+      ? [`systemctl disable --now ${poolService.name}`]
+      : []),
+  ];
+  return retire.length === 0
+    ? []
+    : [`this host's pool was left as it is; to set it up, add --pooler; to retire it, run: ${retire.join(' && ')}`];
 }
 
 /** `names` are the files of the folder that the program reads. The first is its configuration. */
@@ -228,6 +237,6 @@ async function preparePool(unit: Unit, context: Context): Promise<PoolProgram> {
   const running = unit.pid === null ? null : await inspectPool(unit.pid, ini, [password, oldPassword]);
   const action = actionFor(unit, isLoaded, Boolean(running?.whyRestart));
   if (action !== 'none') await validatePool(unit, user, request.folder, files.contents);
-  const login = withPoolPassword(consoleAt({ ...place, host: reachableHost(host) }), password);
+  const login = consoleLogin(consoleAt({ ...place, host: reachableHost(host) }), password);
   return { ...rest, unit, action, places: [place], running, ini, login };
 }

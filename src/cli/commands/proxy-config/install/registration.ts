@@ -3,10 +3,11 @@
 import { addressOf } from '../../../../core/detection/suspicion.js';
 import { formatHostPort } from '../../../../core/formats/conninfo.js';
 import { show } from '../../../../postgres/upkeep/pool-console.js';
-import { isOwnPool, withPoolPassword } from '../../../../postgres/upkeep/pool-login.js';
+import { isOwnPool } from '../../../../postgres/upkeep/pool-login.js';
 import { listensAt, type TcpSocket } from '../../../../process/tcp-sockets.js';
 import { splitConsoles } from '../../../../settings/pgbouncer.js';
 import { type Inspection, isLocal } from '../inspect.js';
+import { consoleLogin } from './running-pool.js';
 
 export interface OtherPools {
   /** This host's pool has left these places, or is about to. */
@@ -26,7 +27,7 @@ export async function findOtherPools(
     const [at, { host = '', port = 0 }] = [formatHostPort(conninfo), addressOf(conninfo) ?? {}];
     if (isLocal(host) && listeners.some((one) => listensAt(one, host, port))) return [at, 'former'];
     // The saved options may be a copy from another host, whose pool runs.
-    if ((await show(withPoolPassword(conninfo, password ?? null), 'VERSION')).length > 0) return [at, null];
+    if ((await show(consoleLogin(conninfo, password ?? null), 'VERSION')).length > 0) return [at, null];
     return [at, remembered.includes(at) ? 'former' : 'silent'];
   };
   const others = splitConsoles(consoles).filter((one) => isOwnPool(one) && formatHostPort(one) !== place);

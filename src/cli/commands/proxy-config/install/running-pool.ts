@@ -1,5 +1,6 @@
 /** Looks at the PgBouncer that runs now: whether a reload is enough for the new file, and who would notice a restart. */
 
+import { withKeywords } from '../../../../core/formats/conninfo.js';
 import { examineConsole, pausedAlready, show } from '../../../../postgres/upkeep/pool-console.js';
 import { poolRole, withPoolPassword } from '../../../../postgres/upkeep/pool-login.js';
 import { isWildcard, socketsOf, type TcpSocket } from '../../../../process/tcp-sockets.js';
@@ -18,6 +19,11 @@ export interface RunningPool {
 
 export const reachableHost = (host: string): string => (isWildcard(host) ? '127.0.0.1' : host);
 
+/** The conninfo that logs in to the console of a pool of pgkeeper. */
+export function consoleLogin(conninfo: string, password: string | null): string {
+  return withKeywords(withPoolPassword(conninfo, password), { dbname: 'pgbouncer' });
+}
+
 /** After a repair of the pool's role, the pool still has the old password. So there may be two. */
 export async function inspectPool(
   pid: number,
@@ -29,7 +35,7 @@ export async function inspectPool(
   const logins = listeners
     .slice(0, 1)
     .map(({ host, port }) => consoleAt({ host: reachableHost(host), port }))
-    .flatMap((conninfo) => [...new Set(passwords)].map((one) => withPoolPassword(conninfo, one)));
+    .flatMap((conninfo) => [...new Set(passwords)].map((one) => consoleLogin(conninfo, one)));
   for (const login of logins) {
     const shown = await show<ShownSetting>(login, 'CONFIG');
     if (shown.length === 0) continue;
