@@ -181,7 +181,9 @@ function omittedPoolWarnings(found: Inspection, host: string): readonly string[]
   ];
   return retire.length === 0
     ? []
-    : [`this host's pool was left as it is; to set it up, add --pooler; to retire it, run: ${retire.join(' && ')}`];
+    : [
+        `this host's pool was left as it is; to set it up, add --pooler; to retire it, run: ${retire.join(' && ')}`,
+      ];
 }
 
 /** `names` are the files of the folder that the program reads. The first is its configuration. */
