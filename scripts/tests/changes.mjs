@@ -52,6 +52,7 @@ export const testsOfFolders = {
   'src/cli/commands/rejoin/': [...mainPaths.rejoin, ...parallel('rejoin-failures', 'damaged-node')],
   'src/cli/commands/password/': parallel('password', 'password-logins', 'password-master-loss'),
   'src/cli/commands/restart/': parallel('restart'),
+  'src/cluster/requests/restart/': parallel('restart'),
   'src/cli/commands/set/': mainPaths.set,
   'src/cli/commands/switchover/': [...mainPaths.switchover, ...parallel('switchover-exceptions')],
   'src/cli/commands/take-over/': parallel('second-site'),

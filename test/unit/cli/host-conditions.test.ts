@@ -2,12 +2,12 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { restartOrder } from '../../../src/cli/commands/restart/order.js';
 import { handoverTarget } from '../../../src/cluster/diagnosis/moves/handover.js';
 import { restartProblem } from '../../../src/cluster/diagnosis/moves/readiness.js';
 import { statusOf } from '../../../src/cluster/diagnosis/status.js';
 import { hostFindings } from '../../../src/cluster/diagnosis/subjects/hosts.js';
 import type { ClusterPoll } from '../../../src/cluster/polls/cluster-poll.js';
+import { restartOrder } from '../../../src/cluster/requests/restart/order.js';
 import { watchdogTimeMs } from '../../../src/daemon/watchdog-time.js';
 import { formatHostNotice, type HostCondition } from '../../../src/postgres/reports/host-notices.js';
 import { clusterOf, registry } from '../../support/cluster-polls.js';

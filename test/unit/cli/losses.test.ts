@@ -1,7 +1,6 @@
 /** What the commands say would not survive a change of master. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { restartOrder } from '../../../src/cli/commands/restart/order.js';
 import { type Finding, warningText } from '../../../src/cluster/diagnosis/finding.js';
 import { handoverTarget } from '../../../src/cluster/diagnosis/moves/handover.js';
 import { failoverLosses, lossesOf, lossFindings } from '../../../src/cluster/diagnosis/moves/losses.js';
@@ -9,6 +8,7 @@ import type { ClusterPoll } from '../../../src/cluster/polls/cluster-poll.js';
 import type { Contents } from '../../../src/cluster/polls/database-contents.js';
 import type { MoveFacts } from '../../../src/cluster/polls/move-facts.js';
 import type { EquippedNode } from '../../../src/cluster/polls/node-equipment.js';
+import { restartOrder } from '../../../src/cluster/requests/restart/order.js';
 import type { Lsn } from '../../../src/core/formats/lsn.js';
 import type { Slot } from '../../../src/core/replication/slot-plan.js';
 import { clusterOf, gone } from '../../support/cluster-polls.js';

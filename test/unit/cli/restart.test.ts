@@ -2,13 +2,13 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type NodeFacts, restartOrder } from '../../../src/cli/commands/restart/order.js';
-import { stepProblem } from '../../../src/cli/commands/restart/step-problem.js';
 import {
   commitsWaitFor,
   majorityProblem,
   recoveryProblem,
 } from '../../../src/cluster/diagnosis/moves/readiness.js';
+import { type NodeFacts, restartOrder } from '../../../src/cluster/requests/restart/order.js';
+import { stepProblem } from '../../../src/cluster/requests/restart/step-problem.js';
 import { restartRefusal } from '../../../src/daemon/jobs/restart-service.js';
 import { clusterOf, gone, voterOf } from '../../support/cluster-polls.js';
 

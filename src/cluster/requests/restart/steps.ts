@@ -2,29 +2,20 @@
 
 import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
-import { sqlFailure } from '../../../cluster/connection/sql-failure.js';
-import {
-  isOnlyNode,
-  leaseTtlOf,
-  observationOf,
-  recoveryProblem,
-} from '../../../cluster/diagnosis/moves/readiness.js';
-import { predictSwitchover } from '../../../cluster/diagnosis/moves/switchover.js';
-import type { ClusterPoll } from '../../../cluster/polls/cluster-poll.js';
-import { type Nodes, newToken } from '../../../cluster/requests/node-sessions.js';
-import { readConfiguration } from '../../../cluster/requests/pending-configuration.js';
-import {
-  switchoverQuery,
-  untilFinished,
-  withoutRepeatedReasons,
-} from '../../../cluster/requests/switchover-request.js';
-import { WarmingLines } from '../../../cluster/requests/warming-lines.js';
 import { pauseOf } from '../../../core/model/plan.js';
 import { queryWithTimeout } from '../../../postgres/client/connect.js';
 import { sendRequest } from '../../../postgres/reports/restart-request.js';
 import { CommandFailure, exitCodes } from '../../../terminal/exit-codes.js';
 import { printStderr } from '../../../terminal/output.js';
 import { formatDuration } from '../../../text/duration.js';
+import { sqlFailure } from '../../connection/sql-failure.js';
+import { isOnlyNode, leaseTtlOf, observationOf, recoveryProblem } from '../../diagnosis/moves/readiness.js';
+import { predictSwitchover } from '../../diagnosis/moves/switchover.js';
+import type { ClusterPoll } from '../../polls/cluster-poll.js';
+import { type Nodes, newToken } from '../node-sessions.js';
+import { readConfiguration } from '../pending-configuration.js';
+import { switchoverQuery, untilFinished, withoutRepeatedReasons } from '../switchover-request.js';
+import { WarmingLines } from '../warming-lines.js';
 import { watchLocalLog } from './local-log.js';
 import type { Step } from './order.js';
 import { stepProblem } from './step-problem.js';

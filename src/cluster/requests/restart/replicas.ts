@@ -1,12 +1,12 @@
 /** `pgkeeper restart` leaves replicas alone, but must not raise a limit of the master above theirs. */
 
-import { withSession } from '../../../cluster/connection/session.js';
-import { answered, type ClusterPoll } from '../../../cluster/polls/cluster-poll.js';
-import type { Limits } from '../../../cluster/requests/pending-configuration.js';
-import { readConfiguration } from '../../../cluster/requests/pending-configuration.js';
 import { standbyLimits } from '../../../process/standby-limits.js';
 import { refused } from '../../../terminal/exit-codes.js';
 import { Refusals } from '../../../terminal/refusals.js';
+import { withSession } from '../../connection/session.js';
+import { answered, type ClusterPoll } from '../../polls/cluster-poll.js';
+import type { Limits } from '../pending-configuration.js';
+import { readConfiguration } from '../pending-configuration.js';
 
 /** `next` are the limits of the master after the restart. A replica with a lower one pauses its replay. */
 export async function refuseLowReplicas({ replicas = [] }: ClusterPoll, next: Limits): Promise<void> {

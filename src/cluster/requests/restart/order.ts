@@ -7,9 +7,9 @@
  * before the standbys.
  */
 
-import type { Limits } from '../../../cluster/requests/pending-configuration.js';
 import { standbyLimits } from '../../../process/standby-limits.js';
 import { refused } from '../../../terminal/exit-codes.js';
+import type { Limits } from '../pending-configuration.js';
 
 /** A running node. */
 export interface NodeFacts {

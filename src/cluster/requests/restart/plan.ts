@@ -1,9 +1,14 @@
 /** Plans a restart: chooses the nodes, orders them, and refuses if any step could not be carried out. */
 
-import type { Session } from '../../../cluster/connection/session.js';
-import { warningText } from '../../../cluster/diagnosis/finding.js';
-import type { Loss } from '../../../cluster/diagnosis/moves/loss.js';
-import { lossesOf } from '../../../cluster/diagnosis/moves/losses.js';
+import { isInMaintenance, pauseOf, priorityOf } from '../../../core/model/plan.js';
+import { replicaNamed } from '../../../core/model/replicas.js';
+import { CommandFailure, exitCodes, wrongUsage } from '../../../terminal/exit-codes.js';
+import { Refusals } from '../../../terminal/refusals.js';
+import { unknownNode } from '../../../terminal/unknown-node.js';
+import type { Session } from '../../connection/session.js';
+import { warningText } from '../../diagnosis/finding.js';
+import type { Loss } from '../../diagnosis/moves/loss.js';
+import { lossesOf } from '../../diagnosis/moves/losses.js';
 import {
   commitsWaitFor,
   isLastOfOtherZones,
@@ -12,24 +17,19 @@ import {
   observationOf,
   restartProblem,
   standbyProblem,
-} from '../../../cluster/diagnosis/moves/readiness.js';
-import { predictSwitchover } from '../../../cluster/diagnosis/moves/switchover.js';
-import { isReplaced } from '../../../cluster/diagnosis/subjects/hosts.js';
-import { proxyFindings } from '../../../cluster/diagnosis/subjects/proxies.js';
-import { answered, type ClusterPoll, syncOf } from '../../../cluster/polls/cluster-poll.js';
-import { loginOnMaster } from '../../../cluster/polls/master-login.js';
-import { pollMoveFacts } from '../../../cluster/polls/move-facts.js';
-import { notOnStandby } from '../../../cluster/polls/on-master.js';
-import { needsTwoZones } from '../../../cluster/polls/zones.js';
-import { nextStartOf, reportNextStart } from '../../../cluster/requests/next-start.js';
-import { answerWithinMs, Nodes } from '../../../cluster/requests/node-sessions.js';
-import { type Configuration, readConfiguration } from '../../../cluster/requests/pending-configuration.js';
-import { pollSettled } from '../../../cluster/requests/settled-poll.js';
-import { isInMaintenance, pauseOf, priorityOf } from '../../../core/model/plan.js';
-import { replicaNamed } from '../../../core/model/replicas.js';
-import { CommandFailure, exitCodes, wrongUsage } from '../../../terminal/exit-codes.js';
-import { Refusals } from '../../../terminal/refusals.js';
-import { unknownNode } from '../../../terminal/unknown-node.js';
+} from '../../diagnosis/moves/readiness.js';
+import { predictSwitchover } from '../../diagnosis/moves/switchover.js';
+import { isReplaced } from '../../diagnosis/subjects/hosts.js';
+import { proxyFindings } from '../../diagnosis/subjects/proxies.js';
+import { answered, type ClusterPoll, syncOf } from '../../polls/cluster-poll.js';
+import { loginOnMaster } from '../../polls/master-login.js';
+import { pollMoveFacts } from '../../polls/move-facts.js';
+import { notOnStandby } from '../../polls/on-master.js';
+import { needsTwoZones } from '../../polls/zones.js';
+import { nextStartOf, reportNextStart } from '../next-start.js';
+import { answerWithinMs, Nodes } from '../node-sessions.js';
+import { type Configuration, readConfiguration } from '../pending-configuration.js';
+import { pollSettled } from '../settled-poll.js';
 import { type NodeFacts, restartOrder, type Step } from './order.js';
 import { refuseLowReplicas } from './replicas.js';
 

@@ -5,8 +5,8 @@ import {
   masterProblem,
   restartProblem,
   standbyProblem,
-} from '../../../cluster/diagnosis/moves/readiness.js';
-import type { ClusterPoll } from '../../../cluster/polls/cluster-poll.js';
+} from '../../diagnosis/moves/readiness.js';
+import type { ClusterPoll } from '../../polls/cluster-poll.js';
 import type { Step } from './order.js';
 
 /** Why the step must not begin now, or null. */
