@@ -2,7 +2,8 @@
 import { isatty } from 'node:tty';
 import type { Command } from 'commander';
 
-export function addConnectionOptions(command: Command): Command {
+/** `logsInItself` is for a step of the command that stays root, and takes no login from the flags. */
+export function addConnectionOptions(command: Command, logsInItself?: () => boolean): Command {
   return command
     .optionsGroup('Connection options:')
     .option('-h, --host <host>', 'server host or socket directory (PGHOST)')
@@ -13,6 +14,7 @@ export function addConnectionOptions(command: Command): Command {
     .option('-w, --no-password', 'never prompt for a password')
     .optionsGroup('Options:')
     .hook('preAction', async (self) => {
+      if (logsInItself?.() === true) return;
       const { password } = self.opts<{ password?: boolean }>();
       const { PGDATA } = process.env;
       if (password !== true && mayBecomeOwner(self)) {

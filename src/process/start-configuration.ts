@@ -61,9 +61,12 @@ export function serverEnvironment(dataDirectory: string): Readonly<Record<string
 }
 
 export function environmentBeside(configFile: string): Readonly<Record<string, string>> {
-  const lines = readFileOrEmpty(join(dirname(configFile), 'environment')).split('\n');
+  return parseEnvironment(readFileOrEmpty(join(dirname(configFile), 'environment')));
+}
+
+export function parseEnvironment(text: string): Readonly<Record<string, string>> {
   return Object.fromEntries(
-    lines.flatMap((line) => {
+    text.split('\n').flatMap((line) => {
       const [, name, quoted, bare] = variable.exec(line) ?? [];
       return name === undefined ? [] : [[name, quoted?.replaceAll("''", "'") ?? bare ?? '']];
     }),

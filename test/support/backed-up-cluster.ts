@@ -1,17 +1,16 @@
-/** A cluster from `init` and `join` whose worker backs it up with pgBackRest, with the retention of docs/guide.md. */
-import { readdirSync, readFileSync } from 'node:fs';
+/** A cluster from `init` and `join` whose worker backs it up with pgBackRest, with the retention of `backup setup`. */
+import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { defaultRetention } from '../../src/setup/backup/config-text.js';
 import { until } from '../../src/testbed/until.js';
 import { LoopbackCluster, succeeds } from './loopback-cluster.js';
 import { PgBackRest } from './pgbackrest.js';
 import { removeCopy, untilSynchronous } from './restore-copy.js';
 import type { SetupHost } from './setup-host.js';
 
-const guide = readFileSync(new URL('../../../docs/guide.md', import.meta.url), 'utf8');
-
 export class BackedUpCluster extends LoopbackCluster {
-  readonly backups = new PgBackRest(this, guide.match(/(?<=^ +)repo1-retention.*$/gm)?.join('\n'));
+  readonly backups = new PgBackRest(this, defaultRetention.join('\n'));
   readonly archiveCommand: string;
   master = this.n1;
 

@@ -78,7 +78,7 @@ export class SetupHost {
   }
 
   /** `path` may be the program of another release. */
-  startWorker(path = program): void {
+  startWorker(path = program, extra = {}): void {
     const log = openSync(join(this.#folder, `${this.name}.log`), 'a');
     this.#worker = this.#spawn(
       ['worker', '-D', this.data, '--log-format', 'text'],
@@ -86,6 +86,7 @@ export class SetupHost {
       {
         ...shortUpkeep,
         TESTBED_NODE: this.data,
+        ...extra,
       },
       path,
     );

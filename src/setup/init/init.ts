@@ -30,6 +30,7 @@ import {
   replicationHostSteps,
   workerSteps,
 } from '../node/node-steps.js';
+import { checksumsSetting, enableChecksums } from './checksums.js';
 import { type JoinCommands, joinCommands } from './join-commands.js';
 import { type InitOptions, type PreparedInit, prepareInit } from './preparation.js';
 import { startProblems } from './validate.js';
@@ -144,7 +145,8 @@ function serverSteps(ready: PreparedInit, options: InitOptions): readonly Step[]
   return [
     ...steps,
     ...installSteps(server),
-    configurationStep(server, { owner: login.owner, settings, runs: isRunning(dataDirectory), restartFor }),
+    configurationStep(server, { owner: login.owner, settings, runs: isRunning(dataDirectory), restartFor,
+ whileStopped: restartFor.includes(checksumsSetting) ? () => enableChecksums(server) : undefined }),
   ];
 }
 

@@ -64,6 +64,7 @@ import { managersSlot, readInheritance } from '../node/former-manager.js';
 import { gateAtRestartNote, planGate } from '../node/gate-setting.js';
 import { directoryAt, hbaFileOf, isRunning, isStandby, type LocalServer } from '../node/local-server.js';
 import { planServices } from '../units/services.js';
+import { checksumsSetting, mayEnableChecksums } from './checksums.js';
 import { lackingSettings, type MasterFacts, readMasterFacts, replacementNotes } from './facts.js';
 import {
   commandLineOf,
@@ -195,6 +196,16 @@ export async function prepareInit(options: InitOptions): Promise<PreparedInit> {
   const isGatePending =
     gate.loads && facts !== null && !loadsGate(facts.settings[preloadSetting]?.setting ?? '');
   const restarts = part.restartFor.length > 0 || options.restart === true;
+  const enablesChecksums =
+    isAdopted &&
+    restarts &&
+    options.replacesPatroni === undefined &&
+    facts?.settings[checksumsSetting]?.setting === 'off' &&
+    (await mayEnableChecksums(directory, login, binDirectory));
+  const restartFor = [
+    ...new Set([...part.restartFor, ...(isGatePending && restarts ? [preloadSetting] : [])]),
+    ...(enablesChecksums ? [checksumsSetting] : []),
+  ];
   const settings = {
     // T must stay the same on all nodes of an existing cluster.
     ...((facts?.nodes.length ?? 0) > 0 ? {} : failoverTimeUnless(named)),
@@ -222,7 +233,7 @@ export async function prepareInit(options: InitOptions): Promise<PreparedInit> {
     hasTls,
   );
   const trial = { owner, binDirectory, given: request.settings, next, conninfo };
-  const starts = facts === null || part.restartFor.length > 0 || (isGatePending && restarts);
+  const starts = facts === null || restartFor.length > 0;
   const context = { facts, commandLine, addresses: place.addresses, starts };
   await refuseHarmfulValues(trial, context);
   const registered = facts?.nodes.find(({ name }) => name === options.name)?.conninfo;
@@ -232,7 +243,7 @@ export async function prepareInit(options: InitOptions): Promise<PreparedInit> {
   const server = { dataDirectory, binDirectory, services, timeoutMs: request.timeoutMs };
   return {
     ...part,
-    restartFor: [...new Set([...part.restartFor, ...(isGatePending && restarts ? [preloadSetting] : [])])],
+    restartFor,
     notes: [
       ...managerNotes,
       ...(inherited?.notes ?? []),

@@ -30,13 +30,13 @@ import {
   replicationHostSteps,
   workerSteps,
 } from '../node/node-steps.js';
-import { cloneCommandOf } from '../standby/clone-command.js';
 import { CopyDisplay } from '../standby/copy-display.js';
 import { KeptWal } from '../standby/kept-wal.js';
 import { copyStandby } from '../standby/standby-copy.js';
 import { readReplayProgress, streamOn, untilStreaming } from '../standby/streaming.js';
 import { configure } from './configuration.js';
 import { formerSlotSteps } from './former-slots.js';
+import { findMissingSetup, missingLines, usableCloneCommand } from './missing-setup.js';
 import { canNeverStream, forgetJoining, isUnusedCopy, markJoining, tagLocalDataError } from './own-data.js';
 import { type PreparedJoin, prepareJoin } from './preparation.js';
 import { replicaSteps } from './replica.js';
@@ -73,11 +73,13 @@ export async function runJoin(options: JoinOptions): Promise<ExitCode> {
     if (ready.needsRestart) await refuseRestartWithoutConsent(options, 'listen_addresses');
     await runSteps(steps).finally(() => outcome.keptWal?.end());
   }
-  if (options.json === true) printJson(joinJson(ready, options, steps, outcome));
+  const missing = options.dryRun === true ? [] : await findMissingSetup(ready);
+  if (options.json === true) printJson({ ...joinJson(ready, options, steps, outcome), missing });
   if (options.dryRun === true) printStderr(dryRunEnd);
   else {
     reportJoin(ready, options, outcome);
     adviseNext(ready, options, outcome);
+    for (const line of missingLines(missing)) printStderr(line);
   }
   return exitCodes.done;
 }
@@ -138,7 +140,7 @@ function serverSteps(ready: PreparedJoin, options: JoinOptions, outcome: Outcome
       isPreparatory: true,
     });
   const configuration = `the master's ${copies ? '' : 'pg_keeper.* '}settings, pg_hba.conf and pg_ident.conf`;
-  const method = cloneCommandOf(options, ready.target, origin) === '' ? '' : ' with clone_command';
+  const method = !copies || usableCloneCommand(ready, options) === '' ? '' : ' with clone_command';
   if (copies)
     steps.push({
       text: `copy ${source.master.name} (${formatBytes(origin.bytes) ?? 'size unknown'})${method}, and take over ${configuration}`,
@@ -180,7 +182,7 @@ async function copy(ready: PreparedJoin, options: JoinOptions, outcome: Outcome)
     ...plan,
     name,
     binDirectory: server.binDirectory,
-    command: cloneCommandOf(options, target, origin),
+    command: usableCloneCommand(ready, options),
     keepOld,
     configure: (folder: string) => {
       configure(ready, name, folder);

@@ -108,8 +108,10 @@ export async function stopServer(server: LocalServer): Promise<string | null> {
   return unit;
 }
 
-export async function restartServer(server: LocalServer): Promise<void> {
-  await startServer(server, (await stopServer(server)) ?? server.services?.server ?? null);
+export async function restartServer(server: LocalServer, whileStopped?: () => Promise<void>): Promise<void> {
+  const unit = await stopServer(server);
+  await whileStopped?.();
+  await startServer(server, unit ?? server.services?.server ?? null);
 }
 
 /** A restart ends the sessions of clients, so it needs --restart or a yes on the terminal. */

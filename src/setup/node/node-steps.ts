@@ -31,15 +31,17 @@ interface NewConfiguration {
   /** Whether the server will be running when this step begins. */
   readonly runs: boolean;
   readonly restartFor: readonly string[];
+  /** Runs between the stop and the start of a restart. */
+  readonly whileStopped?: (() => Promise<void>) | undefined;
 }
 
 /** Puts the new configuration into force. */
 export function configurationStep(
   server: LocalServer,
-  { owner, settings, runs, restartFor }: NewConfiguration,
+  { owner, settings, runs, restartFor, whileStopped }: NewConfiguration,
 ): Step {
   if (restartFor.length > 0)
-    return { text: `restart the server, for ${restartFor.join(', ')}`, run: () => restartServer(server) };
+    return { text: `restart the server, for ${restartFor.join(', ')}`, run: () => restartServer(server, whileStopped) };
   if (runs) return { text: 'reload the server', run: () => reloadBySignal(server.dataDirectory) };
   const run = (): Promise<void> => {
     makeSocketFolder(owner, settings);

@@ -2,6 +2,8 @@
 
 import { shellWord } from '../../terminal/command-advice.js';
 import { parseBoolean } from '../../text/setting-values.js';
+import { reuseFlag } from '../backup/decision.js';
+import { archiveCommand, backupSettings } from '../backup/settings.js';
 import type { SettingValues } from '../host/options.js';
 
 const keeper = (...names: readonly string[]): readonly string[] => names.map((name) => `pg_keeper.${name}`);
@@ -94,15 +96,34 @@ export function psqlCommand(database: string, sql: string, { socketFolder, port 
   return `PGDATABASE=${words.map(shellWord).join(' ')}`;
 }
 
+/** Where `backup setup` can do it, it replaces the lines for archiving, and for the values that it would set itself. */
+function ofBackupSetup(former: SettingValues, dataDirectory: string | null): readonly TurnedOff[] {
+  if (dataDirectory === null || former['archive_command'] !== archiveCommand || 'archive_library' in former)
+    return [];
+  const usual = Object.keys(backupSettings).filter((name) => former[name] === backupSettings[name]);
+  return [
+    {
+      what: 'archiving',
+      settings: [...['archive_mode', 'archive_command'].filter((name) => name in former), ...usual],
+      command: `pgkeeper backup setup --repository "\${NEW_REPOSITORY:?}" -D ${shellWord(dataDirectory)} --restart`,
+      advice: `This also turns on backups, clone_command and restore tests. Put an empty directory into NEW_REPOSITORY. The old repository will do only if the old cluster is gone for good, and needs ${reuseFlag}. Do this before nodes join and clients write, while pg_wal has all WAL of the new timeline.`,
+    },
+  ];
+}
+
+/** `dataDirectory` is null for a node on which `backup setup` cannot run. */
 export function turnedOff(
   former: SettingValues,
   subscriptions: readonly Subscription[],
   addresses: Addresses,
+  dataDirectory: string | null = null,
 ): readonly TurnedOff[] {
+  const ofSetup = ofBackupSetup(former, dataDirectory);
+  const covered = ofSetup.flatMap(({ settings }) => settings);
   const { conninfo } = addresses;
   const line = (...words: readonly string[]): string => words.map(shellWord).join(' ');
   const ofSettings = Object.entries(groups).flatMap(([what, names]): TurnedOff[] => {
-    const settings = names.filter((name) => name in former);
+    const settings = names.filter((name) => name in former && !covered.includes(name));
     if (settings.length === 0) return [];
     // A pasted line must not write into the old archive. The shell refuses it while the variable is not set.
     const wordOf = (name: string): string =>
@@ -139,5 +160,5 @@ export function turnedOff(
         'The old cluster uses the same slot. The publisher does not send again what that cluster has confirmed.',
     };
   });
-  return [...ofSettings, ...ofSubscriptions];
+  return [...ofSetup, ...ofSettings, ...ofSubscriptions];
 }

@@ -83,7 +83,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   cluster: 'connection polls diagnosis requests .'.split(' '),
   upgrade: 'host worker command'.split(' '),
   setup:
-    'standby host units node init join patroni restore restore-copy set-address install-units uninstall'.split(
+    'standby host units node backup init join patroni restore restore-copy set-address install-units uninstall'.split(
       ' ',
     ),
   daemon: 'hooks http jobs .'.split(' '),

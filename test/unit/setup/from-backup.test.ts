@@ -12,6 +12,7 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
+import { archiveCommand, backupSettings } from '../../../src/setup/backup/settings.js';
 import { readConfigurationFile } from '../../../src/process/configuration-file.js';
 import { resolveRunOptions } from '../../../src/run/options.js';
 import { definitions } from '../../../src/settings/settings.js';
@@ -81,6 +82,26 @@ test('the commands that turn things on name the new node, and quote values', () 
       `PGDATABASE='my db' psql -h /run -p 1 -c 'ALTER SUBSCRIPTION feed SET (slot_name = '\\''s'\\''); ALTER SUBSCRIPTION feed ENABLE'`,
     ],
   );
+});
+
+test('backup setup turns on again what it has set up, and no pasted line reaches the old repository', () => {
+  const former = {
+    archive_mode: 'on',
+    archive_command: archiveCommand,
+    ...backupSettings,
+    'pg_keeper.restore_test_every': '1d',
+  };
+  const addresses = { conninfo: 'port=1', socketFolder: '/run', port: 1 };
+  const off = turnedOff(former, [], addresses, '/my data');
+  assert.deepEqual(
+    off.map(({ command }) => command),
+    [
+      `pgkeeper backup setup --repository "\${NEW_REPOSITORY:?}" -D '/my data' --restart`,
+      'pgkeeper set pg_keeper.restore_test_every=1d -d port=1',
+    ],
+  );
+  assert.match(off[0]?.advice ?? '', /gone for good, and needs --reuse-repository/);
+  assert.match(turnedOff(former, [], addresses)[0]?.command ?? '', /^pgkeeper set archive_mode=on/);
 });
 
 test('the files of a fenced node lose its state, and a linked file of the old node stays as it is', (t) => {

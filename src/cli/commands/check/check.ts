@@ -9,6 +9,7 @@ import { ownWorkerFindings } from '../../../cluster/diagnosis/prerequisites/agre
 import { conninfoFindings } from '../../../cluster/diagnosis/prerequisites/conninfos.js';
 import { roleFindings } from '../../../cluster/diagnosis/prerequisites/role.js';
 import { findingsOfServer } from '../../../cluster/diagnosis/prerequisites/server.js';
+import { sharedBuffersAdvice } from '../../../cluster/diagnosis/prerequisites/shared-buffers.js';
 import { workerGraceFindings } from '../../../cluster/diagnosis/prerequisites/worker-grace.js';
 import { writerFindings } from '../../../cluster/diagnosis/prerequisites/writers.js';
 import { verdictFindings } from '../../../cluster/diagnosis/subjects/failover.js';
@@ -111,6 +112,7 @@ async function examine(session: Session, settings: LoadedSettings): Promise<Repo
           ...(await fileFindings(name, dataDirectory)),
           ...gateLibraryFindings(name, dataDirectory),
           ...markerPathFindings(name, dataDirectory),
+          ...sharedBuffersAdvice(facts),
           ...(await restoreCopyFindings(name, dataDirectory)),
         ]),
     ...(await nextStartFindings(cluster, session.conninfo, here)),

@@ -1,0 +1,129 @@
+/** Decides whether this host may use the repository, and what its file gets. Pure. */
+import { refused } from '../../terminal/exit-codes.js';
+import type { HostConfig } from './config-file.js';
+import {
+  type Content,
+  defaultRetention,
+  formatConfig,
+  leadsTo,
+  originOf,
+  type Place,
+  parseConfig,
+  stanza,
+} from './config-text.js';
+import type { NodeFacts } from './nodes.js';
+import type { RepositoryState } from './pgbackrest.js';
+import { archives } from './settings.js';
+
+export const reuseFlag = '--reuse-repository';
+
+export interface Situation {
+  readonly place: Place;
+  readonly config: HostConfig;
+  readonly state: RepositoryState;
+  /** The retention that the repository has recorded. */
+  readonly recorded: readonly string[] | null;
+  /** The nodes that answer, the master first. Null if this host is no node. */
+  readonly nodes: readonly NodeFacts[] | null;
+}
+
+export interface FilePlan {
+  /** Null if the file stays. */
+  readonly text: string | null;
+  readonly retention: readonly string[];
+  readonly notes: readonly string[];
+}
+
+export const isSetUp = ({ config, dataDirectory }: NodeFacts, repository: string): boolean =>
+  leadsTo(config.text, repository, dataDirectory);
+
+export const isUsersConfig = ({ text, additions }: HostConfig): boolean =>
+  additions.length > 0 || originOf(text) === 'edited';
+
+/** The user's file is kept, and must lead to the same place. */
+export function refuseOtherConfig(config: HostConfig, { repository, dataDirectory }: Place): void {
+  if (!isUsersConfig(config) || leadsTo(config.text, repository, dataDirectory)) return;
+  const what =
+    config.additions.length === 0
+      ? `${config.path} has your own settings`
+      : `pgBackRest has your own settings in ${config.additions.join(', ')}`;
+  throw refused(`${what}, so this command does not write that file; nothing was changed`, [
+    `Put repo1-path=${repository} into [global] of ${config.path}, and pg1-path=${dataDirectory} into [${stanza}].`,
+    'Or move your settings away. Then run this command again.',
+  ]);
+}
+
+/** Refuses what would split an archive, or mix two clusters in one. */
+export function refuseWrongRepository(
+  { place: { repository }, state }: Situation,
+  nodes: readonly NodeFacts[],
+  systemIdentifier: string | null,
+  mayReuse: boolean,
+): void {
+  const archiving = nodes.filter(archives);
+  const master = archiving.find(({ isMaster }) => isMaster);
+  const masterText = master?.config.text ?? null;
+  const present = originOf(masterText) === 'unused' ? repository : parseConfig(masterText ?? '').repository;
+  if (present !== repository)
+    throw refused(`the cluster archives into ${present || 'another repository'}; nothing was changed`, [
+      'Give that repository. To move to another one, see "Change the repository" in docs/backups.md.',
+    ]);
+  if (state.systemIdentifier === null && archiving.some(({ hasArchived }) => hasArchived))
+    throw refused(`the cluster has archived WAL, but on this host ${repository} has no stanza ${stanza}`, [
+      'Mount the repository there. If it is lost, see "Change the repository" in docs/backups.md.',
+    ]);
+  if (state.systemIdentifier !== null && state.systemIdentifier !== systemIdentifier)
+    throw refused(
+      `the stanza ${stanza} in ${repository} has the system identifier ${state.systemIdentifier}, and this cluster has ${systemIdentifier}`,
+      [
+        'Give an empty directory. To restore those backups, use pgkeeper init --from-backup.',
+        `After a major upgrade of that cluster: pgbackrest --stanza=${stanza} stanza-upgrade`,
+      ],
+    );
+  if (state.isUsed && !mayReuse && !archiving.some((node) => isSetUp(node, repository)))
+    throw usedRepository(repository);
+}
+
+export function usedRepository(repository: string): Error {
+  return refused(`${repository} has WAL or backups, and this cluster does not archive there; nothing was changed`, [
+    'A test copy needs an empty directory of its own. It would spoil the restores of its origin, and expire its backups.',
+    `If the cluster that wrote them is gone for good, or has a stanza of another name, add ${reuseFlag}.`,
+  ]);
+}
+
+export function planFile(situation: Situation): FilePlan {
+  const { place, config, nodes } = situation;
+  const retention = isUsersConfig(config) ? parseConfig(config.text ?? '').retention : retentionOf(situation);
+  const notes = [
+    ...(retention.length > 0
+      ? []
+      : [`this host expires no backup, because it knows no retention; to set one, add ${defaultRetention.join(' and ')} to [global] of ${config.path}`]),
+    ...(nodes ?? []).flatMap((node) => otherRetentionNote(node, place, retention)),
+  ];
+  if (isUsersConfig(config))
+    return { text: null, retention, notes: [`${config.path} has your own settings, and is kept`, ...notes] };
+  const isProvisional = nodes === null && finalContent(config.text) === null;
+  const text = formatConfig({ ...place, retention, isProvisional });
+  return { text: text === config.text ? null : text, retention, notes };
+}
+
+function finalContent(text: string | null): Content | null {
+  const content = originOf(text) === 'unused' ? null : parseConfig(text ?? '');
+  return content?.isProvisional === false ? content : null;
+}
+
+/** The master expires backups by its own file, so a shorter retention on one host would remove them for all. */
+function retentionOf({ place, config, state, recorded, nodes }: Situation): readonly string[] {
+  const ofNodes = (nodes ?? []).filter((node) => isSetUp(node, place.repository)).map((node) => node.config);
+  const [existing] = [config, ...ofNodes].flatMap(({ text }) => finalContent(text) ?? []);
+  if (existing !== undefined) return existing.retention;
+  return state.isUsed && state.systemIdentifier !== null ? (recorded ?? []) : defaultRetention;
+}
+
+function otherRetentionNote(node: NodeFacts, place: Place, retention: readonly string[]): readonly string[] {
+  const theirs = isSetUp(node, place.repository) ? finalContent(node.config.text)?.retention : undefined;
+  if (theirs === undefined || theirs.toSorted().join() === retention.toSorted().join()) return [];
+  return [
+    `${node.name} has another retention (${theirs.join(', ') || 'none'}); whichever node is master expires backups by its own`,
+  ];
+}

@@ -1,0 +1,158 @@
+/** The steps of `backup setup`. Each records its change, and how to undo it if a later check fails. */
+import { join } from 'node:path';
+import { actingAs, withRightsOf } from '../../process/change-user.js';
+import { removeEntry, replaceFile, rewriteFile } from '../../process/files/durable.js';
+import { printStderr } from '../../terminal/output.js';
+import { maskedMessageOf } from '../../text/error-text.js';
+import type { SettingValues } from '../host/options.js';
+import type { Step } from '../host/plan.js';
+import type { ClusterChanges } from './cluster-changes.js';
+import { stanza } from './config-text.js';
+import { refuseOtherFolders } from './nodes.js';
+import type { ClusterPlan, PreparedSetup } from './preparation.js';
+
+/** An element of `changes` in the JSON. */
+export type Change =
+  | { readonly kind: 'owner' | 'file'; readonly path: string }
+  | { readonly kind: 'stanza'; readonly name: string }
+  | { readonly kind: 'setting'; readonly name: string; readonly value: string }
+  | { readonly kind: 'restart'; readonly node: string };
+
+export interface SetupStep extends Step {
+  /** Made when the step has run. */
+  readonly changes: readonly Change[];
+}
+
+type Undo = () => unknown;
+
+/** Runs `work`. If it fails, `undos` run in reverse order. */
+async function orRollBack(undos: readonly Undo[], what: string, work: Undo): Promise<void> {
+  try {
+    await work();
+  } catch (error) {
+    if (undos.length === 0) throw error;
+    printStderr(`rolling back ${what}`);
+    try {
+      for (const undo of undos.toReversed()) await undo();
+    } catch (cause) {
+      printStderr(`warning: the rollback has failed: ${maskedMessageOf(cause)}`);
+    }
+    throw error;
+  }
+}
+
+export function hostSteps(ready: PreparedSetup): readonly SetupStep[] {
+  const { host, folder, config, file, sharing, tool } = ready;
+  const undos: Undo[] = [];
+  const step = (text: string, changes: readonly Change[], work: Undo): SetupStep => ({
+    text,
+    changes,
+    run: () => orRollBack(undos, 'the changes on this host', work),
+  });
+  const steps: SetupStep[] = [];
+  if (folder.needsOwner)
+    steps.push(
+      step(`give the empty ${folder.path} to ${host.owner.name}`, [{ kind: 'owner', path: folder.path }], () =>
+        undos.push(folder.handOver()),
+      ),
+    );
+  if (sharing.length > 0)
+    steps.push(
+      step(`prove that ${folder.path} is one directory for ${sharing.map(({ name }) => name).join(', ')}`, [], () =>
+        folder.withProbe((name) =>
+          actingAs(host.owner, () => refuseOtherFolders(sharing, join(folder.path, name), name)),
+        ),
+      ),
+    );
+  if (file.text !== null)
+    steps.push(
+      step(
+        `write ${config.path}, with ${file.retention.join(', ') || 'no retention'}`,
+        [{ kind: 'file', path: config.path }],
+        () => {
+          writeConfig(ready, file.text);
+          undos.push(() => writeConfig(ready, config.text));
+        },
+      ),
+    );
+  steps.push(
+    step('check that pgBackRest finds the repository', [], () =>
+      folder.withProbe(async (name) => {
+        if (!(await tool.has(name))) throw new Error(`pgBackRest uses another repository than ${folder.path}`);
+      }),
+    ),
+  );
+  return steps;
+}
+
+/** Null removes the file. A new one holds no secret, and the server's user must read it. */
+function writeConfig({ config, host }: PreparedSetup, text: string | null): void {
+  const write = (): void => {
+    if (text === null) removeEntry(config.path);
+    else if (config.text === null) replaceFile(config.path, text, { mode: 0o644 });
+    else rewriteFile(config.path, text);
+  };
+  if (config.isChosen) withRightsOf(host.owner, write);
+  else write();
+}
+
+export function clusterSteps(
+  { tool, folder, file, state }: PreparedSetup,
+  { archiving, backups, toRestart }: ClusterPlan,
+  cluster: ClusterChanges,
+  onSegment: (name: string) => void,
+): readonly SetupStep[] {
+  const steps: SetupStep[] = [];
+  // A failing archive would fill the master's disk. A failed restart is not undone: the next run continues it.
+  const undos: Undo[] = [];
+  const archiveStep = (work: Undo) => (): Promise<void> => orRollBack(undos, 'the archive settings', work);
+  if (state.systemIdentifier === null)
+    steps.push({
+      text: `create the stanza ${stanza}`,
+      changes: [{ kind: 'stanza', name: stanza }],
+      run: () => tool.createStanza(),
+    });
+  if (folder.readRetention()?.join() !== file.retention.join())
+    steps.push({
+      text: 'record the retention in the repository',
+      changes: [{ kind: 'file', path: folder.retentionPath }],
+      run: () => folder.recordRetention(file.retention),
+    });
+  if (Object.keys(archiving).length > 0)
+    steps.push(
+      settingStep(
+        archiving,
+        archiveStep(async () => {
+          const before = await cluster.storedValues(Object.keys(archiving));
+          undos.push(() => cluster.set(before));
+          await cluster.set(archiving);
+        }),
+      ),
+    );
+  if (toRestart.length > 0)
+    steps.push({
+      text: `restart ${toRestart.join(', ')}${toRestart.length > 1 ? ', one at a time' : ''}, for archive_mode`,
+      changes: toRestart.map((node) => ({ kind: 'restart', node })),
+      run: async () => {
+        const restarted = await cluster.restartPending();
+        const left = toRestart.filter((name) => !restarted.includes(name));
+        if (left.length > 0) throw new Error(`archive_mode is not in force on ${left.join(', ')}`);
+        if ('archive_mode' in archiving) undos.unshift(() => cluster.restartPending());
+      },
+    });
+  steps.push({
+    text: 'verify that a WAL segment reaches the repository',
+    changes: [],
+    run: archiveStep(async () => onSegment(await cluster.verifyArchive(tool))),
+  });
+  if (Object.keys(backups).length > 0) steps.push(settingStep(backups, () => cluster.set(backups)));
+  return steps;
+}
+
+function settingStep(values: SettingValues, run: Step['run']): SetupStep {
+  return {
+    text: `set ${Object.keys(values).join(', ')} on every node`,
+    changes: Object.entries(values).map(([name, value]) => ({ kind: 'setting', name, value })),
+    run,
+  };
+}
