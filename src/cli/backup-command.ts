@@ -23,7 +23,11 @@ export function addBackup(program: Command, finish: Finish): void {
     .option('--dry-run', 'setup: only check, and show the plan')
     .option('--full', 'now: take a full backup (default: an incremental one)')
     .option('--no-wait', 'now: only request the backup')
-    .option('--timeout <duration>', 'how long to wait for the backup to start, or for a step of setup', '2min')
+    .option(
+      '--timeout <duration>',
+      'how long to wait for the backup to start, or for a step of setup',
+      '2min',
+    )
     .option('-D, --data-directory <dir>', "setup, list: the node's data directory (default: detected)")
     .option('--json', 'print JSON')
     .action(async (step, options) => {
@@ -36,7 +40,8 @@ export function addBackup(program: Command, finish: Finish): void {
 
 function refuseOptions(command: Command, step: string, names: readonly string[]): void {
   const given = command.options.find(
-    (one) => names.includes(one.attributeName()) && command.getOptionValueSource(one.attributeName()) === 'cli',
+    (one) =>
+      names.includes(one.attributeName()) && command.getOptionValueSource(one.attributeName()) === 'cli',
   );
   if (given !== undefined) throw wrongUsage(`backup ${step} takes no ${given.long}`);
 }

@@ -18,7 +18,8 @@ const packages: readonly (readonly [extension: RegExp, debian: string, rpm: stri
 /** Null if the package is not known, or if the programs in `binDirectory` come from none. */
 export function extensionInstallLine(extension: string, binDirectory: string): string | null {
   const [, debian, rpm] = packages.find(([pattern]) => pattern.test(extension)) ?? [];
-  const [, ofDebian, ofRpm] = /^\/usr\/(?:lib\/postgresql\/(\d+)|pgsql-(\d+))\/bin\/?$/.exec(binDirectory) ?? [];
+  const [, ofDebian, ofRpm] =
+    /^\/usr\/(?:lib\/postgresql\/(\d+)|pgsql-(\d+))\/bin\/?$/.exec(binDirectory) ?? [];
   if (debian && ofDebian) return `apt install ${debian.replace('#', ofDebian)}`;
   return rpm && ofRpm ? `dnf install ${rpm.replace('#', ofRpm)}` : null;
 }

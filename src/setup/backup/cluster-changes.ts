@@ -49,7 +49,9 @@ export class ClusterChanges {
   /** The change that brings back the stored values of these settings. */
   async storedValues(names: readonly string[]): Promise<Changes> {
     const { rows } = await this.#onMaster(({ client }) => readStoredSettings(client));
-    return Object.fromEntries(names.map((name) => [name, rows.find((row) => row.name === name)?.value ?? null]));
+    return Object.fromEntries(
+      names.map((name) => [name, rows.find((row) => row.name === name)?.value ?? null]),
+    );
   }
 
   /** Fails unless every node has the values in its files. */
@@ -85,7 +87,9 @@ export class ClusterChanges {
   async restartPending(): Promise<readonly string[]> {
     let plan = await this.#planRestart(true, false);
     if (plan.losesData) {
-      printStderr(`a switchover would lose data, such as unlogged tables, so ${plan.master} restarts in place`);
+      printStderr(
+        `a switchover would lose data, such as unlogged tables, so ${plan.master} restarts in place`,
+      );
       plan.nodes.end();
       plan = await this.#planRestart(true, true);
     }
@@ -115,9 +119,10 @@ export class ClusterChanges {
     let progress = await read('');
     // Without a new record, there would be nothing to switch.
     await queryRows(client, "select pg_create_restore_point('pgkeeper backup setup')");
-    const [{ segment }] = (await queryRows(client, 'select pg_walfile_name(pg_switch_wal() - 1) as segment')) as [
-      { segment: string },
-    ];
+    const [{ segment }] = (await queryRows(
+      client,
+      'select pg_walfile_name(pg_switch_wal() - 1) as segment',
+    )) as [{ segment: string }];
     const fails = (now: Archiver): boolean => now.failed >= progress.failed + archiverTries;
     const last = await readUntil(
       { everyMs: 250, timeoutMs: this.#timeoutMs, progress: () => String(progress.archived) },

@@ -85,10 +85,13 @@ export function refuseWrongRepository(
 }
 
 export function usedRepository(repository: string): Error {
-  return refused(`${repository} has WAL or backups, and this cluster does not archive there; nothing was changed`, [
-    'A test copy needs an empty directory of its own. It would spoil the restores of its origin, and expire its backups.',
-    `If the cluster that wrote them is gone for good, or has a stanza of another name, add ${reuseFlag}.`,
-  ]);
+  return refused(
+    `${repository} has WAL or backups, and this cluster does not archive there; nothing was changed`,
+    [
+      'A test copy needs an empty directory of its own. It would spoil the restores of its origin, and expire its backups.',
+      `If the cluster that wrote them is gone for good, or has a stanza of another name, add ${reuseFlag}.`,
+    ],
+  );
 }
 
 export function planFile(situation: Situation): FilePlan {
@@ -97,7 +100,9 @@ export function planFile(situation: Situation): FilePlan {
   const notes = [
     ...(retention.length > 0
       ? []
-      : [`this host expires no backup, because it knows no retention; to set one, add ${defaultRetention.join(' and ')} to [global] of ${config.path}`]),
+      : [
+          `this host expires no backup, because it knows no retention; to set one, add ${defaultRetention.join(' and ')} to [global] of ${config.path}`,
+        ]),
     ...(nodes ?? []).flatMap((node) => otherRetentionNote(node, place, retention)),
   ];
   if (isUsersConfig(config))

@@ -24,7 +24,9 @@ export function parseRepository(given: string | undefined): string {
     ]);
   const path = resolve(given);
   if (/\p{Cc}|\s$/u.test(path))
-    throw wrongUsage("--repository: pgBackRest's file cannot hold a control character, or a space at the end");
+    throw wrongUsage(
+      "--repository: pgBackRest's file cannot hold a control character, or a space at the end",
+    );
   return path;
 }
 

@@ -41,7 +41,8 @@ const nodeNameOf = (directory: DataDirectory | null): string | null =>
 export function findLocalHost(given: string | undefined): LocalHost {
   const path = resolve(given ?? dataPathsInEnvironment()[0] ?? onlyServer());
   const dataDirectory = resolveDataPath(path);
-  if (/\p{Cc}/u.test(dataDirectory)) throw wrongUsage("-D: pgBackRest's file cannot hold a control character");
+  if (/\p{Cc}/u.test(dataDirectory))
+    throw wrongUsage("-D: pgBackRest's file cannot hold a control character");
   if (localPlatform(dataDirectory) === 'run')
     throw refused('this command is for hosts, and this node runs under pgkeeper run', [
       'See docs/containers.md, or docs/kubernetes.md.',
@@ -62,12 +63,17 @@ function onlyServer(): string {
   const [only, ...others] = nodes.length > 0 ? nodes : all;
   if (only !== undefined && others.length === 0) return only;
   throw wrongUsage(
-    only === undefined ? 'no server was found on this host' : `this host has several servers: ${all.join(', ')}`,
+    only === undefined
+      ? 'no server was found on this host'
+      : `this host has several servers: ${all.join(', ')}`,
     ['Give the directory with -D, as for init and join.'],
   );
 }
 
-export function placeOf({ dataDirectory, directory }: Pick<LocalHost, 'dataDirectory' | 'directory'>, repository: string): Place {
+export function placeOf(
+  { dataDirectory, directory }: Pick<LocalHost, 'dataDirectory' | 'directory'>,
+  repository: string,
+): Place {
   const local = directory === null ? '' : localConninfo(directory);
   const [host = '', port = defaultPort] = [keywordOf(local, 'host'), keywordOf(local, 'port')];
   return {

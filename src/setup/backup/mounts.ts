@@ -6,7 +6,9 @@ function pointsIn(table: string, column: number): readonly string[] {
     .split('\n')
     .filter((line) => !/^\s*#/.test(line))
     .map((line) => line.trim().split(/\s+/)[column] ?? '')
-    .map((point) => point.replace(/\\([0-7]{3})/g, (_, code: string) => String.fromCharCode(Number(`0o${code}`))))
+    .map((point) =>
+      point.replace(/\\([0-7]{3})/g, (_, code: string) => String.fromCharCode(Number(`0o${code}`))),
+    )
     .map((point) => point.replace(/\/+$/, ''))
     .filter((point) => point.startsWith('/'));
 }

@@ -57,7 +57,9 @@ export async function surveyNodes({ client }: Session, ownName: string): Promise
   for (const { startedAt, ...node } of registered) {
     const isOwn = node.name === ownName;
     try {
-      nodes.push(await withSession(node.conninfo, (there) => ask(there.client, node, isOwn ? startedAt : null)));
+      nodes.push(
+        await withSession(node.conninfo, (there) => ask(there.client, node, isOwn ? startedAt : null)),
+      );
     } catch (error) {
       if (isOwn || (error instanceof CommandFailure && !(error instanceof ConnectionFailure))) throw error;
       silent.push({ name: node.name, why: maskedMessageOf(error) });

@@ -50,7 +50,9 @@ export function parseInfo(output: string): RepositoryState {
   return {
     systemIdentifier: present?.['system-id'] ?? null,
     archive: present === undefined ? null : `archive/${stanza}/${present.version}-${present.id}`,
-    isUsed: stanzas.some(({ archive, backup }) => backup.length > 0 || archive.some(({ max }) => max !== null)),
+    isUsed: stanzas.some(
+      ({ archive, backup }) => backup.length > 0 || archive.some(({ max }) => max !== null),
+    ),
   };
 }
 

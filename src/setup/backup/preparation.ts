@@ -18,7 +18,14 @@ import {
   usedRepository,
 } from './decision.js';
 import { parseRepository, RepositoryFolder } from './folder.js';
-import { asWorker, findLocalHost, type LocalHost, placeOf, refuseMissingLogin, refuseOtherNodesFile } from './local-host.js';
+import {
+  asWorker,
+  findLocalHost,
+  type LocalHost,
+  placeOf,
+  refuseMissingLogin,
+  refuseOtherNodesFile,
+} from './local-host.js';
 import { type NodeFacts, type Survey, surveyNodes } from './nodes.js';
 import { emptyRepository, PgBackRest, type RepositoryState } from './pgbackrest.js';
 import { archives, planSettings, refuseOtherArchiver, type SettingsPlan } from './settings.js';
@@ -81,14 +88,20 @@ export async function prepareSetup(options: SetupOptions): Promise<PreparedSetup
   const mayReuse = options.reuseRepository === true;
   if (nodes !== null)
     refuseWrongRepository(situation, nodes, readIdentity(dataDirectory).systemIdentifier, mayReuse);
-  else if (state.isUsed && !mayReuse && !leadsTo(config.text, repository, dataDirectory) && wouldArchive(host))
+  else if (
+    state.isUsed &&
+    !mayReuse &&
+    !leadsTo(config.text, repository, dataDirectory) &&
+    wouldArchive(host)
+  )
     throw usedRepository(repository);
   const file = planFile(situation);
   if (file.text !== null && (config.isChosen || !isRoot()) && !mayWrite(owner, dirname(config.path)))
     throw refused(`the user ${owner.name} may not write ${config.path}`, [
       config.isChosen ? `Correct ${configVariable} in the server's file "environment".` : 'Run this as root.',
     ]);
-  if (nodes !== null && directory !== null && !isUsersConfig(config)) await refuseMissingLogin(host, directory);
+  if (nodes !== null && directory !== null && !isUsersConfig(config))
+    await refuseMissingLogin(host, directory);
 
   const sharing = (nodes ?? []).filter((node) => node.name === host.nodeName || isSetUp(node, repository));
   const silent = survey?.silent ?? [];

@@ -27,7 +27,8 @@ export async function runBackupSetup(options: SetupOptions): Promise<ExitCode> {
   }
   if (options.json === true) printJson(jsonOf(ready, options, outcome));
   if (options.dryRun === true) {
-    if (ready.waitingFor.length > 0) printStderr(`note: the other hosts to set up: ${ready.waitingFor.join(', ')}`);
+    if (ready.waitingFor.length > 0)
+      printStderr(`note: the other hosts to set up: ${ready.waitingFor.join(', ')}`);
     printStderr(dryRunEnd);
   } else (options.json === true ? printStderr : print)(resultText(ready, options, outcome));
   return exitCodes.done;
@@ -51,9 +52,10 @@ async function carryOut(ready: PreparedSetup, options: SetupOptions, outcome: Ou
   outcome.steps.push(...steps);
   if (options.dryRun === true) return;
   if (asks && !(await askYesNo('Restart the servers now? Their sessions will end, and the master may move.')))
-    throw refused(`${toRestart.join(', ')} must be restarted, for archive_mode; archiving was not turned on`, [
-      'Run this again with --restart, at a time when the sessions of clients may end.',
-    ]);
+    throw refused(
+      `${toRestart.join(', ')} must be restarted, for archive_mode; archiving was not turned on`,
+      ['Run this again with --restart, at a time when the sessions of clients may end.'],
+    );
   await runSteps(steps);
 }
 
@@ -65,8 +67,13 @@ function resultText(ready: PreparedSetup, options: SetupOptions, { segment }: Ou
     return state.isUsed
       ? `This host is no node, but can use ${folder.path}. pgkeeper join and init --from-backup say what is left to do.`
       : `${folder.path} has no backup. If it should, check the mount. Otherwise run this command again once this host is a node.`;
-  const flags = [options.reuseRepository === true ? ` ${reuseFlag}` : '', options.restart === true ? ' --restart' : ''];
-  const status = sharing.some(archives) ? 'This host is set up' : 'This host is set up, but archiving is still off';
+  const flags = [
+    options.reuseRepository === true ? ` ${reuseFlag}` : '',
+    options.restart === true ? ' --restart' : '',
+  ];
+  const status = sharing.some(archives)
+    ? 'This host is set up'
+    : 'This host is set up, but archiving is still off';
   return `${status}. Still to run on ${waitingFor.join(', ')}: ${setupLine(folder.path)}${flags.join('')}`;
 }
 

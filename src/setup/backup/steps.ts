@@ -52,16 +52,21 @@ export function hostSteps(ready: PreparedSetup): readonly SetupStep[] {
   const steps: SetupStep[] = [];
   if (folder.needsOwner)
     steps.push(
-      step(`give the empty ${folder.path} to ${host.owner.name}`, [{ kind: 'owner', path: folder.path }], () =>
-        undos.push(folder.handOver()),
+      step(
+        `give the empty ${folder.path} to ${host.owner.name}`,
+        [{ kind: 'owner', path: folder.path }],
+        () => undos.push(folder.handOver()),
       ),
     );
   if (sharing.length > 0)
     steps.push(
-      step(`prove that ${folder.path} is one directory for ${sharing.map(({ name }) => name).join(', ')}`, [], () =>
-        folder.withProbe((name) =>
-          actingAs(host.owner, () => refuseOtherFolders(sharing, join(folder.path, name), name)),
-        ),
+      step(
+        `prove that ${folder.path} is one directory for ${sharing.map(({ name }) => name).join(', ')}`,
+        [],
+        () =>
+          folder.withProbe((name) =>
+            actingAs(host.owner, () => refuseOtherFolders(sharing, join(folder.path, name), name)),
+          ),
       ),
     );
   if (file.text !== null)
@@ -78,7 +83,8 @@ export function hostSteps(ready: PreparedSetup): readonly SetupStep[] {
   steps.push(
     step('check that pgBackRest finds the repository', [], () =>
       folder.withProbe(async (name) => {
-        if (!(await tool.has(name))) throw new Error(`pgBackRest uses another repository than ${folder.path}`);
+        if (!(await tool.has(name)))
+          throw new Error(`pgBackRest uses another repository than ${folder.path}`);
       }),
     ),
   );

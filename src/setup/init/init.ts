@@ -145,8 +145,13 @@ function serverSteps(ready: PreparedInit, options: InitOptions): readonly Step[]
   return [
     ...steps,
     ...installSteps(server),
-    configurationStep(server, { owner: login.owner, settings, runs: isRunning(dataDirectory), restartFor,
- whileStopped: restartFor.includes(checksumsSetting) ? () => enableChecksums(server) : undefined }),
+    configurationStep(server, {
+      owner: login.owner,
+      settings,
+      runs: isRunning(dataDirectory),
+      restartFor,
+      whileStopped: restartFor.includes(checksumsSetting) ? () => enableChecksums(server) : undefined,
+    }),
   ];
 }
 

@@ -73,7 +73,9 @@ async function missingExtensions(ready: PreparedJoin): Promise<readonly Missing[
   const used = [...new Set(databases.flatMap(({ extensions }) => extensions))];
   const sql = `select name from unnest($1::text[]) name
     where name not in (select a.name::text from pg_available_extensions a) order by 1`;
-  const rows = await withSession(ownLogin(ready), ({ client }) => queryRows<{ name: string }>(client, sql, [used]));
+  const rows = await withSession(ownLogin(ready), ({ client }) =>
+    queryRows<{ name: string }>(client, sql, [used]),
+  );
   return rows.map(({ name }) => ({
     kind: 'extension',
     text: `the files of the extension ${name}, which is in use`,
@@ -94,7 +96,8 @@ async function missingPool({ source, replica }: PreparedJoin): Promise<readonly 
 
 async function missingBackups(ready: PreparedJoin): Promise<readonly Missing[]> {
   const { source, server, configFile, owner, replica } = ready;
-  if (replica !== null || !archives({ settings: lastValues(source.settings) }) || hasOwnSetup(ready)) return [];
+  if (replica !== null || !archives({ settings: lastValues(source.settings) }) || hasOwnSetup(ready))
+    return [];
   const { text } = readHostConfig(configFile, owner);
   const own = originOf(text) === 'unused' ? null : parseConfig(text ?? '');
   // The role may lack the right to read the master's file. The line then has a placeholder.

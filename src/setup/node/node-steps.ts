@@ -41,7 +41,10 @@ export function configurationStep(
   { owner, settings, runs, restartFor, whileStopped }: NewConfiguration,
 ): Step {
   if (restartFor.length > 0)
-    return { text: `restart the server, for ${restartFor.join(', ')}`, run: () => restartServer(server, whileStopped) };
+    return {
+      text: `restart the server, for ${restartFor.join(', ')}`,
+      run: () => restartServer(server, whileStopped),
+    };
   if (runs) return { text: 'reload the server', run: () => reloadBySignal(server.dataDirectory) };
   const run = (): Promise<void> => {
     makeSocketFolder(owner, settings);

@@ -7,16 +7,17 @@ import { spawnSync } from 'node:child_process';
 import {
   appendFileSync,
   chownSync,
+  cpSync,
   mkdirSync,
   readdirSync,
   readFileSync,
-  renameSync,
   rmSync,
   statSync,
   writeFileSync,
 } from 'node:fs';
+import { totalmem } from 'node:os';
 import { join } from 'node:path';
-import { after, describe } from 'node:test';
+import { after, describe, test } from 'node:test';
 import { since } from '../../../src/core/formats/postgres-versions.js';
 import { runProgram } from '../../../src/process/run-command.js';
 import { environmentBeside } from '../../../src/process/start-configuration.js';
@@ -39,8 +40,16 @@ describe('backup setup', { concurrency: false, skip: whyNoPgBackRest() }, () => 
   const etc = (host: SetupHost): string => `${host.data}-etc`;
   const fileOf = (host: SetupHost): string => join(etc(host), 'pgbackrest.conf');
   const textOf = (host: SetupHost): string => readFileSync(fileOf(host), 'utf8');
-  const argsOf = (host: SetupHost): string[] => ['backup', 'setup', '--repository', repository, '-D', etc(host)];
-  const setUp = (host: SetupHost, ...more: string[]): Promise<Outcome> => host.run([...argsOf(host), ...more]);
+  const argsOf = (host: SetupHost): string[] => [
+    'backup',
+    'setup',
+    '--repository',
+    repository,
+    '-D',
+    etc(host),
+  ];
+  const setUp = (host: SetupHost, ...more: string[]): Promise<Outcome> =>
+    host.run([...argsOf(host), ...more]);
   const reportOf = async (outcome: Promise<Outcome>) => JSON.parse((await succeeds(outcome)).out);
   const show = async (host: SetupHost, name: string) => (await host.query(`show ${name}`))[0][name];
   let master = n1;
@@ -85,6 +94,14 @@ describe('backup setup', { concurrency: false, skip: whyNoPgBackRest() }, () => 
     write(join(etc(host), 'environment'), lines.join(''));
   }
 
+  /** Runs the program in a mount namespace of its own, where `source` stands in for `target`. */
+  async function withMount(source: string, target: string, args: readonly string[]): Promise<Outcome> {
+    const script = 'mount --bind "$1" "$2" && shift 2 && exec "$@"';
+    const all = ['-m', 'sh', '-c', script, 'sh', source, target, process.execPath, program, ...args];
+    const { status, stdout, stderr } = spawnSync('unshare', all, { env: environment(), encoding: 'utf8' });
+    return { code: status, out: stdout, err: stderr };
+  }
+
   const startWorker = (host: SetupHost): void =>
     host.startWorker(program, environmentBeside(join(etc(host), 'postgresql.conf')));
 
@@ -96,7 +113,35 @@ describe('backup setup', { concurrency: false, skip: whyNoPgBackRest() }, () => 
   }
 
   const untilRestartable = (): Promise<unknown> =>
-    until('a restart is possible', async () => (await cluster.run(master, 'restart', '--dry-run')).code === 0, 90_000, 1000);
+    until(
+      'a restart is possible',
+      async () => (await cluster.run(master, 'restart', '--dry-run')).code === 0,
+      90_000,
+      1000,
+    );
+
+  test("without -D, it finds Debian's server, and the file that pgBackRest reads", {
+    skip: !isRoot,
+  }, async () => {
+    const [fake, mount] = [join(folder, 'etc'), freshFolder(folder, 'mount')];
+    mkdirSync(join(fake, 'postgresql/17/main'), { recursive: true });
+    for (const name of ['passwd', 'group', 'ld.so.cache']) cpSync(`/etc/${name}`, join(fake, name));
+    writeFileSync(join(fake, 'postgresql/17/main/postgresql.conf'), `data_directory = '${folder}/main'\n`);
+    const [packaged, preferred] = [join(fake, 'pgbackrest.conf'), join(fake, 'pgbackrest/pgbackrest.conf')];
+    write(packaged, packageFile);
+    const run = (): Promise<Outcome> => withMount(fake, '/etc', ['backup', 'setup', '--repository', mount]);
+    writeFileSync(join(fake, 'fstab'), `nas:/backups ${mount} nfs defaults\n`);
+    await fails(run(), 4, /nothing is mounted on/);
+    rmSync(join(fake, 'fstab'));
+    await succeeds(run());
+    const written = readFileSync(packaged, 'utf8');
+    assert.ok(written.endsWith(`[main]\npg1-path=${folder}/main\n`), written);
+    assert.equal(statSync(packaged).uid, uid);
+    mkdirSync(join(fake, 'pgbackrest'));
+    writeFileSync(preferred, '');
+    await succeeds(run());
+    assert.equal(readFileSync(preferred, 'utf8'), written);
+  });
 
   cluster.step('init turns checksums on in an unused server, and in no other', async () => {
     for (const host of cluster.hosts) await install(host);
@@ -119,6 +164,12 @@ describe('backup setup', { concurrency: false, skip: whyNoPgBackRest() }, () => 
   cluster.step('the first hosts get the file, and name the others', async () => {
     await fails(setUp(n1), 4, /is not a directory/);
     mkdirSync(repository);
+    const variables = join(etc(n1), 'environment');
+    const usual = readFileSync(variables, 'utf8');
+    // Only the last check reads that option.
+    write(variables, `${usual}PGBACKREST_SORT = 'wrong'\n`);
+    await fails(setUp(n1), 1, /rolling back the changes on this host.*'wrong' is not allowed/s);
+    write(variables, usual);
     const planned = await reportOf(setUp(n1, '--dry-run', '--json'));
     assert.deepEqual([textOf(n1), statSync(repository).uid], [packageFile, process.getuid?.()]);
     const report = await reportOf(setUp(n1, '--restart', '--json'));
@@ -132,12 +183,16 @@ describe('backup setup', { concurrency: false, skip: whyNoPgBackRest() }, () => 
     await fails(setUp(n2), 4, /has your own settings.*repo1-path=/s);
     write(fileOf(n2), packageFile);
     if (isRoot) {
-      const script = 'mount --bind "$1" "$2" && shift 2 && exec "$@"';
       const local = freshFolder(folder, 'local');
-      const args = ['-m', 'sh', '-c', script, 'sh', local, repository, process.execPath, program, ...argsOf(n2)];
-      const { status, stderr } = spawnSync('unshare', args, { env: environment(), encoding: 'utf8' });
-      assert.match(stderr, /do not share the repository: n1 does not see/);
-      assert.deepEqual([status, textOf(n2), readdirSync(local)], [4, packageFile, []]);
+      await fails(
+        withMount(local, repository, argsOf(n2)),
+        4,
+        /do not share the repository: n1 does not see/,
+      );
+      assert.deepEqual([textOf(n2), readdirSync(local)], [packageFile, []]);
+      mkdirSync(join(etc(n2), 'lock'));
+      await fails(setUp(n2), 4, /may not write to .*, where pgBackRest keeps its locks/);
+      rmSync(join(etc(n2), 'lock'), { recursive: true });
     }
     assert.match((await succeeds(setUp(n2))).out, /archiving is still off\. Still to run on n3: /);
   });
@@ -150,7 +205,11 @@ describe('backup setup', { concurrency: false, skip: whyNoPgBackRest() }, () => 
     // Only archive-push reads that section. With priority 0, n3 does not become the master.
     for (const host of [n1, n2]) appendFileSync(fileOf(host), '[global:archive-push]\ncompress-type=wrong\n');
     await succeeds(cluster.run(n1, 'priority', 'n3', '0'));
-    const err = await fails(setUp(n3, '--restart'), 1, /rolling back the archive settings.*archive_command fails/s);
+    const err = await fails(
+      setUp(n3, '--restart'),
+      1,
+      /rolling back the archive settings.*archive_command fails/s,
+    );
     assert.doesNotMatch(err, /the rollback has failed/);
     for (const host of cluster.hosts) assert.equal(await show(host, 'archive_mode'), 'off');
     for (const [i, host] of [n1, n2].entries()) write(fileOf(host), good[i] ?? '');
@@ -174,16 +233,28 @@ describe('backup setup', { concurrency: false, skip: whyNoPgBackRest() }, () => 
   cluster.step("a replaced host joins, is told what it lacks, and gets the others' retention", async () => {
     // As the guide of 0.7.0 has them.
     for (const host of [n1, n2])
-      write(fileOf(host), textOf(host).replace(/^#.*\n/, '').replace(/(repo1-retention.*\n)+/, 'repo1-retention-full=2\n'));
+      write(
+        fileOf(host),
+        textOf(host)
+          .replace(/^#.*\n/, '')
+          .replace(/(repo1-retention.*\n)+/, 'repo1-retention-full=2\n'),
+      );
     await n3.switchOff();
-    rmSync(n3.data, { recursive: true });
+    for (const path of [n3.data, etc(n3)]) rmSync(path, { recursive: true });
     await install(n3);
     await until('n3 has gone', async () => (await master.query('table pg_stat_replication')).length === 1);
-    await succeeds(cluster.run(master, 'set', 'pg_keeper.pgbouncer=host=127.0.0.1 port=1 user=pgkeeper_pool'));
-    await master.query("create extension tcn; update pg_extension set extname = 'vector' where extname = 'tcn'");
+    await succeeds(
+      cluster.run(master, 'set', 'pg_keeper.pgbouncer=host=127.0.0.1 port=1 user=pgkeeper_pool'),
+    );
+    await master.query(
+      "create extension tcn; update pg_extension set extname = 'vector' where extname = 'tcn'",
+    );
     const { err } = await joinMaster(n3);
     assert.doesNotMatch(err, /with clone_command/);
-    assert.match(err, /still lacks:\n.*extension vector.*proxy-config --pooler --install\n.*\n +pgkeeper backup setup --repository '.*backups'\n/s);
+    assert.match(
+      err,
+      /still lacks:\n.*extension vector.*proxy-config --pooler --install\n.*\n +pgkeeper backup setup --repository '.*backups'\n/s,
+    );
     await master.query('drop extension vector');
     await cluster.untilWhole();
     const { state, retention } = await reportOf(setUp(n3, '--json'));
@@ -194,20 +265,24 @@ describe('backup setup', { concurrency: false, skip: whyNoPgBackRest() }, () => 
 
   cluster.step('after the loss of all hosts, the old repository needs the flag', async () => {
     for (const host of cluster.hosts) await host.switchOff();
-    for (const host of cluster.hosts) renameSync(host.data, `${host.data}-lost`);
     await install(restored);
     assert.equal((await reportOf(setUp(restored, '--json'))).state, 'no-node');
     const place = ['-D', etc(restored), '--host', '127.0.0.1', '--passfile', join(folder, 'new-pgpass')];
-    const { err } = await succeeds(restored.setUp('init', ...place, '--from-backup', cloneCommand));
+    const { err } = await succeeds(
+      restored.setUp('init', ...place, '--set', 'shared_buffers=128MB', '--from-backup', cloneCommand),
+    );
     assert.match(err, /pgkeeper backup setup --repository "\$\{NEW_REPOSITORY:\?\}" -D /);
     assert.deepEqual(await restored.query('table orders'), [{ id: 1 }]);
     startWorker(restored);
     await fails(setUp(restored, '--restart'), 4, /has WAL or backups.*--reuse-repository/s);
     const login = `host=127.0.0.1 port=${cluster.portOf(restored)} dbname=postgres user=pgkeeper passfile=${place.at(-1)}`;
-    const isReady = async (): Promise<boolean> => (await restored.run(['restart', '--dry-run', '-d', login])).code === 0;
+    const isReady = async (): Promise<boolean> =>
+      (await restored.run(['restart', '--dry-run', '-d', login])).code === 0;
     await until('r1 is master', isReady, 90_000, 1000);
     const { state, retention } = await reportOf(setUp(restored, '--restart', '--reuse-repository', '--json'));
     assert.deepEqual([state, retention], ['on', ['repo1-retention-full=2']]);
     await succeeds(restored.run(['backup', 'now', '-d', login]));
+    const { out } = await restored.run(['check', '-d', login]);
+    if (totalmem() >= 2 ** 31) assert.match(out, /^ADVICE +r1: shared_buffers has the default/m);
   });
 });

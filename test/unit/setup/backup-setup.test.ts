@@ -2,13 +2,28 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { sharedBuffersAdvice } from '../../../src/cluster/diagnosis/prerequisites/shared-buffers.js';
-import { defaultRetention, formatConfig, originOf, parseConfig } from '../../../src/setup/backup/config-text.js';
-import { planFile, refuseOtherConfig, refuseWrongRepository, type Situation } from '../../../src/setup/backup/decision.js';
+import {
+  defaultRetention,
+  formatConfig,
+  originOf,
+  parseConfig,
+} from '../../../src/setup/backup/config-text.js';
+import {
+  planFile,
+  refuseOtherConfig,
+  refuseWrongRepository,
+  type Situation,
+} from '../../../src/setup/backup/decision.js';
 import { parseRepository } from '../../../src/setup/backup/folder.js';
 import { isOnRootFileSystem, missingMount } from '../../../src/setup/backup/mounts.js';
 import type { NodeFacts } from '../../../src/setup/backup/nodes.js';
 import { emptyRepository, parseInfo } from '../../../src/setup/backup/pgbackrest.js';
-import { archiveCommand, backupSettings, planSettings, refuseOtherArchiver } from '../../../src/setup/backup/settings.js';
+import {
+  archiveCommand,
+  backupSettings,
+  planSettings,
+  refuseOtherArchiver,
+} from '../../../src/setup/backup/settings.js';
 import { extensionInstallLine } from '../../../src/text/extension-packages.js';
 
 const debianFile = `[global]
@@ -32,14 +47,26 @@ pg1-path=/var/lib/postgresql/17/main
 `;
 
 const path = '/etc/pgbackrest.conf';
-const place = { repository: '/mnt/backups', dataDirectory: '/var/lib/postgresql/17/main', port: null, socketFolder: null };
+const place = {
+  repository: '/mnt/backups',
+  dataDirectory: '/var/lib/postgresql/17/main',
+  port: null,
+  socketFolder: null,
+};
 const used = { systemIdentifier: '7', archive: 'archive/main/17-1', isUsed: true };
 const archiving = { archive_mode: 'on', archive_command: archiveCommand };
 const twoFull = ['repo1-retention-full=2'];
 
 function nodeOf(name: string, text: string | null, more: Partial<NodeFacts> = {}): NodeFacts {
   const facts = { conninfo: '', settings: {}, hasArchiver: false, hasArchived: false };
-  return { name, isMaster: name === 'n1', dataDirectory: place.dataDirectory, config: { path, text }, ...facts, ...more };
+  return {
+    name,
+    isMaster: name === 'n1',
+    dataDirectory: place.dataDirectory,
+    config: { path, text },
+    ...facts,
+    ...more,
+  };
 }
 
 function situationOf(text: string | null, more: Partial<Situation> = {}): Situation {
@@ -59,7 +86,10 @@ test("only a package's file, ours and that of the old guide are replaced", () =>
 });
 
 test("a user's file must lead to the same folder and server", () => {
-  const check = (text: string, additions: string[] = []) => () => refuseOtherConfig({ path, text, isChosen: false, additions }, place);
+  const check =
+    (text: string, additions: string[] = []) =>
+    () =>
+      refuseOtherConfig({ path, text, isChosen: false, additions }, place);
   assert.doesNotThrow(check(`${guideFile}process-max=2\n`));
   assert.throws(check(`${guideFile}repo1-path=/elsewhere\n`), /has your own settings/);
   assert.throws(check(`${guideFile}repo1-type=s3\n`), /has your own settings/);
@@ -67,7 +97,8 @@ test("a user's file must lead to the same folder and server", () => {
 });
 
 test('an existing retention never changes', () => {
-  const retentionOf = (text: string | null, more: Partial<Situation> = {}) => planFile(situationOf(text, more)).retention;
+  const retentionOf = (text: string | null, more: Partial<Situation> = {}) =>
+    planFile(situationOf(text, more)).retention;
   assert.deepEqual(retentionOf(debianFile), defaultRetention);
   assert.deepEqual(retentionOf(guideFile), twoFull);
   assert.deepEqual(retentionOf(guideFile.replace(/repo1-ret.*\n/, '')), []);
@@ -83,26 +114,39 @@ test('an existing retention never changes', () => {
 });
 
 test('a used repository needs the flag, unless this cluster archives there', () => {
-  const check = (nodes: NodeFacts[], more: Partial<Situation>, mayReuse = false, identifier = '7') => () =>
-    refuseWrongRepository(situationOf(null, more), nodes, identifier, mayReuse);
+  const check =
+    (nodes: NodeFacts[], more: Partial<Situation>, mayReuse = false, identifier = '7') =>
+    () =>
+      refuseWrongRepository(situationOf(null, more), nodes, identifier, mayReuse);
   const staging = [nodeOf('n1', guideFile)];
   const running = [nodeOf('n1', guideFile, { settings: archiving, hasArchived: true }), nodeOf('n2', null)];
   assert.throws(check(staging, { state: used }), /has WAL or backups/);
-  assert.throws(check([nodeOf('n1', debianFile, { settings: archiving })], { state: used }), /has WAL or backups/);
+  assert.throws(
+    check([nodeOf('n1', debianFile, { settings: archiving })], { state: used }),
+    /has WAL or backups/,
+  );
   assert.doesNotThrow(check(staging, { state: used }, true));
   assert.doesNotThrow(check(running, { state: used }));
   // A run that was interrupted after it had made the stanza.
   assert.doesNotThrow(check(staging, { state: { ...used, isUsed: false } }));
   assert.throws(check(staging, { state: used }, true, '8'), /system identifier 7, and this cluster has 8/);
   assert.throws(check(running, {}), /has no stanza main/);
-  assert.throws(check(running, { place: { ...place, repository: '/new' } }, true), /archives into \/mnt\/backups/);
+  assert.throws(
+    check(running, { place: { ...place, repository: '/new' } }, true),
+    /archives into \/mnt\/backups/,
+  );
 });
 
 test("the user's settings are kept, and a restored cluster gets all of ours", () => {
   const planOf = (settings: Record<string, string>) => planSettings([{ name: 'n1', settings }]);
   const all = { archiving: { ...archiving, archive_timeout: '4min' }, backups: backupSettings, notes: [] };
   assert.deepEqual(planOf({}), all);
-  const off = { archive_mode: 'off', archive_command: '', 'pg_keeper.backup_command': '', 'pg_keeper.restore_test_every': 'off' };
+  const off = {
+    archive_mode: 'off',
+    archive_command: '',
+    'pg_keeper.backup_command': '',
+    'pg_keeper.restore_test_every': 'off',
+  };
   assert.deepEqual(planOf(off), all);
   const own = {
     archive_mode: 'always',
@@ -122,31 +166,45 @@ test("the user's settings are kept, and a restored cluster gets all of ours", ()
     { archive_command: 'pgbackrest --stanza=main --repo1-path=/b archive-push %p' },
     { archive_library: 'basic_archive' },
   ] as Record<string, string>[])
-    assert.throws(() => refuseOtherArchiver([{ name: 'n2', settings }]), /n2 has an archive_\w+ of your own, which is kept/);
+    assert.throws(
+      () => refuseOtherArchiver([{ name: 'n2', settings }]),
+      /n2 has an archive_\w+ of your own, which is kept/,
+    );
 });
 
 test('a path stays text in the file, or is refused', () => {
   const repository = parseRepository("/mnt//it's #1 = 100%/");
-  assert.equal(parseConfig(formatConfig({ ...place, repository, retention: [], isProvisional: false })).repository, "/mnt/it's #1 = 100%");
+  assert.equal(
+    parseConfig(formatConfig({ ...place, repository, retention: [], isProvisional: false })).repository,
+    "/mnt/it's #1 = 100%",
+  );
   for (const given of [undefined, 'backups', 's3://bucket', '/a\nrepo1-host=b', '/a '])
     assert.throws(() => parseRepository(given), /--repository/);
 });
 
 test('a mount point of fstab must be mounted', () => {
-  const fstab = '/dev/a / ext4 defaults\n#nas:/old /mnt nfs\nnas:/b /mnt/my\\040backups/ nfs defaults\n/dev/b none swap\n';
+  const fstab =
+    '/dev/a / ext4 defaults\n#nas:/old /mnt nfs\nnas:/b /mnt/my\\040backups/ nfs defaults\n/dev/b none swap\n';
   const root = '1 0 8:1 / / rw - ext4 /dev/a rw\n';
   const mounted = `${root}2 1 0:9 / /mnt/my\\040backups rw - nfs nas:/b rw\n`;
   assert.equal(missingMount('/mnt/my backups/shop', fstab, root), '/mnt/my backups');
   assert.equal(missingMount('/mnt/my backups/shop', fstab, mounted), null);
   assert.equal(missingMount('/mnt/my backups2', fstab, root), null);
-  assert.deepEqual([root, mounted].map((one) => isOnRootFileSystem('/mnt/my backups', one)), [true, false]);
+  assert.deepEqual(
+    [root, mounted].map((one) => isOnRootFileSystem('/mnt/my backups', one)),
+    [true, false],
+  );
 });
 
 test('a repository that pgBackRest cannot read does not count as empty', () => {
   const infoOf = (code: number, max: string) =>
     `[{"name":"main","status":{"code":${code},"message":"why"},"backup":[],"archive":[{"max":${max}}],"db":[{"id":1,"system-id":1,"version":"16"},{"id":2,"system-id":7412345678901234567,"version":"17"}]}]`;
   assert.deepEqual(parseInfo('[]'), emptyRepository);
-  assert.deepEqual(parseInfo(infoOf(2, '"0001"')), { systemIdentifier: '7412345678901234567', archive: 'archive/main/17-2', isUsed: true });
+  assert.deepEqual(parseInfo(infoOf(2, '"0001"')), {
+    systemIdentifier: '7412345678901234567',
+    archive: 'archive/main/17-2',
+    isUsed: true,
+  });
   assert.equal(parseInfo(infoOf(2, 'null')).isUsed, false);
   assert.throws(() => parseInfo(infoOf(99, 'null')), /cannot read the repository: why/);
 });
@@ -164,7 +222,10 @@ test('check advises a quarter of the memory for the default of shared_buffers', 
 });
 
 test("join names an extension's package only where it is known", () => {
-  assert.equal(extensionInstallLine('postgis_raster', '/usr/lib/postgresql/17/bin'), 'apt install postgresql-17-postgis-3');
+  assert.equal(
+    extensionInstallLine('postgis_raster', '/usr/lib/postgresql/17/bin'),
+    'apt install postgresql-17-postgis-3',
+  );
   assert.equal(extensionInstallLine('vector', '/usr/pgsql-16/bin'), 'dnf install pgvector_16');
   assert.equal(extensionInstallLine('mine', '/usr/lib/postgresql/17/bin'), null);
   assert.equal(extensionInstallLine('vector', '/opt/pg/bin'), null);

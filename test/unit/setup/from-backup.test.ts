@@ -12,10 +12,10 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { archiveCommand, backupSettings } from '../../../src/setup/backup/settings.js';
 import { readConfigurationFile } from '../../../src/process/configuration-file.js';
 import { resolveRunOptions } from '../../../src/run/options.js';
 import { definitions } from '../../../src/settings/settings.js';
+import { archiveCommand, backupSettings } from '../../../src/setup/backup/settings.js';
 import { outwardSettings, turnedOff } from '../../../src/setup/restore/isolation.js';
 import { partsCreated, refuseForeignParts } from '../../../src/setup/restore/outside-parts.js';
 import { recoveryFailure } from '../../../src/setup/restore/recovery-failure.js';

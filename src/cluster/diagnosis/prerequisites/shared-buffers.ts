@@ -14,7 +14,8 @@ const defaultBytes = 128 * megabyte;
 const leastMemoryBytes = 1.75 * gigabyte;
 
 /** Without a limit of its cgroup, Node.js gives 0, undefined or a huge number. */
-const usableMemory = (): number => Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY);
+const usableMemory = (): number =>
+  Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY);
 
 /** The server must run on this host, unless `memoryBytes` is given. */
 export function sharedBuffersAdvice(
