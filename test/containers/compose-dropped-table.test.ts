@@ -21,7 +21,7 @@ test('from an empty cluster to a recovered table, beside a client that gets no e
     await operator.sql(applicationSql);
     await project.untilPoolIsListed(true);
     const errors = await errorsDuring(context, project.application(6432), async () => {
-      await operator.shell(manualBlock('guide.md', 'stanza-create').replace('runuser -u postgres -- ', ''));
+      await operator.shell(manualBlock('backups.md', 'stanza-create'));
       await scheduleBackups(operator);
       context.diagnostic(await dropAndRecover(operator, 'orders'));
     });

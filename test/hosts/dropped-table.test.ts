@@ -1,7 +1,7 @@
 /** Scheduled backups and `restore open` under systemd, as the manual gives them. */
 import assert from 'node:assert/strict';
 import { after } from 'node:test';
-import { dropAndRecover, scheduleBackups } from '../support/dropped-table.js';
+import { dropAndRecover, untilBackups } from '../support/dropped-table.js';
 import { manualBlock } from '../support/manual.js';
 import { asPostgres, debian, PackagedCluster } from '../support/packaged-cluster.js';
 
@@ -16,11 +16,11 @@ cluster.step('the first backup is taken at once', async () => {
   await cluster.install('new', [debian, debian, debian]);
   await cluster.onAll((host) =>
     host.run(`set -e; dpkg -i /srv/pgbackrest/*.deb
-      install -d -o postgres /srv/share/backups; ln -s /srv/share/backups /mnt/backups
-      ${adapt(manualBlock('guide.md', '[global]'))}`),
+      install -d -o postgres /srv/share/backups; ln -s /srv/share/backups /mnt/backups`),
   );
-  await shell(manualBlock('guide.md', 'stanza-create'));
-  await scheduleBackups(operator);
+  await cluster.untilWhole();
+  for (const host of cluster.hosts) await host.run(manualBlock('backups.md', 'backup setup'));
+  await untilBackups(operator, 1);
 });
 
 cluster.step('the master loses power', async () => {

@@ -11,7 +11,7 @@ export interface Operator {
   adapt(command: string): string;
 }
 
-async function untilBackups({ sql }: Operator, count: number) {
+export async function untilBackups({ sql }: Operator, count: number) {
   const areDone = async () => {
     const rows = await sql('select state, detail from pgkeeper.backups');
     assert.equal(rows.match(/^done/gm)?.length, count, rows);
@@ -21,7 +21,7 @@ async function untilBackups({ sql }: Operator, count: number) {
 }
 
 export async function scheduleBackups(operator: Operator) {
-  await operator.shell(`set -e\n${manualBlock('guide.md', 'archive_mode=on')}`);
+  await operator.shell(`set -e\n${manualBlock('backups.md', 'archive_mode=on')}`);
   await untilBackups(operator, 1);
 }
 

@@ -1,7 +1,7 @@
 /** Copies a server and configures the copy as a standby, for `clone` and `join`. */
 
 import { existsSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { withClient } from '../../postgres/client/connect.js';
 import { shortRetryInterval } from '../../postgres/voting/observation.js';
 import { changeConfiguration } from '../../process/configuration-change.js';
@@ -13,6 +13,7 @@ import { removeEntry } from '../../process/files/durable.js';
 import { dropMissingGate, gateMissingNote, settingsInFiles } from '../../process/gate-library.js';
 import { knownNodes } from '../../process/known-nodes.js';
 import {
+  environmentBeside,
   serverEnvironment,
   withoutRecoveryTarget,
   writeFirstOptions,
@@ -69,9 +70,10 @@ export async function copyStandby(
       command: {
         text: plan.command,
         nodeName: plan.name,
-        environment: serverEnvironment(
-          target.configFile === null ? target.dataDirectory : dirname(target.configFile),
-        ),
+        environment:
+          target.configFile === null
+            ? serverEnvironment(target.dataDirectory)
+            : environmentBeside(target.configFile),
         onStep: printStderr,
       },
       checkpoint: plan.checkpoint,

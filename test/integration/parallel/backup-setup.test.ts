@@ -21,7 +21,7 @@ import { after, describe, test } from 'node:test';
 import { since } from '../../../src/core/formats/postgres-versions.js';
 import { runProgram } from '../../../src/process/run-command.js';
 import { environmentBeside } from '../../../src/process/start-configuration.js';
-import { cloneCommand } from '../../../src/setup/backup/settings.js';
+import { archiveCommand, cloneCommand } from '../../../src/setup/backup/settings.js';
 import { freshFolder } from '../../../src/testbed/owned-folder.js';
 import { until } from '../../../src/testbed/until.js';
 import { environment, type Outcome, program } from '../../support/command-line.js';
@@ -110,6 +110,13 @@ describe('backup setup', { concurrency: false, skip: whyNoPgBackRest() }, () => 
     const outcome = await succeeds(cluster.join(host, '-D', etc(host), ...from));
     startWorker(host);
     return outcome;
+  }
+
+  async function replace(host: SetupHost): Promise<void> {
+    await host.switchOff();
+    for (const path of [host.data, etc(host)]) rmSync(path, { recursive: true });
+    await install(host);
+    await until('it has gone', async () => (await master.query('table pg_stat_replication')).length === 1);
   }
 
   const untilRestartable = (): Promise<unknown> =>
@@ -217,6 +224,8 @@ describe('backup setup', { concurrency: false, skip: whyNoPgBackRest() }, () => 
 
   cluster.step('the next run turns archiving and backups on, and a further one changes nothing', async () => {
     await untilRestartable();
+    // As a run leaves it that is interrupted before the restart.
+    await succeeds(cluster.run(n3, 'set', 'archive_mode=on', `archive_command=${archiveCommand}`));
     const { state, segment } = await reportOf(setUp(n3, '--restart', '--json'));
     assert.equal(state, 'on');
     assert.ok(readdirSync(repository, { recursive: true }).join().includes(`${segment}-`));
@@ -239,10 +248,7 @@ describe('backup setup', { concurrency: false, skip: whyNoPgBackRest() }, () => 
           .replace(/^#.*\n/, '')
           .replace(/(repo1-retention.*\n)+/, 'repo1-retention-full=2\n'),
       );
-    await n3.switchOff();
-    for (const path of [n3.data, etc(n3)]) rmSync(path, { recursive: true });
-    await install(n3);
-    await until('n3 has gone', async () => (await master.query('table pg_stat_replication')).length === 1);
+    await replace(n3);
     await succeeds(
       cluster.run(master, 'set', 'pg_keeper.pgbouncer=host=127.0.0.1 port=1 user=pgkeeper_pool'),
     );
@@ -261,6 +267,15 @@ describe('backup setup', { concurrency: false, skip: whyNoPgBackRest() }, () => 
     assert.deepEqual([state, retention], ['on', ['repo1-retention-full=2']]);
     await succeeds(setUp(n1));
     assert.match(textOf(n1), /^# Written by pgkeeper.*backups\nrepo1-retention-full=2\nstart/s);
+  });
+
+  cluster.step('a host that is set up before its join is filled from the backup', async () => {
+    await replace(n3);
+    const { state, retention } = await reportOf(setUp(n3, '--json'));
+    assert.deepEqual([state, retention], ['no-node', ['repo1-retention-full=2']]);
+    const { err } = await joinMaster(n3);
+    assert.match(err, /with clone_command/);
+    assert.doesNotMatch(err, /backup setup|not known/);
   });
 
   cluster.step('after the loss of all hosts, the old repository needs the flag', async () => {
