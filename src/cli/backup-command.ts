@@ -9,7 +9,7 @@ const notForSetup = ['full', 'wait', 'host', 'port', 'username', 'dbname', 'pass
 export function addBackup(program: Command, finish: Finish): void {
   const command = program
     .command('backup')
-    .summary('Set up backups, take one now, or list the times that can be restored')
+    .summary('Set up backups, take one now, or list what can be restored')
     .description(
       '"setup" turns on archiving and backups with pgBackRest. Run it as root on each host. ' +
         '"now" lets the master take a backup, and waits for it. Run it on any node. "list" shows the backups, the ' +
