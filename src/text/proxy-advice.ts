@@ -8,4 +8,4 @@ export function staleProxyAdvice(what: string): string {
 }
 
 export const poolPathFix =
-  "see that its HAProxy runs and knows the master, and that a client rule admits the role pgkeeper_pool; except in containers, run on the pool's host: pgkeeper proxy-config --install";
+  "see that its HAProxy runs and knows the master, and that a client rule admits the role pgkeeper_pool; except in containers, run on the pool's host: pgkeeper proxy-config --pooler --install";

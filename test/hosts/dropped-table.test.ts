@@ -18,7 +18,8 @@ cluster.step('the first backup is taken at once', async () => {
     host.run(`set -e; dpkg -i /srv/pgbackrest/*.deb
       install -d -o postgres /srv/share/backups; ln -s /srv/share/backups /mnt/backups`),
   );
-  for (const host of cluster.hosts) await host.run(manualBlock('guide.md', 'backup setup'));
+  await cluster.untilWhole();
+  for (const host of cluster.hosts) await host.run(manualBlock('backups.md', 'backup setup'));
   await untilBackups(operator, 1);
 });
 

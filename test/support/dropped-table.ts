@@ -21,7 +21,7 @@ export async function untilBackups({ sql }: Operator, count: number) {
 }
 
 export async function scheduleBackups(operator: Operator) {
-  await operator.shell(`set -e\n${manualBlock('backups.md', 'archive_mode=on archive_timeout')}`);
+  await operator.shell(`set -e\n${manualBlock('backups.md', 'archive_mode=on')}`);
   await untilBackups(operator, 1);
 }
 

@@ -1,5 +1,6 @@
 /** `pgkeeper check`: collects facts about this server and its peers, checks them, and prints the findings. */
 
+import { sharedBuffersAdvice } from '../../../cluster/diagnosis/prerequisites/shared-buffers.js';
 import { grantsCommand } from '../../../cluster/connection/grant-advice.js';
 import { connect, type Session } from '../../../cluster/connection/session.js';
 import { sqlFailure } from '../../../cluster/connection/sql-failure.js';
@@ -82,7 +83,7 @@ async function examine(session: Session, settings: LoadedSettings): Promise<Repo
     ...(await serverFindings(local, cluster, peers.facts)),
     ...peers.failed,
     ...(cluster === null ? [] : await deniedRoleFindings(session, cluster, peers.facts)),
-    ...(here === null ? [] : await directoryFindings(name, here.dataDirectory)),
+    ...(here === null ? [] : [...(await directoryFindings(name, here.dataDirectory)), ...sharedBuffersAdvice(facts)]),
     ...(await nextStartFindings(cluster, session.conninfo, here)),
     ...(await poolFindings(settings, name, session, cluster)),
   ];

@@ -24,9 +24,11 @@ export function poolAdvice(fault: PoolFault, master: string | null, platform: Pl
   const either = `${onHosts} (in containers, ${inContainers})`;
   const ofOwn = platform === 'run' ? inContainers : platform === 'unknown' ? either : onHosts;
   const repair = kind === 'stopped' ? 'start' : 'a switchover would fail: fix';
+  const isOnHost = isOwn && kind === 'stopped' && platform !== 'run';
+  const onNewHost = isOnHost ? '. A new host needs: pgkeeper proxy-config --pooler --install' : '';
   return {
     text: `PgBouncer ${address}: ${detail}`,
-    fix: `${repair} this PgBouncer, or ${isOwn ? ofOwn : 'remove it from pg_keeper.pgbouncer'}`,
+    fix: `${repair} this PgBouncer, or ${isOwn ? ofOwn : 'remove it from pg_keeper.pgbouncer'}${onNewHost}`,
   };
 }
 

@@ -1,10 +1,10 @@
 /** Finds a transaction on the master that would keep a restarted standby from accepting sessions. */
 
-import { overflowAdvice } from '../../../cluster/diagnosis/subjects/master-health.js';
-import { type ClusterPoll, masterOf } from '../../../cluster/polls/cluster-poll.js';
-import { readOverflow } from '../../../cluster/polls/master-health.js';
-import { isUnexpected, readFailureOf } from '../../../cluster/polls/read-failure.js';
-import type { Nodes } from '../../../cluster/requests/node-sessions.js';
+import { overflowAdvice } from '../../diagnosis/subjects/master-health.js';
+import { type ClusterPoll, masterOf } from '../../polls/cluster-poll.js';
+import { readOverflow } from '../../polls/master-health.js';
+import { isUnexpected, readFailureOf } from '../../polls/read-failure.js';
+import type { Nodes } from '../node-sessions.js';
 
 /** The transaction and what to do about it, or null. */
 export async function overflowProblem(nodes: Nodes, cluster: ClusterPoll): Promise<string | null> {
