@@ -20,7 +20,13 @@ const pager = createServer(async (request, response) => {
 }).unref();
 after(() => cluster.end());
 
-const poolLogin = { port: 6432, user: 'app', password: 'APP_PASSWORD', database: 'shop', ssl: { rejectUnauthorized: false } };
+const poolLogin = {
+  port: 6432,
+  user: 'app',
+  password: 'APP_PASSWORD',
+  database: 'shop',
+  ssl: { rejectUnauthorized: false },
+};
 
 const adapt = (block: string) =>
   block.replaceAll('10.0.0.', `${network}.`).replaceAll('ALERT_URL', `http://${network}.254:8080/`);
@@ -110,7 +116,9 @@ async function writeThrough({ host }: SystemdHost) {
 }
 
 function untilEveryPoolWrites() {
-  return cluster.onAll((host) => until(`the pool of ${host.name} takes a write`, () => writeThrough(host), 180_000, 500));
+  return cluster.onAll((host) =>
+    until(`the pool of ${host.name} takes a write`, () => writeThrough(host), 180_000, 500),
+  );
 }
 
 /** A client that tries the pools in turn writes throughout `work` and after it, and loses no acknowledged row. */
@@ -134,7 +142,9 @@ async function whileClientWrites(work: () => Promise<unknown>) {
   }
   const master = new pg.Client({ host: cluster.named('n1').host, ...poolLogin });
   await master.connect();
-  const { rows } = await master.query('select from orders where id = any($1)', [ids]).finally(() => master.end());
+  const { rows } = await master
+    .query('select from orders where id = any($1)', [ids])
+    .finally(() => master.end());
   assert.equal(rows.length, ids.length);
 }
 

@@ -1,5 +1,5 @@
 /** Checks the docs against the code: reason codes, settings, test titles, links and shipped files. */
-import { manualBlocks } from '../../support/manual.js';
+
 import assert from 'node:assert/strict';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -8,6 +8,7 @@ import { fileURLToPath } from 'node:url';
 import { reasonPage } from '../../../src/cli/commands/reference/reason-page.js';
 import { isWarning, type ReasonCode, reasons } from '../../../src/core/model/reasons.js';
 import { definitions } from '../../../src/settings/settings.js';
+import { manualBlocks } from '../../support/manual.js';
 
 const root = fileURLToPath(new URL('../../../../', import.meta.url));
 const pages = readdirSync(join(root, 'docs'))
@@ -171,10 +172,16 @@ test('the README leads to every page, and pages name only files that are shipped
 
 test('the guide needs at most 30 commands before its first failover', () => {
   const blocks = manualBlocks('guide.md');
-  const setUp = blocks.slice(0, blocks.findIndex((block) => block.includes('-m immediate')));
+  const setUp = blocks.slice(
+    0,
+    blocks.findIndex((block) => block.includes('-m immediate')),
+  );
   const counts = setUp.map((block) => {
     const [place = '', ...lines] = block.replace(/\\\n|<<'END'.*?\nEND/gs, '').split('\n');
-    const commands = lines.join('\n').replace(/'.*?'/g, '').split(/\n|;|&&/);
+    const commands = lines
+      .join('\n')
+      .replace(/'.*?'/g, '')
+      .split(/\n|;|&&/);
     return commands.length * (place === '# on each host' ? 3 : 1);
   });
   assert.ok(setUp.length > 10 && counts.reduce((a, b) => a + b) <= 30, String(counts));

@@ -1,12 +1,12 @@
 /** `pgkeeper check`: collects facts about this server and its peers, checks them, and prints the findings. */
 
-import { sharedBuffersAdvice } from '../../../cluster/diagnosis/prerequisites/shared-buffers.js';
 import { grantsCommand } from '../../../cluster/connection/grant-advice.js';
 import { connect, type Session } from '../../../cluster/connection/session.js';
 import { sqlFailure } from '../../../cluster/connection/sql-failure.js';
 import { diagnose, findingsFor } from '../../../cluster/diagnosis/diagnose.js';
 import { type Finding, problemOf } from '../../../cluster/diagnosis/finding.js';
 import { ownWorkerFindings } from '../../../cluster/diagnosis/prerequisites/agreement.js';
+import { sharedBuffersAdvice } from '../../../cluster/diagnosis/prerequisites/shared-buffers.js';
 import { workerGraceFindings } from '../../../cluster/diagnosis/prerequisites/worker-grace.js';
 import { otherHostFindings } from '../../../cluster/diagnosis/subjects/failed-checks.js';
 import { verdictFindings } from '../../../cluster/diagnosis/subjects/failover.js';
@@ -83,7 +83,9 @@ async function examine(session: Session, settings: LoadedSettings): Promise<Repo
     ...(await serverFindings(local, cluster, peers.facts)),
     ...peers.failed,
     ...(cluster === null ? [] : await deniedRoleFindings(session, cluster, peers.facts)),
-    ...(here === null ? [] : [...(await directoryFindings(name, here.dataDirectory)), ...sharedBuffersAdvice(facts)]),
+    ...(here === null
+      ? []
+      : [...(await directoryFindings(name, here.dataDirectory)), ...sharedBuffersAdvice(facts)]),
     ...(await nextStartFindings(cluster, session.conninfo, here)),
     ...(await poolFindings(settings, name, session, cluster)),
   ];

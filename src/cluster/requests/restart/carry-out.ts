@@ -1,6 +1,5 @@
 /** Runs the steps of a planned restart in order. After a failure, it says what was done and what is left. */
 
-import { overflowProblem } from './overflow.js';
 import { CommandFailure, exitCodes } from '../../../terminal/exit-codes.js';
 import { printStderr } from '../../../terminal/output.js';
 import { maskedMessageOf } from '../../../text/error-text.js';
@@ -9,6 +8,7 @@ import { pollPools } from '../../polls/pool-poll.js';
 import { readConfiguration } from '../pending-configuration.js';
 import { verifyPools } from '../verify-pools.js';
 import type { Step } from './order.js';
+import { overflowProblem } from './overflow.js';
 import type { Plan } from './plan.js';
 import { StepRun } from './steps.js';
 
@@ -73,7 +73,8 @@ async function failureOf(
   const problem = cluster === null || master === null ? 'no node answers' : masterProblem(cluster, master);
   const node = plan.steps[done]?.node ?? null;
   const isDown = cluster === null || observationOf(cluster, node) === null;
-  const overflow = isDown && cluster !== null ? await overflowProblem(plan.nodes, cluster).catch(() => null) : null;
+  const overflow =
+    isDown && cluster !== null ? await overflowProblem(plan.nodes, cluster).catch(() => null) : null;
   onFailure?.({ state: 'failed', done, master, reason: failure.message });
   return new CommandFailure(failure.exitCode, failure.message, [
     ...failure.hints,
