@@ -50,7 +50,7 @@ describe('lasting faults', { concurrency: false, skip }, () => {
   };
   const onConsole = async (command: string) => {
     const [{ console }] = await n1.query(`select current_setting('pg_keeper.pgbouncer') as console`);
-    const login = withPoolPassword(console, await fetchPoolPassword(cluster.conninfoOf(n1)));
+    const login = withPoolPassword(`${console} dbname=pgbouncer`, await fetchPoolPassword(cluster.conninfoOf(n1)));
     await withConsole(login, 'test', (client) => client.query(command));
   };
   const switchWal = () => n1.query(`select pg_logical_emit_message(false, 'test', ''), pg_switch_wal()`);
@@ -242,11 +242,12 @@ describe('lasting faults', { concurrency: false, skip }, () => {
           (one) => one.event === 'finding-lasts' && one.findings.includes(code),
         );
         const rows = await n1.query('select message from pgkeeper.findings');
-        const row = rows.find((one) => message.test(one.message)) ?? assert.fail(JSON.stringify(rows));
-        assert.ok(
-          pages.some(({ text }) => text.includes(row.message.slice(0, 20))),
-          JSON.stringify(pages),
-        );
+        const paged = pages.flatMap(({ text }) => text.split(/(?:warning|problem): /));
+        for (const messages of [rows.map((row) => row.message), paged])
+          assert.ok(
+            messages.some((one) => message.test(one)),
+            JSON.stringify(messages),
+          );
         const lasts = new RegExp(`code="${code}".*lasting="true"`);
         const metrics = await until('the metric lasts', async () => {
           const text = await cluster.metricsOf(n1);

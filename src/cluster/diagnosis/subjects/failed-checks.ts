@@ -19,7 +19,7 @@ export function failedCheckFindings(cluster: ClusterPoll): readonly Finding[] {
   return reportsOf(cluster).flatMap(({ name, report: { failedChecks = [], eventCommandError } }) => [
     ...failedChecks.map(({ node, topic, text, fix }) => ({
       ...findingOf(condition(failedCheckCode, 'warning', topic, 'none', ['status']), node, text, fix),
-      sentence: node === null || text.includes(node) ? text : `${node}: ${text}`,
+      sentence: node === null || text.startsWith(`${node} `) ? text : `${node}: ${text}`,
     })),
     ...(eventCommandError === undefined
       ? []
