@@ -204,9 +204,11 @@ export function runProgram(
     };
     child.on('error', (error) => finish(null, error.message));
     // The default is 'exit', because a server started by the command keeps the pipes open forever.
-    child.on(options.readsAll === true ? 'close' : 'exit', (code: number | null, signal: string | null) =>
-      setImmediate(() => finish(code, code === null ? `signal ${signal}` : `exit code ${code}`)),
-    );
+    child.on(options.readsAll === true ? 'close' : 'exit', (code: number | null, signal: string | null) => {
+      const exit = code === null ? `signal ${signal}` : `exit code ${code}`;
+      // Another child's signal can reap this one before its last output was polled. The loop's next turn reads that.
+      setImmediate(() => setImmediate(finish, code, exit));
+    });
   });
 }
 
