@@ -275,7 +275,8 @@ describe('backup setup', { concurrency: false, skip: whyNoPgBackRest() }, () => 
     assert.deepEqual([state, retention], ['no-node', ['repo1-retention-full=2']]);
     const { err } = await joinMaster(n3);
     assert.match(err, /with clone_command/);
-    assert.doesNotMatch(err, /backup setup|not known/);
+    // The server has a port of its own, which the file could not have before.
+    assert.match(err, /the cluster's values in pgBackRest's file\n +pgkeeper backup setup /);
   });
 
   cluster.step('after the loss of all hosts, the old repository needs the flag', async () => {
