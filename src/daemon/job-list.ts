@@ -370,7 +370,7 @@ function jobsOf(options: JobOptions, parts: Parts): readonly Job<JobName>[] {
     { name: 'pools', everyMs: loginPeriods.everyMs, busyMs: 15_000, run: () => parts.pools.run() },
     {
       name: 'checks',
-      first: scheduler.periodOf('checks', checkSoonMs),
+      first: scheduler.periodOf('check-delay', checkSoonMs),
       everyMs: checkEveryMs,
       run: () => parts.checks.run(),
       stop: () => parts.checks.stop(),

@@ -227,7 +227,7 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
     checks: new CheckWatch({
       ...common,
       isStarved: () => worker.isStarved(),
-      soonMs: scheduler.periodOf('checks', checkSoonMs),
+      soonMs: scheduler.periodOf('check-delay', checkSoonMs),
       onChange,
     }),
     sessionOnMaster,

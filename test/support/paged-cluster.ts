@@ -18,7 +18,9 @@ export interface Page {
   readonly text: string;
 }
 
-const periods = 'finding-delay=5000,pools=3000,checks=10000,logins=6000,readiness=6000';
+const periods = 'finding-delay=6000,pools=4000';
+/** Other tests may overload this machine, and rightly cause that finding. */
+const ofMachine = 'overloaded';
 
 export class PagedCluster extends LoopbackCluster {
   /** While the file of a node's name is here, its event_command fails. */
@@ -35,7 +37,8 @@ export class PagedCluster extends LoopbackCluster {
     return this.#ports.get(host) ?? assert.fail(`${host.name} has no port yet`);
   }
 
-  async create(...settings: readonly string[]): Promise<void> {
+  /** `morePeriods` shortens further jobs. */
+  async create(settings: readonly string[] = [], morePeriods = ''): Promise<void> {
     mkdirSync(this.pagerFolder);
     chmodSync(this.pagerFolder, 0o777);
     for (const host of this.hosts) {
@@ -47,7 +50,7 @@ export class PagedCluster extends LoopbackCluster {
           ? this.init(...first.flatMap((one) => ['--set', one]))
           : this.join(host, '--set', listen),
       );
-      host.workerEnvironment = { PGKEEPER_TEST_PERIODS: `${shortUpkeep.PGKEEPER_TEST_PERIODS},${periods}` };
+      host.workerEnvironment = { PGKEEPER_TEST_PERIODS: `${shortUpkeep.PGKEEPER_TEST_PERIODS},${periods},${morePeriods}` };
       host.startWorker();
     }
     await this.untilWhole();
@@ -76,9 +79,9 @@ export class PagedCluster extends LoopbackCluster {
         .slice(0, -1);
       const fresh = lines.slice(this.#taken.get(name) ?? 0);
       this.#taken.set(name, lines.length);
-      return fresh.map((one) => {
+      return fresh.flatMap((one) => {
         const [node = '', event = '', findings = '', text = ''] = one.split('|');
-        return { node, event, findings: findings.split(' '), text };
+        return findings === ofMachine ? [] : { node, event, findings: findings.split(' '), text };
       });
     });
   }
@@ -105,7 +108,7 @@ export class PagedCluster extends LoopbackCluster {
     const find = async () => {
       for (const host of this.hosts) {
         const metrics = await this.metricsOf(host);
-        assert.doesNotMatch(metrics, /^pgkeeper_finding\b.*/m);
+        assert.doesNotMatch(metrics, new RegExp(`^pgkeeper_finding\\b(?!.*${ofMachine})`, 'm'));
         assert.match(metrics, /^pgkeeper_can_fail_over.* 1$/m);
       }
       return true;

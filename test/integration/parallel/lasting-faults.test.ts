@@ -30,17 +30,20 @@ describe('lasting faults', { concurrency: false, skip }, () => {
   const run = (...args: readonly string[]) => succeeds(cluster.run(n1, ...args));
 
   before(async () => {
-    await cluster.create('max_prepared_transactions=2', 'autovacuum_freeze_max_age=100000');
+    await cluster.create(['max_prepared_transactions=2', 'autovacuum_freeze_max_age=100000'], 'check-delay=12000');
   });
   after(() => cluster.remove());
 
+  /** It also brings the workers' periodic checks forward. */
+  const reload = (host: typeof n1) => host.query('select pg_reload_conf()');
   const sql = (host: typeof n1, fault: string, repair: string) => async () => {
-    await host.query(fault);
-    return () => host.query(repair);
+    const change = (text: string) => host.query(text).then(() => Promise.all(cluster.hosts.map(reload)));
+    await change(fault);
+    return () => change(repair);
   };
   const setting = (host: typeof n1, name: string, value: string) => async () => {
     const change = (text: string) =>
-      host.query(`alter system ${text}`).then(() => host.query('select pg_reload_conf()'));
+      host.query(`alter system ${text}`).then(() => reload(host));
     await change(`set ${name} = '${value}'`);
     return () => change(`reset ${name}`);
   };
@@ -194,7 +197,11 @@ describe('lasting faults', { concurrency: false, skip }, () => {
         chmodSync(join(folder, 'fixed.log'), 0o444);
         const lines = `logging_collector = on\nlog_directory = 'logs'\nlog_filename = 'fixed.log'\n`;
         appendFileSync(join(n3.data, 'postgresql.auto.conf'), lines);
-        return () => writeFileSync(join(n3.data, 'postgresql.auto.conf'), original);
+        await reload(n3);
+        return () => {
+          writeFileSync(join(n3.data, 'postgresql.auto.conf'), original);
+          return reload(n3);
+        };
       },
     },
     {
