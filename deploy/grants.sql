@@ -90,9 +90,10 @@ declare
       -- pg_upgrade fails on a grant for a function whose arguments have changed, as two of these did in version 17.
       -- So older versions grant those two only once PUBLIC has lost them. The same goes for the functions of
       -- operators, text and JSON.
-      select 7, 'EXECUTE', 'ON FUNCTION ' || p.oid::regprocedure::text, proacl, has_function_privilege($1::name, p.oid, 'execute'), is_listed,
-          is_listed and proname !~ '^pg_(export_snapshot|stat_get_backend_)'
-                    and (current_setting('server_version_num')::integer >= 170000
+      select 7, 'EXECUTE', 'ON FUNCTION ' || p.oid::regprocedure::text, proacl, has_function_privilege($1::name, p.oid, 'execute'),
+          -- Only a warning needs these four.
+          is_listed and proname !~ '^pg_(export_snapshot|stat_get_backend_)',
+          is_listed and (current_setting('server_version_num')::integer >= 170000
                          or proname not in ('pg_create_logical_replication_slot', 'pg_logical_emit_message'))
         from pg_proc p, lateral (select proname = any ('{
           aclexplode, clock_timestamp, current_database, current_query, current_setting, gen_random_uuid,

@@ -223,6 +223,10 @@ cluster.step('join and rebuild work while the replica keeps the change open', as
   assert.match(readFileSync(cluster.passfile, 'utf8'), new RegExp(`^\\*:\\*:\\*:pgkeeper:${next}$`, 'm'));
   await cluster.join('n3', n1, '--password-file', newPasswordFile(cluster));
   await cluster.untilSettled('n1');
+  // A new standby connects once more to use its slot, and confirms no commit meanwhile.
+  const bySlot = `select from pg_stat_replication r join pg_replication_slots s on s.active_pid = r.pid
+    where r.application_name = 'n3' and r.state = 'streaming'`;
+  await until('n3 streams through its slot', async () => (await n1.server.poll(bySlot)).length > 0);
   await cluster.run(n1, 'rebuild', 'n2', '--yes');
   await cluster.untilPrinted(n1, 'status', /r1 keeps the password change open/);
   await cluster.run(n1, 'rebuild', 'r1', '--yes');
