@@ -50,7 +50,9 @@ export class PagedCluster extends LoopbackCluster {
           ? this.init(...first.flatMap((one) => ['--set', one]))
           : this.join(host, '--set', listen),
       );
-      host.workerEnvironment = { PGKEEPER_TEST_PERIODS: `${shortUpkeep.PGKEEPER_TEST_PERIODS},${periods},${morePeriods}` };
+      host.workerEnvironment = {
+        PGKEEPER_TEST_PERIODS: `${shortUpkeep.PGKEEPER_TEST_PERIODS},${periods},${morePeriods}`,
+      };
       host.startWorker();
     }
     await this.untilWhole();

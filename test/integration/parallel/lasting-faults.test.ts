@@ -30,7 +30,10 @@ describe('lasting faults', { concurrency: false, skip }, () => {
   const run = (...args: readonly string[]) => succeeds(cluster.run(n1, ...args));
 
   before(async () => {
-    await cluster.create(['max_prepared_transactions=2', 'autovacuum_freeze_max_age=100000'], 'check-delay=12000');
+    await cluster.create(
+      ['max_prepared_transactions=2', 'autovacuum_freeze_max_age=100000'],
+      'check-delay=12000',
+    );
   });
   after(() => cluster.remove());
 
@@ -42,8 +45,7 @@ describe('lasting faults', { concurrency: false, skip }, () => {
     return () => change(repair);
   };
   const setting = (host: typeof n1, name: string, value: string) => async () => {
-    const change = (text: string) =>
-      host.query(`alter system ${text}`).then(() => reload(host));
+    const change = (text: string) => host.query(`alter system ${text}`).then(() => reload(host));
     await change(`set ${name} = '${value}'`);
     return () => change(`reset ${name}`);
   };
@@ -53,7 +55,10 @@ describe('lasting faults', { concurrency: false, skip }, () => {
   };
   const onConsole = async (command: string) => {
     const [{ console }] = await n1.query(`select current_setting('pg_keeper.pgbouncer') as console`);
-    const login = withPoolPassword(`${console} dbname=pgbouncer`, await fetchPoolPassword(cluster.conninfoOf(n1)));
+    const login = withPoolPassword(
+      `${console} dbname=pgbouncer`,
+      await fetchPoolPassword(cluster.conninfoOf(n1)),
+    );
     await withConsole(login, 'test', (client) => client.query(command));
   };
   const switchWal = () => n1.query(`select pg_logical_emit_message(false, 'test', ''), pg_switch_wal()`);

@@ -178,7 +178,10 @@ if (installation.major >= 15) {
       assert.deepEqual(await ungranted(), []);
       // Only the commit gate, pgBackRest, and the checks of publications and subtransactions need these.
       const rights = (await readRights('checked')).filter(
-        ({ revoke }) => !/gate_order|switch_wal|restore_point|pg_publication|export_snapshot|stat_get_backend_/.test(revoke),
+        ({ revoke }) =>
+          !/gate_order|switch_wal|restore_point|pg_publication|export_snapshot|stat_get_backend_/.test(
+            revoke,
+          ),
       );
       assert.ok(rights.length > 80, 'the rights were looked at');
       // One query both grants and examines the rights of PUBLIC, so a sample of those is enough.
