@@ -97,8 +97,10 @@ const otherNames: readonly string[] = [
   'pgkeeper-kept pgkeeper-old pgkeeper-unfinished pgkeeper-password pgkeeper-restore-lock pgkeeper-restore.json',
   'pgkeeper-restore-test-lock',
   // Under /etc and /run.
-  'pgkeeper.conf pgkeeper.env pgkeeper.service pgkeeper.moving',
+  'pgkeeper.conf pgkeeper.env pgkeeper.service pgkeeper.moving pgkeeper-proxy',
   'pgkeeper-fence.conf pgkeeper-host.conf pgkeeper-untracked.conf pgkeeper-upgrade.conf',
+  // In the repository of the backups.
+  'pgkeeper-retention.conf',
   // Not files.
   'pgkeeper-backup pgkeeper-disk-probe pgkeeper-fetch pgkeeper-no-server pgkeeper-stays pgkeeper.node_info_seqno_seq',
 ].flatMap((names) => names.split(' '));

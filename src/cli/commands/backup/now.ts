@@ -1,9 +1,12 @@
 /** `pgkeeper backup now`: requests a backup, and follows its row in pgkeeper.backups. */
+
 import { setTimeout as delay } from 'node:timers/promises';
 import { type ConnectionOptions, conninfoOf } from '../../../cluster/connection/connection-options.js';
-import { withReusedSession } from '../../../cluster/connection/session.js';
+import { type Session, withReusedSession } from '../../../cluster/connection/session.js';
 import { sqlFailure } from '../../../cluster/connection/sql-failure.js';
+import { loginOnMaster } from '../../../cluster/polls/master-login.js';
 import { onMaster } from '../../../cluster/polls/on-master.js';
+import { queryRows } from '../../../postgres/registry/cluster-settings.js';
 import {
   type BackupRun,
   type BackupType,
@@ -35,11 +38,13 @@ export async function runBackupNow(options: BackupOptions): Promise<ExitCode> {
   const timeoutMs = parseTimeout(options);
   const type = options.full === true ? 'full' : 'incr';
   // A standby would learn of the run only with a delay.
-  const { askedAt, conninfo } = await onMaster(conninfoOf(options), async ({ client, conninfo }) => ({
-    askedAt: await requestBackup(client, type).catch((error: unknown) => Promise.reject(sqlFailure(error))),
-    conninfo,
+  const { askedAt, servers } = await onMaster(conninfoOf(options), async (session) => ({
+    askedAt: await requestBackup(session.client, type).catch((error: unknown) =>
+      Promise.reject(sqlFailure(error)),
+    ),
+    servers: { master: session.conninfo, standbys: options.wait ? await standbyLogins(session) : [] },
   }));
-  const run = options.wait ? await follow(conninfo, askedAt, type, timeoutMs) : null;
+  const run = options.wait ? await follow(servers, askedAt, type, timeoutMs) : null;
   const durationMs = run?.endedAt == null ? null : run.endedAt - run.startedAt;
   if (options.json === true) {
     const { node = null, state = 'requested', detail = '' } = run ?? {};
@@ -66,27 +71,41 @@ export async function runBackupNow(options: BackupOptions): Promise<ExitCode> {
 
 const nameOf = ({ type }: BackupRun): string => (type === 'full' ? 'full' : 'incremental');
 
-/** A backup has no time limit while a server shows it as running. */
+/** The conninfos of the standbys that admit this user. */
+async function standbyLogins(master: Session): Promise<readonly string[]> {
+  const sql = 'select conninfo from pgkeeper.node_info where not is_master';
+  // A role may request backups without the right to read conninfos.
+  const nodes = await queryRows<{ conninfo: string }>(master.client, sql).catch(() => []);
+  const logins = await Promise.allSettled(
+    nodes.map(async (node) => {
+      const { client, conninfo } = await loginOnMaster(master, node.conninfo);
+      await client.end();
+      return conninfo;
+    }),
+  );
+  return logins.flatMap((login) => (login.status === 'fulfilled' ? login.value : []));
+}
+
+/** A backup has no time limit while the master shows it as running. If that is lost, its successor records the end. */
 async function follow(
-  conninfo: string,
+  { master, standbys }: { readonly master: string; readonly standbys: readonly string[] },
   askedAt: number,
   type: BackupType,
   timeoutMs: number,
 ): Promise<BackupRun> {
+  const read = (conninfo: string): Promise<readonly BackupRun[]> =>
+    withReusedSession(conninfo, ({ client }) => readRunsSince(client, askedAt));
   let [shown, shownAt, problem] = ['', 0, ''];
   for (let seenAt = performance.now(); performance.now() - seenAt < timeoutMs; await delay(pollMs)) {
-    const runs = await withReusedSession(conninfo, ({ client }) => readRunsSince(client, askedAt)).catch(
-      (error: unknown) => {
-        problem = `the master does not answer any more: ${maskedMessageOf(error)}`;
-        return null;
-      },
-    );
-    if (runs === null) continue;
     problem = '';
+    const runs = await read(master).catch((error: unknown) => {
+      problem = `the master does not answer any more: ${maskedMessageOf(error)}`;
+      return Promise.any(standbys.map(read)).catch(() => []);
+    });
     const own = runs.find((one) => one.startedAt >= askedAt && (type === 'incr' || one.type === type));
     if (own !== undefined && own.state !== 'running') return own;
     const running = runs.find(({ state }) => state === 'running');
-    if (running === undefined) continue;
+    if (running === undefined || problem !== '') continue;
     seenAt = performance.now();
     const text = `${own === undefined ? 'waiting for an earlier' : 'taking the'} ${nameOf(running)} backup on ${running.node}`;
     if (text === shown && seenAt - shownAt < progressMs) continue;
