@@ -217,6 +217,7 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
   const findings = new FindingWatch({
     ...common,
     delayMs: scheduler.periodOf('finding-delay', findingDelayMs),
+    receiver: () => `${settings().eventMode} ${settings().eventCommand}`,
     onDiagnosis: (diagnosis, hasProblem) => parts.outcomes.onDiagnosis(diagnosis, hasProblem),
     wake: () => scheduler.resume('findings'),
   });

@@ -133,10 +133,14 @@ export class SetupHost {
   }
 
   /** Uses pg_ctl. A session that waits in pg_promote() can conflict with the WAL that remains to be replayed. */
-  async promote(): Promise<void> {
+  promote(): Promise<void> {
+    return this.pgCtl('promote');
+  }
+
+  async pgCtl(...args: readonly string[]): Promise<void> {
     const pgCtl = join(installation.binDirectory, 'pg_ctl');
     const options = { timeoutMs: 60_000, asOwnerOf: this.data };
-    const { ok, output } = await runProgram(pgCtl, ['promote', '--wait', '-D', this.data], options);
+    const { ok, output } = await runProgram(pgCtl, [...args, '--wait', '-D', this.data], options);
     if (!ok) throw new Error(output);
   }
 

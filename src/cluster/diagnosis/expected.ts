@@ -1,5 +1,6 @@
 /** Which findings are expected during planned work, and so need not page yet. Pure. */
 
+import { slotNameOf } from '../../core/formats/slot-names.js';
 import { isInMaintenance, openRequest, pauseOf } from '../../core/model/plan.js';
 import type { Registry } from '../../core/model/types.js';
 import type { RunningWork } from '../polls/running-work.js';
@@ -23,9 +24,12 @@ const restartCodes = [
   ...['replaced', 'archive-suspended'],
 ];
 
-export function isExpected({ code, node }: Finding, registry: Registry, work: RunningWork): boolean {
+export function isExpected({ code, node, subject }: Finding, registry: Registry, work: RunningWork): boolean {
   const isOut = (name: string): boolean => isInMaintenance(registry, name) || work.rebuilds.includes(name);
-  if (workCodes.includes(code) || (node !== null && isOut(node))) return true;
+  const kind = code === 'replica' ? (subject ?? '') : code;
+  if (workCodes.includes(kind) || (node !== null && isOut(node))) return true;
+  if (code === 'vacuum-blocked')
+    return registry.nodes.some(({ name }) => isOut(name) && slotNameOf(name) === subject);
   if (work.isRestarting || openRequest(registry) !== null) return restartCodes.includes(code);
   if (pauseOf(registry) !== null && code === 'failover') return true;
   return registry.nodes.some(({ name }) => isOut(name)) && reserveCodes.includes(code);

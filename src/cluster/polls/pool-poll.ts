@@ -135,3 +135,19 @@ async function standbyBehind(conninfo: string, { nodes, master }: Registry): Pro
   }
   return standby;
 }
+
+/** The one node on the host of that pool, or null. A node may be registered by name, and its pool by address. */
+export async function nodeAtPool(
+  address: string,
+  { nodes }: Pick<Registry, 'nodes'>,
+): Promise<string | null> {
+  const ofPool = await resolveAddresses(address.replace(/:\d+$/, '').replace(/^\[(.*)\]$/, '$1'));
+  const found = await Promise.all(
+    nodes.map(async ({ name, conninfo }) => {
+      const ofNode = await resolveAddresses(addressOf(conninfo)?.host ?? '');
+      return ofNode.some((one) => one !== null && ofPool.includes(one)) ? [name] : [];
+    }),
+  );
+  const [node = null, other] = found.flat();
+  return other === undefined ? node : null;
+}

@@ -57,6 +57,8 @@ const repeatMs = 5 * 60_000;
 export const maxQueuedEvents = 100;
 /** A pager gets a failed call again after this time. */
 export const retryMs = 30_000;
+/** The next call on a standby may be months away, so a failed one counts only this long. */
+export const errorMs = 3_600_000;
 /** Each of these is noted once, by the node that is to report it. */
 const ofFindings: ReadonlySet<string> = new Set<ReasonCode>([
   'finding-lasts',
@@ -73,15 +75,18 @@ export class EventHook {
   /** The calls that a pager has not got yet. */
   #failedRuns: readonly HookRun[] = [];
   #retry: NodeJS.Timeout | undefined;
-  #failure: { readonly command: string; readonly error: string } | null = null;
+  #failure: { readonly command: string; readonly error: string; readonly at: number } | null = null;
 
   constructor(options: EventHookOptions) {
     this.#options = options;
   }
 
-  /** Why the last call of the present command has failed. */
+  /** How the last call of the present command has failed. Its output is left out, because that may have a webhook's token. */
   get error(): string | undefined {
-    return this.#failure?.command === this.#options.command() ? this.#failure.error : undefined;
+    const failure = this.#failure;
+    if (failure?.command !== this.#options.command() || performance.now() - failure.at > errorMs)
+      return undefined;
+    return failure.error.split(': ').slice(0, 2).join(': ');
   }
 
   /** Call this for each decision. It returns at once. */
@@ -145,20 +150,34 @@ export class EventHook {
   async #runQueue(): Promise<void> {
     // Starting a process takes milliseconds, so let the worker finish its turn first.
     await Promise.resolve();
+    const failed: HookRun[] = [];
     for (let run = this.#queue.shift(); run !== undefined; run = this.#queue.shift()) {
-      if ((await this.#call(run)) || this.#options.mode() !== 'pager') continue;
-      this.#failedRuns = [...this.#failedRuns, run];
+      if (await this.#call(run)) await this.#catchUp(failed.splice(0), run);
+      else if (this.#options.mode() === 'pager') failed.push(run);
     }
+    this.#failedRuns = failed;
     clearTimeout(this.#retry);
     if (this.#failedRuns.length > 0) this.#retry = setTimeout(() => this.#enqueue([]), retryMs).unref();
     this.#running = null;
+  }
+
+  /**
+   * `last` has overtaken the `failed` calls. It is repeated after them, or the beginning of a fault could be the last word.
+   * A call that fails again is one that the receiver rejects.
+   */
+  async #catchUp(failed: readonly HookRun[], last: HookRun): Promise<void> {
+    let isOutOfOrder = false;
+    for (const run of failed)
+      if (await this.#call(run)) isOutOfOrder = true;
+      else this.#options.warn(`event_command fails for ${run.event} but not for a later event; skipping it`);
+    if (isOutOfOrder) this.#queue.unshift(last);
   }
 
   async #call(run: HookRun): Promise<boolean> {
     const [command, before] = [this.#options.command(), this.error];
     if (command.trim() === '') return true;
     const { ok, detail } = await this.#options.run(command, run);
-    this.#failure = ok ? null : { command, error: detail };
+    this.#failure = ok ? null : { command, error: detail, at: performance.now() };
     if (this.error !== before) this.#options.onChange();
     return ok;
   }

@@ -63,6 +63,7 @@ export const findingsWithEvents: readonly string[] = [
   ],
   ...['login-fails', 'login-in-doubt', 'not-ready', 'expires-soon'],
   ...['backup-failed', 'backup-overdue', 'backup-damaged', 'restore-test-failed', 'restore-test-overdue'],
+  'archive-gap',
 ];
 
 export function isPage(
@@ -72,6 +73,8 @@ export function isPage(
 ): boolean {
   // `pgkeeper stop`, `start` and `upgrade` pause the cluster, and take several nodes down at once.
   if (mode === 'pager' && code === 'no-majority') return !isPaused;
+  // Two nodes without a witness are a choice, and no fault.
+  if (details['finding'] === 'two-nodes') return false;
   if (mode === 'pager') return goodNews.has(code) || (isWarning(code) && !passing.has(code));
   return isWarning(code) && !findingsWithEvents.includes(String(details['finding']));
 }

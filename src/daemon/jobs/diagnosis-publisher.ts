@@ -128,7 +128,7 @@ export class DiagnosisPublisher {
       .catch(() => null);
     if (!diagnosis) return false;
     const text = JSON.stringify(diagnosis);
-    if (text !== last.text || members !== last.members) await this.#write(diagnosis);
+    if (text !== last.text || members !== last.members) await this.#write(diagnosis, true);
     this.#copied = { members, text, at, changedAt };
     return true;
   }
@@ -195,10 +195,10 @@ export class DiagnosisPublisher {
   }
 
   /** On a full disk the old file is removed, so that it does not pass for current. */
-  async #write(diagnosis: PublishedDiagnosis | FailedDiagnosis | null): Promise<void> {
+  async #write(diagnosis: PublishedDiagnosis | FailedDiagnosis | null, isCopy = false): Promise<void> {
     const { dataDirectory, nodeName, keepaliveTimeMs, keepaliveCount } = this.#options.settings();
     const file = join(dataDirectory ?? '', diagnosisFile);
-    this.#options.findings.take(diagnosis === null || 'unknown' in diagnosis ? null : diagnosis);
+    this.#options.findings.take(diagnosis === null || 'unknown' in diagnosis ? null : diagnosis, isCopy);
     if (diagnosis === null && (await lstat(file).catch(() => null)) === null) return;
     // A frozen disk changes the diagnosis. A thread that waited for that disk would keep the worker from exiting.
     await this.#options.disk.write('data').done;

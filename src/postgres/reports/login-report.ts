@@ -51,6 +51,8 @@ export interface PoolFault {
   /** It is a pool of `proxy-config` or `run`. */
   readonly isOwn: boolean;
   readonly detail: string;
+  /** The one node on the pool's host. */
+  readonly node?: string | null;
 }
 
 /** A fault that the worker's periodic run of `check` has found. */
@@ -61,6 +63,13 @@ export interface FailedCheck {
   readonly fix: string;
   /** Only a command on that host can see it. */
   readonly isOfHost: boolean;
+}
+
+/** The output of `check-for-worker`. */
+export interface CheckResult {
+  readonly faults: readonly FailedCheck[];
+  /** A server could not be examined, so a fault of the cluster may be missing. */
+  readonly isPartial: boolean;
 }
 
 export interface LoginReport {
@@ -128,7 +137,7 @@ const moreWarnings: FailedCheck = {
 };
 
 type Entry =
-  | readonly ['pool', string, PoolFault['kind'], boolean, string]
+  | readonly ['pool', string, PoolFault['kind'], boolean, string, string | null]
   | readonly ['check', string | null, string, boolean, string, string]
   | readonly ['unchecked']
   | readonly ['event-command', string]
@@ -191,8 +200,8 @@ function mainEntries(report: LoginReport): readonly Entry[] {
 function warningEntries(report: LoginReport, max: number): readonly Entry[] {
   const { poolFaults = [], failedChecks = [], eventCommandError } = report;
   const entries: Entry[] = [];
-  for (const { address, kind, isOwn, detail } of poolFaults)
-    entries.push(['pool', address, kind, isOwn, shortened(detail, max)]);
+  for (const { address, kind, isOwn, detail, node = null } of poolFaults)
+    entries.push(['pool', address, kind, isOwn, shortened(detail, max), node]);
   if (eventCommandError !== undefined) entries.push(['event-command', shortened(eventCommandError, max)]);
   for (const { node, topic, isOfHost, text, fix } of failedChecks)
     entries.push(['check', node, topic, isOfHost, shortened(text, max), fixWithin(fix, max)]);
@@ -300,8 +309,14 @@ export function parseLoginReport(comment: string | null): LoginReport {
           failure: error && oneLine(error),
         };
       } else if (entry[0] === 'pool') {
-        const [, address, kind, isOwn, detail] = entry;
-        poolFaults.push({ address: oneLine(address), kind, isOwn, detail: oneLine(detail) });
+        const [, address, kind, isOwn, detail, node] = entry;
+        poolFaults.push({
+          address: oneLine(address),
+          kind,
+          isOwn,
+          detail: oneLine(detail),
+          node: node && oneLine(node),
+        });
       } else if (entry[0] === 'check') {
         const [, node, topic, isOfHost, text, fix] = entry;
         const texts = { topic: oneLine(topic), text: oneLine(text), fix: oneLine(fix) };

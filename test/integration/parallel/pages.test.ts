@@ -1,11 +1,13 @@
 /** What the pager gets for planned work, a crash and a failover. */
+
 import assert from 'node:assert/strict';
+import { chmodSync } from 'node:fs';
 import { after, before, describe } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
 import { openClient } from '../../../src/postgres/client/connect.js';
 import { until } from '../../../src/testbed/until.js';
 import { succeeds } from '../../support/loopback-cluster.js';
-import { PagedCluster } from '../../support/paged-cluster.js';
+import { type Page, PagedCluster } from '../../support/paged-cluster.js';
 import type { SetupHost } from '../../support/setup-host.js';
 import { whyMissing } from '../../support/shipped-config.js';
 
@@ -115,4 +117,23 @@ describe('the pager', { concurrency: false, skip: whyMissing('haproxy-13', 'pgbo
       );
     },
   );
+
+  cluster.step('if all servers are stopped, each worker pages, and the end is reported', async () => {
+    master = await cluster.untilWhole();
+    // PostgreSQL does not start with this mode.
+    for (const host of cluster.hosts) chmodSync(host.data, 0o777);
+    await Promise.all(cluster.hosts.map((host) => host.pgCtl('stop')));
+    const pages: Page[] = [];
+    const has = (event: string) => (host: SetupHost) =>
+      pages.some((one) => one.event === event && one.text.includes(`${host.name} cannot be reached`));
+    const untilPaged = (event: string) => () => {
+      pages.push(...cluster.takePages());
+      return cluster.hosts.every(has(event)) || assert.fail(JSON.stringify(pages));
+    };
+    await until('each server is paged', untilPaged('finding-lasts'), 60_000, 200);
+    for (const host of cluster.hosts) chmodSync(host.data, 0o700);
+    // The master's worker starts its own server.
+    for (const host of standbys()) await host.pgCtl('start', '-l', `${host.data}.start.log`);
+    await until('each end is paged', untilPaged('finding-ended'), 120_000, 200);
+  });
 });

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ReasonRecord } from '../../../src/core/model/reasons.js';
 import type { NodeView } from '../../../src/core/node-view.js';
-import { EventHook, maxQueuedEvents, retryMs } from '../../../src/daemon/hooks/event-hook.js';
+import { EventHook, errorMs, maxQueuedEvents, retryMs } from '../../../src/daemon/hooks/event-hook.js';
 import { runHook } from '../../../src/process/hook.js';
 import { decision, HeldCommands, masterView, standbyView } from '../../support/hook-fixtures.js';
 
@@ -149,4 +149,45 @@ test('a failed call is an error until one succeeds, and only a pager gets it aga
     assert.equal((await commands.finishAll()).length, mode === 'pager' ? 2 : 1);
     assert.equal(hook.error === undefined, mode === 'pager');
   }
+});
+
+test('the end of a fault stays the last word if the pager recovers between two calls', async () => {
+  const { commands, hook } = fixture(masterView, 'pager');
+  for (const one of [lasts('unreachable'), decision('finding-ended')]) hook.take(one);
+  await commands.finish(false);
+  const [begins, ends] = ['finding-lasts', 'finding-ended'];
+  assert.deepEqual(await commands.finishAll(), [begins, ends, begins, ends]);
+});
+
+test('a call that the pager rejects delays no other, and is given up', async (context) => {
+  context.mock.timers.enable({ apis: ['setTimeout'] });
+  const { commands, hook, warnings } = fixture(masterView, 'pager');
+  for (const one of [decision('disk-full'), decision('failed-over')]) hook.take(one);
+  for (const ok of [false, true, false]) await commands.finish(ok);
+  context.mock.timers.tick(retryMs);
+  assert.deepEqual(await commands.finishAll(), ['disk-full', 'failed-over', 'disk-full']);
+  assert.match(warnings.join(), /fails for disk-full but not for a later event/);
+});
+
+test("an error leaves out the command's output, and ends after an hour", async (context) => {
+  const detail = 'event_command: exit code 8: https://pager.example/TOKEN: 500';
+  const hook = new EventHook({
+    command: () => 'page',
+    mode: () => 'warnings',
+    view: () => masterView,
+    run: async () => ({ hook: 'event', event: '', ok: false, detail, tookMs: 0 }),
+    warn: assert.fail,
+    onChange: () => undefined,
+  });
+  assert.equal(await hook.test(), detail);
+  assert.equal(hook.error, 'event_command: exit code 8');
+  const later = performance.now() + errorMs + 1;
+  context.mock.method(performance, 'now', () => later);
+  assert.equal(hook.error, undefined);
+});
+
+test('two nodes without a witness page nobody', async () => {
+  const { commands, hook } = fixture(masterView, 'pager');
+  hook.take(lasts('two-nodes'));
+  assert.deepEqual(await commands.finishAll(), []);
 });

@@ -41,8 +41,16 @@ test('a finding is announced once after a minute, and its end after half a minut
 test('a short fault is not announced, and one that comes and goes is announced once', () => {
   const { at } = fixture();
   assert.deepEqual([at(0, [found('a')]), at(15, []), at(45, []), at(70, [found('a')])], ['', '', '', '']);
-  const flapping = [85, 100, 115, 130, 145, 160].map((seconds, i) => at(seconds, i % 2 ? [found('a')] : []));
-  assert.deepEqual(flapping, ['', '', '', 'a lasts', '', '']);
+  const flapping = [90, 100, 120, 130, 150, 160, 180, 190].map((seconds, i) =>
+    at(seconds, i % 2 ? [found('a')] : []),
+  );
+  assert.deepEqual(flapping, ['', '', '', '', '', 'a lasts', '', '']);
+});
+
+test('the short faults of a series of switchovers are not announced', () => {
+  const { at } = fixture();
+  for (let seconds = 0; seconds < 200; seconds += 20)
+    assert.deepEqual([at(seconds, [found('failover')]), at(seconds + 4, [])], ['', '']);
 });
 
 test('a finding does not end while nobody could have seen it', () => {

@@ -1,11 +1,15 @@
 /** The decisions of `proxy-config --install`, and what `uninstall` says of its files. */
+
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { test } from 'node:test';
 import { planFiles } from '../../../src/cli/commands/proxy-config/files.js';
 import type { Inspection } from '../../../src/cli/commands/proxy-config/inspect.js';
 import { chooseBind } from '../../../src/cli/commands/proxy-config/install/own-address.js';
-import { parseUnit } from '../../../src/cli/commands/proxy-config/install/units.js';
+import { parseUnit, readsOnly } from '../../../src/cli/commands/proxy-config/install/units.js';
 import { requestOf } from '../../../src/cli/commands/proxy-config/options.js';
 import type { Saved } from '../../../src/cli/commands/proxy-config/saved-options.js';
 import { hasListedChecksum } from '../../../src/process/package-defaults.js';
@@ -176,4 +180,14 @@ test('uninstall names the files that pgkeeper has written, and no others', () =>
     text,
   );
   assert.match(text, /^\/srv\/proxy has the options.*--remove-pool 10.0.0.1:6432$/ms);
+});
+
+test('an HAProxy that also reads the sites of the user is left alone', (context) => {
+  const folder = mkdtempSync(join(tmpdir(), 'pgkeeper-sites-'));
+  context.after(() => rmSync(folder, { recursive: true }));
+  const readsOurs = (...more: readonly string[]) => readsOnly('/h.cfg', ['haproxy', '-f', '/h.cfg', ...more]);
+  assert.deepEqual([readsOurs(), readsOurs('-f', folder)], [true, true]);
+  writeFileSync(join(folder, 'shop.cfg'), '');
+  assert.deepEqual([readsOurs('-f', folder), readsOurs('-f', join(folder, 'shop.cfg'))], [false, false]);
+  assert.equal(readsOnly('/h.cfg', ['haproxy']), false);
 });

@@ -13,7 +13,7 @@ import { pollMoveFacts, searchTimeoutsMs } from '../../../cluster/polls/move-fac
 import { isUnexpected, readFailureOf } from '../../../cluster/polls/read-failure.js';
 import { ruleFileFaults } from '../../../cluster/requests/next-start.js';
 import { maskConninfo } from '../../../core/formats/conninfo.js';
-import type { FailedCheck } from '../../../postgres/reports/login-report.js';
+import type { CheckResult, FailedCheck } from '../../../postgres/reports/login-report.js';
 import { type LoadedSettings, loadSettings } from '../../../settings/load.js';
 import { inheritedRequest } from '../../../settings/worker-sources.js';
 import { type ExitCode, exitCodes, wrongUsage } from '../../../terminal/exit-codes.js';
@@ -33,21 +33,21 @@ export async function runCheckForWorker(withCluster: boolean): Promise<ExitCode>
   if (request === null) throw wrongUsage('only a worker runs this command', ['Run pgkeeper check.']);
   const settings = await loadSettings(request);
   // Null lets the last result stand. The trial logins report a server that refuses the workers.
-  const faults = await faultsOf(settings, withCluster).catch((error: unknown) =>
-    isUnexpected(readFailureOf(error)) ? Promise.reject(error) : null,
+  const result = await faultsOf(settings, withCluster).catch((error: unknown) =>
+    isUnexpected(readFailureOf(error)) ? Promise.reject(error) : { faults: null },
   );
-  print(JSON.stringify({ faults }));
+  print(JSON.stringify(result));
   return exitCodes.done;
 }
 
-async function faultsOf(settings: LoadedSettings, withCluster: boolean): Promise<readonly FailedCheck[]> {
+async function faultsOf(settings: LoadedSettings, withCluster: boolean): Promise<CheckResult> {
   const name = settings.values.get('node_name')?.text ?? 'this server';
   const session = await connect(settings.ownConninfo);
   try {
-    return [
-      ...failedChecks(await hostFindings(session, settings, name), true),
-      ...(withCluster ? failedChecks(await clusterFindings(session, settings, name), false) : []),
-    ];
+    const ofHost = failedChecks(await hostFindings(session, settings, name), true);
+    if (!withCluster) return { faults: ofHost, isPartial: false };
+    const { findings, isPartial } = await clusterFindings(session, settings, name);
+    return { faults: [...ofHost, ...failedChecks(findings, false)], isPartial };
   } finally {
     await session.client.end().catch(() => undefined);
   }
@@ -92,11 +92,13 @@ async function clusterFindings(
   session: Session,
   settings: LoadedSettings,
   name: string,
-): Promise<readonly Finding[]> {
+): Promise<{ readonly findings: readonly Finding[]; readonly isPartial: boolean }> {
   const cluster = await pollWithReplicas(session);
-  const servers = cluster === null ? [] : (await askPeers(cluster, false)).facts;
+  if (cluster === null) return { findings: [], isPartial: false };
+  const { facts: servers, failed } = await askPeers(cluster, false);
+  const isPartial = failed.some(({ node }) => !servers.some((one) => one.name === node));
   const facts = servers.find((one) => one.name === name);
-  if (cluster === null || facts === undefined) return [];
+  if (facts === undefined) return { findings: failed, isPartial: true };
   const known = troublesOf(diagnose({ cluster })).filter(({ code }) => code !== failedCheckCode);
   const moveFacts = await pollMoveFacts(cluster, searchTimeoutsMs.thorough);
   const ofServers = await serverFindings(
@@ -104,11 +106,12 @@ async function clusterFindings(
     cluster,
     servers,
   );
-  return [
+  const findings = [
     ...ofServers.filter(({ node, failover }) => node === name || abilityOf(failover) === undefined),
     ...diagnose({ cluster, servers, moveFacts }).findings,
     ...workerGraceFindings(cluster),
     ...(await replicationHostFindings(cluster)),
     ...(await collationFindings(cluster)),
   ].filter(({ node, topic }) => !known.some((one) => one.node === node && one.topic === topic));
+  return { findings: [...failed, ...findings], isPartial };
 }

@@ -106,7 +106,8 @@ function unusedFindings(
       server.streaming.some((one) => one.name === node)
     )
       return [];
-    return faultAbout(
+    const found = about(
+      'warning',
       server.name,
       'slots',
       `the slot "${name}" is unused, and holds ${formatBytes(unusedBytes)} of WAL`,
@@ -114,6 +115,8 @@ function unusedFindings(
         ? `start its consumer; or, if nobody needs the slot: SELECT pg_drop_replication_slot('${name}');`
         : `bring ${node} back, or remove it`,
     );
+    // A node that is away has a finding of its own, which knows whether that is planned.
+    return node === undefined ? { ...found, isFault: true } : found;
   });
 }
 

@@ -28,7 +28,7 @@ export function failedCheckFindings(cluster: ClusterPoll): readonly Finding[] {
             eventCommandFails,
             name,
             `may page nobody, because its last call failed: ${eventCommandError}`,
-            'correct event_command or what it calls, and run pgkeeper test-page',
+            "its worker's log has the output: correct event_command or what it calls, and run pgkeeper test-page",
           ),
         ]),
   ]);

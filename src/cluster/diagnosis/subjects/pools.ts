@@ -1,6 +1,5 @@
 /** Pools that clients cannot use. Pure. */
 
-import { addressOf } from '../../../core/detection/suspicion.js';
 import type { PoolFault } from '../../../postgres/reports/login-report.js';
 import type { Platform } from '../../../text/platform-advice.js';
 import { poolPathFix } from '../../../text/proxy-advice.js';
@@ -36,13 +35,6 @@ export function poolAdvice(fault: PoolFault, master: string | null, platform: Pl
 export function poolFindings(cluster: ClusterPoll): readonly Finding[] {
   return (masterOf(cluster)?.logins?.poolFaults ?? []).map((fault) => {
     const { text, fix } = poolAdvice(fault, cluster.registry.master, 'unknown');
-    return { ...findingOf(poolFails, nodeAt(cluster, fault.address), text, fix), subject: fault.address };
+    return { ...findingOf(poolFails, fault.node ?? null, text, fix), subject: fault.address };
   });
-}
-
-/** The one node on the pool's host, or null. */
-function nodeAt({ registry }: ClusterPoll, address: string): string | null {
-  const host = address.replace(/:\d+$/, '').replace(/^\[(.*)\]$/, '$1');
-  const [node, other] = registry.nodes.filter(({ conninfo }) => addressOf(conninfo)?.host === host);
-  return node === undefined || other !== undefined ? null : node.name;
 }

@@ -24,7 +24,7 @@ import { hostConditionsOf, startFailureOf } from './hosts.js';
 import { isOverloaded } from './load.js';
 import { overflowAdvice } from './master-health.js';
 
-const unreachable = condition('unreachable', 'problem', 'reachability', 'polled');
+export const unreachable = condition('unreachable', 'problem', 'reachability', 'polled');
 /** All other nodes reach the server, so only this host is affected. */
 const unreachableFromHere = condition('unreachable-from-here', 'warning', 'reachability', 'polled');
 const full = condition('full', 'warning', 'reachability', 'polled');

@@ -21,20 +21,26 @@ export function replicaTroubles(cluster: ClusterPoll): readonly Finding[] {
 
 function findingsOf(cluster: ClusterPoll, replica: ReplicaStatus, poll: Answered | null): readonly Finding[] {
   const { name, state, upstream, streams_from: sender, pending_restart: pending } = replica;
-  const one = (text: string, fix: string, level: Level = 'warning'): readonly Finding[] => [
+  const one = (subject: string, text: string, fix: string, level: Level = 'warning'): readonly Finding[] => [
     {
       ...nodeFinding(condition('replica', level, 'replica', 'none'), name, text, fix),
       sentence: `replica ${name} ${text}`,
+      subject,
     },
   ];
   const remove = `pgkeeper del-replica ${name}`;
   const rejoin = 'stop its worker, run pgkeeper rejoin on its host, and start the worker again';
   const failedStart = poll === null ? startFailureOf(cluster, name) : null;
-  if (failedStart !== null) return one(failedStart.text, failedStart.fix);
+  if (failedStart !== null) return one('down', failedStart.text, failedStart.fix);
   if (poll === null)
-    return one(`cannot be reached (${replica.error})`, `start it, or if it is gone for good: ${remove}`);
+    return one(
+      'down',
+      `cannot be reached (${replica.error})`,
+      `start it, or if it is gone for good: ${remove}`,
+    );
   if (replica.role === 'promoted')
     return one(
+      'promoted',
       'was promoted, and accepts writes that the cluster will never have',
       `to keep it apart: ${remove}. To discard those writes, stop its server, ${rejoin}`,
       'problem',
@@ -42,12 +48,14 @@ function findingsOf(cluster: ClusterPoll, replica: ReplicaStatus, poll: Answered
   const stream = (): readonly Finding[] => {
     if (parseState(state).name === 'replica:diverged')
       return one(
+        'stream',
         'needs a rewind or a copy, which would discard data that only it has',
         `save what you need from it, then ${rejoin}`,
       );
     const failure = streamingFailure(name, poll);
     if (sender === null)
       return one(
+        'stream',
         `does not stream${failure.text}`,
         replica.delay_ms && !poll.streamingError
           ? 'a delayed replica streams again when it has replayed the WAL that it has; if this lasts longer than its delay, see the log of its server'
@@ -56,16 +64,25 @@ function findingsOf(cluster: ClusterPoll, replica: ReplicaStatus, poll: Answered
     return upstream === null || upstream === sender
       ? []
       : one(
+          'upstream',
           `streams from ${sender}, not from its upstream ${upstream}`,
           `it returns when ${upstream} is fit`,
         );
   };
   return [
-    ...(replica.worker ? [] : one('has no running worker', `on its host: ${howTo('start-worker')}`)),
+    ...(replica.worker
+      ? []
+      : one('worker', 'has no running worker', `on its host: ${howTo('start-worker')}`)),
     ...stream(),
     ...(poll?.observation.replayPaused
-      ? one('has paused its replay', 'its server log says why; to go on: SELECT pg_wal_replay_resume()')
+      ? one(
+          'replay',
+          'has paused its replay',
+          'its server log says why; to go on: SELECT pg_wal_replay_resume()',
+        )
       : []),
-    ...(pending?.length ? one(`has a pending restart for ${pending.join(', ')}`, 'restart its server') : []),
+    ...(pending?.length
+      ? one('pending-restart', `has a pending restart for ${pending.join(', ')}`, 'restart its server')
+      : []),
   ];
 }

@@ -4,7 +4,7 @@
  */
 import { setPriority } from 'node:os';
 import type { Logger } from '../../../logging.js';
-import type { FailedCheck, LoginReport } from '../../../postgres/reports/login-report.js';
+import type { CheckResult, FailedCheck, LoginReport } from '../../../postgres/reports/login-report.js';
 import { describeFailure, runProgram } from '../../../process/run-command.js';
 import type { WorkerSources } from '../../../settings/cluster/validate.js';
 import { sourcesEnvironment } from '../../../settings/worker-sources.js';
@@ -37,7 +37,7 @@ export class CheckWatch {
 
   constructor(options: CheckWatchOptions) {
     this.#options = options;
-    this.#faults = new Sightings(({ node, topic }) => JSON.stringify([node, topic]), options.onChange);
+    this.#faults = new Sightings(keyOf, options.onChange);
   }
 
   get report(): Pick<LoginReport, 'failedChecks' | 'isUnchecked'> {
@@ -97,13 +97,25 @@ export class CheckWatch {
     });
     if (signal.aborted || result.timedOut) return null;
     const line = /^\{"faults":.*$/m.exec(output)?.[0];
-    if (result.ok && line !== undefined) return JSON.parse(line).faults;
+    if (result.ok && line !== undefined) return withStanding(JSON.parse(line), this.#faults.reported);
     const text = `its worker could not run its checks: ${describeFailure('check', result, timeoutMs)}`;
     logger.debug(text);
     return [
       { node: nodeName, topic: 'unverified', text, fix: 'run pgkeeper check on its host', isOfHost: true },
     ];
   }
+}
+
+const keyOf = ({ node, topic }: FailedCheck): string => JSON.stringify([node, topic]);
+
+/** A fault does not end because nobody could look for it. */
+export function withStanding(
+  result: CheckResult | { readonly faults: null },
+  reported: readonly FailedCheck[],
+): readonly FailedCheck[] | null {
+  if (result.faults === null || !result.isPartial) return result.faults;
+  const keys = result.faults.map(keyOf);
+  return [...result.faults, ...reported.filter((one) => !one.isOfHost && !keys.includes(keyOf(one)))];
 }
 
 function lowerPriority(pid: number | undefined): void {

@@ -18,8 +18,9 @@ export type KnownFinding = Pick<PublishedFinding, 'severity' | 'node' | 'topic' 
 interface Entry {
   finding: KnownFinding;
   readonly since: number;
-  /** When planned work last explained it. */
-  plannedAt: number;
+  /** How long it has been present since planned work last explained it. */
+  presentMs: number;
+  isPlanned: boolean;
   /** Since when it is known to be absent. */
   absentSince: number | null;
   isLasting: boolean;
@@ -51,13 +52,15 @@ export class FindingLedger {
 
   /** Another diagnosis is needed soon, to see whether a finding lasts or has ended. */
   get isUndecided(): boolean {
-    return [...this.#entries.values()].some(({ absentSince, isLasting, hasEnded, since }) =>
-      absentSince === null ? !isLasting && this.#now - since <= this.#delayMs : !hasEnded,
+    return [...this.#entries.values()].some(({ absentSince, isLasting, hasEnded, presentMs, isPlanned }) =>
+      absentSince === null ? !isLasting && !isPlanned && presentMs <= this.#delayMs : !hasEnded,
     );
   }
 
   /** Call it only with a new diagnosis. While there is none, nothing lasts and nothing ends. */
   take(diagnosis: PublishedDiagnosis, now: number): void {
+    for (const entry of this.#entries.values())
+      if (entry.absentSince === null) entry.presentMs += now - this.#now;
     this.#now = now;
     const present = new Set(diagnosis.findings.map((one) => this.#see(one, now)));
     for (const [key, entry] of this.#entries) {
@@ -69,7 +72,7 @@ export class FindingLedger {
     }
   }
 
-  /** A fault that comes and goes keeps its first time, unless it has ended in between. */
+  /** The times of a fault that comes and goes add up, unless it has ended in between. The gaps do not count, or several switchovers would page. */
   #see(published: PublishedFinding, now: number): string {
     const { severity, node, topic, message, fix, code = topic, subject = '', isPlanned } = published;
     const key = JSON.stringify([code, topic, node, subject]);
@@ -80,15 +83,16 @@ export class FindingLedger {
       entry.finding = finding;
     entry.absentSince = null;
     entry.hasEnded = false;
-    if (isPlanned === true) entry.plannedAt = now;
+    entry.isPlanned = isPlanned === true;
+    if (entry.isPlanned) entry.presentMs = 0;
     const delayMs = (loadCodes.includes(code) ? delays.ofLoad : delays.usual) * this.#delayMs;
-    const dueAt = Math.max(entry.since, entry.plannedAt) + delayMs;
-    entry.isLasting ||= now >= Math.min(dueAt, entry.since + delays.ofPlannedWork * this.#delayMs);
+    entry.isLasting ||=
+      entry.presentMs >= delayMs || now - entry.since >= delays.ofPlannedWork * this.#delayMs;
     return key;
   }
 
   #add(finding: KnownFinding, since: number): Entry {
-    const times = { since, plannedAt: -Infinity, absentSince: null };
+    const times = { since, presentMs: 0, isPlanned: false, absentSince: null };
     const entry = { finding, ...times, isLasting: false, hasEnded: false, announcedAs: null };
     this.#entries.set(finding.key, entry);
     return entry;
@@ -102,6 +106,11 @@ export class FindingLedger {
       const isNews = announcedAs === null || (announcedAs !== 'problem' && finding.severity === 'problem');
       return isLasting && absentSince === null && isNews ? [{ kind: 'lasts', finding }] : [];
     });
+  }
+
+  /** For a new receiver of the pages, which knows nothing of what lasts. */
+  announceAgain(): void {
+    for (const entry of this.#entries.values()) if (entry.absentSince === null) entry.announcedAs = null;
   }
 
   /** Takes an announcement of this node or of another, in their order. */

@@ -2,8 +2,10 @@
  * Announces the findings that last, and their ends, as events. Every worker follows the diagnosis, and one reports.
  * The events table says what has been announced, so a new master or a restarted worker carries on.
  */
+
 import type pg from 'pg';
 import { eventCommandFails } from '../../../cluster/diagnosis/subjects/failed-checks.js';
+import { unreachable } from '../../../cluster/diagnosis/subjects/reachability.js';
 import type { Note, ReasonValue } from '../../../core/model/reasons.js';
 import type { NodeView } from '../../../core/node-view.js';
 import type { FindingFigures } from '../../../http/metrics/diagnosis-metrics.js';
@@ -33,6 +35,8 @@ interface StoredEvent {
 export interface FindingWatchOptions {
   readonly view: () => NodeView;
   readonly delayMs: number;
+  /** Changes with event_command and event_mode. */
+  readonly receiver: () => string;
   readonly note: (note: Note) => void;
   /** Gets each new diagnosis after the announcements, and whether a problem still lasts. */
   readonly onDiagnosis: (diagnosis: PublishedDiagnosis, hasProblem: boolean) => void;
@@ -45,10 +49,14 @@ export class FindingWatch {
   readonly #ledger: FindingLedger;
   #latest: { readonly diagnosis: PublishedDiagnosis; readonly at: number } | null = null;
   #lastId: string | null = null;
+  #receiver: string;
+  /** The master has no diagnosis, so it cannot report. */
+  #isMasterSilent = false;
 
   constructor(options: FindingWatchOptions) {
     this.#options = options;
     this.#ledger = new FindingLedger(options.delayMs);
+    this.#receiver = options.receiver();
   }
 
   get figures(): FindingFigures {
@@ -67,11 +75,16 @@ export class FindingWatch {
   }
 
   /** Null: this worker has no diagnosis now. */
-  take(diagnosis: PublishedDiagnosis | null): void {
+  take(diagnosis: PublishedDiagnosis | null, isCopy = false): void {
+    const { view, wake, receiver } = this.#options;
     this.#latest = diagnosis && { diagnosis, at: performance.now() };
-    if (diagnosis === null) return;
-    this.#ledger.take(diagnosis, performance.now());
-    this.#options.wake();
+    const known = diagnosis ?? diagnosisWithoutServers(view());
+    if (known === null) return;
+    this.#isMasterSilent = !isCopy && view().master !== view().name;
+    if (receiver() !== this.#receiver) this.#ledger.announceAgain();
+    this.#receiver = receiver();
+    this.#ledger.take(known, performance.now());
+    if (diagnosis !== null || this.#ledger.due().length > 0) wake();
   }
 
   async run(withSession: WithSession): Promise<Next> {
@@ -79,8 +92,9 @@ export class FindingWatch {
     const needsEvents = this.#lastId === null || isReporter(view(), null) || this.#ledger.due().length > 0;
     // Without the events, a page may come twice. That is better than none.
     if (needsEvents) await withSession((client) => this.#readAnnouncements(client));
-    if (this.#latest === null) return 'asleep';
-    for (const one of this.#ledger.due().filter(({ finding }) => reports(view(), finding))) {
+    if (this.#latest === null && diagnosisWithoutServers(view()) === null) return 'asleep';
+    const able = this.#isMasterSilent ? withoutMaster(view()) : view();
+    for (const one of this.#ledger.due().filter(({ finding }) => reports(able, finding))) {
       this.#ledger.record(one);
       note({
         code: one.kind === 'lasts' ? 'finding-lasts' : 'finding-ended',
@@ -88,7 +102,7 @@ export class FindingWatch {
       });
     }
     const hasProblem = this.#ledger.findings.some((one) => one.isLasting && one.severity === 'problem');
-    onDiagnosis(this.#latest.diagnosis, hasProblem);
+    if (this.#latest !== null) onDiagnosis(this.#latest.diagnosis, hasProblem);
     return 'asleep';
   }
 
@@ -101,6 +115,25 @@ export class FindingWatch {
       if (isFirst ? event.code === 'finding-lasts' : event.node !== this.#options.view().name)
         this.#ledger.record(announcementOf(event));
   }
+}
+
+/** Null unless this worker is the only one that could report its own server. */
+function diagnosisWithoutServers({
+  name,
+  server,
+  workingPeers,
+  isPaused,
+  epoch,
+}: NodeView): PublishedDiagnosis | null {
+  if (server !== null || workingPeers.length > 0 || isPaused) return null;
+  const { code, level: severity, topic } = unreachable;
+  const message = `${name} cannot be reached by its own worker, which finds no other working node`;
+  const findings = [{ code, severity, topic, node: name, message, fix: 'run pgkeeper explain on its host' }];
+  return { epoch, version: 0, master: null, canFailOver: false, nextMaster: null, reason: null, findings };
+}
+
+function withoutMaster(view: NodeView): NodeView {
+  return { ...view, workingPeers: view.workingPeers.filter((name) => name !== view.master) };
 }
 
 /** A node whose event_command fails leaves that finding to another. */

@@ -1,5 +1,5 @@
 /** On the master: logs in through each pool once a minute, as `check` does. The login report carries the faults. */
-import { faultOfPool, pollEach } from '../../../cluster/polls/pool-poll.js';
+import { faultOfPool, nodeAtPool, pollEach } from '../../../cluster/polls/pool-poll.js';
 import { parseTarget } from '../../../postgres/client/connect.js';
 import { loginRetryMs, type PoolFault } from '../../../postgres/reports/login-report.js';
 import type { Settings } from '../../../settings/settings.js';
@@ -40,8 +40,13 @@ export class PoolWatch {
     const target = { registry, database: parseTarget(ownConninfo).database, hasMaster: true };
     const polls = await pollEach(consoles, ownConninfo);
     const found = await Promise.all(polls.map((poll, i) => faultOfPool(consoles[i] ?? '', poll, target)));
+    const faults = await Promise.all(
+      found
+        .filter((one) => one !== null)
+        .map(async (one) => ({ ...one, node: await nodeAtPool(one.address, registry) })),
+    );
     if (!this.#mayJudge()) return loginRetryMs;
-    this.#faults.take(found.filter((one) => one !== null));
+    this.#faults.take(faults);
     return this.#faults.isUndecided ? loginRetryMs : this.faults.length > 0 ? 'busy' : 'idle';
   }
 

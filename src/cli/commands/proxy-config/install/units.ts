@@ -1,5 +1,6 @@
 /** Reads the state of the units of HAProxy and PgBouncer, and refuses those that --install cannot use. */
 
+import { readdirSync, statSync } from 'node:fs';
 import { basename } from 'node:path';
 import { readProcFile } from '../../../../process/process-stat.js';
 import { runProgram } from '../../../../process/run-command.js';
@@ -73,12 +74,21 @@ export function processesOf({ pid }: Unit): readonly number[] {
   return pid === null ? [] : [pid, ...childrenOf(pid)];
 }
 
-/** Such a program serves somebody else, and would never read the new file. */
+/** Red Hat's unit also names a folder, which is empty unless the user has added a site. */
+export function readsOnly(configFile: string, words: readonly string[]): boolean {
+  const hasSites = (path: string): boolean =>
+    statSync(path, { throwIfNoEntry: false })?.isDirectory() !== true ||
+    readdirSync(path).some((name) => /^[^.].*\.cfg$/.test(name));
+  const others = words.filter((word, i) => words[i - 1] === '-f' && word !== configFile);
+  return words.includes(configFile) && !others.some(hasSites);
+}
+
+/** Such a program serves somebody else. It would never read the new file, or apply its defaults to their sites. */
 export function refuseOtherConfig({ pid, service: { name, title, configFile } }: Unit): void {
   if (pid === null) return;
   const words = readProcFile(pid, 'cmdline').split('\0');
-  if (!words.includes(configFile))
-    throw refused(`${title} does not run with ${configFile}, but as: ${words.join(' ').trim()}`, [
+  if (!readsOnly(configFile, words))
+    throw refused(`${title} does not run with ${configFile} alone, but as: ${words.join(' ').trim()}`, [
       `See systemctl cat ${name}, and /etc/default/${name}.`,
       withoutInstall,
     ]);
