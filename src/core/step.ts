@@ -36,6 +36,7 @@ import {
   seenSince,
 } from './links/links.js';
 import { ingestLocalClusterState } from './links/local-cluster-state.js';
+import { trackRest } from './links/rest.js';
 import { postponesLogin, trackDelays } from './links/starvation.js';
 import { due, isIdle, newTurn, note, send, type Turn } from './links/turn.js';
 import type { KeeperEvent } from './model/events.js';
@@ -76,6 +77,7 @@ export function step(k: Keeper, event: KeeperEvent, now: number): Turn {
   const turn = newTurn();
   ingest(k, turn, event);
   markLateLinks(k, turn, event);
+  trackRest(k, event);
   trackResignation(k);
   finishReleases(k, turn);
   searchMaster(k, turn);

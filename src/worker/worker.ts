@@ -10,9 +10,10 @@ import { standbysInDoubt } from '../core/detection/wal-comparison.js';
 import { gateOrder } from '../core/gate-time.js';
 import { guardOrder } from '../core/guard-deadline.js';
 import { expireVotes } from '../core/lease/lease.js';
-import { isSpared } from '../core/lease/permit.js';
+import { isSpared, sampleEveryMs } from '../core/lease/permit.js';
 import { addSample } from '../core/lease/watch.js';
 import { livingMaster, serverNamed, voterNamed, votersOf } from '../core/links/links.js';
+import { isAtRest } from '../core/links/rest.js';
 import { isStarvedMaster } from '../core/links/starvation.js';
 import type { KeeperEvent, Rebuild } from '../core/model/events.js';
 import { newKeeper } from '../core/model/new-keeper.js';
@@ -286,7 +287,9 @@ export class Worker {
   #sampleWatcher(now: number): void {
     const { permit, settings } = this.#keeper;
     const { watcher } = this.#ports;
-    if (permit !== null && watcher !== undefined)
+    if (permit === null || watcher === undefined) return;
+    // The answers to one round of heartbeats share a sample.
+    if (!isAtRest(this.#keeper) || now - permit.watch.sampledAt >= sampleEveryMs(this.#keeper))
       addSample(permit.watch, watcher.sample(permit.watcher), now, failoverTimeMs(settings));
   }
 
@@ -351,6 +354,10 @@ export class Worker {
 
   isStarved(): boolean {
     return isStarvedMaster(this.#keeper);
+  }
+
+  isAtRest(): boolean {
+    return isAtRest(this.#keeper);
   }
 
   isDrill(): boolean {

@@ -3,6 +3,7 @@
 import { isNameTakenByMaster } from '../history/same-voter.js';
 import { noticePollAt } from '../lease/notice.js';
 import { heartbeatMs, masterLink, observe, ownLink } from '../links/links.js';
+import { isAtRest, sendRestingHeartbeat } from '../links/rest.js';
 import { due, type Turn } from '../links/turn.js';
 import type { Keeper, Link } from '../model/state.js';
 
@@ -34,7 +35,8 @@ export function watchVotersSlowly(k: Keeper, turn: Turn): void {
 }
 
 function watchVoter(k: Keeper, turn: Turn, link: Link, everyMs: number): void {
-  observe(k, turn, link, everyMs);
+  if (isAtRest(k)) sendRestingHeartbeat(k, turn, link);
+  else observe(k, turn, link, everyMs);
   const soonerAt = noticePollAt(k, link);
   if (soonerAt !== null && due(k, turn, soonerAt)) observe(k, turn, link, 0);
 }

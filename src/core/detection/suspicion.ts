@@ -130,13 +130,13 @@ function hangsFenced(k: Keeper, link: Link): boolean {
   );
 }
 
-/** No poll of the master is overdue. If its last answer is old all the same, this worker was too slow to ask. */
+/** No heartbeat on the master is overdue. If its last answer is old all the same, this worker was too slow to ask. */
 function answersInTime(link: Link): boolean {
   return (
     link.session === 'open' &&
     link.observedAt >= link.openedAt &&
     link.observation?.inRecovery === false &&
-    link.busy?.command.kind === 'observe'
+    (link.busy?.command.kind === 'observe' || link.busy?.command.kind === 'renew')
   );
 }
 

@@ -28,7 +28,7 @@ export function newMaster(
     change: null,
     changeHeldAt: Number.NEGATIVE_INFINITY,
     changeAfter: k.now,
-    atRest: null,
+    unchangedInputs: null,
     establishedVersion: -1,
     establishedLsn: noLsn,
     establishedVoters: '',

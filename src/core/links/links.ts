@@ -368,8 +368,16 @@ export function ingestLink(k: Keeper, turn: Turn, event: KeeperEvent): Arrived |
     if (observation.registry !== null && !isApart) adopt(k, observation.registry);
     followTrace(k, link, observation);
     noteOwnWorker(link, observation);
-    noteMaster(k, link, observation);
+    noteMaster(k, link.voter, observation, sentAt);
   }
+  // A heartbeat at rest. A server cannot return to recovery while a session lasts.
+  if (
+    command.kind === 'renew' &&
+    link.vote === null &&
+    link.observation !== null &&
+    seenSince(link, link.openedAt)
+  )
+    noteMaster(k, link.voter, link.observation, sentAt);
   // set-names is answered only once the session shows the new value. Update the older observation, or the
   // value would be set again and again.
   const names = command.kind === 'set-names' && event.answer.kind !== 'busy' ? command.names : null;

@@ -7,13 +7,13 @@ import { matchesNodeName } from '../formats/worker-names.js';
 import type { Keeper, Link } from '../model/state.js';
 import { compareRegistry, type Observation, type Registry } from '../model/types.js';
 
-/** Records an observation that shows the master writable in the newest epoch. */
-export function noteMaster(k: Keeper, { voter, observedAt }: Link, observation: Observation): void {
+/** Records an observation that shows the master writable in the newest epoch, and that held at the time `at`. */
+export function noteMaster(k: Keeper, voter: string, observation: Observation, at: number): void {
   const { registry } = k;
   if (registry?.master !== voter || observation.inRecovery || observation.registry?.epoch !== registry.epoch)
     return;
   k.seenMasterEpoch = registry.epoch;
-  k.seenMasterAt = observedAt;
+  k.seenMasterAt = at;
   k.brokenElections = 0;
 }
 
@@ -75,4 +75,5 @@ export function adopt(k: Keeper, registry: Registry): void {
   // The next outage is another one, so its first rounds are logged in full again.
   if (registry.epoch !== k.registry?.epoch) k.logged.clear();
   k.registry = registry;
+  k.disturbedAt = k.now;
 }

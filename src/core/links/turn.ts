@@ -48,6 +48,7 @@ export function note(
   const again = isLoggedAgain(k, code);
   const record: ReasonRecord = { code, at: k.now, epoch: k.registry?.epoch ?? 0, details, again };
   turn.reasons.push(record);
+  k.disturbedAt = k.now;
   if (again) return;
   k.journal.push(record);
   // The journal waits for a master that takes writes; an outage of hours must not fill the memory.
@@ -155,7 +156,7 @@ function maxWaitMs(k: Keeper, link: Link): number {
 /** Nothing depends on when such a command runs, so its session can wait for it (links.ts). */
 function mayBeLate({ role }: Keeper, { vote }: Link, { kind }: Command): boolean {
   const isWatching = role.kind === 'standby' || role.kind === 'replica';
-  return isWatching && vote === null && (kind === 'observe' || kind === 'report');
+  return isWatching && vote === null && (kind === 'observe' || kind === 'renew' || kind === 'report');
 }
 
 /**

@@ -28,7 +28,7 @@ export interface Master {
    * The inputs of the last turn that found nothing to change in the synchronous set. While they stay the same,
    * the set is not planned again.
    */
-  atRest: {
+  unchangedInputs: {
     readonly observation: Observation;
     readonly registry: Registry;
     readonly desiredSync: DesiredSync;

@@ -99,6 +99,7 @@ export function newKeeper(settings: CoreSettings, now: number): Keeper {
     failoverRequest: null,
     failoverRequestAskedAt: Number.NEGATIVE_INFINITY,
     awakeSince: now,
+    disturbedAt: now,
     isLossOutdated: false,
     walProgress: null,
     renewals: { majorityAt: null, reportedAt: now, comfortableMs: 0 },

@@ -391,6 +391,8 @@ export interface Keeper {
   walProgress: { readonly position: Lsn; readonly at: number } | null;
   /** When this master last renewed a majority of its votes, and its last report (lease/late-renewal.ts). */
   readonly renewals: { majorityAt: number | null; reportedAt: number; comfortableMs: number };
+  /** The last step that was no reason to rest (links/rest.ts). */
+  disturbedAt: number;
   /** When the next step is due, and the recent delays of steps (links/starvation.ts). */
   readonly delays: { wakeAt: number; lastAt: number; sumMs: number };
   /** The faults that this master was seen without in that epoch. They outlast a new session on its server. */

@@ -86,7 +86,7 @@ export function decideSync(k: Keeper, turn: Turn, m: Master, observation: Observ
     noteZones(k, turn, m, registry, lost);
   const anyLost = registry.syncMembers.some(lost);
   if (!anyLost) watchShutdowns(k, turn, registry, observation);
-  const before = m.atRest;
+  const before = m.unchangedInputs;
   if (
     !anyLost &&
     before?.observation === observation &&
@@ -123,7 +123,7 @@ export function decideSync(k: Keeper, turn: Turn, m: Master, observation: Observ
   )
     return;
   const step = nextSyncStep(syncStateOf(registry), desired, spansZones(registry));
-  if (step === null && !anyLost) m.atRest = { observation, registry, desiredSync };
+  if (step === null && !anyLost) m.unchangedInputs = { observation, registry, desiredSync };
   if (step === null || !m.filesWork || !due(k, turn, m.changeAfter)) return;
   // Strict mode applies from the moment that sync is desired, and witnesses may establish that at once (S6).
   const beginsStrictly = registry.syncWished === 0 && step.target.wished > 0 && neverCommitsAlone(k);

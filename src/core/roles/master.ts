@@ -33,6 +33,7 @@ import {
   votersOf,
 } from '../links/links.js';
 import { trustsLocalClusterState } from '../links/local-cluster-state.js';
+import { isAtRest, sendRestingHeartbeat } from '../links/rest.js';
 import { isStarvedMaster } from '../links/starvation.js';
 import { alignedMs, due, note, send, type Turn, wake } from '../links/turn.js';
 import type { KeeperEvent } from '../model/events.js';
@@ -100,7 +101,15 @@ export function decideMaster(k: Keeper, turn: Turn, m: Master): void {
     const isNew = isNewlyHeld(link);
     // Skip every voter with a higher ballot, because re-pointing it would overwrite that ballot.
     const isInDoubt = leftOver === null && link.observation !== null && isOutvoted(k, link.observation);
-    observe(k, turn, link, isNew ? 0 : alignedMs(link.observedAt, link === own ? ownPollMs(k, m) : everyMs));
+    // The local poll shows the streams, so it never rests: no standby leaves R sooner or later for that.
+    if (link !== own && !isNew && isAtRest(k)) sendRestingHeartbeat(k, turn, link);
+    else
+      observe(
+        k,
+        turn,
+        link,
+        isNew ? 0 : alignedMs(link.observedAt, link === own ? ownPollMs(k, m) : everyMs),
+      );
     if (link !== own && m.lapsedAt === null && !isNew && !isInDoubt) reconcileStandby(k, turn, link);
   }
   // Change nothing while a ballot is in doubt. That election may have produced a cluster state that lacks

@@ -60,6 +60,7 @@ function begin(cluster: Cluster, fault: Fault, actor: Host | null): void {
   const { world } = cluster;
   if (host.paused || cluster.healed) return;
   world.say('fault', `${describeFault(fault)} -> ${host.name}`);
+  if (host.worker?.isAtRest() === true) cluster.faultsAtRest += 1;
   cluster.outages.disturbed();
   cluster.hurry(fault.forMs + 20_000);
   cluster.watchClosely(5000);

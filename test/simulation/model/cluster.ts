@@ -74,6 +74,8 @@ export class Cluster implements Surroundings {
   hadStorm = false;
   /** The first time that two nodes would have answered /primary with 200. runs/run.ts reports it. */
   twoPrimaries: Violation | null = null;
+  /** How many faults have struck a host whose worker was at rest. */
+  faultsAtRest = 0;
   /** All faults have been healed. */
   healed = false;
   /** Called for every decision of a worker. */

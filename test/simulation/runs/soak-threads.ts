@@ -31,6 +31,7 @@ interface Progress {
   readonly runs: number;
   readonly simulatedMs: number;
   readonly faults: number;
+  readonly faultsAtRest: number;
   readonly failures: readonly string[];
   readonly waits: WaitTally;
 }
@@ -46,7 +47,7 @@ export async function soak(options: SoakOptions): Promise<number> {
   const from = options.from ?? randomInt(1_000_000, 1_000_000_000);
   console.log(`starting at seed ${from}`);
   const began = performance.now();
-  const total = { runs: 0, simulatedMs: 0, faults: 0, failures: 0 };
+  const total = { runs: 0, simulatedMs: 0, faults: 0, faultsAtRest: 0, failures: 0 };
   const waits: WaitTally = new Map();
   const report = () => console.log(totals(total, performance.now() - began));
   const timer = setInterval(report, totalsEveryMs);
@@ -66,6 +67,7 @@ export async function soak(options: SoakOptions): Promise<number> {
       total.runs += progress.runs;
       total.simulatedMs += progress.simulatedMs;
       total.faults += progress.faults;
+      total.faultsAtRest += progress.faultsAtRest;
       total.failures += progress.failures.length;
       addTally(waits, progress.waits);
       for (const line of progress.failures) console.log(line);
@@ -86,13 +88,13 @@ export async function soak(options: SoakOptions): Promise<number> {
 }
 
 function totals(
-  total: { runs: number; simulatedMs: number; faults: number; failures: number },
+  total: { runs: number; simulatedMs: number; faults: number; faultsAtRest: number; failures: number },
   ms: number,
 ): string {
   const perMinute = (count: number) => ((count * 60_000) / ms).toFixed(0);
   const hours = total.simulatedMs / 3_600_000;
   return (
-    `${total.runs} seeds, ${total.failures} with a violation, ${hours.toFixed(0)} cluster-hours, ${total.faults} faults; ` +
+    `${total.runs} seeds, ${total.failures} with a violation, ${hours.toFixed(0)} cluster-hours, ${total.faults} faults (${total.faultsAtRest} at rest); ` +
     `per minute: ${perMinute(total.runs)} seeds, ${perMinute(hours)} cluster-hours, ${perMinute(total.faults)} faults`
   );
 }
@@ -104,6 +106,7 @@ export async function soakThread(port: MessagePort | null, task: ThreadTask): Pr
     runs: 0,
     simulatedMs: 0,
     faults: 0,
+    faultsAtRest: 0,
     failures: [] as string[],
     waits: new Map() as WaitTally,
   });
@@ -122,6 +125,7 @@ export async function soakThread(port: MessagePort | null, task: ThreadTask): Pr
     since.runs += 1;
     since.simulatedMs += simulatedMs;
     since.faults += faults.length;
+    since.faultsAtRest += cluster.faultsAtRest;
     addWaits(since.waits, seed, cluster.outages.waits);
     const [first] = violations;
     if (first !== undefined)

@@ -93,6 +93,7 @@ import { missingWal } from './liveness/missing-wal.js';
 import { pausedPools } from './liveness/paused-pools.js';
 import { reconnectingTarget } from './liveness/reconnecting-target.js';
 import { removedNodes } from './liveness/removed-nodes.js';
+import { restingWorkers } from './liveness/resting-workers.js';
 import { secondFaults } from './liveness/second-faults.js';
 import { slowRecovery } from './liveness/slow-recovery.js';
 import { sparedMasters } from './liveness/spared-masters.js';
@@ -199,6 +200,7 @@ export const scenariosByFolder: Readonly<Record<string, readonly Scenario[]>> = 
     ...fenceReports,
     ...hungServers,
     ...busyServers,
+    ...restingWorkers,
     ...sparedMasters,
     ...uselessMasters,
     ...lateHoldProofs,
