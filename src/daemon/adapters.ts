@@ -33,7 +33,12 @@ export interface Adapters {
 export function createAdapters(
   { control, logger }: Host,
   live: LiveSettings,
-  { isServing, isMaster, isStarved }: Readonly<Record<'isServing' | 'isMaster' | 'isStarved', () => boolean>>,
+  {
+    isServing,
+    isMaster,
+    isStarved,
+    isAtRest,
+  }: Readonly<Record<'isServing' | 'isMaster' | 'isStarved' | 'isAtRest', () => boolean>>,
   emit: Emit,
   onPayload: (payload: string) => void,
 ): Adapters {
@@ -52,7 +57,7 @@ export function createAdapters(
     emit,
     failoverMs: () => failoverTimeMs(live.core),
     mayWrite: isServing,
-    isStarved,
+    isRare: () => (isMaster() ? isStarved() : isAtRest()),
     warn: (message) => logger.warn(message),
     onTroubles: (troubles) => notices.show(troubles),
   });

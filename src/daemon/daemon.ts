@@ -126,7 +126,12 @@ export class Daemon {
     const { ports, server, disk, diskProbe } = createAdapters(
       host,
       this.#live,
-      { isServing: () => this.#situation.isServing, isMaster: () => this.#situation.isMaster, isStarved },
+      {
+        isServing: () => this.#situation.isServing,
+        isMaster: () => this.#situation.isMaster,
+        isStarved,
+        isAtRest: () => this.#worker.isAtRest(),
+      },
       emit,
       (payload) => this.#jobs.onNotification(payload),
     );

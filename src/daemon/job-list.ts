@@ -9,6 +9,7 @@ import { formatZoneNotice } from '../postgres/reports/zone-notice.js';
 import { backupPayload } from '../postgres/upkeep/backups.js';
 import { dryRunEpoch } from '../postgres/voting/dry-run.js';
 import { staleNotice } from '../postgres/voting/stale-notice.js';
+import { collectGarbage } from '../process/collect-garbage.js';
 import { lookForOriginal } from './copied-node.js';
 import { type JobName, type JobOptions, type Parts, partsOf } from './job-parts.js';
 import { checkEveryMs, checkSoonMs } from './jobs/findings/check-watch.js';
@@ -170,7 +171,13 @@ function jobsOf(options: JobOptions, parts: Parts): readonly Job<JobName>[] {
       // The guard would kill a master whose worker leaves. Its lease shows that it is the node.
       run: () => (worker.view().leaseLeftMs > 0 ? 'asleep' : lookForOriginal(settings(), onCopy)),
     },
-    { name: 'shutdown', everyMs: 500, isFixed: true, run: (withSession) => parts.shutdown.run(withSession) },
+    {
+      name: 'shutdown',
+      everyMs: 500,
+      isFixed: true,
+      run: (withSession) => parts.shutdown.run(withSession),
+      stop: () => parts.shutdown.stop(),
+    },
     {
       name: 'other-shutdowns',
       everyMs: 2000,
@@ -407,6 +414,16 @@ function jobsOf(options: JobOptions, parts: Parts): readonly Job<JobName>[] {
       },
       run: () => parts.rebuilds.run(),
       stop: () => parts.sessionOnMaster.end(),
+    },
+    {
+      name: 'garbage',
+      first: 15_000,
+      everyMs: 120_000,
+      when: () => worker.isAtRest(),
+      run: () => {
+        collectGarbage();
+        return 'idle';
+      },
     },
     { name: 'cluster-start', first: 0, everyMs: 200, run: () => clusterStart.run() },
     {

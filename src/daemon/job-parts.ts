@@ -107,6 +107,7 @@ export type JobName =
   | 'checks'
   | 'rebuild'
   | 'start-failure'
+  | 'garbage'
   | 'cluster-start'
   | 'upgrade';
 
@@ -244,7 +245,11 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
       onChange: () => void parts.logins.publish(),
     }),
     removal: new RemovedNode({ ...common, control, wake: () => scheduler.resume('removal') }),
-    shutdown: new ShutdownWatch({ ...common, nodes: () => options.server.nodes() }),
+    shutdown: new ShutdownWatch({
+      ...common,
+      nodes: () => options.server.nodes(),
+      wake: () => scheduler.wake('shutdown', 0),
+    }),
     space: new SpaceWatch({
       ...common,
       logical,

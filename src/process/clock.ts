@@ -9,6 +9,13 @@ export const systemClock: Clock = {
   monotonicMs: () => performance.now(),
   wallMs: () => Date.now(),
   bootMs: () => uptime() * 1000,
-  // Round up: timers count whole milliseconds, and the callback must not run early.
-  wakeAt: (atMs, callback) => onTimeout(Math.max(0, Math.ceil(atMs - performance.now())), callback),
+  wakeAt: (atMs, callback) => onTimeout(timerMs(atMs - performance.now()), callback),
 };
+
+/**
+ * Timers count whole milliseconds, and may fire up to one early, which costs the worker a second turn. A long wait
+ * can spare that millisecond, and the short ones of an election cannot.
+ */
+function timerMs(leftMs: number): number {
+  return Math.max(0, Math.ceil(leftMs)) + (leftMs > 250 ? 1 : 0);
+}

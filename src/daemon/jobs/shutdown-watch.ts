@@ -2,6 +2,7 @@
  * A smart shutdown refuses new sessions, and waits for the open ones. Outside a pause, this job makes that of a
  * master a fast one. On every other server it ends the worker's own sessions. The core sees an ordinary stop.
  */
+
 import { existsSync } from 'node:fs';
 import { access } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -15,7 +16,9 @@ import { addressKeyOf, leaveServer } from '../../postgres/client/open-sessions.j
 import { ShutdownProbe } from '../../postgres/client/shutdown-probe.js';
 import { registryOf, registrySql } from '../../postgres/voting/observation.js';
 import { consumersOf } from '../../process/clean-stop.js';
+import { FileChange } from '../../process/file-change.js';
 import type { KnownNode } from '../../process/known-nodes.js';
+import { pidFilePath } from '../../process/pid-file.js';
 import { stoppingPostmaster } from '../../process/postmaster.js';
 import { signalProcess } from '../../process/processes.js';
 import { endLogicalWalSenders } from '../../process/terminate.js';
@@ -28,6 +31,8 @@ const fastShare = 1 / 6;
 const immediateShare = 2 / 3;
 const timeoutMs = 1000;
 const stepMs = 300;
+/** A file system may fail to report a change. */
+const watchedMs = 10_000;
 
 const clientsSql = `select from pg_stat_activity
   where backend_type = 'client backend' and application_name !~ '^(pgk|pgkw|pgkeeper)( |$)' limit 1`;
@@ -40,6 +45,8 @@ export interface ShutdownWatchOptions {
   readonly settings: () => Pick<Settings, 'shutdownTimeoutMs'>;
   readonly nodes: () => readonly KnownNode[];
   readonly note: (note: Note) => void;
+  /** Asks for a call of `run`. */
+  readonly wake: () => void;
 }
 
 interface Shutdown {
@@ -53,10 +60,16 @@ interface Shutdown {
 export class ShutdownWatch {
   readonly #options: ShutdownWatchOptions;
   readonly #probe = new ShutdownProbe();
+  readonly #pidFile: FileChange;
   #shutdown: Shutdown | null = null;
 
   constructor(options: ShutdownWatchOptions) {
     this.#options = options;
+    this.#pidFile = new FileChange(pidFilePath(options.dataDirectory), options.wake);
+  }
+
+  stop(): void {
+    this.#pidFile.stop();
   }
 
   /** A server that shuts down offers nothing to a new client. */
@@ -80,7 +93,10 @@ export class ShutdownWatch {
     if (pid === null) this.#shutdown = null;
     else if (this.#shutdown?.pid === pid) await this.#advance(this.#shutdown, withSession);
     else this.#shutdown = { pid, since: performance.now(), mode: 'unknown', consumers: [] };
-    return pid === null ? 'idle' : stepMs;
+    if (pid !== null) return stepMs;
+    if (this.#pidFile.isWatched) return watchedMs;
+    // The read has shown that the disk answers. The file is read again, since it may have changed before the watch began.
+    return this.#pidFile.start() ? 0 : 'idle';
   }
 
   async #advance(shutdown: Shutdown, withSession: WithSession): Promise<void> {

@@ -1,5 +1,5 @@
 /** The kernel's count of the writes that a block device has completed. Linux only. */
-import { readFileOrEmpty } from '../read-file-or-empty.js';
+import { readFileSync } from 'node:fs';
 
 /** Position of "write I/Os" in /sys/dev/block/MAJOR:MINOR/stat. */
 const writesField = 4;
@@ -8,5 +8,11 @@ const writesField = 4;
 export function completedWrites(device: bigint): string | null {
   const major = ((device >> 8n) & 0xfffn) | ((device >> 32n) & 0xfffff000n);
   const minor = (device & 0xffn) | ((device >> 12n) & 0xffffff00n);
-  return readFileOrEmpty(`/sys/dev/block/${major}:${minor}/stat`).trim().split(/\s+/)[writesField] ?? null;
+  try {
+    return (
+      readFileSync(`/sys/dev/block/${major}:${minor}/stat`, 'utf8').trim().split(/\s+/)[writesField] ?? null
+    );
+  } catch {
+    return null;
+  }
 }

@@ -20,8 +20,8 @@ export interface DiskProbeOptions {
   readonly failoverMs: () => number;
   /** False while the server is down: its directory may then be rewound, replaced or unmounted. */
   readonly mayWrite: () => boolean;
-  /** A starved worker makes only one round in T. */
-  readonly isStarved?: () => boolean;
+  /** Only one round in T is made, as by a starved worker and by a standby at rest. */
+  readonly isRare?: () => boolean;
   readonly emit: Emit;
   readonly warn: (message: string) => void;
   /** Called in every round with all current problems. */
@@ -63,7 +63,7 @@ export class DiskProbe {
   check(): void {
     if (this.#stopped) return;
     if (this.#timer !== null) clearTimeout(this.#timer);
-    const rounds = this.#options.isStarved?.() === true ? 1 : roundsInT;
+    const rounds = this.#options.isRare?.() === true ? 1 : roundsInT;
     this.#timer = setTimeout(() => this.check(), untilTickMs(this.#options.failoverMs() / rounds)).unref();
     // One round at a time, so a mount that does not answer occupies one thread of libuv's pool at most.
     if (this.#isChecking) return;
