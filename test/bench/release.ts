@@ -1,5 +1,6 @@
 /** Benchmark cases `release` and `detection`, which compare with the last release. */
 
+import { setTimeout as delay } from 'node:timers/promises';
 import { lastRelease, ReleasedProgram } from '../support/released-program.js';
 import type { Results } from './figure.js';
 import { gatedCluster, ratePairs } from './gate.js';
@@ -63,7 +64,11 @@ export function measureDetection(site: Site, runs: number): Promise<Results> {
         [present, released].map((keeper) => ({
           name,
           runs,
-          measure: async () => waitMs + (await keeper[fault]()),
+          measure: async () => {
+            // The workers rest T after the last change.
+            await delay(10_000);
+            return waitMs + (await keeper[fault]());
+          },
         })),
       ),
     );

@@ -1,7 +1,9 @@
 /** What a contender costs in a minute without clients. */
+
 import assert from 'node:assert/strict';
 import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
+import { checkEveryMs } from '../../../src/daemon/jobs/findings/check-watch.js';
 import { serverProcesses } from '../../../src/process/processes.js';
 import { costOf, type ProcessCost } from '../../../src/testbed/process-cost.js';
 import type { TestServer } from '../../../src/testbed/server.js';
@@ -10,7 +12,9 @@ import type { Comparison } from './comparison.js';
 import type { Contender } from './contender.js';
 
 export const countingSettings = { shared_preload_libraries: 'pg_stat_statements', log_connections: 'on' };
-const warmUpMs = 10_000;
+/** A worker runs its first checks in this time. */
+const warmUpMs = 80_000;
+const memorySamples = 6;
 
 type Counters = Readonly<Record<string, number>>;
 
@@ -42,6 +46,11 @@ function sumCosts(
   );
 }
 
+function meansOf(samples: readonly Counters[]): Counters {
+  const meanOf = (name: string) => samples.reduce((sum, one) => sum + (one[name] ?? 0), 0) / samples.length;
+  return Object.fromEntries(Object.keys(samples[0] ?? {}).map((name) => [name, meanOf(name)]));
+}
+
 export async function measureIdleCost(comparison: Comparison, contender: Contender): Promise<void> {
   const master = await contender.untilReady();
   const pidsOf = ({ dataDirectory }: TestServer) => serverProcesses(dataDirectory).map(({ pid }) => pid);
@@ -59,13 +68,21 @@ export async function measureIdleCost(comparison: Comparison, contender: Contend
   const client = await master.connect();
   try {
     await client.query('create extension pg_stat_statements');
+    const readPrograms = () => sumCosts(daemons, (cost) => (cost.childCpuSeconds * 60_000) / checkEveryMs);
+    const programs = await readPrograms();
     await delay(warmUpMs);
+    record('share of the ten-minute checks of', 's', await readPrograms(), programs);
     const [counts, cpu] = [await readCounts(client), await readCpu()];
-    await delay(60_000);
+    const [resident, unshared]: [Counters[], Counters[]] = [[], []];
+    for (let sample = 0; sample < memorySamples; sample++) {
+      await delay(60_000 / memorySamples);
+      resident.push(await sumCosts(daemons, (cost) => cost.residentMb));
+      unshared.push(await sumCosts(daemons, (cost) => cost.privateMb));
+    }
     record('CPU of', 's', await readCpu(), cpu);
     record("the master's", '', await readCounts(client), counts);
-    record('resident memory of', 'MB', await sumCosts(daemons, (cost) => cost.residentMb));
-    record('private memory of', 'MB', await sumCosts(daemons, (cost) => cost.privateMb));
+    record('resident memory of', 'MB', meansOf(resident));
+    record('private memory of', 'MB', meansOf(unshared));
   } finally {
     await client.end();
   }

@@ -1,5 +1,8 @@
 /** A cluster from `init` and `join` as a contender. */
+
 import { setTimeout as delay } from 'node:timers/promises';
+import { readStat } from '../../../src/process/process-stat.js';
+import { childrenOf } from '../../../src/process/tcp-sockets.js';
 import type { TestCluster } from '../../../src/testbed/cluster.js';
 import type { TestServer } from '../../../src/testbed/server.js';
 import { until } from '../../../src/testbed/until.js';
@@ -35,7 +38,8 @@ export class PgkeeperContender implements Contender {
   daemonPids({ name }: TestServer): readonly number[] {
     const node = this.#cluster.node(name);
     if (node.worker.pid === null || !node.worker.isRunning()) throw new Error(`${name} has no worker`);
-    return [node.worker.pid, ...guardsOf(node)];
+    const shells = childrenOf(node.worker.pid).filter((pid) => readStat(pid)?.name === 'sh');
+    return [node.worker.pid, ...guardsOf(node), ...shells];
   }
 
   async endDaemon({ name }: TestServer, signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
