@@ -36,6 +36,11 @@ cluster.step('at the limit, the cluster says that it cannot fail over', async ()
   await n1.server.query(`with old as (update pg_class set relfrozenxid = (txid_current() + 3002000 + 2 ^ 31)::bigint::text::xid
     where relname = 'old' returning relfrozenxid) update pg_database set datfrozenxid = relfrozenxid from old where datname = 'postgres'`);
   await n1.server.query('vacuum freeze', [], 'postgres', 'template1');
+  await cluster.untilPrinted(
+    n1,
+    'status',
+    /oldest transaction id of the database postgres is [\d,]+ transactions old/,
+  );
   // The shutdown's checkpoint tells the standbys of the limit.
   await cluster.run(n1, 'switchover', 'n2');
   await cluster.untilSettled('n2');

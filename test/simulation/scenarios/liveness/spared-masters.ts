@@ -175,7 +175,10 @@ export const sparedMasters: readonly Scenario[] = [
     script(stage) {
       stop(stage, standbys);
       restart(stage, ['n1'], 2000);
-      stage.run(2500);
+      const startedAt = stage.now;
+      // A restart that takes T in all ends in a failover, as it should.
+      stage.until('n1 is back in time', () => stage.server('n1').writable, 2000);
+      stage.run(startedAt + 2500 - stage.now);
       const { incarnation } = stage.server('n1');
       for (const name of standbys) stage.server(name).start();
       stage.run(3 * failoverMs);
