@@ -200,7 +200,7 @@ test('nothing silences the compiler', () => {
 
 /** What node:fs has for reading. Every other name counts as a write. */
 const reads =
-  /^(constants|createReadStream|(access|close|exists|[fl]?stat|statfs|opendir|read|readdir|readFile|readlink|realpath)(Sync)?)$/;
+  /^(constants|createReadStream|watch|(access|close|exists|[fl]?stat|statfs|opendir|read|readdir|readFile|readlink|realpath)(Sync)?)$/;
 
 /** The writes of node:fs that a file imports, without the ending Sync. `open` counts unless it only reads. */
 function writesOf(text: string): string {
