@@ -1,0 +1,54 @@
+/** Measures what an idle cluster costs under systemd, alone and behind the guide's proxies. */
+
+import assert from 'node:assert/strict';
+import { after, test } from 'node:test';
+import { setTimeout as delay } from 'node:timers/promises';
+import { debian, debianUnit, PackagedCluster } from '../support/packaged-cluster.js';
+import type { SystemdHost } from '../support/systemd-hosts.js';
+
+const cluster = new PackagedCluster();
+after(() => cluster.end());
+
+/** A worker runs its first checks in this time. */
+const warmUpMs = 80_000;
+
+async function sumOnHosts(read: (host: SystemdHost) => Promise<string>) {
+  const sum = (await cluster.onAll(read)).reduce((total, text) => total + Number(text), 0);
+  assert.ok(sum > 0, `a host has no such figure: ${sum}`);
+  return sum;
+}
+
+const cpuSecondsOf = async (unit: string) =>
+  (await sumOnHosts((host) => host.run(`systemctl show -P CPUUsageNSec ${unit}`))) / 1e9;
+
+const privateKbOfWorker = `cgroup=/sys/fs/cgroup$(systemctl show -P ControlGroup pgkeeper)
+  sed 's|.*|/proc/&/status|' $cgroup/cgroup.procs | xargs grep -hs RssAnon | awk '{ kb += $2 } END { print kb }'`;
+
+async function measureMinute(units: readonly string[]) {
+  const state = async () => [
+    (await cluster.untilWhole()).epoch,
+    await cluster.onAll((host) => host.run(`systemctl show -P MainPID ${units.join(' ')}`)),
+  ];
+  const stateBefore = await state();
+  await delay(warmUpMs);
+  const before = await Promise.all(units.map(cpuSecondsOf));
+  await delay(60_000);
+  const now = await Promise.all(units.map(cpuSecondsOf));
+  const privateMb = (await sumOnHosts((host) => host.run(privateKbOfWorker))) / 1024;
+  assert.deepEqual(await state(), stateBefore, 'no unit has restarted, and the master has stayed');
+  const cpu = units.map((unit, i) => `${unit} ${((now[i] ?? 0) - (before[i] ?? 0)).toFixed(2)} s`);
+  return `on three hosts: CPU of ${cpu.join(', ')}; private memory of pgkeeper ${privateMb.toFixed(0)} MB`;
+}
+
+cluster.step('install', () => cluster.install('new', [debian, debian, debian]));
+
+test('an idle minute', async (context) => {
+  await cluster.end();
+  context.diagnostic(await measureMinute(['pgkeeper', debianUnit]));
+});
+
+test('an idle minute with HAProxy and PgBouncer on each host', async (context) => {
+  await cluster.onAll((host) => host.run('apt-get -y install haproxy pgbouncer'));
+  for (const host of cluster.hosts) await host.run('pgkeeper proxy-config --pooler --install');
+  context.diagnostic(await measureMinute(['pgkeeper', debianUnit, 'haproxy', 'pgbouncer']));
+});
