@@ -3,14 +3,12 @@
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
+import { warmUpMs } from '../bench/peers/idle-cost.js';
 import { debian, debianUnit, PackagedCluster } from '../support/packaged-cluster.js';
 import type { SystemdHost } from '../support/systemd-hosts.js';
 
 const cluster = new PackagedCluster();
 after(() => cluster.end());
-
-/** A worker runs its first checks in this time. */
-const warmUpMs = 80_000;
 
 async function sumOnHosts(read: (host: SystemdHost) => Promise<string>) {
   const sum = (await cluster.onAll(read)).reduce((total, text) => total + Number(text), 0);

@@ -13,7 +13,7 @@ import type { Contender } from './contender.js';
 
 export const countingSettings = { shared_preload_libraries: 'pg_stat_statements', log_connections: 'on' };
 /** A worker runs its first checks in this time. */
-const warmUpMs = 80_000;
+export const warmUpMs = 80_000;
 const memorySamples = 6;
 
 type Counters = Readonly<Record<string, number>>;
