@@ -49,7 +49,7 @@ restart)
   stop
   rm "$name.broken" 2>/dev/null && { echo "Job for $name.service failed"; exit 1; }
   : > "$name.log"
-  if [ "$name" = haproxy ]; then NOTIFY_SOCKET=/nonexistent exec setsid haproxy-13 -Ws -f /etc/haproxy/haproxy.cfg
+  if [ "$name" = haproxy ]; then NOTIFY_SOCKET=/nonexistent exec setsid haproxy-13 -Ws -f /etc/haproxy/haproxy.cfg $(cat /etc/haproxy/options 2>/dev/null)
   else exec setsid setpriv --reuid=nobody --regid=nogroup --clear-groups pgbouncer-13 /etc/pgbouncer/pgbouncer.ini
   fi >> "$name.log" 2>&1 < /dev/null &
   pid=$!; echo $pid > "$name.pid"

@@ -137,6 +137,16 @@ describe('proxy-config --install', {
     await assert.rejects(connect(ports.write), /ECONNREFUSED/);
   });
 
+  cluster.step('a stopped HAProxy whose unit reads a second file is refused, and stays stopped', async () => {
+    host.systemctl('stop', 'haproxy');
+    host.write('/etc/haproxy/site.cfg', '# another site\n');
+    host.write('/etc/haproxy/options', '-f /etc/haproxy/site.cfg');
+    await fails(4, /does not run with \S+ alone.*site\.cfg.*as they were before/s, ...portFlags());
+    assert.match(host.systemctl('show', 'haproxy'), /ActiveState=inactive.*UnitFileState=disabled/s);
+    host.write('/etc/haproxy/options', '');
+    host.systemctl('restart', 'haproxy');
+  });
+
   cluster.step('without --pooler it sets up HAProxy alone, also from a standby', async () => {
     // As on Debian, postgres cannot log in by TCP. So the test of the write port takes the workers' role.
     const file = join(master.server.dataDirectory, 'pg_hba.conf');

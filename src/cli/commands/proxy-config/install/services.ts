@@ -7,7 +7,7 @@ import { flushUnitLinks, systemctl } from '../../../../setup/units/services.js';
 import { messageOf } from '../../../../text/error-text.js';
 import type { FileWrite } from '../files.js';
 import { UndoableWrites } from './host-files.js';
-import { processesOf, readUnit, type Unit } from './units.js';
+import { processesOf, readUnit, refuseOtherConfig, type Unit } from './units.js';
 
 export type Action = 'start' | 'reload' | 'restart' | 'none';
 
@@ -55,6 +55,8 @@ export class HostChanges {
     this.#isTouched = true;
     this.#activated.push({ unit, action });
     await this.#run(unit, action, places);
+    // A stopped program had no command line to examine.
+    if (action === 'start') refuseOtherConfig(await readUnit(unit.service));
   }
 
   /** Returns what could not be undone. */
