@@ -107,9 +107,13 @@ export class TestPgBouncer {
     await client.query(text).finally(() => client.end());
   }
 
+  log(): string {
+    return readFileSync(join(this.folder, 'log'), 'utf8');
+  }
+
   /** The end of its log. */
   lastLog(): string {
-    return readFileSync(join(this.folder, 'log'), 'utf8').split('\n').slice(-20).join('\n');
+    return this.log().split('\n').slice(-20).join('\n');
   }
 
   async remove(): Promise<void> {

@@ -26,13 +26,18 @@ export async function withConsole<T>(
   return work(client).finally(() => discardClient(client));
 }
 
-/** Returns why this PgBouncer cannot be paused, or null if it can. Changes nothing there. */
+/**
+ * Returns why this PgBouncer cannot be paused, or null if it can. Changes nothing there. The workers call it regularly,
+ * and PgBouncer logs every failed command, so a healthy one gets none.
+ */
 export async function examineConsole(conninfo: string, applicationName: string): Promise<string | null> {
   const problem = await withConsole(conninfo, applicationName, async (client) => {
     const { rows } = await queryWithTimeout(client, 'SHOW VERSION', [], commandTimeoutMs);
-    if (!JSON.stringify(rows).includes('PgBouncer')) return 'that is not PgBouncer';
-    if (!(await mayCommand(client))) return 'the user is not among its admin_users';
-    return (await isPaused(client)) ? pausedAlready : null;
+    const version = JSON.stringify(rows);
+    if (!version.includes('PgBouncer')) return 'that is not PgBouncer';
+    if (!(await isListedAdmin(client)) && !(await mayCommand(client)))
+      return 'the user is not among its admin_users';
+    return hasShowState(version) && (await isPaused(client)) ? pausedAlready : null;
   }).catch(consoleText);
   return problem === null ? null : `PgBouncer ${formatHostPort(conninfo)}: ${problem}`;
 }
@@ -53,9 +58,15 @@ export function consoleText(error: unknown): string {
     : maskedMessageOf(error);
 }
 
+async function isListedAdmin(client: pg.Client): Promise<boolean> {
+  const { rows } = await queryWithTimeout(client, 'SHOW CONFIG', [], commandTimeoutMs);
+  const admins: string = rows.find(({ key }) => key === 'admin_users')?.value ?? '';
+  return admins.split(/[\s,]+/).includes(client.user ?? '');
+}
+
 /**
  * Tests for admin rights by setting a parameter that does not exist. Only a user without those rights gets
- * the "admin access" error.
+ * the "admin access" error. The user pgbouncer can have them on the Unix socket, without being listed.
  */
 async function mayCommand(client: pg.Client): Promise<boolean> {
   try {
@@ -66,17 +77,17 @@ async function mayCommand(client: pg.Client): Promise<boolean> {
   return true;
 }
 
-/** Before PgBouncer 1.19 there is no SHOW STATE, and only a PAUSE reveals an existing pause. */
+/** Before PgBouncer 1.19, only a PAUSE reveals an existing pause. */
+function hasShowState(version: string): boolean {
+  const [, minor] = /PgBouncer 1\.(\d+)/.exec(version) ?? [];
+  return minor === undefined || Number(minor) >= 19;
+}
+
 async function isPaused(client: pg.Client): Promise<boolean> {
-  try {
-    const { rows } = await queryWithTimeout(client, 'SHOW STATE', [], commandTimeoutMs);
-    return (rows as { key: string; value: string }[]).some(
-      ({ key, value }) => key !== 'active' && value === 'yes',
-    );
-  } catch (error) {
-    if (/invalid command/i.test(maskedMessageOf(error))) return false;
-    throw error;
-  }
+  const { rows } = await queryWithTimeout(client, 'SHOW STATE', [], commandTimeoutMs);
+  return (rows as { key: string; value: string }[]).some(
+    ({ key, value }) => key !== 'active' && value === 'yes',
+  );
 }
 
 /** True if nothing listens at its address. A PgBouncer that does not run has no clients. */

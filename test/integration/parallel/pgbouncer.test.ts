@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { after, before, describe, test } from 'node:test';
+import { examineConsole } from '../../../src/postgres/upkeep/pool-console.js';
 import type { TestNode } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import { writesTable } from '../../../src/testbed/writer.js';
@@ -180,6 +181,13 @@ describe('a switchover with clients behind PgBouncer', { concurrency: false }, (
     await untilAllWrite();
     await three.cluster.untilSettled(old.name);
     await assertNoLossOrError(old);
+  });
+
+  step("the examination of a healthy PgBouncer leaves no error in that PgBouncer's log", async () => {
+    await ready();
+    const { length } = bouncer.log();
+    assert.equal(await examineConsole(`${bouncer.console} dbname=pgbouncer`, 'test'), null);
+    assert.doesNotMatch(bouncer.log().slice(length), /ERROR|WARNING/);
   });
 
   step('check and --dry-run report a PgBouncer that is unreachable or rejects admin commands', async () => {

@@ -24,7 +24,8 @@ class Console {
 
   #answer(command: string, hasShowState: boolean): Answer {
     if (this.isCut) return 'cut';
-    if (command === 'SHOW VERSION') return [{ version: 'PgBouncer 1.19.0' }];
+    if (command === 'SHOW VERSION') return [{ version: `PgBouncer 1.${hasShowState ? 19 : 18}.0` }];
+    if (command === 'SHOW CONFIG') return [{ key: 'admin_users', value: 'admin, u' }];
     if (command === 'SHOW STATE' && hasShowState)
       return [
         { key: 'active', value: this.isPaused ? 'no' : 'yes' },
