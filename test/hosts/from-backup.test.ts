@@ -35,7 +35,9 @@ test("a backup replaces the package's unused server, survives a reboot, and take
   assert.match((await fresh.attempt(restore)).text, /unused server; nothing was changed/);
   assert.match((await fresh.attempt(`${init('false')} --force`)).text, /exit code 1/);
   assert.equal(await fresh.run(`systemctl is-active ${debianUnit}`), 'active');
-  assert.match(await fresh.run(`${restore} --force`), /- archiving.*r1 is the master/s);
+  // `set` needs the worker, so it shows that `init` has waited for it.
+  const restored = await fresh.run(`${restore} --force && pgkeeper set lock_timeout=1h`);
+  assert.match(restored, /- archiving.*r1 is the master/s);
 
   await fresh.reboot();
   await until('r1 takes writes', () => sql(fresh, 'insert into t values (2); select 1'), 60_000);

@@ -28,6 +28,7 @@ import {
   installSteps,
   register,
   replicationHostSteps,
+  untilWorkerIsReady,
   workerSteps,
 } from '../node/node-steps.js';
 import { checksumsSetting, enableChecksums } from './checksums.js';
@@ -49,6 +50,9 @@ export async function runInit(options: InitOptions): Promise<ExitCode> {
   if (options.dryRun !== true) {
     if (restartFor.length > 0) await refuseRestartWithoutConsent(options, restartFor.join(', '));
     await runSteps(steps);
+    await untilWorkerIsReady(server, options.name, (work) =>
+      withSuperuser(directoryAt(server.dataDirectory), ready.login, work),
+    );
   }
   const commands = joinCommands(ready, options);
   if (options.json === true) printJson(initJson(ready, options, steps, commands));

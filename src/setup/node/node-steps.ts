@@ -1,9 +1,12 @@
 /** The steps that `init` and `join` share: install the units, bring the server up, and register the node. */
 
 import type { Session } from '../../cluster/connection/session.js';
+import { pollCluster, workerStateOf } from '../../cluster/polls/cluster-poll.js';
 import { setReplicationHost } from '../../cluster/requests/replication-host.js';
 import { addVoter, setZone } from '../../cluster/requests/zones.js';
+import { pollUntil } from '../../poll-until.js';
 import { reloadBySignal } from '../../process/reload.js';
+import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
 import type { SettingValues, SetupOptions } from '../host/options.js';
 import type { ServerOwner } from '../host/owner.js';
 import type { Step } from '../host/plan.js';
@@ -74,4 +77,23 @@ export async function register(
   const { rows } = await client.query('select from pgkeeper.node_info where name = $1', [name]);
   if (rows.length === 0) await addVoter(client, 'node', node, conninfo);
   else if (zone !== undefined) await setZone(client, name, zone);
+}
+
+/** The worker starts before the first node is registered. Commands such as `set` refuse until it has taken up its role. */
+export async function untilWorkerIsReady(
+  { services, timeoutMs }: LocalServer,
+  name: string,
+  onMaster: (work: (session: Session) => Promise<void>) => Promise<void>,
+): Promise<void> {
+  if (services === null) return;
+  await onMaster(async (session) => {
+    const isReady = async (): Promise<boolean> => {
+      const cluster = await pollCluster(session);
+      return cluster !== null && workerStateOf(cluster, name)?.isCalm === true;
+    };
+    if ((await pollUntil({ timeoutMs, everyMs: 100 }, isReady)) === null)
+      throw new CommandFailure(exitCodes.timeout, `${name} is registered, but its worker is not ready`, [
+        `Read its log: journalctl -u ${services.worker}`,
+      ]);
+  });
 }

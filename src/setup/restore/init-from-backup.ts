@@ -21,7 +21,13 @@ import { report } from '../init/init.js';
 import { joinCommands } from '../init/join-commands.js';
 import { firstConninfo } from '../init/preparation.js';
 import { directoryAt, isRunning, type LocalServer, startServer, stopServer } from '../node/local-server.js';
-import { installSteps, register, replicationHostSteps, workerSteps } from '../node/node-steps.js';
+import {
+  installSteps,
+  register,
+  replicationHostSteps,
+  untilWorkerIsReady,
+  workerSteps,
+} from '../node/node-steps.js';
 import { planServices } from '../units/services.js';
 import { configureNode, conninfoOf } from './configuration.js';
 import { foreignServerLines, type ShownServer, shownServers } from './foreign-servers.js';
@@ -139,7 +145,10 @@ export function planRestore(
     ...withFinalUnits(workerSteps),
     {
       text: `register ${options.name} as the master, at ${place.host}:${port}`,
-      run: () => asWorker((session) => register(session, options, node.conninfo)),
+      run: async () => {
+        await asWorker((session) => register(session, options, node.conninfo));
+        await untilWorkerIsReady(node.server, options.name, asWorker);
+      },
     },
     ...replicationHostSteps(options, asWorker),
   ];
