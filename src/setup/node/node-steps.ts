@@ -1,7 +1,6 @@
 /** The steps that `init` and `join` share: install the units, bring the server up, and register the node. */
 
 import type { Session } from '../../cluster/connection/session.js';
-import { pollCluster, workerStateOf } from '../../cluster/polls/cluster-poll.js';
 import { setReplicationHost } from '../../cluster/requests/replication-host.js';
 import { addVoter, setZone } from '../../cluster/requests/zones.js';
 import { pollUntil } from '../../poll-until.js';
@@ -79,18 +78,19 @@ export async function register(
   else if (zone !== undefined) await setZone(client, name, zone);
 }
 
-/** The worker starts before the first node is registered. Commands such as `set` refuse until it has taken up its role. */
+/**
+ * The worker starts before the first node is registered. It replaces its local session when it reads the registration,
+ * and commands such as `set` see no worker meanwhile. It takes its server's vote in the new session.
+ */
 export async function untilWorkerIsReady(
   { services, timeoutMs }: LocalServer,
   name: string,
   onMaster: (work: (session: Session) => Promise<void>) => Promise<void>,
 ): Promise<void> {
   if (services === null) return;
-  await onMaster(async (session) => {
-    const isReady = async (): Promise<boolean> => {
-      const cluster = await pollCluster(session);
-      return cluster !== null && workerStateOf(cluster, name)?.isCalm === true;
-    };
+  await onMaster(async ({ client }) => {
+    const isReady = async (): Promise<boolean> =>
+      (await client.query('select where pgkeeper.vote_holder() = $1', [name])).rows.length > 0;
     if ((await pollUntil({ timeoutMs, everyMs: 100 }, isReady)) === null)
       throw new CommandFailure(exitCodes.timeout, `${name} is registered, but its worker is not ready`, [
         `Read its log: journalctl -u ${services.worker}`,
