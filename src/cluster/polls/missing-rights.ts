@@ -28,6 +28,8 @@ const tableRights = pairs({
   upgrade: everyRow,
   rebuilds: everyRow,
   backups: everyRow,
+  backup_requests: everyRow,
+  restore_tests: everyRow,
   health: 'SELECT',
   findings: 'SELECT',
   cluster_state: 'SELECT, UPDATE',

@@ -177,9 +177,10 @@ if (installation.major >= 15) {
     try {
       assert.deepEqual(await ungranted(), []);
       // Only the commit gate, pgBackRest, and the checks of publications and subtransactions need these.
+      // The role also has the diagnosis through pg_monitor.
       const rights = (await readRights('checked')).filter(
         ({ revoke }) =>
-          !/gate_order|switch_wal|restore_point|pg_publication|export_snapshot|stat_get_backend_/.test(
+          !/gate_order|switch_wal|restore_point|pg_publication|export_snapshot|stat_get_backend_|\.diagnosis\(/.test(
             revoke,
           ),
       );
@@ -187,7 +188,8 @@ if (installation.major >= 15) {
       // One query both grants and examines the rights of PUBLIC, so a sample of those is enough.
       const listed = readFileSync(grantsFile(), 'utf8').split('$ungranted$')[1]?.split(/\W/) ?? [];
       for (const [index, { revoke }] of rights.entries()) {
-        if (index % 20 !== 0 && listed.includes(/ on \w+ (\w+)/.exec(revoke)?.[1] ?? '')) continue;
+        const object = / on \w+ ([\w.]+)/.exec(revoke)?.[1];
+        if (index % 20 !== 0 && object !== undefined && listed.includes(object)) continue;
         await ask(revoke);
         const found = await ungranted();
         assert.equal(found.length, 1, `${revoke}: ${found}`);

@@ -110,7 +110,7 @@ const electionRights =
   /pg_promote|pg_reload_conf|file_settings|primary_conninfo|wal_retrieve_retry_interval|UPDATE ON pgkeeper\.(cluster_state|node_info)/;
 /** These serve rejoins, reports and commands. */
 const otherRights =
-  /pg_backup_|pg_ls_dir|pg_stat_file|pg_read_binary_file|pg_hba_file_rules|pg_checkpoint|pg_use_reserved_connections|pg_log_standby_snapshot|pg_wal_replay_|log_min_error_statement|lc_messages|pgkeeper\.(events|node_state|lag_\w+|settings\w*|hba|upgrade|rebuilds|backups|health|findings|\w*status|history)$/;
+  /pg_backup_|pg_ls_dir|pg_stat_file|pg_read_binary_file|pg_hba_file_rules|pg_checkpoint|pg_use_reserved_connections|pg_log_standby_snapshot|pg_wal_replay_|log_min_error_statement|lc_messages|pgkeeper\.(events|node_state|lag_\w+|settings\w*|hba|upgrade|rebuilds|backup\w+|restore_tests|health|findings|\w*status|history)$/;
 
 /** A right that neither list has may be needed. */
 function effectOfMissing(rights: readonly string[]): FailoverEffect {
