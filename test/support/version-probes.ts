@@ -73,12 +73,14 @@ const hbaRegularExpressions: Probe = async (pair) => {
   return isInvalid;
 };
 
-/** The C library does not fold this letter in the locale C. */
-const textSearchByProvider: Probe = async ({ master }) => {
-  const options = `template template0 locale_provider builtin builtin_locale 'C.UTF-8'`;
-  if ((await attempt(master, `create database builtin ${options}`)) === null) return false;
-  return (await attempt(master, `select where ts_lexize('simple', 'Ä') = '{ä}'`, 'builtin'))?.length === 1;
-};
+/** In this database the provider knows Unicode, and the C library only ASCII. */
+const holdsWithBuiltin =
+  (database: string, condition: string): Probe =>
+  async ({ master }) => {
+    const options = `template template0 locale 'C' locale_provider builtin builtin_locale 'C.UTF-8'`;
+    if ((await attempt(master, `create database ${database} ${options}`)) === null) return false;
+    return (await attempt(master, `select where ${condition}`, database))?.length === 1;
+  };
 
 const connectingWalReceiver: Probe = async ({ master, standby }) => {
   const silent = await BrokenServer.start('accepts only');
@@ -146,7 +148,8 @@ export const probes: Readonly<Partial<Record<keyof typeof since, Probe>>> = {
   ownLimitOfOrigins: hasSetting('max_active_replication_origins'),
   checksumsByDefault: finds(`select where current_setting('data_checksums') = 'on'`),
   extensionsUseLibraryPath: refuses(`set dynamic_library_path = '/nowhere'; do 'begin end'`),
-  textSearchByProvider,
+  textSearchByProvider: holdsWithBuiltin('folding', `ts_lexize('simple', 'Ä') = '{ä}'`),
+  wordCharactersByProvider: holdsWithBuiltin('splitting', `length(to_tsvector('simple', 'a€b')) = 2`),
   upgradeKeepsStatistics: hasOption('pg_upgrade', '--no-statistics'),
   effectiveWalLevel: hasSetting('effective_wal_level'),
   connectingWalReceiver,

@@ -19,7 +19,7 @@ export interface TextIndex {
   /** Quoted for SQL. */
   readonly name: string;
   readonly collations: readonly string[];
-  /** It serves full text search, pg_trgm or ltree, which all fold the case of words. */
+  /** It serves full text search, pg_trgm or ltree, which all split text into words and fold their case. */
   readonly isForSearch: boolean;
   /** It may depend on the case or the class of characters. */
   readonly readsCharacters: boolean;

@@ -89,6 +89,8 @@ export const since = {
   md5LoginWarnings: 19,
   /** vacuumdb --analyze-only includes partitioned tables. */
   vacuumdbAnalyzesPartitioned: 19,
+  /** Text search also asks the database's provider which characters make up a word. */
+  wordCharactersByProvider: 19,
 } as const;
 
 /** The wait event of a process that needs the only pin on a buffer. PostgreSQL 19 renamed it. */

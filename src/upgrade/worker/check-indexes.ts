@@ -60,9 +60,9 @@ function warningsOf(use: Use, major: number, versions: ReadonlyMap<Collation, st
     (one) => one.isUsers || indexes.some((index) => usesAny(index, [one])),
   );
   const searchChanges =
-    use.major < since.textSearchByProvider &&
-    major >= since.textSearchByProvider &&
-    collations.some(({ name, provider }) => name === null && provider !== 'c');
+    [since.textSearchByProvider, since.wordCharactersByProvider].some(
+      (one) => use.major < one && major >= one,
+    ) && collations.some(({ name, provider }) => name === null && provider !== 'c');
   const vectors = searchChanges ? use.vectors : [];
   // Nearly every major version has newer Unicode tables, and no collation version shows that.
   const byUnicode = collations.filter(({ provider, locale }) => provider === 'b' && locale !== 'C');
@@ -72,7 +72,7 @@ function warningsOf(use: Use, major: number, versions: ReadonlyMap<Collation, st
   const reasons = [
     ...changed.map((one) => versionChangeText(one, versions.get(one) ?? '')),
     ...(indexes.some(isOfSearch) || vectors.length > 0
-      ? ['how full text search, pg_trgm and ltree fold the case']
+      ? ['how full text search, pg_trgm and ltree read words']
       : []),
     ...(indexes.some(isOfUnicode) ? ['the tables of Unicode'] : []),
   ];
@@ -102,7 +102,7 @@ function warningsOf(use: Use, major: number, versions: ReadonlyMap<Collation, st
     ...(commands.length > 0 ? [[text, ...commands].join('\n  ')] : []),
     ...(stored.length > 0
       ? [
-          `PostgreSQL ${major} folds the case of words in another way; afterwards, compute these tsvector columns in the database ${use.database} again: ${stored.join(', ')}`,
+          `PostgreSQL ${major} reads words in another way; afterwards, compute these tsvector columns in the database ${use.database} again: ${stored.join(', ')}`,
         ]
       : []),
   ];

@@ -67,10 +67,8 @@ describe('the contents after a major upgrade', { concurrency: false, skip: whyNo
   }
 
   cluster.step('the cluster has subscriptions to tables without a key, and indexes on text', async () => {
-    [publisher] = await Promise.all([
-      Witness.create(),
-      succeeds(cluster.init('--set', 'max_replication_slots=20')),
-    ]);
+    const maxOrigins = major >= 18 ? 'max_active_replication_origins' : 'max_replication_slots';
+    [publisher] = await Promise.all([Witness.create(), succeeds(cluster.init('--set', `${maxOrigins}=20`))]);
     n1.startWorker();
     await publisher.server.changeSettings({ wal_level: 'logical' });
     await publisher.server.restart();
@@ -192,7 +190,7 @@ describe('the contents after a major upgrade', { concurrency: false, skip: whyNo
   cluster.step('check warns of the mismatch, and the printed commands repair every index', async () => {
     const ofShop = (await mismatches()).filter((advice) => advice.includes('database shop:'));
     assert.deepEqual(await follow(n1, ofShop), hasIcu ? ['shop'] : []);
-    const searchChanges = major < 18 && target.major >= 18;
+    const searchChanges = major < 19 && target.major >= 18;
     const followed = await follow(n1, warnings);
     for (const database of searchChanges ? databases : []) {
       assert.ok(followed.includes(database), warnings.join('\n'));
