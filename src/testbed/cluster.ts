@@ -283,7 +283,7 @@ export class TestCluster {
   }
 
   /** The last log lines of all servers and workers, for the report of a failed test. */
-  logs(lines = 70): string {
+  logs(lines = 250): string {
     const logs = this.nodes.flatMap(({ name, worker, server }) => [
       { who: `${name} worker`, text: worker.log() },
       { who: `${name} server`, text: server.log() },
