@@ -185,6 +185,8 @@ export interface Observation {
   readonly timeline: number;
   /** Master: flushed position. Standby: greatest(receive, replay). */
   readonly received: Lsn;
+  /** Master: the insert position. */
+  readonly inserted?: Lsn;
   /**
    * Standby: the replayed position. In a worker's poll it equals `received` if only a partial record is known to be
    * left. Master: same as `received`.

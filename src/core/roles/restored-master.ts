@@ -166,8 +166,10 @@ function compare(
   return 'asking';
 }
 
+/** During a switch of the segment, a standby can be ahead of what a healthy master has flushed (P54). */
 function isAheadOnSameTimeline(standby: Observation, master: Observation): boolean {
-  return standby.received > master.received && isSameSpan(standby, master) && !hasOwnWal(standby, master);
+  const end = master.inserted ?? master.received;
+  return standby.received > end && isSameSpan(standby, master) && !hasOwnWal(standby, master);
 }
 
 /** The backup is older than this node's last promotion. */

@@ -141,6 +141,7 @@ select set_config('application_name', $1, false),
     else ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::int end as timeline,
   case when r.recovering then pg_last_wal_receive_lsn() end::text as received,
   case when r.recovering then pg_last_wal_replay_lsn() else pg_current_wal_flush_lsn() end::text as position,
+  case when not r.recovering then pg_current_wal_insert_lsn() end::text as inserted,
   case when r.recovering then pg_is_wal_replay_paused() else false end as replay_paused,
   case when r.recovering then ${waitsForWalSql} else true end as at_end,
   case when r.recovering then exists (select from pg_stat_activity where backend_type = 'startup'
@@ -183,6 +184,7 @@ export interface ObservationRow {
   readonly timeline: number;
   readonly received: string | null;
   readonly position: string | null;
+  readonly inserted: string | null;
   readonly replay_paused: boolean;
   readonly at_end: boolean;
   readonly held_up: boolean;
@@ -297,6 +299,7 @@ export function observationOf(row: ObservationRow): Observation {
     // biome-ignore lint/complexity/useMathMinMax: positions are bigint
     received: receivedAlone > position ? receivedAlone : position,
     replayed: position,
+    ...(row.inserted ? { inserted: parseLsn(row.inserted) } : {}),
     readToEnd: row.received !== null || row.at_end,
     replayPaused: row.replay_paused,
     waitsForWal: row.in_recovery && row.at_end,

@@ -66,6 +66,15 @@ test('the master is fenced only if every standby shows that it was restored', ()
   ]);
 });
 
+test('a standby ahead of the flushed WAL fences the master only if it is ahead of the inserted WAL too', () => {
+  const isFencedWith = (inserted: string): boolean => {
+    const keeper = masterOf(standby('n2', { ...streaming, received: parseLsn('0/1000000') }));
+    Object.assign(keeper.own.observation ?? {}, { inserted: parseLsn(inserted) });
+    return isFenced(keeper);
+  };
+  assert.deepEqual(['0/1000028', '0/900'].map(isFencedWith), [false, true]);
+});
+
 test('one standby alone does not show which server is the cold copy', () => {
   assert.equal(isFenced(masterOf(standby('n2')), 'cold-copy'), false);
   assert.equal(isFenced(masterOf(standby('n2')), 'restored'), true);
