@@ -63,7 +63,7 @@ export const testsOfFolders = {
   ],
   'src/cli/commands/clone/': parallel('clone'),
   'src/cli/commands/hba/': parallel('hba', 'pool-rules'),
-  'src/cli/commands/proxy-config/': parallel('haproxy', 'proxy-second-day', 'proxy-install'),
+  'src/setup/proxy/': parallel('haproxy', 'proxy-second-day', 'proxy-install'),
   'src/cli/commands/rejoin/': [...mainPaths.rejoin, ...parallel('rejoin-failures', 'damaged-node')],
   'src/cli/commands/password/': parallel('password', 'password-logins', 'password-master-loss'),
   'src/cli/commands/restart/': parallel('restart'),

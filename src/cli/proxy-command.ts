@@ -68,7 +68,7 @@ export function addProxyConfig(program: Command, finish: Finish): void {
     .option('--timeout <duration>', 'how long to wait for the workers in each step', '30s')
     .option('--json', 'print JSON')
     .action(async (options) => {
-      const { runProxyConfig } = await import('./commands/proxy-config/proxy-config.js');
+      const { runProxyConfig } = await import('../setup/proxy/proxy-config.js');
       finish(await runProxyConfig(options, (name) => command.getOptionValueSource(name) === 'cli'));
     });
 }

@@ -74,6 +74,7 @@ function addInit(program: Command, finish: Finish): void {
       collectOption,
     )
     .option('--cluster <name>', 'name of the cluster')
+    .option('--pooler', 'also run HAProxy and PgBouncer here, and on each host that joins')
     .option('--async', 'do not switch synchronous replication on as standbys join')
     .option('--passfile <file>', 'where every host keeps the password (default: in ~postgres/.pgkeeper)')
     .option('-U, --username <user>', 'superuser of a running server (default: the owner of the directory)')

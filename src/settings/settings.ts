@@ -12,6 +12,7 @@ import {
   consoles,
   directory,
   duration,
+  hostSetup,
   integer,
   interval,
   intervalOrOff,
@@ -221,6 +222,12 @@ export const settingsTable = {
     duration(0),
     '30s',
     'how long the master may take to boot after every node that may lead was down',
+  ),
+  hostSetup: setting(
+    'host_setup',
+    hostSetup,
+    '',
+    "what join sets up on each new host: pool, backups, or both; with pool, the workers keep their hosts' proxies current",
   ),
   pgbouncer: setting(
     'pgbouncer',

@@ -1,6 +1,7 @@
 /** The types of value that a setting can have: how help texts show each, and how its text is parsed. */
 import { formatDuration, parseDuration } from '../text/duration.js';
 import { parseBoolean, parseInteger, parseSize } from '../text/setting-values.js';
+import { type HostPart, hostParts, parseHostSetup } from './host-setup.js';
 import { type ListenAddress, parseListenAddress } from './http.js';
 import { parseConsoles } from './pgbouncer.js';
 
@@ -156,6 +157,15 @@ export const consoles: ValueType<readonly string[]> = {
     if (parsed.kind === 'consoles') return parsed.conninfos;
     refuse(parsed.message);
     return [];
+  },
+};
+
+export const hostSetup: ValueType<readonly HostPart[]> = {
+  placeholder: hostParts.join(','),
+  parse: (text, refuse) => {
+    const { parts, unknown } = parseHostSetup(text);
+    if (unknown.length > 0) refuse(`must be off, or a list of ${hostParts.join(' and ')}`);
+    return parts;
   },
 };
 

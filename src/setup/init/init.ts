@@ -10,9 +10,8 @@ import { scramVerifier } from '../../postgres/client/new-password.js';
 import { grantsFor } from '../../postgres/registry/grants.js';
 import { migrateUp } from '../../postgres/registry/migrations.js';
 import { removeEntry, replaceFile } from '../../process/files/durable.js';
-import { shellWord } from '../../terminal/command-advice.js';
 import { type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
-import { print, printJson, printStderr } from '../../terminal/output.js';
+import { printJson, printStderr } from '../../terminal/output.js';
 import { refusal } from '../../terminal/refusals.js';
 import { newServerRules, workerRules } from '../host/hba-rules.js';
 import { backupEnding, editFile, findBlock, withBlock } from '../host/marked-block.js';
@@ -34,6 +33,7 @@ import {
 import { checksumsSetting, enableChecksums } from './checksums.js';
 import { type JoinCommands, joinCommands } from './join-commands.js';
 import { type InitOptions, type PreparedInit, prepareInit } from './preparation.js';
+import { report } from './report.js';
 import { startProblems } from './validate.js';
 
 export async function runInit(options: InitOptions): Promise<ExitCode> {
@@ -207,32 +207,4 @@ export async function createRegistry(
   );
   await client.query(rights);
   await client.query('commit');
-}
-
-export function report(
-  { server }: Pick<PreparedInit, 'server'>,
-  options: InitOptions,
-  commands: JoinCommands,
-): void {
-  printStderr(`\n${options.name} is the master.`);
-  if (server.services === null)
-    printStderr(
-      `Start its worker, and keep it running: pgkeeper worker -D ${shellWord(server.dataDirectory)}`,
-    );
-  const hasOldNames = commands.ofOldNodes.length > 0;
-  const names = hasOldNames
-    ? ' Run the line with the name of that host. --force moves a stopped node aside, and refuses one that runs.'
-    : ' Give each host its own --name.';
-  printStderr(
-    `On each other host, fetch the password file, and then join.${options.replacesPatroni === undefined ? names : ''}`,
-  );
-  printStderr(commands.copy);
-  if (options.json === true) printStderr(commands.join);
-  else print(commands.join);
-  // Scripts expect one line on stdout.
-  for (const line of commands.ofOldNodes.slice(1)) printStderr(line);
-  if (options.zone !== undefined && !commands.join.includes(' --zone '))
-    printStderr("Add --zone with that host's zone.");
-  if (options.replicationHost !== undefined)
-    printStderr("Add --replication-host with that host's own address.");
 }

@@ -79,6 +79,7 @@ export interface InitOptions extends SetupOptions {
   readonly network?: readonly string[];
   readonly cluster?: string;
   readonly async?: boolean;
+  readonly pooler?: boolean;
   readonly passfile?: string;
   readonly username?: string;
   readonly dbname: string;

@@ -1,6 +1,5 @@
 /** `pgkeeper join`: checks everything and decides everything, before the first change. */
 
-import { existsSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { connect } from '../../cluster/connection/session.js';
 import { refuseZone } from '../../cluster/requests/zones.js';
@@ -14,8 +13,6 @@ import { type FileEntry, lastValue } from '../../process/configuration-file.js';
 import { readUnfinished } from '../../process/copy/unfinished-data.js';
 import { localConninfo } from '../../process/data-directory.js';
 import { preloadSetting } from '../../process/gate-library.js';
-import { localPlatform } from '../../process/platform.js';
-import { workerRuns } from '../../process/single-worker.js';
 import { lastBinDirectory } from '../../process/start-configuration.js';
 import { nextStartFaults } from '../../settings/cluster/next-start.js';
 import { setFileName } from '../../settings/cluster/set-file.js';
@@ -29,7 +26,6 @@ import {
 import { Refusals } from '../../terminal/refusals.js';
 import { isSupervised } from '../../terminal/supervisor.js';
 import { oneLine } from '../../text/one-line.js';
-import { howTo } from '../../text/platform-advice.js';
 import {
   accepts,
   acceptsAtAll,
@@ -61,15 +57,9 @@ import {
   startNotes,
 } from '../node/local-server.js';
 import { type CloneSource, cloneSource } from '../standby/source.js';
-import {
-  type CloneTarget,
-  claimTarget,
-  cloneTarget,
-  formerNodesPort,
-  programsFor,
-  refuseFullDisk,
-} from '../standby/target.js';
+import { type CloneTarget, cloneTarget, formerNodesPort, programsFor } from '../standby/target.js';
 import { planServices } from '../units/services.js';
+import { claimForCopy } from './claim.js';
 import { hasContent, pathWithin } from './files.js';
 import { refuseNodeOfOtherCluster } from './former-node.js';
 import { readMasterAccess } from './master-rules.js';
@@ -326,31 +316,6 @@ function notHere(host: string): Error {
   return refused(`${host} is not an address of this host, so the other nodes could not reach it there`, [
     'Give the right one with --host. "ip address" lists the addresses.',
   ]);
-}
-
-async function claimForCopy(
-  options: JoinOptions,
-  target: CloneTarget,
-  origin: CloneSource,
-  found: Refusals,
-): Promise<readonly string[]> {
-  const { dataDirectory, isEmpty, systemIdentifier } = target;
-  if (existsSync(dirname(dataDirectory))) await found.gather(() => refuseFullDisk(target, origin.bytes));
-  if (existsSync(dirname(dataDirectory)) && (await workerRuns(dataDirectory)))
-    throw refused(`a worker runs on ${dataDirectory}`, [
-      `Stop it first: ${howTo('stop-worker', localPlatform(dataDirectory))}.`,
-    ]);
-  if (isEmpty) return [];
-  if (
-    systemIdentifier !== null &&
-    readUnfinished(dataDirectory) === null &&
-    (options.force !== true || isRunning(dataDirectory))
-  )
-    throw refused(`${dataDirectory} is not empty: it holds a server of another cluster`, [
-      'If you do not need that server, stop it (on Debian: pg_ctlcluster VERSION NAME stop), and add --force.',
-      'Its data is then moved aside, not deleted.',
-    ]);
-  return claimTarget(target, options, found);
 }
 
 /** The name under which the standby streams now. */

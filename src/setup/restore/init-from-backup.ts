@@ -17,9 +17,9 @@ import { strictAfterNewStart } from '../../text/zone-advice.js';
 import { readableHostConfig } from '../backup/config-file.js';
 import { workerRole } from '../host/password.js';
 import { dryRunEnd, runSteps, type Step, showPlan } from '../host/plan.js';
-import { report } from '../init/init.js';
 import { joinCommands } from '../init/join-commands.js';
 import { firstConninfo } from '../init/preparation.js';
+import { report } from '../init/report.js';
 import { directoryAt, isRunning, type LocalServer, startServer, stopServer } from '../node/local-server.js';
 import {
   installSteps,

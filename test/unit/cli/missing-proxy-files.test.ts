@@ -5,7 +5,6 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { proxyFileFindings } from '../../../src/cli/commands/check/missing/proxy-files.js';
-import { formatSaved, readSaved } from '../../../src/cli/commands/proxy-config/saved-options.js';
 import {
   defaultProxyFolder as folder,
   haproxyService,
@@ -13,6 +12,7 @@ import {
   proxyDropIn,
   proxyMark,
 } from '../../../src/process/systemd/proxy-units.js';
+import { formatSaved, readSaved } from '../../../src/setup/proxy/saved-options.js';
 
 const wants = '/etc/systemd/system/multi-user.target.wants';
 const installation = { followsNode: true, pools: [], loaded: { haproxy: 'a', pgbouncer: 'b' } };

@@ -57,7 +57,7 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   cluster: ['cluster', 'terminal', ...belowTerminal],
   proxy: ['proxy', 'cluster', 'terminal', ...belowTerminal],
   upgrade: ['upgrade', 'cluster', 'terminal', ...belowTerminal],
-  setup: ['setup', 'upgrade', 'cluster', 'terminal', ...belowTerminal],
+  setup: ['setup', 'proxy', 'upgrade', 'cluster', 'terminal', ...belowTerminal],
   daemon: ['daemon', 'proxy', 'upgrade', 'cluster', 'terminal', 'worker', ...belowTerminal],
   run: ['run', 'proxy', 'setup', 'cluster', 'terminal', ...belowTerminal],
   cli: [
@@ -83,7 +83,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   cluster: 'connection polls diagnosis requests .'.split(' '),
   upgrade: 'host worker command'.split(' '),
   setup:
-    'standby host units node backup init join patroni restore restore-copy set-address install-units uninstall'.split(
+    'standby host units node backup proxy host-setup init join patroni restore restore-copy set-address install-units uninstall'.split(
       ' ',
     ),
   daemon: 'hooks http jobs .'.split(' '),
@@ -223,8 +223,8 @@ const otherWrites: Readonly<Record<string, string>> = {
   'src/setup/restore-copy/command.ts': 'writeFile',
   'src/setup/install-units/install-units.ts': 'mkdir rm writeFile',
   'src/setup/host/server-settings.ts': 'mkdtemp rm writeFile',
-  'src/cli/commands/proxy-config/files.ts': 'mkdtemp',
-  'src/cli/commands/proxy-config/install/validate.ts': 'mkdtemp',
+  'src/setup/proxy/files.ts': 'mkdtemp',
+  'src/setup/proxy/install/validate.ts': 'mkdtemp',
   'src/run/followed-log.ts': 'open',
   'src/run/volume-lock.ts': 'open',
   'src/process/backup-process.ts': 'open',

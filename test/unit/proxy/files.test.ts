@@ -1,7 +1,6 @@
 /** The files of HAProxy and PgBouncer, and what client rules mean behind them. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { requestOf } from '../../../src/cli/commands/proxy-config/options.js';
 import {
   missingClientRules,
   missingPoolRules,
@@ -12,6 +11,7 @@ import {
 import { type HaproxyPlan, haproxyCfg } from '../../../src/proxy/haproxy-cfg.js';
 import { formatUserlist, passwordInUserlist, tooOldPgBouncer } from '../../../src/proxy/pgbouncer-ini.js';
 import { parseSharedRules } from '../../../src/settings/hba/rules.js';
+import { requestOf } from '../../../src/setup/proxy/options.js';
 import { shippedConfig } from '../../support/shipped-config.js';
 
 const nodeAt = (name: string, host: string) => ({

@@ -6,12 +6,6 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { planFiles } from '../../../src/cli/commands/proxy-config/files.js';
-import type { Inspection } from '../../../src/cli/commands/proxy-config/inspect.js';
-import { chooseBind } from '../../../src/cli/commands/proxy-config/install/own-address.js';
-import { parseUnit, readsOnly } from '../../../src/cli/commands/proxy-config/install/units.js';
-import { requestOf } from '../../../src/cli/commands/proxy-config/options.js';
-import type { Saved } from '../../../src/cli/commands/proxy-config/saved-options.js';
 import { hasListedChecksum } from '../../../src/process/package-defaults.js';
 import {
   folderInDropIn,
@@ -20,6 +14,12 @@ import {
   proxyDropIn,
 } from '../../../src/process/systemd/proxy-units.js';
 import { hasLoaded, iniSettings, settingsNeedingRestart } from '../../../src/proxy/pool-reload.js';
+import { planFiles } from '../../../src/setup/proxy/files.js';
+import type { Inspection } from '../../../src/setup/proxy/inspect.js';
+import { chooseBind } from '../../../src/setup/proxy/install/own-address.js';
+import { parseUnit, readsOnly } from '../../../src/setup/proxy/install/units.js';
+import { requestOf } from '../../../src/setup/proxy/options.js';
+import type { Saved } from '../../../src/setup/proxy/saved-options.js';
 import { programLeftovers } from '../../../src/setup/uninstall/installed-programs.js';
 
 const fresh: Saved = { options: {}, hashes: {}, formerHashes: [], installation: null, isOldPool: false };

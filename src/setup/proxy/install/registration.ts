@@ -1,11 +1,11 @@
 /** Finds the registered pools that no longer exist: this host's at an earlier address, and those of other hosts. */
 
-import { addressOf } from '../../../../core/detection/suspicion.js';
-import { formatHostPort } from '../../../../core/formats/conninfo.js';
-import { show } from '../../../../postgres/upkeep/pool-console.js';
-import { isOwnPool } from '../../../../postgres/upkeep/pool-login.js';
-import { listensAt, type TcpSocket } from '../../../../process/tcp-sockets.js';
-import { splitConsoles } from '../../../../settings/pgbouncer.js';
+import { addressOf } from '../../../core/detection/suspicion.js';
+import { formatHostPort } from '../../../core/formats/conninfo.js';
+import { show } from '../../../postgres/upkeep/pool-console.js';
+import { isOwnPool } from '../../../postgres/upkeep/pool-login.js';
+import { listensAt, type TcpSocket } from '../../../process/tcp-sockets.js';
+import { splitConsoles } from '../../../settings/pgbouncer.js';
 import { type Inspection, isLocal } from '../inspect.js';
 import { consoleLogin } from './running-pool.js';
 

@@ -1,10 +1,10 @@
 /** Decides what `proxy-config --install` must do, and makes every check that it can make beforehand. It changes nothing. */
 
 import { join } from 'node:path';
-import { withSession } from '../../../../cluster/connection/session.js';
-import { formatHostPort } from '../../../../core/formats/conninfo.js';
-import { lookUpAccount } from '../../../../process/accounts.js';
-import { readFileOrEmpty } from '../../../../process/read-file-or-empty.js';
+import { withSession } from '../../../cluster/connection/session.js';
+import { formatHostPort } from '../../../core/formats/conninfo.js';
+import { lookUpAccount } from '../../../process/accounts.js';
+import { readFileOrEmpty } from '../../../process/read-file-or-empty.js';
 import {
   haproxyService,
   installedProxyFolder,
@@ -12,12 +12,12 @@ import {
   poolService,
   proxyDropIn,
   proxyMark,
-} from '../../../../process/systemd/proxy-units.js';
-import type { Endpoint } from '../../../../proxy/haproxy-cfg.js';
-import { passwordInUserlist } from '../../../../proxy/pgbouncer-ini.js';
-import { isRoot } from '../../../../setup/host/owner.js';
-import { unitProperty } from '../../../../setup/units/services.js';
-import { refused } from '../../../../terminal/exit-codes.js';
+} from '../../../process/systemd/proxy-units.js';
+import type { Endpoint } from '../../../proxy/haproxy-cfg.js';
+import { passwordInUserlist } from '../../../proxy/pgbouncer-ini.js';
+import { refused } from '../../../terminal/exit-codes.js';
+import { isRoot } from '../../host/owner.js';
+import { unitProperty } from '../../units/services.js';
 import { consoleAt } from '../changes.js';
 import type { ClusterAccess } from '../cluster-access.js';
 import { type FilePlan, type FileWrite, hashOf, planFiles, usualPoolUser } from '../files.js';

@@ -1,11 +1,11 @@
 /** Chooses the address at which --install lets the programs listen. */
 
 import { isIP, SocketAddress } from 'node:net';
-import type { ClusterPoll } from '../../../../cluster/polls/cluster-poll.js';
-import { addressOf } from '../../../../core/detection/suspicion.js';
-import { resolveAddresses } from '../../../../settings/hba/known-logins.js';
-import { sourceToward } from '../../../../settings/hba/source-address.js';
-import { wrongUsage } from '../../../../terminal/exit-codes.js';
+import type { ClusterPoll } from '../../../cluster/polls/cluster-poll.js';
+import { addressOf } from '../../../core/detection/suspicion.js';
+import { resolveAddresses } from '../../../settings/hba/known-logins.js';
+import { sourceToward } from '../../../settings/hba/source-address.js';
+import { wrongUsage } from '../../../terminal/exit-codes.js';
 import { isLocal, isLoopbackText } from '../inspect.js';
 import type { Saved } from '../saved-options.js';
 

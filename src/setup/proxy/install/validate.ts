@@ -3,14 +3,14 @@
 import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { Account } from '../../../../process/accounts.js';
-import { nearestExisting } from '../../../../process/disk/free-space.js';
-import { removeEntry, replaceFile } from '../../../../process/files/durable.js';
-import { type CommandResult, runProgram } from '../../../../process/run-command.js';
-import { oldestPgBouncer, tooOldPgBouncer } from '../../../../proxy/pgbouncer-ini.js';
-import { iniSettings } from '../../../../proxy/pool-reload.js';
-import { giveTo, succeedsAs } from '../../../../setup/host/owner.js';
-import { refused, wrongUsage } from '../../../../terminal/exit-codes.js';
+import type { Account } from '../../../process/accounts.js';
+import { nearestExisting } from '../../../process/disk/free-space.js';
+import { removeEntry, replaceFile } from '../../../process/files/durable.js';
+import { type CommandResult, runProgram } from '../../../process/run-command.js';
+import { oldestPgBouncer, tooOldPgBouncer } from '../../../proxy/pgbouncer-ini.js';
+import { iniSettings } from '../../../proxy/pool-reload.js';
+import { refused, wrongUsage } from '../../../terminal/exit-codes.js';
+import { giveTo, succeedsAs } from '../../host/owner.js';
 import type { Unit } from './units.js';
 
 const timeoutMs = 30_000;

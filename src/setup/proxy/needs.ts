@@ -1,9 +1,9 @@
 /** What the cluster still needs for a proxy: the changes of --apply, and those that are left to the operator. */
 
-import { formatHostPort } from '../../../core/formats/conninfo.js';
-import { isOwnPool, poolRole } from '../../../postgres/upkeep/pool-login.js';
-import { missingClientRules, missingPoolRules } from '../../../proxy/client-rules.js';
-import { splitConsoles } from '../../../settings/pgbouncer.js';
+import { formatHostPort } from '../../core/formats/conninfo.js';
+import { isOwnPool, poolRole } from '../../postgres/upkeep/pool-login.js';
+import { missingClientRules, missingPoolRules } from '../../proxy/client-rules.js';
+import { splitConsoles } from '../../settings/pgbouncer.js';
 import { type ClusterChanges, consoleAt } from './changes.js';
 import type { Written } from './files.js';
 import type { Inspection } from './inspect.js';

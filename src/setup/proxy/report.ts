@@ -1,12 +1,12 @@
 /** Prints what `proxy-config` has written, how to start it, and what is still needed. */
 import { join } from 'node:path';
-import { askProgram } from '../../../process/ask-program.js';
-import { ruleWarnings } from '../../../proxy/client-rules.js';
-import { endpointText } from '../../../proxy/haproxy-cfg.js';
-import { oldestPgBouncer, tooOldPgBouncer } from '../../../proxy/pgbouncer-ini.js';
-import { succeedsAs } from '../../../setup/host/owner.js';
-import { print, printJson, printStderr } from '../../../terminal/output.js';
-import { shellWord } from '../../../text/shell-word.js';
+import { askProgram } from '../../process/ask-program.js';
+import { ruleWarnings } from '../../proxy/client-rules.js';
+import { endpointText } from '../../proxy/haproxy-cfg.js';
+import { oldestPgBouncer, tooOldPgBouncer } from '../../proxy/pgbouncer-ini.js';
+import { print, printJson, printStderr } from '../../terminal/output.js';
+import { shellWord } from '../../text/shell-word.js';
+import { succeedsAs } from '../host/owner.js';
 import type { Written } from './files.js';
 import type { Inspection } from './inspect.js';
 import type { ProxyOptions, ProxyRequest } from './options.js';

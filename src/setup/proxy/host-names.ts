@@ -5,9 +5,9 @@
 
 import { Resolver } from 'node:dns/promises';
 import { isIP } from 'node:net';
-import { readFileOrEmpty } from '../../../process/read-file-or-empty.js';
-import type { ProxyNode } from '../../../proxy/haproxy-cfg.js';
-import { resolveAddresses } from '../../../settings/hba/known-logins.js';
+import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
+import type { ProxyNode } from '../../proxy/haproxy-cfg.js';
+import { resolveAddresses } from '../../settings/hba/known-logins.js';
 
 export interface HostNames {
   readonly dnsNames: readonly string[];

@@ -1,10 +1,10 @@
 /** `pgkeeper proxy-config`: writes the files of HAProxy and PgBouncer, and prepares the cluster for them. */
 
-import { withSession } from '../../../cluster/connection/session.js';
-import { onMaster } from '../../../cluster/polls/on-master.js';
-import { formatHostPort } from '../../../core/formats/conninfo.js';
-import { type ExitCode, exitCodes, wrongUsage } from '../../../terminal/exit-codes.js';
-import { print, printJson, printStderr } from '../../../terminal/output.js';
+import { withSession } from '../../cluster/connection/session.js';
+import { onMaster } from '../../cluster/polls/on-master.js';
+import { formatHostPort } from '../../core/formats/conninfo.js';
+import { type ExitCode, exitCodes, wrongUsage } from '../../terminal/exit-codes.js';
+import { print, printJson, printStderr } from '../../terminal/output.js';
 import { clusterAccessOf } from './cluster-access.js';
 import { planFiles, writeFiles } from './files.js';
 import { inspectCluster, registeredCluster } from './inspect.js';

@@ -2,13 +2,13 @@
 
 import { isIP } from 'node:net';
 import { resolve } from 'node:path';
-import type { ConnectionOptions } from '../../../cluster/connection/connection-options.js';
-import type { Account } from '../../../process/accounts.js';
-import { type HaproxyPlan, haproxySections } from '../../../proxy/haproxy-cfg.js';
-import { settingLines } from '../../../proxy/pool-settings.js';
-import { wrongUsage } from '../../../terminal/exit-codes.js';
-import { parseDuration } from '../../../text/duration.js';
-import { parseSize } from '../../../text/setting-values.js';
+import type { ConnectionOptions } from '../../cluster/connection/connection-options.js';
+import type { Account } from '../../process/accounts.js';
+import { type HaproxyPlan, haproxySections } from '../../proxy/haproxy-cfg.js';
+import { settingLines } from '../../proxy/pool-settings.js';
+import { wrongUsage } from '../../terminal/exit-codes.js';
+import { parseDuration } from '../../text/duration.js';
+import { parseSize } from '../../text/setting-values.js';
 
 export interface ProxyOptions extends ConnectionOptions {
   readonly out?: string;
@@ -39,6 +39,14 @@ export interface ProxyOptions extends ConnectionOptions {
   /** The user whose login root takes (root-login.ts). */
   readonly actsAs?: Account;
 }
+
+export const defaultProxyOptions = {
+  bind: '127.0.0.1',
+  writePort: '5000',
+  readPort: '5001',
+  poolPort: '6432',
+  checkInterval: '100ms',
+} as const;
 
 type Tuning = Pick<HaproxyPlan, 'tcpTimeoutMs' | 'maxLagBytes' | 'balance' | 'lines'>;
 

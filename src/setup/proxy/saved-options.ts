@@ -1,13 +1,13 @@
 /** The file in which the folder of `proxy-config` remembers the operator's options. */
 
 import { join } from 'node:path';
-import { poolAuthQuery } from '../../../postgres/upkeep/pool-login.js';
-import { readFileOrEmpty } from '../../../process/read-file-or-empty.js';
-import { settingLines } from '../../../proxy/pool-settings.js';
-import { refused, wrongUsage } from '../../../terminal/exit-codes.js';
-import { printStderr } from '../../../terminal/output.js';
-import { withoutByteOrderMark } from '../../../text/byte-order-mark.js';
-import { messageOf } from '../../../text/error-text.js';
+import { poolAuthQuery } from '../../postgres/upkeep/pool-login.js';
+import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
+import { settingLines } from '../../proxy/pool-settings.js';
+import { refused, wrongUsage } from '../../terminal/exit-codes.js';
+import { printStderr } from '../../terminal/output.js';
+import { withoutByteOrderMark } from '../../text/byte-order-mark.js';
+import { messageOf } from '../../text/error-text.js';
 import type { ProxyOptions } from './options.js';
 
 export const savedFileName = 'proxy-config.json';

@@ -1,32 +1,32 @@
 /** The changes of the cluster that `proxy-config` makes with --apply and --remove-pool. */
 
-import type { Session } from '../../../cluster/connection/session.js';
-import { sqlFailure } from '../../../cluster/connection/sql-failure.js';
+import type { Session } from '../../cluster/connection/session.js';
+import { sqlFailure } from '../../cluster/connection/sql-failure.js';
 import {
   beginChange,
   byMessage,
   type NodeAnswers,
   withAnswers,
-} from '../../../cluster/requests/node-answers.js';
-import { applyRules } from '../../../cluster/requests/rules/apply-rules.js';
-import { validateRulesOnNodes } from '../../../cluster/requests/rules/check-on-nodes.js';
-import { makeChange, validateSettingsOnNodes } from '../../../cluster/requests/settings/change.js';
-import { outcomesOf } from '../../../cluster/requests/settings/outcome.js';
-import { formatConninfo, formatHostPort } from '../../../core/formats/conninfo.js';
-import { readUntil } from '../../../poll-until.js';
-import { readStoredSettings } from '../../../postgres/registry/cluster-settings.js';
-import { readStoredRules } from '../../../postgres/registry/hba.js';
+} from '../../cluster/requests/node-answers.js';
+import { applyRules } from '../../cluster/requests/rules/apply-rules.js';
+import { validateRulesOnNodes } from '../../cluster/requests/rules/check-on-nodes.js';
+import { makeChange, validateSettingsOnNodes } from '../../cluster/requests/settings/change.js';
+import { outcomesOf } from '../../cluster/requests/settings/outcome.js';
+import { formatConninfo, formatHostPort } from '../../core/formats/conninfo.js';
+import { readUntil } from '../../poll-until.js';
+import { readStoredSettings } from '../../postgres/registry/cluster-settings.js';
+import { readStoredRules } from '../../postgres/registry/hba.js';
 import {
   installPoolLogin,
   isPoolLoginIntact,
   poolRole,
   readPoolPassword,
-} from '../../../postgres/upkeep/pool-login.js';
-import { bytesOfText, textOfBytes } from '../../../process/raw-text.js';
-import type { Endpoint } from '../../../proxy/haproxy-cfg.js';
-import { consolesSetting, splitConsoles } from '../../../settings/pgbouncer.js';
-import { CommandFailure, exitCodes, refused, wrongUsage } from '../../../terminal/exit-codes.js';
-import { withoutByteOrderMark } from '../../../text/byte-order-mark.js';
+} from '../../postgres/upkeep/pool-login.js';
+import { bytesOfText, textOfBytes } from '../../process/raw-text.js';
+import type { Endpoint } from '../../proxy/haproxy-cfg.js';
+import { consolesSetting, splitConsoles } from '../../settings/pgbouncer.js';
+import { CommandFailure, exitCodes, refused, wrongUsage } from '../../terminal/exit-codes.js';
+import { withoutByteOrderMark } from '../../text/byte-order-mark.js';
 import { consolesOn, registeredCluster } from './inspect.js';
 import { closedListenersOf, hasListenerReports, usualListener } from './nodes.js';
 

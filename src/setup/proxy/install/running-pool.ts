@@ -1,11 +1,11 @@
 /** Looks at the PgBouncer that runs now: whether a reload is enough for the new file, and who would notice a restart. */
 
-import { withKeywords } from '../../../../core/formats/conninfo.js';
-import { examineConsole, pausedAlready, show } from '../../../../postgres/upkeep/pool-console.js';
-import { poolRole, withPoolPassword } from '../../../../postgres/upkeep/pool-login.js';
-import { isWildcard, socketsOf, type TcpSocket } from '../../../../process/tcp-sockets.js';
-import { type ShownSetting, settingsNeedingRestart } from '../../../../proxy/pool-reload.js';
-import { refused } from '../../../../terminal/exit-codes.js';
+import { withKeywords } from '../../../core/formats/conninfo.js';
+import { examineConsole, pausedAlready, show } from '../../../postgres/upkeep/pool-console.js';
+import { poolRole, withPoolPassword } from '../../../postgres/upkeep/pool-login.js';
+import { isWildcard, socketsOf, type TcpSocket } from '../../../process/tcp-sockets.js';
+import { type ShownSetting, settingsNeedingRestart } from '../../../proxy/pool-reload.js';
+import { refused } from '../../../terminal/exit-codes.js';
 import { consoleAt } from '../changes.js';
 
 export interface RunningPool {

@@ -1,21 +1,21 @@
 /** Reads what the proxy's files depend on. It changes nothing. */
 
 import { isIP } from 'node:net';
-import type { Session } from '../../../cluster/connection/session.js';
-import { sqlFailure } from '../../../cluster/connection/sql-failure.js';
-import { answered, type ClusterPoll, pollWithReplicas } from '../../../cluster/polls/cluster-poll.js';
-import { keywordOf } from '../../../core/formats/conninfo.js';
-import { readFileRules, readHbaServer, readMemberships } from '../../../postgres/registry/hba.js';
-import { isPoolLoginIntact, readPoolPassword } from '../../../postgres/upkeep/pool-login.js';
-import { readFileOrEmpty } from '../../../process/read-file-or-empty.js';
-import { type RuleFacts, workerRolesOf } from '../../../proxy/client-rules.js';
-import type { Endpoint } from '../../../proxy/haproxy-cfg.js';
-import { type Capacity, readCapacity } from '../../../proxy/pool-capacity.js';
-import { isLoopback, parseAddress } from '../../../settings/hba/addresses.js';
-import { interfacesOfHost, resolveAddresses } from '../../../settings/hba/known-logins.js';
-import { formatLocation, ruleOfRow } from '../../../settings/hba/rules.js';
-import { sourceToward } from '../../../settings/hba/source-address.js';
-import { refused, wrongUsage } from '../../../terminal/exit-codes.js';
+import type { Session } from '../../cluster/connection/session.js';
+import { sqlFailure } from '../../cluster/connection/sql-failure.js';
+import { answered, type ClusterPoll, pollWithReplicas } from '../../cluster/polls/cluster-poll.js';
+import { keywordOf } from '../../core/formats/conninfo.js';
+import { readFileRules, readHbaServer, readMemberships } from '../../postgres/registry/hba.js';
+import { isPoolLoginIntact, readPoolPassword } from '../../postgres/upkeep/pool-login.js';
+import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
+import { type RuleFacts, workerRolesOf } from '../../proxy/client-rules.js';
+import type { Endpoint } from '../../proxy/haproxy-cfg.js';
+import { type Capacity, readCapacity } from '../../proxy/pool-capacity.js';
+import { isLoopback, parseAddress } from '../../settings/hba/addresses.js';
+import { interfacesOfHost, resolveAddresses } from '../../settings/hba/known-logins.js';
+import { formatLocation, ruleOfRow } from '../../settings/hba/rules.js';
+import { sourceToward } from '../../settings/hba/source-address.js';
+import { refused, wrongUsage } from '../../terminal/exit-codes.js';
 import { type HostNames, resolveHostNames } from './host-names.js';
 import { type ProxyNodes, proxyNodesOf } from './nodes.js';
 import type { ProxyRequest } from './options.js';

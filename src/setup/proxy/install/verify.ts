@@ -3,20 +3,20 @@
 import { request as httpRequest } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import type pg from 'pg';
-import type { Session } from '../../../../cluster/connection/session.js';
-import { type ClusterPoll, masterOf } from '../../../../cluster/polls/cluster-poll.js';
-import { loginOnMaster } from '../../../../cluster/polls/master-login.js';
-import { notOnStandby } from '../../../../cluster/polls/on-master.js';
-import { pathProblem } from '../../../../cluster/polls/pool-poll.js';
-import { withKeywords } from '../../../../core/formats/conninfo.js';
-import { pollUntil, readUntil } from '../../../../poll-until.js';
-import { queryWithTimeout, withClient } from '../../../../postgres/client/connect.js';
-import { passwordIn, resolveKeywords } from '../../../../postgres/client/connection-parameters.js';
-import { examineConsole, show } from '../../../../postgres/upkeep/pool-console.js';
-import { type Endpoint, endpointText, type ProxyNode } from '../../../../proxy/haproxy-cfg.js';
-import { hasLoaded, type ShownSetting } from '../../../../proxy/pool-reload.js';
-import { refused } from '../../../../terminal/exit-codes.js';
-import { maskedMessageOf, messageOf } from '../../../../text/error-text.js';
+import type { Session } from '../../../cluster/connection/session.js';
+import { type ClusterPoll, masterOf } from '../../../cluster/polls/cluster-poll.js';
+import { loginOnMaster } from '../../../cluster/polls/master-login.js';
+import { notOnStandby } from '../../../cluster/polls/on-master.js';
+import { pathProblem } from '../../../cluster/polls/pool-poll.js';
+import { withKeywords } from '../../../core/formats/conninfo.js';
+import { pollUntil, readUntil } from '../../../poll-until.js';
+import { queryWithTimeout, withClient } from '../../../postgres/client/connect.js';
+import { passwordIn, resolveKeywords } from '../../../postgres/client/connection-parameters.js';
+import { examineConsole, show } from '../../../postgres/upkeep/pool-console.js';
+import { type Endpoint, endpointText, type ProxyNode } from '../../../proxy/haproxy-cfg.js';
+import { hasLoaded, type ShownSetting } from '../../../proxy/pool-reload.js';
+import { refused } from '../../../terminal/exit-codes.js';
+import { maskedMessageOf, messageOf } from '../../../text/error-text.js';
 
 export interface MasterLogin {
   readonly name: string;

@@ -2,18 +2,18 @@
 
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { basename, dirname } from 'node:path';
-import { type Access, fileBehind } from '../../../../process/files/access.js';
-import { makeFolder, removeEntry, replaceFile } from '../../../../process/files/durable.js';
-import { listNames } from '../../../../process/files/lookup.js';
-import { isPackageDefault } from '../../../../process/package-defaults.js';
-import { readFileOrEmpty } from '../../../../process/read-file-or-empty.js';
+import { type Access, fileBehind } from '../../../process/files/access.js';
+import { makeFolder, removeEntry, replaceFile } from '../../../process/files/durable.js';
+import { listNames } from '../../../process/files/lookup.js';
+import { isPackageDefault } from '../../../process/package-defaults.js';
+import { readFileOrEmpty } from '../../../process/read-file-or-empty.js';
 import {
   folderInDropIn,
   type ProxyService,
   proxyDropIn,
   proxyMark,
-} from '../../../../process/systemd/proxy-units.js';
-import { refused } from '../../../../terminal/exit-codes.js';
+} from '../../../process/systemd/proxy-units.js';
+import { refused } from '../../../terminal/exit-codes.js';
 import { type FileWrite, hashOf } from '../files.js';
 import type { Saved } from '../saved-options.js';
 import { withoutInstall } from './units.js';

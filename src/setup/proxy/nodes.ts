@@ -1,10 +1,10 @@
 /** The addresses of the nodes and their listeners, as HAProxy needs them. Pure. */
-import { answered, type ClusterPoll, type NodePoll } from '../../../cluster/polls/cluster-poll.js';
-import { addressOf } from '../../../core/detection/suspicion.js';
-import { isLoopback } from '../../../core/formats/conninfo-rules.js';
-import { endpointText, type ProxyNode } from '../../../proxy/haproxy-cfg.js';
-import { parseListenAddress } from '../../../settings/http.js';
-import { refused } from '../../../terminal/exit-codes.js';
+import { answered, type ClusterPoll, type NodePoll } from '../../cluster/polls/cluster-poll.js';
+import { addressOf } from '../../core/detection/suspicion.js';
+import { isLoopback } from '../../core/formats/conninfo-rules.js';
+import { endpointText, type ProxyNode } from '../../proxy/haproxy-cfg.js';
+import { parseListenAddress } from '../../settings/http.js';
+import { refused } from '../../terminal/exit-codes.js';
 import { isPlainHost } from './options.js';
 
 export const usualListener = '*:8008';

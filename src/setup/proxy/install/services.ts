@@ -1,10 +1,10 @@
 /** Changes this host: writes the files, and starts or reloads the programs. It can undo all of that. */
 
-import { pollUntil } from '../../../../poll-until.js';
-import { childrenOf, listensAt, socketsOf } from '../../../../process/tcp-sockets.js';
-import { type Endpoint, endpointText } from '../../../../proxy/haproxy-cfg.js';
-import { flushUnitLinks, systemctl } from '../../../../setup/units/services.js';
-import { messageOf } from '../../../../text/error-text.js';
+import { pollUntil } from '../../../poll-until.js';
+import { childrenOf, listensAt, socketsOf } from '../../../process/tcp-sockets.js';
+import { type Endpoint, endpointText } from '../../../proxy/haproxy-cfg.js';
+import { messageOf } from '../../../text/error-text.js';
+import { flushUnitLinks, systemctl } from '../../units/services.js';
 import type { FileWrite } from '../files.js';
 import { UndoableWrites } from './host-files.js';
 import { processesOf, readUnit, refuseOtherConfig, type Unit } from './units.js';

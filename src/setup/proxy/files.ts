@@ -6,26 +6,21 @@ import { existsSync, mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createSecureContext } from 'node:tls';
-import { formatHostPort } from '../../../core/formats/conninfo.js';
-import { generatePassword } from '../../../postgres/client/new-password.js';
-import { type Account, lookUpAccount } from '../../../process/accounts.js';
-import type { Access } from '../../../process/files/access.js';
-import { makeFolder, removeEntry, replaceFile } from '../../../process/files/durable.js';
-import { readFileOrEmpty } from '../../../process/read-file-or-empty.js';
-import { proxyMark } from '../../../process/systemd/proxy-units.js';
-import { requiresTls, takesMd5 } from '../../../proxy/client-rules.js';
-import { haproxyCfg } from '../../../proxy/haproxy-cfg.js';
-import {
-  formatUserlist,
-  type PoolTls,
-  passwordInUserlist,
-  pgbouncerIni,
-} from '../../../proxy/pgbouncer-ini.js';
-import { capPerDatabase } from '../../../proxy/pool-capacity.js';
-import { mildReset, newPoolSettings, settingLines } from '../../../proxy/pool-settings.js';
-import { splitConsoles } from '../../../settings/pgbouncer.js';
-import { CommandFailure, exitCodes, refused, wrongUsage } from '../../../terminal/exit-codes.js';
-import { messageOf } from '../../../text/error-text.js';
+import { formatHostPort } from '../../core/formats/conninfo.js';
+import { generatePassword } from '../../postgres/client/new-password.js';
+import { type Account, lookUpAccount } from '../../process/accounts.js';
+import type { Access } from '../../process/files/access.js';
+import { makeFolder, removeEntry, replaceFile } from '../../process/files/durable.js';
+import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
+import { proxyMark } from '../../process/systemd/proxy-units.js';
+import { requiresTls, takesMd5 } from '../../proxy/client-rules.js';
+import { haproxyCfg } from '../../proxy/haproxy-cfg.js';
+import { formatUserlist, type PoolTls, passwordInUserlist, pgbouncerIni } from '../../proxy/pgbouncer-ini.js';
+import { capPerDatabase } from '../../proxy/pool-capacity.js';
+import { mildReset, newPoolSettings, settingLines } from '../../proxy/pool-settings.js';
+import { splitConsoles } from '../../settings/pgbouncer.js';
+import { CommandFailure, exitCodes, refused, wrongUsage } from '../../terminal/exit-codes.js';
+import { messageOf } from '../../text/error-text.js';
 import type { Inspection } from './inspect.js';
 import type { ProxyRequest } from './options.js';
 import { formatSaved, type Saved, savedFileName } from './saved-options.js';

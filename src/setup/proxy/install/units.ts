@@ -2,13 +2,13 @@
 
 import { readdirSync, statSync } from 'node:fs';
 import { basename } from 'node:path';
-import { readProcFile } from '../../../../process/process-stat.js';
-import { runProgram } from '../../../../process/run-command.js';
-import { ownersOf } from '../../../../process/socket-owners.js';
-import type { ProxyService } from '../../../../process/systemd/proxy-units.js';
-import { childrenOf, listensAt, socketsOf, tcpSockets } from '../../../../process/tcp-sockets.js';
-import { type Endpoint, endpointText } from '../../../../proxy/haproxy-cfg.js';
-import { refused } from '../../../../terminal/exit-codes.js';
+import { readProcFile } from '../../../process/process-stat.js';
+import { runProgram } from '../../../process/run-command.js';
+import { ownersOf } from '../../../process/socket-owners.js';
+import type { ProxyService } from '../../../process/systemd/proxy-units.js';
+import { childrenOf, listensAt, socketsOf, tcpSockets } from '../../../process/tcp-sockets.js';
+import { type Endpoint, endpointText } from '../../../proxy/haproxy-cfg.js';
+import { refused } from '../../../terminal/exit-codes.js';
 
 export interface Unit {
   readonly service: ProxyService;

@@ -1,13 +1,13 @@
 /** `proxy-config --renew-pools`: makes every pool replace its sessions on the master, with their prepared statements. */
 
-import type { Session } from '../../../cluster/connection/session.js';
-import { pollPools } from '../../../cluster/polls/pool-poll.js';
-import { formatHostPort } from '../../../core/formats/conninfo.js';
-import { queryWithTimeout } from '../../../postgres/client/connect.js';
-import { oldTransactions, withConsole } from '../../../postgres/upkeep/pool-console.js';
-import { CommandFailure, type ExitCode, exitCodes } from '../../../terminal/exit-codes.js';
-import { print, printJson, printStderr } from '../../../terminal/output.js';
-import { maskedMessageOf } from '../../../text/error-text.js';
+import type { Session } from '../../cluster/connection/session.js';
+import { pollPools } from '../../cluster/polls/pool-poll.js';
+import { formatHostPort } from '../../core/formats/conninfo.js';
+import { queryWithTimeout } from '../../postgres/client/connect.js';
+import { oldTransactions, withConsole } from '../../postgres/upkeep/pool-console.js';
+import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
+import { print, printJson, printStderr } from '../../terminal/output.js';
+import { maskedMessageOf } from '../../text/error-text.js';
 
 export async function renewPools(master: Session, timeoutMs: number, json: boolean): Promise<ExitCode> {
   const pools = await pollPools(master.conninfo);

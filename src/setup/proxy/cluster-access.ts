@@ -1,10 +1,10 @@
 /** How `proxy-config` reaches the cluster. Root takes the rights of the server's owner only for that. */
 
-import { conninfoOf } from '../../../cluster/connection/connection-options.js';
-import { onMaster } from '../../../cluster/polls/on-master.js';
-import { actingAs } from '../../../process/change-user.js';
-import { printStderr } from '../../../terminal/output.js';
-import { parseTimeout } from '../../../terminal/timeout-option.js';
+import { conninfoOf } from '../../cluster/connection/connection-options.js';
+import { onMaster } from '../../cluster/polls/on-master.js';
+import { actingAs } from '../../process/change-user.js';
+import { printStderr } from '../../terminal/output.js';
+import { parseTimeout } from '../../terminal/timeout-option.js';
 import { ClusterChanges } from './changes.js';
 import type { ProxyOptions } from './options.js';
 

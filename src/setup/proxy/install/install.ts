@@ -1,13 +1,13 @@
 /** `pgkeeper proxy-config --install`: leaves HAProxy and the pool running as services of this host, and tests them. */
 
-import { formatHostPort } from '../../../../core/formats/conninfo.js';
-import { renewPoolSessions } from '../../../../postgres/upkeep/pool-console.js';
-import { replaceFile } from '../../../../process/files/durable.js';
-import { dryRunEnd, runSteps, type Step, showPlan } from '../../../../setup/host/plan.js';
-import { askYesNo } from '../../../../terminal/confirmation.js';
-import { CommandFailure, type ExitCode, exitCodes, refused } from '../../../../terminal/exit-codes.js';
-import { printStderr } from '../../../../terminal/output.js';
-import { messageOf } from '../../../../text/error-text.js';
+import { formatHostPort } from '../../../core/formats/conninfo.js';
+import { renewPoolSessions } from '../../../postgres/upkeep/pool-console.js';
+import { replaceFile } from '../../../process/files/durable.js';
+import { askYesNo } from '../../../terminal/confirmation.js';
+import { CommandFailure, type ExitCode, exitCodes, refused } from '../../../terminal/exit-codes.js';
+import { printStderr } from '../../../terminal/output.js';
+import { messageOf } from '../../../text/error-text.js';
+import { dryRunEnd, runSteps, type Step, showPlan } from '../../host/plan.js';
 import { type ClusterAccess, clusterAccessOf } from '../cluster-access.js';
 import {
   consoleOf,

@@ -1,0 +1,39 @@
+/** `pgkeeper join`: decides whether a copy of the master may take the place of what the directory holds. */
+
+import { existsSync } from 'node:fs';
+import { dirname } from 'node:path';
+import { readUnfinished } from '../../process/copy/unfinished-data.js';
+import { localPlatform } from '../../process/platform.js';
+import { workerRuns } from '../../process/single-worker.js';
+import { refused } from '../../terminal/exit-codes.js';
+import type { Refusals } from '../../terminal/refusals.js';
+import { howTo } from '../../text/platform-advice.js';
+import { isRunning } from '../node/local-server.js';
+import type { CloneSource } from '../standby/source.js';
+import { type CloneTarget, claimTarget, refuseFullDisk } from '../standby/target.js';
+import type { JoinOptions } from './source.js';
+
+export async function claimForCopy(
+  options: JoinOptions,
+  target: CloneTarget,
+  origin: CloneSource,
+  found: Refusals,
+): Promise<readonly string[]> {
+  const { dataDirectory, isEmpty, systemIdentifier } = target;
+  if (existsSync(dirname(dataDirectory))) await found.gather(() => refuseFullDisk(target, origin.bytes));
+  if (existsSync(dirname(dataDirectory)) && (await workerRuns(dataDirectory)))
+    throw refused(`a worker runs on ${dataDirectory}`, [
+      `Stop it first: ${howTo('stop-worker', localPlatform(dataDirectory))}.`,
+    ]);
+  if (isEmpty) return [];
+  if (
+    systemIdentifier !== null &&
+    readUnfinished(dataDirectory) === null &&
+    (options.force !== true || isRunning(dataDirectory))
+  )
+    throw refused(`${dataDirectory} is not empty: it holds a server of another cluster`, [
+      'If you do not need that server, stop it (on Debian: pg_ctlcluster VERSION NAME stop), and add --force.',
+      'Its data is then moved aside, not deleted.',
+    ]);
+  return claimTarget(target, options, found);
+}
